@@ -1,4 +1,4 @@
-/* api_room.h - retrying a call that failed for lack of space, after freeing what undo keeps. */
+/* api_room.h - retrying a call that failed for lack of space, after freeing what is due. */
 #ifndef WALRUS_API_API_ROOM_H
 #define WALRUS_API_API_ROOM_H
 
@@ -7,7 +7,7 @@
 
 #include <walrus/walrus.h>
 
-#include "store/retain/janitor.h"
+#include "store/retain/room.h"
 
 /*
  * Usage: `do code = call(&own); while (api_retry(log, &wanted, &code, &own));`. Returns whether to call again. With
@@ -16,7 +16,7 @@
 static inline bool api_retry(struct walrus_log *log, struct room_wanted *wanted, enum walrus_code *code,
                              struct walrus_error *error)
 {
-    return *code == WALRUS_E_NO_SPACE && janitor_make_room(log, wanted, code, error);
+    return *code == WALRUS_E_NO_SPACE && room_make(log, wanted, code, error);
 }
 
 #endif

@@ -7,8 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#define COPY_NAME ".separating"
-
 int hard_links_check(int directory_fd, const struct stat *file)
 {
     struct stat directory;
@@ -37,8 +35,8 @@ static int copy_data(int from_fd, int to_fd, off_t size)
 
 static int replace(int directory_fd, const char *name, int from_fd, const struct stat *file)
 {
-    (void)unlinkat(directory_fd, COPY_NAME, 0);
-    int fd = openat(directory_fd, COPY_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    (void)unlinkat(directory_fd, HARD_LINKS_COPY_NAME, 0);
+    int fd = openat(directory_fd, HARD_LINKS_COPY_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
     int rc = copy_data(from_fd, fd, file->st_size);
@@ -48,11 +46,11 @@ static int replace(int directory_fd, const char *name, int from_fd, const struct
     if (fchown(fd, file->st_uid, file->st_gid) < 0)
         (void)!fchown(fd, (uid_t)-1, file->st_gid);
     if (rc == 0 &&
-        (fsync(fd) < 0 || renameat(directory_fd, COPY_NAME, directory_fd, name) < 0 || fsync(directory_fd) < 0))
+        (fsync(fd) < 0 || renameat(directory_fd, HARD_LINKS_COPY_NAME, directory_fd, name) < 0 || fsync(directory_fd) < 0))
         rc = -errno;
     close(fd);
     if (rc < 0)
-        (void)unlinkat(directory_fd, COPY_NAME, 0);
+        (void)unlinkat(directory_fd, HARD_LINKS_COPY_NAME, 0);
     return rc;
 }
 
@@ -64,7 +62,7 @@ static bool is_shared(const struct stat *file)
 int hard_links_separate(int directory_fd, const char *name)
 {
     struct stat file;
-    if (strcmp(name, COPY_NAME) == 0) { /* a crash has left it */
+    if (strcmp(name, HARD_LINKS_COPY_NAME) == 0) { /* a crash has left it */
         (void)unlinkat(directory_fd, name, 0);
         return 0;
     }

@@ -9,6 +9,9 @@
 
 #include <sys/stat.h>
 
+/* Of a copy that is about to replace its file. */
+#define HARD_LINKS_COPY_NAME ".separating"
+
 /*
  * Returns 0 if the file may be used, or else a negative errno. -EMLINK: it has a second name and is not of the
  * directory's owner, who may have planted it to get at it.

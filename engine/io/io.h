@@ -15,6 +15,7 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
+struct ballast;
 struct io;
 struct io_file;
 
@@ -72,6 +73,8 @@ struct io_ops {
     int (*size)(struct io_file *file, uint64_t *size);
     /* What the file takes of the disk. NULL: it is not known. */
     int (*disk_bytes)(struct io_file *file, uint64_t *bytes);
+    /* False if the file has holes, or shares blocks with another file. NULL: it is not known. */
+    bool (*has_own_space)(struct io_file *file);
     int (*truncate)(struct io_file *file, uint64_t size);
     /* Forgets at least the clean cached pages of the range (length 0: to the end of the file): what is read of it next
      * comes from the disk. */
@@ -108,6 +111,8 @@ struct io {
     bool only_read;      /* set by an overlay above: destroy() gives the lock file its earlier text back */
     bool only_looks;     /* set by an overlay above that never thaws: lock() leaves hard links in place */
     bool refuses_writes; /* set by lock(): the file system is read-only, and the lock may not have been taken */
+    bool copies_on_write; /* the file system needs space even to overwrite */
+    struct ballast *ballast; /* set by the log that uses this directory; else NULL */
     bool uring_active;
     _Atomic int uring_error; /* errno of a submission that was refused: from then on system calls serve */
     char uring_reason[120];  /* why io_uring is not used, or not for all; or empty */

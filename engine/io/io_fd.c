@@ -11,6 +11,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/falloc.h>
+#include <linux/magic.h>
 #include <linux/openat2.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -18,6 +19,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <time.h>
@@ -26,6 +28,7 @@
 #include "base/bytes.h"
 #include "io/cache_id.h"
 #include "io/hard_links.h"
+#include "io/overwrite.h"
 #include "io/own_space.h"
 #include "io/zero_fill.h"
 
@@ -113,6 +116,9 @@ static int open_descriptor(struct io *io, const char *name, unsigned flags)
 int io_fd_open_file(struct io *io, const char *name, unsigned flags, struct io_fd_file *file)
 {
     file->births = of(io)->births;
+    file->io = of(io);
+    file->may_be_replaced = io->copies_on_write && !(flags & (IO_MAPPABLE | IO_READ_ONLY));
+    file->is_unnamed = false;
     file->holder = io_fd_is_parents(file) ? NULL : &of(io)->files;
     if (!file->holder) {
         file->fd = open_descriptor(io, name, flags);
@@ -168,20 +174,50 @@ static ssize_t fd_read_cached(struct io_file *file, void *buffer, size_t size, u
     return errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL ? -EAGAIN : -errno;
 }
 
-static ssize_t fd_write(struct io_file *file, const struct iovec *iov, int iov_count, uint64_t offset)
+static ssize_t write_descriptor(int fd, const struct iovec *iov, int iov_count, uint64_t offset)
 {
     ssize_t n;
-    if (is_parents(file))
-        return -ENOLCK;
 #if defined(__LP64__)
     /* Not the library's pwrite(): that is a cancellation point, which costs some 5 % of a small append. Nobody cancels
      * threads here. */
     if (iov_count == 1)
-        n = syscall(SYS_pwrite64, fd_of(file), iov->iov_base, iov->iov_len, (off_t)offset);
+        n = syscall(SYS_pwrite64, fd, iov->iov_base, iov->iov_len, (off_t)offset);
     else
 #endif
-        n = pwritev(fd_of(file), iov, iov_count, (off_t)offset);
+        n = pwritev(fd, iov, iov_count, (off_t)offset);
     return n < 0 ? -errno : n;
+}
+
+static void begin_change(struct io_file *file)
+{
+    struct io_fd_file *self = (struct io_fd_file *)file;
+    if (self->may_be_replaced)
+        pthread_rwlock_rdlock(&self->io->replace_lock);
+}
+
+static ssize_t end_change(struct io_file *file, ssize_t result)
+{
+    struct io_fd_file *self = (struct io_fd_file *)file;
+    if (self->may_be_replaced)
+        pthread_rwlock_unlock(&self->io->replace_lock);
+    return result;
+}
+
+static ssize_t write_once(struct io_file *file, const struct iovec *iov, int iov_count, uint64_t offset)
+{
+    begin_change(file);
+    return end_change(file, write_descriptor(fd_of(file), iov, iov_count, offset));
+}
+
+static ssize_t fd_write(struct io_file *file, const struct iovec *iov, int iov_count, uint64_t offset)
+{
+    if (is_parents(file))
+        return -ENOLCK;
+    ssize_t n = write_once(file, iov, iov_count, offset);
+    if (n >= 0 || !io_lacks_room((int)n))
+        return n;
+    const struct overwrite failed = {(struct io_fd_file *)file, iov, iov_count, offset, write_once};
+    return overwrite_on_full_disk(&failed, n);
 }
 
 static int fd_submit(struct io *io, struct io_request *requests, size_t request_count)
@@ -210,19 +246,27 @@ static void fd_write_back(struct io_file *file, uint64_t offset, uint64_t length
 
 static int fd_sync(struct io_file *file)
 {
-    return fdatasync(fd_of(file)) < 0 ? -errno : 0;
+    if (fdatasync(fd_of(file)) < 0)
+        return -errno;
+    return ((struct io_fd_file *)file)->is_unnamed ? -EIO : 0;
+}
+
+static int allocate_descriptor(int fd, uint64_t offset, uint64_t length)
+{
+    while (fallocate(fd, 0, (off_t)offset, (off_t)length) < 0) {
+        if (errno == EINTR)
+            continue;
+        return errno == EOPNOTSUPP ? zero_fill(fd, offset, length) : -errno;
+    }
+    return 0;
 }
 
 static int fd_allocate(struct io_file *file, uint64_t offset, uint64_t length)
 {
     if (is_parents(file))
         return -ENOLCK;
-    while (fallocate(fd_of(file), 0, (off_t)offset, (off_t)length) < 0) {
-        if (errno == EINTR)
-            continue;
-        return errno == EOPNOTSUPP ? zero_fill(fd_of(file), offset, length) : -errno;
-    }
-    return 0;
+    begin_change(file);
+    return (int)end_change(file, allocate_descriptor(fd_of(file), offset, length));
 }
 
 static int fd_unreserve(struct io_file *file, uint64_t offset, uint64_t length)
@@ -303,11 +347,17 @@ static int fd_disk_bytes(struct io_file *file, uint64_t *bytes)
     return 0;
 }
 
+static bool fd_has_own_space(struct io_file *file)
+{
+    return own_space_check(fd_of(file));
+}
+
 static int fd_truncate(struct io_file *file, uint64_t size)
 {
     if (is_parents(file))
         return -ENOLCK;
-    return ftruncate(fd_of(file), (off_t)size) < 0 ? -errno : 0;
+    begin_change(file);
+    return (int)end_change(file, ftruncate(fd_of(file), (off_t)size) < 0 ? -errno : 0);
 }
 
 static int fd_drop_cache(struct io_file *file, uint64_t offset, uint64_t length)
@@ -592,6 +642,7 @@ static void fd_destroy(struct io *io)
     lock_file_release(&self->lock);
     close(self->directory_fd);
     held_files_fini(&self->files);
+    pthread_rwlock_destroy(&self->replace_lock);
     free(self->path);
     free(self);
 }
@@ -611,6 +662,7 @@ const struct io_ops io_fd_ops = {
     .next_data = fd_next_data,
     .size = fd_size,
     .disk_bytes = fd_disk_bytes,
+    .has_own_space = fd_has_own_space,
     .truncate = fd_truncate,
     .drop_cache = fd_drop_cache,
     .rename = fd_rename,
@@ -663,6 +715,12 @@ static char *absolute_path(const char *directory, const char *key)
     return realpath(path, NULL);
 }
 
+static bool is_on_btrfs(int fd)
+{
+    struct statfs disk;
+    return fstatfs(fd, &disk) == 0 && (uint32_t)disk.f_type == BTRFS_SUPER_MAGIC;
+}
+
 int io_fd_init(struct io_fd *self, const char *directory, const char *key, bool create)
 {
     int fd = open_directory(AT_FDCWD, directory, create, 0);
@@ -676,9 +734,11 @@ int io_fd_init(struct io_fd *self, const char *directory, const char *key, bool 
     self->io.ops = &io_fd_ops;
     self->io.cache_id = cache_id_of(fd);
     self->io.cache_tag = cache_tag_of(fd);
+    self->io.copies_on_write = is_on_btrfs(fd);
     self->directory_fd = fd;
     self->path = absolute_path(directory, key);
     held_files_init(&self->files);
+    pthread_rwlock_init(&self->replace_lock, NULL);
     self->lock.fd = -1;
     self->directory_lock.fd = -1;
     self->births = lock_file_births;

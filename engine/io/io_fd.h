@@ -20,6 +20,7 @@ struct io_fd {
     struct uring_pool *rings; /* NULL: io_uring is not used */
     /* The file system has no buffered writes that do not wait: io_uring would hand each to a thread of the kernel. */
     bool uring_defers;
+    pthread_rwlock_t replace_lock; /* shared to change a file that may be replaced, exclusive to replace one */
 };
 
 struct io_fd_file {
@@ -28,6 +29,9 @@ struct io_fd_file {
     unsigned births; /* as above */
     struct held_files *holder; /* NULL if a forked child has opened it */
     struct held_file held;
+    struct io_fd *io;
+    bool may_be_replaced;    /* by a copy, under the same descriptor (overwrite.h) */
+    _Atomic bool is_unnamed; /* that has failed halfway, so no write can become durable */
 };
 
 /* Writing in a forked child, which has no lock any more, is -ENOLCK. */

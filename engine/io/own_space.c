@@ -36,6 +36,13 @@ static bool shares_blocks(int fd)
     }
 }
 
+bool own_space_check(int fd)
+{
+    struct stat file;
+
+    return fstat(fd, &file) == 0 && file.st_blocks * S_BLKSIZE >= file.st_size && !shares_blocks(fd);
+}
+
 /* It looks first, because fallocate(2) changes the file's time and writes to the file system's journal. */
 void own_space_take(int fd)
 {

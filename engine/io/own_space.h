@@ -7,6 +7,11 @@
 #ifndef WALRUS_IO_OWN_SPACE_H
 #define WALRUS_IO_OWN_SPACE_H
 
+#include <stdbool.h>
+
+/* As io_ops.has_own_space. */
+bool own_space_check(int fd);
+
 /* As io_ops.own_space, for a file that is open for writing. */
 void own_space_take(int fd);
 

@@ -168,7 +168,7 @@ static void a_full_node_replaces_entries_only_when_it_has_room(void **state)
 {
     (void)state;
     begin_with_pool();
-    script.replica.space.free_bytes = script.replica.space.segment_bytes + (1 << 20) - 1;
+    script.replica.space.free_bytes = 2 * script.replica.space.segment_bytes + (1 << 20) - 1;
     APPEND(.term = 2, .after = 2, .after_term = 1, .commit = 3, .entries = "-");
     run_jobs();
     assert_int_equal(raft_current_term(raft), 2);

@@ -49,7 +49,7 @@ def trial(disk, mnt, way, copy, has_queue_file):
     run("cp", "-a", *COPIES[copy], disk / "original", disk / "data")
     with Daemon(disk / "data", mnt, options) as daemon:
         for file in daemon.data.iterdir():
-            if file.name in ("catalog", "cursors", "queue.state", "queue.state.new"):
+            if file.name in ("catalog", "cursors", "queue.state", ".ballast"):
                 expect(file.stat().st_blocks * 512 >= file.stat().st_size, f"{file.name} has holes")
         fill(disk)
         expect(work(mnt, b"nack 1h\n", b"ack\n") == [2, 3], "the worker got other jobs")

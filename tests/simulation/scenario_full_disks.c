@@ -105,7 +105,6 @@ static void finish(void)
     SIM_CHECK(drill_trim(one, TOPIC, count) == WALRUS_OK, "a full node refuses the trim that would make room");
     set_free(two, PLENTY_BYTES);
     change_space(one, 0);
-    SIM_CHECK(!drill_replica(one)->space.has_ballast, "node %" PRIu64 " keeps its ballast on a full disk", one->id);
     change_space(one, PLENTY_BYTES);
     sim_settle();
     expect_append(one, WALRUS_OK, "although all disks have room again");

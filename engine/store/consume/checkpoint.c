@@ -10,6 +10,7 @@
 #include "base/stamp.h"
 #include "store/state/log_state.h"
 #include "store/topic/retention_notes.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/topic/sync.h"
 
@@ -50,28 +51,45 @@ static struct cursor_record next_record(struct group_cursor *cursor, struct curs
     };
 }
 
+static bool has_durable_data(struct group_cursor *cursor, uint64_t sequence)
+{
+    return atomic_load(&cursor->topic->durable_sequence) >= sequence || log_of(cursor)->is_replica ||
+           SABOTAGED(cursor_before_data);
+}
+
 enum walrus_code checkpoint_ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error)
 {
-    struct walrus_topic *topic = cursor->topic;
-    if (atomic_load(&topic->durable_sequence) >= sequence || topic->log->is_replica || SABOTAGED(cursor_before_data))
+    if (has_durable_data(cursor, sequence))
         return WALRUS_OK;
-    return topic_make_durable(topic, sequence, NULL, 0, error);
+    return topic_make_durable(cursor->topic, sequence, NULL, 0, error);
+}
+
+/* A torn write must leave the durable copy, and a power cut must not leave a cursor beyond its topic's end. */
+static enum walrus_code put_slot(struct group_cursor *cursor, const struct cursor_record *record, uint64_t *ticket,
+                                 struct walrus_error *error)
+{
+    MUST(cursor->has_slot && record->generation > cursor->checkpoint.generation);
+    MUST(record->first || record->generation % 2 != cursor->checkpoint.generation % 2);
+    MUST(has_durable_data(cursor, record->sequence));
+    return cursor_file_put(&log_of(cursor)->cursors, cursor->slot, record, ticket, error);
 }
 
 static enum walrus_code write_slot(struct group_cursor *cursor, const struct cursor_record *record,
                                    struct walrus_error *error)
 {
     struct walrus_log *log = log_of(cursor);
-    uint64_t ticket;
-    return log->is_replica ? cursor_file_put(&log->cursors, cursor->slot, record, &ticket, error)
-                           : cursor_file_write(&log->cursors, cursor->slot, record, error);
+    uint64_t ticket = 0;
+    enum walrus_code code = put_slot(cursor, record, &ticket, error);
+    if (code != WALRUS_OK || log->is_replica)
+        return code;
+    return cursor_file_wait(&log->cursors, ticket, error);
 }
 
 static enum walrus_code ready_slot(struct group_cursor *cursor, struct walrus_error *error)
 {
     if (cursor->has_slot)
         return WALRUS_OK;
-    enum walrus_code code = cursor_file_take_slot(&log_of(cursor)->cursors, SLOT_OF_CURSOR, &cursor->slot,
+    enum walrus_code code = cursor_file_take_slot(&log_of(cursor)->cursors, BALLAST_FOR_CONSUMER, &cursor->slot,
                                                   &cursor->checkpoint.generation, error);
     cursor->has_slot = code == WALRUS_OK;
     if (cursor->has_slot)
@@ -257,8 +275,7 @@ enum walrus_code checkpoint_begin_locked(struct group_cursor *cursor, struct cur
     bool writes = code == WALRUS_OK;
     if (writes) {
         cursor->checkpoint.ahead_record = next_record(cursor, place);
-        code = cursor_file_put(&log_of(cursor)->cursors, cursor->slot, &cursor->checkpoint.ahead_record, &write->ticket,
-                               error);
+        code = put_slot(cursor, &cursor->checkpoint.ahead_record, &write->ticket, error);
     }
     if (code == WALRUS_OK)
         atomic_store(&cursor->checkpoint.ahead_state, AHEAD_UNDER_WAY);
@@ -312,6 +329,47 @@ enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walru
         atomic_load(&cursor->topic->deleted) || atomic_load(&cursor->group->deleted))
         return WALRUS_OK;
     return checkpoint_locked(cursor, low, error);
+}
+
+/* The first entry that a crash must deliver again. An at-least-once reader may not have handled its last read yet. */
+static struct cursor_place handled_place_locked(struct group_cursor *cursor)
+{
+    const struct walrus_run read = cursor->queue.last_read;
+    struct cursor_place low = group_cursor_low_locked(cursor);
+    if (read.first < read.end && read.first < low.sequence)
+        return (struct cursor_place){.sequence = read.first};
+    return low;
+}
+
+/* Whether a slot at `sequence` would let go of a block that it holds now. At the topic's end it lets go of the last. */
+static bool would_pass_block(struct group_cursor *cursor, uint64_t sequence)
+{
+    uint64_t durable = atomic_load(&cursor->durable_sequence);
+    struct topic_view view;
+    struct block *block;
+    uint64_t block_end;
+    if (sequence <= durable || !topic_find_block(cursor->topic, sequence, &block, &block_end))
+        return false;
+    bool passes = block->first_sequence > durable;
+    topic_block_release(cursor->topic, block);
+    topic_view(cursor->topic, &view);
+    return passes || sequence >= view.end_sequence;
+}
+
+void checkpoint_for_room_locked(struct group_cursor *cursor)
+{
+    checkpoint_notice_locked(cursor);
+    if (!would_pass_block(cursor, group_cursor_low_locked(cursor).sequence))
+        return;
+    checkpoint_await_locked(cursor);
+    if (!atomic_load(&cursor->exists) || group_cursor_check_locked(cursor, NULL) != WALRUS_OK)
+        return;
+    /* The slot may be about to pass what was trimmed, so that has to be counted as missed first. */
+    if (cursor->claims.outstanding.root)
+        group_cursor_settle_locked(cursor);
+    struct cursor_place place = handled_place_locked(cursor);
+    if (would_pass_block(cursor, place.sequence) && checkpoint_locked(cursor, place, NULL) == WALRUS_OK)
+        log_note_gain(log_of(cursor));
 }
 
 enum walrus_code checkpoint_erase_locked(struct group_cursor *cursor, struct walrus_error *error)
@@ -455,8 +513,7 @@ void checkpoint_many(struct group_cursor **cursors, size_t count)
                cursor->checkpoint.ahead_record.sequence);
         codes[i] = checkpoint_ready_data(cursor, cursor->checkpoint.ahead_record.sequence, NULL);
         if (codes[i] == WALRUS_OK)
-            codes[i] = cursor_file_put(&log_of(cursor)->cursors, cursor->slot, &cursor->checkpoint.ahead_record,
-                                       &tickets[i], NULL);
+            codes[i] = put_slot(cursor, &cursor->checkpoint.ahead_record, &tickets[i], NULL);
     }
     /* The newest first: its sync serves the others. */
     for (size_t i = count; i-- > 0;) {

@@ -88,6 +88,9 @@ enum walrus_code checkpoint_shared_locked(struct group_cursor *cursor, struct cu
  */
 void checkpoint_soon_locked(struct group_cursor *cursor);
 
+/* Stores the cursor now if retention could then free a block. It may give up the lock. A failure changes nothing. */
+void checkpoint_for_room_locked(struct group_cursor *cursor);
+
 /* Makes the topic's entries below `sequence` durable: nothing may record them as finished before that. */
 enum walrus_code checkpoint_ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error);
 

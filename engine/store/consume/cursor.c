@@ -366,8 +366,10 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     *again = code == WALRUS_OK && cursor_search_goes_on_locked(handle, run, flags, &code, error);
     if (code != WALRUS_OK || *again || (flags & WALRUS_PEEK))
         return code;
-    if (entries->count == 0 && atomic_load_explicit(&cursor->exists, memory_order_relaxed))
+    if (entries->count == 0 && atomic_load_explicit(&cursor->exists, memory_order_relaxed)) {
+        cursor->queue.last_read = (struct walrus_run){0}; /* the reader has come back for more */
         return WALRUS_OK;
+    }
     if (run->again && !outstanding_cut(&cursor->claims.outstanding, run->first, run->after.sequence))
         code = error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", cursor->topic->name);
     /* What it kept until now, it keeps until this call has succeeded. */

@@ -433,6 +433,31 @@ void cursors_save_finished(struct walrus_log *log)
         (void)topic_table_each(&log->names, save_finished, NULL, &(struct walrus_error){0});
 }
 
+static enum walrus_code store_progress(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context;
+    (void)error;
+    size_t count = 0;
+    struct group_cursor **cursors = cursors_snapshot(topic, &count);
+    for (size_t i = 0; cursors && i < count; i++) {
+        pthread_mutex_lock(&cursors[i]->lock);
+        checkpoint_for_room_locked(cursors[i]);
+        pthread_mutex_unlock(&cursors[i]->lock);
+        group_cursor_release(cursors[i]);
+    }
+    free(cursors);
+    return WALRUS_OK;
+}
+
+/* A thread that finds the flag cleared must not go on before the thread that has cleared it has stored the cursors. */
+void cursors_store_progress(struct walrus_log *log)
+{
+    pthread_mutex_lock(&log->room.cursors_lock);
+    if (atomic_exchange(&log->room.cursors_lag, false))
+        (void)topic_table_each(&log->names, store_progress, NULL, NULL);
+    pthread_mutex_unlock(&log->room.cursors_lock);
+}
+
 static enum walrus_code look_again(struct walrus_topic *topic, void *context, struct walrus_error *error)
 {
     (void)context;

@@ -45,4 +45,10 @@ enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error
  */
 void cursors_save_finished(struct walrus_log *log);
 
+/*
+ * For a call that has found no room: stores each cursor whose slot holds back blocks that its consumers have finished.
+ * The caller must hold no lock.
+ */
+void cursors_store_progress(struct walrus_log *log);
+
 #endif

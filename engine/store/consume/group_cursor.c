@@ -326,6 +326,15 @@ const struct outstanding_range *group_cursor_again_locked(struct group_cursor *c
     return outstanding_first_available(&cursor->claims.outstanding);
 }
 
+/* The flag is seldom cleared, so consumers of different topics only read its cache line. */
+static void note_lag_locked(const struct group_cursor *cursor)
+{
+    atomic_bool *lags = &cursor->topic->log->room.cursors_lag;
+    if (!atomic_load_explicit(lags, memory_order_relaxed) && atomic_load(&cursor->exists) &&
+        cursor->claims.position.sequence > atomic_load(&cursor->durable_sequence))
+        atomic_store(lags, true);
+}
+
 void group_cursor_unlock(struct group_cursor *cursor)
 {
     struct outstanding *set = &cursor->claims.outstanding;
@@ -334,6 +343,7 @@ void group_cursor_unlock(struct group_cursor *cursor)
     cursor->wake_due = set->has_released = false;
     if (has_room)
         cursor->schedule.stopped_at_runs = 0;
+    note_lag_locked(cursor);
     pthread_mutex_unlock(&cursor->lock);
     if (wake)
         topic_wake(cursor->topic);

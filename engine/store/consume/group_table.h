@@ -77,7 +77,7 @@ struct group_table {
     /* lock */
     struct group *names;
     struct group *ids;
-    uint64_t count;
+    _Atomic uint64_t count; /* may be read without the lock */
     pthread_mutex_t use_lock; /* of the counts of cursors; no other lock is taken under it */
     /* Groups but "default" that never stood on a topic: made, and not used yet. While there are any, retention frees
      * nothing as consumed: what such a group is to get is not known yet. */

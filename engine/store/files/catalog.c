@@ -9,15 +9,14 @@
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "io/ballast.h"
 
 #define CATALOG_BYTES_MAX ((uint64_t)1 << 32)
 #define SECTOR_BYTES 512u
 #define PAGE_BYTES 4096u   /* what a file system writes at once of the file's end */
 #define LOST_BYTES_MIN 16u /* no record has so many zeros in a row */
 
-/* Room behind the end that is kept on a full disk, and for what. */
-#define ROOM_FOR_ALL 4096u     /* what makes something new leaves as much to the others */
-#define ROOM_FOR_FREEING 2048u /* what changes settings leaves as much to what is deleted or trimmed */
+#define AHEAD_BYTES 4096u /* the file grows before they are used */
 #define GROWTH_PAGES_MIN 2u
 #define GROWTH_PAGES_MAX 16u
 
@@ -110,8 +109,8 @@ bool catalog_gap_is_lost(const uint8_t *bytes, uint64_t from, uint64_t to, uint6
 
 /* ---- room ---- */
 
-/* What a record of the type leaves behind it unless the file can grow. */
-static uint64_t room_left_by(enum catalog_record_type type)
+/* Whether the record may draw on the ballast, and as what. BALLAST_USES: it makes the log grow, and may not. */
+static enum ballast_use use_of(enum catalog_record_type type)
 {
     switch (type) {
     case CATALOG_TOPIC_DELETED:
@@ -120,23 +119,23 @@ static uint64_t room_left_by(enum catalog_record_type type)
     case CATALOG_CURSORS_CREATED:
     case CATALOG_GROUP_DELETED:
     case CATALOG_TOPIC_TRIMMED:
-        return 0;
+        return BALLAST_FOR_REMOVAL;
+    case CATALOG_SEGMENT_CREATED: /* the file may be for a pack */
     case CATALOG_CHANGED:
     case CATALOG_LOG_CHANGED:
     case CATALOG_TOPIC_RESTORED:
     case CATALOG_GROUP_CHANGED:
-        return ROOM_FOR_FREEING;
+        return BALLAST_FOR_CONSUMER;
     default:
-        return ROOM_FOR_ALL;
+        return BALLAST_USES;
     }
 }
 
 /* Written, not reserved: an append then overwrites, and what it overwrites are zeros. */
-static int grow_locked(struct catalog *catalog)
+static int grow_locked(struct catalog *catalog, uint64_t pages)
 {
     static const uint8_t zeros[PAGE_BYTES];
     struct iovec iov[GROWTH_PAGES_MAX + 1];
-    uint64_t pages = max_u64(GROWTH_PAGES_MIN, min_u64(catalog->end / PAGE_BYTES, GROWTH_PAGES_MAX));
     uint64_t until = round_up(catalog->room_end, PAGE_BYTES) + pages * PAGE_BYTES;
     int count = 0;
     for (uint64_t at = catalog->room_end; at < until;) {
@@ -152,21 +151,39 @@ static int grow_locked(struct catalog *catalog)
 
 int catalog_add_room(struct io_file *file, uint64_t end)
 {
-    static const uint8_t zeros[ROOM_FOR_ALL + PAGE_BYTES];
-    int rc = io_full_write_bytes(file, zeros, (size_t)(round_up(end + ROOM_FOR_ALL, PAGE_BYTES) - end), end);
+    static const uint8_t zeros[AHEAD_BYTES + PAGE_BYTES];
+    int rc = io_full_write_bytes(file, zeros, (size_t)(round_up(end + AHEAD_BYTES, PAGE_BYTES) - end), end);
     return io_lacks_room(rc) ? 0 : rc;
 }
 
-static int make_room_locked(struct catalog *catalog, size_t bytes)
+static int grow_ahead_locked(struct catalog *catalog, size_t bytes)
 {
-    return catalog->end + bytes + ROOM_FOR_ALL > catalog->room_end ? grow_locked(catalog) : 0;
+    if (catalog->end + bytes + AHEAD_BYTES <= catalog->room_end)
+        return 0;
+    return grow_locked(catalog, max_u64(GROWTH_PAGES_MIN, min_u64(catalog->end / PAGE_BYTES, GROWTH_PAGES_MAX)));
+}
+
+/*
+ * Succeeds if the record fits afterwards. What is written ahead may have come from the ballast, so a record that makes
+ * the log grow must leave it.
+ */
+static int make_room_locked(struct catalog *catalog, size_t bytes, enum ballast_use use)
+{
+    struct ballast_draw draw = {catalog->io->ballast, use, PAGE_BYTES, 0};
+    int rc = grow_ahead_locked(catalog, bytes);
+    if (rc == 0 || use == BALLAST_USES)
+        return rc;
+    do
+        rc = catalog->end + bytes > catalog->room_end ? grow_locked(catalog, 1) : 0;
+    while (ballast_retry(&draw, io_lacks_room(rc)));
+    return rc;
 }
 
 void catalog_keep_room(struct catalog *catalog)
 {
     pthread_mutex_lock(&catalog->lock);
     if (sync_point_failed(&catalog->sync) == 0)
-        (void)make_room_locked(catalog, 0);
+        (void)grow_ahead_locked(catalog, 0);
     pthread_mutex_unlock(&catalog->lock);
 }
 
@@ -317,7 +334,7 @@ enum walrus_code catalog_clear_tail(struct catalog *catalog, struct walrus_error
     if (code != WALRUS_OK)
         return code;
     catalog->failed_end = 0;
-    uint64_t enough = round_up(catalog->end + ROOM_FOR_ALL, PAGE_BYTES);
+    uint64_t enough = round_up(catalog->end + AHEAD_BYTES, PAGE_BYTES);
     if (until <= enough)
         return WALRUS_OK;
     catalog->room_end = min_u64(catalog->room_end, enough);
@@ -355,6 +372,9 @@ enum walrus_code catalog_append(struct catalog *catalog, struct catalog_record *
                                 struct walrus_error *error)
 {
     uint8_t bytes[CATALOG_RECORD_MAX];
+    enum ballast_use use = use_of(record->type);
+    if (use == BALLAST_USES)
+        ballast_fill(catalog->io->ballast);
     pthread_mutex_lock(&catalog->lock);
     int rc = sync_point_failed(&catalog->sync);
     if (rc < 0) {
@@ -364,9 +384,8 @@ enum walrus_code catalog_append(struct catalog *catalog, struct catalog_record *
     }
     record->number = catalog->next_number;
     size_t size = catalog_record_encode(record, catalog->log_id, bytes);
-    uint64_t left = room_left_by(record->type);
-    rc = make_room_locked(catalog, size);
-    if (rc < 0 && left > 0 && catalog->end + size + left > catalog->room_end) {
+    rc = make_room_locked(catalog, size, use);
+    if (rc < 0) {
         pthread_mutex_unlock(&catalog->lock);
         return error_system(error, rc, "grow %s", CATALOG_NAME);
     }

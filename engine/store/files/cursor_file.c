@@ -10,11 +10,11 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "format/file_header.h"
+#include "store/files/must.h"
 
 #define GROW_MIN_BYTES 4096u
 #define GROW_MAX_BYTES 65536u
-#define SLOTS_KEPT 16u     /* room that is made ahead, for a disk that fills */
-#define SLOTS_FOR_HEADS 8u /* of it */
+#define SLOTS_AHEAD 16u    /* the file grows before they are used */
 #define WINDOW_SLOTS 4096u /* read at once when a log is opened: memory does not grow with the file */
 
 void cursor_file_init(struct cursor_file *file, struct io *io, uint64_t log_id, struct sync_figures *figures)
@@ -253,14 +253,12 @@ enum walrus_code cursor_file_load(struct cursor_file *file, const struct mark_st
 }
 
 /* Written zeros, so that a checkpoint overwrites and its sync needs no journal. */
-static int grow_locked(struct cursor_file *file)
+static int grow_locked(struct cursor_file *file, uint64_t bytes)
 {
     static const uint8_t zeros[GROW_MAX_BYTES];
-    uint64_t have = cursor_slot_place(file->slot_count) - CURSOR_FILE_FIRST_SLOT;
-    size_t more = (size_t)max_u64(GROW_MIN_BYTES, min_u64(have, GROW_MAX_BYTES));
-    int rc = io_full_write_bytes(file->file, zeros, more, cursor_slot_place(file->slot_count));
+    int rc = io_full_write_bytes(file->file, zeros, (size_t)bytes, cursor_slot_place(file->slot_count));
     if (rc == 0)
-        file->slot_count += more / CURSOR_SLOT_BYTES;
+        file->slot_count += bytes / CURSOR_SLOT_BYTES;
     return rc;
 }
 
@@ -269,35 +267,43 @@ static uint64_t slots_left_locked(const struct cursor_file *file)
     return file->free_count + file->slot_count - file->next_slot;
 }
 
-/* There is room for a slot, and behind it for some more as far as the disk has space. */
-static enum walrus_code make_room_locked(struct cursor_file *file, enum slot_use use, struct walrus_error *error)
+/* Succeeds if a slot is free afterwards. The file grows ahead as far as the disk has space. */
+static enum walrus_code grow_ahead_locked(struct cursor_file *file, struct walrus_error *error)
 {
     enum walrus_code code = file->file ? WALRUS_OK : create_locked(file, cursor_file_has_unowned(file), error);
-    if (code != WALRUS_OK || slots_left_locked(file) > SLOTS_KEPT)
+    if (code != WALRUS_OK || slots_left_locked(file) > SLOTS_AHEAD)
         return code;
-    int rc = grow_locked(file);
-    uint64_t needed = use == SLOT_OF_HEAD ? 1 : SLOTS_FOR_HEADS + 1;
-    return rc < 0 && slots_left_locked(file) < needed ? error_system(error, rc, "grow %s", CURSOR_FILE_NAME)
-                                                      : WALRUS_OK;
+    uint64_t have = cursor_slot_place(file->slot_count) - CURSOR_FILE_FIRST_SLOT;
+    int rc = grow_locked(file, max_u64(GROW_MIN_BYTES, min_u64(have, GROW_MAX_BYTES)));
+    if (io_lacks_room(rc) && have > GROW_MIN_BYTES)
+        rc = grow_locked(file, GROW_MIN_BYTES);
+    if (rc == 0 || slots_left_locked(file) > 0)
+        return WALRUS_OK;
+    return error_system(error, rc, "grow %s", CURSOR_FILE_NAME);
 }
 
 void cursor_file_keep_room(struct cursor_file *file)
 {
     pthread_mutex_lock(&file->lock);
-    (void)make_room_locked(file, SLOT_OF_HEAD, NULL);
+    (void)grow_ahead_locked(file, NULL);
     pthread_mutex_unlock(&file->lock);
 }
 
-enum walrus_code cursor_file_take_slot(struct cursor_file *file, enum slot_use use, uint64_t *slot,
+enum walrus_code cursor_file_take_slot(struct cursor_file *file, enum ballast_use use, uint64_t *slot,
                                        uint64_t *generation, struct walrus_error *error)
 {
+    struct ballast_draw draw = {file->io->ballast, use, GROW_MIN_BYTES, 0};
+    enum walrus_code code;
     pthread_mutex_lock(&file->lock);
-    enum walrus_code code = make_room_locked(file, use, error);
+    do
+        code = grow_ahead_locked(file, error);
+    while (ballast_retry(&draw, code == WALRUS_E_NO_SPACE));
     if (code == WALRUS_OK && file->free_count > 0) {
         struct free_slot taken = file->free_slots[--file->free_count];
         *slot = taken.slot;
         *generation = taken.generation;
     } else if (code == WALRUS_OK) {
+        MUST(file->next_slot < file->slot_count);
         *slot = file->next_slot++;
         *generation = 0;
     }
@@ -346,14 +352,6 @@ enum walrus_code cursor_file_wait(struct cursor_file *file, uint64_t ticket, str
 {
     int rc = sync_point_wait(&file->sync, ticket);
     return rc < 0 ? error_system(error, rc, "write %s", CURSOR_FILE_NAME) : WALRUS_OK;
-}
-
-enum walrus_code cursor_file_write(struct cursor_file *file, uint64_t slot, const struct cursor_record *record,
-                                   struct walrus_error *error)
-{
-    uint64_t ticket = 0;
-    enum walrus_code code = cursor_file_put(file, slot, record, &ticket, error);
-    return code == WALRUS_OK ? cursor_file_wait(file, ticket, error) : code;
 }
 
 struct cursor_witness cursor_file_witness(struct cursor_file *file)

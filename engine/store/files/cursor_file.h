@@ -13,7 +13,7 @@
 
 #include "format/cursor_slot.h"
 #include "format/mark_record.h"
-#include "io/io.h"
+#include "io/ballast.h"
 #include "store/files/sync_point.h"
 
 #define CURSOR_FILE_NAME "cursors"
@@ -86,20 +86,15 @@ enum walrus_code cursor_file_forget_unowned(struct cursor_file *file, uint64_t *
  * error. */
 void cursor_file_keep_room(struct cursor_file *file);
 
-/* What a slot is for: on a full disk the last ones are for heads, since trimming gives space back. */
-enum slot_use { SLOT_OF_CURSOR, SLOT_OF_HEAD };
-
-/* A slot of one's own, made in the file if need be; *generation is the last one used in it. */
-enum walrus_code cursor_file_take_slot(struct cursor_file *file, enum slot_use use, uint64_t *slot,
+/* A slot of one's own, made in the file if need be, from the ballast on a full disk. *generation is its last one. */
+enum walrus_code cursor_file_take_slot(struct cursor_file *file, enum ballast_use use, uint64_t *slot,
                                        uint64_t *generation, struct walrus_error *error);
 void cursor_file_free_slot(struct cursor_file *file, uint64_t slot, uint64_t generation);
 
-/* Writes a record into its slot and makes it durable. record->generation is larger than any in the slot, and even if
- * that of the durable copy is odd, odd if it is even. */
-enum walrus_code cursor_file_write(struct cursor_file *file, uint64_t slot, const struct cursor_record *record,
-                                   struct walrus_error *error);
-
-/* The two halves of it: the write, which gives the ticket to wait for, and the sync. */
+/*
+ * Writes a record into its slot, and gives the ticket with which to wait until it is durable. record->generation is
+ * larger than any in the slot, and even if that of the durable copy is odd, odd if it is even.
+ */
 enum walrus_code cursor_file_put(struct cursor_file *file, uint64_t slot, const struct cursor_record *record,
                                  uint64_t *ticket, struct walrus_error *error);
 enum walrus_code cursor_file_wait(struct cursor_file *file, uint64_t ticket, struct walrus_error *error);

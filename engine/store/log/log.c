@@ -24,8 +24,8 @@
 #include "store/files/rollback.h"
 #include "store/log/history.h"
 #include "store/log/recovery.h"
-#include "store/read/plain_entries.h"
 #include "store/pack/packer.h"
+#include "store/retain/room.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
 #include "store/write/producers.h"
@@ -175,6 +175,7 @@ static void free_log(struct walrus_log *log)
     if (log->small_io && log->small_io != log->io)
         log->small_io->ops->destroy(log->small_io);
     log->io->ops->destroy(log->io);
+    room_fini(log);
     free(log);
 }
 
@@ -203,53 +204,11 @@ static void release_parts(struct walrus_log *log)
         position_file_fini(&log->positions);
 }
 
-static bool appends_may_fill_disk(const struct walrus_log *log)
-{
-    return log->options.free_bytes_min < QUEUE_ROOM_BYTES;
-}
-
-static void note_growth(struct walrus_log *log, uint64_t bytes)
-{
-    if (appends_may_fill_disk(log))
-        queue_file_note_log_growth(&log_groups(log)->queue, bytes);
-}
-
-/* `bytes` is the disk space of the log's blocks. */
-static bool needs_queue_room(struct walrus_log *log, uint64_t bytes, bool is_closing)
-{
-    if (bytes >= QUEUE_ROOM_LOG_BYTES || groups_have_jobs(log_groups(log)))
-        return true;
-    /* While the log is open, an entry with a key or a due time may come at any moment. */
-    return catalog_has(&log->catalog, FORMAT_METADATA) && !(is_closing && packed_log_has_only_plain_entries(log));
-}
-
-static void keep_queue_room(struct walrus_log *log)
-{
-    struct queue_file *queue = &log_groups(log)->queue;
-    uint64_t bytes = appends_may_fill_disk(log) ? atomic_load(&log->block_bytes) : 0;
-    atomic_store(&queue->log_bytes, bytes);
-    if (needs_queue_room(log, bytes, false))
-        queue_file_keep_room(queue);
-}
-
-/*
- * Consumers and trims overwrite these files, and must be able to on a full disk. The most needed come first. The
- * journal and the file of positions are empty or gone after an open, and a log can do without them.
- */
-static void own_overwritten_files(struct io *io)
-{
-    static const char *const names[] = {CURSOR_FILE_NAME,    CATALOG_NAME, QUEUE_FILE_NAME,
-                                        QUEUE_FILE_NEW_NAME, NOTES_NAME,   MARK_NAME};
-    for (size_t i = 0; io->ops->own_space && i < sizeof(names) / sizeof(names[0]); i++)
-        io->ops->own_space(io, names[i]);
-}
-
 /* Not part of recovery, because a reader must not pay for it, and a thaw would then need space in order to succeed. */
 static void settle_space(struct walrus_log *log)
 {
     filled_holes_free(&log->segments);
-    own_overwritten_files(log->io);
-    keep_queue_room(log);
+    room_settle(log);
     if (idle_space_note_leftovers(&log->segments))
         janitor_note_reserved(&log->janitor, log->segments.idle_ns);
 }
@@ -266,6 +225,7 @@ static void make_writable(struct walrus_log *log)
 {
     pthread_mutex_lock(&log->thaw_lock);
     if (log->awaits_change) {
+        ballast_adopt(&log->room.ballast);
         int rc = io_overlay_thaw(log->io);
         if (rc == 0)
             settle_space(log);
@@ -299,12 +259,15 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     pthread_mutex_init(&made->thaw_lock, NULL);
     made->options = *options;
     made->options.data_dir = made->options.instance_key = NULL;
+    room_init(made, below);
     batch_order_init(&made->batch_order);
     log_settings_init(made);
     atomic_init(&made->salts, random_id());
     enum walrus_code code = log_lock(io, create, options->lock_wait_ms, error);
     if (code == WALRUS_OK)
         code = ready_directory(io, create, &made->is_new, error);
+    if (code == WALRUS_OK && !read_only)
+        ballast_adopt(&made->room.ballast);
     if (code == WALRUS_OK && is_replica && !read_only && !(made->small_io = io_mirror_open(io)))
         code = error_set(error, WALRUS_E_NO_MEMORY, 0, "log: out of memory");
     if (code == WALRUS_OK)
@@ -343,7 +306,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
         return code;
     }
     made->births = lock_file_births;
-    made->before_growth = note_growth;
+    made->before_growth = room_before_growth;
     flusher_start(&made->flusher, &made->catalog, &made->segments, options->sync);
     made->awaits_change = until_changed && !io->refuses_writes;
     if (!read_only || made->awaits_change)
@@ -395,6 +358,8 @@ static enum walrus_code mark_durable(struct walrus_topic *topic, void *context, 
     record_header_encode(&header, tail->seed, bytes);
     int rc =
         io_full_write_bytes(tail->segment->file, bytes, sizeof(bytes), tail->segment_offset + topic->writer.tail_place);
+    if (io_lacks_room(rc)) /* where overwriting needs space, the topic goes without as well */
+        return WALRUS_OK;
     if (rc < 0)
         return error_system(error, rc, "write the end mark of '%s'", topic->name);
     sync_point_note_write(&tail->segment->sync);
@@ -436,12 +401,12 @@ static enum walrus_code leave_clean(struct walrus_log *log, struct walrus_error 
         code = error_pass(error, noted, &second);
     if (code == WALRUS_OK)
         code = journal_clear(&log->journal, error);
-    if (code == WALRUS_OK && !needs_queue_room(log, atomic_load(&log->block_bytes), true))
-        queue_file_drop_room(&log_groups(log)->queue);
-    if (code == WALRUS_OK && noted == WALRUS_OK) {
-        segment_set_unreserve(&log->segments);
+    if (code != WALRUS_OK)
+        return code;
+    segment_set_unreserve(&log->segments);
+    room_close(log);
+    if (noted == WALRUS_OK)
         clean_mark_close(log);
-    }
     return code;
 }
 

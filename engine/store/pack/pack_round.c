@@ -55,18 +55,32 @@ bool pack_round_is_full(const struct pack_round *round)
            (round->is_short_of_space && round->count > 0);
 }
 
-static uint64_t usable_bytes(const struct walrus_log *log)
+static uint64_t free_bytes_of(const struct walrus_log *log)
 {
     uint64_t free_bytes = 0;
-    if (log->io->ops->free_bytes(log->io, &free_bytes) < 0)
-        return UINT64_MAX;
-    return free_bytes - min_u64(free_bytes, log->options.free_bytes_min);
+    return log->io->ops->free_bytes(log->io, &free_bytes) == 0 ? free_bytes : UINT64_MAX;
 }
 
-bool pack_round_has_room(const struct walrus_log *log, const struct block *block)
+static bool is_short_of_space(const struct walrus_log *log)
 {
-    return usable_bytes(log) >=
-           min_u64(block->disk_bytes, atomic_load(&block->end_place) + 2 * (uint64_t)BLOCK_ALIGNMENT);
+    uint64_t free_bytes = free_bytes_of(log);
+    return free_bytes - min_u64(free_bytes, log->options.free_bytes_min) < SHORT_OF_SPACE_BYTES;
+}
+
+/* A pack frees more than it takes, so free_bytes_min does not apply to it. */
+bool pack_round_has_room(struct walrus_log *log, const struct block *block)
+{
+    uint64_t most = min_u64(block->disk_bytes, atomic_load(&block->end_place) + 2 * (uint64_t)BLOCK_ALIGNMENT);
+    return free_bytes_of(log) >= most - min_u64(most, ballast_offers(&log->room.ballast, BALLAST_FOR_PACK));
+}
+
+/* Lets room_make() see that the packer holds a block of a topic that was deleted or trimmed meanwhile. */
+static void note_held(struct walrus_log *log, struct walrus_topic *topic, uint64_t end_sequence)
+{
+    pthread_mutex_lock(&log->room.packing_lock);
+    log->room.packing_topic = topic;
+    log->room.packing_end_sequence = end_sequence;
+    pthread_mutex_unlock(&log->room.packing_lock);
 }
 
 /* ---- steps 1 and 2 ---- */
@@ -130,9 +144,12 @@ static enum walrus_code write_body(struct pack_round *round, struct pack_switch 
     struct walrus_log *log = round->log;
     struct pack_builder *builder = pack_encoder_builder(log->packer.encoder);
     struct block fields = describe_pack(made->plain, pack_builder_header(builder));
-    enum walrus_code code =
-        segment_set_allocate(&log->segments, SEGMENT_LANE_PACKS, fields.disk_bytes, log->options.free_bytes_min, true,
-                             &fields.segment, &fields.segment_offset, error);
+    struct ballast_draw draw = {&log->room.ballast, BALLAST_FOR_PACK, fields.disk_bytes, 0};
+    enum walrus_code code;
+    do
+        code = segment_set_allocate(&log->segments, SEGMENT_LANE_PACKS, fields.disk_bytes, 0, true, &fields.segment,
+                                    &fields.segment_offset, error);
+    while (ballast_retry(&draw, code == WALRUS_E_NO_SPACE));
     if (code != WALRUS_OK)
         return code;
     made->pack = block_create_pack(&fields, &log->frames, log->log_id);
@@ -150,11 +167,11 @@ static enum walrus_code write_body(struct pack_round *round, struct pack_switch 
     return WALRUS_OK;
 }
 
-enum walrus_code pack_round_add(struct pack_round *round, struct walrus_topic *topic, struct block *block,
-                                uint64_t end_sequence, struct walrus_error *error)
+static enum walrus_code add(struct pack_round *round, struct walrus_topic *topic, struct block *block,
+                            uint64_t end_sequence, struct walrus_error *error)
 {
     MUST(!block->pack && catalog_has(&round->log->catalog, FORMAT_PACKS));
-    round->is_short_of_space = usable_bytes(round->log) < SHORT_OF_SPACE_BYTES;
+    round->is_short_of_space = is_short_of_space(round->log);
     /*
      * The list and the caller have a reference each. So does a replica's image, which is replaced after packing. Any
      * other may be a point's, which would keep the space in use.
@@ -190,6 +207,17 @@ enum walrus_code pack_round_add(struct pack_round *round, struct walrus_topic *t
     round->count++;
     round->done_bytes += block->disk_bytes;
     return WALRUS_OK;
+}
+
+enum walrus_code pack_round_add(struct pack_round *round, struct walrus_topic *topic, struct block *block,
+                                uint64_t end_sequence, struct walrus_error *error)
+{
+    size_t count = round->count;
+    note_held(round->log, topic, end_sequence);
+    enum walrus_code code = add(round, topic, block, end_sequence, error);
+    if (round->count == count)
+        note_held(round->log, NULL, 0);
+    return code;
 }
 
 /* ---- steps 3 to 5 ---- */
@@ -230,6 +258,7 @@ static int commit(const struct pack_round *round)
 enum walrus_code pack_round_finish(struct pack_round *round, struct walrus_error *error)
 {
     int rc = commit(round);
+    note_held(round->log, NULL, 0);
     for (size_t i = 0; i < round->count; i++) {
         struct pack_switch *made = &round->switches[i];
         uint64_t saved_bytes = made->plain->disk_bytes - made->pack->disk_bytes;

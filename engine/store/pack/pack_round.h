@@ -46,8 +46,8 @@ enum walrus_code pack_round_prepare(struct pack_round *round, const struct block
 
 bool pack_round_is_full(const struct pack_round *round);
 
-/* Whether the disk has room for a pack of any size that the block can need. */
-bool pack_round_has_room(const struct walrus_log *log, const struct block *block);
+/* Whether the disk and the ballast have room for a pack of any size that the block can need. */
+bool pack_round_has_room(struct walrus_log *log, const struct block *block);
 
 /*
  * Steps 1 and 2 for a block that takes no more entries. The caller holds a reference to it. A block that cannot be

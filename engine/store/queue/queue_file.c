@@ -6,6 +6,8 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/file_header.h"
+#include "io/ballast.h"
+#include "store/files/must.h"
 #include "store/queue/queue_compact.h"
 
 /* Records overwrite zeros, so that their sync needs no journal commit of the file system. */
@@ -15,8 +17,6 @@
 #define REUSE_STEP_MIN_BYTES 1024U
 /* A compaction inside the file needs room for a copy. A crash can leave that copy, so there is room for another. */
 #define SPARE_COPIES 2U
-/* Space that is set aside gets this size only after its syncs, so that later opens need not repeat them. */
-#define DURABLE_SPARE_BYTES (QUEUE_ROOM_BYTES - QUEUE_RECORD_BYTES)
 #define PAGE_BYTES 4096U
 
 void queue_file_init(struct queue_file *file)
@@ -127,6 +127,17 @@ static int grow_locked(struct queue_file *file, uint64_t size)
     return rc;
 }
 
+/* For space that the file cannot do without. */
+static int grow_from_ballast_locked(struct queue_file *file, uint64_t size)
+{
+    struct ballast_draw draw = {file->io->ballast, BALLAST_FOR_CONSUMER, size - min_u64(size, file->size), 0};
+    int rc;
+    do
+        rc = grow_locked(file, size);
+    while (ballast_retry(&draw, io_lacks_room(rc)));
+    return rc;
+}
+
 /* Grows the file ahead of `bytes` more. */
 static int grow_ahead_locked(struct queue_file *file, uint64_t bytes)
 {
@@ -144,82 +155,40 @@ static int open_new(struct io *io, struct io_file **opened)
     return rc == 0 ? io->ops->open(io, QUEUE_FILE_NEW_NAME, IO_CREATE, opened) : rc;
 }
 
-static bool is_durable_spare(struct io_file *spare)
-{
-    uint64_t size = 0;
-    return spare->ops->size(spare, &size) == 0 && size == DURABLE_SPARE_BYTES;
-}
-
-static int make_spare_durable(struct queue_file *file, struct io_file *spare)
-{
-    int rc = sync_figures_note_error(file->figures, spare->ops->sync(spare));
-    if (rc == 0)
-        rc = sync_figures_note_error(file->figures, file->io->ops->sync_directory(file->io));
-    return rc == 0 ? spare->ops->truncate(spare, DURABLE_SPARE_BYTES) : rc;
-}
-
-/* A crash can leave a file's size without its space, so the zeros start at 0. True: the space is durable. */
-static bool set_aside_locked(struct queue_file *file, bool sync)
-{
-    struct io_file *spare = NULL;
-    if (open_new(file->io, &spare) != 0)
-        return false;
-    bool is_done = is_durable_spare(spare);
-    if (!is_done && queue_io_write_zeros(spare, 0, QUEUE_ROOM_BYTES) == 0 && sync)
-        is_done = make_spare_durable(file, spare) == 0;
-    spare->ops->close(spare);
-    return is_done;
-}
-
 static int sync_locked(struct queue_file *file)
 {
     return sync_point_wait(&file->sync, sync_point_note_write(&file->sync));
 }
 
-static bool grow_durably_locked(struct queue_file *file)
+/* A full XFS needs far more space for a new name than for the first records, so the first file gets its name early. */
+static void prepare_locked(struct queue_file *file)
 {
+    struct io_file *first = NULL;
     uint64_t old_size = file->size;
-    return grow_ahead_locked(file, 0) == 0 && (file->size == old_size || sync_locked(file) == 0);
-}
-
-static bool needs_room(const struct queue_file *file)
-{
-    return !file->is_replica && file->io && !atomic_load(&file->has_room);
+    if (!file->file && open_new(file->io, &first) == 0)
+        first->ops->close(first);
+    if (file->file && grow_ahead_locked(file, 0) == 0 && file->size != old_size)
+        (void)sync_locked(file);
 }
 
 void queue_file_keep_room(struct queue_file *file)
 {
-    if (!needs_room(file))
+    if (file->is_replica || !file->io || atomic_exchange(&file->expects_jobs, true))
         return;
     pthread_rwlock_rdlock(&file->replace_lock);
     pthread_mutex_lock(&file->lock);
-    atomic_store(&file->has_room, file->file ? grow_durably_locked(file) : set_aside_locked(file, true));
+    prepare_locked(file);
     pthread_mutex_unlock(&file->lock);
     pthread_rwlock_unlock(&file->replace_lock);
+    ballast_fill(file->io->ballast);
+    (void)sync_figures_note_error(file->figures, ballast_sync(file->io->ballast));
 }
 
 void queue_file_drop_room(struct queue_file *file)
 {
-    if (!file->is_replica && !file->file)
+    atomic_store(&file->expects_jobs, false);
+    if (!file->file)
         (void)file->io->ops->unlink(file->io, QUEUE_FILE_NEW_NAME);
-}
-
-void queue_file_note_log_growth(struct queue_file *file, uint64_t bytes)
-{
-    if (!needs_room(file))
-        return;
-    uint64_t before = atomic_fetch_add(&file->log_bytes, bytes);
-    if (before >= QUEUE_ROOM_LOG_BYTES || before + bytes < QUEUE_ROOM_LOG_BYTES)
-        return;
-    /* An append must not wait for a sync here. A thread that has these locks is making the file or its room. */
-    if (pthread_rwlock_tryrdlock(&file->replace_lock) != 0)
-        return;
-    if (pthread_mutex_trylock(&file->lock) == 0) {
-        if (!file->file)
-            atomic_store(&file->has_room, set_aside_locked(file, false));
-        pthread_mutex_unlock(&file->lock);
-    }
-    pthread_rwlock_unlock(&file->replace_lock);
 }
 
 /* ---- compaction; these need both locks ---- */
@@ -287,11 +256,12 @@ static int replace_locked(struct queue_file *file)
     if (rc != 0)
         return rc;
     rc = write_compact(file, fresh, &end, &joined_end, &size);
+    MUST(atomic_load(&file->moves) == 0);
     if (rc == 0)
         rc = io->ops->rename(io, QUEUE_FILE_NEW_NAME, QUEUE_FILE_NAME);
     if (rc != 0) {
         fresh->ops->close(fresh);
-        if (file->file) /* otherwise it is the space that was set aside */
+        if (file->file) /* otherwise its name is kept for the next try */
             (void)io->ops->unlink(io, QUEUE_FILE_NEW_NAME);
         return rc;
     }
@@ -328,6 +298,7 @@ static int reuse_locked(struct queue_file *file)
     if (rc != 0 && queue_io_write_zeros(file->file, old_end, copy.to_end) == 0)
         return rc;
     file->end = copy.to_end;
+    MUST(rc != 0 || FILE_HEADER_BYTES + bytes <= old_end); /* the second copy must not reach the first */
     if (rc == 0)
         rc = sync_locked(file);
     if (rc == 0)
@@ -378,20 +349,42 @@ static bool needs_reusing_locked(struct queue_file *file, uint64_t bytes)
     return is_full && is_due;
 }
 
+static int create_locked(struct queue_file *file)
+{
+    struct ballast_draw draw = {file->io->ballast, BALLAST_FOR_CONSUMER, PAGE_BYTES, 0};
+    int rc;
+    do
+        rc = replace_locked(file);
+    while (ballast_retry(&draw, !file->file && io_lacks_room(rc)));
+    return rc;
+}
+
+/* On a full disk: compacts the file in place, and grows it if that leaves too little room for the next compaction. */
+static void make_room_locked(struct queue_file *file, uint64_t bytes)
+{
+    if (file->end > FILE_HEADER_BYTES)
+        (void)reuse_locked(file);
+    uint64_t needed = (SPARE_COPIES + 1) * (file->end + bytes + reuse_step_locked(file));
+    (void)grow_from_ballast_locked(file, round_up(needed, PAGE_BYTES));
+    file->reuse_wait = reuse_step_locked(file);
+}
+
 /* Fails only if there is no file afterwards. */
 static int compact(struct queue_file *file, uint64_t bytes)
 {
+    int rc = 0;
     pthread_rwlock_wrlock(&file->replace_lock);
     pthread_mutex_lock(&file->lock);
-    int rc = needs_replacing_locked(file) ? replace_locked(file) : 0;
+    if (!file->file)
+        rc = create_locked(file);
+    else if (needs_replacing_locked(file))
+        rc = replace_locked(file);
     if (rc != 0)
         file->compact_at = file->end + QUEUE_COMPACT_MIN_BYTES; /* the old file still works */
     if (file->file) {
         rc = 0;
-        if (needs_reusing_locked(file, bytes)) {
-            (void)reuse_locked(file);
-            file->reuse_wait = reuse_step_locked(file);
-        }
+        if (needs_reusing_locked(file, bytes))
+            make_room_locked(file, bytes);
     }
     pthread_mutex_unlock(&file->lock);
     pthread_rwlock_unlock(&file->replace_lock);
@@ -444,8 +437,8 @@ static int append(struct queue_file *file, const struct queue_stream *stream, co
         return rc;
     *place = file->end;
     rc = sync_point_failed(&file->sync);
-    if (rc == 0)
-        rc = grow_locked(file, file->end + bytes);
+    if (rc == 0 && file->end + bytes > file->size)
+        rc = grow_from_ballast_locked(file, round_up(file->end + bytes, PAGE_BYTES));
     bool begun = rc == 0;
     if (begun) {
         file->end += bytes;

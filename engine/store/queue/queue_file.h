@@ -5,8 +5,8 @@
  * Records are appended. When most of the file is obsolete, the writer that notices replaces it with a compact one. The
  * file is created with the first record, so a log whose consumers acknowledge in order never has one.
  *
- * Consumers must be able to work on a full disk. So the file's first space is set aside early, the file grows ahead of
- * its records, and when it cannot grow it is compacted inside the space that it has.
+ * Consumers must be able to work on a full disk. The file grows ahead of its records. When it cannot, it is compacted
+ * inside the space that it has, and draws on the log's ballast only for records that a compaction keeps.
  *
  * A caller may hold a cursor's lock or a topic's append_lock. The file takes no lock but its own.
  */
@@ -28,9 +28,6 @@
 #define QUEUE_FILE_NEW_NAME "queue.state.new"
 #define QUEUE_COMPACT_MIN_BYTES 65536U
 #define QUEUE_COMPACT_FACTOR 3U
-#define QUEUE_ROOM_BYTES 49152U
-/* A log of this size gets the room before its first consumer, unless free_bytes_min keeps as much free. */
-#define QUEUE_ROOM_LOG_BYTES (UINT64_C(1) << 20)
 
 /* The records of one cursor in one epoch. Compaction drops records that belong to no stream. */
 struct queue_stream;
@@ -40,8 +37,7 @@ struct queue_file {
     uint64_t log_id;
     struct sync_figures *figures;
     bool is_replica;               /* its records are synced only when the log is closed */
-    atomic_bool has_room;          /* queue_file_keep_room() has nothing more to do */
-    _Atomic uint64_t log_bytes;    /* about the size of the log; counted only until there is room */
+    atomic_bool expects_jobs;      /* the log is used as a queue, so its ballast must cover records */
     pthread_rwlock_t replace_lock; /* shared from a write until its sync, exclusive to replace the file */
     struct io_file *file;          /* replace_lock; NULL until there is one */
     struct sync_point sync;
@@ -60,17 +56,11 @@ struct queue_file {
 void queue_file_init(struct queue_file *file);
 void queue_file_fini(struct queue_file *file);
 
-/* Sets space aside for the first records, if the disk has some. Call it when a log shows that it is used as a queue. */
+/* Call it when a log shows that it is used as a queue. It has the ballast cover the records to come, durably. */
 void queue_file_keep_room(struct queue_file *file);
 
-/* Frees the space that was set aside. For the close of a log that no longer needs it. */
+/* Takes that back, for the close of a log that is no longer used so. */
 void queue_file_drop_room(struct queue_file *file);
-
-/*
- * Call it before the log takes `bytes` more, so that a producer cannot fill the disk before the first worker comes. It
- * sets the space aside once, without a sync. The next queue_file_keep_room() makes it durable.
- */
-void queue_file_note_log_growth(struct queue_file *file, uint64_t bytes);
 
 /*
  * Keeps compactions away. A compaction drops the records that a slot has passed, so a backup must copy the slots and

@@ -8,6 +8,7 @@
 #include "format/cursor_slot.h"
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/read/seek.h"
 #include "store/topic/linger.h"
@@ -80,8 +81,9 @@ static void write_slot(struct walrus_log *log, struct head_move *move, uint64_t 
                        uint64_t *newest)
 {
     struct head *head = &move->topic->head;
+    MUST(sequence >= move->topic->first.sequence);
     if (!head->has_slot) {
-        move->code = cursor_file_take_slot(&log->cursors, SLOT_OF_HEAD, &head->slot, &head->generation, &move->error);
+        move->code = cursor_file_take_slot(&log->cursors, BALLAST_FOR_REMOVAL, &head->slot, &head->generation, &move->error);
         if (move->code != WALRUS_OK)
             return;
         head->has_slot = true;

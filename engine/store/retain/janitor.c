@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/files/idle_space.h"
+#include "store/consume/cursor_table.h"
 #include "store/consume/overdue.h"
 #include "store/retain/head.h"
 #include "store/consume/group_cursor.h"
@@ -67,6 +68,8 @@ static bool clear_blocks(struct janitor *janitor)
         uint64_t bytes, count = count_adjacent(blocks, &bytes);
         bool cleared = segment_set_release_run(&log->segments, blocks->segment, blocks->segment_offset, bytes, count);
         all = all && cleared;
+        if (cleared)
+            log_note_gain(log);
         if (cleared && !blocks->is_twin) {
             atomic_fetch_add(&log->freed_blocks, count);
             atomic_fetch_add(&log->freed_bytes, bytes);
@@ -93,8 +96,13 @@ static bool remove_files(struct janitor *janitor)
     bool due = janitor->files_due;
     janitor->files_due = false;
     pthread_mutex_unlock(&janitor->worker.lock);
-    if (!due || segment_set_remove_empty(&janitor->log->segments))
+    if (!due)
         return true;
+    bool all = segment_set_remove_empty(&janitor->log->segments);
+    if (all) {
+        log_note_gain(janitor->log);
+        return true;
+    }
     pthread_mutex_lock(&janitor->worker.lock);
     janitor->files_due = true;
     pthread_mutex_unlock(&janitor->worker.lock);
@@ -108,11 +116,19 @@ static bool clear(struct janitor *janitor)
     return remove_files(janitor) && all;
 }
 
+/* Whatever has filled the disk may be waiting for space, so the ballast takes its part at once. */
+static bool clear_and_fit(struct janitor *janitor)
+{
+    bool all = clear(janitor);
+    log_fit_ballast(janitor->log);
+    return all;
+}
+
 void janitor_clear(struct janitor *janitor)
 {
     pthread_mutex_lock(&janitor->round_lock);
     if (!janitor->paused)
-        (void)clear(janitor);
+        (void)clear_and_fit(janitor);
     pthread_mutex_unlock(&janitor->round_lock);
 }
 
@@ -244,6 +260,18 @@ static bool must_yield(struct janitor *janitor, uint64_t yield_from_ns)
     return due_ns <= clock_monotonic_ns();
 }
 
+/* A topic's last block can expire only after an empty one has taken its place, which may need a segment file too. */
+static bool decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold,
+                   struct head_move *move)
+{
+    struct ballast_draw draw = {&topic->log->room.ballast, BALLAST_FOR_CONSUMER, BLOCK_ALIGNMENT, 0};
+    bool moves;
+    do
+        moves = retention_decide(topic, now_ns, horizon_ns, hold, move);
+    while (ballast_retry(&draw, !moves && move->code == WALRUS_E_NO_SPACE));
+    return moves;
+}
+
 /*
  * Looks at some of the queued topics and moves their heads together. False: none was queued. A search for dead letters
  * can take long, so from the monotonic time `yield_from_ns` on, the other topics stay queued when the timer is due.
@@ -264,8 +292,7 @@ static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t ho
             topic_release(topic);
             break;
         }
-        if (retention_decide(topic, now_ns, max_u64(horizon_ns, undo_horizon_by_time(janitor->log, now_ns)), hold,
-                             &moves[count]))
+        if (decide(topic, now_ns, max_u64(horizon_ns, undo_horizon_by_time(janitor->log, now_ns)), hold, &moves[count]))
             count++;
         else
             finish(janitor, topic, moves[count].code != WALRUS_OK);
@@ -274,6 +301,8 @@ static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t ho
     }
     head_move_up(janitor->log, moves, count);
     for (size_t i = 0; i < count; i++) {
+        if (moves[i].code == WALRUS_OK)
+            log_note_gain(janitor->log);
         topic_acquire(moves[i].topic);
         finish(janitor, moves[i].topic, moves[i].code != WALRUS_OK);
     }
@@ -361,64 +390,89 @@ static void release_undo(struct janitor *janitor, uint64_t now_ns, uint64_t want
     look_at_queued(janitor, now_ns, horizon_ns);
 }
 
-static bool make_room_of_lingering(struct walrus_log *log, struct room_wanted *wanted, enum walrus_code *code,
-                                   struct walrus_error *error)
+/* ---- for a call that has found no room ---- */
+
+static void end_all_lingering(struct walrus_log *log)
 {
-    if (wanted->flags & WALRUS_NONBLOCK) {
-        *code = error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the disk is full; lingering entries must be freed first");
-        return false;
-    }
-    pthread_mutex_lock(&log->janitor.round_lock);
-    (void)topic_table_each(&log->names, end_lingering, NULL, NULL);
-    (void)clear(&log->janitor);
-    pthread_mutex_unlock(&log->janitor.round_lock);
-    wanted->ended_lingering = true;
-    return true;
+    if (atomic_load(&log->lingering_bytes) > 0)
+        (void)topic_table_each(&log->names, end_lingering, NULL, NULL);
 }
 
-bool janitor_make_room(struct walrus_log *log, struct room_wanted *wanted, enum walrus_code *code,
-                       struct walrus_error *error)
+void janitor_free_now(struct janitor *janitor, const struct janitor_errand *errand)
 {
-    struct janitor *janitor = &log->janitor;
-    bool over_quota = log_is_quota_error(error);
-    uint64_t bytes = max_u64(wanted->bytes, BLOCK_ALIGNMENT);
-    /* After a failed sync a second try would only hide the first error. */
-    if (log->is_replica || log->read_only_errno != 0 || atomic_load(&log->syncs.any_failed))
-        return false;
-    if (!over_quota && !wanted->ended_lingering && atomic_load(&log->lingering_bytes) > 0)
-        return make_room_of_lingering(log, wanted, code, error);
-    if (!log_undo_is_on(log))
-        return false;
-    if (wanted->flags & WALRUS_NONBLOCK) {
-        if (over_quota || log_undo_bytes(log) == 0)
-            return false;
-        pthread_mutex_lock(&janitor->worker.lock);
-        janitor->room_wanted = max_u64(janitor->room_wanted, bytes);
-        janitor_wake_locked(janitor);
-        pthread_mutex_unlock(&janitor->worker.lock);
-        *code = error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the disk is full; data kept for undo must be freed first");
-        return false;
-    }
+    struct walrus_log *log = janitor->log;
     pthread_mutex_lock(&janitor->round_lock);
-    look_at_queued(janitor, clock_realtime_ns(), 0);
-    /* Another thread may have made room since the last try. Free more only if nobody has. */
-    if (!over_quota && wanted->tried && wanted->releases == atomic_load(&log->undo.releases))
-        release_undo(janitor, clock_realtime_ns(), bytes, false);
-    if (!over_quota && atomic_load(&log->lingering_bytes) > 0) /* what undo has just given up */
-        (void)topic_table_each(&log->names, end_lingering, NULL, NULL);
-    (void)clear(janitor);
-    uint64_t releases = atomic_load(&log->undo.releases);
+    if (!janitor->paused) {
+        queue_all_if_due(janitor);
+        pthread_mutex_lock(&janitor->worker.lock);
+        queue_due_locked(janitor, clock_realtime_ns());
+        pthread_mutex_unlock(&janitor->worker.lock);
+        look_at_queued(janitor, clock_realtime_ns(), 0);
+        if (errand->undo_bytes > 0 && errand->releases == atomic_load(&log->undo.releases))
+            release_undo(janitor, clock_realtime_ns(), errand->undo_bytes, false);
+        if (errand->ends_lingering)
+            end_all_lingering(log);
+        (void)clear_and_fit(janitor);
+    }
     pthread_mutex_unlock(&janitor->round_lock);
-    /* The look above may have been the first to find blocks consumed, and only the next try can expire them. */
-    bool again = wanted->tried < 2 || releases != wanted->releases;
-    wanted->tried++;
-    wanted->releases = releases;
-    return again;
+}
+
+void janitor_ask_for_room(struct janitor *janitor, uint64_t kept_bytes)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->cursors_due = true;
+    janitor->room_wanted = max_u64(janitor->room_wanted, kept_bytes);
+    janitor_wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
+/* The queue is read first, because work leaves it only during a round. */
+bool janitor_is_freeing(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    bool has_blocks = janitor->blocks && !atomic_load(&janitor->log->segments.keeps_blocks);
+    bool has_topics = janitor->topics || janitor->all_due || janitor->cursors_due;
+    bool is_paused = janitor->paused;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    if (is_paused)
+        return false;
+    if (has_blocks || has_topics || pthread_mutex_trylock(&janitor->round_lock) != 0)
+        return true;
+    pthread_mutex_unlock(&janitor->round_lock);
+    return false;
+}
+
+/* For janitor_ask_for_room(). It takes the locks of cursors, so it comes before the round. */
+static void store_cursors_if_due(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    bool due = janitor->cursors_due;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    if (!due)
+        return;
+    cursors_store_progress(janitor->log);
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->cursors_due = false;
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
+/* Lingering entries go before anything that undo keeps, and the call then asks again if it needs more. */
+static void end_lingering_if_wanted(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    bool ends = janitor->room_wanted > 0 && atomic_load(&janitor->log->lingering_bytes) > 0;
+    if (ends)
+        janitor->room_wanted = 0;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    if (ends)
+        end_all_lingering(janitor->log);
 }
 
 void janitor_look(struct janitor *janitor, uint64_t now_ns)
 {
+    store_cursors_if_due(janitor);
     pthread_mutex_lock(&janitor->round_lock);
+    end_lingering_if_wanted(janitor);
     queue_all_if_due(janitor);
     pthread_mutex_lock(&janitor->worker.lock);
     queue_due_locked(janitor, now_ns);
@@ -440,7 +494,7 @@ static uint64_t wake_time_locked(const struct janitor *janitor)
 static bool is_due_locked(const struct janitor *janitor)
 {
     return janitor->blocks || janitor->files_due || janitor->all_due || janitor->topics || janitor->undo_due ||
-           janitor->room_wanted > 0 || wake_time_locked(janitor) <= clock_monotonic_ns();
+           janitor->cursors_due || janitor->room_wanted > 0 || wake_time_locked(janitor) <= clock_monotonic_ns();
 }
 
 static bool has_dates_locked(const struct janitor *janitor)
@@ -475,11 +529,12 @@ static void wait_for_work_locked(struct janitor *janitor)
 static bool work(struct janitor *janitor, uint64_t yield_from_ns)
 {
     uint64_t kept = log_undo_bytes(janitor->log);
+    end_lingering_if_wanted(janitor);
     queue_all_if_due(janitor);
     (void)look_at_topics(janitor, clock_realtime_ns(), 0, yield_from_ns);
     release_undo(janitor, clock_realtime_ns(), wanted_by_disk(janitor->log, kept), false);
     give_back_idle_space(janitor);
-    return clear(janitor);
+    return clear_and_fit(janitor);
 }
 
 /*
@@ -497,7 +552,7 @@ static bool may_rest(struct walrus_log *log)
 static void rest_locked(struct janitor *janitor)
 {
     uint64_t end_ns = clock_monotonic_ns() + REST_NS;
-    while (!janitor->worker.ending && janitor->room_wanted == 0 && clock_monotonic_ns() < end_ns)
+    while (!janitor->worker.ending && !janitor->cursors_due && clock_monotonic_ns() < end_ns)
         worker_thread_sleep_locked(&janitor->worker, end_ns);
 }
 
@@ -522,6 +577,7 @@ static void *run(void *argument)
         if (janitor->worker.ending)
             break;
         pthread_mutex_unlock(&janitor->worker.lock);
+        store_cursors_if_due(janitor);
         bool all = overdue_run_timer(janitor->log);
         /* A timer that has failed is due again at once, and may need the space that the round frees. */
         all = go_round(janitor, all ? clock_monotonic_ns() + TURN_NS : NO_YIELD, &freed_much) && all;

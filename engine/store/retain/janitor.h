@@ -33,23 +33,21 @@ void janitor_fini(struct janitor *janitor);
 /* Clears what was handed over, in the calling thread. */
 void janitor_clear(struct janitor *janitor);
 
-/* A call that failed for lack of space, over all its tries. Zero the fields that do not apply. */
-struct room_wanted {
-    uint64_t bytes;
-    unsigned flags; /* WALRUS_NONBLOCK */
-    /* private */
-    bool ended_lingering;
-    unsigned tried;
-    uint64_t releases; /* log_undo.releases before the last try */
+/* What janitor_free_now() frees beyond what retention no longer keeps. */
+struct janitor_errand {
+    bool ends_lingering;
+    uint64_t undo_bytes; /* of what undo keeps */
+    uint64_t releases;   /* if log_undo.releases differs, another thread has made room, and undo keeps all */
 };
 
-/*
- * Frees the entries that linger, or else some of what undo keeps, after a call failed with `error`, and returns whether
- * to try the call again. With WALRUS_NONBLOCK it leaves that to the thread and changes *code and `error` to
- * WALRUS_E_WOULD_BLOCK. The caller must hold no lock.
- */
-bool janitor_make_room(struct walrus_log *log, struct room_wanted *wanted, enum walrus_code *code,
-                       struct walrus_error *error);
+/* Does a round in the calling thread, which must hold no lock. */
+void janitor_free_now(struct janitor *janitor, const struct janitor_errand *errand);
+
+/* Has the thread store the cursors, and free up to `kept_bytes` of what lingers or what undo keeps. */
+void janitor_ask_for_room(struct janitor *janitor, uint64_t kept_bytes);
+
+/* Whether work that may free space is queued or under way. It does not wait. */
+bool janitor_is_freeing(struct janitor *janitor);
 
 /* Looks at all topics that are noted, or whose date has come by `now_ns` (of the clock of entries). For logs without
  * threads. */

@@ -5,6 +5,7 @@ store_sources += files(
   'letter_hold.c',
   'partition_hold.c',
   'retention.c',
+  'room.c',
   'undo.c',
   'unlinked.c',
 )

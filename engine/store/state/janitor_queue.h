@@ -28,6 +28,7 @@ struct janitor {
     bool undo_due;        /* an unlinked topic has expired */
     uint64_t timer_at_ns; /* monotonic: when to move overdue jobs (consume/overdue.h); UINT64_MAX: never */
     uint64_t room_wanted; /* bytes that an append needs, which could not wait for them */
+    bool cursors_due;     /* such an append has asked for the cursors to be stored */
     bool all_due;         /* all topics are to be looked at */
     struct block *blocks; /* to be cleared in this order: each names the next in next_gone */
     struct block **blocks_end;

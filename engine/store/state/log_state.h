@@ -10,6 +10,7 @@
 
 #include "base/error.h"
 #include "format/mark_record.h"
+#include "io/ballast.h"
 #include "io/io.h"
 #include "store/block/frame_cache.h"
 #include "store/files/catalog.h"
@@ -62,7 +63,7 @@ struct topic_table {
     /* lock */
     struct table_node *nodes; /* hash by whole name; "" is the root */
     struct table_node *ids;   /* hash of the topics by id; NULL until somebody looks an id up */
-    uint64_t topic_count;
+    _Atomic uint64_t topic_count; /* may be read without the lock */
     uint64_t namespace_count;      /* the root apart */
     struct walrus_topic *unlinked; /* restorable topics, oldest first (retain/unlinked.h) */
     uint64_t unlinked_count;
@@ -87,6 +88,19 @@ struct log_undo {
     _Atomic uint64_t held_bytes;     /* of unlinked topics that never expire */
     _Atomic uint64_t tight_until_ns; /* monotonic: see undo_disk_is_tight() */
     _Atomic uint64_t releases;       /* blocks and topics that were kept and have been freed */
+};
+
+/* What a full disk needs (retain/room.h). */
+struct log_room {
+    struct ballast ballast;
+    atomic_bool is_settled;  /* recovery has ended, so the ballast may grow */
+    atomic_bool cursors_lag; /* a cursor may have come further than its slot since cursors_store_progress() */
+    _Atomic uint64_t growth_bytes; /* of the newest block, which its topic may not have yet */
+    _Atomic uint64_t gains;  /* counts the events after which a refused call may find room */
+    pthread_mutex_t cursors_lock;       /* held over cursors_store_progress(); before all other locks */
+    pthread_mutex_t packing_lock;       /* guards the next two; no other lock is taken under it */
+    struct walrus_topic *packing_topic; /* of the block that the packer has taken last and still holds, or NULL */
+    uint64_t packing_end_sequence;      /* of that block */
 };
 
 /* What moves overdue jobs to their dead-letter topics (consume/overdue.h). */
@@ -114,6 +128,7 @@ struct walrus_log {
     struct walrus_options options; /* strings are not kept; sync and retention: as they were at the open */
     struct log_settings settings;
     struct log_undo undo;
+    struct log_room room;
     _Atomic int read_only_errno; /* why nothing can be changed (`io` is a frozen overlay then), or 0 */
     _Atomic bool awaits_change;  /* WALRUS_READ_UNTIL_CHANGED, and nothing was changed yet */
     pthread_mutex_t thaw_lock;   /* held to end that; before the janitor's and the marker's lock */
@@ -234,6 +249,17 @@ static inline void log_note_overdue(struct walrus_log *log, uint64_t from_ns)
         ;
     if (!log->is_replica)
         janitor_note_overdue(&log->janitor, from_ns);
+}
+
+static inline void log_fit_ballast(struct walrus_log *log)
+{
+    atomic_store(&log->room.growth_bytes, 0);
+    ballast_fit(&log->room.ballast);
+}
+
+static inline void log_note_gain(struct walrus_log *log)
+{
+    atomic_fetch_add(&log->room.gains, 1);
 }
 
 /* What undo keeps and could free. */

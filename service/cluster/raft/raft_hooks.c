@@ -2,6 +2,7 @@
 
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/space.h"
 #include "service/cluster/raft/laggards.h"
 #include "service/cluster/raft_log/raft_check.h"
 #include "service/cluster/raft_log/raft_files.h"
@@ -471,18 +472,32 @@ static void check_log(struct raft_node *node)
     RAFT_INVARIANT(node, raft->snapshot.installing || raft_commit_index(raft) <= last_index);
 }
 
+/*
+ * A snapshot closes the open segment, and a full disk has no room for another. So the node then fills the segments that
+ * it has, and the saver replaces the image by itself.
+ */
+static bool is_snapshot_due(struct raft_node *node, uint64_t now_ms)
+{
+    const struct space *space = &node->replica->space;
+    uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
+    if (unsaved_bytes == 0)
+        return false;
+    if (unsaved_bytes >= log_budget(node))
+        return true;
+    if (space_lacks_segment(node->replica) && unsaved_bytes < space->segment_bytes)
+        return false;
+    bool is_short = space->own_room_bytes < space->reserve_bytes;
+    return now_ms >= node->snapshot_ms + (is_short ? FULL_SNAPSHOT_INTERVAL_MS : SNAPSHOT_INTERVAL_MS);
+}
+
 void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
 {
-    uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
-    bool is_short = node->replica->space.own_room_bytes < node->replica->space.reserve_bytes;
     check_log(node);
     pass_own_snapshot(node);
     raft_receive_work(node);
     if (node->own_snapshot.taking || node->raft.snapshot.installing)
         return;
-    if (serve_scrub(node) || (unsaved_bytes > 0 && (unsaved_bytes >= log_budget(node) ||
-                                                    now_ms >= node->snapshot_ms + (is_short ? FULL_SNAPSHOT_INTERVAL_MS
-                                                                                            : SNAPSHOT_INTERVAL_MS))))
+    if (serve_scrub(node) || is_snapshot_due(node, now_ms))
         raft_set_snapshot_threshold(&node->raft, 1);
 }
 

@@ -18,8 +18,11 @@ static enum walrus_code refuse_overtaken(const struct replica *replica, struct w
 
 static enum walrus_code store(struct replica *replica, struct walrus_error *error)
 {
-    enum walrus_code code = replica_store_identity(replica, error);
-    return code == WALRUS_E_NO_SPACE && space_release_ballast(replica) ? replica_store_identity(replica, error) : code;
+    enum walrus_code code;
+    do
+        code = replica_store_identity(replica, error);
+    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
+    return code;
 }
 
 enum walrus_code generation_freeze(struct replica *replica, uint64_t number, struct walrus_error *error)

@@ -87,8 +87,8 @@ static struct image *fetch_from_any(struct healer *healer, struct fetch_order or
             fresh.least_index = order.state->index;
             code = fetch_image(replica, &fresh, &image, &error);
         }
-        if (code == WALRUS_E_NO_SPACE)
-            (void)space_release_ballast(replica);
+        while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica))
+            continue; /* a copy may need any amount */
         if (code == WALRUS_E_VERSION)
             replica_fail(replica, &error);
         else if (code != WALRUS_OK)

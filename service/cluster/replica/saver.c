@@ -1,6 +1,7 @@
 #include "service/cluster/replica/saver.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
@@ -14,9 +15,10 @@
 
 enum walrus_code saver_write(struct replica *replica, const struct image *image, struct walrus_error *error)
 {
-    enum walrus_code code = node_files_write_image(&replica->files, &image->bytes, error);
-    if (code == WALRUS_E_NO_SPACE && space_release_ballast(replica))
+    enum walrus_code code;
+    do
         code = node_files_write_image(&replica->files, &image->bytes, error);
+    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
     return code;
 }
 
@@ -93,17 +95,32 @@ struct packed_state saver_packed_state(struct replica *replica)
     return state;
 }
 
+static uint64_t block_bytes_of(struct service *service)
+{
+    struct walrus_compression_info info = {0};
+    points_use_log(service->points);
+    if (service->log != NULL)
+        walrus_compression_info(service->log, &info);
+    points_leave_log(service->points);
+    return info.space.disk_bytes;
+}
+
+/* The stored image also holds trimmed blocks. Raft's snapshots replace it, but they need space that may be lacking. */
+static void look_for_trims(struct saver *saver)
+{
+    const uint64_t bytes = block_bytes_of(saver->replica->service);
+    if (bytes < saver->peak_bytes && space_lacks_segment(saver->replica))
+        saver_owe(saver, 0);
+    saver->peak_bytes = MAX(saver->peak_bytes, bytes);
+}
+
 /*
  * The stored image holds the plain blocks of later packs, so only the next image frees them. A busy replica takes that
  * one anyway, so the saver waits as long for it, unless the blocks are more than the room that is left.
  */
-static void look_for_packs(struct saver *saver)
+static void look_for_packs(struct saver *saver, uint64_t now_ms)
 {
     struct replica *replica = saver->replica;
-    const uint64_t now_ms = monotonic_ms();
-    if (saver->is_owed || saver->is_running || now_ms < saver->looked_ms + LOOK_INTERVAL_MS)
-        return;
-    saver->looked_ms = now_ms;
     const struct packed_state packed = saver_packed_state(replica);
     if (packed.in_log == packed.in_image) {
         saver->packs_seen_ms = 0;
@@ -116,17 +133,28 @@ static void look_for_packs(struct saver *saver)
         saver_owe(saver, 0);
 }
 
+static void look_for_held_blocks(struct saver *saver)
+{
+    const uint64_t now_ms = monotonic_ms();
+    if (saver->is_owed || saver->is_running || now_ms < saver->looked_ms + LOOK_INTERVAL_MS)
+        return;
+    saver->looked_ms = now_ms;
+    look_for_trims(saver);
+    look_for_packs(saver, now_ms);
+}
+
 void saver_work(struct saver *saver)
 {
     struct walrus_error error;
     if (saver->is_running && saver->has_ended)
         saver_await(saver);
-    look_for_packs(saver);
+    look_for_held_blocks(saver);
     if (!saver->is_owed || saver->is_running || monotonic_ms() < saver->retry_at_ms)
         return;
     saver->is_owed = false;
     saver->has_ended = false;
     saver->packs_seen_ms = 0;
+    saver->peak_bytes = block_bytes_of(saver->replica->service);
     saver->is_running = machine_save(&saver->replica->machine, saver->owed_index, &saver->image, &error) == WALRUS_OK &&
                         replica_start_thread(&saver->thread, "walrus-snapshot", store, saver, &error) == WALRUS_OK;
     if (!saver->is_running) {

@@ -17,7 +17,8 @@ struct saver {
     bool is_owed;
     uint64_t owed_index;
     uint64_t retry_at_ms;
-    uint64_t looked_ms;     /* for new packs */
+    uint64_t looked_ms;     /* for blocks that only the stored image holds */
+    uint64_t peak_bytes;    /* of the log's blocks, in the looks since the last save */
     uint64_t packs_seen_ms; /* when it first found some that no image has; 0: there are none */
 };
 
@@ -33,7 +34,7 @@ struct packed_state saver_packed_state(struct replica *replica);
 /* Asks for an image of the present state, which is that at `index`. */
 void saver_owe(struct saver *saver, uint64_t index);
 
-/* Between two Raft entries: begins the save that is owed, if any. New packs make one owed after a while. */
+/* Between two Raft entries: begins the save that is owed, if any. New packs or a full disk can make one owed. */
 void saver_work(struct saver *saver);
 
 /* Waits for a save that has begun. */

@@ -16,11 +16,20 @@
 #define BALLAST_NAME "ballast"
 #define BALLAST_MAX (64 * MIB)
 #define BALLAST_PAUSE_MS 2000
+#define BALLAST_REPEAT_MS 250
+#define START_SEGMENTS 3
+/* btrfs frees only whole extents, and each allocation is one. */
+#define BALLAST_PIECE_BYTES (MIB / 4)
+/* A write of the Raft log that takes so long on a full disk is taken to wait for its segment. */
+#define UNSTORED_WAIT_MS 1000
 #define SMALL_DISK_BYTES (1024 * MIB)
 #define RAFT_LOG_SHARE 32
 #define PLACED_RAFT_LOG_SHARE 512 /* a node has up to about 16 replicas */
 /* With this much room no append needs a closer look. It is more than a node writes between two reports. */
 #define PLENTY_BYTES (512 * MIB)
+
+/* Guards the ballast files. Only one replica of a node has one. */
+static pthread_mutex_t ballast_mutex = PTHREAD_MUTEX_INITIALIZER;
 
 static uint64_t less(uint64_t a, uint64_t b)
 {
@@ -35,50 +44,145 @@ uint64_t space_measure(struct replica *replica)
     return replica->space.free_bytes;
 }
 
-/*
- * The free space that the Raft log needs: for its next segment, or for the shorter copy of one that replaces entries.
- * libraft waits for the first, so only the second must fit. Asking for both would hold up a follower that can go on.
- */
-static uint64_t raft_need_bytes(const struct space *space)
+static uint64_t segment_need_bytes(const struct space *space)
 {
     return space->segment_bytes + MIB;
 }
 
-bool space_allows_truncation(struct replica *replica)
+bool space_lacks_segment(const struct replica *replica)
 {
-    return space_measure(replica) >= raft_need_bytes(&replica->space);
+    return replica->space.free_bytes < segment_need_bytes(&replica->space);
 }
 
-/* False if there was none. A hard link would keep the space, so the file is emptied too, unless it is a stranger's. */
-static bool remove_ballast(struct replica *replica)
+/* ---- the ballast ---- */
+
+/* Returns -1 for a stranger's file, which may have been planted as a hard link. */
+static int open_ballast(const struct replica *replica, int flags, uint64_t *size)
 {
     struct stat file;
     struct stat folder;
     int folder_fd = replica->files.shard_fd;
-    int fd = openat(folder_fd, BALLAST_NAME, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
-    bool is_removed = unlinkat(folder_fd, BALLAST_NAME, 0) == 0;
-    if (fd >= 0 && fstat(fd, &file) == 0 && fstat(folder_fd, &folder) == 0 && file.st_uid == folder.st_uid)
-        (void)!ftruncate(fd, 0);
-    if (fd >= 0)
+    int fd = openat(folder_fd, BALLAST_NAME, flags | O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return -1;
+    if (fstat(fd, &file) != 0 || fstat(folder_fd, &folder) != 0 || (file.st_nlink > 1 && file.st_uid != folder.st_uid)) {
         close(fd);
-    if (is_removed)
-        (void)fsync(folder_fd); /* some file systems reuse the space only after that */
-    return is_removed;
+        return -1;
+    }
+    *size = (uint64_t)file.st_size;
+    return fd;
 }
 
-static void create_ballast(struct replica *replica)
+/* Releases at least `bytes`, or all that is left. False if that is nothing. */
+static bool shorten_locked(struct replica *replica, uint64_t bytes)
 {
-    /* A failure below deletes the file. */
-    INVARIANT(!replica->space.has_ballast && replica->space.ballast_bytes > 0);
-    int fd = openat(replica->files.shard_fd, BALLAST_NAME, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return;
-    replica->space.has_ballast = fallocate(fd, 0, 0, (off_t)replica->space.ballast_bytes) == 0;
-    if (!replica->space.has_ballast) {
+    uint64_t size = 0;
+    int fd = open_ballast(replica, 0, &size);
+    uint64_t left = less(size, bytes) / BALLAST_PIECE_BYTES * BALLAST_PIECE_BYTES;
+    bool is_shorter = size > 0 && ftruncate(fd, (off_t)left) == 0;
+    if (is_shorter)
+        (void)fsync(fd); /* some file systems reuse the space only after that */
+    if (fd >= 0)
+        close(fd);
+    replica->space.held_bytes = is_shorter ? left : 0;
+    if (replica->space.held_bytes == 0)
         (void)unlinkat(replica->files.shard_fd, BALLAST_NAME, 0);
-        replica->space.released_ms = monotonic_ms();
+    return is_shorter;
+}
+
+static bool release_locked(struct replica *replica, uint64_t bytes)
+{
+    struct space *space = &replica->space;
+    bool was_whole = space->held_bytes >= space->ballast_bytes;
+    space->released_ms = monotonic_ms();
+    if (!shorten_locked(replica, bytes))
+        return false;
+    if (was_whole)
+        say(SAY_WARN, "the disk is nearly full; this node now uses the space of its ballast file");
+    return true;
+}
+
+/* Brings the free space up to `bytes`, as far as the ballast reaches. */
+static void release_up_to(struct replica *replica, uint64_t bytes)
+{
+    pthread_mutex_lock(&ballast_mutex);
+    uint64_t missing = less(bytes, space_measure(replica));
+    if (missing > 0)
+        (void)release_locked(replica, missing);
+    pthread_mutex_unlock(&ballast_mutex);
+}
+
+bool space_release_ballast(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    pthread_mutex_lock(&ballast_mutex);
+    bool is_repeated = monotonic_ms() < space->released_ms + BALLAST_REPEAT_MS;
+    space->step_bytes = is_repeated ? MIN(2 * space->step_bytes, BALLAST_MAX) : 0;
+    space->step_bytes = MAX(space->step_bytes, BALLAST_PIECE_BYTES);
+    bool has_released = release_locked(replica, space->step_bytes);
+    pthread_mutex_unlock(&ballast_mutex);
+    return has_released;
+}
+
+static void fill_ballast(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    uint64_t size = 0;
+    pthread_mutex_lock(&ballast_mutex);
+    int fd = open_ballast(replica, O_CREAT, &size);
+    while (fd >= 0 && size < space->ballast_bytes) {
+        uint64_t piece = MIN(BALLAST_PIECE_BYTES, space->ballast_bytes - size);
+        if (fallocate(fd, 0, (off_t)size, (off_t)piece) != 0)
+            break;
+        size += piece;
     }
-    close(fd);
+    if (fd >= 0)
+        close(fd);
+    space->held_bytes = size;
+    if (size < space->ballast_bytes)
+        space->released_ms = monotonic_ms();
+    pthread_mutex_unlock(&ballast_mutex);
+}
+
+/*
+ * libraft writes a shorter copy of a segment, and may allocate its next segment meanwhile. It waits for the second, but
+ * a failure of the first stops the node.
+ */
+bool space_allows_truncation(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    uint64_t needed = space->segment_bytes + segment_need_bytes(space);
+    if (space_measure(replica) + space->held_bytes >= needed)
+        release_up_to(replica, needed);
+    return space_measure(replica) >= needed;
+}
+
+/*
+ * A copy of the ballast may be sparse or share its blocks, so a start makes a new one. On a full disk it keeps the old
+ * one, apart from what the first segments need.
+ */
+static void renew_ballast(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    uint64_t start_bytes = START_SEGMENTS * space->segment_bytes;
+    uint64_t size = 0;
+    int fd = open_ballast(replica, 0, &size);
+    if (fd >= 0)
+        close(fd);
+    space->held_bytes = size;
+    if (space->ballast_bytes > 0 && space_measure(replica) < start_bytes) {
+        release_up_to(replica, start_bytes);
+        /* The file may have had no blocks. */
+        while (space_measure(replica) < start_bytes && space_release_ballast(replica))
+            continue;
+        return;
+    }
+    pthread_mutex_lock(&ballast_mutex);
+    bool had_ballast = shorten_locked(replica, size);
+    pthread_mutex_unlock(&ballast_mutex);
+    if (had_ballast && space->ballast_bytes > 0 &&
+        space_measure(replica) >= space->ballast_bytes + 2 * space->segment_bytes)
+        fill_ballast(replica);
 }
 
 void space_init(struct replica *replica)
@@ -99,23 +203,10 @@ void space_init(struct replica *replica)
     space->ballast_bytes = space->ballast_bytes < BALLAST_MAX ? space->ballast_bytes : BALLAST_MAX;
     if (is_placed && replica->id != 0) /* the directory's ballast serves all shards */
         space->ballast_bytes = 0;
-    /* A copy of the ballast may be sparse or share its blocks, so every start makes a new one. */
-    if (space_measure(replica) < 3 * space->segment_bytes)
-        (void)space_release_ballast(replica);
-    else if (remove_ballast(replica) && space->ballast_bytes > 0 &&
-             space_measure(replica) >= space->ballast_bytes + 2 * space->segment_bytes)
-        create_ballast(replica);
+    renew_ballast(replica);
 }
 
-bool space_release_ballast(struct replica *replica)
-{
-    replica->space.released_ms = monotonic_ms();
-    replica->space.has_ballast = false;
-    if (!remove_ballast(replica))
-        return false;
-    say(SAY_WARN, "the disk is nearly full; this node now uses the space of its ballast file");
-    return true;
-}
+/* ---- the room for appends ---- */
 
 /* The Raft logs of the node's other replicas may grow too. Their open segments have their space already. */
 static uint64_t reserve_of_siblings(const struct replica *replica)
@@ -152,7 +243,7 @@ static uint64_t update_room(struct replica *replica, uint64_t free_bytes)
     unsigned count = 0;
     pthread_mutex_lock(&replica->mutex);
     uint64_t kept = space->reserve_bytes + reserve_of_siblings(replica) +
-                    (space->has_ballast ? 0 : space->ballast_bytes) +
+                    less(space->ballast_bytes, space->held_bytes) +
                     (replica->image != NULL ? 2 * replica->image->bytes.length : 0);
     uint64_t own = less(free_bytes, kept);
     for (unsigned i = 0; i < roster->count; i++) {
@@ -180,7 +271,7 @@ static void check_starving(struct replica *replica, uint64_t free_bytes, uint64_
     struct space *space = &replica->space;
     pthread_mutex_lock(&replica->mutex);
     const struct report *leader = replica_report_locked(replica, replica->view.leader);
-    bool is_stuck = !space->has_ballast && free_bytes < raft_need_bytes(space) && leader->answers &&
+    bool is_stuck = space->held_bytes == 0 && free_bytes < segment_need_bytes(space) && leader->answers &&
                     leader->last_index > space->seen_index && replica->view.commit_index == space->seen_index;
     space->seen_index = replica->view.commit_index;
     pthread_mutex_unlock(&replica->mutex);
@@ -195,24 +286,35 @@ static void check_starving(struct replica *replica, uint64_t free_bytes, uint64_
         replica->repair_pending = true;
 }
 
+/* libraft keeps segments ready, so a full disk alone is no reason to release anything. */
+static bool raft_log_waits(struct replica *replica, uint64_t now_ms)
+{
+    struct space *space = &replica->space;
+    uint64_t mark = replica->state.progress.marks[PROGRESS_RAFT_LOG];
+    if (mark == 0 || mark != space->unstored_mark)
+        space->unstored_ms = now_ms;
+    space->unstored_mark = mark;
+    return now_ms >= MAX(space->unstored_ms, space->released_ms) + UNSTORED_WAIT_MS;
+}
+
 enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uint64_t now_ms)
 {
     struct space *space = &replica->space;
     (void)update_room(replica, free_bytes);
     check_starving(replica, free_bytes, now_ms);
-    if (space->has_ballast)
-        return free_bytes < raft_need_bytes(space) ? BALLAST_RELEASE : BALLAST_KEEP;
+    if (raft_log_waits(replica, now_ms) && free_bytes < segment_need_bytes(space) && space->held_bytes > 0)
+        return BALLAST_RELEASE;
     bool can_spare = space->own_room_bytes > 0 && !replica->is_full && replica_is_loaded(replica) &&
                      replica->fetch_total_bytes == 0 && now_ms >= space->released_ms + BALLAST_PAUSE_MS;
-    return space->ballast_bytes > 0 && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
+    return space->held_bytes < space->ballast_bytes && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
 }
 
 void space_change_ballast(struct replica *replica, enum ballast_action action)
 {
     if (action == BALLAST_RELEASE)
-        (void)space_release_ballast(replica);
+        release_up_to(replica, segment_need_bytes(&replica->space));
     else if (action == BALLAST_CREATE)
-        create_ballast(replica);
+        fill_ballast(replica);
 }
 
 void space_check(struct replica *replica)

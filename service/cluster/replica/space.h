@@ -3,7 +3,8 @@
  *
  * A committed append must be applied, so the node that is asked refuses it first, unless that node and a majority have
  * room beyond a reserve. The reserve is for the Raft log, images and cursors, so that consuming, trimming and deleting
- * go on. Another program can take the reserve too. The node then deletes its ballast, a file that only holds space.
+ * go on. Another program can take the reserve too. The node then draws on its ballast, a file that only holds space.
+ * That program may go on writing, so the ballast releases only what a waiting write needs.
  */
 #ifndef WALRUS_REPLICA_SPACE_H
 #define WALRUS_REPLICA_SPACE_H
@@ -18,7 +19,7 @@ enum ballast_action { BALLAST_KEEP, BALLAST_CREATE, BALLAST_RELEASE };
 /* The free bytes of the disk. */
 uint64_t space_measure(struct replica *replica);
 
-/* Whether libraft has room to replace entries now. If not, the monitor frees the ballast or reports the full disk. */
+/* Whether libraft has room to replace entries now. The ballast makes that room if it can. */
 bool space_allows_truncation(struct replica *replica);
 
 /* Updates the room that appends may use, and decides on the ballast. */
@@ -28,7 +29,13 @@ void space_change_ballast(struct replica *replica, enum ballast_action action);
 /* These three in turn, for the start and then for the monitor's file keeper. */
 void space_check(struct replica *replica);
 
-/* Returns false if there was none. Thread-safe. */
+/* Whether the disk lacks the room for the Raft log's next segment, as last measured. */
+bool space_lacks_segment(const struct replica *replica);
+
+/*
+ * For a write that has failed for lack of space, and is tried again at once. Each call in quick succession releases
+ * twice as much. Returns false if nothing is left. Thread-safe.
+ */
 bool space_release_ballast(struct replica *replica);
 
 /* For replicated_config.check_space. */

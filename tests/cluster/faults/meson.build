@@ -23,6 +23,7 @@ foreach each : [
   ['setting_up.py', 'founding', ['Founding'], 'programs'],
   ['surroundings.py', 'looking', ['Looking'], 'programs'],
   ['surroundings.py', 'space', ['Space'], 'programs'],
+  ['full_node.py', 'full node', [], 'plain'],
   ['surroundings.py', 'outages', ['Outages'], 'plain'],
   ['surroundings.py', 'clocks', ['Clocks'], 'plain'],
   ['surroundings.py', 'all clocks', ['AllClocks'], 'plain'],

@@ -75,6 +75,8 @@ static void a_snapshot_frees_space_in_time(void **state)
     assert_true(wants_snapshot_after(60000));
     replica->space.reserve_bytes = 1;
     assert_true(wants_snapshot_after(1000));
+    replica->space.free_bytes = 0; /* it would close the open segment */
+    assert_false(wants_snapshot_after(60000));
     node->log_bytes = replica->config.raft_log_bytes;
     assert_true(wants_snapshot_after(0));
 }

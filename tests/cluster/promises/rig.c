@@ -143,6 +143,7 @@ int rig_set_up(void **state)
     replica->outbox = outbox_create(&(struct outbox_config){0});
     replica->state.copy = COPY_SERVING;
     replica->space.segment_bytes = 65536;
+    replica->space.free_bytes = UINT64_MAX;
     rig_set_members("123");
     assert_int_equal(node_files_open(&replica->files, rig.dir, 1, rig.dir, NULL), WALRUS_OK);
     /* libraft's synchronous writes cost nothing in memory. */

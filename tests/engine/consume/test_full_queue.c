@@ -14,6 +14,13 @@ static void fill_disk(struct temp_log *temp)
     temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
 }
 
+/* As if earlier writes had used the ballast up. */
+static void fill_disk_without_ballast(struct temp_log *temp)
+{
+    file_remove(temp, BALLAST_NAME);
+    fill_disk(temp);
+}
+
 struct cuts {
     struct temp_log *temp;
     uint64_t acknowledged_end;
@@ -170,8 +177,7 @@ static void a_point_writes_what_an_earlier_one_had_no_space_for(void **state)
     struct walrus_cursor *worker = open_cursor(jobs.topic, &lazy);
     take_expect(worker, 3, 0, 0, 3);
     acknowledge(worker, 0, 2);
-    file_remove(temp, QUEUE_FILE_NEW_NAME);
-    fill_disk(temp);
+    fill_disk_without_ballast(temp);
     make_point(temp);
     temp_limit_disk(temp, 0);
     make_point(temp);
@@ -369,14 +375,14 @@ static void a_log_that_was_only_read_thaws_on_a_full_disk(void **state)
     close_jobs(temp, jobs);
     temp->options.access = WALRUS_READ_UNTIL_CHANGED;
     for (int is_full = 1; is_full >= 0; is_full--) {
-        if (file_exists(temp, QUEUE_FILE_NEW_NAME))
-            file_remove(temp, QUEUE_FILE_NEW_NAME);
+        if (file_exists(temp, BALLAST_NAME))
+            file_remove(temp, BALLAST_NAME);
         temp_limit_disk(temp, is_full ? memory_disk_used_bytes(temp->disk) : 0);
         jobs = open_jobs(temp, 0);
         OK(walrus_cursor_set(jobs.cursor, 2, &failure));
         close_jobs(temp, jobs);
     }
-    assert_true(file_size(temp, QUEUE_FILE_NEW_NAME) > 0);
+    assert_true(file_size(temp, BALLAST_NAME) > 0);
 }
 
 static void an_export_refuses_jobs_that_were_not_loaded(void **state)
@@ -430,8 +436,9 @@ static void a_move_without_space_for_its_jobs_changes_nothing(void **state)
     OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
     append_later(jobs.topic, LATER, true);
     append_keyed(jobs.topic, 10, END - FIRST);
-    fill_disk(temp);
-    for (uint64_t job = 1; job < FIRST; job += 2) {
+    finish_jobs(jobs, 1, 2, 1);
+    fill_disk_without_ballast(temp);
+    for (uint64_t job = 3; job < FIRST; job += 2) {
         take_expect(jobs.cursor, 1, 0, job, 1);
         acknowledge(jobs.cursor, job, 1);
     }
@@ -490,11 +497,11 @@ static void the_room_survives_a_power_cut(void **state)
 
 static void a_part_of_the_room_is_enough(void **state)
 {
-    enum { JOBS = 300 };
+    enum { JOBS = 300, REMOVAL_BYTES = 36 << 10 }; /* consumers leave so much of the ballast to trims */
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, JOBS);
     OK(walrus_sync(temp->log, &failure));
-    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + 8192);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + REMOVAL_BYTES + 8192);
     for (uint64_t job = 1; job < JOBS; job++)
         OK(cancel(jobs, job));
     close_jobs(temp, jobs);
@@ -505,7 +512,7 @@ static void a_producer_leaves_the_room_for_workers_that_come_later(void **state)
     static const char payload[4000];
     struct temp_log *temp = *state;
     close_jobs(temp, open_jobs(temp, 1));
-    assert_false(file_exists(temp, QUEUE_FILE_NEW_NAME));
+    assert_false(file_exists(temp, BALLAST_NAME));
     temp_limit_disk(temp, 2 << 20);
     enum walrus_code code = WALRUS_OK;
     while (code == WALRUS_OK) {
@@ -599,7 +606,7 @@ static void a_close_restores_the_delays_after_a_new_time_has_failed(void **state
     file->size = file->end + (uint64_t)1100 * QUEUE_RECORD_BYTES;
     file->compact_at = file->reuse_wait = UINT64_MAX / 2;
     assert_int_equal(file->file->ops->allocate(file->file, 0, file->size), 0);
-    fill_disk(temp);
+    fill_disk_without_ballast(temp);
     FAILS(WALRUS_E_NO_SPACE, walrus_cursor_reschedule(jobs.cursor, runs, LATER, 0, NULL, &failure));
     temp_limit_disk(temp, 0);
     jobs = reopen(temp, jobs);

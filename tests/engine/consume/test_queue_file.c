@@ -209,7 +209,7 @@ static void a_full_disk_can_be_drained(void **state)
     NEEDS_FAULTS(temp);
     struct jobs jobs = open_jobs(temp, 7);
     OK(walrus_cursor_set(jobs.cursor, 0, &failure));
-    file_remove(temp, QUEUE_FILE_NEW_NAME); /* the disk had no space to set aside */
+    file_remove(temp, BALLAST_NAME); /* the disk had no space to set aside */
     temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
     make_gaps(jobs);
     take_job(jobs.cursor, &no_settings, 6, 1);

@@ -383,7 +383,7 @@ static void newer_versions_are_refused(void **state)
     image_take(temp, &image);
     static const size_t places[] = {8, 16, 19}; /* version, incompatible features */
     for (size_t i = 0; i < image.count; i++) {
-        if (strcmp(image.names[i], "queue.state.new") == 0) /* it only holds space */
+        if (strcmp(image.names[i], "queue.state.new") == 0 || strcmp(image.names[i], ".ballast") == 0) /* no content */
             continue;
         for (size_t j = 0; j < 3; j++) {
             uint8_t header[64];

@@ -11,10 +11,5 @@ on_backends += {
 on_memory += {
   'split_crash': files('test_split_crash.c'),
   'undo_crash': files('test_undo_crash.c'),
+  'way_out': files('test_way_out.c'),
 }
-known_bugs += {'an append right after consuming finds no room': {
-  'command': executable('test_room_after_consuming', 'test_room_after_consuming.c', include_directories: test_includes,
-    link_with: temp_log, dependencies: [walrus_dep, cmocka]),
-  'env': {'WALRUS_TEST_BACKEND': 'memory'},
-  'shows': 'right after consuming gives .*(NO_SPACE|no.space)',
-}}

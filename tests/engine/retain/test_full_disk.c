@@ -7,6 +7,8 @@
 #include "consuming.h"
 #include "grouping.h"
 
+#include "store/state/log_state.h"
+
 #define ENTRY_BYTES 999u
 #define MANY 200u
 
@@ -69,10 +71,10 @@ static void a_topic_can_be_trimmed(void **state)
     temp_log_close(temp);
 }
 
-/* A new cursor takes the first space that becomes free for the queue file. */
-static uint64_t bytes_without_queue_room(struct temp_log *temp)
+/* The ballast takes the first space that becomes free. */
+static uint64_t bytes_without_ballast(struct temp_log *temp)
 {
-    return log_disk_bytes(temp) - (file_exists(temp, "queue.state.new") ? file_size(temp, "queue.state.new") : 0);
+    return log_disk_bytes(temp) - (file_exists(temp, ".ballast") ? file_size(temp, ".ballast") : 0);
 }
 
 static void consuming_gives_space_back(void **state)
@@ -85,9 +87,9 @@ static void consuming_gives_space_back(void **state)
         name_of(i, name);
         struct walrus_topic *topic = line_topic(temp, name);
         struct walrus_cursor *cursor = open_cursor(topic, NULL);
-        uint64_t before = bytes_without_queue_room(temp);
+        uint64_t before = bytes_without_ballast(temp);
         read_expect(cursor, 0, 30);
-        EVENTUALLY(bytes_without_queue_room(temp) < before);
+        EVENTUALLY(bytes_without_ballast(temp) < before);
         close_cursor(cursor);
         walrus_topic_close(topic);
     }
@@ -115,7 +117,7 @@ static void topics_can_be_deleted(void **state)
     temp_log_close(temp);
 }
 
-/* What makes names takes none of the room that deletions need; nor do settings. */
+/* What makes names takes nothing of the ballast, and settings leave the share that deletions need. */
 static void names_leave_room_for_deletions(void **state)
 {
     struct temp_log *temp = *state;
@@ -153,6 +155,9 @@ static void cursors_leave_slots_for_heads(void **state)
         snprintf(name, sizeof(name), "g%zu", i);
         create_group(temp, name);
     }
+    /* As if earlier writes had used the consumers' share of the ballast. */
+    struct ballast *ballast = &temp->log->room.ballast;
+    file_truncate(temp, BALLAST_NAME, ballast->held_bytes - ballast_offers(ballast, BALLAST_FOR_CONSUMER));
     fill(temp);
     struct walrus_topic *topic = line_topic(temp, "topic0"), *other = line_topic(temp, "topic1");
     enum walrus_code code = WALRUS_OK;

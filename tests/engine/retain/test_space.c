@@ -1,4 +1,4 @@
-/* test_space.c - a log gives back the disk space that holds no entries: reserved space, filled holes, the queue's room.
+/* test_space.c - a log gives back the disk space that holds no entries: reserved space, filled holes, the ballast.
  */
 #include "temp_log.h"
 
@@ -190,7 +190,7 @@ static void a_reader_frees_filled_holes_only_with_its_first_change(void **state)
     assert_unchanged(temp, before);
 }
 
-/* ---- the queue's room ---- */
+/* ---- the ballast ---- */
 
 static void a_small_log_keeps_the_room_only_for_consumers(void **state)
 {
@@ -201,7 +201,7 @@ static void a_small_log_keeps_the_room_only_for_consumers(void **state)
 
         append_keyed(topic, ENTRY_BYTES, ENTRIES);
         close_all(temp, topic);
-        assert_true(file_exists(temp, QUEUE_FILE_NEW_NAME));
+        assert_true(file_exists(temp, BALLAST_NAME));
         topic = open_with_idle_time(temp, HOUR_NS);
         if (has_consumer) {
             struct walrus_cursor *cursor = NULL;
@@ -212,9 +212,9 @@ static void a_small_log_keeps_the_room_only_for_consumers(void **state)
         }
         OK(walrus_topic_trim(topic, info_of(topic).next_sequence - 1, &failure));
         close_all(temp, topic);
-        assert_int_equal(file_exists(temp, QUEUE_FILE_NEW_NAME), has_consumer);
+        assert_int_equal(file_exists(temp, BALLAST_NAME), has_consumer);
         temp_log_open(temp);
-        assert_int_equal(file_exists(temp, QUEUE_FILE_NEW_NAME), has_consumer);
+        assert_int_equal(file_exists(temp, BALLAST_NAME), has_consumer);
         temp_log_close(temp);
     }
 }
@@ -234,9 +234,9 @@ static bool keeps_room_after_packing(struct temp_log *temp, const struct walrus_
                                           &metadata, 1, 0, NULL, &failure));
     while (!packing.complete)
         OK(walrus_compress_step(temp->log, NULL, &packing, &failure));
-    assert_true(file_exists(temp, QUEUE_FILE_NEW_NAME));
+    assert_true(file_exists(temp, BALLAST_NAME));
     close_all(temp, topic);
-    return file_exists(temp, QUEUE_FILE_NEW_NAME);
+    return file_exists(temp, BALLAST_NAME);
 }
 
 static const struct walrus_field producer_time = {.kind = WALRUS_FIELD_PRODUCER_TIME, .time_ns = 1};

@@ -73,10 +73,7 @@ assert content() == wanted
 with open(sys.argv[1] + '.wanted', 'wb') as out:
     out.write(wanted)
 PY
-# What a shell sees. The packer waits in this step, because rm_while_packing.sh shows a known bug of rm beside it.
-cd / && stop
-start -o compress_delay=1d
-cd "$MNT" || exit 99
+# What a shell sees.
 cat "$WORK/much" >>second 2>"$WORK/message" && fail "cat onto a full disk succeeded"
 grep -q "No space left" "$WORK/message" || fail "cat: $(cat "$WORK/message")"
 # And what the mount remembers of it, while the disk is still full.

@@ -3,6 +3,7 @@ mount_tests += {
   'batch': [files('batch.sh'), ['programs', 'threads']],
   'damage': [files('damage.sh'), 'programs'],
   'figures': [files('figures.sh'), 'programs'],
+  'full btrfs': [files('full_btrfs.sh'), ['programs', 'extra']],
   'full_disk': [files('full_disk.sh'), 'programs'],
   'harmless': [files('harmless.sh'), 'programs'],
   'imfile': [files('imfile.sh'), ['programs', 'threads', 'extra']],
@@ -28,10 +29,6 @@ endforeach
 if get_option('b_sanitize') == 'none'
   slow_zstd = shared_library('slow_zstd', 'slow_zstd.c',
     dependencies: [dependency('libzstd'), meson.get_compiler('c').find_library('dl', required: false)])
-  known_bugs += {'rm on a full disk frees nothing while the topic is being packed': {
-    'command': [bash.full_path(), files('rm_while_packing.sh')],
-    'shows': 'the space of a deleted topic is not available',
-    'env': {'WALRUSFS': walrusfs.full_path(), 'SLOW_ZSTD_LIBRARY': slow_zstd.full_path()},
-    'depends': [walrusfs, slow_zstd],
-  }}
+  test('mount rm while packing', bash, args: files('rm_while_packing.sh'), depends: [walrusfs, slow_zstd],
+    env: {'WALRUSFS': walrusfs.full_path(), 'SLOW_ZSTD_LIBRARY': slow_zstd.full_path()}, suite: ['plain', 'extra'], timeout: 120)
 endif

@@ -8,7 +8,7 @@
 #include <unistd.h>
 #include <zstd.h>
 
-#define DELAY_SECONDS 60
+#define DELAY_SECONDS 5
 
 size_t ZSTD_compressCCtx(ZSTD_CCtx *cctx, void *dst, size_t dstCapacity, const void *src, size_t srcSize,
                          int compressionLevel)

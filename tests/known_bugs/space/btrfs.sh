@@ -16,27 +16,6 @@ mount_btrfs() {
     trap 'umount -l "$DISK"; cleanup' EXIT
 }
 
-full_disk() {
-    local size
-    mount_btrfs 128M
-    start
-    seq 9 >>"$MNT/jobs"
-    expect "the first job" 1 "$("$WALRUS" -D "$MNT" consume -n 1 jobs)"
-    # Packing cannot shrink these bytes, so it frees no space in the meantime.
-    python3 -c 'import random, sys; sys.stdout.buffer.write(random.Random(1).randbytes(4 << 20))' |
-        tr '\n' ' ' >>"$MNT/noise" || exit 99
-    sync "$MNT/noise" && touch "$DISK/filler" && [ "$FAILURES" = 0 ] || exit 99
-    for size in 1M 4K 4K 4K; do
-        dd if=/dev/zero bs="$size" status=none >>"$DISK/filler" 2>/dev/null
-        sync -f "$DISK"
-    done
-    expect "the next job on the full disk" 2 "$("$WALRUS" -D "$MNT" consume -n 1 jobs 2>&1)"
-    "$WALRUS" -D "$MNT" trim noise end
-    expect "exit code of a trim on the full disk" 0 $?
-    rm "$DISK/filler"
-    sync -f "$DISK"
-}
-
 # btrfs frees extents only with the commit after their last use.
 used_mib() {
     btrfs -q filesystem sync "$DISK" && btrfs -q filesystem sync "$DISK" && df -m --output=used "$DISK" | tail -n 1

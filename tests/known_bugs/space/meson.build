@@ -1,13 +1,5 @@
 # Engine tests: the program, the backend, its wrapped functions, and for each bug its case and its message.
 foreach each : [
-  ['way_out', 'memory', [], {
-    'a waiting consumer keeps the disk full':
-      ['a_waiting_consumer_does_not_keep_the_disk_full', 'came back only when the consumer had left'],
-    'a log at free_bytes_min cannot be packed': ['a_log_at_free_bytes_min_packs_its_way_out', 'packing cannot make room'],
-    'a log on a full disk cannot be packed': ['a_log_on_a_full_disk_packs_its_way_out', 'packing cannot make room'],
-    'a restart on a full disk repeats acknowledged jobs':
-      ['a_restart_on_a_full_disk_repeats_no_acknowledged_job', 'was acknowledged, and is delivered again'],
-  }],
   ['quiet_topics', 'memory', ['clock_gettime'], {
     'a line every ten minutes takes too much disk': ['a_line_every_ten_minutes_stays_small', 'the topic is too large'],
     'a line each minute takes too much disk': ['a_line_each_minute_stays_small', 'the topic is too large'],
@@ -48,24 +40,8 @@ foreach name, bug : {
 endforeach
 
 foreach name, bug : {
-  'a full btrfs refuses consuming and trimming': ['full_disk', 'the next job on the full disk: .*(full|space)'],
   'btrfs keeps the space that packing has freed': ['packing_shows_in_df', 'btrfs still holds [0-9]+ MiB more'],
 }
   known_bugs += {name: {'command': [bash.full_path(), files('btrfs.sh'), bug[0]], 'shows': bug[1], 'depends': [walrus_tool, walrusfs],
     'suite': 'extra', 'timeout': 240}}
 endforeach
-
-known_bugs += {
-  'a nearly full node exits while it shortens its Raft log': {
-    'command': executable('test_truncation', 'test_truncation.c', '../../cluster/scripted_node.c', '../../cluster/scripted_pool.c',
-      link_args: ['-Wl,--wrap=applier_save', '-Wl,--wrap=applier_backlog_bytes'], dependencies: [service_dep, cmocka]),
-    'shows': 'the node has stopped instead of waiting for space',
-  },
-  'a trim on a full node never gives its space back': {
-    'command': [python.full_path(), '-B', files('full_node.py')],
-    'shows': 'gave up waiting until the space comes back',
-    'depends': [walrus_tool, walrusfs],
-    'suite': 'slow',
-    'timeout': 300,
-  },
-}

@@ -31,7 +31,7 @@ static int set_up(void **state)
     replica->space.segment_bytes = SEGMENT_BYTES;
     replica->space.reserve_bytes = RESERVE_BYTES;
     replica->space.ballast_bytes = BALLAST_BYTES;
-    replica->space.has_ballast = true;
+    replica->space.held_bytes = BALLAST_BYTES;
     disk_bytes = 100000 * MIB;
     free_bytes = RESERVE_BYTES + 100 * MIB;
     set_voters(3);
@@ -57,7 +57,7 @@ static void an_append_leaves_all_reserves_alone(void **state)
     static const _Atomic unsigned replica_count = 3;
     (void)state;
     assert_room_mib(100);
-    replica->space.has_ballast = false;
+    replica->space.held_bytes = 0;
     assert_room_mib(90);
     replica->config.order.replica_count = &replica_count;
     replica->config.raft_log_bytes = 3 * MIB;
@@ -96,21 +96,59 @@ static void a_disk_that_has_filled_since_the_last_look_is_noticed(void **state)
     OK(space_admit(replica, 1, &error));
 }
 
+static uint64_t ballast_size(void)
+{
+    struct stat file = {0};
+    (void)stat(path_of(".shard-1/ballast"), &file);
+    return (uint64_t)file.st_size;
+}
+
+/* Whatever has filled the disk would take space that is released early. */
 static void the_ballast_goes_when_the_raft_log_needs_its_space(void **state)
 {
     (void)state;
-    assert_int_equal(space_step(replica, 2 * SEGMENT_BYTES, LATE_MS), BALLAST_KEEP);
+    space_change_ballast(replica, BALLAST_CREATE);
+    free_bytes = MIB;
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS), BALLAST_KEEP);
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS + HOUR_MS), BALLAST_KEEP);
+    replica->state.progress.marks[PROGRESS_RAFT_LOG] = 7;
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS + HOUR_MS), BALLAST_KEEP);
+    assert_int_equal(space_step(replica, 2 * SEGMENT_BYTES, LATE_MS + 2 * HOUR_MS), BALLAST_KEEP);
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS + 2 * HOUR_MS), BALLAST_RELEASE);
+    space_change_ballast(replica, BALLAST_RELEASE);
+    assert_int_equal(ballast_size(), BALLAST_BYTES - SEGMENT_BYTES);
+}
+
+static void a_truncation_takes_from_the_ballast_only_if_that_suffices(void **state)
+{
+    (void)state;
+    replica->space.ballast_bytes = SEGMENT_BYTES;
+    space_change_ballast(replica, BALLAST_CREATE);
     assert_true(space_allows_truncation(replica));
     free_bytes = SEGMENT_BYTES;
-    assert_int_equal(space_step(replica, free_bytes, LATE_MS), BALLAST_RELEASE);
     assert_false(space_allows_truncation(replica));
+    assert_int_equal(ballast_size(), SEGMENT_BYTES);
+    free_bytes = 2 * SEGMENT_BYTES;
+    assert_false(space_allows_truncation(replica)); /* another program has taken what it released */
+    assert_int_equal(ballast_size(), SEGMENT_BYTES - MIB);
+}
+
+static void a_failed_write_gets_a_part_of_the_ballast(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    assert_true(space_release_ballast(replica));
+    assert_in_range(ballast_size(), BALLAST_BYTES - MIB, BALLAST_BYTES - 1);
+    while (space_release_ballast(replica))
+        continue;
+    assert_false(exists(".shard-1/ballast"));
 }
 
 static void the_ballast_returns_only_when_nothing_needs_its_space(void **state)
 {
     enum { SPARE, TIGHT, FULL, LOST, FETCHING, JUST_RELEASED, CASE_COUNT };
     (void)state;
-    replica->space.has_ballast = false;
+    replica->space.held_bytes = 0;
     for (unsigned i = SPARE; i < CASE_COUNT; i++) {
         replica->is_full = i == FULL;
         replica->state.copy = i == LOST ? COPY_ABSENT : COPY_SERVING;
@@ -129,7 +167,7 @@ static void a_node_starves_only_while_the_leader_goes_on_without_it(void **state
     replica->view.leader = LEADER_ID;
     for (unsigned i = STARVES; i < CASE_COUNT; i++) {
         const uint64_t left_bytes = i == HAS_ROOM ? 2 * SEGMENT_BYTES : MIB;
-        replica->space.has_ballast = i == HAS_BALLAST;
+        replica->space.held_bytes = i == HAS_BALLAST ? BALLAST_BYTES : 0;
         replica->repair_pending = false;
         report_of(LEADER_ID)->answers = i != LEADER_IS_SILENT;
         report_of(LEADER_ID)->last_index = replica->view.commit_index + (i == LEADER_IS_IDLE ? 0 : 100);
@@ -172,12 +210,12 @@ static void a_start_renews_the_ballast_only_if_raft_has_room_besides(void **stat
         struct stat file = {0};
         FILE *old = fopen(path_of(".shard-1/ballast"), "we");
         assert_true(old != NULL && ftruncate(fileno(old), 9 * MIB) == 0 && fclose(old) == 0);
-        replica->space.has_ballast = false;
+        replica->space.held_bytes = 0;
         replica->config.raft_log_bytes = MIB;
         free_bytes = free_mibs[i] * MIB;
         space_init(replica);
         assert_int_equal(stat(path_of(".shard-1/ballast"), &file) == 0, free_mibs[i] == 100);
-        assert_int_equal(replica->space.has_ballast, free_mibs[i] == 100);
+        assert_int_equal(replica->space.held_bytes > 0, free_mibs[i] == 100);
         assert_int_equal((uint64_t)file.st_blocks * 512 >= replica->space.ballast_bytes, free_mibs[i] == 100);
     }
 }
@@ -191,6 +229,8 @@ int run_space_tests(void)
         SPACE_CASE(an_append_must_fit_on_a_majority),
         SPACE_CASE(a_disk_that_has_filled_since_the_last_look_is_noticed),
         SPACE_CASE(the_ballast_goes_when_the_raft_log_needs_its_space),
+        SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
+        SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
         SPACE_CASE(the_ballast_returns_only_when_nothing_needs_its_space),
         SPACE_CASE(a_node_starves_only_while_the_leader_goes_on_without_it),
         SPACE_CASE(the_reserve_holds_the_raft_log_and_leaves_most_of_a_small_disk),

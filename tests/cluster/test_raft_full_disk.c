@@ -1,4 +1,4 @@
-/* test_truncation.c - real libraft shortens its log on a small tmpfs that is nearly full. */
+/* test_raft_full_disk.c - real libraft shortens its log on a small tmpfs that is nearly full. */
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>

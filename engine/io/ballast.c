@@ -1,0 +1,252 @@
+#include "io/ballast.h"
+
+#include <time.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+
+#define PAGE_BYTES UINT64_C(4096)
+/* btrfs frees only whole extents, and each allocation is one. */
+#define EXTENT_BYTES UINT64_C(32768)
+/* A file system needs some blocks beyond those of the data. The margin doubles with each try, up to this often. */
+#define MARGIN_DOUBLINGS_MAX 4U
+#define STEP_DIVISOR 8U
+#define DRAW_WAIT_NS UINT64_C(100000000)
+#define SECOND_NS UINT64_C(1000000000)
+
+/* An empty block gets its space as any other does, so a thread that draws may come to ballast_fill(). */
+static _Thread_local unsigned own_draws;
+
+void ballast_init(struct ballast *ballast, struct io *io, const struct ballast_owner *owner)
+{
+    pthread_condattr_t attributes;
+    *ballast = (struct ballast){.io = io, .owner = *owner};
+    pthread_mutex_init(&ballast->lock, NULL);
+    pthread_condattr_init(&attributes);
+    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    pthread_cond_init(&ballast->drawn, &attributes);
+    pthread_condattr_destroy(&attributes);
+}
+
+void ballast_fini(struct ballast *ballast)
+{
+    pthread_cond_destroy(&ballast->drawn);
+    pthread_mutex_destroy(&ballast->lock);
+}
+
+static uint64_t piece_bytes(const struct ballast *ballast)
+{
+    return ballast->io->copies_on_write ? EXTENT_BYTES : PAGE_BYTES;
+}
+
+/* The sum of the shares of the uses before `end`. */
+static uint64_t shares_before(const struct ballast *ballast, enum ballast_use end)
+{
+    const struct ballast_shares shares = ballast->owner.shares(ballast->owner.context);
+    uint64_t bytes = 0;
+    for (unsigned use = 0; use < end; use++)
+        bytes += shares.bytes[use];
+    return round_up(bytes, piece_bytes(ballast));
+}
+
+static uint64_t free_bytes_of(struct io *io)
+{
+    uint64_t bytes = 0;
+    return io->ops->free_bytes(io, &bytes) == 0 ? bytes : UINT64_MAX / 2;
+}
+
+/* ---- the file. It is open only during a call, so that its removal does not count as the loss of a log's file ---- */
+
+static struct io_file *open_locked(struct ballast *ballast, bool creates)
+{
+    struct io *io = ballast->io;
+    struct io_file *file = NULL;
+    uint64_t size = 0;
+    int rc = io->ops->open(io, BALLAST_NAME, 0, &file);
+    if (rc == -ENOENT) {
+        ballast->held_bytes = 0;
+        if (creates)
+            rc = io->ops->open(io, BALLAST_NAME, IO_CREATE, &file);
+    }
+    if (rc != 0)
+        return NULL;
+    if (file->ops->size(file, &size) != 0) {
+        file->ops->close(file);
+        return NULL;
+    }
+    ballast->held_bytes = size;
+    return file;
+}
+
+/* False if nothing was released. */
+static bool shorten_locked(struct ballast *ballast, uint64_t size)
+{
+    struct io_file *file = open_locked(ballast, false);
+    if (!file)
+        return false;
+    bool is_shorter = size < ballast->held_bytes && file->ops->truncate(file, size) == 0;
+    if (is_shorter)
+        ballast->held_bytes = size;
+    file->ops->close(file);
+    return is_shorter;
+}
+
+/* Takes ever smaller steps once the disk refuses one. A failed step may have taken a part, which is given back. */
+static void allocate_locked(struct ballast *ballast, struct io_file *file, uint64_t size)
+{
+    uint64_t piece = piece_bytes(ballast);
+    uint64_t step = ballast->io->copies_on_write ? piece : size;
+    while (ballast->held_bytes < size) {
+        step = min_u64(step, size - ballast->held_bytes);
+        int rc = file->ops->allocate(file, ballast->held_bytes, step);
+        if (rc == 0) {
+            ballast->held_bytes += step;
+            ballast->is_durable = false;
+            continue;
+        }
+        (void)file->ops->truncate(file, ballast->held_bytes);
+        if (!io_lacks_room(rc) || step <= piece)
+            return;
+        step = round_up(step / STEP_DIVISOR, piece);
+    }
+}
+
+static void lengthen_locked(struct ballast *ballast, uint64_t size)
+{
+    if (ballast->owner.spare_bytes > 0) {
+        uint64_t free_bytes = free_bytes_of(ballast->io);
+        uint64_t usable = free_bytes - min_u64(free_bytes, ballast->owner.spare_bytes);
+        size = min_u64(size, ballast->held_bytes + usable - usable % piece_bytes(ballast));
+    }
+    struct io_file *file = size > ballast->held_bytes ? open_locked(ballast, true) : NULL;
+    if (!file)
+        return;
+    allocate_locked(ballast, file, size);
+    file->ops->close(file);
+}
+
+/* A copy or a crash can leave the file's size without its space. */
+static bool holds_its_size(struct io_file *file, uint64_t size)
+{
+    if (file->ops->has_own_space)
+        return file->ops->has_own_space(file);
+    return file->ops->allocate(file, 0, size) == 0;
+}
+
+void ballast_adopt(struct ballast *ballast)
+{
+    pthread_mutex_lock(&ballast->lock);
+    struct io_file *file = open_locked(ballast, false);
+    uint64_t size = ballast->held_bytes;
+    ballast->is_adopted = ballast->is_durable = true;
+    if (file && size > 0 && !holds_its_size(file, size) && file->ops->truncate(file, 0) == 0)
+        ballast->held_bytes = 0;
+    if (file)
+        file->ops->close(file);
+    pthread_mutex_unlock(&ballast->lock);
+}
+
+/* ---- keeping it ---- */
+
+/* The caller is about to take space, which must not be what a draw has just released. */
+static void await_draws_locked(struct ballast *ballast)
+{
+    uint64_t end_ns = clock_monotonic_ns() + DRAW_WAIT_NS;
+    const struct timespec end = {.tv_sec = (time_t)(end_ns / SECOND_NS), .tv_nsec = (long)(end_ns % SECOND_NS)};
+    while (ballast->draws > 0 && pthread_cond_timedwait(&ballast->drawn, &ballast->lock, &end) == 0)
+        continue;
+}
+
+void ballast_fill(struct ballast *ballast)
+{
+    if (!ballast || own_draws > 0)
+        return;
+    uint64_t wanted = shares_before(ballast, BALLAST_USES);
+    if (ballast->held_bytes >= wanted && ballast->draws == 0)
+        return;
+    pthread_mutex_lock(&ballast->lock);
+    await_draws_locked(ballast);
+    if (ballast->is_adopted && ballast->draws == 0)
+        lengthen_locked(ballast, wanted);
+    pthread_mutex_unlock(&ballast->lock);
+}
+
+void ballast_fit(struct ballast *ballast)
+{
+    if (!ballast)
+        return;
+    uint64_t wanted = shares_before(ballast, BALLAST_USES);
+    pthread_mutex_lock(&ballast->lock);
+    if (ballast->held_bytes > wanted && wanted > 0)
+        (void)shorten_locked(ballast, wanted);
+    else if (ballast->held_bytes > wanted && ballast->io->ops->unlink(ballast->io, BALLAST_NAME) == 0)
+        ballast->held_bytes = 0;
+    pthread_mutex_unlock(&ballast->lock);
+    ballast_fill(ballast);
+}
+
+/* Appends take the lock, so it is not held over the syncs. */
+int ballast_sync(struct ballast *ballast)
+{
+    if (!ballast)
+        return 0;
+    pthread_mutex_lock(&ballast->lock);
+    struct io_file *file = ballast->is_adopted && !ballast->is_durable ? open_locked(ballast, false) : NULL;
+    ballast->is_durable = true;
+    pthread_mutex_unlock(&ballast->lock);
+    if (!file)
+        return 0;
+    int rc = file->ops->sync(file);
+    file->ops->close(file);
+    return rc == 0 ? ballast->io->ops->sync_directory(ballast->io) : rc;
+}
+
+/* ---- drawing on it ---- */
+
+uint64_t ballast_offers(struct ballast *ballast, enum ballast_use use)
+{
+    uint64_t held = ballast ? ballast->held_bytes : 0;
+    return held > 0 ? held - min_u64(held, shares_before(ballast, use)) : 0;
+}
+
+static bool release_locked(struct ballast *ballast, const struct ballast_draw *draw)
+{
+    uint64_t offered = ballast_offers(ballast, draw->use);
+    /* Space that cannot help would only go to whatever has filled the disk. */
+    if (offered == 0 || (offered < draw->bytes && offered + free_bytes_of(ballast->io) < draw->bytes))
+        return false;
+    uint64_t margin = draw->tries > 0 ? PAGE_BYTES << min_u64(draw->tries, MARGIN_DOUBLINGS_MAX) : 0;
+    uint64_t bytes = round_up(max_u64(draw->bytes, 1) + margin, piece_bytes(ballast));
+    return shorten_locked(ballast, ballast->held_bytes - min_u64(bytes, offered));
+}
+
+static void end_draw(struct ballast_draw *draw)
+{
+    struct ballast *ballast = draw->ballast;
+    draw->tries = 0;
+    own_draws--;
+    pthread_mutex_lock(&ballast->lock);
+    if (--ballast->draws == 0) {
+        lengthen_locked(ballast, shares_before(ballast, BALLAST_USES));
+        pthread_cond_broadcast(&ballast->drawn);
+    }
+    pthread_mutex_unlock(&ballast->lock);
+}
+
+bool ballast_retry(struct ballast_draw *draw, bool lacks_room)
+{
+    struct ballast *ballast = draw->ballast;
+    bool has_released = false;
+    if (ballast && lacks_room) {
+        pthread_mutex_lock(&ballast->lock);
+        has_released = release_locked(ballast, draw);
+        if (has_released && draw->tries++ == 0) {
+            ballast->draws++;
+            own_draws++;
+        }
+        pthread_mutex_unlock(&ballast->lock);
+    }
+    if (!has_released && draw->tries > 0)
+        end_draw(draw);
+    return has_released;
+}

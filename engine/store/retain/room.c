@@ -1,0 +1,218 @@
+#include "store/retain/room.h"
+
+#include "base/bytes.h"
+#include "format/block_header.h"
+#include "store/consume/cursor_table.h"
+#include "store/consume/group_table.h"
+#include "store/files/file_names.h"
+#include "store/read/plain_entries.h"
+#include "store/retain/janitor.h"
+#include "store/state/log_state.h"
+
+#define KIB UINT64_C(1024)
+#define MIB (1024 * KIB)
+
+#define REMOVAL_BYTES (32 * KIB)
+#define REMOVAL_BYTES_EACH_NAME 512U /* a head's slot and two records of the catalog */
+#define COPYING_BYTES (512 * KIB)    /* where the small files must first be copied (io/overwrite.h) */
+#define CONSUMER_BYTES (64 * KIB)    /* the first queue file, and some more */
+#define SLOTS_BYTES_MAX (16 * MIB)
+#define SMALL_JOBS_BYTES_MAX (256 * KIB)
+#define JOBS_BYTES_MAX (16 * MIB)
+#define JOBS_DIVISOR 64U
+#define PACK_DIVISOR 8U
+#define FEW_CURSORS 8U /* the cursor file and the catalog are written so far ahead */
+
+/* Others may take all that is freed, so a call gives up after so many tries unless undo has more to give. */
+#define TRIES_MAX 8U
+
+/* ---- the size of the ballast ---- */
+
+/* Jobs with a key or a due time finish out of order, and may fill the disk before their first worker comes. */
+static bool expects_jobs(struct walrus_log *log)
+{
+    return atomic_load(&log_groups(log)->queue.expects_jobs);
+}
+
+/* A small queue can need more bytes for its records than for its jobs. In a large one most jobs finish in order. */
+static uint64_t jobs_share(struct walrus_log *log, uint64_t block_bytes)
+{
+    uint64_t bytes = min_u64(block_bytes / JOBS_DIVISOR, JOBS_BYTES_MAX);
+    if (catalog_has(&log->catalog, FORMAT_METADATA))
+        bytes += min_u64(2 * block_bytes, SMALL_JOBS_BYTES_MAX);
+    return bytes;
+}
+
+/* One pack is enough, because it frees more than it takes. */
+static uint64_t pack_share(struct walrus_log *log, uint64_t growth_bytes)
+{
+    if (!packer_is_on(&log->packer))
+        return 0;
+    return min_u64((atomic_load(&log->waiting_bytes) + growth_bytes) / PACK_DIVISOR, log->options.block_bytes_max);
+}
+
+/* Keeps four bits, so that a growing log seldom changes the file. */
+static uint64_t coarse(uint64_t bytes)
+{
+    uint64_t step = BLOCK_ALIGNMENT;
+    while (step * 16 < bytes)
+        step *= 2;
+    return round_up(bytes, step);
+}
+
+/* A replica keeps none, because its node has a ballast for all its files. */
+static struct ballast_shares shares_of(void *context)
+{
+    struct walrus_log *log = context;
+    struct ballast_shares shares = {0};
+    if (log->is_replica || !atomic_load(&log->room.is_settled))
+        return shares;
+    uint64_t growth_bytes = atomic_load(&log->room.growth_bytes);
+    uint64_t block_bytes = atomic_load(&log->block_bytes) + growth_bytes;
+    uint64_t topics = atomic_load(&log->names.topic_count);
+    uint64_t groups = max_u64(atomic_load(&log_groups(log)->count), 1);
+    bool is_copied = log->room.ballast.io->copies_on_write;
+    bool is_small = block_bytes < ROOM_SMALL_LOG_BYTES && topics * groups <= FEW_CURSORS;
+    if (is_small && !expects_jobs(log) && !is_copied)
+        return shares;
+
+    uint64_t removal = REMOVAL_BYTES + (topics + groups - 1) * REMOVAL_BYTES_EACH_NAME;
+    uint64_t consumer = CONSUMER_BYTES + min_u64(topics * groups * CURSOR_SLOT_BYTES * 2, SLOTS_BYTES_MAX);
+    if (is_copied)
+        removal += COPYING_BYTES + removal + consumer;
+    if (expects_jobs(log))
+        consumer += jobs_share(log, block_bytes);
+    shares.bytes[BALLAST_FOR_REMOVAL] = coarse(removal);
+    shares.bytes[BALLAST_FOR_CONSUMER] = coarse(consumer);
+    shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log, growth_bytes));
+    return shares;
+}
+
+/*
+ * Consumers and trims overwrite these files. The most needed come first. The journal and the file of positions are
+ * empty or gone after an open, and a log can do without them.
+ */
+static const char *const overwritten[] = {CURSOR_FILE_NAME, CATALOG_NAME, QUEUE_FILE_NAME, NOTES_NAME, MARK_NAME, NULL};
+
+void room_init(struct walrus_log *log, struct io *directory)
+{
+    const struct ballast_owner owner = {shares_of, log, log->options.free_bytes_min, overwritten};
+    ballast_init(&log->room.ballast, directory, &owner);
+    log->io->ballast = directory->ballast = &log->room.ballast;
+    pthread_mutex_init(&log->room.cursors_lock, NULL);
+    pthread_mutex_init(&log->room.packing_lock, NULL);
+}
+
+void room_fini(struct walrus_log *log)
+{
+    pthread_mutex_destroy(&log->room.cursors_lock);
+    pthread_mutex_destroy(&log->room.packing_lock);
+    ballast_fini(&log->room.ballast);
+}
+
+void room_settle(struct walrus_log *log)
+{
+    for (size_t i = 0; log->io->ops->own_space && overwritten[i]; i++)
+        log->io->ops->own_space(log->io, overwritten[i]);
+    atomic_store(&log->room.is_settled, true);
+    if (groups_have_jobs(log_groups(log)) || catalog_has(&log->catalog, FORMAT_METADATA))
+        queue_file_keep_room(&log_groups(log)->queue);
+    ballast_fill(&log->room.ballast);
+}
+
+void room_before_growth(struct walrus_log *log, uint64_t bytes)
+{
+    atomic_store(&log->room.growth_bytes, bytes);
+    ballast_fill(&log->room.ballast);
+}
+
+/* Records from Kafka have metadata even without a key or a due time. */
+static bool has_no_jobs(struct walrus_log *log)
+{
+    if (groups_have_jobs(log_groups(log)))
+        return false;
+    if (!catalog_has(&log->catalog, FORMAT_METADATA))
+        return true;
+    return atomic_load(&log->block_bytes) < ROOM_SMALL_LOG_BYTES && packed_log_has_only_plain_entries(log);
+}
+
+void room_close(struct walrus_log *log)
+{
+    if (expects_jobs(log) && has_no_jobs(log))
+        queue_file_drop_room(&log_groups(log)->queue);
+    log_fit_ballast(log);
+}
+
+/* ---- making room ---- */
+
+static bool packer_holds_removed_block(struct log_room *room)
+{
+    pthread_mutex_lock(&room->packing_lock);
+    const struct walrus_topic *topic = room->packing_topic;
+    bool is_removed = topic && (atomic_load(&topic->deleted) || topic->first.sequence >= room->packing_end_sequence);
+    pthread_mutex_unlock(&room->packing_lock);
+    return is_removed;
+}
+
+/* Cuts the packer's round short, and waits until it has given up its blocks. */
+static void interrupt_packer(struct packer *packer)
+{
+    atomic_fetch_add(&packer->stops, 1);
+    pthread_mutex_lock(&packer->round_lock);
+    pthread_mutex_unlock(&packer->round_lock);
+    atomic_fetch_sub(&packer->stops, 1);
+}
+
+/* Returns whether other threads are going to free something. */
+static bool ask_janitor(struct walrus_log *log, const struct room_wanted *wanted, bool over_quota)
+{
+    bool has_kept = !over_quota && (atomic_load(&log->lingering_bytes) > 0 || log_undo_bytes(log) > 0);
+    if (has_kept || atomic_load(&log->room.cursors_lag)) {
+        janitor_ask_for_room(&log->janitor, has_kept ? max_u64(wanted->bytes, BLOCK_ALIGNMENT) : 0);
+        return true;
+    }
+    return janitor_is_freeing(&log->janitor) || (!over_quota && packer_holds_removed_block(&log->room));
+}
+
+static void free_what_is_due(struct walrus_log *log, const struct room_wanted *wanted, bool over_quota)
+{
+    struct janitor_errand errand = {.ends_lingering = !over_quota, .releases = wanted->releases};
+    if (!over_quota && wanted->tries > 0)
+        errand.undo_bytes = max_u64(wanted->bytes, BLOCK_ALIGNMENT);
+    cursors_store_progress(log);
+    janitor_free_now(&log->janitor, &errand);
+    if (!over_quota && packer_holds_removed_block(&log->room)) {
+        interrupt_packer(&log->packer);
+        janitor_clear(&log->janitor);
+    }
+}
+
+/* Another thread may have freed space since the call failed, so the gains count whoever has made them. */
+static bool is_worth_a_try(struct walrus_log *log, struct room_wanted *wanted)
+{
+    uint64_t gains = atomic_load(&log->room.gains);
+    uint64_t releases = atomic_load(&log->undo.releases);
+    bool has_gained = gains != wanted->gains && wanted->tries < TRIES_MAX;
+    bool has_released = releases != wanted->releases;
+    /* This look may have been the first to find blocks consumed, and only the next one can expire them. */
+    bool may_release = log_undo_is_on(log) && wanted->tries < 2 && !(wanted->flags & WALRUS_NONBLOCK);
+    wanted->tries++;
+    wanted->gains = gains;
+    wanted->releases = releases;
+    return has_gained || has_released || may_release;
+}
+
+bool room_make(struct walrus_log *log, struct room_wanted *wanted, enum walrus_code *code, struct walrus_error *error)
+{
+    bool over_quota = log_is_quota_error(error);
+    /* After a failed sync a second try would only hide the first error. */
+    if (log->is_replica || log->read_only_errno != 0 || atomic_load(&log->syncs.any_failed))
+        return false;
+    if (!(wanted->flags & WALRUS_NONBLOCK)) {
+        free_what_is_due(log, wanted, over_quota);
+    } else if (ask_janitor(log, wanted, over_quota)) {
+        *code = error_set(error, WALRUS_E_WOULD_BLOCK, 0, "there is no room until other entries have been freed");
+        return false;
+    }
+    return is_worth_a_try(log, wanted);
+}
