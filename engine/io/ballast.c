@@ -84,11 +84,15 @@ static bool shorten_locked(struct ballast *ballast, uint64_t size)
     struct io_file *file = open_locked(ballast, false);
     if (!file)
         return false;
-    bool is_shorter = size < ballast->held_bytes && file->ops->truncate(file, size) == 0;
-    if (is_shorter)
-        ballast->held_bytes = size;
+    int rc = size < ballast->held_bytes ? file->ops->truncate(file, size) : -EINVAL;
     file->ops->close(file);
-    return is_shorter;
+    if (io_lacks_room(rc)) { /* at a btrfs quota only the removal of a file needs no space */
+        rc = ballast->io->ops->unlink(ballast->io, BALLAST_NAME);
+        size = 0;
+    }
+    if (rc == 0)
+        ballast->held_bytes = size;
+    return rc == 0;
 }
 
 /* Takes ever smaller steps once the disk refuses one. A failed step may have taken a part, which is given back. */
