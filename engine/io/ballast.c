@@ -9,8 +9,10 @@
 /* btrfs frees only whole extents, and each allocation is one. */
 #define EXTENT_BYTES UINT64_C(32768)
 /* A file system needs some blocks beyond those of the data. The margin doubles with each try, up to this often. */
-#define MARGIN_DOUBLINGS_MAX 4U
+#define MARGIN_DOUBLINGS_MAX 6U
 #define STEP_DIVISOR 8U
+#define STAMP 0xba
+#define STAMPS_AT_ONCE 64U
 #define DRAW_WAIT_NS UINT64_C(100000000)
 #define SECOND_NS UINT64_C(1000000000)
 
@@ -129,6 +131,22 @@ static void lengthen_locked(struct ballast *ballast, uint64_t size)
     file->ops->close(file);
 }
 
+/* Stamps are written in order, so the stamped pages are the first ones. */
+static uint64_t stamped_bytes(struct io_file *file, uint64_t size)
+{
+    uint64_t low = 0;
+    uint64_t high = size / PAGE_BYTES;
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        uint8_t first = 0;
+        if (io_read_padded(file, &first, 1, middle * PAGE_BYTES) == 0 && first == STAMP)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low * PAGE_BYTES;
+}
+
 /* A copy or a crash can leave the file's size without its space. */
 static bool holds_its_size(struct io_file *file, uint64_t size)
 {
@@ -137,16 +155,28 @@ static bool holds_its_size(struct io_file *file, uint64_t size)
     return file->ops->allocate(file, 0, size) == 0;
 }
 
+/* Keeps all of the file, or the part that a sparse copy has kept, or nothing. */
+static void drop_false_space_locked(struct ballast *ballast, struct io_file *file)
+{
+    if (ballast->held_bytes == 0 || holds_its_size(file, ballast->held_bytes))
+        return;
+    uint64_t size = stamped_bytes(file, ballast->held_bytes);
+    if (file->ops->truncate(file, size) != 0)
+        return;
+    ballast->held_bytes = size;
+    if (size > 0 && !holds_its_size(file, size) && file->ops->truncate(file, 0) == 0)
+        ballast->held_bytes = 0;
+}
+
 void ballast_adopt(struct ballast *ballast)
 {
     pthread_mutex_lock(&ballast->lock);
     struct io_file *file = open_locked(ballast, false);
-    uint64_t size = ballast->held_bytes;
     ballast->is_adopted = ballast->is_durable = true;
-    if (file && size > 0 && !holds_its_size(file, size) && file->ops->truncate(file, 0) == 0)
-        ballast->held_bytes = 0;
-    if (file)
+    if (file) {
+        drop_false_space_locked(ballast, file);
         file->ops->close(file);
+    }
     pthread_mutex_unlock(&ballast->lock);
 }
 
@@ -181,12 +211,40 @@ void ballast_fit(struct ballast *ballast)
         return;
     uint64_t wanted = shares_before(ballast, BALLAST_USES);
     pthread_mutex_lock(&ballast->lock);
-    if (ballast->held_bytes > wanted && wanted > 0)
+    if (ballast->held_bytes > 0 && wanted > 0) /* this also notices that somebody has shortened or removed the file */
         (void)shorten_locked(ballast, wanted);
-    else if (ballast->held_bytes > wanted && ballast->io->ops->unlink(ballast->io, BALLAST_NAME) == 0)
+    else if (ballast->held_bytes > 0 && ballast->io->ops->unlink(ballast->io, BALLAST_NAME) == 0)
         ballast->held_bytes = 0;
     pthread_mutex_unlock(&ballast->lock);
     ballast_fill(ballast);
+}
+
+static void stamp(struct io_file *file, uint64_t from, uint64_t end)
+{
+    static const uint8_t page[PAGE_BYTES] = {STAMP};
+    struct iovec pages[STAMPS_AT_ONCE];
+    for (int rc = 0; rc == 0 && from + PAGE_BYTES <= end;) {
+        int count = (int)min_u64(STAMPS_AT_ONCE, (end - from) / PAGE_BYTES);
+        for (int i = 0; i < count; i++)
+            pages[i] = (struct iovec){.iov_base = (void *)(uintptr_t)page, .iov_len = PAGE_BYTES};
+        rc = io_full_write(file, pages, count, from);
+        from += (uint64_t)count * PAGE_BYTES;
+    }
+}
+
+/* Only real directories are copied, and only they can tell holes from space. */
+void ballast_stamp(struct ballast *ballast)
+{
+    uint64_t wanted = shares_before(ballast, BALLAST_FOR_PACK);
+    pthread_mutex_lock(&ballast->lock);
+    bool is_due = ballast->held_bytes > 0 && ballast->io->ops->has_own_space;
+    struct io_file *file = is_due ? open_locked(ballast, false) : NULL;
+    if (file) {
+        uint64_t end = min_u64(wanted, ballast->held_bytes);
+        stamp(file, stamped_bytes(file, end), end);
+        file->ops->close(file);
+    }
+    pthread_mutex_unlock(&ballast->lock);
 }
 
 /* Appends take the lock, so it is not held over the syncs. */
@@ -216,12 +274,18 @@ uint64_t ballast_offers(struct ballast *ballast, enum ballast_use use)
 static bool release_locked(struct ballast *ballast, const struct ballast_draw *draw)
 {
     uint64_t offered = ballast_offers(ballast, draw->use);
-    /* Space that cannot help would only go to whatever has filled the disk. */
-    if (offered == 0 || (offered < draw->bytes && offered + free_bytes_of(ballast->io) < draw->bytes))
+    if (offered == 0)
         return false;
-    uint64_t margin = draw->tries > 0 ? PAGE_BYTES << min_u64(draw->tries, MARGIN_DOUBLINGS_MAX) : 0;
-    uint64_t bytes = round_up(max_u64(draw->bytes, 1) + margin, piece_bytes(ballast));
-    return shorten_locked(ballast, ballast->held_bytes - min_u64(bytes, offered));
+    uint64_t free_bytes = free_bytes_of(ballast->io);
+    /* Space that cannot help would only go to whatever has filled the disk. */
+    if (offered + free_bytes < draw->bytes)
+        return false;
+    /* The free space says nothing of a quota, so the first try gets all that the write needs. */
+    uint64_t bytes = max_u64(draw->bytes, 1);
+    if (draw->tries > 0)
+        bytes += (PAGE_BYTES << min_u64(draw->tries, MARGIN_DOUBLINGS_MAX)) - min_u64(bytes, free_bytes);
+    bytes = min_u64(round_up(bytes, piece_bytes(ballast)), offered);
+    return shorten_locked(ballast, ballast->held_bytes - bytes);
 }
 
 static void end_draw(struct ballast_draw *draw)

@@ -62,6 +62,9 @@ void ballast_fill(struct ballast *ballast);
 /* The same, and gives back what the file holds beyond that sum. */
 void ballast_fit(struct ballast *ballast);
 
+/* For a close: writes a byte into each page of the shares before that of packs, so that a sparse copy keeps them. */
+void ballast_stamp(struct ballast *ballast);
+
 /* Makes the file's space survive a power cut. Returns 0 or the negated errno of a sync. */
 int ballast_sync(struct ballast *ballast);
 

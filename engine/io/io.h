@@ -112,6 +112,7 @@ struct io {
     bool only_looks;     /* set by an overlay above that never thaws: lock() leaves hard links in place */
     bool refuses_writes; /* set by lock(): the file system is read-only, and the lock may not have been taken */
     bool copies_on_write; /* the file system needs space even to overwrite */
+    uint32_t name_bytes;  /* the free space that it wants to see before it creates a file, if that is much */
     struct ballast *ballast; /* set by the log that uses this directory; else NULL */
     bool uring_active;
     _Atomic int uring_error; /* errno of a submission that was refused: from then on system calls serve */

@@ -33,6 +33,7 @@
 #include "io/zero_fill.h"
 
 #define LARGEST_FOLIO_BYTES ((uint64_t)2 << 20)
+#define XFS_NAME_BYTES (384U << 10) /* it reserves a chunk of inodes, and the splits of several trees */
 
 static struct io_fd *of(struct io *io)
 {
@@ -715,10 +716,13 @@ static char *absolute_path(const char *directory, const char *key)
     return realpath(path, NULL);
 }
 
-static bool is_on_btrfs(int fd)
+static void note_file_system(struct io *io, int fd)
 {
     struct statfs disk;
-    return fstatfs(fd, &disk) == 0 && (uint32_t)disk.f_type == BTRFS_SUPER_MAGIC;
+    if (fstatfs(fd, &disk) < 0)
+        return;
+    io->copies_on_write = (uint32_t)disk.f_type == BTRFS_SUPER_MAGIC;
+    io->name_bytes = (uint32_t)disk.f_type == XFS_SUPER_MAGIC ? XFS_NAME_BYTES : 0;
 }
 
 int io_fd_init(struct io_fd *self, const char *directory, const char *key, bool create)
@@ -734,7 +738,7 @@ int io_fd_init(struct io_fd *self, const char *directory, const char *key, bool 
     self->io.ops = &io_fd_ops;
     self->io.cache_id = cache_id_of(fd);
     self->io.cache_tag = cache_tag_of(fd);
-    self->io.copies_on_write = is_on_btrfs(fd);
+    note_file_system(&self->io, fd);
     self->directory_fd = fd;
     self->path = absolute_path(directory, key);
     held_files_init(&self->files);

@@ -24,6 +24,8 @@
 #include "service/net/listener.h"
 
 #define SERVER_RECORD "control"
+#define BALLAST_NAME ".ballast"
+#define BALLAST_STEP_BYTES 65536
 #define LISTEN_BACKLOG 64
 #define STACK_BYTES ((size_t)512 << 10)
 #define FINISH_MS 1000
@@ -67,6 +69,26 @@ static void give_socket_to_owner(const struct control_server *server)
     }
 }
 
+/*
+ * Commands that free space need the socket, and on a full disk its name needs space too. Anybody may shorten the log's
+ * ballast, which the log fills again. Returns 0 or an errno.
+ */
+static int bind_socket(const struct control_server *server, const struct sockaddr_un *address)
+{
+    struct stat st;
+    int status = bind(server->listen_fd, (const struct sockaddr *)address, sizeof *address) == 0 ? 0 : errno;
+    if (status != ENOSPC && status != EDQUOT)
+        return status;
+    int fd = openat(server->directory_fd, BALLAST_NAME, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return status;
+    while ((status == ENOSPC || status == EDQUOT) && fstat(fd, &st) == 0 && st.st_nlink == 1 && st.st_size > 0 &&
+           ftruncate(fd, st.st_size > BALLAST_STEP_BYTES ? st.st_size - BALLAST_STEP_BYTES : 0) == 0)
+        status = bind(server->listen_fd, (const struct sockaddr *)address, sizeof *address) == 0 ? 0 : errno;
+    close(fd);
+    return status;
+}
+
 static int open_socket(struct control_server *server)
 {
     struct sockaddr_un address;
@@ -80,9 +102,9 @@ static int open_socket(struct control_server *server)
         return errno;
     }
     /* The mode of the unbound socket is that of its name: there is no moment at which others may connect. */
-    if (fchmod(server->listen_fd, 0600) != 0 ||
-        bind(server->listen_fd, (struct sockaddr *)&address, sizeof address) != 0) {
-        return errno;
+    status = fchmod(server->listen_fd, 0600) == 0 ? bind_socket(server, &address) : errno;
+    if (status != 0) {
+        return status;
     }
     give_socket_to_owner(server);
     return listen(server->listen_fd, LISTEN_BACKLOG) == 0 ? 0 : errno;

@@ -339,7 +339,9 @@ enum walrus_code catalog_clear_tail(struct catalog *catalog, struct walrus_error
         return WALRUS_OK;
     catalog->room_end = min_u64(catalog->room_end, enough);
     rc = file->ops->truncate(file, enough);
-    return rc < 0 ? error_system(error, rc, "truncate %s", CATALOG_NAME) : WALRUS_OK;
+    if (rc == 0 || io_lacks_room(rc)) /* a btrfs quota refuses even this, and the zeros do no harm */
+        return WALRUS_OK;
+    return error_system(error, rc, "truncate %s", CATALOG_NAME);
 }
 
 void catalog_close(struct catalog *catalog)

@@ -9,6 +9,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "io/freed_space.h"
 #include "store/files/idle_space.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/overdue.h"
@@ -68,8 +69,10 @@ static bool clear_blocks(struct janitor *janitor)
         uint64_t bytes, count = count_adjacent(blocks, &bytes);
         bool cleared = segment_set_release_run(&log->segments, blocks->segment, blocks->segment_offset, bytes, count);
         all = all && cleared;
-        if (cleared)
+        if (cleared) {
+            ballast_fill(&log->room.ballast); /* before whatever has filled the disk takes the space */
             log_note_gain(log);
+        }
         if (cleared && !blocks->is_twin) {
             atomic_fetch_add(&log->freed_blocks, count);
             atomic_fetch_add(&log->freed_bytes, bytes);
@@ -116,10 +119,21 @@ static bool clear(struct janitor *janitor)
     return remove_files(janitor) && all;
 }
 
-/* Whatever has filled the disk may be waiting for space, so the ballast takes its part at once. */
+static bool is_near_free_bytes_min(struct walrus_log *log)
+{
+    uint64_t free_bytes = 0;
+    return log->options.free_bytes_min > 0 && log->io->ops->free_bytes(log->io, &free_bytes) == 0 &&
+           free_bytes - min_u64(free_bytes, log->options.free_bytes_min) < UNDO_HEADROOM_BYTES;
+}
+
+/* Appends must see what was freed, and a log that has shrunk needs less ballast. */
 static bool clear_and_fit(struct janitor *janitor)
 {
+    struct walrus_log *log = janitor->log;
+    uint64_t gains = atomic_load(&log->room.gains);
     bool all = clear(janitor);
+    if (log->room.ballast.io->copies_on_write && atomic_load(&log->room.gains) != gains && is_near_free_bytes_min(log))
+        freed_space_await(log->room.ballast.io);
     log_fit_ballast(janitor->log);
     return all;
 }

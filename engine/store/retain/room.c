@@ -20,7 +20,7 @@
 #define SMALL_JOBS_BYTES_MAX (256 * KIB)
 #define JOBS_BYTES_MAX (16 * MIB)
 #define JOBS_DIVISOR 64U
-#define PACK_DIVISOR 8U
+#define PACK_DIVISOR 4U
 #define FEW_CURSORS 8U /* the cursor file and the catalog are written so far ahead */
 
 /* Others may take all that is freed, so a call gives up after so many tries unless undo has more to give. */
@@ -43,7 +43,7 @@ static uint64_t jobs_share(struct walrus_log *log, uint64_t block_bytes)
     return bytes;
 }
 
-/* One pack is enough, because it frees more than it takes. */
+/* A pack frees more than it takes, but another program may get that space. So this is for several packs. */
 static uint64_t pack_share(struct walrus_log *log, uint64_t growth_bytes)
 {
     if (!packer_is_on(&log->packer))
@@ -84,7 +84,8 @@ static struct ballast_shares shares_of(void *context)
         consumer += jobs_share(log, block_bytes);
     shares.bytes[BALLAST_FOR_REMOVAL] = coarse(removal);
     shares.bytes[BALLAST_FOR_CONSUMER] = coarse(consumer);
-    shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log, growth_bytes));
+    /* Any use may have to create a file, and can draw on the last share. */
+    shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log, growth_bytes)) + log->room.ballast.io->name_bytes;
     return shares;
 }
 
@@ -141,6 +142,7 @@ void room_close(struct walrus_log *log)
     if (expects_jobs(log) && has_no_jobs(log))
         queue_file_drop_room(&log_groups(log)->queue);
     log_fit_ballast(log);
+    ballast_stamp(&log->room.ballast);
 }
 
 /* ---- making room ---- */

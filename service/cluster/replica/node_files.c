@@ -3,9 +3,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #include "service/base/crc.h"
@@ -34,6 +38,25 @@ static bool make_folder(int parent_fd, const char *name)
     return mkdirat(parent_fd, name, 0700) == 0 ? fsync(parent_fd) == 0 : errno == EEXIST;
 }
 
+/*
+ * libraft rewrites the last block of its open segment, and cannot go on after a failed write. On a full btrfs that write
+ * succeeds only in a file with the attribute No_COW, which new files inherit.
+ */
+static void write_in_place(int parent_fd, const char *name)
+{
+    struct statfs disk;
+    int flags = 0;
+    int fd = openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    bool is_btrfs = fstatfs(fd, &disk) == 0 && (uint32_t)disk.f_type == BTRFS_SUPER_MAGIC;
+    if (is_btrfs && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 && !(flags & FS_NOCOW_FL)) {
+        flags = (flags & ~(FS_COMPR_FL | FS_NOCOMP_FL)) | FS_NOCOW_FL;
+        (void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+    }
+    close(fd);
+}
+
 enum walrus_code node_files_open(struct node_files *files, const char *data_dir, uint64_t shard_id, const char *log_dir,
                                  struct walrus_error *error)
 {
@@ -51,6 +74,7 @@ enum walrus_code node_files_open(struct node_files *files, const char *data_dir,
         return node_files_failed("create", files->raft_path, error);
     if (flock(files->shard_fd, LOCK_EX | LOCK_NB) != 0)
         return service_fail(error, WALRUS_E_BUSY, EBUSY, "another node is running in '%s'", data_dir);
+    write_in_place(files->shard_fd, "raft");
     if (strcmp(log_dir, data_dir) == 0)
         return WALRUS_OK;
     close(files->data_fd);

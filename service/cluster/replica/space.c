@@ -17,7 +17,6 @@
 #define BALLAST_MAX (64 * MIB)
 #define BALLAST_PAUSE_MS 2000
 #define BALLAST_REPEAT_MS 250
-#define START_SEGMENTS 3
 /* btrfs frees only whole extents, and each allocation is one. */
 #define BALLAST_PIECE_BYTES (MIB / 4)
 /* A write of the Raft log that takes so long on a full disk is taken to wait for its segment. */
@@ -159,29 +158,24 @@ bool space_allows_truncation(struct replica *replica)
 
 /*
  * A copy of the ballast may be sparse or share its blocks, so a start makes a new one. On a full disk it keeps the old
- * one, apart from what the first segments need.
+ * one, and takes only what the small files of a start need. The Raft log asks for its segment later.
  */
 static void renew_ballast(struct replica *replica)
 {
     struct space *space = &replica->space;
-    uint64_t start_bytes = START_SEGMENTS * space->segment_bytes;
-    uint64_t size = 0;
-    int fd = open_ballast(replica, 0, &size);
-    if (fd >= 0)
-        close(fd);
-    space->held_bytes = size;
-    if (space->ballast_bytes > 0 && space_measure(replica) < start_bytes) {
-        release_up_to(replica, start_bytes);
-        /* The file may have had no blocks. */
-        while (space_measure(replica) < start_bytes && space_release_ballast(replica))
-            continue;
+    struct stat file = {0};
+    uint64_t plenty_bytes = space->ballast_bytes + 2 * space->segment_bytes;
+    bool exists = fstatat(replica->files.shard_fd, BALLAST_NAME, &file, AT_SYMLINK_NOFOLLOW) == 0;
+    bool has_blocks = exists && file.st_blocks * S_BLKSIZE >= file.st_size;
+    if (has_blocks && space->ballast_bytes > 0 && space_measure(replica) < plenty_bytes) {
+        space->held_bytes = (uint64_t)file.st_size;
+        release_up_to(replica, MIB);
         return;
     }
     pthread_mutex_lock(&ballast_mutex);
-    bool had_ballast = shorten_locked(replica, size);
+    (void)shorten_locked(replica, UINT64_MAX);
     pthread_mutex_unlock(&ballast_mutex);
-    if (had_ballast && space->ballast_bytes > 0 &&
-        space_measure(replica) >= space->ballast_bytes + 2 * space->segment_bytes)
+    if (space_measure(replica) >= plenty_bytes && exists && space->ballast_bytes > 0)
         fill_ballast(replica);
 }
 

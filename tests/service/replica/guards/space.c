@@ -220,6 +220,17 @@ static void a_start_renews_the_ballast_only_if_raft_has_room_besides(void **stat
     }
 }
 
+static void a_start_on_a_full_disk_keeps_most_of_the_ballast(void **state)
+{
+    (void)state;
+    disk_bytes = 512 * MIB;
+    space_change_ballast(replica, BALLAST_CREATE);
+    replica->config.raft_log_bytes = 2 * MIB;
+    free_bytes = 1;
+    space_init(replica);
+    assert_int_equal(ballast_size(), BALLAST_BYTES - MIB);
+}
+
 #define SPACE_CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int run_space_tests(void)
@@ -234,6 +245,7 @@ int run_space_tests(void)
         SPACE_CASE(the_ballast_returns_only_when_nothing_needs_its_space),
         SPACE_CASE(a_node_starves_only_while_the_leader_goes_on_without_it),
         SPACE_CASE(the_reserve_holds_the_raft_log_and_leaves_most_of_a_small_disk),
+        SPACE_CASE(a_start_on_a_full_disk_keeps_most_of_the_ballast),
         SPACE_CASE(a_start_renews_the_ballast_only_if_raft_has_room_besides),
     };
     return cmocka_run_group_tests_name("space", tests, NULL, NULL);
