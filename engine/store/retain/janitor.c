@@ -416,7 +416,7 @@ void janitor_free_now(struct janitor *janitor, const struct janitor_errand *erra
 {
     struct walrus_log *log = janitor->log;
     pthread_mutex_lock(&janitor->round_lock);
-    if (!janitor->paused) {
+    if (!janitor->paused || log_undo_is_on(log)) { /* what undo keeps gives way even during a pause */
         queue_all_if_due(janitor);
         pthread_mutex_lock(&janitor->worker.lock);
         queue_due_locked(janitor, clock_realtime_ns());
@@ -424,10 +424,10 @@ void janitor_free_now(struct janitor *janitor, const struct janitor_errand *erra
         look_at_queued(janitor, clock_realtime_ns(), 0);
         if (errand->undo_bytes > 0 && errand->releases == atomic_load(&log->undo.releases))
             release_undo(janitor, clock_realtime_ns(), errand->undo_bytes, false);
-        if (errand->ends_lingering)
-            end_all_lingering(log);
-        (void)clear_and_fit(janitor);
     }
+    if (errand->ends_lingering)
+        end_all_lingering(log);
+    (void)clear_and_fit(janitor);
     pthread_mutex_unlock(&janitor->round_lock);
 }
 

@@ -165,6 +165,14 @@ static void interrupt_packer(struct packer *packer)
     atomic_fetch_sub(&packer->stops, 1);
 }
 
+static bool is_storing_cursors(struct log_room *room)
+{
+    if (pthread_mutex_trylock(&room->cursors_lock) != 0)
+        return true;
+    pthread_mutex_unlock(&room->cursors_lock);
+    return false;
+}
+
 /* Returns whether other threads are going to free something. */
 static bool ask_janitor(struct walrus_log *log, const struct room_wanted *wanted, bool over_quota)
 {
@@ -173,7 +181,9 @@ static bool ask_janitor(struct walrus_log *log, const struct room_wanted *wanted
         janitor_ask_for_room(&log->janitor, has_kept ? max_u64(wanted->bytes, BLOCK_ALIGNMENT) : 0);
         return true;
     }
-    return janitor_is_freeing(&log->janitor) || (!over_quota && packer_holds_removed_block(&log->room));
+    if (is_storing_cursors(&log->room) || janitor_is_freeing(&log->janitor))
+        return true;
+    return !over_quota && packer_holds_removed_block(&log->room);
 }
 
 static void free_what_is_due(struct walrus_log *log, const struct room_wanted *wanted, bool over_quota)

@@ -463,6 +463,8 @@ static void one_flipped_bit_anywhere_is_never_a_wrong_byte(void **state)
     image_take(temp, &image);
     for (int round = 0; round < 1000; round++) {
         size_t i = random_next(&seed) % image.count;
+        if (image.sizes[i] == 0)
+            continue;
         /* Half of them where it matters most: file and block headers, the catalogue, the cursors. */
         uint64_t at = random_next(&seed) % image.sizes[i];
         if (round % 2)

@@ -5,7 +5,7 @@
 [ "$(id -u)" -eq 0 ] || skip "needs root, for a small tmpfs"
 setup
 mkdir "$DATA"
-mount -t tmpfs -o size=4m,mode=700 walrus-test "$DATA" || skip "no tmpfs can be mounted"
+mount -t tmpfs -o size=5m,mode=700 walrus-test "$DATA" || skip "no tmpfs can be mounted"
 trap 'cleanup_disk' EXIT
 cleanup_disk() {
     local data=$DATA
@@ -32,7 +32,7 @@ def content():
 filler = os.path.join(sys.argv[1], 'filler')
 f = os.open('topic', os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
 with open(filler, 'wb') as out:
-    out.write(b'\0' * (2 << 20))
+    out.write(b'\0' * (3 << 20))
 wanted = b''
 number = 0
 held = b''
