@@ -45,8 +45,8 @@ static int replace(int directory_fd, const char *name, int from_fd, const struct
     (void)futimens(fd, (struct timespec[]){file->st_atim, file->st_mtim});
     if (fchown(fd, file->st_uid, file->st_gid) < 0)
         (void)!fchown(fd, (uid_t)-1, file->st_gid);
-    if (rc == 0 &&
-        (fsync(fd) < 0 || renameat(directory_fd, HARD_LINKS_COPY_NAME, directory_fd, name) < 0 || fsync(directory_fd) < 0))
+    if (rc == 0 && (fsync(fd) < 0 || renameat(directory_fd, HARD_LINKS_COPY_NAME, directory_fd, name) < 0 ||
+                    fsync(directory_fd) < 0))
         rc = -errno;
     close(fd);
     if (rc < 0)

@@ -3,13 +3,13 @@
  *
  * An overwrite usually needs no space. It does if a copy has left holes in the file or shares its blocks, and the
  * ballast then provides that space once. On btrfs every overwrite needs a new block, which would soon use the ballast
- * up. So the file is replaced by a copy with the attribute No_COW. That happens only on a full disk, because btrfs keeps
- * no checksums of such a file, and cannot clone it.
+ * up. So the file is replaced by a copy with the attribute No_COW. That happens only on a full disk, because btrfs
+ * keeps no checksums of such a file, and cannot clone it.
  */
 #ifndef WALRUS_IO_OVERWRITE_H
 #define WALRUS_IO_OVERWRITE_H
 
-#include "io/io_fd.h"
+#include "io/fd_state.h"
 
 struct overwrite {
     struct io_fd_file *file;

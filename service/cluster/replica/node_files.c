@@ -39,8 +39,8 @@ static bool make_folder(int parent_fd, const char *name)
 }
 
 /*
- * libraft rewrites the last block of its open segment, and cannot go on after a failed write. On a full btrfs that write
- * succeeds only in a file with the attribute No_COW, which new files inherit.
+ * libraft rewrites the last block of its open segment, and cannot go on after a failed write. On a full btrfs that
+ * write succeeds only in a file with the attribute No_COW, which new files inherit.
  */
 static void write_in_place(int parent_fd, const char *name)
 {

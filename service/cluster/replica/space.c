@@ -64,7 +64,8 @@ static int open_ballast(const struct replica *replica, int flags, uint64_t *size
     int fd = openat(folder_fd, BALLAST_NAME, flags | O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return -1;
-    if (fstat(fd, &file) != 0 || fstat(folder_fd, &folder) != 0 || (file.st_nlink > 1 && file.st_uid != folder.st_uid)) {
+    if (fstat(fd, &file) != 0 || fstat(folder_fd, &folder) != 0 ||
+        (file.st_nlink > 1 && file.st_uid != folder.st_uid)) {
         close(fd);
         return -1;
     }
