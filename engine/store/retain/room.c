@@ -44,11 +44,11 @@ static uint64_t jobs_share(struct walrus_log *log, uint64_t block_bytes)
 }
 
 /* A pack frees more than it takes, but another program may get that space. So this is for several packs. */
-static uint64_t pack_share(struct walrus_log *log, uint64_t growth_bytes)
+static uint64_t pack_share(struct walrus_log *log)
 {
     if (!packer_is_on(&log->packer))
         return 0;
-    return min_u64((atomic_load(&log->waiting_bytes) + growth_bytes) / PACK_DIVISOR, log->options.block_bytes_max);
+    return min_u64(atomic_load(&log->waiting_bytes) / PACK_DIVISOR, log->options.block_bytes_max);
 }
 
 /* Keeps four bits, so that a growing log seldom changes the file. */
@@ -67,12 +67,13 @@ static struct ballast_shares shares_of(void *context)
     struct ballast_shares shares = {0};
     if (log->is_replica || !atomic_load(&log->room.is_settled))
         return shares;
-    uint64_t growth_bytes = atomic_load(&log->room.growth_bytes);
-    uint64_t block_bytes = atomic_load(&log->block_bytes) + growth_bytes;
+    uint64_t block_bytes = atomic_load(&log->block_bytes);
+    /* The newest block may have been refused, so it only decides whether there is a ballast. */
+    uint64_t grown_bytes = block_bytes + atomic_load(&log->room.growth_bytes);
     uint64_t topics = atomic_load(&log->names.topic_count);
     uint64_t groups = max_u64(atomic_load(&log_groups(log)->count), 1);
     bool is_copied = log->room.ballast.io->copies_on_write;
-    bool is_small = block_bytes < ROOM_SMALL_LOG_BYTES && topics * groups <= FEW_CURSORS;
+    bool is_small = grown_bytes < ROOM_SMALL_LOG_BYTES && topics * groups <= FEW_CURSORS;
     if (is_small && !expects_jobs(log) && !is_copied)
         return shares;
 
@@ -85,7 +86,7 @@ static struct ballast_shares shares_of(void *context)
     shares.bytes[BALLAST_FOR_REMOVAL] = coarse(removal);
     shares.bytes[BALLAST_FOR_CONSUMER] = coarse(consumer);
     /* Any use may have to create a file, and can draw on the last share. */
-    shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log, growth_bytes)) + log->room.ballast.io->name_bytes;
+    shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log)) + log->room.ballast.io->name_bytes;
     return shares;
 }
 

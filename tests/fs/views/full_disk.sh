@@ -91,7 +91,9 @@ used=$(df --output=pcent . | tail -n1 | tr -d ' %')
 rm second || fail "rm on a full disk"
 echo again >>third || fail "append after rm"
 cd / && stop
-start -o undo=0 # the rest waits for free blocks, which undo would keep until an append needs them
+# The rest waits for free blocks, which undo would keep until an append needs them. And it counts on a disk that stays
+# full, whereas the ballast shrinks when the packer has looked at a block.
+start -o undo=0,compress=off
 cmp -s "$MNT/topic" "$DATA.wanted" || fail "after a remount"
 expect "third" again "$(cat "$MNT/third")"
 
