@@ -159,7 +159,7 @@ bool space_allows_truncation(struct replica *replica)
 
 /*
  * A copy of the ballast may be sparse or share its blocks, so a start makes a new one. On a full disk it keeps the old
- * one, and takes only what the small files of a start need. The Raft log asks for its segment later.
+ * one, and takes only what the first segment of the Raft log needs.
  */
 static void renew_ballast(struct replica *replica)
 {
@@ -170,7 +170,7 @@ static void renew_ballast(struct replica *replica)
     bool has_blocks = exists && file.st_blocks * S_BLKSIZE >= file.st_size;
     if (has_blocks && space->ballast_bytes > 0 && space_measure(replica) < plenty_bytes) {
         space->held_bytes = (uint64_t)file.st_size;
-        release_up_to(replica, MIB);
+        release_up_to(replica, segment_need_bytes(space));
         return;
     }
     pthread_mutex_lock(&ballast_mutex);

@@ -228,7 +228,7 @@ static void a_start_on_a_full_disk_keeps_most_of_the_ballast(void **state)
     replica->config.raft_log_bytes = 2 * MIB;
     free_bytes = 1;
     space_init(replica);
-    assert_int_equal(ballast_size(), BALLAST_BYTES - MIB);
+    assert_int_equal(ballast_size(), BALLAST_BYTES - SEGMENT_BYTES - MIB);
 }
 
 #define SPACE_CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
