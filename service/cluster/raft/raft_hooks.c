@@ -493,6 +493,8 @@ static bool is_snapshot_due(struct raft_node *node, uint64_t now_ms)
 void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
 {
     check_log(node);
+    if (node->io.capacity < node->raft.capacity_threshold)
+        space_release_segment(node->replica, now_ms);
     pass_own_snapshot(node);
     raft_receive_work(node);
     if (node->own_snapshot.taking || node->raft.snapshot.installing)

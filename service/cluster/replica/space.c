@@ -112,6 +112,13 @@ static void release_up_to(struct replica *replica, uint64_t bytes)
     pthread_mutex_unlock(&ballast_mutex);
 }
 
+void space_release_segment(struct replica *replica, uint64_t now_ms)
+{
+    struct space *space = &replica->space;
+    if (space->held_bytes > 0 && space_lacks_segment(replica) && now_ms >= space->released_ms + UNSTORED_WAIT_MS)
+        release_up_to(replica, segment_need_bytes(space));
+}
+
 bool space_release_ballast(struct replica *replica)
 {
     struct space *space = &replica->space;

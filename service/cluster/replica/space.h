@@ -29,6 +29,9 @@ void space_change_ballast(struct replica *replica, enum ballast_action action);
 /* These three in turn, for the start and then for the monitor's file keeper. */
 void space_check(struct replica *replica);
 
+/* libraft has too little space allocated to accept entries. Makes room for a segment, at most once a second. */
+void space_release_segment(struct replica *replica, uint64_t now_ms);
+
 /* Whether the disk lacks the room for the Raft log's next segment, as last measured. */
 bool space_lacks_segment(const struct replica *replica);
 
