@@ -61,9 +61,9 @@ struct topic_table {
     pthread_mutex_t lock; /* the "names lock" */
     pthread_cond_t rename_ended;
     /* lock */
-    struct table_node *nodes; /* hash by whole name; "" is the root */
-    struct table_node *ids;   /* hash of the topics by id; NULL until somebody looks an id up */
-    _Atomic uint64_t topic_count; /* may be read without the lock */
+    struct table_node *nodes;      /* hash by whole name; "" is the root */
+    struct table_node *ids;        /* hash of the topics by id; NULL until somebody looks an id up */
+    _Atomic uint64_t topic_count;  /* may be read without the lock */
     uint64_t namespace_count;      /* the root apart */
     struct walrus_topic *unlinked; /* restorable topics, oldest first (retain/unlinked.h) */
     uint64_t unlinked_count;
@@ -93,12 +93,12 @@ struct log_undo {
 /* What a full disk needs (retain/room.h). */
 struct log_room {
     struct ballast ballast;
-    atomic_bool is_settled;  /* recovery has ended, so the ballast may grow */
-    atomic_bool cursors_lag; /* a cursor may have come further than its slot since cursors_store_progress() */
+    atomic_bool is_settled;        /* recovery has ended, so the ballast may grow */
+    atomic_bool cursors_lag;       /* a cursor may have come further than its slot since cursors_store_progress() */
     _Atomic uint64_t growth_bytes; /* of the newest block, which its topic may not have yet */
-    _Atomic uint64_t gains;  /* counts the events after which a refused call may find room */
-    pthread_mutex_t cursors_lock;       /* held over cursors_store_progress(); before all other locks */
-    pthread_mutex_t packing_lock;       /* guards the next two; no other lock is taken under it */
+    _Atomic uint64_t gains;        /* counts the events after which a refused call may find room */
+    pthread_mutex_t cursors_lock;  /* held over cursors_store_progress(); before all other locks */
+    pthread_mutex_t packing_lock;  /* guards the next two; no other lock is taken under it */
     struct walrus_topic *packing_topic; /* of the block that the packer has taken last and still holds, or NULL */
     uint64_t packing_end_sequence;      /* of that block */
 };

@@ -166,7 +166,8 @@ bool space_allows_truncation(struct replica *replica)
 
 /*
  * A copy of the ballast may be sparse or share its blocks, so a start makes a new one. On a full disk it keeps the old
- * one, and takes only what the first segment of the Raft log needs.
+ * one, and takes only the first segment of the Raft log. If libraft cannot allocate that at its start, it goes on
+ * refusing entries.
  */
 static void renew_ballast(struct replica *replica)
 {
