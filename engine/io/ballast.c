@@ -305,7 +305,9 @@ bool ballast_retry(struct ballast_draw *draw, bool lacks_room)
 {
     struct ballast *ballast = draw->ballast;
     bool has_released = false;
-    if (ballast && lacks_room) {
+    if (!ballast)
+        return false;
+    if (lacks_room) {
         pthread_mutex_lock(&ballast->lock);
         has_released = release_locked(ballast, draw);
         if (has_released && draw->tries++ == 0) {
