@@ -16,7 +16,7 @@ format = static_library('walrus-format', 'format/acknowledged_record.c', 'format
   'format/file_header.c', 'format/journal_frame.c', 'format/manifest.c', 'format/mark_record.c', 'format/metadata.c', 'format/name.c', 'format/not_before.c', 'format/note_record.c', 'format/pack_frame.c', 'format/pack_index.c', 'format/pack_sections.c', 'format/position_record.c', 'format/queue_record.c', 'format/record_header.c', 'format/record_run.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: zstd, link_with: base)
 io = static_library('walrus-io', 'io/cache_id.c', 'io/hard_links.c', 'io/held_files.c', 'io/io.c', 'io/io_changes.c', 'io/io_fd.c', 'io/io_mirror.c', 'io/io_mmap.c', 'io/io_overlay.c', 'io/io_sigbus.c', 'io/io_uring.c', 'io/lock_file.c',
-  'io/ballast.c', 'io/freed_space.c', 'io/overwrite.c', 'io/own_space.c', 'io/populator.c', 'io/zero_fill.c',
+  'io/ballast.c', 'io/freed_space.c', 'io/overwrite.c', 'io/own_space.c', 'io/populator.c', 'io/reserve_ahead.c', 'io/zero_fill.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [uring, threads], link_with: base)
 store_sources = []
 subdir('store/files')
@@ -34,7 +34,9 @@ subdir('store/pack')
 subdir('store/log')
 subdir('store/check')
 subdir('store/backup')
-store = static_library('walrus-store', store_sources, c_args: get_option('assertions') ? ['-DWALRUS_ASSERTIONS'] : [],
+# The tests' sabotaged copy of the store has no assertions, because it must show that a loss is found without them.
+assertions = get_option('assertions') ? ['-DWALRUS_ASSERTIONS'] : []
+store = static_library('walrus-store', store_sources, c_args: assertions,
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [threads], link_with: [format, io])
 api_sources = files(
   'api/api_append.c',
@@ -58,12 +60,13 @@ api_sources = files(
   'api/api_read.c',
   'api/api_replica.c',
   'api/api_replica_check.c',
+  'api/api_retention.c',
   'api/api_undo.c',
   'api/api_watch.c',
 )
 
 # For the daemon, the command line and the tests, which reach below the API.
-walrus_whole = static_library('walrus-whole', api_sources,
+walrus_whole = static_library('walrus-whole', api_sources, c_args: assertions,
   include_directories: [engine_private, engine_public], dependencies: [threads, uring, isal, zstd],
   link_whole: [base, format, io, store])
 walrus_dep = declare_dependency(link_with: walrus_whole, include_directories: engine_public,
@@ -102,6 +105,7 @@ public_headers = files(
   'include/walrus/walrus_metadata.h',
   'include/walrus/walrus_repair.h',
   'include/walrus/walrus_replica.h',
+  'include/walrus/walrus_retention.h',
   'include/walrus/walrus_shard.h',
   'include/walrus/walrus_undo.h',
 )

@@ -57,11 +57,14 @@ struct consume {
     bool on_cluster;              /* with --follow --served, a cluster node serves the log */
     bool acknowledges;            /* takes each batch, and acknowledges it once it is written */
     bool in_outage;               /* the user knows that it has no majority */
+    bool has_outlasted;           /* the topics have stayed open through an outage, because jobs ran */
     bool lacks_reports;           /* the server does not report on topics, or not to this user */
     struct consume_topic *topics; /* an earlier one has priority */
     unsigned topic_count;
     struct consume_topic *topic; /* whose turn it is */
     struct consume_lane *lane;   /* likewise */
+    struct consumer *retired[WORKER_JOBS_MAX + 1]; /* cursors that no lane has any more, but a job still uses */
+    unsigned retired_count;
     uint64_t round;              /* goes up with each batch, each job that ends, and each wait */
     int status;                  /* the exit code, if an entry has made the command stop */
     struct walrus_entries entries;

@@ -7,13 +7,15 @@
 #include "base/bytes.h"
 #include "store/files/must.h"
 #include "store/files/sabotage.h"
-#include "store/pack/pack_encoder.h"
+#include "store/pack/pack_damage.h"
 #include "store/topic/sync.h"
 
 #define ROUND_BYTES ((uint64_t)64 << 20)
 #define BRIEF_ROUND_BYTES ((uint64_t)4 << 20)
 #define ROUND_BLOCKS 1024U
-#define FAST_ABOVE_BYTES ((uint64_t)1 << 30) /* while this much waits, the thread trades size for speed */
+/* The small blocks of quiet topics make poorer packs, and at their size a higher level costs little. */
+#define SMALL_BLOCK_BYTES ((uint64_t)192 << 10)
+#define SMALL_BLOCK_LEVEL 9
 /* With less free space than this, each pack frees its block before the next one is written. */
 #define SHORT_OF_SPACE_BYTES ((uint64_t)256 << 20)
 
@@ -94,25 +96,32 @@ static enum walrus_code make_durable(struct walrus_topic *topic, uint64_t end_se
     return is_durable || SABOTAGED(pack_before_data) ? WALRUS_OK : topic_sync_all(topic, error);
 }
 
+static int level_for(const struct block *block, bool hurries)
+{
+    if (hurries)
+        return PACK_LEVEL_FAST;
+    return block->bytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_LEVEL : PACK_LEVEL;
+}
+
 static int encode(struct pack_round *round, const struct block *block, uint64_t end_sequence)
 {
     struct packer *packer = &round->log->packer;
-    bool hurries = pack_round_is_in_background(round) && atomic_load(&round->log->waiting_bytes) > FAST_ABOVE_BYTES;
-    bool may_rest = pack_round_is_in_background(round) && !hurries && !round->is_short_of_space;
+    bool hurries = pack_round_is_in_background(round) && packer->is_far_behind;
+    bool may_rest = pack_round_is_in_background(round) && !round->is_short_of_space;
     const struct pack_source source = {.file = block->segment->file,
                                        .segment_offset = block->segment_offset,
                                        .seed = block->seed,
                                        .end_sequence = end_sequence,
                                        .used_bytes = atomic_load(&block->end_place),
-                                       .level = hurries ? PACK_LEVEL_FAST : PACK_LEVEL,
+                                       .level = level_for(block, hurries),
                                        .stops = pack_round_is_in_background(round) ? &packer->stops : NULL,
                                        .after_frame = may_rest ? pack_pace_after_frame : NULL,
                                        .context = round->pace};
     if (round->pace && !may_rest) /* work without rests leaves no debt */
         pack_pace_begin(round->pace, round->log);
-    if (!packer->encoder)
-        packer->encoder = pack_encoder_create();
-    return packer->encoder ? pack_encoder_run(packer->encoder, &source, pack_round_is_in_background(round)) : -ENOMEM;
+    if (!packer->builder)
+        packer->builder = pack_builder_create();
+    return packer->builder ? pack_builder_encode(packer->builder, &source) : -ENOMEM;
 }
 
 /* The pack of `plain`, without its place. */
@@ -142,7 +151,7 @@ static void withdraw(struct walrus_topic *topic, struct block *pack)
 static enum walrus_code write_body(struct pack_round *round, struct pack_switch *made, struct walrus_error *error)
 {
     struct walrus_log *log = round->log;
-    struct pack_builder *builder = pack_encoder_builder(log->packer.encoder);
+    struct pack_builder *builder = log->packer.builder;
     struct block fields = describe_pack(made->plain, pack_builder_header(builder));
     struct ballast_draw draw = {&log->room.ballast, BALLAST_FOR_PACK, fields.disk_bytes, 0};
     enum walrus_code code;
@@ -190,7 +199,8 @@ static enum walrus_code add(struct pack_round *round, struct walrus_topic *topic
         return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the round was cut short");
     if (outcome == -ENOMEM)
         return error_system(error, outcome, "pack a block");
-    /* A block that cannot be read is left to the readers and to a check, which report that. */
+    if (outcome == PACK_UNSOUND || outcome < 0)
+        pack_damage_report(topic, block, round->log->packer.builder);
     if (outcome != PACK_READY) {
         topic_leave_plain(topic, block, outcome > 0);
         round->done_bytes += block->disk_bytes;

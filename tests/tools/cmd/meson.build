@@ -2,6 +2,7 @@ tool_tests += {
   'check': [files('check.sh'), 'programs'],
   'tail': [files('tail.sh'), 'programs'],
   'repair': [files('repair.sh'), 'programs'],
+  'damaged packs': [files('damaged_packs.sh'), 'programs'],
   'watch': [files('watch.sh'), 'programs'],
   'completion': [files('completion.sh'), 'plain'],
 }
@@ -38,7 +39,7 @@ test('tools json pages, in full', python, args: json_arguments + '--self', env: 
 
 if get_option('mount')
   foreach name, suite : {'backup_destination': 'programs', 'metadata': 'programs', 'restore': 'programs',
-    'statistics': 'programs', 'holds': 'programs'} + (have_cluster ? {'cluster_up': ['plain', 'extra'], 'cluster_shards': ['programs', 'slow']} : {})
+    'statistics': 'programs', 'holds': 'programs', 'retention_notes': 'programs'} + (have_cluster ? {'cluster_up': ['plain', 'extra'], 'cluster_shards': ['programs', 'slow']} : {})
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
       suite: suite, timeout: 300)
   endforeach
