@@ -37,6 +37,7 @@ if real_disk_programs.length() > 0
       dependencies: meson.get_compiler('c').find_library('dl', required: false))
     test('real disks, control, ' + mistake, python, args: rig + ['--seed', '1', '--way', 'posix', '--break', careless], kwargs: real_disk_test)
   endforeach
+  subdir('full_disk')
 endif
 
 # For LD_PRELOAD, with any test of a build without sanitizers.

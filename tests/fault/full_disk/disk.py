@@ -1,0 +1,131 @@
+"""A small file system on a loop device, and the other program that fills it."""
+import contextlib
+import ctypes
+import errno
+import os
+import pathlib
+import threading
+import time
+
+from shape import MIB
+from support import real_disk
+from support.programs import run
+
+# "quota" is a btrfs subvolume with a limit. Its file system has room.
+FILE_SYSTEMS = {"ext4": "ext4", "xfs": "xfs", "btrfs": "btrfs", "quota": "btrfs"}
+QUOTA_BYTES = 160 * MIB
+FULL = (errno.ENOSPC, errno.EDQUOT)
+BLOCK_BYTES = 4096
+LOOK_SECONDS, BLIND_TRY_SECONDS = 0.001, 0.05
+
+libc = ctypes.CDLL(None)
+
+
+def make_template(template, kind):
+    """An empty file system. A sparse copy of it is much cheaper than mkfs."""
+    image = template.with_suffix(".new")
+    real_disk.make_image(image, FILE_SYSTEMS[kind])
+    if kind == "ext4":
+        run("tune2fs", "-m", "0", image)  # no blocks for root, who would not see them in statvfs
+    if kind == "quota":
+        with real_disk.mounted(image, "btrfs", template.with_suffix(".top")) as top:
+            run("btrfs", "quota", "enable", top)
+            run("btrfs", "subvolume", "create", top / "volume")
+            run("btrfs", "qgroup", "limit", QUOTA_BYTES, top / "volume")
+    run("cp", "--sparse=always", image, template)
+    image.unlink()
+
+
+class Disk(contextlib.ExitStack):
+    """The log and the other program both have their files in `folder`."""
+
+    def __init__(self, template, kind, work):
+        super().__init__()
+        self.kind, self.lock = kind, threading.Lock()
+        self.taker, self.stopping = None, threading.Event()
+        self.seen_bytes = self.tried_at = 0
+        run("cp", "--sparse=always", template, work / "image")
+        self.folder = self.enter_context(real_disk.mounted(work / "image", FILE_SYSTEMS[kind], work / "disk"))
+        if kind == "quota":
+            self.folder /= "volume"
+            uuid = run("blkid", "--probe", "-s", "UUID", "-o", "value", work / "image").strip()
+            self.quota_used = pathlib.Path(f"/sys/fs/btrfs/{uuid}/qgroups/0_256/referenced")
+        self.other = self.enter_context(open(self.folder / "other", "wb", buffering=0)).fileno()
+        self.callback(self.stop_taking)
+
+    def free_bytes(self):
+        if self.kind == "quota":
+            return QUOTA_BYTES - int(self.quota_used.read_text())
+        status = os.statvfs(self.folder)
+        return status.f_bavail * status.f_frsize
+
+    def settle(self):
+        """File systems count freed blocks only after a commit."""
+        libc.syncfs(self.other)
+
+    def left_by_log_bytes(self):
+        """What statvfs would show as free without the other program."""
+        with self.lock:
+            self.settle()
+            return self.free_bytes() + os.fstat(self.other).st_blocks * 512
+
+    def take(self, size):
+        try:
+            os.posix_fallocate(self.other, os.fstat(self.other).st_size, size)
+        except OSError as error:
+            if error.errno not in FULL:
+                raise
+            return False
+        return True
+
+    def take_all_but(self, size):
+        with self.lock:
+            self.settle()
+            while (excess := self.free_bytes() - size) >= MIB and self.take(excess // 2 & -BLOCK_BYTES):
+                self.settle()
+
+    def take_all(self):
+        """The sizes shrink to one block, because statvfs does not say exactly how much fits."""
+        with self.lock:
+            size = max(self.free_bytes() * 7 // 8, BLOCK_BYTES)
+            while size >= BLOCK_BYTES:
+                if self.take(size & -BLOCK_BYTES):
+                    size = max(min(size, self.free_bytes() * 7 // 8), BLOCK_BYTES)
+                elif size > BLOCK_BYTES:
+                    size = max(size // 4, BLOCK_BYTES)
+                else:
+                    return
+
+    def fill(self):
+        self.take_all()
+        self.settle()
+        self.take_all()
+
+    def take_news(self):
+        """Takes what has become free. A refused call is costly, but btrfs frees some blocks only for such a call."""
+        if self.free_bytes() != self.seen_bytes or time.monotonic() > self.tried_at + BLIND_TRY_SECONDS:
+            self.take_all()
+            self.seen_bytes, self.tried_at = self.free_bytes(), time.monotonic()
+
+    def start_taking(self, delay_seconds, goes_on):
+        """Fills the disk in the background. With `goes_on`, it then takes every block that becomes free."""
+        def work():
+            time.sleep(delay_seconds)
+            self.fill()
+            while goes_on and not self.stopping.wait(LOOK_SECONDS):
+                self.take_news()
+        self.taker = threading.Thread(target=work)
+        self.taker.start()
+
+    def stop_taking(self):
+        self.stopping.set()
+        if self.taker:
+            self.taker.join()
+
+    def give_back(self):
+        """The operator stops the other program, and empties its file."""
+        self.stop_taking()
+        if self.kind == "quota":  # over its limit, btrfs refuses even that
+            run("btrfs", "qgroup", "limit", "none", "0/256", self.folder.parent)
+        os.ftruncate(self.other, 0)
+        self.settle()

@@ -1,0 +1,19 @@
+# Real file systems that fill up (as root). Python cannot load a library that has a sanitizer.
+full_disk_rig = [files('run.py'), '--build', meson.project_build_root()]
+full_disk_programs = real_disk_programs + [walrus_shared]
+
+# The words after the seed keep each test on its subject when the choices of a seed change.
+foreach name, each : {
+  'many cursors on ext4': ['ext4', 'through=library', 'filler=greedy', 'way_out=acknowledge', 'topics=300', 'jobs=600'],
+  'packing on ext4': ['ext4', 'through=mount', 'filler=log', 'way_out=pack'],
+  'a shared copy on XFS': ['xfs', 'through=mount', 'filler=greedy', 'way_out=consume', 'copy=shared'],
+  'a sparse copy on XFS': ['xfs', 'through=library', 'filler=once', 'way_out=trim', 'copy=sparse'],
+}
+  test('full disks, ' + name, python, args: full_disk_rig + ['--seed', '1', '--fs'] + each, depends: full_disk_programs,
+    suite: 'plain', timeout: 300)
+endforeach
+
+foreach kind : ['ext4', 'xfs', 'btrfs', 'quota']
+  test('full disks, seeds on ' + kind, python, args: full_disk_rig + ['--fs', kind, '--seeds', '12'],
+    depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 900)
+endforeach

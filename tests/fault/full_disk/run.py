@@ -1,0 +1,105 @@
+#!/usr/bin/env python3
+"""Fills real file systems under a log at random moments, and requires that the log works itself free. It needs root.
+
+WALRUS, WALRUSFS and WALRUS_LIBRARY name the programs and libwalrus.so, unless --build does.
+A seed always gives the same shape and makes the same choices, but the timing of kills and of the other program varies.
+"""
+import argparse
+import contextlib
+import os
+import pathlib
+import resource
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from random import Random
+
+sys.dont_write_bytecode = True
+import shape as shapes  # noqa: E402
+
+KINDS = ("ext4", "xfs", "btrfs", "quota")
+PROGRAMS = {"WALRUS": "tools/walrus", "WALRUSFS": "fs/walrusfs", "WALRUS_LIBRARY": "engine/libwalrus.so"}
+
+
+def wish(word):
+    name, _, value = word.partition("=")
+    value = int(value) if name in shapes.CHOICES and isinstance(shapes.CHOICES[name][0], int) else value
+    if name not in shapes.CHOICES or (isinstance(value, str) and value not in shapes.CHOICES[name]):
+        raise argparse.ArgumentTypeError(f"'{word}' is not in CHOICES of shape.py")
+    return name, value
+
+
+def parse_arguments():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("wishes", nargs="*", type=wish, metavar="NAME=VALUE", help="overrides a part of each shape")
+    parser.add_argument("--build", type=pathlib.Path, metavar="DIRECTORY")
+    parser.add_argument("--fs", action="append", choices=KINDS, help="may be repeated; default: all but quota")
+    parser.add_argument("--seed", type=int, default=int(os.environ.get("WALRUS_TEST_SEED") or time.time()))
+    parser.add_argument("--seeds", type=int, default=1, help="how many, from --seed on")
+    parser.add_argument("--brief", action="store_true", help="print a finding without the last calls and messages")
+    return parser.parse_args()
+
+
+arguments = parse_arguments()
+if arguments.build:
+    os.environ |= {name: str(arguments.build.resolve() / path) for name, path in PROGRAMS.items()}
+
+# These read the environment.
+from disk import FILE_SYSTEMS, Disk, make_template  # noqa: E402
+from support import real_disk  # noqa: E402
+from support.checks import Finding  # noqa: E402
+from support.nodes import Cluster  # noqa: E402
+from trial import Trial  # noqa: E402
+
+
+@contextlib.contextmanager
+def folder_in_memory():
+    """The images lie there, so that a sync is cheap."""
+    with tempfile.TemporaryDirectory(prefix="full-disk.") as folder:
+        if subprocess.run(["mount", "-t", "tmpfs", "none", folder]).returncode != 0:
+            print("skipped: cannot mount file systems here")
+            sys.exit(77)
+        try:
+            yield pathlib.Path(folder)
+        finally:
+            subprocess.run(["umount", "--lazy", folder])
+
+
+def passes(template, kind, seed):
+    shape = shapes.choose(seed, dict(arguments.wishes))
+    print(f"--fs {kind} --seed {seed}: {shapes.describe(shape)}")
+    began, report = time.monotonic(), []
+    try:
+        with Disk(template, kind, template.parent) as disk, Cluster() as cluster:
+            trial = Trial(cluster, disk, shape, Random(seed))
+            try:
+                trial.run()
+            except Finding as finding:
+                report = [f"FINDING, {trial.stage}: {finding}", *([] if arguments.brief else trial.report())]
+    except Finding as crash:
+        report.insert(0, f"FINDING: {crash}")
+    print(*(f"    {line}" for line in report or [f"passed in {time.monotonic() - began:.1f} s"]), sep="\n")
+    return not report
+
+
+def main():
+    kinds = arguments.fs or KINDS[:3]
+    real_disk.need([], [FILE_SYSTEMS[kind] for kind in kinds])
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # by way of the context managers
+    sys.stdout.reconfigure(line_buffering=True)
+    files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    failed = []
+    with folder_in_memory() as work:
+        for kind in kinds:
+            make_template(work / "template", kind)
+            for seed in range(arguments.seed, arguments.seed + arguments.seeds):
+                if not passes(work / "template", kind, seed):
+                    failed.append(f"--fs {kind} --seed {seed}")
+    print(f"{len(failed)} of {len(kinds) * arguments.seeds} trials failed", *failed, sep="\n")
+    sys.exit(1 if failed else 0)
+
+
+main()

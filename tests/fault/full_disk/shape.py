@@ -1,0 +1,50 @@
+"""What a seed decides before its trial begins."""
+import dataclasses
+from random import Random
+
+MIB = 1 << 20
+
+# A value that is listed twice is twice as likely.
+CHOICES = {
+    "through": ("library", "library", "mount", "mount", "node"),
+    # The log itself, or another program: once, or whenever a block becomes free.
+    "filler": ("log", "once", "greedy"),
+    "way_out": ("consume", "acknowledge", "cancel", "skip", "delete_group", "trim", "delete", "age", "size",
+                "pack", "pack_unasked"),
+    # What has become of the log's process when another program fills the disk.
+    "meanwhile": ("works", "works", "works", "closed", "killed"),
+    # A copy shares its blocks with the original where it can. A sparse one has holes in place of zeros.
+    "copy": ("no", "no", "no", "shared", "sparse"),
+    "topics": (2, 5, 12, 40, 300),
+    "partitions": (0, 0, 3, 40),
+    "groups": (1, 2, 4, 12),
+    "jobs": (20, 20, 100, 600),
+    "restarts": (0, 1, 1, 3),
+    "free_mib_min": (0, 0, 0, 2, 24),
+    "compress": ("off", "late", "at_once"),
+    "undo": ("0", "24h"),
+    "sync": ("each", "every:20ms", "every:200ms", "none"),
+    "io": ("io_uring", "posix", "mmap"),
+}
+
+Shape = dataclasses.make_dataclass("Shape", CHOICES)
+
+
+def choose(seed, wishes):
+    """`wishes` has values that replace those of the seed."""
+    dice = Random(f"shape {seed}")
+    shape = Shape(**{name: dice.choice(values) for name, values in CHOICES.items()} | wishes)
+    if shape.way_out.startswith("pack"):
+        shape.compress = "late"  # so that the blocks are still plain when the disk is full
+    if shape.filler == "log":
+        shape.meanwhile = "works"
+    if shape.through == "library":
+        shape.undo = "0"
+    if shape.through == "node":
+        shape.undo, shape.free_mib_min = "0", 0  # a node has a reserve of its own
+        shape.topics, shape.jobs = min(shape.topics, 100), min(shape.jobs, 300)  # each step goes through Raft
+    return shape
+
+
+def describe(shape):
+    return " ".join(f"{name}={value}" for name, value in dataclasses.asdict(shape).items())

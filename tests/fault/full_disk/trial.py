@@ -1,0 +1,259 @@
+"""One seed: a log is set up, its disk fills, the work goes on, and one large topic gives its space back."""
+import collections
+import contextlib
+import re
+import shutil
+
+from chores import Chores
+from model import Group
+from shape import MIB
+from support.checks import PATIENCE_SECONDS, Finding, expect, poll
+from support.programs import WALRUS, run
+from user import Killed, User, noise, text
+
+COPIES = {"shared": ["--reflink=auto"], "sparse": ["--reflink=never", "--sparse=always"]}
+LAST_BLOCK_BYTES = 4 * MIB  # retention may keep it
+SLACK_BYTES = 2 * MIB  # for the log's small files, packs, and the file system's own records
+NODE_RESERVE_BYTES = 50 * MIB  # a node refuses appends at about this much free space
+
+
+class Trial:
+    def __init__(self, cluster, disk, shape, dice):
+        self.disk, self.shape, self.dice = disk, shape, dice
+        self.user = User(cluster, shape, disk.folder / "log")
+        self.chores = Chores(self.user, shape, dice)
+        self.stage = "setting up"
+        self.bulk = self.flood = self.consumer = None
+        self.due_bytes = 0  # what the way out must free at least
+
+    def run(self):
+        self.set_up()
+        self.stage = "filling the disk"
+        self.fill()
+        self.stage = "working on the full disk"
+        self.work_while_full()
+        self.stage = "the way out"
+        self.work_free()
+        self.stage = "with room again"
+        self.finish()
+
+    def do_chores(self, count_max):
+        for _ in range(self.dice.randint(0, count_max)):
+            self.chores.do_one()
+
+    def set_up(self):
+        user, shape = self.user, self.shape
+        user.start()
+        self.chores.set_up()
+        self.do_chores(15)
+        if shape.copy == "shared":  # the original keeps its blocks, so the large topic comes later
+            user.stop()
+            self.copy()
+            user.start()
+        self.flood = user.create_topic("flood", "all")
+        self.set_up_bulk()
+        if shape.copy == "sparse" and shape.meanwhile != "closed":
+            user.stop()
+            self.copy()
+            user.start()
+
+    def copy(self):
+        original, self.user.data = self.user.data, self.disk.folder / "copy"
+        run("cp", "-a", *COPIES[self.shape.copy], original, self.user.data)
+        if self.shape.copy == "sparse":
+            shutil.rmtree(original)
+
+    def set_up_bulk(self):
+        """Creates the topic that the way out frees."""
+        user, dice, way_out = self.user, self.dice, self.shape.way_out
+        is_queue = way_out in ("consume", "acknowledge", "cancel", "skip", "delete_group")
+        self.bulk = user.create_topic("bulk", dice.choice(("default", "consumed")) if is_queue else "all")
+        entry_bytes, total_bytes = dice.choice((60, 130, 250)) << 10, dice.randint(11, 14) * MIB
+        for _ in range(total_bytes // (3 * entry_bytes) + 1):
+            is_stored = user.append(self.bulk, [entry_bytes] * 3, text if way_out.startswith("pack") else noise)
+            expect(is_stored, "an append fails, although the disk has room")
+        self.due_bytes = total_bytes - LAST_BLOCK_BYTES - SLACK_BYTES
+        if not is_queue:
+            return
+        self.consumer = self.chores.new_group("consumer", works=way_out != "consume")
+        if way_out == "delete_group" or dice.random() < 0.5:
+            user.leave(self.use(self.bulk.queue(self.consumer)))
+        if way_out == "delete_group":
+            user.skip(self.bulk.queue(user.create_group(Group("other", works=False))))
+
+    def use(self, queue):
+        """Gives the group its cursor."""
+        (self.user.take if queue.group.works else self.user.consume)(queue)
+        return queue
+
+    def append_until_refused(self):
+        for size in (240 << 10, 15 << 10, 1000):
+            while self.user.append(self.flood, [size] * 4, noise):
+                pass
+
+    def fill(self):
+        user, disk, shape = self.user, self.disk, self.shape
+        if shape.filler == "log":
+            kept_bytes = NODE_RESERVE_BYTES if shape.through == "node" else shape.free_mib_min * MIB
+            disk.take_all_but(kept_bytes + self.dice.randint(2, 8) * MIB)
+            self.do_chores(15)
+            self.append_until_refused()
+            return
+        if shape.meanwhile == "closed":
+            user.stop()
+            if shape.copy == "sparse":
+                self.copy()
+        elif shape.meanwhile == "killed":
+            self.kill_during(lambda: self.do_chores(15))
+        disk.start_taking(self.dice.uniform(0, 0.02), goes_on=shape.filler == "greedy")
+        if shape.meanwhile == "works":
+            self.do_chores(30)
+        disk.fill()
+        if shape.filler == "greedy":
+            user.before_call = disk.take_news
+        if shape.meanwhile != "works":
+            user.start()
+        if self.dice.random() < 0.7:  # a refused append makes the log give up the space for its next blocks
+            self.append_until_refused()
+            disk.fill()
+
+    def kill_during(self, work):
+        self.user.kill_in(self.dice.uniform(0, self.dice.choice((0.002, 0.03))))
+        with contextlib.suppress(Killed):
+            work()
+        self.user.await_kill()
+
+    def top_up(self):
+        """The chores have freed a little, which would make the next step easy."""
+        if self.shape.filler == "log":
+            self.append_until_refused()
+        else:
+            self.disk.fill()
+
+    def work_while_full(self):
+        for _ in range(self.shape.restarts):
+            self.do_chores(30)
+            self.top_up()
+            if self.dice.random() < 0.7:
+                self.kill_during(lambda: self.do_chores(15))
+            else:
+                self.user.stop()
+            if self.shape.filler != "log":
+                self.disk.fill()
+            self.user.start()
+        self.do_chores(40)
+
+    def take_way_out(self):
+        """It goes on where a kill has interrupted it."""
+        user, bulk, way_out = self.user, self.bulk, self.shape.way_out
+        queue = bulk.queue(self.consumer) if "consumer" in user.groups else None
+        if way_out == "consume":
+            while queue.has_ready():
+                user.consume(queue)
+        elif way_out == "acknowledge":
+            while queue.has_ready():
+                jobs = [user.take(queue) for _ in range(self.dice.randint(1, 60)) if queue.has_ready()]
+                for job in self.dice.sample(jobs, len(jobs)):
+                    user.acknowledge(queue, job)
+        elif way_out == "cancel" and queue.has_ready():
+            user.cancel(queue, list(queue.certain()))
+        elif way_out == "skip":
+            user.skip(queue)
+        elif way_out == "delete_group" and queue:
+            user.delete_group(self.consumer)
+        elif way_out == "trim":
+            user.trim(bulk, len(bulk.entries) - self.dice.randint(0, 1))
+        elif way_out == "delete" and bulk.name in user.topics:
+            user.delete_topic(bulk)
+        elif way_out in ("age", "size"):
+            user.set_retention(bulk, "age:100ms" if way_out == "age" else "bytes:1000")
+        elif way_out == "pack":
+            user.change("compress")
+        elif way_out == "pack_unasked":
+            user.delay_ms = 0
+
+    def work_free(self):
+        user, shape = self.user, self.shape
+        self.top_up()
+        left_bytes, stored_bytes = self.disk.left_by_log_bytes(), self.stored_bytes()
+        if shape.restarts > 0 and self.dice.random() < 0.3:
+            self.kill_during(self.take_way_out)
+            user.start()
+        self.take_way_out()
+        if shape.way_out == "pack_unasked":
+            user.stop()
+            user.start()
+        if self.frees_at_once() and self.dice.random() < 0.5:
+            self.stage = "appending right after the way out"
+            for _ in range(self.due_bytes // 2 // MIB):
+                expect(self.append_mib(), "the append is refused")
+            return
+        if "consumer" in user.groups and self.consumer.repeats_max:
+            user.leave(self.bulk.queue(self.consumer))  # it stores its cursor
+        self.await_space("the log's files shrink", lambda: stored_bytes - self.stored_bytes())
+        self.await_space("statvfs shows the space", lambda: self.disk.left_by_log_bytes() - left_bytes)
+        if not self.leaves_room():
+            self.give_back()
+        self.await_append()
+
+    def leaves_room(self):
+        """Whether appends may use what the way out frees."""
+        shape = self.shape
+        if shape.through == "node":
+            return shape.filler == "log" and len(self.flood.entries) > 0
+        return shape.filler == "log" or (shape.filler == "once" and shape.free_mib_min == 0)
+
+    def frees_at_once(self):
+        in_background = self.shape.through == "node" or self.shape.way_out in ("age", "pack_unasked")
+        return self.leaves_room() and not in_background
+
+    def file_sizes(self, pattern="**/*"):
+        for file in self.user.data.glob(pattern):
+            with contextlib.suppress(FileNotFoundError):
+                yield file.name, file.stat().st_blocks * 512
+
+    def stored_bytes(self):
+        """Without a node's folders, whose ballast and Raft log could hide that nothing is freed."""
+        return sum(size for _, size in self.file_sizes("*"))
+
+    def await_space(self, what, gained_bytes):
+        if not poll(lambda: gained_bytes() >= self.due_bytes, PATIENCE_SECONDS):
+            raise Finding(f"gave up waiting until {what}: {gained_bytes() >> 10} KiB of {self.due_bytes >> 10}")
+
+    def append_mib(self):
+        return self.user.append(self.flood, [250 << 10] * 4, noise)
+
+    def await_append(self):
+        expect(poll(self.append_mib, PATIENCE_SECONDS), "appends do not resume")
+
+    def give_back(self):
+        self.user.before_call = lambda: None
+        self.disk.give_back()
+
+    def finish(self):
+        user = self.user
+        self.give_back()
+        self.await_append()
+        for topic in self.dice.sample(self.chores.topics(), min(len(self.chores.topics()), 10)):
+            expect(self.chores.append(topic), "an append is refused, although the disk has room")
+        self.do_chores(10)
+        if self.dice.random() < 0.5:
+            self.kill_during(lambda: self.do_chores(15))
+        else:
+            user.stop()
+        user.start()
+        user.stop()
+        try:
+            run(WALRUS, "-D", user.data, "check")
+        except RuntimeError as error:
+            raise Finding(str(error)) from None
+
+    def report(self):
+        """For whoever looks into a finding."""
+        messages = self.user.front.daemon.messages().splitlines()[-8:]
+        files = collections.Counter()
+        for name, size in self.file_sizes():
+            files[re.sub("[0-9][0-9a-f]*", "N", name)] += size
+        files = [f"{name} {size >> 10}K" for name, size in sorted(files.items())]
+        return [f"free: {self.disk.free_bytes() >> 10} KiB", f"files: {', '.join(files)}",
+                *(f"call: {call}" for call in self.user.history), *(f"said: {line}" for line in messages)]
