@@ -36,6 +36,12 @@ class Chores:
         if self.topics():
             self.dice.choices(list(self.weights), self.weights.values())[0]()
 
+    def do_large_ones(self):
+        """These need the most space, so they come before the others have thinned out the log."""
+        for chore in (self.work_with_gaps, self.work_everywhere):
+            if self.topics() and self.dice.random() < 0.6:
+                chore()
+
     def topics(self):
         """The trial's own topics and groups have other names."""
         return [topic for name, topic in self.user.topics.items() if name.startswith("t")]
@@ -66,7 +72,8 @@ class Chores:
                 self.user.consume(queue)
                 continue
             job = self.user.take(queue)
-            self.dice.choice((self.user.acknowledge, self.user.acknowledge, self.user.delay, lambda *_: None))(queue, job)
+            if answer := self.dice.choice((self.user.acknowledge, self.user.acknowledge, self.user.delay, None)):
+                answer(queue, job)
 
     def answer(self):
         held = [(queue, job) for queue in self.user.queues() for job in sorted(queue.held)]

@@ -13,7 +13,18 @@ foreach name, each : {
     suite: 'plain', timeout: 300)
 endforeach
 
-foreach kind : ['ext4', 'xfs', 'btrfs', 'quota']
+foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
   test('full disks, seeds on ' + kind, python, args: full_disk_rig + ['--fs', kind, '--seeds', '12'],
     depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 900)
+endforeach
+
+foreach mistake, each : {
+  'holes_stay': ['files shrink', 'through=library', 'way_out=size', 'filler=greedy'],
+  'answers_dropped': ['finished jobs are back', 'through=library', 'filler=greedy', 'jobs=600', 'restarts=3', '--seeds', '4'],
+}
+  careless = shared_library(mistake, 'careless.c', c_args: '-D' + mistake.to_upper(),
+    dependencies: meson.get_compiler('c').find_library('dl', required: false))
+  test('full disks, control, ' + mistake, python,
+    args: full_disk_rig + ['--fs', 'ext4', '--seed', '1', '--break', careless] + each,
+    env: {'WALRUS_TEST_PATIENCE': '20'}, depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 300)
 endforeach

@@ -172,16 +172,18 @@ class Mount:
 
 
 class NodeMount(Mount):
-    """A cluster of one node."""
+    """The first node of a cluster. Its peers run all the time."""
 
     def prepare(self, cluster):
-        node, = cluster.prepare_peers(1)
-        node.flags += ["--election-timeout", "200ms", "--write-timeout", "60s"]
-        node.environment["WALRUS_MONITOR_CHECK_MS"] = "100"
-        cluster.nodes.clear()  # the trial prints its messages
+        node, *self.peers = cluster.prepare_peers(*range(1, self.shape.peers + 2))
+        cluster.flags += ["--election-timeout", "300ms", "--write-timeout", "60s"]
+        cluster.environment["WALRUS_MONITOR_CHECK_MS"] = "100"
         return node
 
     def spawn(self, data, options):
+        for peer in self.peers:
+            if peer.process is None:
+                peer.launch("-o", options)
         self.daemon.data = data
         self.daemon.launch("-o", options)
 

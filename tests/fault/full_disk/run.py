@@ -39,6 +39,8 @@ def parse_arguments():
     parser.add_argument("--seed", type=int, default=int(os.environ.get("WALRUS_TEST_SEED") or time.time()))
     parser.add_argument("--seeds", type=int, default=1, help="how many, from --seed on")
     parser.add_argument("--brief", action="store_true", help="print a finding without the last calls and messages")
+    parser.add_argument("--break", dest="control", nargs=2, metavar=("LIBRARY", "TEXT"),
+                        help="a control: with LIBRARY preloaded, a finding must contain TEXT")
     return parser.parse_args()
 
 
@@ -67,7 +69,7 @@ def folder_in_memory():
             subprocess.run(["umount", "--lazy", folder])
 
 
-def passes(template, kind, seed):
+def finding_of(template, kind, seed):
     shape = shapes.choose(seed, dict(arguments.wishes))
     print(f"--fs {kind} --seed {seed}: {shapes.describe(shape)}")
     began, report = time.monotonic(), []
@@ -81,7 +83,7 @@ def passes(template, kind, seed):
     except Finding as crash:
         report.insert(0, f"FINDING: {crash}")
     print(*(f"    {line}" for line in report or [f"passed in {time.monotonic() - began:.1f} s"]), sep="\n")
-    return not report
+    return report[0] if report else None
 
 
 def main():
@@ -91,15 +93,21 @@ def main():
     sys.stdout.reconfigure(line_buffering=True)
     files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
-    failed = []
+    if arguments.control:
+        os.environ["LD_PRELOAD"] = os.path.abspath(arguments.control[0])
+    findings = {}
     with folder_in_memory() as work:
+        tempfile.tempdir = str(work)  # for the mount points, the messages and the peers
         for kind in kinds:
             make_template(work / "template", kind)
             for seed in range(arguments.seed, arguments.seed + arguments.seeds):
-                if not passes(work / "template", kind, seed):
-                    failed.append(f"--fs {kind} --seed {seed}")
-    print(f"{len(failed)} of {len(kinds) * arguments.seeds} trials failed", *failed, sep="\n")
-    sys.exit(1 if failed else 0)
+                if finding := finding_of(work / "template", kind, seed):
+                    findings[f"--fs {kind} --seed {seed}"] = finding
+    print(f"{len(findings)} of {len(kinds) * arguments.seeds} trials failed", *findings, sep="\n")
+    if arguments.control:
+        is_found = any(arguments.control[1] in finding for finding in findings.values())
+        sys.exit(0 if is_found else f"but no finding says '{arguments.control[1]}'")
+    sys.exit(1 if findings else 0)
 
 
 main()

@@ -25,6 +25,10 @@ CHOICES = {
     "undo": ("0", "24h"),
     "sync": ("each", "every:20ms", "every:200ms", "none"),
     "io": ("io_uring", "posix", "mmap"),
+    # Over how many partitions the space is spread that the way out frees.
+    "spread": (0, 0, 30),
+    # Further nodes, whose disks have room.
+    "peers": (0, 0, 0, 2),
 }
 
 Shape = dataclasses.make_dataclass("Shape", CHOICES)
@@ -36,6 +40,10 @@ def choose(seed, wishes):
     shape = Shape(**{name: dice.choice(values) for name, values in CHOICES.items()} | wishes)
     if shape.way_out.startswith("pack"):
         shape.compress = "late"  # so that the blocks are still plain when the disk is full
+    if shape.way_out not in ("delete", "age", "pack", "pack_unasked"):
+        shape.spread = 0  # the other ways may keep the last block of each partition
+    if shape.through != "node":
+        shape.peers = 0
     if shape.filler == "log":
         shape.meanwhile = "works"
     if shape.through == "library":

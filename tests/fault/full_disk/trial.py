@@ -67,10 +67,13 @@ class Trial:
         """Creates the topic that the way out frees."""
         user, dice, way_out = self.user, self.dice, self.shape.way_out
         is_queue = way_out in ("consume", "acknowledge", "cancel", "skip", "delete_group")
-        self.bulk = user.create_topic("bulk", dice.choice(("default", "consumed")) if is_queue else "all")
+        retention = dice.choice(("default", "consumed")) if is_queue else "all"
+        source = text if way_out.startswith("pack") else noise
+        self.bulk = user.create_topic("bulk", retention, self.shape.spread)
+        parts = user.partitions_of(self.bulk)
         entry_bytes, total_bytes = dice.choice((60, 130, 250)) << 10, dice.randint(11, 14) * MIB
-        for _ in range(total_bytes // (3 * entry_bytes) + 1):
-            is_stored = user.append(self.bulk, [entry_bytes] * 3, text if way_out.startswith("pack") else noise)
+        for number in range(total_bytes // (3 * entry_bytes) + 1):
+            is_stored = user.append(parts[number % len(parts)], [entry_bytes] * 3, source)
             expect(is_stored, "an append fails, although the disk has room")
         self.due_bytes = total_bytes - LAST_BLOCK_BYTES - SLACK_BYTES
         if not is_queue:
@@ -131,6 +134,7 @@ class Trial:
             self.disk.fill()
 
     def work_while_full(self):
+        self.chores.do_large_ones()
         for _ in range(self.shape.restarts):
             self.do_chores(30)
             self.top_up()
@@ -166,7 +170,8 @@ class Trial:
         elif way_out == "delete" and bulk.name in user.topics:
             user.delete_topic(bulk)
         elif way_out in ("age", "size"):
-            user.set_retention(bulk, "age:100ms" if way_out == "age" else "bytes:1000")
+            for part in user.partitions_of(bulk):
+                user.set_retention(part, "age:100ms" if way_out == "age" else "bytes:1000")
         elif way_out == "pack":
             user.change("compress")
         elif way_out == "pack_unasked":

@@ -102,6 +102,10 @@ class User:
     def queues(self):
         return [queue for topic in self.topics.values() for queue in topic.queues.values()]
 
+    def partitions_of(self, topic):
+        """All those of its topic, or only itself."""
+        return [other for other in self.topics.values() if other.whole == topic.whole]
+
     # ---- the log's process ----
 
     def start(self):
@@ -216,7 +220,7 @@ class User:
 
     def delete_topic(self, topic):
         """A partition goes with its whole topic."""
-        names = [name for name, other in self.topics.items() if other.whole == topic.whole]
+        names = [part.name for part in self.partitions_of(topic)]
         for name in names:
             self.change("leave", None, name)
         for name in names:
