@@ -8,6 +8,7 @@ RETENTIONS = ("default", "default", "consumed", "consumed", "all", "bytes:20000"
 class Chores:
     def __init__(self, user, shape, dice):
         self.user, self.shape, self.dice = user, shape, dice
+        self.spared = None  # a topic that is left alone until the disk is full
         self.weights = {self.append: 8, self.work: 14, self.answer: 6, self.leave: 1, self.cancel: 1, self.skip: 1,
                         self.trim: 2, self.change_retention: 1, self.delete_topic: 1, self.delete_group: 0.2,
                         self.work_everywhere: 0.5, self.work_with_gaps: 1, self.trim_many: 0.3, self.delete_many: 0.2}
@@ -31,6 +32,7 @@ class Chores:
             expect(self.append(topic, count), "an append fails on an empty disk")
         for group in self.groups():
             self.work(jobs.queue(group), 1)  # a group that was never used would hold back all topics
+        self.spared = jobs
 
     def do_one(self):
         if self.topics():
@@ -38,13 +40,14 @@ class Chores:
 
     def do_large_ones(self):
         """These need the most space, so they come before the others have thinned out the log."""
+        self.spared = None
         for chore in (self.work_with_gaps, self.work_everywhere):
-            if self.topics() and self.dice.random() < 0.6:
+            if self.dice.random() < 0.7:
                 chore()
 
     def topics(self):
         """The trial's own topics and groups have other names."""
-        return [topic for name, topic in self.user.topics.items() if name.startswith("t")]
+        return [topic for name, topic in self.user.topics.items() if name.startswith("t") and topic is not self.spared]
 
     def groups(self):
         return [group for name, group in self.user.groups.items() if name.startswith("g")]

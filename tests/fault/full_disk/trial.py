@@ -136,7 +136,6 @@ class Trial:
     def work_while_full(self):
         self.chores.do_large_ones()
         for _ in range(self.shape.restarts):
-            self.do_chores(30)
             self.top_up()
             if self.dice.random() < 0.7:
                 self.kill_during(lambda: self.do_chores(15))
@@ -145,7 +144,8 @@ class Trial:
             if self.shape.filler != "log":
                 self.disk.fill()
             self.user.start()
-        self.do_chores(40)
+            self.do_chores(30)
+        self.do_chores(30)
 
     def take_way_out(self):
         """It goes on where a kill has interrupted it."""
