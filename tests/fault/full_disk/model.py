@@ -108,8 +108,10 @@ class Topic:
             return sum(size >= int(limit) for size in sizes) - 1
         if rule == "all":
             return 0
-        positions = [queue.position() for queue in self.queues.values() if queue.has_cursor]
-        return min(positions or [queue.position() for queue in self.queues.values()], default=0)
+        if positions := [queue.position() for queue in self.queues.values() if queue.has_cursor]:
+            return min(positions)
+        # A first call that a kill has interrupted may have created a cursor.
+        return max((queue.position() for queue in self.queues.values()), default=0)
 
     def may_free(self):
         """No entry from this one on may be missing. Call it before a change that could lower it."""
@@ -123,5 +125,7 @@ class Topic:
         self.unsure = []
         expect(end == len(self.entries), f"{self.name} ends at {end}, but {len(self.entries)} entries were appended")
         expect(first >= self.trimmed, f"{self.name} starts at {first}, but was trimmed to {self.trimmed}")
-        expect(first <= self.may_free(), f"{self.name} starts at {first}, but must keep all from {self.freeable} on")
+        cursors = {name: queue.position() for name, queue in self.queues.items() if queue.has_cursor}
+        expect(first <= self.may_free(), f"{self.name} starts at {first}, but must keep all from {self.freeable} on; "
+               f"its retention is {self.retention}, and its cursors are {cursors}")
         expect(stream == b"\n".join([*self.entries[first:], b""]), f"the entries of {self.name} have changed")
