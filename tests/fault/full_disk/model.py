@@ -27,7 +27,9 @@ class Queue:
         return f"group {self.group.name} in {self.topic.name}"
 
     def position(self):
-        return next((job for job in self.unfinished if job not in self.unsure), len(self.topic.entries))
+        """How far the cursor may have come."""
+        jobs = (job for job in self.unfinished if job >= self.topic.freeable and job not in self.unsure)
+        return next(jobs, len(self.topic.entries))
 
     def certain(self):
         """The unfinished jobs that retention cannot have freed."""

@@ -41,6 +41,7 @@ def parse_arguments():
     parser.add_argument("--brief", action="store_true", help="print a finding without the last calls and messages")
     parser.add_argument("--break", dest="control", nargs=2, metavar=("LIBRARY", "TEXT"),
                         help="a control: with LIBRARY preloaded, a finding must contain TEXT")
+    parser.set_defaults(is_ended=False)
     return parser.parse_args()
 
 
@@ -82,14 +83,22 @@ def finding_of(template, kind, seed):
                 report = [f"FINDING, {trial.stage}: {finding}", *([] if arguments.brief else trial.report())]
     except Finding as crash:
         report.insert(0, f"FINDING: {crash}")
+    if arguments.is_ended:
+        end()
     print(*(f"    {line}" for line in report or [f"passed in {time.monotonic() - began:.1f} s"]), sep="\n")
     return report[0] if report else None
+
+
+def end(*_):
+    """Exits by way of the context managers. An error in one of them can replace the exit, so it is also noted."""
+    arguments.is_ended = True
+    sys.exit(1)
 
 
 def main():
     kinds = arguments.fs or KINDS[:3]
     real_disk.need([], [FILE_SYSTEMS[kind] for kind in kinds])
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # by way of the context managers
+    signal.signal(signal.SIGTERM, end)
     sys.stdout.reconfigure(line_buffering=True)
     files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))

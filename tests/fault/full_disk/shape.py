@@ -50,6 +50,8 @@ def choose(seed, wishes):
         shape.undo = "0"
     if shape.through == "node":
         shape.undo, shape.free_mib_min = "0", 0  # a node has a reserve of its own
+        if shape.copy == "sparse" and shape.meanwhile == "closed":
+            shape.meanwhile = "killed"  # such a copy has lost the node's ballast until its first start
         shape.topics, shape.jobs = min(shape.topics, 100), min(shape.jobs, 300)  # each step goes through Raft
     return shape
 
