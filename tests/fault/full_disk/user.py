@@ -136,9 +136,12 @@ class User:
 
     def compare(self, was_killed=False):
         for topic in self.topics.values():
-            topic.compare(*self.call("read", topic.name))
+            freeable = topic.freeable
+            first, end, stream = self.call("read", topic.name)
+            topic.compare(first, end, stream)
             for queue in topic.queues.values():
                 queue.compare(self.call("list_jobs", queue.group.name, topic.name), was_killed)
+            topic.freeable = max(freeable, first)  # the comparison has allowed for calls that may not have happened
 
     # ---- calls that need space ----
 
