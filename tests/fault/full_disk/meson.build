@@ -7,7 +7,7 @@ foreach name, each : {
   'many cursors on ext4': ['ext4', 'through=library', 'filler=greedy', 'way_out=acknowledge', 'topics=300', 'jobs=600'],
   'packing on ext4': ['ext4', 'through=mount', 'filler=log', 'way_out=pack'],
   'a shared copy on XFS': ['xfs', 'through=mount', 'filler=greedy', 'way_out=consume', 'copy=shared'],
-  'a sparse copy on XFS': ['xfs', 'through=library', 'filler=once', 'way_out=trim', 'copy=sparse'],
+  'a sparse copy on XFS': ['xfs', 'through=library', 'filler=once', 'way_out=trim', 'copy=sparse', 'meanwhile=closed'],
 }
   test('full disks, ' + name, python, args: full_disk_rig + ['--seed', '1', '--fs'] + each, depends: full_disk_programs,
     suite: 'plain', timeout: 300)

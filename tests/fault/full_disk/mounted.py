@@ -9,6 +9,7 @@ import json
 import os
 import subprocess
 
+from disk import FULL
 from shape import MIB
 from support import real_disk
 from support.checks import wait_until
@@ -21,6 +22,12 @@ EXIT_NOT_FOUND = 66
 
 libc = ctypes.CDLL(None, use_errno=True)
 libc.fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c_int64]
+
+
+def errno_of(command):
+    if command.returncode == EXIT_NOT_FOUND:
+        return errno.ENOENT
+    return next((number for number in FULL if os.strerror(number) in command.stderr), errno.EIO)
 
 
 class Mount:
@@ -64,7 +71,7 @@ class Mount:
     def command(self, *words):
         done = subprocess.run([WALRUS, "-D", self.mount, *map(str, words)], capture_output=True, text=True)
         if done.returncode != 0:
-            raise OSError(errno.ENOENT if done.returncode == EXIT_NOT_FOUND else errno.EIO, done.stderr.strip())
+            raise OSError(errno_of(done), done.stderr.strip().partition("\n")[0])
 
     def write(self, name, data, flags=0):
         with open(os.open(self.mount / name, os.O_WRONLY | flags, 0o644), "wb", buffering=0) as file:

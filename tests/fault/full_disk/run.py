@@ -71,7 +71,7 @@ def folder_in_memory():
 
 
 def finding_of(template, kind, seed):
-    shape = shapes.choose(seed, dict(arguments.wishes))
+    shape = shapes.choose(seed, kind, dict(arguments.wishes))
     print(f"--fs {kind} --seed {seed}: {shapes.describe(shape)}")
     began, report = time.monotonic(), []
     try:

@@ -34,10 +34,12 @@ CHOICES = {
 Shape = dataclasses.make_dataclass("Shape", CHOICES)
 
 
-def choose(seed, wishes):
+def choose(seed, file_system, wishes):
     """`wishes` has values that replace those of the seed."""
     dice = Random(f"shape {seed}")
     shape = Shape(**{name: dice.choice(values) for name, values in CHOICES.items()} | wishes)
+    if shape.through == "node" and file_system == "quota":
+        shape.through = "mount"  # a node admits appends by statvfs, which does not show this quota
     if shape.way_out.startswith("pack"):
         shape.compress = "late"  # so that the blocks are still plain when the disk is full
     if shape.way_out not in ("delete", "age", "pack", "pack_unasked"):

@@ -5,6 +5,7 @@ import re
 import shutil
 
 from chores import Chores
+from disk import FULL
 from model import Group
 from shape import MIB
 from support.checks import PATIENCE_SECONDS, Finding, expect, poll
@@ -173,7 +174,9 @@ class Trial:
             for part in user.partitions_of(bulk):
                 user.set_retention(part, "age:100ms" if way_out == "age" else "bytes:1000")
         elif way_out == "pack":
-            user.change("compress")
+            # The ballast cannot be refilled beside a greedy program. It must last until the due space is free.
+            with contextlib.suppress(OSError):
+                user.change("compress", may_fail=FULL if self.shape.filler == "greedy" else ())
         elif way_out == "pack_unasked":
             user.delay_ms = 0
 
