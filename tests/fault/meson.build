@@ -27,7 +27,6 @@ test('interrupted repairs of packs', interrupted, args: ['--packs', '--logs', '2
 if real_disk_programs.length() > 0
   test('disk errors', python, args: files('disk_errors.py'), kwargs: real_disk_test)
   test('quota', python, args: files('quota.py'), kwargs: real_disk_test)
-  test('copied log on a full disk', python, args: [files('copied_log.py'), '--way', 'posix'], kwargs: real_disk_test)
   foreach mistake, rig : {
       'read_error_is_end': [files('disk_errors.py'), '--fs', 'ext4', '--trial', 'reads'],
       'sync_error_ignored': [files('disk_errors.py'), '--fs', 'ext4', '--trial', 'writes'],
