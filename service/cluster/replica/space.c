@@ -112,6 +112,13 @@ static void release_up_to(struct replica *replica, uint64_t bytes)
     pthread_mutex_unlock(&ballast_mutex);
 }
 
+void space_release_segment(struct replica *replica, uint64_t now_ms)
+{
+    struct space *space = &replica->space;
+    if (space->held_bytes > 0 && space_lacks_segment(replica) && now_ms >= space->released_ms + UNSTORED_WAIT_MS)
+        release_up_to(replica, segment_need_bytes(space));
+}
+
 bool space_release_ballast(struct replica *replica)
 {
     struct space *space = &replica->space;
@@ -159,7 +166,8 @@ bool space_allows_truncation(struct replica *replica)
 
 /*
  * A copy of the ballast may be sparse or share its blocks, so a start makes a new one. On a full disk it keeps the old
- * one, and takes only what the first segment of the Raft log needs.
+ * one, and takes only the first segment of the Raft log. If libraft cannot allocate that at its start, it goes on
+ * refusing entries.
  */
 static void renew_ballast(struct replica *replica)
 {
