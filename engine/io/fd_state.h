@@ -30,8 +30,8 @@ struct io_fd_file {
     struct held_files *holder; /* NULL if a forked child has opened it */
     struct held_file held;
     struct io_fd *io;
-    bool may_be_replaced;    /* by a copy, under the same descriptor (overwrite.h) */
-    _Atomic bool is_unnamed; /* that has failed halfway, so no write can become durable */
+    bool may_be_replaced;     /* by a copy, under the same descriptor (overwrite.h) */
+    _Atomic bool fails_syncs; /* a sync has failed during that, so writes may be lost */
 };
 
 #endif

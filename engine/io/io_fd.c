@@ -120,7 +120,7 @@ int io_fd_open_file(struct io *io, const char *name, unsigned flags, struct io_f
     file->births = of(io)->births;
     file->io = of(io);
     file->may_be_replaced = io->copies_on_write && !(flags & (IO_MAPPABLE | IO_READ_ONLY));
-    file->is_unnamed = false;
+    file->fails_syncs = false;
     file->holder = io_fd_is_parents(file) ? NULL : &of(io)->files;
     if (!file->holder) {
         file->fd = open_descriptor(io, name, flags);
@@ -250,7 +250,7 @@ static int fd_sync(struct io_file *file)
 {
     if (fdatasync(fd_of(file)) < 0)
         return -errno;
-    return ((struct io_fd_file *)file)->is_unnamed ? -EIO : 0;
+    return ((struct io_fd_file *)file)->fails_syncs ? -EIO : 0;
 }
 
 static int allocate_descriptor(int fd, uint64_t offset, uint64_t length)

@@ -49,7 +49,8 @@ static int fill_copy(int from_fd, int to_fd, const struct stat *status)
         at += count;
     }
     (void)fchmod(to_fd, status->st_mode & ACCESSPERMS);
-    (void)!fchown(to_fd, status->st_uid, status->st_gid);
+    if (fchown(to_fd, status->st_uid, status->st_gid) < 0)
+        (void)!fchown(to_fd, (uid_t)-1, status->st_gid);
     return fsync(to_fd) < 0 ? -errno : 0;
 }
 
@@ -65,6 +66,14 @@ static bool is_only_user_locked(const struct io_fd_file *file)
     return true;
 }
 
+static bool is_only_user(const struct io_fd_file *file)
+{
+    pthread_mutex_lock(&file->holder->mutex);
+    bool is_only = is_only_user_locked(file);
+    pthread_mutex_unlock(&file->holder->mutex);
+    return is_only;
+}
+
 /*
  * The descriptor keeps its number. A crash leaves either file, and the copy has all writes so far. Later writes count
  * only once the name is durable, so a failure from the rename on fails all further syncs of the file.
@@ -77,7 +86,7 @@ static int install_copy(struct io_fd_file *file, int copy_fd)
     if (is_only_user_locked(file))
         rc = renameat(directory_fd, HARD_LINKS_COPY_NAME, directory_fd, file->held.name) < 0 ? -errno : 0;
     if (rc == 0 && (fsync(directory_fd) < 0 || dup3(copy_fd, file->fd, O_CLOEXEC) < 0))
-        file->is_unnamed = true;
+        file->fails_syncs = true;
     pthread_mutex_unlock(&file->holder->mutex);
     return rc;
 }
@@ -87,8 +96,13 @@ static int replace_locked(struct io_fd_file *file)
 {
     struct stat status;
     int directory_fd = file->io->directory_fd;
-    if (!is_copied_on_write(file->fd) || file->is_unnamed)
+    if (!is_copied_on_write(file->fd) || file->fails_syncs || !is_only_user(file))
         return 0;
+    /* The copy would hide that an earlier write has not reached the disk, and the kernel tells that only once. */
+    if (fdatasync(file->fd) < 0) {
+        file->fails_syncs = true;
+        return -EIO;
+    }
     if (fstat(file->fd, &status) < 0)
         return -errno;
     int copy_fd = openat(directory_fd, HARD_LINKS_COPY_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
