@@ -4,6 +4,8 @@
 
 #include <utlist.h>
 
+#include "io/ballast.h"
+
 struct io_change *io_changes_add(struct io_change **changes, struct io_change change)
 {
     struct io_change *added = malloc(sizeof(*added) + (change.kind == CHANGE_WRITE ? change.length : 0));
@@ -26,11 +28,21 @@ static int allocate(struct io_file *file, uint64_t offset, uint64_t length)
     return rc == 0 && size < offset + length ? file->ops->truncate(file, offset + length) : rc;
 }
 
-static int change_file(const struct io_change *change, struct io_file *file)
+static int write_change(const struct io_change *change, struct io *io, struct io_file *file)
+{
+    struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, change->length, 0};
+    int rc;
+    do
+        rc = io_full_write_bytes(file, change->bytes, change->length, change->offset);
+    while (ballast_retry(&draw, io_lacks_room(rc)));
+    return rc;
+}
+
+static int change_file(const struct io_change *change, struct io *io, struct io_file *file)
 {
     switch (change->kind) {
     case CHANGE_WRITE:
-        return io_full_write_bytes(file, change->bytes, change->length, change->offset);
+        return write_change(change, io, file);
     case CHANGE_PUNCH:
         return file->ops->punch(file, change->offset, change->length);
     case CHANGE_UNRESERVE:
@@ -57,7 +69,7 @@ static int carry_out(const struct io_change *change, struct io *io)
     case CHANGE_SYNC_DIRECTORY:
         return io->ops->sync_directory(io);
     default:
-        return change->file->opened ? change_file(change, change->file->opened) : 0;
+        return change->file->opened ? change_file(change, io, change->file->opened) : 0;
     }
 }
 

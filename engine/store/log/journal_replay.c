@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/block_header.h"
+#include "io/ballast.h"
 #include "store/files/journal.h"
 #include "store/files/sabotage.h"
 #include "store/files/segment_set.h"
@@ -103,7 +104,12 @@ static int put_range(struct replay *replay, const struct kept_range *range)
         load_rc = block_spans_load(&home->blocks, home->file, replay->contents->log_id, home->segment_id);
     if (load_rc < 0)
         return load_rc;
-    return block_spans_contain(&home->blocks, range->offset) ? rc : 0;
+    if (!block_spans_contain(&home->blocks, range->offset))
+        return 0;
+    struct ballast_draw draw = {replay->io->ballast, BALLAST_FOR_REMOVAL, range->length, 0};
+    while (ballast_retry(&draw, io_lacks_room(rc)))
+        rc = io_full_write_bytes(home->file, range->bytes, range->length, range->offset);
+    return rc;
 }
 
 static int put_all(struct io *io, const struct journal_contents *contents, struct replayed_pages *pages)

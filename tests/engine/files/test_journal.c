@@ -11,6 +11,7 @@
 #include "format/file_header.h"
 #include "format/journal_frame.h"
 #include "format/record_header.h"
+#include "io/ballast.h"
 
 #define TOPICS 4u
 #define ROUNDS 10u
@@ -485,6 +486,32 @@ static void a_full_disk_does_not_cost_what_belongs_into_a_hole(void **state)
     }
 }
 
+static void a_replay_on_a_full_disk_draws_on_the_ballast(void **state)
+{
+    static const enum walrus_access ways[] = {WALRUS_READ_WRITE, WALRUS_READ_UNTIL_CHANGED};
+    static const uint8_t ballast[32 << 10] = {1};
+    struct temp_log *temp = *state;
+    uint8_t last[LONG_LENGTH];
+    NEEDS_FAULTS(temp);
+    set_options(temp, 60 << 10);
+    payload_fill(last, sizeof(last), key_of(0, LONG_ROUNDS - 1));
+    for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
+        in_child(temp, append_long_rounds, NULL);
+        punch(temp, file_find(temp, SEGMENT, last, sizeof(last)) / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT, BLOCK_ALIGNMENT);
+        file_put(temp, BALLAST_NAME, ballast, sizeof(ballast));
+        temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+        temp->options.access = ways[i];
+        temp_log_open(temp);
+        walrus_log_pause_retention(temp->log, false); /* it counts as a change */
+        assert_false(journal_holds_something(temp));
+        temp_log_close(temp);
+        temp->options.access = WALRUS_READ_WRITE;
+        temp_limit_disk(temp, 0);
+        assert_rounds(temp, LONG_ROUNDS);
+        temp_log_erase(temp);
+    }
+}
+
 static void freed_blocks_need_no_room(void **state)
 {
     struct temp_log *temp = *state;
@@ -634,6 +661,7 @@ int main(void)
         LOG_TEST(without_room_for_it_appends_go_on),
         LOG_TEST(an_error_of_the_replay_costs_nothing),
         LOG_TEST(a_full_disk_does_not_cost_what_belongs_into_a_hole),
+        LOG_TEST(a_replay_on_a_full_disk_draws_on_the_ballast),
         LOG_TEST(freed_blocks_need_no_room),
         LOG_TEST(one_that_cannot_be_emptied_stays),
         LOG_TEST(what_does_not_fit_goes_its_own_way),
