@@ -117,13 +117,18 @@ static void allocate_locked(struct ballast *ballast, struct io_file *file, uint6
     }
 }
 
+/* The largest size that leaves the owner's spare bytes free. */
+static uint64_t size_allowed_locked(struct ballast *ballast)
+{
+    if (ballast->owner.spare_bytes == 0)
+        return UINT64_MAX;
+    uint64_t free_bytes = free_bytes_of(ballast->io);
+    uint64_t usable = free_bytes - min_u64(free_bytes, ballast->owner.spare_bytes);
+    return ballast->held_bytes + usable - usable % piece_bytes(ballast);
+}
+
 static void lengthen_locked(struct ballast *ballast, uint64_t size)
 {
-    if (ballast->owner.spare_bytes > 0) {
-        uint64_t free_bytes = free_bytes_of(ballast->io);
-        uint64_t usable = free_bytes - min_u64(free_bytes, ballast->owner.spare_bytes);
-        size = min_u64(size, ballast->held_bytes + usable - usable % piece_bytes(ballast));
-    }
     struct io_file *file = size > ballast->held_bytes ? open_locked(ballast, true) : NULL;
     if (!file)
         return;
@@ -201,7 +206,7 @@ void ballast_fill(struct ballast *ballast)
     pthread_mutex_lock(&ballast->lock);
     await_draws_locked(ballast);
     if (ballast->is_adopted && ballast->draws == 0)
-        lengthen_locked(ballast, wanted);
+        lengthen_locked(ballast, min_u64(wanted, size_allowed_locked(ballast)));
     pthread_mutex_unlock(&ballast->lock);
 }
 
@@ -271,8 +276,17 @@ uint64_t ballast_offers(struct ballast *ballast, enum ballast_use use)
     return held > 0 ? held - min_u64(held, shares_before(ballast, use)) : 0;
 }
 
+/* Anybody may have shortened the file. */
+static void measure_locked(struct ballast *ballast)
+{
+    struct io_file *file = ballast->held_bytes > 0 ? open_locked(ballast, false) : NULL;
+    if (file)
+        file->ops->close(file);
+}
+
 static bool release_locked(struct ballast *ballast, const struct ballast_draw *draw)
 {
+    measure_locked(ballast);
     uint64_t offered = ballast_offers(ballast, draw->use);
     if (offered == 0)
         return false;
@@ -288,6 +302,7 @@ static bool release_locked(struct ballast *ballast, const struct ballast_draw *d
     return shorten_locked(ballast, ballast->held_bytes - bytes);
 }
 
+/* Takes back what the write has left, even of the spare bytes: whatever has filled the disk would not leave them. */
 static void end_draw(struct ballast_draw *draw)
 {
     struct ballast *ballast = draw->ballast;

@@ -26,6 +26,7 @@
 #define SERVER_RECORD "control"
 #define BALLAST_NAME ".ballast"
 #define BALLAST_STEP_BYTES 65536
+#define BALLAST_REFILL_BYTES 32768
 #define LISTEN_BACKLOG 64
 #define STACK_BYTES ((size_t)512 << 10)
 #define FINISH_MS 1000
@@ -69,22 +70,45 @@ static void give_socket_to_owner(const struct control_server *server)
     }
 }
 
+static bool lacks_room(int status)
+{
+    return status == ENOSPC || status == EDQUOT;
+}
+
+static int try_to_bind(const struct control_server *server, const struct sockaddr_un *address)
+{
+    return bind(server->listen_fd, (const struct sockaddr *)address, sizeof *address) == 0 ? 0 : errno;
+}
+
+/* 0 if the file is not the log's own to change. */
+static off_t ballast_bytes(int fd)
+{
+    struct stat st;
+    return fstat(fd, &st) == 0 && st.st_nlink == 1 ? st.st_size : 0;
+}
+
 /*
  * Commands that free space need the socket, and on a full disk its name needs space too. Anybody may shorten the log's
- * ballast, which the log fills again. Returns 0 or an errno.
+ * ballast. XFS wants to see far more space than it takes, so the rest goes back. Returns 0 or an errno.
  */
 static int bind_socket(const struct control_server *server, const struct sockaddr_un *address)
 {
-    struct stat st;
-    int status = bind(server->listen_fd, (const struct sockaddr *)address, sizeof *address) == 0 ? 0 : errno;
-    if (status != ENOSPC && status != EDQUOT)
+    int status = try_to_bind(server, address);
+    if (!lacks_room(status))
         return status;
     int fd = openat(server->directory_fd, BALLAST_NAME, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return status;
-    while ((status == ENOSPC || status == EDQUOT) && fstat(fd, &st) == 0 && st.st_nlink == 1 && st.st_size > 0 &&
-           ftruncate(fd, st.st_size > BALLAST_STEP_BYTES ? st.st_size - BALLAST_STEP_BYTES : 0) == 0)
-        status = bind(server->listen_fd, (const struct sockaddr *)address, sizeof *address) == 0 ? 0 : errno;
+    const off_t whole = ballast_bytes(fd);
+    for (off_t size = whole; size > 0 && lacks_room(status); size = ballast_bytes(fd)) {
+        if (ftruncate(fd, size > BALLAST_STEP_BYTES ? size - BALLAST_STEP_BYTES : 0) != 0)
+            break;
+        status = try_to_bind(server, address);
+    }
+    for (off_t size = ballast_bytes(fd); size + BALLAST_REFILL_BYTES <= whole; size += BALLAST_REFILL_BYTES) {
+        if (fallocate(fd, 0, size, BALLAST_REFILL_BYTES) != 0)
+            break;
+    }
     close(fd);
     return status;
 }

@@ -284,6 +284,36 @@ static void a_copy_gets_its_ballast_back_with_the_next_open(void **state)
     consume_trim_and_delete(temp);
 }
 
+/* The daemon shortens it for its control socket. */
+static void a_ballast_that_was_shortened_unseen_still_serves(void **state)
+{
+    struct temp_log *temp = *state;
+    open_many_topics(temp);
+    file_truncate(temp, BALLAST_NAME, file_size(temp, BALLAST_NAME) - 32 * KIB);
+    take_free_space(temp);
+    uint64_t held = ballast_bytes(temp);
+    struct ballast_draw draw = {&temp->log->room.ballast, BALLAST_FOR_CONSUMER, 4 * KIB, 0};
+    assert_true(ballast_retry(&draw, true));
+    assert_int_equal(ballast_bytes(temp), held - 4 * KIB);
+    assert_false(ballast_retry(&draw, false));
+    temp_log_close(temp);
+}
+
+static void what_a_write_leaves_is_taken_back_below_free_bytes_min(void **state)
+{
+    struct temp_log *temp = *state;
+    temp->options.free_bytes_min = MIB;
+    open_many_topics(temp);
+    take_free_space(temp);
+    uint64_t whole = ballast_bytes(temp);
+    struct ballast_draw draw = {&temp->log->room.ballast, BALLAST_FOR_CONSUMER, 16 * KIB, 0};
+    assert_true(ballast_retry(&draw, true));
+    assert_int_equal(ballast_bytes(temp), whole - 16 * KIB);
+    assert_false(ballast_retry(&draw, false));
+    assert_int_equal(ballast_bytes(temp), whole);
+    temp_log_close(temp);
+}
+
 /* It takes what the ballast has released before the write can, every second time. */
 static void win_race(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
 {
@@ -368,6 +398,8 @@ int main(void)
         LOG_TEST(a_restart_on_a_full_disk_repeats_no_acknowledged_job),
         LOG_TEST(every_group_consumes_every_topic),
         LOG_TEST(a_copy_gets_its_ballast_back_with_the_next_open),
+        LOG_TEST(a_ballast_that_was_shortened_unseen_still_serves),
+        LOG_TEST(what_a_write_leaves_is_taken_back_below_free_bytes_min),
         LOG_TEST(a_write_draws_again_if_another_program_was_faster),
         LOG_TEST(all_entries_expire),
         LOG_TEST(appends_get_only_what_the_ballast_leaves),
