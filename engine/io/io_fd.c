@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "io/ballast.h"
 #include "io/cache_id.h"
 #include "io/hard_links.h"
 #include "io/overwrite.h"
@@ -208,7 +209,9 @@ static ssize_t end_change(struct io_file *file, ssize_t result)
 static ssize_t write_once(struct io_file *file, const struct iovec *iov, int iov_count, uint64_t offset)
 {
     begin_change(file);
-    return end_change(file, write_descriptor(fd_of(file), iov, iov_count, offset));
+    ssize_t n = end_change(file, write_descriptor(fd_of(file), iov, iov_count, offset));
+    /* A full btrfs says this if it cannot tell at once whether it may write in place. */
+    return n == -EAGAIN && ((struct io_fd_file *)file)->io->io.copies_on_write ? -ENOSPC : n;
 }
 
 static ssize_t fd_write(struct io_file *file, const struct iovec *iov, int iov_count, uint64_t offset)
@@ -329,7 +332,12 @@ static int write_zeros(struct io_file *file, uint64_t offset, uint64_t end)
 
 static int fd_punch(struct io_file *file, uint64_t offset, uint64_t length)
 {
-    int punched = fd_unreserve(file, offset, length);
+    /* A hole can need space for the file system's own records, and a btrfs quota refuses it without any. */
+    struct ballast_draw draw = {((struct io_fd_file *)file)->io->io.ballast, BALLAST_FOR_REMOVAL, 0, 0};
+    int punched;
+    do
+        punched = fd_unreserve(file, offset, length);
+    while (ballast_retry(&draw, io_lacks_room(punched)));
     if (punched != -EOPNOTSUPP)
         return punched;
     int rc = write_zeros(file, offset, offset + length);

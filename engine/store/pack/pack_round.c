@@ -166,7 +166,11 @@ static enum walrus_code write_body(struct pack_round *round, struct pack_switch 
         (void)segment_set_release(&log->segments, fields.segment, fields.segment_offset, fields.disk_bytes);
         return error_system(error, -ENOMEM, "write a pack");
     }
-    int rc = pack_builder_write(builder, fields.segment->file, fields.segment->id, fields.segment_offset);
+    /* On btrfs a second write to a page needs space again, although the page was reserved. */
+    int rc;
+    do
+        rc = pack_builder_write(builder, fields.segment->file, fields.segment->id, fields.segment_offset);
+    while (ballast_retry(&draw, io_lacks_room(rc)));
     sync_point_note_write(&fields.segment->sync);
     if (rc < 0) {
         withdraw(made->topic, made->pack);
@@ -245,8 +249,11 @@ static int write_headers(const struct pack_round *round)
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < round->count; i++) {
         const struct block *pack = round->switches[i].pack;
-        rc = io_full_write_bytes(pack->segment->file, round->switches[i].header, pack->first_place,
-                                 pack->segment_offset);
+        struct ballast_draw draw = {&round->log->room.ballast, BALLAST_FOR_PACK, pack->first_place, 0};
+        do
+            rc = io_full_write_bytes(pack->segment->file, round->switches[i].header, pack->first_place,
+                                     pack->segment_offset);
+        while (ballast_retry(&draw, io_lacks_room(rc)));
         sync_point_note_write(&pack->segment->sync);
     }
     return rc;

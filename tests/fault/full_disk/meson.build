@@ -13,6 +13,15 @@ foreach name, each : {
     suite: 'plain', timeout: 300)
 endforeach
 
+test('full disks, holes at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+  args: full_disk_rig + ['--seed', '402', '--fs', 'quota', 'through=library', 'filler=once', 'way_out=delete_group'])
+
+known_bugs += {'another program at a btrfs quota takes the ballast': {
+  'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
+    'meanwhile=killed', 'topics=300', 'groups=12'],
+  'shows': 'FINDING.*Disk quota exceeded', 'depends': full_disk_programs, 'suite': 'extra', 'timeout': 300,
+}}
+
 foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
   test('full disks, seeds on ' + kind, python, args: full_disk_rig + ['--fs', kind, '--seeds', '12'],
     depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 900)
