@@ -16,6 +16,7 @@
 #define REMOVAL_BYTES_EACH_NAME 512U /* a head's slot and two records of the catalog */
 #define COPYING_BYTES (512 * KIB)    /* where the small files must first be copied (io/overwrite.h) */
 #define CONSUMER_BYTES (64 * KIB)    /* the first queue file, and some more */
+#define MODEST_LOG_BYTES (16 * MIB)  /* a smaller log without jobs keeps half of these two fixed shares */
 #define SLOTS_BYTES_MAX (16 * MIB)
 #define SMALL_JOBS_BYTES_MAX (256 * KIB)
 #define JOBS_BYTES_MAX (16 * MIB)
@@ -43,12 +44,16 @@ static uint64_t jobs_share(struct walrus_log *log, uint64_t block_bytes)
     return bytes;
 }
 
-/* A pack frees more than it takes, but another program may get that space. So this is for several packs. */
+/*
+ * A pack frees more than it takes, but another program may get that space. So this is for several packs. The last blocks
+ * of a few quiet topics always wait, and would free too little to pay for it.
+ */
 static uint64_t pack_share(struct walrus_log *log)
 {
-    if (!packer_is_on(&log->packer))
+    uint64_t waiting_bytes = atomic_load(&log->waiting_bytes);
+    if (!packer_is_on(&log->packer) || waiting_bytes <= ROOM_SMALL_LOG_BYTES)
         return 0;
-    return min_u64(atomic_load(&log->waiting_bytes) / PACK_DIVISOR, log->options.block_bytes_max);
+    return min_u64((waiting_bytes - ROOM_SMALL_LOG_BYTES) / PACK_DIVISOR, log->options.block_bytes_max);
 }
 
 /* Keeps four bits, so that a growing log seldom changes the file. */
@@ -77,8 +82,9 @@ static struct ballast_shares shares_of(void *context)
     if (is_small && !expects_jobs(log) && !is_copied)
         return shares;
 
-    uint64_t removal = REMOVAL_BYTES + (topics + groups - 1) * REMOVAL_BYTES_EACH_NAME;
-    uint64_t consumer = CONSUMER_BYTES + min_u64(topics * groups * CURSOR_SLOT_BYTES * 2, SLOTS_BYTES_MAX);
+    uint64_t divisor = grown_bytes < MODEST_LOG_BYTES && !expects_jobs(log) ? 2 : 1;
+    uint64_t removal = REMOVAL_BYTES / divisor + (topics + groups - 1) * REMOVAL_BYTES_EACH_NAME;
+    uint64_t consumer = CONSUMER_BYTES / divisor + min_u64(topics * groups * CURSOR_SLOT_BYTES * 2, SLOTS_BYTES_MAX);
     if (is_copied)
         removal += COPYING_BYTES + removal + consumer;
     if (expects_jobs(log))
