@@ -16,7 +16,9 @@
 #define REMOVAL_BYTES_EACH_NAME 512U /* a head's slot and two records of the catalog */
 #define COPYING_BYTES (512 * KIB)    /* where the small files must first be copied (io/overwrite.h) */
 #define CONSUMER_BYTES (64 * KIB)    /* the first queue file, and some more */
-#define MODEST_LOG_BYTES (16 * MIB)  /* a smaller log without jobs keeps half of these two fixed shares */
+#define MODEST_LOG_BYTES (4 * MIB)   /* a smaller log keeps only the next two */
+#define MODEST_REMOVAL_BYTES (4 * KIB)
+#define MODEST_CONSUMER_BYTES (44 * KIB)
 #define SLOTS_BYTES_MAX (16 * MIB)
 #define SMALL_JOBS_BYTES_MAX (256 * KIB)
 #define JOBS_BYTES_MAX (16 * MIB)
@@ -73,7 +75,7 @@ static struct ballast_shares shares_of(void *context)
     if (log->is_replica || !atomic_load(&log->room.is_settled))
         return shares;
     uint64_t block_bytes = atomic_load(&log->block_bytes);
-    /* The newest block may have been refused, so it only decides whether there is a ballast. */
+    /* The newest block may have been refused, so it only decides how much ballast there is in all. */
     uint64_t grown_bytes = block_bytes + atomic_load(&log->room.growth_bytes);
     uint64_t topics = atomic_load(&log->names.topic_count);
     uint64_t groups = max_u64(atomic_load(&log_groups(log)->count), 1);
@@ -82,9 +84,13 @@ static struct ballast_shares shares_of(void *context)
     if (is_small && !expects_jobs(log) && !is_copied)
         return shares;
 
-    uint64_t divisor = grown_bytes < MODEST_LOG_BYTES && !expects_jobs(log) ? 2 : 1;
-    uint64_t removal = REMOVAL_BYTES / divisor + (topics + groups - 1) * REMOVAL_BYTES_EACH_NAME;
-    uint64_t consumer = CONSUMER_BYTES / divisor + min_u64(topics * groups * CURSOR_SLOT_BYTES * 2, SLOTS_BYTES_MAX);
+    /* The total rises before the log grows, so that a larger first share never comes out of the second. */
+    uint64_t fixed = REMOVAL_BYTES + CONSUMER_BYTES;
+    if (grown_bytes < MODEST_LOG_BYTES && !expects_jobs(log))
+        fixed = MODEST_REMOVAL_BYTES + MODEST_CONSUMER_BYTES;
+    uint64_t removal = block_bytes < MODEST_LOG_BYTES ? MODEST_REMOVAL_BYTES : REMOVAL_BYTES;
+    uint64_t consumer = fixed - removal + min_u64(topics * groups * CURSOR_SLOT_BYTES * 2, SLOTS_BYTES_MAX);
+    removal += (topics + groups - 1) * REMOVAL_BYTES_EACH_NAME;
     if (is_copied)
         removal += COPYING_BYTES + removal + consumer;
     if (expects_jobs(log))

@@ -385,6 +385,25 @@ static void the_ballast_is_small_beside_the_log(void **state)
     close_with_topic(temp, topic);
 }
 
+static void the_first_worker_of_a_modest_log_finds_its_share(void **state)
+{
+    struct temp_log *temp = *state;
+    open_without_threads(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    OK(append_large(topic, 0));
+    OK(append_large(topic, 0));
+    close_with_topic(temp, topic);
+    assert_in_range(ballast_bytes(temp), 48 * KIB, 56 * KIB);
+    temp_log_open(temp);
+    take_free_space(temp);
+    topic = line_topic(temp, "t");
+    struct walrus_cursor *worker = open_cursor(topic, NULL);
+    OK(walrus_cursor_set(worker, 1, &failure));
+    assert_in_range(ballast_offers(&temp->log->room.ballast, BALLAST_FOR_CONSUMER), 48 * KIB, 56 * KIB);
+    close_cursor(worker);
+    close_with_topic(temp, topic);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -404,6 +423,7 @@ int main(void)
         LOG_TEST(all_entries_expire),
         LOG_TEST(appends_get_only_what_the_ballast_leaves),
         LOG_TEST(the_ballast_is_small_beside_the_log),
+        LOG_TEST(the_first_worker_of_a_modest_log_finds_its_share),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
