@@ -47,8 +47,8 @@ static uint64_t jobs_share(struct walrus_log *log, uint64_t block_bytes)
 }
 
 /*
- * A pack frees more than it takes, but another program may get that space. So this is for several packs. The last blocks
- * of a few quiet topics always wait, and would free too little to pay for it.
+ * A pack frees more than it takes, but another program may get that space. So this is for several packs. The last
+ * blocks of a few quiet topics always wait, and would free too little to pay for it.
  */
 static uint64_t pack_share(struct walrus_log *log)
 {
