@@ -13,7 +13,7 @@ foreach name, each : {
     suite: 'plain', timeout: 300)
 endforeach
 
-test('full disks, holes at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+test('full disks, at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
   args: full_disk_rig + ['--seed', '402', '--fs', 'quota', 'through=library', 'filler=once', 'way_out=delete_group'])
 
 known_bugs += {'another program at a btrfs quota takes the ballast': {
