@@ -16,6 +16,8 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
+#define BACKLOG_ENTRIES 32
+#define CAPACITY_THRESHOLD_KIB 4096 /* libraft's default */
 #define TICK_MS 50
 
 struct raft_loop {
@@ -140,6 +142,17 @@ static void close_all(struct raft_loop *loop)
     }
 }
 
+/*
+ * Guard: a leader refuses entries unless a majority has 4 MiB allocated for them. That wastes a segment, and a node
+ * that could allocate none at its start tries again only for an entry. So the rule holds only while many entries wait.
+ */
+static void choose_capacity_threshold(struct raft *raft)
+{
+    bool has_backlog =
+        raft_state(raft) == RAFT_LEADER && raft_last_index(raft) >= raft_commit_index(raft) + BACKLOG_ENTRIES;
+    raft_set_capacity_threshold(raft, has_backlog ? CAPACITY_THRESHOLD_KIB : 0);
+}
+
 static void on_timer(uv_timer_t *timer);
 
 static void turn(struct raft_loop *loop)
@@ -165,6 +178,7 @@ static void turn(struct raft_loop *loop)
         loop->has_prepared_vote = true;
         raft_writes_prepare_vote(node);
     }
+    choose_capacity_threshold(&node->raft);
     takeover_work(node);
     votes_work(node, now_ms);
     raft_hooks_work(node, now_ms);
