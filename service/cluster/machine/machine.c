@@ -125,6 +125,7 @@ static void forget_segments(struct machine *machine, uint64_t topic_id)
     pthread_mutex_lock(&machine->mutex);
     segments_forget(&machine->segments, topic_id);
     pthread_mutex_unlock(&machine->mutex);
+    machine->removals++;
 }
 
 /* A restorable topic keeps its segments until it is purged. */
@@ -207,6 +208,12 @@ static bool is_routine(const struct mutation *mutation)
     return operation_of(mutation->kind)->retention == RETENTION_KEEPS_NO_MORE;
 }
 
+static void make_room(struct machine *machine)
+{
+    if (machine->make_room != NULL)
+        machine->make_room(machine->context);
+}
+
 static enum walrus_code apply_decoded(struct step *step, struct mutation *mutation)
 {
     if (mutation->kind == MUTATION_SYNC || mutation->kind == MUTATION_TOPIC_SYNC)
@@ -224,6 +231,8 @@ static enum walrus_code apply_decoded(struct step *step, struct mutation *mutati
         return apply_purge(step->machine, mutation);
     if (mutation->kind == MUTATION_OFFSETS_COMMIT)
         return apply_commit(step, mutation);
+    if (mutation->kind == MUTATION_REJECT)
+        make_room(step->machine);
     return apply_other(step, mutation);
 }
 
@@ -435,6 +444,7 @@ static enum walrus_code command_rename(struct step *step, const uint8_t *body, s
     struct machine *machine = step->machine;
     const struct rename_site site = {
         machine->service, &machine->fence, {.time_ns = machine->time_ns, .first_id = machine->first_id}};
+    make_room(machine);
     enum walrus_code code = rename_apply(&site, body, size, step->result.error);
     machine->policy_version++;
     /* Only now, so that a backup repeats a point that it took between the unlink and the restore. */

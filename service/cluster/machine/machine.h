@@ -41,6 +41,8 @@ struct machine {
     uint64_t first_id; /* of new names, so that the ids of shards differ */
     /* May be NULL. `attempt` counts from 0 for each mutation. It may call machine_load_log(). */
     enum mend_outcome (*mend)(void *context, const struct walrus_error *error, unsigned attempt);
+    /* May be NULL. It comes before a mutation that cannot be tried again after a lack of space. */
+    void (*make_room)(void *context);
     void *context;
     /* May be NULL. It grows with each command and each topic of a digest, so that long work shows progress. */
     _Atomic uint64_t *progress;
@@ -48,6 +50,7 @@ struct machine {
     uint64_t input_sum;  /* of all chunks since level 2 */
     uint64_t sealed_by;  /* the leader of the last chunk if that sealed a topic segment, else 0 */
     uint64_t bulk_bytes; /* of large appends since the last write-back */
+    uint64_t removals;   /* of topics for good, in this process */
     /* Any thread may read these. */
     _Atomic uint64_t applied_index;
     _Atomic uint64_t level;

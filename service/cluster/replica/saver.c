@@ -105,11 +105,16 @@ static uint64_t block_bytes_of(struct service *service)
     return info.space.disk_bytes;
 }
 
-/* The stored image also holds trimmed blocks. Raft's snapshots replace it, but they need space that may be lacking. */
+/*
+ * The stored image also holds trimmed blocks and deleted topics. Raft's snapshots replace it, but they need space that
+ * may be lacking. The log counts the blocks of a deleted topic for as long as the image holds them.
+ */
 static void look_for_trims(struct saver *saver)
 {
-    const uint64_t bytes = block_bytes_of(saver->replica->service);
-    if (bytes < saver->peak_bytes && space_lacks_segment(saver->replica))
+    struct replica *replica = saver->replica;
+    const uint64_t bytes = block_bytes_of(replica->service);
+    const bool holds_more = bytes < saver->peak_bytes || replica->machine.removals != saver->removals;
+    if (holds_more && !replica->keeps_files && space_lacks_segment(replica))
         saver_owe(saver, 0);
     saver->peak_bytes = MAX(saver->peak_bytes, bytes);
 }
@@ -155,6 +160,7 @@ void saver_work(struct saver *saver)
     saver->has_ended = false;
     saver->packs_seen_ms = 0;
     saver->peak_bytes = block_bytes_of(saver->replica->service);
+    saver->removals = saver->replica->machine.removals;
     saver->is_running = machine_save(&saver->replica->machine, saver->owed_index, &saver->image, &error) == WALRUS_OK &&
                         replica_start_thread(&saver->thread, "walrus-snapshot", store, saver, &error) == WALRUS_OK;
     if (!saver->is_running) {

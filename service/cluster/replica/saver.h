@@ -19,6 +19,7 @@ struct saver {
     uint64_t retry_at_ms;
     uint64_t looked_ms;     /* for blocks that only the stored image holds */
     uint64_t peak_bytes;    /* of the log's blocks, in the looks since the last save */
+    uint64_t removals;      /* the machine's, at the last save */
     uint64_t packs_seen_ms; /* when it first found some that no image has; 0: there are none */
 };
 
