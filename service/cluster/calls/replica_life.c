@@ -90,6 +90,7 @@ static void stop(void *context)
         walrus_point_preserve(replica->service->log);
     replica_set_image(replica, NULL);
     machine_fini(&replica->machine);
+    space_end(replica);
     free_parts(parts);
 }
 

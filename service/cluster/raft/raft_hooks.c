@@ -238,6 +238,11 @@ static void on_tick(struct raft_io *io)
     node->tick(io);
 }
 
+static int init_io(struct raft_io *io, raft_id id, const char *address)
+{
+    return raft_writes_init(node_of(io), id, address);
+}
+
 static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, raft_io_recv_cb receive)
 {
     struct raft_node *node = node_of(io);
@@ -247,6 +252,7 @@ static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, 
     int status = raft_members_correct(&node->members, &node->raft);
     if (status != 0)
         return status;
+    space_release_segment(node->replica); /* libraft allocates it now, and its load has freed the old ones */
     return node->unguarded.start(io, tick_ms, on_tick, on_receive);
 }
 
@@ -401,6 +407,7 @@ void raft_hooks_install(struct raft_node *node)
 {
     raft_writes_watch(node);
     node->unguarded = node->io;
+    node->io.init = init_io;
     node->io.start = start_io;
     node->io.send = send_message;
     node->io.set_term = set_term;
@@ -493,8 +500,6 @@ static bool is_snapshot_due(struct raft_node *node, uint64_t now_ms)
 void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
 {
     check_log(node);
-    if (node->io.capacity < node->raft.capacity_threshold)
-        space_release_segment(node->replica, now_ms);
     pass_own_snapshot(node);
     raft_receive_work(node);
     if (node->own_snapshot.taking || node->raft.snapshot.installing)

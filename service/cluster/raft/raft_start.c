@@ -8,6 +8,7 @@
 #include "service/cluster/monitor/discover.h"
 #include "service/cluster/raft/enroll.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/space.h"
 #include "service/cluster/raft_log/raft_check.h"
 #include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/raft/raft_hooks.h"
@@ -119,7 +120,10 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
 static enum walrus_code begin_witness(struct raft_node *node, struct walrus_error *error)
 {
     struct replica *replica = node->replica;
-    enum walrus_code code = witness_create(&node->witness, &replica->files, error);
+    enum walrus_code code;
+    do
+        code = witness_create(&node->witness, &replica->files, error);
+    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
     if (code != WALRUS_OK || replica->identity.has_witness)
         return code;
     pthread_mutex_lock(&replica->mutex);

@@ -35,6 +35,17 @@ static bool lacked_space(const struct raft_io *io)
     return strstr(io->errmsg, uv_strerror(UV_ENOSPC)) != NULL;
 }
 
+int raft_writes_init(struct raft_node *node, raft_id id, const char *address)
+{
+    int status;
+    do
+        status = node->unguarded.init(&node->io, id, address);
+    while (status != 0 && (status == RAFT_NOSPACE || lacked_space(&node->io)) && space_release_ballast(node->replica));
+    if (status == 0)
+        node->io.errmsg[0] = '\0'; /* lacked_space() must not find an old message */
+    return status;
+}
+
 /*
  * libraft overwrites its term and vote in place, so they usually need no space. They do on a file system that copies
  * on write. libraft cannot take a new term back, so the loop waits here. To its peers the node is

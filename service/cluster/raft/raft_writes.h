@@ -15,6 +15,9 @@ void raft_writes_watch(struct raft_node *node);
 /* Stops the replica unless `status` is 0, and returns it. */
 int raft_writes_stop_on_error(struct raft_node *node, int status);
 
+/* As init() of struct raft_io, which creates a file. The ballast makes room for it if need be. */
+int raft_writes_init(struct raft_node *node, raft_id id, const char *address);
+
 /* As set_term() and set_vote() of struct raft_io. If the disk has no room for them, they wait until it has. */
 int raft_writes_set_term(struct raft_node *node, raft_term term);
 int raft_writes_set_vote(struct raft_node *node, raft_id vote);

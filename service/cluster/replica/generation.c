@@ -6,7 +6,6 @@
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/say.h"
-#include "service/cluster/replica/space.h"
 
 #define AWAIT_STEP_MS 2
 
@@ -14,15 +13,6 @@ static enum walrus_code refuse_overtaken(const struct replica *replica, struct w
 {
     return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "node %" PRIu64 " is taking part in another recovery",
                         replica->config.node_id);
-}
-
-static enum walrus_code store(struct replica *replica, struct walrus_error *error)
-{
-    enum walrus_code code;
-    do
-        code = replica_store_identity(replica, error);
-    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
-    return code;
 }
 
 enum walrus_code generation_freeze(struct replica *replica, uint64_t number, struct walrus_error *error)
@@ -39,7 +29,7 @@ enum walrus_code generation_freeze(struct replica *replica, uint64_t number, str
     pthread_mutex_unlock(&replica->mutex);
     if (!is_new)
         return refuse_overtaken(replica, error);
-    enum walrus_code code = store(replica, error);
+    enum walrus_code code = replica_store_identity(replica, error);
     if (code != WALRUS_OK)
         return code;
     struct identity stored;
@@ -60,7 +50,7 @@ enum walrus_code generation_freeze(struct replica *replica, uint64_t number, str
 static enum walrus_code store_generation(struct replica *replica, const struct generation *generation,
                                          const char *whose, struct walrus_error *error)
 {
-    enum walrus_code code = store(replica, error);
+    enum walrus_code code = replica_store_identity(replica, error);
     if (code == WALRUS_OK)
         say(SAY_WARN, "recovery %" PRIu64 " goes on with %u of the nodes, and with %s Raft log", generation->number,
             generation->survivor_count, whose);

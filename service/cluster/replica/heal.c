@@ -475,6 +475,11 @@ static enum mend_outcome mend(void *context, const struct walrus_error *error, u
     return monotonic_ms() < healer->stuck_since_ms + replica->config.write_timeout_ms ? MEND_AGAIN : MEND_AGAIN_LATE;
 }
 
+static void make_room(void *context)
+{
+    space_release_little(((struct healer *)context)->replica);
+}
+
 void heal_after_apply(struct healer *healer, enum walrus_code code, const struct walrus_error *error)
 {
     struct replica *replica = healer->replica;
@@ -520,6 +525,7 @@ enum walrus_code heal_begin(struct healer *healer, struct replica *replica, stru
     cross_check_init(&healer->cross_check, replica);
     const bool keeps_files = atomic_exchange(&replica->keeps_files, false);
     replica->machine.mend = mend;
+    replica->machine.make_room = make_room;
     replica->machine.context = healer;
     if (order_for(healer).keeps_nothing) {
         health_lose_state(replica, 0, NULL);

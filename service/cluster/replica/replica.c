@@ -13,6 +13,7 @@
 #include "service/base/crc.h"
 #include "service/base/say.h"
 #include "service/base/wait_scope.h"
+#include "service/cluster/replica/space.h"
 
 #define INBOX_MAX 128
 #define COMPLAINT_INTERVAL_MS 30000
@@ -235,7 +236,10 @@ enum walrus_code replica_store_identity(struct replica *replica, struct walrus_e
     identity.in_doubt = replica_in_doubt(replica);
     pthread_mutex_unlock(&replica->mutex);
     check_identity_follows(&identity, &replica->stored_identity);
-    enum walrus_code code = node_files_write_identity(&replica->files, &identity, error);
+    enum walrus_code code;
+    do
+        code = node_files_write_identity(&replica->files, &identity, error);
+    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
     if (code == WALRUS_OK) {
         pthread_mutex_lock(&replica->mutex);
         replica->stored_identity = identity;

@@ -61,13 +61,14 @@ struct space {
     uint64_t segment_bytes; /* of the Raft log; these three are constant */
     uint64_t reserve_bytes;
     uint64_t ballast_bytes;
-    _Atomic uint64_t held_bytes;  /* of the ballast; these three change under a lock of space.c */
-    uint64_t step_bytes;          /* that it has released last */
+    _Atomic uint64_t held_bytes;  /* of the ballast, which may be the directory's */
+    _Atomic uint64_t step_bytes;  /* that it has released last */
     _Atomic uint64_t released_ms; /* when the ballast was last needed */
     _Atomic uint64_t free_bytes;
     _Atomic uint64_t own_room_bytes; /* free beyond the reserve */
     _Atomic uint64_t room_bytes;     /* that a majority has too */
     atomic_bool is_starved;          /* the Raft log has no space, and the leader's log goes on */
+    atomic_bool delays_truncation;   /* for lack of space, and nothing was committed since */
     uint64_t seen_index;             /* the commit index at `seen_ms`; these four are the monitor's */
     uint64_t seen_ms;
     uint64_t unstored_mark; /* PROGRESS_RAFT_LOG since `unstored_ms` */

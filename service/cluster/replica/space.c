@@ -14,6 +14,7 @@
 
 #define MIB ((uint64_t)1 << 20)
 #define BALLAST_NAME "ballast"
+#define DIRECTORY_BALLAST_PATH "../.shard-0/" BALLAST_NAME
 #define BALLAST_MAX (64 * MIB)
 #define BALLAST_PAUSE_MS 2000
 #define BALLAST_REPEAT_MS 250
@@ -27,7 +28,7 @@
 /* With this much room no append needs a closer look. It is more than a node writes between two reports. */
 #define PLENTY_BYTES (512 * MIB)
 
-/* Guards the ballast files. Only one replica of a node has one. */
+/* Guards the size of the ballast, which all replicas of a node share. No sync happens under it. */
 static pthread_mutex_t ballast_mutex = PTHREAD_MUTEX_INITIALIZER;
 
 static uint64_t less(uint64_t a, uint64_t b)
@@ -55,13 +56,44 @@ bool space_lacks_segment(const struct replica *replica)
 
 /* ---- the ballast ---- */
 
+static uint64_t first_part_bytes(const struct space *space)
+{
+    return space->ballast_bytes / 4;
+}
+
+/* Room for a whole ballast beside the Raft log. A write that fails all the same has met a quota. */
+static bool has_plenty(struct replica *replica)
+{
+    return space_measure(replica) >= replica->space.ballast_bytes + 2 * replica->space.segment_bytes;
+}
+
+static bool borrows_ballast(const struct replica *replica)
+{
+    return replica->config.order.is_placed && replica->id != 0;
+}
+
+static const char *ballast_path(const struct replica *replica)
+{
+    return borrows_ballast(replica) ? DIRECTORY_BALLAST_PATH : BALLAST_NAME;
+}
+
+/* Other replicas of the node draw on the same file. */
+static void measure_ballast(struct replica *replica)
+{
+    struct stat file;
+    pthread_mutex_lock(&ballast_mutex);
+    bool exists = fstatat(replica->files.shard_fd, ballast_path(replica), &file, AT_SYMLINK_NOFOLLOW) == 0;
+    replica->space.held_bytes = exists ? (uint64_t)file.st_size : 0;
+    pthread_mutex_unlock(&ballast_mutex);
+}
+
 /* Returns -1 for a stranger's file, which may have been planted as a hard link. */
-static int open_ballast(const struct replica *replica, int flags, uint64_t *size)
+static int open_ballast(const struct replica *replica, const char *path, int flags, uint64_t *size)
 {
     struct stat file;
     struct stat folder;
     int folder_fd = replica->files.shard_fd;
-    int fd = openat(folder_fd, BALLAST_NAME, flags | O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = openat(folder_fd, path, flags | O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return -1;
     if (fstat(fd, &file) != 0 || fstat(folder_fd, &folder) != 0 ||
@@ -73,70 +105,71 @@ static int open_ballast(const struct replica *replica, int flags, uint64_t *size
     return fd;
 }
 
-/* Releases at least `bytes`, or all that is left. False if that is nothing. */
-static bool shorten_locked(struct replica *replica, uint64_t bytes)
+/* Frees at least `bytes`, or all that is left. False if that is nothing. A quota can refuse the truncation. */
+static bool shorten(struct replica *replica, const char *path, uint64_t bytes)
 {
     uint64_t size = 0;
-    int fd = open_ballast(replica, 0, &size);
+    pthread_mutex_lock(&ballast_mutex);
+    int fd = open_ballast(replica, path, 0, &size);
     uint64_t left = less(size, bytes) / BALLAST_PIECE_BYTES * BALLAST_PIECE_BYTES;
     bool is_shorter = size > 0 && ftruncate(fd, (off_t)left) == 0;
+    replica->space.held_bytes = is_shorter ? left : 0;
+    bool is_removed = replica->space.held_bytes == 0 && unlinkat(replica->files.shard_fd, path, 0) == 0;
+    pthread_mutex_unlock(&ballast_mutex);
     if (is_shorter)
         (void)fsync(fd); /* some file systems reuse the space only after that */
     if (fd >= 0)
         close(fd);
-    replica->space.held_bytes = is_shorter ? left : 0;
-    if (replica->space.held_bytes == 0)
-        (void)unlinkat(replica->files.shard_fd, BALLAST_NAME, 0);
-    return is_shorter;
+    return is_shorter || is_removed;
 }
 
-static bool release_locked(struct replica *replica, uint64_t bytes)
+static bool release(struct replica *replica, uint64_t bytes)
 {
-    struct space *space = &replica->space;
-    bool was_whole = space->held_bytes >= space->ballast_bytes;
-    space->released_ms = monotonic_ms();
-    if (!shorten_locked(replica, bytes))
+    replica->space.released_ms = monotonic_ms();
+    if (!shorten(replica, ballast_path(replica), bytes))
         return false;
-    if (was_whole)
-        say(SAY_WARN, "the disk is nearly full; this node now uses the space of its ballast file");
+    replica->space.released_ms = monotonic_ms(); /* the sync can take longer than BALLAST_REPEAT_MS */
+    replica_complain(replica, "the disk is nearly full; this node now uses the space of its ballast file");
     return true;
 }
 
 /* Brings the free space up to `bytes`, as far as the ballast reaches. */
 static void release_up_to(struct replica *replica, uint64_t bytes)
 {
-    pthread_mutex_lock(&ballast_mutex);
     uint64_t missing = less(bytes, space_measure(replica));
     if (missing > 0)
-        (void)release_locked(replica, missing);
-    pthread_mutex_unlock(&ballast_mutex);
+        (void)release(replica, missing);
 }
 
-void space_release_segment(struct replica *replica, uint64_t now_ms)
+void space_release_segment(struct replica *replica)
 {
-    struct space *space = &replica->space;
-    if (space->held_bytes > 0 && space_lacks_segment(replica) && now_ms >= space->released_ms + UNSTORED_WAIT_MS)
-        release_up_to(replica, segment_need_bytes(space));
+    release_up_to(replica, segment_need_bytes(&replica->space));
+}
+
+void space_release_little(struct replica *replica)
+{
+    release_up_to(replica, MIB);
 }
 
 bool space_release_ballast(struct replica *replica)
 {
     struct space *space = &replica->space;
-    pthread_mutex_lock(&ballast_mutex);
+    if (has_plenty(replica))
+        return release(replica, UINT64_MAX); /* nothing shows how much the other writes lack */
     bool is_repeated = monotonic_ms() < space->released_ms + BALLAST_REPEAT_MS;
-    space->step_bytes = is_repeated ? MIN(2 * space->step_bytes, BALLAST_MAX) : 0;
-    space->step_bytes = MAX(space->step_bytes, BALLAST_PIECE_BYTES);
-    bool has_released = release_locked(replica, space->step_bytes);
-    pthread_mutex_unlock(&ballast_mutex);
-    return has_released;
+    uint64_t bytes = is_repeated ? MIN(2 * space->step_bytes, BALLAST_MAX) : 0;
+    bytes = MAX(bytes, BALLAST_PIECE_BYTES);
+    space->step_bytes = bytes;
+    return release(replica, bytes);
 }
 
 static void fill_ballast(struct replica *replica)
 {
     struct space *space = &replica->space;
     uint64_t size = 0;
+    INVARIANT(!borrows_ballast(replica));
     pthread_mutex_lock(&ballast_mutex);
-    int fd = open_ballast(replica, O_CREAT, &size);
+    int fd = open_ballast(replica, BALLAST_NAME, O_CREAT, &size);
     while (fd >= 0 && size < space->ballast_bytes) {
         uint64_t piece = MIN(BALLAST_PIECE_BYTES, space->ballast_bytes - size);
         if (fallocate(fd, 0, (off_t)size, (off_t)piece) != 0)
@@ -146,9 +179,12 @@ static void fill_ballast(struct replica *replica)
     if (fd >= 0)
         close(fd);
     space->held_bytes = size;
-    if (size < space->ballast_bytes)
-        space->released_ms = monotonic_ms();
     pthread_mutex_unlock(&ballast_mutex);
+    if (size >= space->ballast_bytes)
+        return;
+    space->released_ms = monotonic_ms();
+    if (has_plenty(replica)) /* it must not take the rest of a quota */
+        (void)shorten(replica, BALLAST_NAME, UINT64_MAX);
 }
 
 /*
@@ -161,30 +197,22 @@ bool space_allows_truncation(struct replica *replica)
     uint64_t needed = space->segment_bytes + segment_need_bytes(space);
     if (space_measure(replica) + space->held_bytes >= needed)
         release_up_to(replica, needed);
-    return space_measure(replica) >= needed;
+    bool has_room = space_measure(replica) >= needed;
+    space->delays_truncation = !has_room;
+    return has_room;
 }
 
-/*
- * A copy of the ballast may be sparse or share its blocks, so a start makes a new one. On a full disk it keeps the old
- * one, and takes only the first segment of the Raft log. If libraft cannot allocate that at its start, it goes on
- * refusing entries.
+/* A copy of the ballast may be sparse or share its blocks, so a start makes a new one. A full disk keeps the old one.
  */
 static void renew_ballast(struct replica *replica)
 {
-    struct space *space = &replica->space;
     struct stat file = {0};
-    uint64_t plenty_bytes = space->ballast_bytes + 2 * space->segment_bytes;
     bool exists = fstatat(replica->files.shard_fd, BALLAST_NAME, &file, AT_SYMLINK_NOFOLLOW) == 0;
     bool has_blocks = exists && file.st_blocks * S_BLKSIZE >= file.st_size;
-    if (has_blocks && space->ballast_bytes > 0 && space_measure(replica) < plenty_bytes) {
-        space->held_bytes = (uint64_t)file.st_size;
-        release_up_to(replica, segment_need_bytes(space));
+    if (!exists || (has_blocks && !borrows_ballast(replica) && !has_plenty(replica)))
         return;
-    }
-    pthread_mutex_lock(&ballast_mutex);
-    (void)shorten_locked(replica, UINT64_MAX);
-    pthread_mutex_unlock(&ballast_mutex);
-    if (space_measure(replica) >= plenty_bytes && exists && space->ballast_bytes > 0)
+    (void)shorten(replica, BALLAST_NAME, UINT64_MAX);
+    if (!borrows_ballast(replica) && has_plenty(replica))
         fill_ballast(replica);
 }
 
@@ -204,9 +232,19 @@ void space_init(struct replica *replica)
     space->reserve_bytes = 2 * *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = space->ballast_bytes < BALLAST_MAX ? space->ballast_bytes : BALLAST_MAX;
-    if (is_placed && replica->id != 0) /* the directory's ballast serves all shards */
+    if (borrows_ballast(replica))
         space->ballast_bytes = 0;
     renew_ballast(replica);
+    measure_ballast(replica);
+    space_release_little(replica); /* for the files of the start */
+}
+
+void space_end(struct replica *replica)
+{
+    measure_ballast(replica);
+    if (replica->space.held_bytes > 0 && !borrows_ballast(replica))
+        fill_ballast(replica);
+    space_release_little(replica); /* for the close of the log */
 }
 
 /* ---- the room for appends ---- */
@@ -274,8 +312,11 @@ static void check_starving(struct replica *replica, uint64_t free_bytes, uint64_
     struct space *space = &replica->space;
     pthread_mutex_lock(&replica->mutex);
     const struct report *leader = replica_report_locked(replica, replica->view.leader);
-    bool is_stuck = space->held_bytes == 0 && free_bytes < segment_need_bytes(space) && leader->answers &&
-                    leader->last_index > space->seen_index && replica->view.commit_index == space->seen_index;
+    bool stands = replica->view.commit_index == space->seen_index;
+    if (!stands)
+        space->delays_truncation = false;
+    bool lacks_space = space->delays_truncation || (space->held_bytes == 0 && free_bytes < segment_need_bytes(space));
+    bool is_stuck = lacks_space && stands && leader->answers && leader->last_index > space->seen_index;
     space->seen_index = replica->view.commit_index;
     pthread_mutex_unlock(&replica->mutex);
     if (!is_stuck)
@@ -307,6 +348,9 @@ enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uin
     check_starving(replica, free_bytes, now_ms);
     if (raft_log_waits(replica, now_ms) && free_bytes < segment_need_bytes(space) && space->held_bytes > 0)
         return BALLAST_RELEASE;
+    /* Not every write can be tried again. Usually the other program has stopped, and leaves this part to them. */
+    if (space->held_bytes >= space->ballast_bytes && free_bytes < first_part_bytes(space))
+        return BALLAST_RELEASE_FIRST_PART;
     bool can_spare = space->own_room_bytes > 0 && !replica->is_full && replica_is_loaded(replica) &&
                      replica->fetch_total_bytes == 0 && now_ms >= space->released_ms + BALLAST_PAUSE_MS;
     return space->held_bytes < space->ballast_bytes && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
@@ -315,13 +359,16 @@ enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uin
 void space_change_ballast(struct replica *replica, enum ballast_action action)
 {
     if (action == BALLAST_RELEASE)
-        release_up_to(replica, segment_need_bytes(&replica->space));
+        space_release_segment(replica);
+    else if (action == BALLAST_RELEASE_FIRST_PART)
+        (void)release(replica, first_part_bytes(&replica->space));
     else if (action == BALLAST_CREATE)
         fill_ballast(replica);
 }
 
 void space_check(struct replica *replica)
 {
+    measure_ballast(replica);
     space_change_ballast(replica, space_step(replica, space_measure(replica), monotonic_ms()));
 }
 

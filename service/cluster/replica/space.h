@@ -4,7 +4,7 @@
  * A committed append must be applied, so the node that is asked refuses it first, unless that node and a majority have
  * room beyond a reserve. The reserve is for the Raft log, images and cursors, so that consuming, trimming and deleting
  * go on. Another program can take the reserve too. The node then draws on its ballast, a file that only holds space.
- * That program may go on writing, so the ballast releases only what a waiting write needs.
+ * That program may go on writing, so after a first part the ballast releases only what a waiting write needs.
  */
 #ifndef WALRUS_REPLICA_SPACE_H
 #define WALRUS_REPLICA_SPACE_H
@@ -14,7 +14,10 @@
 /* Sizes the reserve and the Raft log for this disk. Before any thread runs. */
 void space_init(struct replica *replica);
 
-enum ballast_action { BALLAST_KEEP, BALLAST_CREATE, BALLAST_RELEASE };
+/* After the replica's threads have ended. The ballast takes back what libraft has freed at its close. */
+void space_end(struct replica *replica);
+
+enum ballast_action { BALLAST_KEEP, BALLAST_CREATE, BALLAST_RELEASE, BALLAST_RELEASE_FIRST_PART };
 
 /* The free bytes of the disk. */
 uint64_t space_measure(struct replica *replica);
@@ -29,8 +32,9 @@ void space_change_ballast(struct replica *replica, enum ballast_action action);
 /* These three in turn, for the start and then for the monitor's file keeper. */
 void space_check(struct replica *replica);
 
-/* libraft has too little space allocated to accept entries. Makes room for a segment, at most once a second. */
-void space_release_segment(struct replica *replica, uint64_t now_ms);
+/* These make room for a segment of the Raft log, and for a few small writes, as far as the ballast reaches. */
+void space_release_segment(struct replica *replica);
+void space_release_little(struct replica *replica);
 
 /* Whether the disk lacks the room for the Raft log's next segment, as last measured. */
 bool space_lacks_segment(const struct replica *replica);

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Another program fills the disk of a cluster node, and takes whatever becomes free for a while."""
+"""Another program fills the disk of a cluster node, and the node works itself free."""
 import contextlib
 import hashlib
 import os
@@ -7,13 +7,14 @@ import shutil
 import subprocess
 import unittest
 
+from sharded import convert, name_on_each_shard
 from support.checks import poll, wait_until
 from support.nodes import Cluster
-from support.programs import can_unshare, run, run_tests
+from support.programs import can_unshare, numbered, run, run_tests
 
 MIB = 1 << 20
 TOPIC_MIB = 40
-WRITING_SECONDS = 20  # at most; a node that keeps its ballast never warns
+WRITING_SECONDS = 5  # at most
 
 
 def take_free_space(disk):
@@ -28,30 +29,110 @@ def has_stored_everything(node):
     return node.own_status()["applied_index"] in (int(path.name.split("-")[2]) for path in snapshots)
 
 
-@unittest.skipUnless(os.geteuid() == 0 and can_unshare("--mount"), "needs to mount file systems")
-class FullNode(unittest.TestCase):
-    def test_a_trim_gives_its_space_back(self):
-        # With compression the bug shows only in some runs, even if the entries cannot be packed.
-        flags = "--election-timeout", "400ms", "--write-timeout", "60s", "-o", "undo=0", "--compress=off"
-        with Cluster(*flags) as cluster:
-            node, = cluster.prepare_peers(1)
-            run("mount", "-t", "tmpfs", "-o", "size=200m", "none", node.disk)
-            cluster.callback(subprocess.run, ["umount", "-l", node.disk])
-            cluster.found()
-            node.walrus("topic", "create", "--retention", "all", "noise")
-            with open(node.mount / "noise", "ab", buffering=0) as topic:
-                for number in range(TOPIC_MIB):
-                    topic.write(hashlib.shake_128(bytes([number])).digest(MIB).replace(b"\n", b" ") + b"\n")
-            ballast = node.data / ".shard-1" / "ballast"
-            wait_until(lambda: ballast.exists() and has_stored_everything(node), "the node is at rest")
+def ballast_bytes(node):
+    return sum(path.stat().st_size for path in node.data.glob(".shard-*/ballast"))
 
-            def fills_after_the_warning():
-                has_warned = "uses the space of its ballast" in node.messages()
-                take_free_space(node.disk)
-                return has_warned
-            poll(fills_after_the_warning, WRITING_SECONDS)
-            node.walrus("trim", "noise", "end")
-            wait_until(lambda: shutil.disk_usage(node.disk).free > TOPIC_MIB * MIB * 3 // 4, "the space comes back")
+
+@unittest.skipUnless(os.geteuid() == 0 and can_unshare("--mount"), "needs to mount file systems")
+class SmallDisk(unittest.TestCase):
+    def found(self, *flags):
+        cluster = self.enterContext(Cluster("--election-timeout", "400ms", "--write-timeout", "60s", "--compress=off",
+                                            "-o", "retention=all,undo=0", *flags))
+        node, = cluster.prepare_peers(1)
+        run("mount", "-t", "tmpfs", "-o", "size=200m", "none", node.disk)
+        cluster.callback(subprocess.run, ["umount", "-l", node.disk])
+        cluster.found()
+        wait_until(lambda: ballast_bytes(node), "the node has a ballast")
+        return node
+
+    def found_with_noise(self):
+        node = self.found()
+        with open(node.mount / "noise", "ab", buffering=0) as topic:
+            for number in range(TOPIC_MIB):
+                topic.write(hashlib.shake_128(bytes([number])).digest(MIB).replace(b"\n", b" ") + b"\n")
+        wait_until(lambda: has_stored_everything(node), "the node is at rest")
+        return node
+
+    def fill(self, node):
+        """The other program also takes what the node releases unasked."""
+        def fills_after_the_warning():
+            has_warned = "uses the space of its ballast" in node.messages_of_this_run()
+            take_free_space(node.disk)
+            return has_warned
+        poll(fills_after_the_warning, WRITING_SECONDS)
+
+    def reject_last_delivery(self, job_bytes):
+        node = self.found()
+        node.walrus("group", "create", "--dead-letter", "dead", "--max-deliveries", 1, "workers")
+        node.walrus("topic", "create", "dead")
+        job = "x" * job_bytes + "\n"
+        node.walrus("produce", "jobs", input=job)
+        with open(node.mount / ".work/@workers/jobs", "r+b", buffering=0) as worker:
+            self.assertEqual(worker.read(job_bytes + 1), job.encode())
+            self.fill(node)
+            worker.write(b"nack\n")
+        self.assertEqual(node.walrus("cat", "dead"), job)
+
+
+class FullNode(SmallDisk):
+    def await_space(self, node):
+        wait_until(lambda: shutil.disk_usage(node.disk).free > TOPIC_MIB * MIB // 2, "the space comes back")
+
+    def test_a_trim_gives_its_space_back(self):
+        node = self.found_with_noise()
+        self.fill(node)
+        node.walrus("trim", "noise", "end")
+        self.await_space(node)
+
+    def test_a_deletion_gives_its_space_back_and_outlasts_a_kill(self):
+        node = self.found_with_noise()
+        node.walrus("produce", "jobs", input=numbered("job", 4))
+        self.fill(node)
+        self.assertEqual(node.walrus("consume", "-n", 1, "jobs"), numbered("job", 1))
+        (node.mount / "noise").unlink()
+        self.await_space(node)
+        node.kill()
+        node.start()
+        self.assertEqual(node.walrus("consume", "jobs").count("\n"), 3)
+        self.assertFalse((node.mount / "noise").exists())
+
+    def test_restarts_do_not_use_up_the_ballast(self):
+        node = self.found()
+        node.walrus("produce", "jobs", input=numbered("job", 6))
+        self.fill(node)
+        for end in (node.stop, node.kill) * 3:
+            end()
+            take_free_space(node.disk)
+            node.start()
+            self.assertEqual(node.walrus("consume", "-n", 1, "jobs").count("\n"), 1)
+            take_free_space(node.disk)
+        self.assertGreater(ballast_bytes(node), MIB)
+
+    def test_a_node_that_started_without_a_segment_goes_on_when_there_is_room(self):
+        node = self.found()
+        node.stop()
+        os.truncate(node.data / ".shard-1" / "ballast", 2 * MIB)
+        take_free_space(node.disk)
+        node.start()
+        (node.disk / "other").unlink()
+        wait_until(lambda: node.attempt("produce", "t", input="x\n").returncode == 0, "the node takes a write")
+
+    def test_a_dead_letter_does_not_stop_the_node(self):
+        self.reject_last_delivery(400_000)
+
+    def test_a_shard_draws_on_the_ballast_of_the_directory(self):
+        node = self.found()
+        convert(node.cluster, 2, "--copies", 1)
+        names = name_on_each_shard(node, "t").values()
+        for name in names:
+            node.walrus("produce", name, input="x" * 6 * MIB + "\n")
+        node.stop()
+        node.start()
+        wait_until(lambda: ballast_bytes(node), "the directory has a ballast")
+        self.fill(node)
+        for name in names:
+            node.walrus("topic", "rm", name)
+        wait_until(lambda: shutil.disk_usage(node.disk).free > 8 * MIB, "the space comes back")
 
 
 if __name__ == "__main__":

@@ -109,6 +109,8 @@ static void the_ballast_goes_when_the_raft_log_needs_its_space(void **state)
     (void)state;
     space_change_ballast(replica, BALLAST_CREATE);
     free_bytes = MIB;
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS), BALLAST_RELEASE_FIRST_PART);
+    space_change_ballast(replica, BALLAST_RELEASE_FIRST_PART);
     assert_int_equal(space_step(replica, free_bytes, LATE_MS), BALLAST_KEEP);
     assert_int_equal(space_step(replica, free_bytes, LATE_MS + HOUR_MS), BALLAST_KEEP);
     replica->state.progress.marks[PROGRESS_RAFT_LOG] = 7;
@@ -116,7 +118,7 @@ static void the_ballast_goes_when_the_raft_log_needs_its_space(void **state)
     assert_int_equal(space_step(replica, 2 * SEGMENT_BYTES, LATE_MS + 2 * HOUR_MS), BALLAST_KEEP);
     assert_int_equal(space_step(replica, free_bytes, LATE_MS + 2 * HOUR_MS), BALLAST_RELEASE);
     space_change_ballast(replica, BALLAST_RELEASE);
-    assert_int_equal(ballast_size(), BALLAST_BYTES - SEGMENT_BYTES);
+    assert_int_equal(ballast_size(), BALLAST_BYTES - BALLAST_BYTES / 4 - SEGMENT_BYTES);
 }
 
 static void a_truncation_takes_from_the_ballast_only_if_that_suffices(void **state)
@@ -137,11 +139,39 @@ static void a_failed_write_gets_a_part_of_the_ballast(void **state)
 {
     (void)state;
     space_change_ballast(replica, BALLAST_CREATE);
+    free_bytes = 1;
     assert_true(space_release_ballast(replica));
     assert_in_range(ballast_size(), BALLAST_BYTES - MIB, BALLAST_BYTES - 1);
     while (space_release_ballast(replica))
         continue;
     assert_false(exists(".shard-1/ballast"));
+}
+
+static void a_write_that_fails_at_a_quota_gets_the_whole_ballast(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    assert_true(space_release_ballast(replica));
+    assert_false(exists(".shard-1/ballast"));
+}
+
+/* Otherwise it would never learn of the trim that makes the room. */
+static void a_node_starves_while_it_cannot_replace_entries(void **state)
+{
+    (void)state;
+    replica->view.leader = LEADER_ID;
+    report_of(LEADER_ID)->answers = true;
+    report_of(LEADER_ID)->last_index = replica->view.commit_index + 100;
+    replica->space.held_bytes = MIB;
+    free_bytes = SEGMENT_BYTES + 2 * MIB;
+    (void)space_step(replica, free_bytes, LATE_MS);
+    assert_false(space_allows_truncation(replica));
+    (void)space_step(replica, free_bytes, LATE_MS + HOUR_MS);
+    assert_true(replica->space.is_starved);
+    replica->view.commit_index++;
+    (void)space_step(replica, free_bytes, LATE_MS + 2 * HOUR_MS);
+    (void)space_step(replica, free_bytes, LATE_MS + 3 * HOUR_MS);
+    assert_false(replica->space.is_starved);
 }
 
 static void the_ballast_returns_only_when_nothing_needs_its_space(void **state)
@@ -228,7 +258,7 @@ static void a_start_on_a_full_disk_keeps_most_of_the_ballast(void **state)
     replica->config.raft_log_bytes = 2 * MIB;
     free_bytes = 1;
     space_init(replica);
-    assert_int_equal(ballast_size(), BALLAST_BYTES - SEGMENT_BYTES - MIB);
+    assert_int_equal(ballast_size(), BALLAST_BYTES - MIB);
 }
 
 #define SPACE_CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
@@ -242,6 +272,8 @@ int run_space_tests(void)
         SPACE_CASE(the_ballast_goes_when_the_raft_log_needs_its_space),
         SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
+        SPACE_CASE(a_write_that_fails_at_a_quota_gets_the_whole_ballast),
+        SPACE_CASE(a_node_starves_while_it_cannot_replace_entries),
         SPACE_CASE(the_ballast_returns_only_when_nothing_needs_its_space),
         SPACE_CASE(a_node_starves_only_while_the_leader_goes_on_without_it),
         SPACE_CASE(the_reserve_holds_the_raft_log_and_leaves_most_of_a_small_disk),
