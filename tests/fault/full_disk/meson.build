@@ -28,3 +28,17 @@ foreach mistake, each : {
     args: full_disk_rig + ['--fs', 'ext4', '--seed', '1', '--break', careless] + each,
     env: {'WALRUS_TEST_PATIENCE': '20'}, depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 300)
 endforeach
+
+foreach name, bug : have_cluster ? {
+  'a deletion on a full node frees nothing': ['files shrink', 'ext4', '--seed', '1', 'through=node', 'filler=once',
+    'way_out=delete', 'restarts=0', 'meanwhile=works', 'topics=2', 'partitions=0', 'jobs=20', 'peers=0'],
+  'a node does not start beside a greedy program': ['start .* fails: the daemon has exited', 'ext4', '--seed', '1028'],
+  'packing cannot create its file on a full XFS': ['files shrink', 'xfs', '--seed', '5014', 'through=mount', 'topics=12'],
+} : {}
+  words = []
+  foreach index : range(1, bug.length())
+    words += bug[index]
+  endforeach
+  known_bugs += {name: {'command': [python.full_path()] + full_disk_rig + ['--fs'] + words, 'shows': bug[0],
+    'depends': full_disk_programs, 'env': {'WALRUS_TEST_PATIENCE': '15'}, 'suite': 'slow', 'timeout': 300}}
+endforeach
