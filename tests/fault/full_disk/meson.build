@@ -30,9 +30,11 @@ foreach mistake, each : {
 endforeach
 
 foreach name, bug : have_cluster ? {
-  'a deletion on a full node frees nothing': ['files shrink', 'ext4', '--seed', '1', 'through=node', 'filler=once',
-    'way_out=delete', 'restarts=0', 'meanwhile=works', 'topics=2', 'partitions=0', 'jobs=20', 'peers=0'],
-  'a node does not start beside a greedy program': ['start .* fails: the daemon has exited', 'ext4', '--seed', '1028'],
+  'a node that restarts beside a greedy program gets no Raft segment': ['FINDING.* hangs', 'ext4', '--seed', '1028'],
+  'a node on btrfs loses its ballast to a greedy program': ['FINDING.* hangs', 'btrfs', '--seed', '301'],
+  'restarts on a full btrfs use up the ballast of a node': ['files shrink|FINDING.* hangs', 'btrfs', '--seed', '303'],
+  'a node at a quota frees nothing': ['files shrink|FINDING.* (hangs|timed out)', 'quota', '--seed', '404', 'through=node',
+    'filler=once', 'peers=0', 'topics=2', 'jobs=20'],
   'packing cannot create its file on a full XFS': ['files shrink', 'xfs', '--seed', '5014', 'through=mount', 'topics=12'],
 } : {}
   words = []
@@ -40,5 +42,5 @@ foreach name, bug : have_cluster ? {
     words += bug[index]
   endforeach
   known_bugs += {name: {'command': [python.full_path()] + full_disk_rig + ['--fs'] + words, 'shows': bug[0],
-    'depends': full_disk_programs, 'env': {'WALRUS_TEST_PATIENCE': '15'}, 'suite': 'slow', 'timeout': 300}}
+    'depends': full_disk_programs, 'env': {'WALRUS_TEST_PATIENCE': '15'}, 'suite': 'extra', 'timeout': 300}}
 endforeach

@@ -38,7 +38,7 @@ def choose(seed, file_system, wishes):
     """`wishes` has values that replace those of the seed."""
     dice = Random(f"shape {seed}")
     shape = Shape(**{name: dice.choice(values) for name, values in CHOICES.items()} | wishes)
-    if shape.through == "node" and file_system == "quota":
+    if shape.through == "node" and file_system == "quota" and "through" not in wishes:
         shape.through = "mount"  # a node admits appends by statvfs, which does not show this quota
     if shape.way_out.startswith("pack"):
         shape.compress = "late"  # so that the blocks are still plain when the disk is full
