@@ -3,6 +3,7 @@
 #include "service/base/clock.h"
 #include "service/cluster/replica/applier.h"
 #include "service/cluster/replica/saver.h"
+#include "service/cluster/replica/space.h"
 
 #define LOOK_INTERVAL_MS 10
 
@@ -23,7 +24,10 @@ static enum walrus_code on_step(const struct walrus_slice *argument, struct serv
                                 struct walrus_error *error)
 {
     struct replica *replica = context;
-    enum walrus_code code = compress_answer(replica->service, compress_step_here, argument, reply, error);
+    enum walrus_code code;
+    do
+        code = compress_answer(replica->service, compress_step_here, argument, reply, error);
+    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
     if (code == WALRUS_OK)
         await_image(replica);
     return code;

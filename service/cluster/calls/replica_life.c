@@ -280,6 +280,7 @@ static enum walrus_code open_once(const struct cluster_config *config, struct pe
     if (own->id == DIRECTORY_SHARD || !config->order.is_placed)
         say(SAY_INFO, "node %" PRIu64 " of cluster %016" PRIx64 " is running; peers reach it at %s%s", config->node_id,
             own->group_id, config->address, config->key != NULL ? " with TLS" : "");
+    space_release_little(own); /* for the control socket */
     *shard = own;
     return WALRUS_OK;
 }

@@ -18,6 +18,11 @@ foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
     depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 900)
 endforeach
 
+if have_cluster
+  test('full disks, packing on a node', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+    args: full_disk_rig + ['--fs', 'xfs', '--seed', '33', 'through=node', 'filler=once', 'way_out=pack', 'topics=5', 'jobs=20'])
+endif
+
 foreach mistake, each : {
   'holes_stay': ['files shrink', 'through=library', 'way_out=size', 'filler=greedy'],
   'answers_dropped': ['finished jobs are back', 'through=library', 'filler=greedy', 'jobs=600', 'restarts=3', '--seeds', '4'],
