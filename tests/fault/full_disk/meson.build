@@ -27,6 +27,11 @@ foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
     depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 900)
 endforeach
 
+if have_cluster
+  test('full disks, packing on a node', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+    args: full_disk_rig + ['--fs', 'xfs', '--seed', '33', 'through=node', 'filler=once', 'way_out=pack', 'topics=5', 'jobs=20'])
+endif
+
 foreach mistake, each : {
   'holes_stay': ['files shrink', 'through=library', 'way_out=size', 'filler=greedy'],
   'answers_dropped': ['finished jobs are back', 'through=library', 'filler=greedy', 'jobs=600', 'restarts=3', '--seeds', '4'],
@@ -36,4 +41,20 @@ foreach mistake, each : {
   test('full disks, control, ' + mistake, python,
     args: full_disk_rig + ['--fs', 'ext4', '--seed', '1', '--break', careless] + each,
     env: {'WALRUS_TEST_PATIENCE': '20'}, depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 300)
+endforeach
+
+foreach name, bug : have_cluster ? {
+  'a node that restarts beside a greedy program gets no Raft segment': ['FINDING.* hangs', 'ext4', '--seed', '1028'],
+  'a node on btrfs loses its ballast to a greedy program': ['FINDING.* hangs', 'btrfs', '--seed', '301'],
+  'restarts on a full btrfs use up the ballast of a node': ['files shrink|FINDING.* hangs', 'btrfs', '--seed', '303'],
+  'a node at a quota frees nothing': ['files shrink|FINDING.* (hangs|timed out)', 'quota', '--seed', '404', 'through=node',
+    'filler=once', 'peers=0', 'topics=2', 'jobs=20'],
+  'packing cannot create its file on a full XFS': ['files shrink', 'xfs', '--seed', '5014', 'through=mount', 'topics=12'],
+} : {}
+  words = []
+  foreach index : range(1, bug.length())
+    words += bug[index]
+  endforeach
+  known_bugs += {name: {'command': [python.full_path()] + full_disk_rig + ['--fs'] + words, 'shows': bug[0],
+    'depends': full_disk_programs, 'env': {'WALRUS_TEST_PATIENCE': '15'}, 'suite': 'extra', 'timeout': 300}}
 endforeach
