@@ -62,7 +62,9 @@ static enum walrus_code move_jobs_of(struct group_cursor *cursor, struct reporte
     }
     struct walrus_overdue_report report = {
         .topic = topic->name, .group = cursor->group->name, .dead_letter = dead_letter};
+    pthread_mutex_lock(&topic->log->timer.move_lock);
     enum walrus_code code = topic_note_fault(topic, move_to(cursor, dead_letter, &report.moved, &own), &own, NULL);
+    pthread_mutex_unlock(&topic->log->timer.move_lock);
     if (code != WALRUS_OK && !must_be_repeated(topic->log, code)) {
         overdue_give_up(cursor);
         report.refusal = &own;
