@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/array.h"
 #include "base/bytes.h"
@@ -17,28 +18,46 @@ static int add_span(struct block_spans *spans, uint64_t offset, uint64_t end)
     return 0;
 }
 
-/* Moves *at past the block that begins there, or else past the page. */
-static int step(struct block_spans *spans, struct io_file *file, uint64_t log_id, uint64_t segment_id, uint64_t *at)
+/* An earlier replay, or this one, may have written the journal's ranges into a freed block. Changes `page`. */
+static bool has_other_bytes(uint8_t *page, uint64_t offset, const struct journal_contents *journal, uint64_t segment_id)
 {
-    uint8_t bytes[BLOCK_HEADER_MAX];
+    if (bytes_are_zero(page, BLOCK_ALIGNMENT))
+        return false;
+    for (size_t i = 0; i < journal->range_count; i++) {
+        const struct kept_range *range = &journal->ranges[i];
+        uint64_t from = max_u64(range->offset, offset);
+        uint64_t end = min_u64(range->offset + range->length, offset + BLOCK_ALIGNMENT);
+        if (range->segment_id == segment_id && from < end)
+            memset(page + (from - offset), 0, end - from);
+    }
+    return !bytes_are_zero(page, BLOCK_ALIGNMENT);
+}
+
+/* Moves *at past the block that begins there, or else past the page. */
+static int step(struct block_spans *spans, struct io_file *file, const struct journal_contents *journal,
+                uint64_t segment_id, uint64_t *at)
+{
+    uint8_t page[BLOCK_ALIGNMENT];
     struct block_header header;
     uint64_t offset = *at;
-    int rc = io_read_padded(file, bytes, sizeof(bytes), offset);
+    int rc = io_read_padded(file, page, sizeof(page), offset);
 
     if (rc < 0)
         return rc;
-    if (block_header_decode(bytes, sizeof(bytes), &header) && header.log_id == log_id &&
+    if (block_header_decode(page, BLOCK_HEADER_MAX, &header) && header.log_id == journal->log_id &&
         header.segment_id == segment_id && header.segment_offset == offset) {
         *at += header.block_bytes;
         return add_span(spans, offset, *at);
     }
     *at += BLOCK_ALIGNMENT;
-    if (block_header_was_there(bytes, log_id) || block_header_mend(bytes, sizeof(bytes), log_id, &header))
-        return add_span(spans, offset, UINT64_MAX);
+    uint64_t gap_offset = spans->count > 0 ? spans->items[spans->count - 1].end : SEGMENT_FIRST_BLOCK;
+    if (gap_offset != UINT64_MAX && has_other_bytes(page, offset, journal, segment_id))
+        return add_span(spans, gap_offset, UINT64_MAX);
     return 0;
 }
 
-int block_spans_load(struct block_spans *spans, struct io_file *file, uint64_t log_id, uint64_t segment_id)
+int block_spans_load(struct block_spans *spans, struct io_file *file, const struct journal_contents *journal,
+                     uint64_t segment_id)
 {
     uint64_t at = SEGMENT_FIRST_BLOCK;
     uint64_t size = 0;
@@ -51,7 +70,7 @@ int block_spans_load(struct block_spans *spans, struct io_file *file, uint64_t l
         if (rc < 0)
             break;
         at = data / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT;
-        rc = step(spans, file, log_id, segment_id, &at);
+        rc = step(spans, file, journal, segment_id, &at);
     }
     if (rc < 0 && rc != -ENXIO)
         return rc;

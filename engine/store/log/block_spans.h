@@ -1,8 +1,9 @@
 /*
- * block_spans.h - where a segment file has blocks, judged by their headers alone.
+ * block_spans.h - where a segment file has blocks, judged by its bytes alone.
  *
  * A block's header is durable before the journal takes any of its records, and a block is freed as a whole. So a range
  * of the journal that lies in no span is of a freed block. A hole proves nothing: reserved space looks like one too.
+ * Nor does a missing header, because damage may have zeroed it, and the clean mark may still list the block.
  */
 #ifndef WALRUS_STORE_BLOCK_SPANS_H
 #define WALRUS_STORE_BLOCK_SPANS_H
@@ -12,6 +13,7 @@
 #include <stdint.h>
 
 #include "io/io.h"
+#include "store/log/journal_contents.h"
 
 struct block_span {
     uint64_t offset;
@@ -26,8 +28,12 @@ struct block_spans {
     bool is_loaded;
 };
 
-/* A block with a damaged header reaches to the next header. Returns 0 or a negated errno. */
-int block_spans_load(struct block_spans *spans, struct io_file *file, uint64_t log_id, uint64_t segment_id);
+/*
+ * Any bytes between two blocks that the journal cannot have written make the whole gap a span. Returns 0 or a negated
+ * errno.
+ */
+int block_spans_load(struct block_spans *spans, struct io_file *file, const struct journal_contents *journal,
+                     uint64_t segment_id);
 
 bool block_spans_contain(const struct block_spans *spans, uint64_t offset);
 

@@ -101,7 +101,7 @@ static int put_range(struct replay *replay, const struct kept_range *range)
     /* A freed block needs no room, so that a full disk can be opened. */
     int load_rc = 0;
     if (!home->blocks.is_loaded)
-        load_rc = block_spans_load(&home->blocks, home->file, replay->contents->log_id, home->segment_id);
+        load_rc = block_spans_load(&home->blocks, home->file, replay->contents, home->segment_id);
     if (load_rc < 0)
         return load_rc;
     if (!block_spans_contain(&home->blocks, range->offset))

@@ -486,6 +486,25 @@ static void a_full_disk_does_not_cost_what_belongs_into_a_hole(void **state)
     }
 }
 
+/* The clean mark may list the block, which then needs no header. */
+static void a_block_with_a_zeroed_header_is_no_freed_one(void **state)
+{
+    static const uint8_t zeros[BLOCK_HEADER_FIXED];
+    struct temp_log *temp = *state;
+    struct walrus_log *log = NULL;
+    uint8_t last[LONG_LENGTH];
+    NEEDS_FAULTS(temp);
+    set_options(temp, 60 << 10);
+    payload_fill(last, sizeof(last), key_of(0, LONG_ROUNDS - 1));
+    in_child(temp, append_long_rounds, NULL);
+    uint64_t page = file_find(temp, SEGMENT, last, sizeof(last)) / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT;
+    punch(temp, page, BLOCK_ALIGNMENT);
+    file_write(temp, SEGMENT, zeros, sizeof(zeros), page - BLOCK_ALIGNMENT);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    FAILS(WALRUS_E_NO_SPACE, temp_log_try_open(temp, &log, &failure));
+    assert_true(journal_holds_something(temp));
+}
+
 static void a_replay_on_a_full_disk_draws_on_the_ballast(void **state)
 {
     static const enum walrus_access ways[] = {WALRUS_READ_WRITE, WALRUS_READ_UNTIL_CHANGED};
@@ -661,6 +680,7 @@ int main(void)
         LOG_TEST(without_room_for_it_appends_go_on),
         LOG_TEST(an_error_of_the_replay_costs_nothing),
         LOG_TEST(a_full_disk_does_not_cost_what_belongs_into_a_hole),
+        LOG_TEST(a_block_with_a_zeroed_header_is_no_freed_one),
         LOG_TEST(a_replay_on_a_full_disk_draws_on_the_ballast),
         LOG_TEST(freed_blocks_need_no_room),
         LOG_TEST(one_that_cannot_be_emptied_stays),
