@@ -31,6 +31,7 @@ struct io_fd_file {
     struct held_file held;
     struct io_fd *io;
     bool may_be_replaced;     /* by a copy, under the same descriptor (overwrite.h) */
+    bool follows_copy;        /* it is only read, so it can go on with the copy that another user makes */
     _Atomic bool fails_syncs; /* a sync has failed during that, so writes may be lost */
 };
 

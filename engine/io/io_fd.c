@@ -121,6 +121,7 @@ int io_fd_open_file(struct io *io, const char *name, unsigned flags, struct io_f
     file->births = of(io)->births;
     file->io = of(io);
     file->may_be_replaced = io->copies_on_write && !(flags & (IO_MAPPABLE | IO_READ_ONLY));
+    file->follows_copy = (flags & (IO_MAPPABLE | IO_READ_ONLY)) == IO_READ_ONLY;
     file->fails_syncs = false;
     file->holder = io_fd_is_parents(file) ? NULL : &of(io)->files;
     if (!file->holder) {

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <linux/fs.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -54,38 +55,57 @@ static int fill_copy(int from_fd, int to_fd, const struct stat *status)
     return fsync(to_fd) < 0 ? -errno : 0;
 }
 
-/* Another descriptor would go on with the old file. */
-static bool is_only_user_locked(const struct io_fd_file *file)
+static bool has_same_name(const struct held_file *held, const struct io_fd_file *file)
+{
+    return held->name && strcmp(held->name, file->held.name) == 0;
+}
+
+static const struct io_fd_file *file_of(const struct held_file *held)
+{
+    return (const struct io_fd_file *)(const void *)((const char *)held - offsetof(struct io_fd_file, held));
+}
+
+/* Another writer or a mapping would go on with the old file. */
+static bool is_only_writer_locked(const struct io_fd_file *file)
 {
     if (!file->held.name)
         return false;
     for (const struct held_file *other = file->holder->list; other; other = other->next) {
-        if (other != &file->held && other->name && strcmp(other->name, file->held.name) == 0)
+        if (other != &file->held && has_same_name(other, file) && !file_of(other)->follows_copy)
             return false;
     }
     return true;
 }
 
-static bool is_only_user(const struct io_fd_file *file)
+static bool is_only_writer(const struct io_fd_file *file)
 {
     pthread_mutex_lock(&file->holder->mutex);
-    bool is_only = is_only_user_locked(file);
+    bool is_only = is_only_writer_locked(file);
     pthread_mutex_unlock(&file->holder->mutex);
     return is_only;
 }
 
+static bool redirect_descriptors_locked(const struct io_fd_file *file, int copy_fd)
+{
+    for (const struct held_file *held = file->holder->list; held; held = held->next) {
+        if (has_same_name(held, file) && dup3(copy_fd, held->fd, O_CLOEXEC) < 0)
+            return false;
+    }
+    return true;
+}
+
 /*
- * The descriptor keeps its number. A crash leaves either file, and the copy has all writes so far. Later writes count
- * only once the name is durable, so a failure from the rename on fails all further syncs of the file.
+ * The descriptors keep their numbers. A crash leaves either file, and the copy has all writes so far. Later writes
+ * count only once the name is durable, so a failure from the rename on fails all further syncs of the file.
  */
 static int install_copy(struct io_fd_file *file, int copy_fd)
 {
     int directory_fd = file->io->directory_fd;
     int rc = -EBUSY;
     pthread_mutex_lock(&file->holder->mutex);
-    if (is_only_user_locked(file))
+    if (is_only_writer_locked(file))
         rc = renameat(directory_fd, HARD_LINKS_COPY_NAME, directory_fd, file->held.name) < 0 ? -errno : 0;
-    if (rc == 0 && (fsync(directory_fd) < 0 || dup3(copy_fd, file->fd, O_CLOEXEC) < 0))
+    if (rc == 0 && (fsync(directory_fd) < 0 || !redirect_descriptors_locked(file, copy_fd)))
         file->fails_syncs = true;
     pthread_mutex_unlock(&file->holder->mutex);
     return rc;
@@ -96,7 +116,7 @@ static int replace_locked(struct io_fd_file *file)
 {
     struct stat status;
     int directory_fd = file->io->directory_fd;
-    if (!is_copied_on_write(file->fd) || file->fails_syncs || !is_only_user(file))
+    if (!is_copied_on_write(file->fd) || file->fails_syncs || !is_only_writer(file))
         return 0;
     /* The copy would hide that an earlier write has not reached the disk, and the kernel tells that only once. */
     if (fdatasync(file->fd) < 0) {

@@ -20,6 +20,8 @@ fill() {
     done
 }
 
+seq 9 | "$WALRUS" -D "$DISK/alone" produce jobs || exit 99
+"$WALRUS" -D "$DISK/alone" consume -n 1 jobs >/dev/null || exit 99
 start -o compress=off
 seq 99 >>"$MNT/jobs"
 expect "the first job" 1 "$("$WALRUS" -D "$MNT" consume -n 1 jobs)"
@@ -41,6 +43,9 @@ fill 4K
 stop
 fill 4K
 expect "the next job without a daemon" 42 "$("$WALRUS" -D "$DATA" consume -n 1 jobs 2>&1)"
+fill 4K
+expect "a job of a log that has never had a daemon" 2 "$("$WALRUS" -D "$DISK/alone" consume -n 1 jobs 2>&1)"
+[[ $(lsattr "$DISK/alone/cursors" | cut -d ' ' -f 1) == *C* ]] || fail "a command without a daemon keeps copying on write"
 fill 4K
 "$WALRUS" -D "$DATA" trim noise end || fail "trim on the full disk"
 sync -f "$DISK"
