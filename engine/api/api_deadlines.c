@@ -27,10 +27,45 @@ static bool must_be_repeated(const struct walrus_log *log, enum walrus_code code
     return (code == WALRUS_E_NO_SPACE || code == WALRUS_E_NO_MEMORY) && !atomic_load(&log->syncs.any_failed);
 }
 
+static enum walrus_code try_to_move(struct walrus_cursor *handle, const char *dead_letter, uint64_t *moved,
+                                    struct walrus_error *error)
+{
+    struct letter_target target = {0};
+    enum walrus_code code = api_open_dead_letter(handle->shared->topic, dead_letter, &target, error);
+    if (code == WALRUS_OK)
+        code = dead_letter_move_overdue(handle, &target, moved, error);
+    walrus_topic_close(target.topic);
+    return code;
+}
+
+/* The ballast is no help against the log's own limits. */
+static bool lacks_disk_space(struct walrus_log *log, enum walrus_code code, const struct walrus_error *error)
+{
+    uint64_t free_bytes = 0;
+    if (code != WALRUS_E_NO_SPACE || log_is_quota_error(error) || atomic_load(&log->syncs.any_failed))
+        return false;
+    return log->options.free_bytes_min == 0 ||
+           (log->io->ops->free_bytes(log->io, &free_bytes) == 0 && free_bytes >= log->options.free_bytes_min);
+}
+
+/* A job can hold back all that was consumed after it. Then its move frees space, and may draw on the ballast. */
+static enum walrus_code move_with_ballast(struct walrus_cursor *handle, const char *dead_letter, uint64_t *moved,
+                                          struct walrus_error *error)
+{
+    struct walrus_log *log = handle->shared->topic->log;
+    struct ballast_draw draw = {&log->room.ballast, BALLAST_FOR_CONSUMER, overdue_bytes_that_pay(handle->shared), 0};
+    enum walrus_code code = WALRUS_E_NO_SPACE;
+    for (bool pays = draw.bytes > 0; ballast_retry(&draw, pays);) {
+        code = try_to_move(handle, dead_letter, moved, error);
+        pays = lacks_disk_space(log, code, error) && overdue_bytes_that_pay(handle->shared) > 0;
+    }
+    return code;
+}
+
 static enum walrus_code move_to(struct group_cursor *cursor, const char *dead_letter, uint64_t *moved,
                                 struct walrus_error *error)
 {
-    struct letter_target target = {0};
+    struct walrus_log *log = cursor->topic->log;
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
     struct walrus_cursor *handle = NULL; /* keeps the cursor from being deleted during the move */
     enum walrus_code code = group_cursor_enter(cursor->topic, cursor->group, &handle, error);
@@ -39,10 +74,11 @@ static enum walrus_code move_to(struct group_cursor *cursor, const char *dead_le
     /* No close follows that would store the slot, so each move does. */
     handle->has_own = true;
     handle->own.mode = WALRUS_STRICTLY_AT_ONCE;
-    code = api_open_dead_letter(cursor->topic, dead_letter, &target, error);
-    for (bool tries = code == WALRUS_OK; tries; tries = api_retry(cursor->topic->log, &wanted, &code, error))
-        code = dead_letter_move_overdue(handle, &target, moved, error);
-    walrus_topic_close(target.topic);
+    do
+        code = try_to_move(handle, dead_letter, moved, error);
+    while (api_retry(log, &wanted, &code, error));
+    if (!log->is_replica && lacks_disk_space(log, code, error))
+        code = move_with_ballast(handle, dead_letter, moved, error);
     group_cursor_leave(handle);
     return code;
 }
@@ -69,6 +105,11 @@ static enum walrus_code move_jobs_of(struct group_cursor *cursor, struct reporte
         overdue_give_up(cursor);
         report.refusal = &own;
         code = WALRUS_OK;
+    }
+    /* The timer repeats the move, perhaps for hours. A replica's caller deals with the failure itself. */
+    if (code != WALRUS_OK && !topic->log->is_replica && !topic->log->timer.has_told_failure) {
+        topic->log->timer.has_told_failure = true;
+        report.refusal = &own;
     }
     if (reporter.visit && (report.moved > 0 || report.refusal))
         reporter.visit(&report, reporter.context);
@@ -105,6 +146,8 @@ enum walrus_code walrus_consumers_expire_with(struct walrus_log *log,
         code = move_overdue_jobs(log, (struct reporter){visit, context}, error);
     if (code != WALRUS_OK)
         log_note_overdue(log, 0);
+    else
+        log->timer.has_told_failure = false;
     pthread_mutex_unlock(&log->timer.round_lock);
     return code;
 }

@@ -483,7 +483,7 @@ struct walrus_overdue_report {
     const char *group;
     const char *dead_letter;
     uint64_t moved;
-    const struct walrus_error *refusal; /* why the others stay in the queue; NULL if no move was refused */
+    const struct walrus_error *refusal; /* why the others stay in the queue, or NULL; a repeated failure comes once */
 };
 
 /* As walrus_consumers_expire(), and calls visit (may be NULL) after the moves of each cursor. visit must not expire. */

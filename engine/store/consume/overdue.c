@@ -8,12 +8,15 @@
 #include "base/clock.h"
 #include "store/claims/backoff.h"
 #include "store/consume/cursor_list.h"
+#include "store/read/read.h"
 #include "store/state/log_state.h"
+#include "store/topic/retention_notes.h"
 
 /* The worker may be alive, and claim its job again once its mount or its node has restarted. */
 #define ORPHAN_WAIT_NS UINT64_C(600000000000)
 /* A restart opens the log, and then claims the jobs. Their timeouts may have been longer than the group's. */
 #define OPEN_WAIT_MIN_NS UINT64_C(10000000000)
+#define LETTER_OVERHEAD_BYTES 256U /* about what its record and its headers take */
 
 bool overdue_set_target_locked(struct group_cursor *cursor, const char *dead_letter, bool is_groups_target)
 {
@@ -116,6 +119,82 @@ bool overdue_find(struct group_cursor *cursor, char dead_letter[WALRUS_NAME_MAX 
         (void)snprintf(dead_letter, WALRUS_NAME_MAX + 1, "%s", cursor->queue.letter_target);
     group_cursor_unlock(cursor);
     return is_found;
+}
+
+static bool is_overdue(const struct outstanding_range *range, uint64_t now_ns)
+{
+    return range->is_last && !range->holder && range->taken_ns <= now_ns;
+}
+
+/* The first entry that retention must keep for the other groups. It is 0 if their progress frees nothing. */
+static uint64_t kept_for_others(struct group_cursor *cursor)
+{
+    struct walrus_topic *topic = cursor->topic;
+    uint64_t consumed = 0;
+    uint64_t kept = 0;
+    pthread_mutex_lock(&topic->lock);
+    if (retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED && topic_consumed_locked(topic, &consumed) &&
+        consumed >= atomic_load(&cursor->durable_sequence))
+        kept = UINT64_MAX;
+    for (const struct group_cursor *other = topic->cursors; other; other = other->next) {
+        if (other != cursor && atomic_load(&other->exists) && !atomic_load(&other->group->deleted))
+            kept = min_u64(kept, atomic_load(&other->durable_sequence));
+    }
+    pthread_mutex_unlock(&topic->lock);
+    return kept;
+}
+
+/* The disk space of the blocks from that of entry `first` on that end before entry `end`, without the last block. */
+static uint64_t bytes_of_blocks(struct walrus_topic *topic, uint64_t first, uint64_t end)
+{
+    struct topic_view view;
+    struct block *block = NULL;
+    uint64_t bytes = 0;
+    uint64_t block_end = 0;
+    topic_view(topic, &view);
+    for (; first < end && topic_find_block(topic, first, &block, &block_end); first = block_end) {
+        bool goes = block_end > first && block_end <= end && block_end < view.end_sequence;
+        bytes += goes ? block->disk_bytes : 0;
+        topic_block_release(topic, block);
+        if (!goes)
+            break;
+    }
+    return bytes;
+}
+
+/* The bytes of the entries, or UINT64_MAX if one cannot be read. */
+static uint64_t bytes_of_jobs(struct walrus_topic *topic, const struct outstanding_range *jobs)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_entries entries = {0};
+    uint64_t bytes = 0;
+    for (uint64_t sequence = jobs->first; sequence < jobs->end && bytes != UINT64_MAX; sequence++) {
+        struct walrus_position position = {.sequence = sequence};
+        bool is_read = topic_read_entries(topic, &position, &one, &entries, NULL) == WALRUS_OK && entries.count > 0;
+        bytes = is_read ? bytes + entries.items[0].length + LETTER_OVERHEAD_BYTES : UINT64_MAX;
+    }
+    walrus_entries_free(&entries);
+    return bytes;
+}
+
+uint64_t overdue_bytes_that_pay(struct group_cursor *cursor)
+{
+    const uint64_t now_ns = group_cursor_clock_ns(cursor->topic->log);
+    const struct outstanding_range *range = NULL;
+    uint64_t bytes = 0;
+    pthread_mutex_lock(&cursor->lock);
+    const uint64_t first = atomic_load(&cursor->durable_sequence);
+    uint64_t end = cursor->claims.position.sequence;
+    for (uint64_t at = 0; (range = outstanding_from(&cursor->claims.outstanding, at)); at = range->end) {
+        uint64_t more = is_overdue(range, now_ns) ? bytes_of_jobs(cursor->topic, range) : UINT64_MAX;
+        if (more == UINT64_MAX) {
+            end = range->first;
+            break;
+        }
+        bytes += more;
+    }
+    group_cursor_unlock(cursor);
+    return bytes_of_blocks(cursor->topic, first, min_u64(end, kept_for_others(cursor))) > bytes ? bytes : 0;
 }
 
 void overdue_give_up(struct group_cursor *cursor)

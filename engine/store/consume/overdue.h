@@ -35,6 +35,12 @@ bool overdue_is_noted(const struct group_cursor *cursor);
 /* Gets the dead-letter topic if the cursor has overdue jobs. Otherwise it returns false. */
 bool overdue_find(struct group_cursor *cursor, char dead_letter[WALRUS_NAME_MAX + 1]);
 
+/*
+ * Returns the bytes of the overdue jobs if retention could free more than that once they have moved. Otherwise it
+ * returns 0.
+ */
+uint64_t overdue_bytes_that_pay(struct group_cursor *cursor);
+
 /* Leaves the overdue jobs to the next take. */
 void overdue_give_up(struct group_cursor *cursor);
 

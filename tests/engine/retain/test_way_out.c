@@ -404,6 +404,64 @@ static void the_first_worker_of_a_modest_log_finds_its_share(void **state)
     close_with_topic(temp, topic);
 }
 
+/* ---- dead letters ---- */
+
+static void count_failure(const struct walrus_overdue_report *report, void *context)
+{
+    *(unsigned *)context += report->refusal && report->refusal->code == WALRUS_E_NO_SPACE;
+}
+
+/* The first job times out in its last delivery. All later ones are finished, except the second if `holds_second`. */
+static struct walrus_cursor *leave_first_job_overdue(struct temp_log *temp, struct walrus_topic *topic,
+                                                     bool holds_second)
+{
+    static const struct walrus_queue_settings once = {
+        .job_timeout_ms = 3600000, .max_deliveries = 1, .dead_letter = "dead"};
+    uint32_t deliveries = 0;
+    OK(walrus_append(topic, "job", 3, 0, NULL, &failure));
+    OK(walrus_append(topic, "job", 3, 0, NULL, &failure));
+    struct walrus_cursor *worker = open_cursor(topic, NULL);
+    struct walrus_entries entries = {0};
+    for (uint64_t sequence = 0, end = fill_topic(topic); sequence < end; sequence++) {
+        OK(walrus_cursor_take_jobs(worker, &(struct walrus_read_limits){.max_entries = 1}, 0, &once, &entries, NULL,
+                                   &failure));
+        if (sequence > holds_second)
+            acknowledge(worker, sequence, 1);
+    }
+    walrus_entries_free(&entries);
+    take_free_space(temp);
+    OK(walrus_cursor_extend(worker, 0, 1, 1, &failure));
+    EVENTUALLY(walrus_cursor_deliveries(worker, 0, &deliveries, NULL) == WALRUS_E_RANGE);
+    return worker;
+}
+
+static void a_dead_letter_that_frees_space_draws_on_the_ballast(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = open_small_queue(temp);
+    struct walrus_cursor *worker = leave_first_job_overdue(temp, topic, false);
+    OK(walrus_consumers_expire(temp->log, &failure));
+    assert_int_equal(queue_of(topic).dead_letters, 1);
+    OK(append_large(topic, 0));
+    close_cursor(worker);
+    close_with_topic(temp, topic);
+}
+
+static void another_dead_letter_waits_and_is_reported_once(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = open_small_queue(temp);
+    struct walrus_cursor *worker = leave_first_job_overdue(temp, topic, true);
+    const uint64_t held_bytes = ballast_bytes(temp);
+    unsigned failures = 0;
+    for (unsigned i = 0; i < 3; i++)
+        FAILS(WALRUS_E_NO_SPACE, walrus_consumers_expire_with(temp->log, count_failure, &failures, &failure));
+    assert_int_equal(failures, 1);
+    assert_int_equal(ballast_bytes(temp), held_bytes);
+    close_cursor(worker);
+    close_with_topic(temp, topic);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -424,6 +482,8 @@ int main(void)
         LOG_TEST(appends_get_only_what_the_ballast_leaves),
         LOG_TEST(the_ballast_is_small_beside_the_log),
         LOG_TEST(the_first_worker_of_a_modest_log_finds_its_share),
+        LOG_TEST(a_dead_letter_that_frees_space_draws_on_the_ballast),
+        LOG_TEST(another_dead_letter_waits_and_is_reported_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
