@@ -376,6 +376,24 @@ enum walrus_code walrus_cursor_find_run(struct walrus_cursor *cursor, enum walru
     return cursor_find_run(cursor, kind, from, run, error);
 }
 
+/* A replica repeats a call that has lacked space. Giving back cannot be repeated, so it must not ask for that. */
+static enum walrus_code give_back_once(struct walrus_cursor *cursor, const struct exhausted_jobs *jobs,
+                                       const struct return_terms *terms, uint64_t *moved, struct walrus_error *error)
+{
+    if (!cursor->shared->topic->log->is_replica)
+        return give_back(cursor, jobs->first, jobs->end - jobs->first, terms, error);
+    const struct unfinished_rejection earlier = cursor->rejection;
+    cursor->rejection = (struct unfinished_rejection){0};
+    if (earlier.jobs.first == jobs->first && earlier.jobs.end == jobs->end) {
+        *moved = earlier.moved;
+        return WALRUS_OK;
+    }
+    enum walrus_code code = give_back(cursor, jobs->first, jobs->end - jobs->first, terms, error);
+    if (code == WALRUS_E_NO_SPACE)
+        return error_set(error, WALRUS_E_IO, ENOSPC, "cannot give jobs back, because the disk is full");
+    return code;
+}
+
 static enum walrus_code reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                struct return_terms terms, const struct walrus_queue_settings *settings,
                                const char *detail, uint64_t *dead_letters, struct walrus_error *error)
@@ -386,7 +404,7 @@ static enum walrus_code reject(struct walrus_cursor *cursor, uint64_t sequence, 
     enum walrus_code code = resolve_settings(cursor, &settings, &stored, &jobs.max_deliveries, error);
     terms.max_deliveries = jobs.max_deliveries;
     if (code == WALRUS_OK)
-        code = give_back(cursor, sequence, count, &terms, error);
+        code = give_back_once(cursor, &jobs, &terms, &moved, error);
     if (code == WALRUS_OK && jobs.max_deliveries > 0 && dead_letter_is_due(cursor, &jobs)) {
         struct walrus_error own;
         enum walrus_code move_code = move_exhausted(cursor, &jobs, settings->dead_letter, detail, &moved, &own);
@@ -394,6 +412,8 @@ static enum walrus_code reject(struct walrus_cursor *cursor, uint64_t sequence, 
         if (cursor->shared->topic->log->is_replica && move_code != WALRUS_E_NOT_TOPIC &&
             move_code != WALRUS_E_NOT_NAMESPACE)
             code = error_pass(error, move_code, &own);
+        if (code == WALRUS_E_NO_SPACE)
+            cursor->rejection = (struct unfinished_rejection){{jobs.first, jobs.end}, moved};
     }
     if (code == WALRUS_OK && dead_letters)
         *dead_letters = moved;

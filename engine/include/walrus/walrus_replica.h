@@ -40,6 +40,7 @@ bool walrus_code_is_refusal(enum walrus_code code);
  * and undo say, and does not enforce topics_max, topic_bytes_max or free_bytes_min. With undo on, walrus_topic_unlink()
  * always keeps the topic. WALRUS_E_NO_SPACE then means that this replica's disk is full. Appends wait for no
  * sync, whatever the policy and flags say: the replicated log provides durability, and walrus_sync() still syncs.
+ * If a rejection or a delay of jobs fails with WALRUS_E_NO_SPACE, the same call completes it later.
  *
  * A compressed replica packs in the background only after its first walrus_point_create(). So the caller can hold the
  * blocks of the point that it has restored before packing frees any of them. Until then, a topic without new entries
@@ -78,8 +79,9 @@ void walrus_replica_steer_jobs(struct walrus_log *log);
 
 /*
  * Makes walrus_consumers_expire() move overdue jobs on a replica, as on other logs, and allows WALRUS_BEFORE_LAST.
- * A topic that is restored under another name then counts as renamed, which a redrive needs to know. Version 0.2.4
- * differs, so all replicas must call this at the same change, and again after each open.
+ * A topic that is restored under another name then counts as renamed, which a redrive needs to know. An at-least-once
+ * cursor is stored with each call, up to where that call began. Version 0.2.4 differs, so all replicas must call this
+ * at the same change, and again after each open.
  */
 void walrus_replica_move_overdue_jobs(struct walrus_log *log);
 

@@ -184,6 +184,12 @@ struct group_cursor {
 };
 
 /* A handle: walrus_cursor_open(). */
+/* A rejection that has given its jobs back, but has found no space to move them all. */
+struct unfinished_rejection {
+    struct walrus_run jobs; /* empty: there is none */
+    uint64_t moved;
+};
+
 struct walrus_cursor {
     struct group_cursor *shared;
     bool has_own;
@@ -199,6 +205,7 @@ struct walrus_cursor {
     uint64_t holder_id; /* 0: none */
     struct walrus_cursor *identified_next, *identified_prev;
     struct key_keeper key_keeper;
+    struct unfinished_rejection rejection; /* only on a replica, which makes one call at a time */
     uint32_t worker_pid; /* walrus_cursor_set_worker() */
     char worker_machine[WALRUS_MACHINE_MAX + 1];
 };

@@ -67,13 +67,24 @@ static uint64_t coarse(uint64_t bytes)
     return round_up(bytes, step);
 }
 
-/* A replica keeps none, because its node has a ballast for all its files. */
+/* A replica's caller makes room and repeats any change, but only the packer knows when a pack needs its space. */
+static struct ballast_shares shares_of_replica(struct walrus_log *log)
+{
+    struct ballast_shares shares = {0};
+    uint64_t bytes = pack_share(log);
+    if (bytes > 0)
+        shares.bytes[BALLAST_FOR_PACK] = coarse(bytes) + log->room.ballast.io->name_bytes;
+    return shares;
+}
+
 static struct ballast_shares shares_of(void *context)
 {
     struct walrus_log *log = context;
     struct ballast_shares shares = {0};
-    if (log->is_replica || !atomic_load(&log->room.is_settled))
+    if (!atomic_load(&log->room.is_settled))
         return shares;
+    if (log->is_replica)
+        return shares_of_replica(log);
     uint64_t block_bytes = atomic_load(&log->block_bytes);
     /* The newest block may have been refused, so it only decides how much ballast there is in all. */
     uint64_t grown_bytes = block_bytes + atomic_load(&log->room.growth_bytes);
