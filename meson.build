@@ -27,6 +27,7 @@ raft = dependency('raft', version: '>=0.22.1', required: cluster_option)
 uv = dependency('libuv', version: '>=1.44', required: cluster_option)
 openssl = dependency('openssl', version: '>=3.0', required: cluster_option)
 have_cluster = raft.found() and uv.found() and openssl.found()
+raft_version = raft.version()
 
 # Debian 12 has no usable libraft, so programs that contain the static library also run where it is not installed.
 # The archive defines its own io_uring_setup, io_uring_enter and io_uring_register, which hide those of liburing.

@@ -30,7 +30,7 @@ fs_arguments = seccomp.found() ? ['-DWALRUSFS_SECCOMP'] : []
 fs_parts = static_library('walrus-fs', fs_sources, c_args: fs_arguments, dependencies: fs_dependencies)
 fs_dep = declare_dependency(link_with: fs_parts, compile_args: fs_arguments, dependencies: fs_dependencies)
 walrusfs = executable('walrusfs', 'main.c', objects: fs_parts.extract_all_objects(recursive: false), c_args: fs_arguments,
-  dependencies: [fs_dependencies, raft_crc], install: true)
+  dependencies: [fs_dependencies, raft_crc, raft_allocation], install: true)
 
 # For mount(8), which looks in /sbin only; and for systemd, which looks in both of these prefixes.
 prefix = get_option('prefix')

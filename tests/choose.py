@@ -33,7 +33,7 @@ FOLDERS = {
     "engine/store/pack": "engine/pack",
     "engine/store/queue": "engine/consume property",
     "engine/store/read": "engine/read engine/reference",
-    "engine/store/retain": "engine/pack engine/retain",
+    "engine/store/retain": "engine/pack engine/retain fault/full_disk",
     "engine/store/state": "engine/log engine/topic",
     "engine/store/topic": "engine/topic property",
     "engine/store/write": "engine/write engine/reference crash",

@@ -1,7 +1,7 @@
 equivalence_run = files('run.py')
 
 # A daemon that names its operations, so that coverage.py can check which step causes which.
-noting_walrusfs = executable('noting-walrusfs', 'note_operations.c', dependencies: [fs_dependencies, raft_crc],
+noting_walrusfs = executable('noting-walrusfs', 'note_operations.c', dependencies: [fs_dependencies, raft_crc, raft_allocation],
   objects: [walrusfs.extract_objects('main.c'), fs_parts.extract_all_objects(recursive: false)],
   link_args: ['-Wl,--wrap=mutation_apply', '-Wl,--wrap=operation_of'])
 

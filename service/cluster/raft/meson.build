@@ -46,3 +46,11 @@ if raft_is_static and meson.can_run_host_binaries()
     raft_crc = declare_dependency(sources: files('raft_crc.c'), link_args: raft_crc_wrap, dependencies: isal)
   endif
 endif
+
+# Such a program adds raft_allocation too. It is empty unless the private functions of this libraft are known.
+raft_allocation = declare_dependency()
+have_raft_allocation = raft_is_static and raft_version == '0.22.1'
+if have_raft_allocation
+  raft_allocation = declare_dependency(sources: files('raft_allocation.c'),
+    link_args: '-Wl,--wrap=UvFsAllocateFile,--wrap=UvFsRemoveFile,--wrap=UvFsTruncateAndRenameFile')
+endif

@@ -3,6 +3,7 @@
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/space.h"
+#include "service/cluster/replica/spares.h"
 #include "service/cluster/raft/laggards.h"
 #include "service/cluster/raft_log/raft_check.h"
 #include "service/cluster/raft_log/raft_files.h"
@@ -406,6 +407,7 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
 void raft_hooks_install(struct raft_node *node)
 {
     raft_writes_watch(node);
+    spares_begin(node->replica);
     node->unguarded = node->io;
     node->io.init = init_io;
     node->io.start = start_io;
@@ -518,6 +520,7 @@ void raft_hooks_cancel(struct raft_node *node)
 
 void raft_hooks_finish(struct raft_node *node)
 {
+    spares_end(node->replica);
     if (node->catch_up.running)
         raft_receive_drop(&node->catch_up.message);
     raft_members_free(&node->members);

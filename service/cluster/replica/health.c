@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
+#include "service/base/outage.h"
 #include "service/base/say.h"
 #include "service/base/wait_scope.h"
 
@@ -28,7 +29,8 @@ bool health_await_repair(void *context, const struct walrus_error *error, bool w
     const struct repair_state *repair = &replica->repair;
     uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
     INVARIANT(!waits || !wait_scope_is_loop());
-    if (replica_is_loaded(replica))
+    /* A load that lacks space is tried again, and the log is closed in between. */
+    if (replica_is_loaded(replica) && strstr(error->message, OUTAGE_OF_COPY) == NULL)
         health_report_damage(replica, error);
     pthread_mutex_lock(&replica->mutex);
     /* After a repair has failed, reads fail at once until the next one is due. */

@@ -20,6 +20,7 @@ if have_cluster
     'saver.c',
     'replica.c',
     'space.c',
+    'spares.c',
     'witness.c',
   )
 endif

@@ -3,23 +3,29 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/magic.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/say.h"
+#include "service/cluster/replica/spares.h"
 
 #define MIB ((uint64_t)1 << 20)
 #define BALLAST_NAME "ballast"
 #define DIRECTORY_BALLAST_PATH "../.shard-0/" BALLAST_NAME
 #define BALLAST_MAX (64 * MIB)
 #define BALLAST_PAUSE_MS 2000
-#define BALLAST_REPEAT_MS 250
+#define LITTLE_BYTES (MIB / 2)
+#define XFS_NAME_BYTES (448 * (MIB / 1024)) /* XFS creates a file only if about so much is free */
+#define SERIES_GAP_MS 100
+#define SERIES_DIVISOR 4
 /* btrfs frees only whole extents, and each allocation is one. */
-#define BALLAST_PIECE_BYTES (MIB / 4)
+#define BALLAST_PIECE_BYTES (MIB / 16)
 /* A write of the Raft log that takes so long on a full disk is taken to wait for its segment. */
 #define UNSTORED_WAIT_MS 1000
 #define SMALL_DISK_BYTES (1024 * MIB)
@@ -36,12 +42,17 @@ static uint64_t less(uint64_t a, uint64_t b)
     return a > b ? a - b : 0;
 }
 
-uint64_t space_measure(struct replica *replica)
+static uint64_t shown_free_bytes(const struct replica *replica)
 {
     struct statvfs disk;
-    if (fstatvfs(replica->files.data_fd, &disk) == 0)
-        replica->space.free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    return replica->space.free_bytes;
+    if (fstatvfs(replica->files.data_fd, &disk) != 0)
+        return replica->space.free_bytes;
+    return (uint64_t)disk.f_bavail * disk.f_frsize;
+}
+
+uint64_t space_measure(struct replica *replica)
+{
+    return replica->space.free_bytes = replica->space.step_bytes ? 0 : shown_free_bytes(replica);
 }
 
 static uint64_t segment_need_bytes(const struct space *space)
@@ -62,9 +73,32 @@ static uint64_t first_part_bytes(const struct space *space)
 }
 
 /* Room for a whole ballast beside the Raft log. A write that fails all the same has met a quota. */
-static bool has_plenty(struct replica *replica)
+static bool has_plenty(const struct replica *replica)
 {
-    return space_measure(replica) >= replica->space.ballast_bytes + 2 * replica->space.segment_bytes;
+    return shown_free_bytes(replica) >= replica->space.ballast_bytes + 2 * replica->space.segment_bytes;
+}
+
+void space_note_lack(struct replica *replica)
+{
+    if (!has_plenty(replica) || atomic_exchange(&replica->space.step_bytes, true))
+        return;
+    replica->space.released_ms = monotonic_ms();
+    (void)space_measure(replica);
+}
+
+/* Only an allocation shows whether a quota has room again. A file system that refuses the trial gets the benefit. */
+static void look_beyond_quota(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    if (!space->step_bytes || monotonic_ms() < space->released_ms + BALLAST_PAUSE_MS)
+        return;
+    uint64_t bytes = less(space->ballast_bytes, space->held_bytes) + 2 * space->segment_bytes;
+    int fd = openat(replica->files.shard_fd, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    bool is_allocated = fd >= 0 && fallocate(fd, 0, 0, (off_t)bytes) == 0;
+    space->step_bytes = !is_allocated && space_is_lacking(errno);
+    if (fd >= 0)
+        close(fd);
+    space->released_ms = monotonic_ms();
 }
 
 static bool borrows_ballast(const struct replica *replica)
@@ -116,51 +150,81 @@ static bool shorten(struct replica *replica, const char *path, uint64_t bytes)
     replica->space.held_bytes = is_shorter ? left : 0;
     bool is_removed = replica->space.held_bytes == 0 && unlinkat(replica->files.shard_fd, path, 0) == 0;
     pthread_mutex_unlock(&ballast_mutex);
-    if (is_shorter)
-        (void)fsync(fd); /* some file systems reuse the space only after that */
     if (fd >= 0)
         close(fd);
     return is_shorter || is_removed;
 }
 
+/* It does not sync, because another program would take the space meanwhile. A write that needs the space waits for it. */
 static bool release(struct replica *replica, uint64_t bytes)
 {
     replica->space.released_ms = monotonic_ms();
     if (!shorten(replica, ballast_path(replica), bytes))
         return false;
-    replica->space.released_ms = monotonic_ms(); /* the sync can take longer than BALLAST_REPEAT_MS */
     replica_complain(replica, "the disk is nearly full; this node now uses the space of its ballast file");
     return true;
+}
+
+/* For writes that come later. btrfs shows the space as free only after a sync. */
+static void release_ahead(struct replica *replica, uint64_t bytes)
+{
+    uint64_t size = 0;
+    if (bytes == 0 || !release(replica, bytes))
+        return;
+    int fd = open_ballast(replica, ballast_path(replica), 0, &size);
+    (void)fsync(fd >= 0 ? fd : replica->files.shard_fd);
+    if (fd >= 0)
+        close(fd);
 }
 
 /* Brings the free space up to `bytes`, as far as the ballast reaches. */
 static void release_up_to(struct replica *replica, uint64_t bytes)
 {
-    uint64_t missing = less(bytes, space_measure(replica));
-    if (missing > 0)
-        (void)release(replica, missing);
+    release_ahead(replica, less(bytes, space_measure(replica)));
 }
 
 void space_release_segment(struct replica *replica)
 {
-    release_up_to(replica, segment_need_bytes(&replica->space));
+    (void)space_measure(replica);
+    if (space_lacks_segment(replica) && !spares_provide(replica))
+        release_up_to(replica, segment_need_bytes(&replica->space));
 }
 
 void space_release_little(struct replica *replica)
 {
-    release_up_to(replica, MIB);
+    release_up_to(replica, LITTLE_BYTES);
 }
 
-bool space_release_ballast(struct replica *replica)
+bool space_release_bytes(struct replica *replica, uint64_t bytes)
 {
-    struct space *space = &replica->space;
+    space_note_lack(replica);
     if (has_plenty(replica))
         return release(replica, UINT64_MAX); /* nothing shows how much the other writes lack */
-    bool is_repeated = monotonic_ms() < space->released_ms + BALLAST_REPEAT_MS;
-    uint64_t bytes = is_repeated ? MIN(2 * space->step_bytes, BALLAST_MAX) : 0;
-    bytes = MAX(bytes, BALLAST_PIECE_BYTES);
-    space->step_bytes = bytes;
     return release(replica, bytes);
+}
+
+static uint64_t least_step_bytes(const struct replica *replica)
+{
+    struct statfs disk;
+    bool is_xfs = fstatfs(replica->files.data_fd, &disk) == 0 && (uint32_t)disk.f_type == XFS_SUPER_MAGIC;
+    return is_xfs ? XFS_NAME_BYTES : BALLAST_PIECE_BYTES;
+}
+
+/* The steps must grow for a large write, even if another program takes them. But several small writes look the same. */
+bool space_release_ballast(struct replica *replica)
+{
+    static _Thread_local struct {
+        uint64_t bytes;
+        uint64_t last_ms;
+    } series;
+    if (monotonic_ms() >= series.last_ms + SERIES_GAP_MS)
+        series.bytes = 0;
+    uint64_t bytes = MAX(series.bytes / SERIES_DIVISOR, space_measure(replica));
+    bytes = MAX(bytes, least_step_bytes(replica));
+    bool is_released = space_release_bytes(replica, bytes);
+    series.bytes = is_released ? series.bytes + bytes : 0;
+    series.last_ms = monotonic_ms();
+    return is_released;
 }
 
 static void fill_ballast(struct replica *replica)
@@ -236,13 +300,14 @@ void space_init(struct replica *replica)
         space->ballast_bytes = 0;
     renew_ballast(replica);
     measure_ballast(replica);
+    spares_prepare_start(replica);
     space_release_little(replica); /* for the files of the start */
 }
 
 void space_end(struct replica *replica)
 {
     measure_ballast(replica);
-    if (replica->space.held_bytes > 0 && !borrows_ballast(replica))
+    if (replica->space.held_bytes > 0 && !borrows_ballast(replica) && !replica->space.step_bytes)
         fill_ballast(replica);
     space_release_little(replica); /* for the close of the log */
 }
@@ -361,7 +426,7 @@ void space_change_ballast(struct replica *replica, enum ballast_action action)
     if (action == BALLAST_RELEASE)
         space_release_segment(replica);
     else if (action == BALLAST_RELEASE_FIRST_PART)
-        (void)release(replica, first_part_bytes(&replica->space));
+        release_ahead(replica, first_part_bytes(&replica->space));
     else if (action == BALLAST_CREATE)
         fill_ballast(replica);
 }
@@ -369,6 +434,7 @@ void space_change_ballast(struct replica *replica, enum ballast_action action)
 void space_check(struct replica *replica)
 {
     measure_ballast(replica);
+    look_beyond_quota(replica);
     space_change_ballast(replica, space_step(replica, space_measure(replica), monotonic_ms()));
 }
 

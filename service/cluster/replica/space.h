@@ -9,7 +9,14 @@
 #ifndef WALRUS_REPLICA_SPACE_H
 #define WALRUS_REPLICA_SPACE_H
 
+#include <errno.h>
+
 #include "service/cluster/replica/replica.h"
+
+static inline bool space_is_lacking(int error_number)
+{
+    return error_number == ENOSPC || error_number == EDQUOT;
+}
 
 /* Sizes the reserve and the Raft log for this disk. Before any thread runs. */
 void space_init(struct replica *replica);
@@ -18,6 +25,12 @@ void space_init(struct replica *replica);
 void space_end(struct replica *replica);
 
 enum ballast_action { BALLAST_KEEP, BALLAST_CREATE, BALLAST_RELEASE, BALLAST_RELEASE_FIRST_PART };
+
+/*
+ * Call it when an allocation has failed for lack of space. If statvfs shows plenty, the node has met a quota. The disk
+ * then counts as full until a trial shows room.
+ */
+void space_note_lack(struct replica *replica);
 
 /* The free bytes of the disk. */
 uint64_t space_measure(struct replica *replica);
@@ -40,10 +53,13 @@ void space_release_little(struct replica *replica);
 bool space_lacks_segment(const struct replica *replica);
 
 /*
- * For a write that has failed for lack of space, and is tried again at once. Each call in quick succession releases
- * twice as much. Returns false if nothing is left. Thread-safe.
+ * For a write that has failed for lack of space, and is tried again at once. It begins with a small piece, and releases
+ * more with further calls in quick succession. Returns false if nothing is left. Thread-safe.
  */
 bool space_release_ballast(struct replica *replica);
+
+/* The same for a write whose size is known. */
+bool space_release_bytes(struct replica *replica, uint64_t bytes);
 
 /* For replicated_config.check_space. */
 enum walrus_code space_admit(void *replica, uint64_t bytes, struct walrus_error *error);

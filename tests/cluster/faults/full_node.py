@@ -61,7 +61,7 @@ class SmallDisk(unittest.TestCase):
             return has_warned
         poll(fills_after_the_warning, WRITING_SECONDS)
 
-    def reject_last_delivery(self, job_bytes):
+    def reject_last_delivery(self, job_bytes, answer):
         node = self.found()
         node.walrus("group", "create", "--dead-letter", "dead", "--max-deliveries", 1, "workers")
         node.walrus("topic", "create", "dead")
@@ -70,7 +70,7 @@ class SmallDisk(unittest.TestCase):
         with open(node.mount / ".work/@workers/jobs", "r+b", buffering=0) as worker:
             self.assertEqual(worker.read(job_bytes + 1), job.encode())
             self.fill(node)
-            worker.write(b"nack\n")
+            worker.write(answer)
         self.assertEqual(node.walrus("cat", "dead"), job)
 
 
@@ -119,7 +119,36 @@ class FullNode(SmallDisk):
         wait_until(lambda: node.attempt("produce", "t", input="x\n").returncode == 0, "the node takes a write")
 
     def test_a_dead_letter_does_not_stop_the_node(self):
-        self.reject_last_delivery(400_000)
+        self.reject_last_delivery(3 * MIB, b"nack\n")
+
+    def test_a_dead_letter_is_not_lost_after_a_delay(self):
+        self.reject_last_delivery(400_000, b"nack 1h\n")
+
+    def test_an_at_least_once_consumer_frees_space_while_it_waits(self):
+        node = self.found_with_noise()
+        node.walrus("group", "create", "--consistency", "at-least-once:1000", "lagging")
+        with open(node.mount / ".drain/@lagging/noise", "rb", buffering=0) as consumer:
+            consumer.read(2 * MIB)
+            (node.mount / ".config/noise").write_text("retention=consumed\n")
+            self.fill(node)
+            while consumer.read(2 * MIB):
+                pass
+            self.await_space(node)
+
+    def test_a_sparse_copy_starts_when_there_is_room(self):
+        node = self.found()
+        node.walrus("produce", "jobs", input="job\n")
+        node.stop()
+        original, node.data = node.data, node.disk / "copy"
+        run("cp", "-a", "--sparse=always", original, node.data)
+        take_free_space(node.disk)
+        node.launch()
+        wait_until(lambda: not node.is_running(), "the node exits")
+        self.assertIn("No space left", node.messages_of_this_run())
+        node.kill()
+        (node.disk / "other").unlink()
+        node.start()
+        self.assertEqual(node.walrus("consume", "jobs"), "job\n")
 
     def test_a_shard_draws_on_the_ballast_of_the_directory(self):
         node = self.found()

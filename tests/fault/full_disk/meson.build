@@ -43,18 +43,23 @@ foreach mistake, each : {
     env: {'WALRUS_TEST_PATIENCE': '20'}, depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 300)
 endforeach
 
-foreach name, bug : have_cluster ? {
-  'a node that restarts beside a greedy program gets no Raft segment': ['FINDING.* hangs', 'ext4', '--seed', '1028'],
-  'a node on btrfs loses its ballast to a greedy program': ['FINDING.* hangs', 'btrfs', '--seed', '301'],
-  'restarts on a full btrfs use up the ballast of a node': ['files shrink|FINDING.* hangs', 'btrfs', '--seed', '303'],
-  'a node at a quota frees nothing': ['files shrink|FINDING.* (hangs|timed out)', 'quota', '--seed', '404', 'through=node',
-    'filler=once', 'peers=0', 'topics=2', 'jobs=20'],
-  'packing cannot create its file on a full XFS': ['files shrink', 'xfs', '--seed', '5014', 'through=mount', 'topics=12'],
+foreach name, each : have_cluster ? {
+  'a node restarts on ext4': ['ext4', '--seed', '1028', 'through=node', 'filler=greedy', 'restarts=3'],
+  'a node restarts on btrfs': ['btrfs', '--seed', '303', 'through=node', 'filler=once', 'restarts=3'],
+  'a node packs beside a greedy program': ['btrfs', '--seed', '301', 'through=node', 'filler=greedy', 'way_out=pack'],
+  'a node at a quota': ['quota', '--seed', '404', 'through=node', 'peers=0', 'topics=2', 'jobs=20'],
 } : {}
-  words = []
-  foreach index : range(1, bug.length())
-    words += bug[index]
-  endforeach
-  known_bugs += {name: {'command': [python.full_path()] + full_disk_rig + ['--fs'] + words, 'shows': bug[0],
-    'depends': full_disk_programs, 'env': {'WALRUS_TEST_PATIENCE': '15'}, 'suite': 'extra', 'timeout': 300}}
+  if have_raft_allocation
+    test('full disks, ' + name, python, args: full_disk_rig + ['--fs'] + each, depends: full_disk_programs,
+      suite: ['plain', 'extra'], timeout: 300)
+  endif
 endforeach
+
+if have_cluster
+  known_bugs += {'a node that starts beside a greedy program uses its ballast up': {
+    'command': [python.full_path()] + full_disk_rig + ['--fs', 'xfs', '--seed', '1029', '--seeds', '2', 'through=node',
+      'filler=greedy', 'topics=5', 'groups=2', 'restarts=3', 'pauses=0'],
+    'shows': 'FINDING.* (hangs|the daemon has exited)', 'depends': full_disk_programs,
+    'env': {'WALRUS_TEST_PATIENCE': '15'}, 'suite': 'extra', 'timeout': 300,
+  }}
+endif

@@ -29,6 +29,8 @@ CHOICES = {
     "spread": (0, 0, 30),
     # Further nodes, whose disks have room.
     "peers": (0, 0, 0, 2),
+    # 1: the greedy program pauses while a node starts, as the manual asks.
+    "pauses": (1,),
 }
 
 Shape = dataclasses.make_dataclass("Shape", CHOICES)
@@ -38,8 +40,12 @@ def choose(seed, file_system, wishes):
     """`wishes` has values that replace those of the seed."""
     dice = Random(f"shape {seed}")
     shape = Shape(**{name: dice.choice(values) for name, values in CHOICES.items()} | wishes)
-    if shape.through == "node" and file_system == "quota" and "through" not in wishes:
-        shape.through = "mount"  # a node admits appends by statvfs, which does not show this quota
+    if file_system == "quota" and "filler" not in wishes:
+        # This quota lets a ballast go only as a whole, and another program would then take its space.
+        if shape.through == "node":
+            shape.filler = "log"
+        elif shape.filler == "greedy":
+            shape.filler = "once"
     if shape.way_out.startswith("pack"):
         shape.compress = "late"  # so that the blocks are still plain when the disk is full
     if shape.way_out not in ("delete", "age", "pack", "pack_unasked"):

@@ -22,6 +22,8 @@ class Trial:
     def __init__(self, cluster, disk, shape, dice):
         self.disk, self.shape, self.dice = disk, shape, dice
         self.user = User(cluster, shape, disk.folder / "log")
+        if shape.through == "node" and shape.pauses:
+            self.user.during_start = disk.lock
         self.chores = Chores(self.user, shape, dice)
         self.stage = "setting up"
         self.bulk = self.flood = self.consumer = None

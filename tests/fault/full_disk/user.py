@@ -53,6 +53,7 @@ class User:
         self.is_killed = self.has_hung = False
         self.interrupted = None  # a change that must be repeated after a kill
         self.before_call = lambda: None
+        self.during_start = contextlib.nullcontext()
         self.ending = threading.Event()
         threading.Thread(target=self.watch).start()
         cluster.callback(self.end)
@@ -110,7 +111,9 @@ class User:
 
     def start(self):
         was_killed, self.is_killed = self.is_killed, False
-        self.change("start", self.data, self.delay_ms)
+        self.before_call()
+        with self.during_start:
+            self.call("start", self.data, self.delay_ms)
         if self.interrupted:
             with contextlib.suppress(FileNotFoundError):
                 self.change(*self.interrupted, may_fail=[errno.ENOENT])

@@ -42,12 +42,6 @@ foreach each : [
     'the refusal does not say that the cursor is missing: .*no group', []],
   ['an idle worker keeps a cluster writing', 'clients.py', 'Clients.test_idle_worker',
     'an idle worker writes to the Raft log', 'extra'],
-  ['a lagging cursor keeps a node full', 'full_nodes.py', 'FullNodes.test_lagging_cursor',
-    'consuming frees no space', 'extra'],
-  ['a large dead letter stops a full node', 'full_nodes.py', 'FullNodes.test_large_dead_letter',
-    'a full node fails to move a large dead letter', 'extra'],
-  ['a sparse copy of a node has no ballast', 'full_nodes.py', 'FullNodes.test_sparse_copy',
-    'a sparse copy does not start on a full disk', 'extra'],
 ]
   known_bugs += {each[0]: {'command': [python.full_path(), files(each[1]), each[2]], 'shows': 'Finding: ' + each[3], 'suite': each[4],
     'env': cluster_bug_environment, 'depends': [walrusfs, walrus_tool], 'timeout': 'slow' in [each[4]] ? 600 : 200}}

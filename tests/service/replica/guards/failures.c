@@ -96,16 +96,20 @@ static void a_late_mutation_is_applied_without_its_submitter(void **state)
     assert_int_equal(machine->applied_index, rig.index);
 }
 
-/* It has given its job back before it fails, so a repeat would be refused here and nowhere else. */
+/* It has given its job back before it fails, so a repeat after a repair would be refused here and nowhere else. */
 static void a_rejection_is_not_repeated(void **state)
 {
+    const enum mutation_kind kinds[] = {MUTATION_REJECT, MUTATION_DELAY};
     (void)state;
-    OK(change(append_of(1)));
-    OK(change(open_of(worker)));
-    assert_int_equal(take_one(worker, 0), 1);
-    fail_next(WALRUS_E_NO_SPACE, MEND_AGAIN);
-    fault.has_effect = true;
-    FAILS(WALRUS_E_NO_SPACE, mutation_of_peer((struct mutation){MUTATION_REJECT, .holder = worker, .count = 1}));
+    for (size_t i = 0; i < COUNT_OF(kinds); i++) {
+        OK(rig_restart());
+        OK(change(append_of(1)));
+        OK(change(open_of(worker)));
+        assert_int_equal(take_one(worker, 0), 1);
+        fail_next(WALRUS_E_IO, MEND_AGAIN);
+        fault.has_effect = true;
+        FAILS(WALRUS_E_IO, mutation_of_peer((struct mutation){kinds[i], .holder = worker, .count = 1}));
+    }
 }
 
 /* All nodes must agree on the version, or a later trim would pass on some of them only. */

@@ -1,11 +1,13 @@
 /* A committed append must be applied, so the node that is asked admits only what fits. */
 #include "service/cluster/replica/space.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "rig.h"
+#include "service/cluster/replica/spares.h"
 
 #define RESERVE_BYTES (40 * MIB)
 #define BALLAST_BYTES (10 * MIB)
@@ -141,7 +143,11 @@ static void a_failed_write_gets_a_part_of_the_ballast(void **state)
     space_change_ballast(replica, BALLAST_CREATE);
     free_bytes = 1;
     assert_true(space_release_ballast(replica));
-    assert_in_range(ballast_size(), BALLAST_BYTES - MIB, BALLAST_BYTES - 1);
+    assert_in_range(ballast_size(), BALLAST_BYTES - MIB / 2, BALLAST_BYTES - 1);
+    const uint64_t size = ballast_size();
+    free_bytes = 2 * MIB;
+    assert_true(space_release_ballast(replica));
+    assert_int_equal(ballast_size(), size - 2 * MIB);
     while (space_release_ballast(replica))
         continue;
     assert_false(exists(".shard-1/ballast"));
@@ -153,6 +159,18 @@ static void a_write_that_fails_at_a_quota_gets_the_whole_ballast(void **state)
     space_change_ballast(replica, BALLAST_CREATE);
     assert_true(space_release_ballast(replica));
     assert_false(exists(".shard-1/ballast"));
+}
+
+static void a_node_at_a_quota_refuses_appends_until_a_trial_finds_room(void **state)
+{
+    (void)state;
+    space_note_lack(replica);
+    space_check(replica);
+    FAILS(WALRUS_E_NO_SPACE, space_admit(replica, 1, NULL));
+    assert_true(space_lacks_segment(replica));
+    replica->space.released_ms = 0;
+    space_check(replica);
+    OK(space_admit(replica, 1, &error));
 }
 
 /* Otherwise it would never learn of the trim that makes the room. */
@@ -258,7 +276,65 @@ static void a_start_on_a_full_disk_keeps_most_of_the_ballast(void **state)
     replica->config.raft_log_bytes = 2 * MIB;
     free_bytes = 1;
     space_init(replica);
-    assert_int_equal(ballast_size(), BALLAST_BYTES - MIB);
+    assert_int_equal(ballast_size(), BALLAST_BYTES - MIB / 2);
+}
+
+static void create_segment(const char *path, const char *entries)
+{
+    int fd = open(path_of(path), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    assert_int_equal(fallocate(fd, 0, 0, SEGMENT_BYTES), 0);
+    assert_int_equal(write(fd, entries, strlen(entries)), strlen(entries));
+    close(fd);
+}
+
+static void assert_file(const char *path, const char *beginning, uint64_t size)
+{
+    char bytes[16] = "";
+    struct stat file;
+    int fd = open(path_of(path), O_RDONLY | O_CLOEXEC);
+    assert_true(fstat(fd, &file) == 0 && read(fd, bytes, sizeof bytes - 1) > 0);
+    assert_string_equal(bytes, beginning);
+    assert_int_equal(file.st_size, size);
+    close(fd);
+}
+
+static void only_a_full_disk_keeps_the_space_of_a_segment(void **state)
+{
+    (void)state;
+    create_segment(".shard-1/raft/open-1", "entries");
+    assert_false(spares_keep(replica, "open-1"));
+    spares_keep_rest(replica, "open-1", strlen("entries"));
+    assert_file(".shard-1/raft/open-1", "entries", SEGMENT_BYTES);
+    assert_int_equal(spares_take(replica, "open-2", SEGMENT_BYTES), -1);
+}
+
+static void a_used_segment_comes_back_without_its_entries(void **state)
+{
+    (void)state;
+    free_bytes = 1;
+    create_segment(".shard-1/raft/open-1", "entries");
+    spares_keep_rest(replica, "open-1", strlen("entries"));
+    assert_file(".shard-1/raft/open-1", "entries", SEGMENT_BYTES);
+    assert_int_equal(close(spares_take(replica, "open-2", SEGMENT_BYTES)), 0);
+    assert_file(".shard-1/raft/open-2", "", SEGMENT_BYTES);
+    assert_int_equal(spares_take(replica, "open-3", SEGMENT_BYTES), -1);
+}
+
+/* A write of libraft into a hole would stop the node, and one into a linked file would change a copy of the node. */
+static void a_spare_that_was_copied_is_not_used(void **state)
+{
+    char link_path[PATH_MAX];
+    (void)state;
+    free_bytes = 1;
+    create_segment(".shard-1/raft/open-1", "");
+    create_segment(".shard-1/raft/open-2", "");
+    assert_true(spares_keep(replica, "open-1") && spares_keep(replica, "open-2"));
+    assert_int_equal(truncate(path_of(".shard-1/raft/.spare-1"), 0), 0);
+    assert_int_equal(truncate(path_of(".shard-1/raft/.spare-1"), SEGMENT_BYTES), 0);
+    (void)snprintf(link_path, sizeof link_path, "%s", path_of("link"));
+    assert_int_equal(link(path_of(".shard-1/raft/.spare-2"), link_path), 0);
+    assert_int_equal(spares_take(replica, "open-3", SEGMENT_BYTES), -1);
+    assert_false(exists(".shard-1/raft/.spare-1") || exists(".shard-1/raft/.spare-2"));
 }
 
 #define SPACE_CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
@@ -273,12 +349,16 @@ int run_space_tests(void)
         SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
         SPACE_CASE(a_write_that_fails_at_a_quota_gets_the_whole_ballast),
+        SPACE_CASE(a_node_at_a_quota_refuses_appends_until_a_trial_finds_room),
         SPACE_CASE(a_node_starves_while_it_cannot_replace_entries),
         SPACE_CASE(the_ballast_returns_only_when_nothing_needs_its_space),
         SPACE_CASE(a_node_starves_only_while_the_leader_goes_on_without_it),
         SPACE_CASE(the_reserve_holds_the_raft_log_and_leaves_most_of_a_small_disk),
         SPACE_CASE(a_start_on_a_full_disk_keeps_most_of_the_ballast),
         SPACE_CASE(a_start_renews_the_ballast_only_if_raft_has_room_besides),
+        SPACE_CASE(only_a_full_disk_keeps_the_space_of_a_segment),
+        SPACE_CASE(a_used_segment_comes_back_without_its_entries),
+        SPACE_CASE(a_spare_that_was_copied_is_not_used),
     };
     return cmocka_run_group_tests_name("space", tests, NULL, NULL);
 }
