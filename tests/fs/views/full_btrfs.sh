@@ -20,7 +20,7 @@ fill() {
     done
 }
 
-seq 9 | "$WALRUS" -D "$DISK/alone" produce jobs || exit 99
+seq 99 | "$WALRUS" -D "$DISK/alone" produce jobs || exit 99
 "$WALRUS" -D "$DISK/alone" consume -n 1 jobs >/dev/null || exit 99
 start -o compress=off
 seq 99 >>"$MNT/jobs"
@@ -43,8 +43,10 @@ fill 4K
 stop
 fill 4K
 expect "the next job without a daemon" 42 "$("$WALRUS" -D "$DATA" consume -n 1 jobs 2>&1)"
-fill 4K
-expect "a job of a log that has never had a daemon" 2 "$("$WALRUS" -D "$DISK/alone" consume -n 1 jobs 2>&1)"
+for job in $(seq 2 20); do
+    fill 4K 4K
+    expect "a job of a log that has never had a daemon" "$job" "$("$WALRUS" -D "$DISK/alone" consume -n 1 jobs 2>&1)"
+done
 [[ $(lsattr "$DISK/alone/cursors" | cut -d ' ' -f 1) == *C* ]] || fail "a command without a daemon keeps copying on write"
 fill 4K
 "$WALRUS" -D "$DATA" trim noise end || fail "trim on the full disk"
