@@ -52,7 +52,9 @@ static uint64_t shown_free_bytes(const struct replica *replica)
 
 uint64_t space_measure(struct replica *replica)
 {
-    return replica->space.free_bytes = replica->space.step_bytes ? 0 : shown_free_bytes(replica);
+    uint64_t free_bytes = replica->space.step_bytes ? 0 : shown_free_bytes(replica);
+    replica->space.free_bytes = free_bytes;
+    return free_bytes;
 }
 
 static uint64_t segment_need_bytes(const struct space *space)
@@ -155,7 +157,8 @@ static bool shorten(struct replica *replica, const char *path, uint64_t bytes)
     return is_shorter || is_removed;
 }
 
-/* It does not sync, because another program would take the space meanwhile. A write that needs the space waits for it. */
+/* It does not sync, because another program would take the space meanwhile. A write that needs the space waits for it.
+ */
 static bool release(struct replica *replica, uint64_t bytes)
 {
     replica->space.released_ms = monotonic_ms();

@@ -284,7 +284,7 @@ static bool provide_in(struct replica *replica, int folder_fd)
 
 bool spares_provide(struct replica *replica)
 {
-    int folder_fd = spares_find_replica(replica->files.raft_path) == replica ? open_folder(replica) : -1;
+    int folder_fd = spares_find_replica(replica->files.raft_path) != NULL ? open_folder(replica) : -1;
     if (folder_fd < 0)
         return false;
     bool is_provided = provide_in(replica, folder_fd);

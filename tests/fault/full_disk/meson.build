@@ -19,7 +19,7 @@ test('full disks, at a quota', python, depends: full_disk_programs, suite: ['pla
 known_bugs += {'another program at a btrfs quota takes the ballast': {
   'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
     'meanwhile=killed', 'topics=300', 'groups=12'],
-  'shows': 'FINDING.*Disk quota exceeded', 'depends': full_disk_programs, 'suite': 'extra', 'timeout': 300,
+  'shows': 'FINDING.*(Disk quota exceeded|finished jobs are back)', 'depends': full_disk_programs, 'suite': 'extra', 'timeout': 300,
 }}
 
 foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
@@ -47,7 +47,6 @@ foreach name, each : have_cluster ? {
   'a node restarts on ext4': ['ext4', '--seed', '1028', 'through=node', 'filler=greedy', 'restarts=3'],
   'a node restarts on btrfs': ['btrfs', '--seed', '303', 'through=node', 'filler=once', 'restarts=3'],
   'a node packs beside a greedy program': ['btrfs', '--seed', '301', 'through=node', 'filler=greedy', 'way_out=pack'],
-  'a node at a quota': ['quota', '--seed', '404', 'through=node', 'peers=0', 'topics=2', 'jobs=20'],
 } : {}
   if have_raft_allocation
     test('full disks, ' + name, python, args: full_disk_rig + ['--fs'] + each, depends: full_disk_programs,

@@ -40,12 +40,10 @@ def choose(seed, file_system, wishes):
     """`wishes` has values that replace those of the seed."""
     dice = Random(f"shape {seed}")
     shape = Shape(**{name: dice.choice(values) for name, values in CHOICES.items()} | wishes)
-    if file_system == "quota" and "filler" not in wishes:
-        # This quota lets a ballast go only as a whole, and another program would then take its space.
-        if shape.through == "node":
-            shape.filler = "log"
-        elif shape.filler == "greedy":
-            shape.filler = "once"
+    if file_system == "quota" and shape.through == "node" and "through" not in wishes:
+        shape.through = "mount"  # this quota can refuse even an overwrite of the Raft log, which stops the node
+    if file_system == "quota" and shape.filler == "greedy" and "filler" not in wishes:
+        shape.filler = "once"  # it lets the ballast go only as a whole
     if shape.way_out.startswith("pack"):
         shape.compress = "late"  # so that the blocks are still plain when the disk is full
     if shape.way_out not in ("delete", "age", "pack", "pack_unasked"):
