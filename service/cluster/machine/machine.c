@@ -231,8 +231,6 @@ static enum walrus_code apply_decoded(struct step *step, struct mutation *mutati
         return apply_purge(step->machine, mutation);
     if (mutation->kind == MUTATION_OFFSETS_COMMIT)
         return apply_commit(step, mutation);
-    if (mutation->kind == MUTATION_REJECT)
-        make_room(step->machine);
     return apply_other(step, mutation);
 }
 
@@ -249,11 +247,16 @@ static void abandon_waiter(struct step *step)
     waiter->complete(waiter);
 }
 
-/* A rejection gives its job back before it can fail, so it is the one mutation that cannot be repeated. */
+/* A rejection gives its job back before it can fail. Only the open log remembers that, and a repair would reopen it. */
+static bool can_repeat(const struct mutation *mutation, enum walrus_code code)
+{
+    return code == WALRUS_E_NO_SPACE || (mutation->kind != MUTATION_REJECT && mutation->kind != MUTATION_DELAY);
+}
+
 static bool mend(struct step *step, const struct mutation *mutation, enum walrus_code code, unsigned attempt)
 {
     struct machine *machine = step->machine;
-    if (!mutation_failed_locally(code) || machine->mend == NULL || mutation->kind == MUTATION_REJECT)
+    if (!mutation_failed_locally(code) || machine->mend == NULL || !can_repeat(mutation, code))
         return false;
     enum mend_outcome outcome = machine->mend(machine->context, step->result.error, attempt);
     if (outcome == MEND_AGAIN_LATE)

@@ -62,7 +62,7 @@ struct space {
     uint64_t reserve_bytes;
     uint64_t ballast_bytes;
     _Atomic uint64_t held_bytes;  /* of the ballast, which may be the directory's */
-    _Atomic uint64_t step_bytes;  /* that it has released last */
+    atomic_bool is_at_quota;      /* a write has lacked space that statvfs shows as free */
     _Atomic uint64_t released_ms; /* when the ballast was last needed */
     _Atomic uint64_t free_bytes;
     _Atomic uint64_t own_room_bytes; /* free beyond the reserve */

@@ -52,7 +52,7 @@ static uint64_t shown_free_bytes(const struct replica *replica)
 
 uint64_t space_measure(struct replica *replica)
 {
-    uint64_t free_bytes = replica->space.step_bytes ? 0 : shown_free_bytes(replica);
+    uint64_t free_bytes = replica->space.is_at_quota ? 0 : shown_free_bytes(replica);
     replica->space.free_bytes = free_bytes;
     return free_bytes;
 }
@@ -82,7 +82,7 @@ static bool has_plenty(const struct replica *replica)
 
 void space_note_lack(struct replica *replica)
 {
-    if (!has_plenty(replica) || atomic_exchange(&replica->space.step_bytes, true))
+    if (!has_plenty(replica) || atomic_exchange(&replica->space.is_at_quota, true))
         return;
     replica->space.released_ms = monotonic_ms();
     (void)space_measure(replica);
@@ -92,12 +92,12 @@ void space_note_lack(struct replica *replica)
 static void look_beyond_quota(struct replica *replica)
 {
     struct space *space = &replica->space;
-    if (!space->step_bytes || monotonic_ms() < space->released_ms + BALLAST_PAUSE_MS)
+    if (!space->is_at_quota || monotonic_ms() < space->released_ms + BALLAST_PAUSE_MS)
         return;
     uint64_t bytes = less(space->ballast_bytes, space->held_bytes) + 2 * space->segment_bytes;
     int fd = openat(replica->files.shard_fd, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
     bool is_allocated = fd >= 0 && fallocate(fd, 0, 0, (off_t)bytes) == 0;
-    space->step_bytes = !is_allocated && space_is_lacking(errno);
+    space->is_at_quota = !is_allocated && space_is_lacking(errno);
     if (fd >= 0)
         close(fd);
     space->released_ms = monotonic_ms();
@@ -310,7 +310,7 @@ void space_init(struct replica *replica)
 void space_end(struct replica *replica)
 {
     measure_ballast(replica);
-    if (replica->space.held_bytes > 0 && !borrows_ballast(replica) && !replica->space.step_bytes)
+    if (replica->space.held_bytes > 0 && !borrows_ballast(replica) && !replica->space.is_at_quota)
         fill_ballast(replica);
     space_release_little(replica); /* for the close of the log */
 }
