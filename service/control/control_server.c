@@ -24,6 +24,9 @@
 #include "service/net/listener.h"
 
 #define SERVER_RECORD "control"
+#define BALLAST_NAME ".ballast"
+#define BALLAST_STEP_BYTES 65536
+#define BALLAST_REFILL_BYTES 32768
 #define LISTEN_BACKLOG 64
 #define STACK_BYTES ((size_t)512 << 10)
 #define FINISH_MS 1000
@@ -67,6 +70,49 @@ static void give_socket_to_owner(const struct control_server *server)
     }
 }
 
+static bool lacks_room(int status)
+{
+    return status == ENOSPC || status == EDQUOT;
+}
+
+static int try_to_bind(const struct control_server *server, const struct sockaddr_un *address)
+{
+    return bind(server->listen_fd, (const struct sockaddr *)address, sizeof *address) == 0 ? 0 : errno;
+}
+
+/* 0 if the file is not the log's own to change. */
+static off_t ballast_bytes(int fd)
+{
+    struct stat st;
+    return fstat(fd, &st) == 0 && st.st_nlink == 1 ? st.st_size : 0;
+}
+
+/*
+ * Commands that free space need the socket, and on a full disk its name needs space too. Anybody may shorten the log's
+ * ballast. XFS wants to see far more space than it takes, so the rest goes back. Returns 0 or an errno.
+ */
+static int bind_socket(const struct control_server *server, const struct sockaddr_un *address)
+{
+    int status = try_to_bind(server, address);
+    if (!lacks_room(status))
+        return status;
+    int fd = openat(server->directory_fd, BALLAST_NAME, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return status;
+    const off_t whole = ballast_bytes(fd);
+    for (off_t size = whole; size > 0 && lacks_room(status); size = ballast_bytes(fd)) {
+        if (ftruncate(fd, size > BALLAST_STEP_BYTES ? size - BALLAST_STEP_BYTES : 0) != 0)
+            break;
+        status = try_to_bind(server, address);
+    }
+    for (off_t size = ballast_bytes(fd); size + BALLAST_REFILL_BYTES <= whole; size += BALLAST_REFILL_BYTES) {
+        if (fallocate(fd, 0, size, BALLAST_REFILL_BYTES) != 0)
+            break;
+    }
+    close(fd);
+    return status;
+}
+
 static int open_socket(struct control_server *server)
 {
     struct sockaddr_un address;
@@ -80,9 +126,9 @@ static int open_socket(struct control_server *server)
         return errno;
     }
     /* The mode of the unbound socket is that of its name: there is no moment at which others may connect. */
-    if (fchmod(server->listen_fd, 0600) != 0 ||
-        bind(server->listen_fd, (struct sockaddr *)&address, sizeof address) != 0) {
-        return errno;
+    status = fchmod(server->listen_fd, 0600) == 0 ? bind_socket(server, &address) : errno;
+    if (status != 0) {
+        return status;
     }
     give_socket_to_owner(server);
     return listen(server->listen_fd, LISTEN_BACKLOG) == 0 ? 0 : errno;

@@ -28,7 +28,6 @@ if real_disk_programs.length() > 0
   test('disk errors', python, args: files('disk_errors.py'), kwargs: real_disk_test)
   test('quota', python, args: files('quota.py'), kwargs: real_disk_test)
   test('btrfs gets freed space back', bash, args: files('btrfs_space.sh'), kwargs: real_disk_test + {'suite': ['plain', 'extra']})
-  test('copied log on a full disk', python, args: [files('copied_log.py'), '--way', 'posix'], kwargs: real_disk_test)
   foreach mistake, rig : {
       'read_error_is_end': [files('disk_errors.py'), '--fs', 'ext4', '--trial', 'reads'],
       'sync_error_ignored': [files('disk_errors.py'), '--fs', 'ext4', '--trial', 'writes'],
@@ -38,6 +37,7 @@ if real_disk_programs.length() > 0
       dependencies: meson.get_compiler('c').find_library('dl', required: false))
     test('real disks, control, ' + mistake, python, args: rig + ['--seed', '1', '--way', 'posix', '--break', careless], kwargs: real_disk_test)
   endforeach
+  subdir('full_disk')
 endif
 
 # For LD_PRELOAD, with any test of a build without sanitizers.

@@ -125,6 +125,7 @@ static void forget_segments(struct machine *machine, uint64_t topic_id)
     pthread_mutex_lock(&machine->mutex);
     segments_forget(&machine->segments, topic_id);
     pthread_mutex_unlock(&machine->mutex);
+    machine->removals++;
 }
 
 /* A restorable topic keeps its segments until it is purged. */
@@ -207,6 +208,12 @@ static bool is_routine(const struct mutation *mutation)
     return operation_of(mutation->kind)->retention == RETENTION_KEEPS_NO_MORE;
 }
 
+static void make_room(struct machine *machine)
+{
+    if (machine->make_room != NULL)
+        machine->make_room(machine->context);
+}
+
 static enum walrus_code apply_decoded(struct step *step, struct mutation *mutation)
 {
     if (mutation->kind == MUTATION_SYNC || mutation->kind == MUTATION_TOPIC_SYNC)
@@ -240,11 +247,16 @@ static void abandon_waiter(struct step *step)
     waiter->complete(waiter);
 }
 
-/* A rejection gives its job back before it can fail, so it is the one mutation that cannot be repeated. */
+/* A rejection gives its job back before it can fail. Only the open log remembers that, and a repair would reopen it. */
+static bool can_repeat(const struct mutation *mutation, enum walrus_code code)
+{
+    return code == WALRUS_E_NO_SPACE || (mutation->kind != MUTATION_REJECT && mutation->kind != MUTATION_DELAY);
+}
+
 static bool mend(struct step *step, const struct mutation *mutation, enum walrus_code code, unsigned attempt)
 {
     struct machine *machine = step->machine;
-    if (!mutation_failed_locally(code) || machine->mend == NULL || mutation->kind == MUTATION_REJECT)
+    if (!mutation_failed_locally(code) || machine->mend == NULL || !can_repeat(mutation, code))
         return false;
     enum mend_outcome outcome = machine->mend(machine->context, step->result.error, attempt);
     if (outcome == MEND_AGAIN_LATE)
@@ -435,6 +447,7 @@ static enum walrus_code command_rename(struct step *step, const uint8_t *body, s
     struct machine *machine = step->machine;
     const struct rename_site site = {
         machine->service, &machine->fence, {.time_ns = machine->time_ns, .first_id = machine->first_id}};
+    make_room(machine);
     enum walrus_code code = rename_apply(&site, body, size, step->result.error);
     machine->policy_version++;
     /* Only now, so that a backup repeats a point that it took between the unlink and the restore. */

@@ -2,6 +2,8 @@
 
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/space.h"
+#include "service/cluster/replica/spares.h"
 #include "service/cluster/raft/laggards.h"
 #include "service/cluster/raft_log/raft_check.h"
 #include "service/cluster/raft_log/raft_files.h"
@@ -237,6 +239,11 @@ static void on_tick(struct raft_io *io)
     node->tick(io);
 }
 
+static int init_io(struct raft_io *io, raft_id id, const char *address)
+{
+    return raft_writes_init(node_of(io), id, address);
+}
+
 static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, raft_io_recv_cb receive)
 {
     struct raft_node *node = node_of(io);
@@ -246,6 +253,7 @@ static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, 
     int status = raft_members_correct(&node->members, &node->raft);
     if (status != 0)
         return status;
+    space_release_segment(node->replica); /* libraft allocates it now, and its load has freed the old ones */
     return node->unguarded.start(io, tick_ms, on_tick, on_receive);
 }
 
@@ -399,7 +407,9 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
 void raft_hooks_install(struct raft_node *node)
 {
     raft_writes_watch(node);
+    spares_begin(node->replica);
     node->unguarded = node->io;
+    node->io.init = init_io;
     node->io.start = start_io;
     node->io.send = send_message;
     node->io.set_term = set_term;
@@ -471,18 +481,32 @@ static void check_log(struct raft_node *node)
     RAFT_INVARIANT(node, raft->snapshot.installing || raft_commit_index(raft) <= last_index);
 }
 
+/*
+ * A snapshot closes the open segment, and a full disk has no room for another. So the node then fills the segments that
+ * it has, and the saver replaces the image by itself.
+ */
+static bool is_snapshot_due(struct raft_node *node, uint64_t now_ms)
+{
+    const struct space *space = &node->replica->space;
+    uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
+    if (unsaved_bytes == 0)
+        return false;
+    if (unsaved_bytes >= log_budget(node))
+        return true;
+    if (space_lacks_segment(node->replica) && unsaved_bytes < space->segment_bytes)
+        return false;
+    bool is_short = space->own_room_bytes < space->reserve_bytes;
+    return now_ms >= node->snapshot_ms + (is_short ? FULL_SNAPSHOT_INTERVAL_MS : SNAPSHOT_INTERVAL_MS);
+}
+
 void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
 {
-    uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
-    bool is_short = node->replica->space.own_room_bytes < node->replica->space.reserve_bytes;
     check_log(node);
     pass_own_snapshot(node);
     raft_receive_work(node);
     if (node->own_snapshot.taking || node->raft.snapshot.installing)
         return;
-    if (serve_scrub(node) || (unsaved_bytes > 0 && (unsaved_bytes >= log_budget(node) ||
-                                                    now_ms >= node->snapshot_ms + (is_short ? FULL_SNAPSHOT_INTERVAL_MS
-                                                                                            : SNAPSHOT_INTERVAL_MS))))
+    if (serve_scrub(node) || is_snapshot_due(node, now_ms))
         raft_set_snapshot_threshold(&node->raft, 1);
 }
 
@@ -496,6 +520,7 @@ void raft_hooks_cancel(struct raft_node *node)
 
 void raft_hooks_finish(struct raft_node *node)
 {
+    spares_end(node->replica);
     if (node->catch_up.running)
         raft_receive_drop(&node->catch_up.message);
     raft_members_free(&node->members);

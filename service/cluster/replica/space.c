@@ -3,82 +3,284 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/magic.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/say.h"
+#include "service/cluster/replica/spares.h"
 
 #define MIB ((uint64_t)1 << 20)
 #define BALLAST_NAME "ballast"
+#define DIRECTORY_BALLAST_PATH "../.shard-0/" BALLAST_NAME
 #define BALLAST_MAX (64 * MIB)
 #define BALLAST_PAUSE_MS 2000
+#define LITTLE_BYTES (MIB / 2)
+#define XFS_NAME_BYTES (448 * (MIB / 1024)) /* XFS creates a file only if about so much is free */
+#define SERIES_GAP_MS 100
+#define SERIES_DIVISOR 4
+/* btrfs frees only whole extents, and each allocation is one. */
+#define BALLAST_PIECE_BYTES (MIB / 16)
+/* A write of the Raft log that takes so long on a full disk is taken to wait for its segment. */
+#define UNSTORED_WAIT_MS 1000
 #define SMALL_DISK_BYTES (1024 * MIB)
 #define RAFT_LOG_SHARE 32
 #define PLACED_RAFT_LOG_SHARE 512 /* a node has up to about 16 replicas */
 /* With this much room no append needs a closer look. It is more than a node writes between two reports. */
 #define PLENTY_BYTES (512 * MIB)
 
+/* Guards the size of the ballast, which all replicas of a node share. No sync happens under it. */
+static pthread_mutex_t ballast_mutex = PTHREAD_MUTEX_INITIALIZER;
+
 static uint64_t less(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;
 }
 
-uint64_t space_measure(struct replica *replica)
+static uint64_t shown_free_bytes(const struct replica *replica)
 {
     struct statvfs disk;
-    if (fstatvfs(replica->files.data_fd, &disk) == 0)
-        replica->space.free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    return replica->space.free_bytes;
+    if (fstatvfs(replica->files.data_fd, &disk) != 0)
+        return replica->space.free_bytes;
+    return (uint64_t)disk.f_bavail * disk.f_frsize;
 }
 
-/*
- * The free space that the Raft log needs: for its next segment, or for the shorter copy of one that replaces entries.
- * libraft waits for the first, so only the second must fit. Asking for both would hold up a follower that can go on.
- */
-static uint64_t raft_need_bytes(const struct space *space)
+uint64_t space_measure(struct replica *replica)
+{
+    uint64_t free_bytes = replica->space.is_at_quota ? 0 : shown_free_bytes(replica);
+    replica->space.free_bytes = free_bytes;
+    return free_bytes;
+}
+
+static uint64_t segment_need_bytes(const struct space *space)
 {
     return space->segment_bytes + MIB;
 }
 
-bool space_allows_truncation(struct replica *replica)
+bool space_lacks_segment(const struct replica *replica)
 {
-    return space_measure(replica) >= raft_need_bytes(&replica->space);
+    return replica->space.free_bytes < segment_need_bytes(&replica->space);
 }
 
-/* False if there was none. A hard link would keep the space, so the file is emptied too, unless it is a stranger's. */
-static bool remove_ballast(struct replica *replica)
+/* ---- the ballast ---- */
+
+static uint64_t first_part_bytes(const struct space *space)
+{
+    return space->ballast_bytes / 4;
+}
+
+/* Room for a whole ballast beside the Raft log. A write that fails all the same has met a quota. */
+static bool has_plenty(const struct replica *replica)
+{
+    return shown_free_bytes(replica) >= replica->space.ballast_bytes + 2 * replica->space.segment_bytes;
+}
+
+void space_note_lack(struct replica *replica)
+{
+    if (!has_plenty(replica) || atomic_exchange(&replica->space.is_at_quota, true))
+        return;
+    replica->space.released_ms = monotonic_ms();
+    (void)space_measure(replica);
+}
+
+/* Only an allocation shows whether a quota has room again. A file system that refuses the trial gets the benefit. */
+static void look_beyond_quota(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    if (!space->is_at_quota || monotonic_ms() < space->released_ms + BALLAST_PAUSE_MS)
+        return;
+    uint64_t bytes = less(space->ballast_bytes, space->held_bytes) + 2 * space->segment_bytes;
+    int fd = openat(replica->files.shard_fd, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    bool is_allocated = fd >= 0 && fallocate(fd, 0, 0, (off_t)bytes) == 0;
+    space->is_at_quota = !is_allocated && space_is_lacking(errno);
+    if (fd >= 0)
+        close(fd);
+    space->released_ms = monotonic_ms();
+}
+
+static bool borrows_ballast(const struct replica *replica)
+{
+    return replica->config.order.is_placed && replica->id != 0;
+}
+
+static const char *ballast_path(const struct replica *replica)
+{
+    return borrows_ballast(replica) ? DIRECTORY_BALLAST_PATH : BALLAST_NAME;
+}
+
+/* Other replicas of the node draw on the same file. */
+static void measure_ballast(struct replica *replica)
+{
+    struct stat file;
+    pthread_mutex_lock(&ballast_mutex);
+    bool exists = fstatat(replica->files.shard_fd, ballast_path(replica), &file, AT_SYMLINK_NOFOLLOW) == 0;
+    replica->space.held_bytes = exists ? (uint64_t)file.st_size : 0;
+    pthread_mutex_unlock(&ballast_mutex);
+}
+
+/* Returns -1 for a stranger's file, which may have been planted as a hard link. */
+static int open_ballast(const struct replica *replica, const char *path, int flags, uint64_t *size)
 {
     struct stat file;
     struct stat folder;
     int folder_fd = replica->files.shard_fd;
-    int fd = openat(folder_fd, BALLAST_NAME, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
-    bool is_removed = unlinkat(folder_fd, BALLAST_NAME, 0) == 0;
-    if (fd >= 0 && fstat(fd, &file) == 0 && fstat(folder_fd, &folder) == 0 && file.st_uid == folder.st_uid)
-        (void)!ftruncate(fd, 0);
-    if (fd >= 0)
+    int fd = openat(folder_fd, path, flags | O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return -1;
+    if (fstat(fd, &file) != 0 || fstat(folder_fd, &folder) != 0 ||
+        (file.st_nlink > 1 && file.st_uid != folder.st_uid)) {
         close(fd);
-    if (is_removed)
-        (void)fsync(folder_fd); /* some file systems reuse the space only after that */
-    return is_removed;
+        return -1;
+    }
+    *size = (uint64_t)file.st_size;
+    return fd;
 }
 
-static void create_ballast(struct replica *replica)
+/* Frees at least `bytes`, or all that is left. False if that is nothing. A quota can refuse the truncation. */
+static bool shorten(struct replica *replica, const char *path, uint64_t bytes)
 {
-    /* A failure below deletes the file. */
-    INVARIANT(!replica->space.has_ballast && replica->space.ballast_bytes > 0);
-    int fd = openat(replica->files.shard_fd, BALLAST_NAME, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (fd < 0)
+    uint64_t size = 0;
+    pthread_mutex_lock(&ballast_mutex);
+    int fd = open_ballast(replica, path, 0, &size);
+    uint64_t left = less(size, bytes) / BALLAST_PIECE_BYTES * BALLAST_PIECE_BYTES;
+    bool is_shorter = size > 0 && ftruncate(fd, (off_t)left) == 0;
+    replica->space.held_bytes = is_shorter ? left : 0;
+    bool is_removed = replica->space.held_bytes == 0 && unlinkat(replica->files.shard_fd, path, 0) == 0;
+    pthread_mutex_unlock(&ballast_mutex);
+    if (fd >= 0)
+        close(fd);
+    return is_shorter || is_removed;
+}
+
+/* It does not sync, because another program would take the space meanwhile. A write that needs the space waits for it.
+ */
+static bool release(struct replica *replica, uint64_t bytes)
+{
+    replica->space.released_ms = monotonic_ms();
+    if (!shorten(replica, ballast_path(replica), bytes))
+        return false;
+    replica_complain(replica, "the disk is nearly full; this node now uses the space of its ballast file");
+    return true;
+}
+
+/* For writes that come later. btrfs shows the space as free only after a sync. */
+static void release_ahead(struct replica *replica, uint64_t bytes)
+{
+    uint64_t size = 0;
+    if (bytes == 0 || !release(replica, bytes))
         return;
-    replica->space.has_ballast = fallocate(fd, 0, 0, (off_t)replica->space.ballast_bytes) == 0;
-    if (!replica->space.has_ballast) {
-        (void)unlinkat(replica->files.shard_fd, BALLAST_NAME, 0);
-        replica->space.released_ms = monotonic_ms();
+    int fd = open_ballast(replica, ballast_path(replica), 0, &size);
+    (void)fsync(fd >= 0 ? fd : replica->files.shard_fd);
+    if (fd >= 0)
+        close(fd);
+}
+
+/* Brings the free space up to `bytes`, as far as the ballast reaches. */
+static void release_up_to(struct replica *replica, uint64_t bytes)
+{
+    release_ahead(replica, less(bytes, space_measure(replica)));
+}
+
+void space_release_segment(struct replica *replica)
+{
+    (void)space_measure(replica);
+    if (space_lacks_segment(replica) && !spares_provide(replica))
+        release_up_to(replica, segment_need_bytes(&replica->space));
+}
+
+void space_release_little(struct replica *replica)
+{
+    release_up_to(replica, LITTLE_BYTES);
+}
+
+bool space_release_bytes(struct replica *replica, uint64_t bytes)
+{
+    space_note_lack(replica);
+    if (has_plenty(replica))
+        return release(replica, UINT64_MAX); /* nothing shows how much the other writes lack */
+    return release(replica, bytes);
+}
+
+static uint64_t least_step_bytes(const struct replica *replica)
+{
+    struct statfs disk;
+    bool is_xfs = fstatfs(replica->files.data_fd, &disk) == 0 && (uint32_t)disk.f_type == XFS_SUPER_MAGIC;
+    return is_xfs ? XFS_NAME_BYTES : BALLAST_PIECE_BYTES;
+}
+
+/* The steps must grow for a large write, even if another program takes them. But several small writes look the same. */
+bool space_release_ballast(struct replica *replica)
+{
+    static _Thread_local struct {
+        uint64_t bytes;
+        uint64_t last_ms;
+    } series;
+    if (monotonic_ms() >= series.last_ms + SERIES_GAP_MS)
+        series.bytes = 0;
+    uint64_t bytes = MAX(series.bytes / SERIES_DIVISOR, space_measure(replica));
+    bytes = MAX(bytes, least_step_bytes(replica));
+    bool is_released = space_release_bytes(replica, bytes);
+    series.bytes = is_released ? series.bytes + bytes : 0;
+    series.last_ms = monotonic_ms();
+    return is_released;
+}
+
+static void fill_ballast(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    uint64_t size = 0;
+    INVARIANT(!borrows_ballast(replica));
+    pthread_mutex_lock(&ballast_mutex);
+    int fd = open_ballast(replica, BALLAST_NAME, O_CREAT, &size);
+    while (fd >= 0 && size < space->ballast_bytes) {
+        uint64_t piece = MIN(BALLAST_PIECE_BYTES, space->ballast_bytes - size);
+        if (fallocate(fd, 0, (off_t)size, (off_t)piece) != 0)
+            break;
+        size += piece;
     }
-    close(fd);
+    if (fd >= 0)
+        close(fd);
+    space->held_bytes = size;
+    pthread_mutex_unlock(&ballast_mutex);
+    if (size >= space->ballast_bytes)
+        return;
+    space->released_ms = monotonic_ms();
+    if (has_plenty(replica)) /* it must not take the rest of a quota */
+        (void)shorten(replica, BALLAST_NAME, UINT64_MAX);
+}
+
+/*
+ * libraft writes a shorter copy of a segment, and may allocate its next segment meanwhile. It waits for the second, but
+ * a failure of the first stops the node.
+ */
+bool space_allows_truncation(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    uint64_t needed = space->segment_bytes + segment_need_bytes(space);
+    if (space_measure(replica) + space->held_bytes >= needed)
+        release_up_to(replica, needed);
+    bool has_room = space_measure(replica) >= needed;
+    space->delays_truncation = !has_room;
+    return has_room;
+}
+
+/* A copy of the ballast may be sparse or share its blocks, so a start makes a new one. A full disk keeps the old one.
+ */
+static void renew_ballast(struct replica *replica)
+{
+    struct stat file = {0};
+    bool exists = fstatat(replica->files.shard_fd, BALLAST_NAME, &file, AT_SYMLINK_NOFOLLOW) == 0;
+    bool has_blocks = exists && file.st_blocks * S_BLKSIZE >= file.st_size;
+    if (!exists || (has_blocks && !borrows_ballast(replica) && !has_plenty(replica)))
+        return;
+    (void)shorten(replica, BALLAST_NAME, UINT64_MAX);
+    if (!borrows_ballast(replica) && has_plenty(replica))
+        fill_ballast(replica);
 }
 
 void space_init(struct replica *replica)
@@ -97,25 +299,23 @@ void space_init(struct replica *replica)
     space->reserve_bytes = 2 * *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = space->ballast_bytes < BALLAST_MAX ? space->ballast_bytes : BALLAST_MAX;
-    if (is_placed && replica->id != 0) /* the directory's ballast serves all shards */
+    if (borrows_ballast(replica))
         space->ballast_bytes = 0;
-    /* A copy of the ballast may be sparse or share its blocks, so every start makes a new one. */
-    if (space_measure(replica) < 3 * space->segment_bytes)
-        (void)space_release_ballast(replica);
-    else if (remove_ballast(replica) && space->ballast_bytes > 0 &&
-             space_measure(replica) >= space->ballast_bytes + 2 * space->segment_bytes)
-        create_ballast(replica);
+    renew_ballast(replica);
+    measure_ballast(replica);
+    spares_prepare_start(replica);
+    space_release_little(replica); /* for the files of the start */
 }
 
-bool space_release_ballast(struct replica *replica)
+void space_end(struct replica *replica)
 {
-    replica->space.released_ms = monotonic_ms();
-    replica->space.has_ballast = false;
-    if (!remove_ballast(replica))
-        return false;
-    say(SAY_WARN, "the disk is nearly full; this node now uses the space of its ballast file");
-    return true;
+    measure_ballast(replica);
+    if (replica->space.held_bytes > 0 && !borrows_ballast(replica) && !replica->space.is_at_quota)
+        fill_ballast(replica);
+    space_release_little(replica); /* for the close of the log */
 }
+
+/* ---- the room for appends ---- */
 
 /* The Raft logs of the node's other replicas may grow too. Their open segments have their space already. */
 static uint64_t reserve_of_siblings(const struct replica *replica)
@@ -152,7 +352,7 @@ static uint64_t update_room(struct replica *replica, uint64_t free_bytes)
     unsigned count = 0;
     pthread_mutex_lock(&replica->mutex);
     uint64_t kept = space->reserve_bytes + reserve_of_siblings(replica) +
-                    (space->has_ballast ? 0 : space->ballast_bytes) +
+                    less(space->ballast_bytes, space->held_bytes) +
                     (replica->image != NULL ? 2 * replica->image->bytes.length : 0);
     uint64_t own = less(free_bytes, kept);
     for (unsigned i = 0; i < roster->count; i++) {
@@ -180,8 +380,11 @@ static void check_starving(struct replica *replica, uint64_t free_bytes, uint64_
     struct space *space = &replica->space;
     pthread_mutex_lock(&replica->mutex);
     const struct report *leader = replica_report_locked(replica, replica->view.leader);
-    bool is_stuck = !space->has_ballast && free_bytes < raft_need_bytes(space) && leader->answers &&
-                    leader->last_index > space->seen_index && replica->view.commit_index == space->seen_index;
+    bool stands = replica->view.commit_index == space->seen_index;
+    if (!stands)
+        space->delays_truncation = false;
+    bool lacks_space = space->delays_truncation || (space->held_bytes == 0 && free_bytes < segment_need_bytes(space));
+    bool is_stuck = lacks_space && stands && leader->answers && leader->last_index > space->seen_index;
     space->seen_index = replica->view.commit_index;
     pthread_mutex_unlock(&replica->mutex);
     if (!is_stuck)
@@ -195,28 +398,46 @@ static void check_starving(struct replica *replica, uint64_t free_bytes, uint64_
         replica->repair_pending = true;
 }
 
+/* libraft keeps segments ready, so a full disk alone is no reason to release anything. */
+static bool raft_log_waits(struct replica *replica, uint64_t now_ms)
+{
+    struct space *space = &replica->space;
+    uint64_t mark = replica->state.progress.marks[PROGRESS_RAFT_LOG];
+    if (mark == 0 || mark != space->unstored_mark)
+        space->unstored_ms = now_ms;
+    space->unstored_mark = mark;
+    return now_ms >= MAX(space->unstored_ms, space->released_ms) + UNSTORED_WAIT_MS;
+}
+
 enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uint64_t now_ms)
 {
     struct space *space = &replica->space;
     (void)update_room(replica, free_bytes);
     check_starving(replica, free_bytes, now_ms);
-    if (space->has_ballast)
-        return free_bytes < raft_need_bytes(space) ? BALLAST_RELEASE : BALLAST_KEEP;
+    if (raft_log_waits(replica, now_ms) && free_bytes < segment_need_bytes(space) && space->held_bytes > 0)
+        return BALLAST_RELEASE;
+    /* Not every write can be tried again. Usually the other program has stopped, and leaves this part to them. */
+    if (space->held_bytes >= space->ballast_bytes && free_bytes < first_part_bytes(space))
+        return BALLAST_RELEASE_FIRST_PART;
     bool can_spare = space->own_room_bytes > 0 && !replica->is_full && replica_is_loaded(replica) &&
                      replica->fetch_total_bytes == 0 && now_ms >= space->released_ms + BALLAST_PAUSE_MS;
-    return space->ballast_bytes > 0 && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
+    return space->held_bytes < space->ballast_bytes && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
 }
 
 void space_change_ballast(struct replica *replica, enum ballast_action action)
 {
     if (action == BALLAST_RELEASE)
-        (void)space_release_ballast(replica);
+        space_release_segment(replica);
+    else if (action == BALLAST_RELEASE_FIRST_PART)
+        release_ahead(replica, first_part_bytes(&replica->space));
     else if (action == BALLAST_CREATE)
-        create_ballast(replica);
+        fill_ballast(replica);
 }
 
 void space_check(struct replica *replica)
 {
+    measure_ballast(replica);
+    look_beyond_quota(replica);
     space_change_ballast(replica, space_step(replica, space_measure(replica), monotonic_ms()));
 }
 

@@ -383,7 +383,7 @@ static void newer_versions_are_refused(void **state)
     image_take(temp, &image);
     static const size_t places[] = {8, 16, 19}; /* version, incompatible features */
     for (size_t i = 0; i < image.count; i++) {
-        if (strcmp(image.names[i], "queue.state.new") == 0) /* it only holds space */
+        if (strcmp(image.names[i], "queue.state.new") == 0 || strcmp(image.names[i], ".ballast") == 0) /* no content */
             continue;
         for (size_t j = 0; j < 3; j++) {
             uint8_t header[64];
@@ -463,6 +463,8 @@ static void one_flipped_bit_anywhere_is_never_a_wrong_byte(void **state)
     image_take(temp, &image);
     for (int round = 0; round < 1000; round++) {
         size_t i = random_next(&seed) % image.count;
+        if (image.sizes[i] == 0)
+            continue;
         /* Half of them where it matters most: file and block headers, the catalogue, the cursors. */
         uint64_t at = random_next(&seed) % image.sizes[i];
         if (round % 2)

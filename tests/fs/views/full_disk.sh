@@ -5,7 +5,7 @@
 [ "$(id -u)" -eq 0 ] || skip "needs root, for a small tmpfs"
 setup
 mkdir "$DATA"
-mount -t tmpfs -o size=4m,mode=700 walrus-test "$DATA" || skip "no tmpfs can be mounted"
+mount -t tmpfs -o size=5m,mode=700 walrus-test "$DATA" || skip "no tmpfs can be mounted"
 trap 'cleanup_disk' EXIT
 cleanup_disk() {
     local data=$DATA
@@ -32,7 +32,7 @@ def content():
 filler = os.path.join(sys.argv[1], 'filler')
 f = os.open('topic', os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
 with open(filler, 'wb') as out:
-    out.write(b'\0' * (2 << 20))
+    out.write(b'\0' * (3 << 20))
 wanted = b''
 number = 0
 held = b''
@@ -73,10 +73,7 @@ assert content() == wanted
 with open(sys.argv[1] + '.wanted', 'wb') as out:
     out.write(wanted)
 PY
-# What a shell sees. The packer waits in this step, because rm_while_packing.sh shows a known bug of rm beside it.
-cd / && stop
-start -o compress_delay=1d
-cd "$MNT" || exit 99
+# What a shell sees.
 cat "$WORK/much" >>second 2>"$WORK/message" && fail "cat onto a full disk succeeded"
 grep -q "No space left" "$WORK/message" || fail "cat: $(cat "$WORK/message")"
 # And what the mount remembers of it, while the disk is still full.
@@ -94,7 +91,9 @@ used=$(df --output=pcent . | tail -n1 | tr -d ' %')
 rm second || fail "rm on a full disk"
 echo again >>third || fail "append after rm"
 cd / && stop
-start -o undo=0 # the rest waits for free blocks, which undo would keep until an append needs them
+# The rest waits for free blocks, which undo would keep until an append needs them. And it counts on a disk that stays
+# full, whereas the ballast shrinks when the packer has looked at a block.
+start -o undo=0,compress=off
 cmp -s "$MNT/topic" "$DATA.wanted" || fail "after a remount"
 expect "third" again "$(cat "$MNT/third")"
 

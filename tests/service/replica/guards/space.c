@@ -1,11 +1,13 @@
 /* A committed append must be applied, so the node that is asked admits only what fits. */
 #include "service/cluster/replica/space.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "rig.h"
+#include "service/cluster/replica/spares.h"
 
 #define RESERVE_BYTES (40 * MIB)
 #define BALLAST_BYTES (10 * MIB)
@@ -31,7 +33,7 @@ static int set_up(void **state)
     replica->space.segment_bytes = SEGMENT_BYTES;
     replica->space.reserve_bytes = RESERVE_BYTES;
     replica->space.ballast_bytes = BALLAST_BYTES;
-    replica->space.has_ballast = true;
+    replica->space.held_bytes = BALLAST_BYTES;
     disk_bytes = 100000 * MIB;
     free_bytes = RESERVE_BYTES + 100 * MIB;
     set_voters(3);
@@ -57,7 +59,7 @@ static void an_append_leaves_all_reserves_alone(void **state)
     static const _Atomic unsigned replica_count = 3;
     (void)state;
     assert_room_mib(100);
-    replica->space.has_ballast = false;
+    replica->space.held_bytes = 0;
     assert_room_mib(90);
     replica->config.order.replica_count = &replica_count;
     replica->config.raft_log_bytes = 3 * MIB;
@@ -96,21 +98,105 @@ static void a_disk_that_has_filled_since_the_last_look_is_noticed(void **state)
     OK(space_admit(replica, 1, &error));
 }
 
+static uint64_t ballast_size(void)
+{
+    struct stat file = {0};
+    (void)stat(path_of(".shard-1/ballast"), &file);
+    return (uint64_t)file.st_size;
+}
+
+/* Whatever has filled the disk would take space that is released early. */
 static void the_ballast_goes_when_the_raft_log_needs_its_space(void **state)
 {
     (void)state;
-    assert_int_equal(space_step(replica, 2 * SEGMENT_BYTES, LATE_MS), BALLAST_KEEP);
+    space_change_ballast(replica, BALLAST_CREATE);
+    free_bytes = MIB;
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS), BALLAST_RELEASE_FIRST_PART);
+    space_change_ballast(replica, BALLAST_RELEASE_FIRST_PART);
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS), BALLAST_KEEP);
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS + HOUR_MS), BALLAST_KEEP);
+    replica->state.progress.marks[PROGRESS_RAFT_LOG] = 7;
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS + HOUR_MS), BALLAST_KEEP);
+    assert_int_equal(space_step(replica, 2 * SEGMENT_BYTES, LATE_MS + 2 * HOUR_MS), BALLAST_KEEP);
+    assert_int_equal(space_step(replica, free_bytes, LATE_MS + 2 * HOUR_MS), BALLAST_RELEASE);
+    space_change_ballast(replica, BALLAST_RELEASE);
+    assert_int_equal(ballast_size(), BALLAST_BYTES - BALLAST_BYTES / 4 - SEGMENT_BYTES);
+}
+
+static void a_truncation_takes_from_the_ballast_only_if_that_suffices(void **state)
+{
+    (void)state;
+    replica->space.ballast_bytes = SEGMENT_BYTES;
+    space_change_ballast(replica, BALLAST_CREATE);
     assert_true(space_allows_truncation(replica));
     free_bytes = SEGMENT_BYTES;
-    assert_int_equal(space_step(replica, free_bytes, LATE_MS), BALLAST_RELEASE);
     assert_false(space_allows_truncation(replica));
+    assert_int_equal(ballast_size(), SEGMENT_BYTES);
+    free_bytes = 2 * SEGMENT_BYTES;
+    assert_false(space_allows_truncation(replica)); /* another program has taken what it released */
+    assert_int_equal(ballast_size(), SEGMENT_BYTES - MIB);
+}
+
+static void a_failed_write_gets_a_part_of_the_ballast(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    free_bytes = 1;
+    assert_true(space_release_ballast(replica));
+    assert_in_range(ballast_size(), BALLAST_BYTES - MIB / 2, BALLAST_BYTES - 1);
+    const uint64_t size = ballast_size();
+    free_bytes = 2 * MIB;
+    assert_true(space_release_ballast(replica));
+    assert_int_equal(ballast_size(), size - 2 * MIB);
+    while (space_release_ballast(replica))
+        continue;
+    assert_false(exists(".shard-1/ballast"));
+}
+
+static void a_write_that_fails_at_a_quota_gets_the_whole_ballast(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    assert_true(space_release_ballast(replica));
+    assert_false(exists(".shard-1/ballast"));
+}
+
+static void a_node_at_a_quota_refuses_appends_until_a_trial_finds_room(void **state)
+{
+    (void)state;
+    space_note_lack(replica);
+    space_check(replica);
+    FAILS(WALRUS_E_NO_SPACE, space_admit(replica, 1, NULL));
+    assert_true(space_lacks_segment(replica));
+    replica->space.released_ms = 0;
+    space_check(replica);
+    OK(space_admit(replica, 1, &error));
+}
+
+/* Otherwise it would never learn of the trim that makes the room. */
+static void a_node_starves_while_it_cannot_replace_entries(void **state)
+{
+    (void)state;
+    replica->view.leader = LEADER_ID;
+    report_of(LEADER_ID)->answers = true;
+    report_of(LEADER_ID)->last_index = replica->view.commit_index + 100;
+    replica->space.held_bytes = MIB;
+    free_bytes = SEGMENT_BYTES + 2 * MIB;
+    (void)space_step(replica, free_bytes, LATE_MS);
+    assert_false(space_allows_truncation(replica));
+    (void)space_step(replica, free_bytes, LATE_MS + HOUR_MS);
+    assert_true(replica->space.is_starved);
+    replica->view.commit_index++;
+    (void)space_step(replica, free_bytes, LATE_MS + 2 * HOUR_MS);
+    (void)space_step(replica, free_bytes, LATE_MS + 3 * HOUR_MS);
+    assert_false(replica->space.is_starved);
 }
 
 static void the_ballast_returns_only_when_nothing_needs_its_space(void **state)
 {
     enum { SPARE, TIGHT, FULL, LOST, FETCHING, JUST_RELEASED, CASE_COUNT };
     (void)state;
-    replica->space.has_ballast = false;
+    replica->space.held_bytes = 0;
     for (unsigned i = SPARE; i < CASE_COUNT; i++) {
         replica->is_full = i == FULL;
         replica->state.copy = i == LOST ? COPY_ABSENT : COPY_SERVING;
@@ -129,7 +215,7 @@ static void a_node_starves_only_while_the_leader_goes_on_without_it(void **state
     replica->view.leader = LEADER_ID;
     for (unsigned i = STARVES; i < CASE_COUNT; i++) {
         const uint64_t left_bytes = i == HAS_ROOM ? 2 * SEGMENT_BYTES : MIB;
-        replica->space.has_ballast = i == HAS_BALLAST;
+        replica->space.held_bytes = i == HAS_BALLAST ? BALLAST_BYTES : 0;
         replica->repair_pending = false;
         report_of(LEADER_ID)->answers = i != LEADER_IS_SILENT;
         report_of(LEADER_ID)->last_index = replica->view.commit_index + (i == LEADER_IS_IDLE ? 0 : 100);
@@ -172,14 +258,83 @@ static void a_start_renews_the_ballast_only_if_raft_has_room_besides(void **stat
         struct stat file = {0};
         FILE *old = fopen(path_of(".shard-1/ballast"), "we");
         assert_true(old != NULL && ftruncate(fileno(old), 9 * MIB) == 0 && fclose(old) == 0);
-        replica->space.has_ballast = false;
+        replica->space.held_bytes = 0;
         replica->config.raft_log_bytes = MIB;
         free_bytes = free_mibs[i] * MIB;
         space_init(replica);
         assert_int_equal(stat(path_of(".shard-1/ballast"), &file) == 0, free_mibs[i] == 100);
-        assert_int_equal(replica->space.has_ballast, free_mibs[i] == 100);
+        assert_int_equal(replica->space.held_bytes > 0, free_mibs[i] == 100);
         assert_int_equal((uint64_t)file.st_blocks * 512 >= replica->space.ballast_bytes, free_mibs[i] == 100);
     }
+}
+
+static void a_start_on_a_full_disk_keeps_most_of_the_ballast(void **state)
+{
+    (void)state;
+    disk_bytes = 512 * MIB;
+    space_change_ballast(replica, BALLAST_CREATE);
+    replica->config.raft_log_bytes = 2 * MIB;
+    free_bytes = 1;
+    space_init(replica);
+    assert_int_equal(ballast_size(), BALLAST_BYTES - MIB / 2);
+}
+
+static void create_segment(const char *path, const char *entries)
+{
+    int fd = open(path_of(path), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    assert_int_equal(fallocate(fd, 0, 0, SEGMENT_BYTES), 0);
+    assert_int_equal(write(fd, entries, strlen(entries)), strlen(entries));
+    close(fd);
+}
+
+static void assert_file(const char *path, const char *beginning, uint64_t size)
+{
+    char bytes[16] = "";
+    struct stat file;
+    int fd = open(path_of(path), O_RDONLY | O_CLOEXEC);
+    assert_true(fstat(fd, &file) == 0 && read(fd, bytes, sizeof bytes - 1) > 0);
+    assert_string_equal(bytes, beginning);
+    assert_int_equal(file.st_size, size);
+    close(fd);
+}
+
+static void only_a_full_disk_keeps_the_space_of_a_segment(void **state)
+{
+    (void)state;
+    create_segment(".shard-1/raft/open-1", "entries");
+    assert_false(spares_keep(replica, "open-1"));
+    spares_keep_rest(replica, "open-1", strlen("entries"));
+    assert_file(".shard-1/raft/open-1", "entries", SEGMENT_BYTES);
+    assert_int_equal(spares_take(replica, "open-2", SEGMENT_BYTES), -1);
+}
+
+static void a_used_segment_comes_back_without_its_entries(void **state)
+{
+    (void)state;
+    free_bytes = 1;
+    create_segment(".shard-1/raft/open-1", "entries");
+    spares_keep_rest(replica, "open-1", strlen("entries"));
+    assert_file(".shard-1/raft/open-1", "entries", SEGMENT_BYTES);
+    assert_int_equal(close(spares_take(replica, "open-2", SEGMENT_BYTES)), 0);
+    assert_file(".shard-1/raft/open-2", "", SEGMENT_BYTES);
+    assert_int_equal(spares_take(replica, "open-3", SEGMENT_BYTES), -1);
+}
+
+/* A write of libraft into a hole would stop the node, and one into a linked file would change a copy of the node. */
+static void a_spare_that_was_copied_is_not_used(void **state)
+{
+    char link_path[PATH_MAX];
+    (void)state;
+    free_bytes = 1;
+    create_segment(".shard-1/raft/open-1", "");
+    create_segment(".shard-1/raft/open-2", "");
+    assert_true(spares_keep(replica, "open-1") && spares_keep(replica, "open-2"));
+    assert_int_equal(truncate(path_of(".shard-1/raft/.spare-1"), 0), 0);
+    assert_int_equal(truncate(path_of(".shard-1/raft/.spare-1"), SEGMENT_BYTES), 0);
+    (void)snprintf(link_path, sizeof link_path, "%s", path_of("link"));
+    assert_int_equal(link(path_of(".shard-1/raft/.spare-2"), link_path), 0);
+    assert_int_equal(spares_take(replica, "open-3", SEGMENT_BYTES), -1);
+    assert_false(exists(".shard-1/raft/.spare-1") || exists(".shard-1/raft/.spare-2"));
 }
 
 #define SPACE_CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
@@ -191,10 +346,19 @@ int run_space_tests(void)
         SPACE_CASE(an_append_must_fit_on_a_majority),
         SPACE_CASE(a_disk_that_has_filled_since_the_last_look_is_noticed),
         SPACE_CASE(the_ballast_goes_when_the_raft_log_needs_its_space),
+        SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
+        SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
+        SPACE_CASE(a_write_that_fails_at_a_quota_gets_the_whole_ballast),
+        SPACE_CASE(a_node_at_a_quota_refuses_appends_until_a_trial_finds_room),
+        SPACE_CASE(a_node_starves_while_it_cannot_replace_entries),
         SPACE_CASE(the_ballast_returns_only_when_nothing_needs_its_space),
         SPACE_CASE(a_node_starves_only_while_the_leader_goes_on_without_it),
         SPACE_CASE(the_reserve_holds_the_raft_log_and_leaves_most_of_a_small_disk),
+        SPACE_CASE(a_start_on_a_full_disk_keeps_most_of_the_ballast),
         SPACE_CASE(a_start_renews_the_ballast_only_if_raft_has_room_besides),
+        SPACE_CASE(only_a_full_disk_keeps_the_space_of_a_segment),
+        SPACE_CASE(a_used_segment_comes_back_without_its_entries),
+        SPACE_CASE(a_spare_that_was_copied_is_not_used),
     };
     return cmocka_run_group_tests_name("space", tests, NULL, NULL);
 }

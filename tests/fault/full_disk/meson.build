@@ -1,0 +1,64 @@
+# Real file systems that fill up (as root). Python cannot load a library that has a sanitizer.
+full_disk_rig = [files('run.py'), '--build', meson.project_build_root()]
+full_disk_programs = real_disk_programs + [walrus_shared]
+
+# The words after the seed keep each test on its subject when the choices of a seed change.
+foreach name, each : {
+  'many cursors on ext4': ['ext4', 'through=library', 'filler=greedy', 'way_out=acknowledge', 'topics=300', 'jobs=600'],
+  'packing on ext4': ['ext4', 'through=mount', 'filler=log', 'way_out=pack'],
+  'a shared copy on XFS': ['xfs', 'through=mount', 'filler=greedy', 'way_out=consume', 'copy=shared'],
+  'a sparse copy on XFS': ['xfs', 'through=library', 'filler=once', 'way_out=trim', 'copy=sparse', 'meanwhile=closed'],
+}
+  test('full disks, ' + name, python, args: full_disk_rig + ['--seed', '1', '--fs'] + each, depends: full_disk_programs,
+    suite: 'plain', timeout: 300)
+endforeach
+
+test('full disks, at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+  args: full_disk_rig + ['--seed', '402', '--fs', 'quota', 'through=library', 'filler=once', 'way_out=delete_group'])
+
+known_bugs += {'another program at a btrfs quota takes the ballast': {
+  'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
+    'meanwhile=killed', 'topics=300', 'groups=12'],
+  'shows': 'FINDING.*(Disk quota exceeded|finished jobs are back)', 'depends': full_disk_programs, 'suite': 'extra', 'timeout': 300,
+}}
+
+foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
+  test('full disks, seeds on ' + kind, python, args: full_disk_rig + ['--fs', kind, '--seeds', '12'],
+    depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 900)
+endforeach
+
+if have_cluster
+  test('full disks, packing on a node', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+    args: full_disk_rig + ['--fs', 'xfs', '--seed', '33', 'through=node', 'filler=once', 'way_out=pack', 'topics=5', 'jobs=20'])
+endif
+
+foreach mistake, each : {
+  'holes_stay': ['files shrink', 'through=library', 'way_out=size', 'filler=greedy'],
+  'answers_dropped': ['finished jobs are back', 'through=library', 'filler=greedy', 'jobs=600', 'restarts=3', '--seeds', '4'],
+}
+  careless = shared_library(mistake, 'careless.c', c_args: '-D' + mistake.to_upper(),
+    dependencies: meson.get_compiler('c').find_library('dl', required: false))
+  test('full disks, control, ' + mistake, python,
+    args: full_disk_rig + ['--fs', 'ext4', '--seed', '1', '--break', careless] + each,
+    env: {'WALRUS_TEST_PATIENCE': '20'}, depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 300)
+endforeach
+
+foreach name, each : have_cluster ? {
+  'a node restarts on ext4': ['ext4', '--seed', '1028', 'through=node', 'filler=greedy', 'restarts=3'],
+  'a node restarts on btrfs': ['btrfs', '--seed', '303', 'through=node', 'filler=once', 'restarts=3'],
+  'a node packs beside a greedy program': ['btrfs', '--seed', '301', 'through=node', 'filler=greedy', 'way_out=pack'],
+} : {}
+  if have_raft_allocation
+    test('full disks, ' + name, python, args: full_disk_rig + ['--fs'] + each, depends: full_disk_programs,
+      suite: ['plain', 'extra'], timeout: 300)
+  endif
+endforeach
+
+if have_cluster
+  known_bugs += {'a node that starts beside a greedy program uses its ballast up': {
+    'command': [python.full_path()] + full_disk_rig + ['--fs', 'xfs', '--seed', '1029', '--seeds', '2', 'through=node',
+      'filler=greedy', 'topics=5', 'groups=2', 'restarts=3', 'pauses=0'],
+    'shows': 'FINDING.* (hangs|the daemon has exited)', 'depends': full_disk_programs,
+    'env': {'WALRUS_TEST_PATIENCE': '15'}, 'suite': 'extra', 'timeout': 300,
+  }}
+endif
