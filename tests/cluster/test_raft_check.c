@@ -47,7 +47,6 @@ struct example {
     unsigned limit;     /* the newest snapshot that the witness knows of */
     unsigned last_index;
     bool is_loss;
-    bool needs_whole_repair; /* the repair first removes the file that shows another one to be wrong */
 };
 
 #define C(from, to, ...)                                                                                               \
@@ -147,8 +146,17 @@ static const struct example examples[] = {
      STOPPED,
      COPY,
      .witnessed = 22,
-     .needs_whole_repair = true,
      .last_index = 9,
+     .is_loss = true},
+    {"closed segments that overlap after a gap below the snapshot",
+     {C(1, 9), S(25), C(26, 30), C(26, 35, .stamp_shift = 1)},
+     CRASHED,
+     .limit = 25,
+     .last_index = 25,
+     .is_loss = true},
+    {"another cluster's snapshot, and segments that no landmark confirms",
+     {C(1, 20, .stamp_shift = 7), S(90)},
+     CRASHED,
      .is_loss = true},
     {"a closed segment that was truncated away",
      {C(1, 9), C(10, 19, .term = 2)},
@@ -161,7 +169,6 @@ static const struct example examples[] = {
     {"another cluster's open segment",
      {C(1, 1), O(2, 30, .stamp_shift = 7)},
      CRASHED,
-     .needs_whole_repair = true,
      .witnessed = 20,
      .is_loss = true},
     {"another cluster's longer log", {S(90), C(80, 99, .stamp_shift = 7)}, STOPPED, .witnessed = 20, .is_loss = true},
@@ -169,7 +176,6 @@ static const struct example examples[] = {
     {"an older snapshot with a higher term",
      {C(1, 20), S(15), S(10, .term = 9)},
      STOPPED,
-     .needs_whole_repair = true,
      .witnessed = 20,
      .limit = 15,
      .is_loss = true},
@@ -414,7 +420,7 @@ static void a_crash_in_a_repair_changes_nothing_in_its_outcome(void **state)
 {
     (void)state;
     for (size_t i = 0; i < EXAMPLE_COUNT; i++) {
-        for (int count = 0; !examples[i].needs_whole_repair && interrupt_repair(&examples[i], count); count++) {
+        for (int count = 0; interrupt_repair(&examples[i], count); count++) {
         }
     }
 }

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -15,6 +16,12 @@
 #define METADATA_BYTES 32U
 #define SNAPSHOT_HEAD_BYTES 32U
 #define TERM_LEAP (UINT64_C(1) << 20) /* no node gets this far beyond its witness */
+/*
+ * An empty file, whose name ends in an index. A repair is dropping the segments from there on; with 0, the whole log.
+ * The files that show the others to be wrong are among those, so a crash would otherwise leave a log that looks sound.
+ */
+#define CUT_PREFIX "cut-"
+#define NO_CUT UINT64_MAX
 
 struct check {
     const char *path;
@@ -33,6 +40,7 @@ struct check {
     bool is_refuted;   /* the log has another entry in the place of one, or two snapshots contradict */
     bool is_replaced;  /* a crash has left the segments that an installed snapshot replaces */
     bool has_strange_snapshot;
+    uint64_t cut_index; /* of an earlier repair that has not ended, or NO_CUT */
     struct raft_verdict *verdict;
 };
 
@@ -87,6 +95,52 @@ static void shorten(struct check *check, const char *name, size_t bytes, const c
         check->status = errno;
     if (fd >= 0)
         close(fd);
+}
+
+/* ---- a repair in several steps ---- */
+
+static bool is_cut(const char *name)
+{
+    return strncmp(name, CUT_PREFIX, strlen(CUT_PREFIX)) == 0;
+}
+
+static uint64_t find_cut(const struct raft_listing *listing)
+{
+    uint64_t lowest = NO_CUT;
+    for (int i = 0; i < listing->count; i++) {
+        const char *name = listing->entries[i]->d_name;
+        const uint64_t index = is_cut(name) ? strtoull(name + strlen(CUT_PREFIX), NULL, 10) : NO_CUT;
+        lowest = MIN(lowest, index);
+    }
+    return lowest;
+}
+
+static void begin_cut(struct check *check, uint64_t index)
+{
+    char name[NAME_MAX];
+    if (!may_change(check))
+        return;
+    (void)snprintf(name, sizeof name, CUT_PREFIX "%" PRIu64, index);
+    int fd = openat(check->fd, name, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0 || fsync(check->fd) != 0)
+        check->status = errno;
+    if (fd >= 0)
+        close(fd);
+}
+
+/* Call it once all other changes are durable. */
+static void end_cuts(struct check *check)
+{
+    struct raft_listing listing = {.count = -1};
+    check->status = raft_files_list(check->path, &listing);
+    for (int i = 0; i < listing.count; i++) {
+        if (!is_cut(listing.entries[i]->d_name))
+            continue;
+        drop(check, listing.entries[i]->d_name);
+        if (may_change(check) && fsync(check->fd) != 0)
+            check->status = errno;
+    }
+    raft_files_free_listing(&listing);
 }
 
 /* ---- snapshots ---- */
@@ -199,7 +253,7 @@ static struct span find_span(struct check *check)
         const char *name = check->listing.entries[i]->d_name;
         uint64_t first = 0;
         uint64_t last = 0;
-        if (!raft_files_is_closed(name, &first, &last))
+        if (!raft_files_is_closed(name, &first, &last) || last >= check->cut_index)
             continue;
         if (first <= end && end > check->snapshot_index) {
             note(check->verdict->loss, "'%s' overlaps another segment", name);
@@ -211,6 +265,10 @@ static struct span find_span(struct check *check)
             span.least = end + 1;
         begin = first;
         end = last > end ? last : end;
+    }
+    if (check->cut_index != NO_CUT) {
+        note(check->verdict->loss, "a repair of the Raft log was interrupted");
+        span.most = MIN(span.most, check->cut_index - 1);
     }
     if (end < check->snapshot_index)
         span.least = end + 1;
@@ -419,6 +477,8 @@ static bool check_segments(struct check *check, bool trusts_open)
     struct raft_verdict *verdict = check->verdict;
     const struct span span = check->is_replaced ? (struct span){0, 0} : find_span(check);
     verdict->last_index = check->snapshot_index;
+    if (span.most != UINT64_MAX && !check->is_replaced)
+        begin_cut(check, span.most + 1);
     /* The open segments go first, so that a crash cannot leave them after other entries. */
     if (!trusts_open)
         drop_open_from(check, 0);
@@ -443,6 +503,7 @@ static bool check_segments(struct check *check, bool trusts_open)
 static void drop_log(struct check *check)
 {
     note(check->verdict->loss, "the Raft log is not the one that this node has written");
+    begin_cut(check, 0);
     /* The open segments go first, as in check_segments(). */
     for (int i = 0; i < 2 * check->listing.count; i++) {
         const char *name = check->listing.entries[i % check->listing.count]->d_name;
@@ -460,11 +521,12 @@ static void drop_log(struct check *check)
 static void check_log(struct check *check)
 {
     struct raft_verdict *verdict = check->verdict;
-    (void)check_snapshots(check, verdict->damage);
     struct raft_verdict tried = *verdict;
+    check->cut_index = find_cut(&check->listing);
     struct check trial = *check;
     trial.repairs = false;
     trial.verdict = &tried;
+    (void)check_snapshots(&trial, tried.damage);
     bool trusts_open = check_segments(&trial, true);
     check->file = trial.file;
     check->status = trial.status;
@@ -472,10 +534,11 @@ static void check_log(struct check *check)
      * Files of another log are here, and nothing shows which entries are this node's. A wrong entry could spread to
      * other nodes, whereas a leader sends missing ones again. So the whole log goes, and the node is in doubt.
      */
-    if (trial.is_refuted || (check->has_strange_snapshot && !trial.is_confirmed)) {
+    if (check->cut_index == 0 || trial.is_refuted || (trial.has_strange_snapshot && !trial.is_confirmed)) {
         drop_log(check);
         return;
     }
+    (void)check_snapshots(check, verdict->damage);
     check->is_replaced = trial.is_replaced;
     if (!check->is_replaced)
         note(verdict->loss, "%s", tried.loss);
@@ -499,6 +562,8 @@ int raft_check(const char *path, uint64_t node_id, const struct raft_position *w
     }
     if (may_change(&check) && fsync(check.fd) != 0)
         check.status = errno;
+    if (may_change(&check))
+        end_cuts(&check);
     end(&check);
     return check.status;
 }
