@@ -267,6 +267,40 @@ static void test_a_node_stops_but_keeps_its_copy_if_it_is_expected_elsewhere(voi
     assert_true(replica_has_failed(&rig.replica) && !rig.has_left);
 }
 
+/* The node has moved in a later term, and has lost the files that said so. */
+static void test_a_deposed_leader_does_not_stop_a_node_that_has_moved(void **state)
+{
+    struct roster roster = rig.replica.identity.roster;
+    struct report deposed = usual_report();
+    struct report third = usual_report();
+    (void)state;
+    deposed.is_leader = deposed.is_settled = true;
+    (void)snprintf(roster.members[0].address, ADDRESS_MAX, "old-address");
+    rig.replica.state.vote = VOTE_IN_DOUBT;
+    monitor_check_membership(&rig.replica, &deposed, &roster);
+    for (third.term = TERM + 1; third.term >= TERM; third.term--) {
+        assert_false(replica_has_failed(&rig.replica));
+        answer(1, third, &roster);
+        answer(0, deposed, &roster);
+        wake_after(HEARTBEAT_MS);
+    }
+    assert_true(replica_has_failed(&rig.replica)); /* the third voter has confirmed the leader */
+}
+
+static void test_a_leader_is_backed_only_if_a_majority_answers_it(void **state)
+{
+    struct report leader = usual_report();
+    (void)state;
+    leader.id = 2;
+    leader.is_leader = true;
+    leader.heard[leader.heard_count++] = 9; /* no voter */
+    monitor_check_membership(&rig.replica, &leader, &rig.replica.identity.roster);
+    assert_false(rig.replica.has_backed_leader);
+    leader.heard[leader.heard_count++] = 3;
+    monitor_check_membership(&rig.replica, &leader, &rig.replica.identity.roster);
+    assert_true(rig.replica.has_backed_leader);
+}
+
 /* Such a leader would never send again what the node has lost. */
 static void test_a_node_in_doubt_unseats_a_leader_of_level_1_once(void **state)
 {
@@ -478,6 +512,8 @@ int main(void)
         TEST(test_a_removed_node_finds_a_leader_that_it_does_not_know),
         TEST(test_only_a_later_roster_after_the_join_leads_to_an_inquiry),
         TEST(test_a_node_stops_but_keeps_its_copy_if_it_is_expected_elsewhere),
+        TEST(test_a_deposed_leader_does_not_stop_a_node_that_has_moved),
+        TEST(test_a_leader_is_backed_only_if_a_majority_answers_it),
         TEST(test_a_node_in_doubt_unseats_a_leader_of_level_1_once),
         TEST(test_a_survivor_stores_a_generation_before_it_counts_the_peer),
         TEST(test_a_digest_counts_only_after_its_chunk),

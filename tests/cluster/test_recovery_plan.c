@@ -79,6 +79,24 @@ static void a_working_cluster_gives_up_no_node(void **state)
     assert_int_equal(plan.given_up_count, 0);
 }
 
+static void a_majority_that_can_elect_a_leader_gives_up_no_node(void **state)
+{
+    (void)state;
+    add(1, 0, 1, 9);
+    add(2, 0, 1, 8);
+    struct report *third = add(3, 0, 1, 7);
+    assert_int_equal(make(NULL), WALRUS_E_WOULD_BLOCK);
+    third->in_doubt = true; /* it supports nobody while a voter is silent */
+    assert_int_equal(make(NULL), WALRUS_OK);
+    assert_int_equal(plan.given_up_count, 2);
+    third->in_doubt = false;
+    /* The winner of a recovery has crashed before it has stored its entry. */
+    for (unsigned id = 1; id <= 3; id++)
+        copies[id][0].report.generation = (struct generation){.number = 1, .id = 7, .term = 2, 3, {1, 2, 3}};
+    assert_int_equal(make(NULL), WALRUS_OK);
+    assert_winner(0, 1, 3);
+}
+
 static void a_frozen_copy_needs_a_recovery_with_a_higher_number(void **state)
 {
     (void)state;
@@ -234,6 +252,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_later_term_beats_a_longer_log, reset),
         cmocka_unit_test_setup(a_working_cluster_gives_up_no_node, reset),
+        cmocka_unit_test_setup(a_majority_that_can_elect_a_leader_gives_up_no_node, reset),
         cmocka_unit_test_setup(a_frozen_copy_needs_a_recovery_with_a_higher_number, reset),
         cmocka_unit_test_setup(a_copy_that_was_given_up_never_wins, reset),
         cmocka_unit_test_setup(only_a_descendant_replaces_a_generation, reset),

@@ -6,6 +6,7 @@
 #include "service/core/local.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/kernel.h"
+#include "tests/simulation/majority_checks.h"
 #include "tests/simulation/shard_names.h"
 #include "tests/simulation/stored_checks.h"
 
@@ -58,6 +59,7 @@ REPLACE(enum walrus_code, machine_load, struct machine *machine, struct image *i
 {
     const uint64_t id = sim_own_node()->id;
     check_image_to_load(machine, image);
+    majority_check_image(CONTAINER_OF(machine, struct replica, machine), image);
     if (!failing[id].load || !replica_is_running(CONTAINER_OF(machine, struct replica, machine)))
         return REAL(machine_load)(machine, image, now_ms, error);
     failing[id].load = false;

@@ -9,6 +9,7 @@
 #include "service/cluster/raft/leader.h"
 #include "service/cluster/replica/space.h"
 #include "tests/simulation/groups.h"
+#include "tests/simulation/majority_checks.h"
 #include "tests/simulation/raft_io.h"
 
 #define AT_IMAGE_INDEX 16   /* in its file: after the checksum and the version */
@@ -456,6 +457,7 @@ void check_event(struct sim_node *node)
             check_term_after_loss(own, group);
         }
     }
+    majority_checks_follow(node);
     if (sim.scenario->check != NULL)
         sim.scenario->check();
 }

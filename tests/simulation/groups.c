@@ -6,17 +6,22 @@
 
 static struct group *groups;
 
-struct group *group_of(const struct replica *replica)
+struct group *group_with(uint64_t id, uint64_t generation_id)
 {
     struct group *group = groups;
-    while (group != NULL && (group->id != replica->group_id || group->generation_id != replica->recovery.generation_id))
+    while (group != NULL && (group->id != id || group->generation_id != generation_id))
         group = group->next;
     if (group == NULL) {
         group = sim_allocate(sizeof *group);
-        *group = (struct group){.id = replica->group_id, .generation_id = replica->recovery.generation_id};
+        *group = (struct group){.id = id, .generation_id = generation_id};
         LL_PREPEND(groups, group);
     }
     return group;
+}
+
+struct group *group_of(const struct replica *replica)
+{
+    return group_with(replica->group_id, replica->recovery.generation_id);
 }
 
 uint64_t table_get(const struct table *table, uint64_t key)

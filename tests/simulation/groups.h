@@ -27,9 +27,20 @@ struct group {
     uint64_t led_terms[SIM_NODES_MAX + 1];
     /* By node: the last committed entry that it has acknowledged since its last doubt. */
     uint64_t acknowledged[SIM_NODES_MAX + 1];
+    /* The rest is for majority_checks.c. A set of nodes is a mask. */
+    uint64_t members_index; /* of the last committed change of members */
+    uint64_t member_nodes;
+    bool has_own_log[SIM_NODES_MAX + 1]; /* the node has served a log, and has not fetched a whole one since */
+    uint64_t copies[SIM_NODES_MAX + 1];  /* one more than the index of a peer's state that awaits its load, or 0 */
+    bool is_replaced;                    /* by a recovery; the next four count from then on */
+    bool was_led_since;
+    uint64_t survivor_nodes;
+    uint64_t present_nodes;
+    uint64_t unjudged_runs[SIM_NODES_MAX + 1]; /* `end_count` of a process that was running then */
 };
 
 struct group *group_of(const struct replica *replica);
+struct group *group_with(uint64_t id, uint64_t generation_id);
 
 uint64_t table_get(const struct table *table, uint64_t key);
 

@@ -19,6 +19,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
+#include "tests/simulation/majority_checks.h"
 #include "tests/simulation/packs.h"
 #include "tests/simulation/stored_checks.h"
 
@@ -267,13 +268,16 @@ REPLACE(enum walrus_code, fetch_image, struct replica *replica, const struct fet
         empty_disk();
         bool is_outvoted = sim_percent(40);
         if (is_outvoted)
-            health_report_divergence(replica, replica->machine.applied_index);
+            majority_impose_outvote(replica);
         sim_count(is_outvoted ? "nodes outvoted during a copy" : "copies by a node that may differ");
     }
     check_fetch_order(replica, order);
+    majority_check_fetch(replica, order);
     enum walrus_code code = REAL(fetch_image)(replica, order, image, error);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK) {
         stored_note_fetch(replica, order, *image);
+        majority_note_fetch(replica, order, *image);
+    }
     if (code == WALRUS_OK && order->address != NULL)
         note_donor(order->address);
     if (code == WALRUS_OK && sim_own_node()->copy_ms > 0)
@@ -345,7 +349,7 @@ static const char *keep_one_state(void)
     FOR_EACH_NODE(node)
     {
         if (node != kept && node->may_differ)
-            health_report_divergence(drill_replica(node), drill_replica(node)->machine.applied_index);
+            majority_impose_outvote(drill_replica(node));
     }
     sim_count(has_sound_node ? "differences left to an operator" : "differences that all nodes may have copied");
     return NULL;

@@ -10,6 +10,7 @@
 #include "tests/simulation/groups.h"
 #include "tests/simulation/history.h"
 #include "tests/simulation/kernel.h"
+#include "tests/simulation/majority_checks.h"
 #include "tests/simulation/old_chunks.h"
 #include "tests/simulation/readers.h"
 #include "tests/simulation/packs.h"
@@ -195,6 +196,7 @@ REPLACE(enum walrus_code, replica_load, struct service *service, struct walrus_s
         void *context, struct walrus_error *error)
 {
     check_image_fits_log(service, manifest);
+    majority_check_load(service);
     check_log_keeps_blocks(service);
     note_replacing(service, true);
     enum walrus_code code = REAL(replica_load)(service, manifest, rules, loaded, context, error);

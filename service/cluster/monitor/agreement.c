@@ -5,6 +5,7 @@
 #include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/majority.h"
 
 struct difference {
     uint64_t peer; /* 0: there is none */
@@ -28,16 +29,15 @@ static bool has_digest(const struct report *report, struct digest digest)
     return theirs != NULL && theirs->sum == digest.sum;
 }
 
-/* How many other voters have this digest, apart from unconfirmed copies. */
-static unsigned count_digest_locked(struct replica *replica, struct digest digest)
+/* Whether the other voters that have this digest are a majority. */
+static bool has_majority_locked(struct replica *replica, struct digest digest)
 {
-    const struct roster *roster = &replica->identity.roster;
-    unsigned count = 0;
-    for (unsigned i = 0; i < roster->count; i++) {
-        const struct report *report = replica_report_locked(replica, roster->members[i].id);
-        count += roster->members[i].is_voter && report->copied_index == 0 && has_digest(report, digest);
+    struct majority majority = majority_of_roster(MAJORITY_ON_DATA, &replica->identity.roster);
+    for (const struct report *report = replica->reports; report < replica->reports + MEMBERS_MAX; report++) {
+        if (has_digest(report, digest))
+            majority_add(&majority, report->id, report);
     }
-    return count;
+    return majority_confirms(&majority);
 }
 
 static bool is_unanimous_locked(struct replica *replica, struct digest digest)
@@ -56,8 +56,7 @@ static void confirm_copy_locked(struct replica *replica, const struct digest own
     struct identity *identity = &replica->identity;
     for (unsigned i = 0; identity->copied_index != 0 && i < DIGESTS_KEPT && own[i].index > identity->copied_index;
          i++) {
-        if (2 * count_digest_locked(replica, own[i]) > roster_voters(&identity->roster) ||
-            is_unanimous_locked(replica, own[i]))
+        if (has_majority_locked(replica, own[i]) || is_unanimous_locked(replica, own[i]))
             identity->copied_index = 0;
     }
 }
@@ -69,7 +68,7 @@ static uint64_t find_outvoted_locked(struct replica *replica, const struct diges
         const struct digest theirs = replica->reports[i / DIGESTS_KEPT].digests[i % DIGESTS_KEPT];
         const struct digest *ours = find_digest(own, theirs.index);
         if (ours != NULL && ours->index > replica->repair.diverged_index && ours->sum != theirs.sum &&
-            2 * count_digest_locked(replica, theirs) > roster_voters(&replica->identity.roster))
+            has_majority_locked(replica, theirs))
             return theirs.index;
     }
     return 0;
@@ -91,19 +90,18 @@ static struct difference find_difference_locked(struct replica *replica, const s
 {
     const struct roster *roster = &replica->identity.roster;
     struct difference found = {0};
-    unsigned agreeing = 0;
+    struct majority agreeing = majority_of_roster(MAJORITY_ON_DATA, roster);
+    majority_add_self_locked(&agreeing, replica);
     for (unsigned i = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
         const struct report *report = replica_report_locked(replica, member->id);
         uint64_t index = report->answers ? compare(own, report) : 0;
         if (index != 0)
             found = (struct difference){.peer = member->id, .index = index};
-        if (member->id == replica->config.node_id)
-            agreeing += member->is_voter && replica->identity.copied_index == 0;
-        else
-            agreeing += member->is_voter && index == 0 && report->answers && report->copied_index == 0;
+        else if (report->answers)
+            majority_add(&agreeing, member->id, report);
     }
-    found.is_disputed = found.peer != 0 && 2 * agreeing <= roster_voters(roster);
+    found.is_disputed = found.peer != 0 && !majority_confirms(&agreeing);
     return found;
 }
 
@@ -120,8 +118,7 @@ void agreement_check(struct replica *replica)
     uint64_t outvoted_index = find_outvoted_locked(replica, own);
     if (outvoted_index != 0) {
         /* The node gives up all its blocks now. Two majorities with different digests cannot exist. */
-        INVARIANT(2 * count_digest_locked(replica, *find_digest(own, outvoted_index)) <
-                  roster_voters(&replica->identity.roster));
+        INVARIANT(!has_majority_locked(replica, *find_digest(own, outvoted_index)));
         INVARIANT(outvoted_index > repair->diverged_index);
         repair->diverged_index = own[0].index;
     }

@@ -4,8 +4,8 @@
  * A node that a majority outvotes copies the log again. Without such a majority nobody knows which state is right, so
  * the nodes keep theirs and tell the operator.
  *
- * A voter that has taken a peer's state would repeat that peer's mistake. So it is part of no majority until a later
- * digest has confirmed its copy; see `copied_index` in struct identity.
+ * A node that has taken a peer's state, as every new one has, would repeat that peer's mistake. So it adds nothing to
+ * a majority until a later digest has confirmed its copy; see `copied_index` in struct identity.
  */
 #ifndef WALRUS_MONITOR_AGREEMENT_H
 #define WALRUS_MONITOR_AGREEMENT_H

@@ -9,6 +9,7 @@
 #include "service/base/clock.h"
 #include "service/cluster/monitor/status.h"
 #include "service/cluster/replica/generation.h"
+#include "service/cluster/replica/majority.h"
 
 #define MAJORITY_AFTER_MS 5000
 #define CALLER_PATIENCE_MS 10000
@@ -251,7 +252,7 @@ struct question {
     pthread_t thread;
     bool has_thread;
     bool is_answered; /* by another replica of this Raft group */
-    bool lists_self;
+    bool leads_self;  /* it leads this replica, and has a majority without it */
     struct report report;
     struct question *next_ended;
 };
@@ -280,7 +281,9 @@ static void *ask_briefly(void *argument)
                             peer_call(&peer, &call, timeout_ms, &answer, NULL) == WALRUS_OK &&
                             status_decode(answer, &question->report, &roster) &&
                             question->report.id != replica->config.node_id;
-    question->lists_self = question->is_answered && roster_find(&roster, replica->config.node_id) != NULL;
+    /* The leader may still count an answer of this node's previous run. */
+    question->leads_self = question->is_answered && roster_find(&roster, replica->config.node_id) != NULL &&
+                           majority_backs_leader(&question->report, &roster, replica->config.node_id);
     peer_close(&peer);
     pthread_mutex_lock(&probe->mutex);
     question->next_ended = probe->ended;
@@ -339,9 +342,7 @@ enum walrus_code discover_standing(struct replica *replica, struct standing_prob
             generation_give_up(replica, question->report.generation.id);
             break;
         }
-        /* A replica that is stopping still reports its last role. */
-        const bool leads = question->report.answers && question->report.is_leader;
-        *has_leader = verdict == GENERATION_SAME && leads && question->lists_self;
+        *has_leader = verdict == GENERATION_SAME && question->leads_self;
     }
     return generation_check_kept(replica, error);
 }

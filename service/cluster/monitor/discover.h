@@ -47,7 +47,7 @@ struct standing_probe;
 /*
  * For a start, before the replica changes its copy. Asks all members at once, and the seeds of a node that has not
  * joined. It waits only briefly, because the monitor repeats the question. Fails if a recovery has given the replica
- * up. Otherwise `*has_leader` says whether a leader of its generation counts on it.
+ * up. Otherwise `*has_leader` says whether a leader of its generation lists it, and has a majority without it.
  *
  * It returns at the first answer that decides this. The other questions run on in `*probe`, so discover_end_probe()
  * must follow before the replica is freed.

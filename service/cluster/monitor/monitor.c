@@ -11,6 +11,7 @@
 #include "service/cluster/replica/generation.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/known_hosts.h"
+#include "service/cluster/replica/majority.h"
 
 #define TICK_MS 50
 #define JOINING_INTERVAL_MS 20
@@ -23,19 +24,19 @@
 
 /*
  * Whether a majority of a leader's voters has been in no later term since this node joined. A later leader needs the
- * vote of one of them, so no such leader can have added this node.
+ * vote of one of them, so no such leader can have added or moved this node.
  */
 static bool is_confirmed_locked(struct replica *replica, const struct report *leader, const struct roster *roster)
 {
-    unsigned confirming = 0;
-    for (unsigned i = 0; i < roster->count; i++) {
-        const struct roster_member *member = &roster->members[i];
-        const struct report *report = replica_report_locked(replica, member->id);
-        const bool confirms = report->is_after_join && !report->in_doubt && report->term <= leader->term;
-        if (member->is_voter && (member->id == leader->id || confirms))
-            confirming++;
+    struct majority majority = majority_of_roster(MAJORITY_ON_LEADER, roster);
+    majority_add(&majority, leader->id, leader);
+    if (replica->term <= leader->term)
+        majority_add_self_locked(&majority, replica);
+    for (const struct report *report = replica->reports; report < replica->reports + MEMBERS_MAX; report++) {
+        if (report->is_after_join && report->term <= leader->term)
+            majority_add(&majority, report->id, report);
     }
-    return 2 * confirming > roster_voters(roster);
+    return majority_confirms(&majority);
 }
 
 /* Only a leader's committed roster shows that this node has no place any more. */
@@ -53,8 +54,12 @@ static void check_membership(struct replica *replica, const struct report *repor
                                           roster->index > replica->view.members_index);
     bool counts = replica->identity.joined && report->is_leader && report->is_settled && is_current &&
                   roster->count > 0 && roster->index >= replica->identity.roster.index;
-    /* A node in doubt may know neither the term nor the index of its join, so a deposed leader would pass. */
-    if (self == NULL && replica_in_doubt(replica) && !is_confirmed_locked(replica, report, roster))
+    /*
+     * A committed removal that follows this node's own roster is a majority's word. But a node in doubt may not know
+     * the entry of its join, and no node needs to have that of its move. A deposed leader would pass then.
+     */
+    const bool is_proof = self == NULL && !replica_in_doubt(replica);
+    if (!is_proof && !is_confirmed_locked(replica, report, roster))
         counts = false;
     if (replica_in_doubt(replica) && roster->index > replica->identity.roster.index)
         replica->identity.roster = *roster;
@@ -69,10 +74,20 @@ static void check_membership(struct replica *replica, const struct report *repor
     }
 }
 
+/* The leader's roster counts, because this node's own may be old. */
+static void note_backing(struct replica *replica, const struct report *report, const struct roster *roster)
+{
+    /* A leader before level 3 does not say which members answer it. */
+    if ((report->is_leader && report->level < LEVEL_3) || majority_backs_leader(report, roster, 0))
+        replica->has_backed_leader = true;
+}
+
 void monitor_check_membership(struct replica *replica, const struct report *report, const struct roster *roster)
 {
-    if (generation_compare(replica, report))
-        check_membership(replica, report, roster);
+    if (!generation_compare(replica, report))
+        return;
+    note_backing(replica, report, roster);
+    check_membership(replica, report, roster);
 }
 
 /* A peer before level 3 does not say which members answer it. */
@@ -183,6 +198,7 @@ static void take_answer(struct monitor *monitor, const struct monitor_event *eve
         return;
     }
     check_epoch(replica, report);
+    note_backing(replica, report, event->roster);
     /* An answer from before the join would look like a removal. */
     if (peer->had_joined) {
         check_membership(replica, report, event->roster);
@@ -266,8 +282,8 @@ static void begin_probes(struct monitor *monitor, struct clock_pair now, struct 
 
 /*
  * Asks a node that the roster lacks. A leader that calls comes first: a node in doubt takes no Raft message until the
- * voters have told it the term, so its log cannot tell it who they are. An answer from before the join would look like
- * a removal.
+ * voters have told it the term, so its log cannot tell it who they are. A node that has not rolled its files back
+ * must hear that the leader has a majority. An answer from before the join would look like a removal.
  */
 static void begin_inquiry(struct monitor *monitor, uint64_t now_ms, struct monitor_actions *actions)
 {
@@ -277,7 +293,8 @@ static void begin_inquiry(struct monitor *monitor, uint64_t now_ms, struct monit
     actions->inquiry = monitor->unlisted;
     monitor->unlisted.id = 0;
     pthread_mutex_lock(&replica->mutex);
-    if (replica_in_doubt(replica) && replica->identity.joined && replica_has_unlisted_leader_locked(replica, now_ms)) {
+    const bool needs_leader = replica_in_doubt(replica) || replica->keeps_files;
+    if (needs_leader && replica->identity.joined && replica_has_unlisted_leader_locked(replica, now_ms)) {
         actions->inquiry.id = replica->calling_leader.id;
         memcpy(actions->inquiry.address, replica->calling_leader.address, ADDRESS_MAX);
     }

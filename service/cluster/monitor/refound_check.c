@@ -4,12 +4,14 @@
 
 #include "service/cluster/monitor/discover.h"
 #include "service/cluster/monitor/status.h"
+#include "service/cluster/replica/majority.h"
 
 #define WITNESSES_MAX (CLUSTER_SEEDS_MAX + 4 * MEMBERS_MAX)
 
 struct witness {
     char address[ADDRESS_MAX];
-    bool can_vote; /* it has answered as a replica of this group, and is not in doubt */
+    bool answers; /* as a replica of this group */
+    bool in_doubt;
 };
 
 struct inquiry {
@@ -94,7 +96,8 @@ static enum walrus_code ask(struct inquiry *inquiry, struct witness *witness, st
     /* A seed can be an empty node, or this node under another name. */
     if (code != WALRUS_OK || group_id != replica->group_id || report.id == replica->config.node_id)
         return WALRUS_OK;
-    witness->can_vote = !report.in_doubt;
+    witness->answers = true;
+    witness->in_doubt = report.in_doubt;
     take_roster(inquiry, &roster);
     return check_report(inquiry, address, &report, error);
 }
@@ -103,17 +106,18 @@ static enum walrus_code ask(struct inquiry *inquiry, struct witness *witness, st
 static enum walrus_code check_no_majority(const struct inquiry *inquiry, struct walrus_error *error)
 {
     const struct roster *roster = &inquiry->latest;
-    unsigned live = 0;
+    struct majority live = majority_of_roster(MAJORITY_ON_LEADER, roster);
     for (unsigned i = 0; i < roster->count; i++) {
         const struct witness *witness = find_witness(inquiry, roster->members[i].address);
-        live += roster->members[i].is_voter && witness != NULL && witness->can_vote;
+        if (witness != NULL && witness->answers)
+            majority_add(&live, roster->members[i].id, &(struct report){.in_doubt = witness->in_doubt});
     }
-    if (2 * live <= roster_voters(roster))
+    if (!majority_confirms(&live))
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_INVALID, EINVAL,
                         "cannot recover: the cluster still has a majority, %u of its %u voters; start this node "
                         "without --recover, or first stop all other nodes",
-                        live, roster_voters(roster));
+                        live.confirming_count, live.voter_count);
 }
 
 static void begin(struct inquiry *inquiry, struct replica *replica)

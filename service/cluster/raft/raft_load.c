@@ -84,7 +84,7 @@ static int guard_only_voter(struct raft_node *node, raft_term *term, raft_id *vo
     bool leads_standbys = members.n > 1;
     for (unsigned i = 0; i < members.n; i++)
         leads_standbys &= (members.servers[i].role == RAFT_VOTER) == (members.servers[i].id == node->raft.id);
-    bool may_lead = votes_allow_lead_at_start(node, members.n);
+    bool may_lead = votes_allow_lead_at_start(node);
     raft_configuration_close(&members);
     if (!may_lead)
         node->raft.id = 0;

@@ -52,7 +52,7 @@ static enum walrus_code fall_into_doubt(struct replica *replica, const char *why
                             "with what is left",
                             why, (unsigned long long)replica->group_id);
     (void)replica_note(replica, VOTE_DOUBTED);
-    /* The doubt ends with the start, unless the Raft log has a member that the roster lacks. */
+    /* votes.c says what such a node waits for. */
     if (is_alone(replica))
         return replica_store_identity(replica, error);
     if (has_lost)

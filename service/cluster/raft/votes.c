@@ -6,6 +6,8 @@
 #include "service/base/say.h"
 #include "service/cluster/raft/takeover.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/majority.h"
+#include "service/remote/router/directory_calls.h"
 
 /* In election timeouts. */
 #define CAUTION_TIMEOUTS 5
@@ -164,6 +166,9 @@ static bool may_stand(struct raft_node *node)
 bool votes_admit(struct raft_node *node, const struct raft_message *message)
 {
     const struct raft_request_vote *request = &message->request_vote;
+    /* The voters that this node does not know may need it to elect a leader, so the monitor asks a candidate too. */
+    if (message->type == RAFT_REQUEST_VOTE && majority_is_unknown(node->replica))
+        replica_note_leader(node->replica, message->server_id, message->server_address);
     /*
      * A frozen log must not change while a recovery compares it with others. A node in doubt may have forgotten its
      * term and vote. Until it has abstained, it could vote twice in one term, or acknowledge the entries of a deposed
@@ -248,15 +253,11 @@ static bool has_own_term(const struct raft_node *node)
 
 /*
  * The log of a node in doubt may be from a time when it was the only voter, while the cluster has other voters by now.
- * Leading would then start a second history. A node that knows of no other member has nobody to ask.
+ * Leading would then start a second history.
  */
-bool votes_allow_lead_at_start(struct raft_node *node, unsigned member_count)
+bool votes_allow_lead_at_start(struct raft_node *node)
 {
-    struct replica *replica = node->replica;
-    pthread_mutex_lock(&replica->mutex);
-    bool is_alone = member_count == 1 && replica->identity.roster.count == 1 && is_only_voter_locked(replica);
-    pthread_mutex_unlock(&replica->mutex);
-    return is_alone || !replica_in_doubt(replica);
+    return !replica_in_doubt(node->replica);
 }
 
 /*
@@ -334,6 +335,14 @@ static bool find_highest_term(struct replica *replica, uint64_t *term)
     return all_answer || sound > voters - (voters / 2 + 1);
 }
 
+static void explain_wait(struct replica *replica)
+{
+    if (replica->id != DIRECTORY_SHARD && replica_has_siblings(replica))
+        return; /* the layout usually decides within a moment */
+    replica_complain(replica, "this node takes no writes, because its directory may be an old copy from before other "
+                              "nodes joined; start those nodes, or run 'walrus cluster recover --yes' if there are none");
+}
+
 /*
  * A node in doubt does not know for whom it has voted. So it stores a vote for itself in the highest term, and then
  * cannot give a second vote in that term or an earlier one.
@@ -344,6 +353,10 @@ static void abstain(struct raft_node *node)
 {
     struct raft *raft = &node->raft;
     uint64_t term = raft->current_term;
+    if (raft_state(raft) != RAFT_LEADER && majority_is_unknown(node->replica)) {
+        explain_wait(node->replica);
+        return;
+    }
     pthread_mutex_lock(&node->replica->mutex);
     bool wants_own_term = raft_state(raft) != RAFT_LEADER && may_lead_alone_locked(node);
     pthread_mutex_unlock(&node->replica->mutex);

@@ -9,7 +9,7 @@
  *
  * A node in doubt that is the only voter leads only after all its standbys have answered, and know of no other voter.
  * If its own roster has another voter, it leads only if all members answer, none is in doubt, and none has a better log
- * or a later state. Then none has the promotion.
+ * or a later state. Then none has the promotion. If it knows no other member, it waits; see majority.h.
  *
  * Some restores leave no trace. So for a moment after any start, a node also supports no candidate whose log is worse
  * than that of a voter that answers.
@@ -34,7 +34,7 @@ void votes_before_truncation(struct raft_node *node, uint64_t index);
 void votes_before_snapshot(struct raft_node *node, uint64_t index, bool replaces_log);
 
 /* Whether libraft may elect this node at its start, if it is the only voter among the members of its log. */
-bool votes_allow_lead_at_start(struct raft_node *node, unsigned member_count);
+bool votes_allow_lead_at_start(struct raft_node *node);
 
 /* Call it before each of libraft's ticks. */
 void votes_before_tick(struct raft_node *node);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "service/base/invariant.h"
+#include "service/cluster/replica/majority.h"
 
 /* The running copies of one Raft group that share its newest history. */
 struct copies {
@@ -112,6 +113,36 @@ static void judge(const struct copies *copies, struct group_plan *group)
     group->is_settled = group->need == GROUP_WORKS && is_settled;
 }
 
+/* Whether the copy would win an election: a majority of its voters runs, and has no better log. */
+static bool can_win(const struct copies *copies, const struct surveyed_copy *candidate)
+{
+    const struct report *own = &candidate->report;
+    struct majority majority = majority_of_voters(MAJORITY_ON_LEADER, candidate->voters, candidate->voter_count);
+    majority_add(&majority, own->id, own);
+    /* No log may lead until it has the entry with which the last recovery's winner began. */
+    if (majority.confirming_count == 0 || own->last_term < copies->newest.term)
+        return false;
+    for (unsigned i = 0; i < copies->count; i++) {
+        const struct report *report = &copies->items[i]->report;
+        if (!has_better_log(report, own))
+            majority_add(&majority, report->id, report);
+    }
+    return majority_confirms(&majority);
+}
+
+/* No timer can tell when an election has failed: the nodes may have other timeouts, slow disks or split votes. */
+static bool can_elect(const struct copies *copies)
+{
+    bool has_candidate = false;
+    for (unsigned i = 0; i < copies->count; i++) {
+        /* Only a recovery ends a freeze. */
+        if (is_frozen(&copies->items[i]->report))
+            return false;
+        has_candidate |= can_win(copies, copies->items[i]);
+    }
+    return has_candidate;
+}
+
 /* While a leader works, a report's state can be newer than its log only because it was read later. */
 static bool has_state_beyond(const struct copies *copies, const struct report *copy, uint64_t index)
 {
@@ -200,6 +231,11 @@ static enum walrus_code plan_group(const struct survey *survey, bool is_forced, 
     judge(&copies, group);
     if (group->need == GROUP_WORKS && !is_forced)
         return WALRUS_OK;
+    if (group->need != GROUP_WORKS && can_elect(&copies))
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                            "a majority of the voters of shard %" PRIu64 " is running, and has not elected a leader "
+                            "yet; wait for the election, or see the nodes' messages",
+                            group->shard);
     /* That copy's log is unknown. It may have acknowledged entries that all running copies lack. */
     if (copies.waiting_node != 0)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,

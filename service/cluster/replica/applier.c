@@ -151,16 +151,13 @@ enum walrus_code applier_start(struct applier *applier, struct walrus_error *err
 }
 
 /*
- * An only voter may stop because its node was given up, and then never starts again. No other copy has the entries that
- * the rollback has taken out of its log.
+ * The replica may stop because its node was given up, and then never starts again. Its copy may be the last one with
+ * the entries that the rollback has taken out of its log.
  */
 static void finish_replay(struct applier *applier)
 {
     struct replica *replica = applier->replica;
-    pthread_mutex_lock(&replica->mutex);
-    const bool has_one_voter = roster_voters(&replica->identity.roster) == 1;
-    pthread_mutex_unlock(&replica->mutex);
-    if (!has_one_voter || replica->keeps_files || !replica_is_loaded(replica))
+    if (replica->keeps_files || !replica_is_loaded(replica))
         return;
     for (const struct task *task = applier->tasks; task != NULL && !applier->has_missed_entry; task = task->next) {
         if (task->size > 0 && task->index <= replica->start_index)

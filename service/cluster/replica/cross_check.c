@@ -9,6 +9,7 @@
 #include "service/base/say.h"
 #include "service/cluster/replica/entry_sums.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/majority.h"
 #include "service/cluster/replica/peer.h"
 
 #define STEP_BYTES ((uint64_t)4 << 20)
@@ -30,7 +31,6 @@ struct pass {
 
 struct judges {
     struct roster present; /* the other voters that answer, know the call, and are no unconfirmed copy */
-    unsigned voter_count;
     unsigned other_count; /* the voters apart from this node, which may be a standby */
 };
 
@@ -69,10 +69,9 @@ static void find_judges(struct replica *replica, struct judges *judges)
         if (!member->is_voter || member->id == replica->config.node_id)
             continue;
         judges->other_count++;
-        if (report->answers && report->level >= LEVEL_4 && report->copied_index == 0)
+        if (report->answers && report->level >= LEVEL_4 && majority_is_independent(MAJORITY_ON_DATA, report))
             judges->present.members[judges->present.count++] = *member;
     }
-    judges->voter_count = roster_voters(roster);
     pthread_mutex_unlock(&replica->mutex);
 }
 
@@ -111,22 +110,37 @@ static bool ask(struct pass *pass, const struct roster_member *judge, struct ent
     return true;
 }
 
+struct answer {
+    uint64_t id;
+    uint64_t sum;
+};
+
+/* The reports are read again, because a judge may have taken a peer's state since it was chosen. */
+static bool has_majority(struct replica *replica, const struct answer *answers, unsigned count, uint64_t sum)
+{
+    pthread_mutex_lock(&replica->mutex);
+    struct majority majority = majority_of_roster(MAJORITY_ON_DATA, &replica->identity.roster);
+    for (unsigned i = 0; i < count; i++) {
+        if (answers[i].sum == sum)
+            majority_add(&majority, answers[i].id, replica_report_locked(replica, answers[i].id));
+    }
+    pthread_mutex_unlock(&replica->mutex);
+    return majority_confirms(&majority);
+}
+
 /* One peer that agrees is enough. Only a majority of the voters can make the node give up its blocks. */
 static enum verdict judge(struct pass *pass, const struct judges *judges, const struct entry_sum *own)
 {
-    uint64_t sums[MEMBERS_MAX];
+    struct answer answers[MEMBERS_MAX];
     unsigned count = 0;
     for (unsigned i = 0; i < judges->present.count && goes_on(pass); i++) {
         uint64_t sum = 0;
-        unsigned same = 0;
         if (!ask(pass, &judges->present.members[i], own->range, &sum))
             continue;
         if (sum == own->sum)
             return VERDICT_AGREED;
-        sums[count++] = sum;
-        for (unsigned j = 0; j < count; j++)
-            same += sums[j] == sum;
-        if (2 * same > judges->voter_count)
+        answers[count++] = (struct answer){judges->present.members[i].id, sum};
+        if (has_majority(pass->replica, answers, count, sum))
             return VERDICT_OUTVOTED;
     }
     return count > 0 && count == judges->other_count ? VERDICT_DISPUTED : VERDICT_OPEN;

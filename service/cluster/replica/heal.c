@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include <walrus/walrus_compress.h>
 
@@ -11,7 +12,10 @@
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/fetch.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/majority.h"
+#include "service/cluster/replica/replaced_logs.h"
 #include "service/cluster/replica/space.h"
+#include "service/cluster/replica/witness.h"
 #include "service/core/points.h"
 
 #define PAUSE_MIN_MS 100
@@ -87,7 +91,7 @@ static struct image *fetch_from_any(struct healer *healer, struct fetch_order or
             fresh.least_index = order.state->index;
             code = fetch_image(replica, &fresh, &image, &error);
         }
-        if (code == WALRUS_E_NO_SPACE)
+        if (code == WALRUS_E_NO_SPACE && !(order.keeps_nothing && replaced_logs_release(replica)))
             (void)space_release_ballast(replica);
         if (code == WALRUS_E_VERSION)
             replica_fail(replica, &error);
@@ -127,6 +131,33 @@ static bool give_up_state(void *context)
     return true;
 }
 
+/*
+ * For a node that keeps nothing. Its identity says so first, so that a start after a crash does not load the outvoted
+ * state or keep its blocks.
+ */
+static void give_up_log(struct healer *healer)
+{
+    struct replica *replica = healer->replica;
+    struct walrus_error error;
+    if (healer->has_given_up_log)
+        return;
+    healer->has_given_up_log = true;
+    pthread_mutex_lock(&replica->mutex);
+    const bool has_diverged = replica->repair.has_diverged;
+    pthread_mutex_unlock(&replica->mutex);
+    if (has_diverged) {
+        saver_await(&healer->saver);
+        (void)replica_store_identity(replica, NULL);
+        (void)give_up_state(healer);
+    }
+    /* After a false start, the log is only the copy of a node that was given up. */
+    if (!has_diverged && replica->false_start.group_id != 0)
+        return;
+    /* A failure does not delay the copy, because the peers have the log that counts. */
+    if (replaced_logs_add(replica, &error) != WALRUS_OK)
+        say(SAY_WARN, "this node cannot keep its previous log: %s", error.message);
+}
+
 /* The open reads the ends of the topics, and so may find damage that changes no number. */
 static void report_findings(struct replica *replica)
 {
@@ -145,6 +176,7 @@ static void note_healed(struct healer *healer, const struct fetch_order *order)
     bool was_damaged = false;
     INVARIANT(replica->service->log != NULL);
     healer->pause_ms = 0;
+    healer->has_given_up_log = false;
     pthread_mutex_lock(&replica->mutex);
     /* What was reported meanwhile in other files is still to do. */
     if (order->suspects.all || (!known->suspects.all && known->suspects.count == order->suspects.count)) {
@@ -158,6 +190,9 @@ static void note_healed(struct healer *healer, const struct fetch_order *order)
     (void)replica_note(replica, COPY_LOADED);
     pthread_cond_broadcast(&replica->changed);
     pthread_mutex_unlock(&replica->mutex);
+    /* Until this is stored, a start would set the new copy aside too. */
+    if (order->keeps_nothing)
+        (void)replica_store_identity(replica, NULL);
     health_set_full(replica, false);
     if (was_damaged)
         say(SAY_INFO, "this node's copy is healed");
@@ -266,24 +301,22 @@ static struct fetch_order order_replacement(struct healer *healer, uint64_t inde
 static void mark_as_copy(struct replica *replica, uint64_t index)
 {
     pthread_mutex_lock(&replica->mutex);
-    const struct roster_member *self = roster_find(&replica->identity.roster, replica->config.node_id);
-    const bool is_voter = self != NULL && self->is_voter;
-    if (is_voter)
-        replica->identity.copied_index = index;
+    replica->identity.copied_index = MAX(index, 1); /* a founder's first image has the index 0 */
     pthread_mutex_unlock(&replica->mutex);
-    if (is_voter)
-        (void)replica_store_identity(replica, NULL);
+    (void)replica_store_identity(replica, NULL);
 }
 
 static bool replace(struct healer *healer, uint64_t index)
 {
-    const struct fetch_order order = order_replacement(healer, index);
+    struct fetch_order order = order_replacement(healer, index);
     struct image *image = healer->staged;
     healer->staged = NULL;
-    /* The node was outvoted after it had begun that copy, so the copy includes blocks that may be wrong. */
-    if (order.keeps_nothing && !healer->staged_keeps_nothing) {
+    if (order.keeps_nothing) {
+        /* The node was outvoted after it had begun that copy, so the copy includes blocks that may be wrong. */
         image_release(image);
         image = NULL;
+        give_up_log(healer);
+        order = order_replacement(healer, index);
     }
     if (image == NULL)
         image = fetch_from_any(healer, order);
@@ -349,15 +382,8 @@ static void take_care(struct healer *healer)
     const struct repair_state known = replica->repair;
     replica->repair_pending = known.has_diverged || suspects_exist(&known.suspects);
     pthread_mutex_unlock(&replica->mutex);
-    /*
-     * The identity says that this node keeps nothing. It is stored first, so that a start after a crash does not load
-     * the outvoted state or keep its blocks.
-     */
-    if (known.has_diverged) {
-        saver_await(&healer->saver);
-        (void)replica_store_identity(replica, NULL);
-        (void)give_up_state(healer);
-    }
+    if (known.has_diverged)
+        give_up_log(healer);
     if (replica_is_loaded(replica) && known.offered_index > replica->machine.applied_index)
         (void)replace(healer, known.offered_index);
     else if (replica_is_loaded(replica) && known.offered_index > 0)
@@ -381,6 +407,12 @@ static void take_care(struct healer *healer)
         replica_wake_loop(replica);
 }
 
+/* Only a majority can commit the newest entries again. A leader that has lost it still sends its old commit index. */
+static bool may_roll_back(struct replica *replica)
+{
+    return majority_is_present(replica) && (replica->may_roll_back == NULL || replica->may_roll_back(replica));
+}
+
 void heal_roll_back(struct healer *healer)
 {
     struct replica *replica = healer->replica;
@@ -388,8 +420,7 @@ void heal_roll_back(struct healer *healer)
     struct image *image = NULL;
     if (!replica->keeps_files)
         return;
-    while (replica->may_roll_back != NULL && !replica->may_roll_back(replica) &&
-           replica_wait(replica, ROLL_BACK_POLL_MS)) {
+    while (!may_roll_back(replica) && replica_wait(replica, ROLL_BACK_POLL_MS)) {
     }
     if (replica_is_stopping(replica))
         return;
@@ -421,7 +452,7 @@ static bool must_put_off_repair(struct replica *replica)
         has_peer |= replica->reports[i].answers;
     has_peer |= replica->repair.offered_index > 0;
     pthread_mutex_unlock(&replica->mutex);
-    return !has_peer;
+    return !has_peer || !majority_is_present(replica);
 }
 
 void heal_work(struct healer *healer)
@@ -466,8 +497,10 @@ static enum mend_outcome mend(void *context, const struct walrus_error *error, u
         if (!lacks_space && attempt < REPAIRS_PER_MUTATION && repair(healer, LOAD_LOG_IN_CHUNK))
             return MEND_AGAIN;
         const struct fetch_order order = order_replacement(healer, healer->applying_index);
+        /* An outvoted state is lost anyway, and its log must be set aside before a fetch can free its blocks. */
+        if (order.keeps_nothing)
+            return MEND_FAILED;
         healer->staged = fetch_from_any(healer, order);
-        healer->staged_keeps_nothing = order.keeps_nothing;
         healer->fetch_at_ms = monotonic_ms() + next_pause_ms(healer);
     }
     if (healer->staged != NULL || !replica_is_loaded(replica) || !replica_wait(replica, PAUSE_MIN_MS))
@@ -512,13 +545,26 @@ static enum walrus_code load_at_start(struct replica *replica, struct image *ima
     return load(replica, image, LOAD_ALL, error);
 }
 
+/* An only voter usually elects itself at once. With files that may be old it waits first, perhaps for ever. */
+static bool is_doubtful_only_voter(struct replica *replica)
+{
+    struct raft_position stored;
+    pthread_mutex_lock(&replica->mutex);
+    const bool has_one_voter = roster_voters(&replica->identity.roster) == 1;
+    const bool has_witness = replica->identity.has_witness;
+    pthread_mutex_unlock(&replica->mutex);
+    if (!has_one_voter || replica->config.recover_from == replica->group_id)
+        return false;
+    return replica_in_doubt(replica) || (has_witness && witness_read(&replica->files, &stored) != WITNESS_SOUND);
+}
+
 enum walrus_code heal_begin(struct healer *healer, struct replica *replica, struct walrus_error *error)
 {
     struct buffer bytes = {0};
     struct walrus_error own;
     *healer = (struct healer){.replica = replica, .saver.replica = replica};
     cross_check_init(&healer->cross_check, replica);
-    const bool keeps_files = atomic_exchange(&replica->keeps_files, false);
+    const bool keeps_files = atomic_exchange(&replica->keeps_files, false) || is_doubtful_only_voter(replica);
     replica->machine.mend = mend;
     replica->machine.context = healer;
     if (order_for(healer).keeps_nothing) {

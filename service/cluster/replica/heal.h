@@ -6,7 +6,8 @@
  *   mutation that met the damage gives its usual result. If no peer can help, the node goes on and tries again later.
  * - A replacement takes a peer's state. It serves a new node, a node that is too far behind for the Raft log, and a
  *   node whose state is lost or has diverged. The node then skips the Raft entries that this state includes, and
- *   compares the entries that it has kept with its peers' (cross_check.h).
+ *   compares the entries that it has kept with its peers' (cross_check.h). A node that has diverged keeps none, and
+ *   first sets its log aside (replaced_logs.h).
  *
  * Writing the new image decides: a start after that finds the staged files. Where no image fits the files for a
  * moment, the node removes its image first, and a start then asks a peer.
@@ -23,7 +24,7 @@ struct healer {
     struct cross_check cross_check;
     struct image *own;         /* the stored image, if its entries were found damaged at the start */
     struct image *staged;      /* a replacement that was fetched within a chunk */
-    bool staged_keeps_nothing; /* it has none of the blocks of this node */
+    bool has_given_up_log;     /* the files hold nothing of the node's own, until the next load */
     uint64_t applying_index;
     uint64_t stuck_since_ms;
     uint64_t fetch_at_ms;
@@ -35,8 +36,9 @@ struct healer {
 enum walrus_code heal_begin(struct healer *healer, struct replica *replica, struct walrus_error *error);
 
 /*
- * With replica->keeps_files, the start has rolled the log back only in memory. This does it in the files, unless the
- * replica is stopping. Call it before anything changes the copy, and heal_work() afterwards.
+ * With replica->keeps_files, the start has rolled the log back only in memory. This does it in the files as soon as a
+ * majority is present, unless the replica stops first. Call it before anything changes the copy, and heal_work()
+ * afterwards.
  */
 void heal_roll_back(struct healer *healer);
 

@@ -30,7 +30,7 @@ struct identity {
     uint64_t given_up_by; /* the generation that goes on without this replica; `group_id` for --recover; or 0 */
     uint64_t replaced_id; /* of the directory that --recover has replaced, on this node or on one that it joined */
     /* Version 0.2.3 ignores the rest, and drops it. */
-    uint64_t copied_index; /* of a peer's state that this voter has taken, until a digest has confirmed it; or 0 */
+    uint64_t copied_index; /* of a peer's state that this node has taken, until a digest has confirmed it; or 0 */
 };
 
 struct node_files {

@@ -7,6 +7,7 @@
 #include <ftw.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -82,6 +83,21 @@ static bool is_log_file(const char *name)
     return false;
 }
 
+bool replica_files_move_log(int from_fd, int to_fd)
+{
+    struct dirent **entries = NULL;
+    const int count = scandirat(from_fd, ".", &entries, NULL, alphasort);
+    bool is_moved = count >= 0;
+    for (int i = 0; i < count; i++) {
+        const char *name = entries[i]->d_name;
+        if (is_moved && is_log_file(name))
+            is_moved = renameat(from_fd, name, to_fd, name) == 0 || errno == ENOENT;
+        free(entries[i]);
+    }
+    free((void *)entries);
+    return is_moved && fsync(to_fd) == 0;
+}
+
 /* Moves the first shard's log into its folder, which then is like any other. */
 static bool gather_first(DIR *top)
 {
@@ -89,12 +105,8 @@ static bool gather_first(DIR *top)
     if (mkdirat(fd, GATHERING "/log", 0700) != 0 && errno != EEXIST)
         return false;
     int log_fd = openat(fd, GATHERING "/log", O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    bool is_moved = log_fd >= 0;
-    rewinddir(top);
-    for (const struct dirent *entry; is_moved && (entry = readdir(top)) != NULL;)
-        is_moved =
-            !is_log_file(entry->d_name) || renameat(fd, entry->d_name, log_fd, entry->d_name) == 0 || errno == ENOENT;
-    is_moved = is_moved && fsync(log_fd) == 0 && renameat(fd, GATHERING, fd, ".shard-1") == 0 && fsync(fd) == 0;
+    const bool is_moved = log_fd >= 0 && replica_files_move_log(fd, log_fd) &&
+                          renameat(fd, GATHERING, fd, ".shard-1") == 0 && fsync(fd) == 0;
     if (log_fd >= 0)
         close(log_fd);
     return is_moved;
@@ -129,13 +141,20 @@ static int remove_one(const char *path, const struct stat *status, int type, str
     return remove(path);
 }
 
-static enum walrus_code remove_deleted(const char *dir, uint64_t id, struct walrus_error *error)
+enum walrus_code replica_files_remove_folder(const char *dir, const char *name, struct walrus_error *error)
 {
     char path[PATH_MAX];
-    (void)snprintf(path, sizeof path, "%s/.shard-%" PRIu64 DELETED, dir, id);
+    (void)snprintf(path, sizeof path, "%s/%s", dir, name);
     if (nftw(path, remove_one, OPEN_FOLDERS_MAX, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0 || errno == ENOENT)
         return WALRUS_OK;
     return node_files_failed("remove", path, error);
+}
+
+static enum walrus_code remove_deleted(const char *dir, uint64_t id, struct walrus_error *error)
+{
+    char name[NAME_BYTES];
+    (void)snprintf(name, sizeof name, ".shard-%" PRIu64 DELETED, id);
+    return replica_files_remove_folder(dir, name, error);
 }
 
 /*

@@ -28,6 +28,12 @@ enum walrus_code replica_files_delete(const char *dir, uint64_t id, struct walru
 /* Keeps the replica as `.shard-N.GROUP`. */
 enum walrus_code replica_files_set_aside(const char *dir, uint64_t id, uint64_t group_id, struct walrus_error *error);
 
+/* Moves the files of a log from one folder to another, and syncs the second. False, with errno, after a failure. */
+bool replica_files_move_log(int from_fd, int to_fd);
+
+/* Removes a folder of the data directory with all that it holds. A missing one is no error. */
+enum walrus_code replica_files_remove_folder(const char *dir, const char *name, struct walrus_error *error);
+
 /* For the start, before any replica runs. */
 enum walrus_code replica_files_tidy(const char *dir, struct walrus_error *error);
 

@@ -12,6 +12,7 @@
 #include "service/cluster/monitor/status.h"
 #include "service/cluster/monitor/refound_check.h"
 #include "service/cluster/shards/backup_points.h"
+#include "service/cluster/replica/majority.h"
 #include "service/cluster/shards/folder_aside.h"
 #include "service/cluster/shards/janitor.h"
 #include "service/cluster/steward/janitor_rounds.h"
@@ -348,6 +349,42 @@ static enum walrus_code ask_member(struct replica *replica, const struct steward
     return code;
 }
 
+/* False if the node may have a copy that this replica's roster does not show. */
+static bool has_asked_node(struct replica *replica, const struct roster_member *member)
+{
+    struct report report;
+    struct roster roster;
+    struct walrus_error error;
+    if (status_fetch(replica, member->address, member->id, &report, &roster, NULL, &error) != WALRUS_OK)
+        return !peer_is_silent(&error) && !peer_may_hide_group(&error);
+    if (report.answers)
+        monitor_check_membership(replica, &report, &roster);
+    return report.answers;
+}
+
+/*
+ * For a shard's only copy whose files may be old. The current layout is the word of the directory's majority, and names
+ * the nodes to which the shard can have spread. The replica takes a later roster from any of them.
+ */
+static void confirm_only_copy(const struct steward *steward)
+{
+    const struct steward_facts *facts = &steward->event.facts;
+    const struct layout_shard *place = &facts->place;
+    struct replica *replica = steward->replica;
+    if (steward->id == DIRECTORY_SHARD || !facts->has_place || !majority_is_unknown(replica))
+        return;
+    for (unsigned i = 0; i < place->wanted_count; i++) {
+        const struct roster_member *member = roster_find(&facts->neighbors.roster, place->wanted[i]);
+        if (member == NULL || member->id == replica->config.node_id || has_asked_node(replica, member))
+            continue;
+        replica_complain(replica, "this copy may be old, so it waits for node %" PRIu64 ", which may have a newer one",
+                         member->id);
+        return;
+    }
+    replica->is_confirmed_alone = true;
+    replica_wake_loop(replica);
+}
+
 static enum walrus_code check_empty(struct replica *replica)
 {
     struct walrus_log_info info;
@@ -460,6 +497,8 @@ static enum walrus_code carry_out(struct steward *steward, const struct steward_
         /* A folder that stays closed, such as a stranger's, must not count as a copy that is opening. */
         if (steward->replica == NULL)
             steward->node->has_tried_copy[steward->id] = true;
+        else
+            confirm_only_copy(steward);
         node_wait_until(steward->node, &steward->seen_news, action->until_ms);
         return WALRUS_OK;
     }

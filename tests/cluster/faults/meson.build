@@ -30,6 +30,10 @@ foreach each : [
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], env: python_environment, depends: node_programs,
     suite: [each[3], each[1] in ['damage', 'votes', 'catch-up'] ? 'extra' : 'slow'], timeout: 200)
 endforeach
+foreach name, case : {'on data': 'Data', 'for old copies': 'OldCopies', 'on leaders': 'Leaders'}
+  test('cluster majorities ' + name, python, args: [files('majorities.py'), case], env: python_environment,
+    depends: node_programs, suite: ['programs', 'extra'], timeout: 300)
+endforeach
 foreach each : [
   ['recovery', 'Plain', 'programs'],
   ['recovery with shards', 'Sharded', 'programs'],
@@ -53,6 +57,7 @@ foreach each : [
   ['upgrade.py', 'upgrade from 0.2.1', ['From021'], 'plain'],
   ['levels.py', 'levels with shards', ['Levels.test_a_mixed_cluster_gets_shards_at_its_level'], 'plain'],
   ['levels.py', 'levels', [], 'plain'],
+  ['majorities.py', 'majorities with 0.2.4', ['Released'], 'plain'],
   ['copies.py', 'witness of 0.2.2', ['Released'], 'plain'],
 ]
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], depends: node_programs, suite: [each[3], 'slow'], timeout: 600,

@@ -18,14 +18,6 @@ foreach each : [
     'a killed backup has spoiled the previous one', []],
   ['a client of 0.2.3 backs up a new server only once', 'facts.py', 'Backups.test_old_client',
     'a client of 0.2.3 cannot update its own backup', 'slow'],
-  ['a new node helps a wrong one to overwrite the right one', 'majorities.py',
-    'Majorities.test_new_node_copies_a_wrong_one', 'a wrong node and its copy have overwritten the right node', 'extra'],
-  ['an early copy of the first node loses acknowledged writes', 'majorities.py',
-    'Majorities.test_early_copy_of_the_first_node', 'the cluster lacks an acknowledged entry', 'extra'],
-  ['a recovery gives up a node although a majority runs', 'majorities.py',
-    'Majorities.test_recovery_during_a_slow_election', 'a recovery gives up \\[1\\] although a majority runs', 'extra'],
-  ['a boot drops entries on the word of a leader without a majority', 'majorities.py',
-    'Majorities.test_boot_beside_a_leader_without_a_majority', 'a boot has dropped acknowledged entries', 'extra'],
   ['a slow node repeats its writes', 'slow_nodes.py', 'SlowNodes.test_repeated_write',
     'a slow node stores a write in its Raft log again', 'extra'],
   ['a slow follower loses the result of a stored write', 'slow_nodes.py', 'SlowNodes.test_lost_result',
@@ -46,8 +38,3 @@ foreach each : [
   known_bugs += {each[0]: {'command': [python.full_path(), files(each[1]), each[2]], 'shows': 'Finding: ' + each[3], 'suite': each[4],
     'env': cluster_bug_environment, 'depends': [walrusfs, walrus_tool], 'timeout': 'slow' in [each[4]] ? 600 : 200}}
 endforeach
-
-known_bugs += {'a deposed leader stops a node that has moved': {
-  'command': executable('test_deposed_leader', 'test_deposed_leader.c', dependencies: [service_dep, cmocka]),
-  'shows': 'a deposed leader has stopped the node: the cluster now expects node 1 at old-address',
-}}

@@ -11,7 +11,8 @@ if have_cluster
   heal_renames = []
   foreach name : ['cross_check_owe', 'cross_check_work', 'fetch_image', 'machine_load', 'machine_load_log',
       'machine_save', 'node_files_have_log', 'node_files_read_image', 'node_files_remove_image',
-      'replica_complain', 'replica_set_image', 'replica_store_identity', 'replica_unload', 'replica_wait',
+      'replaced_logs_add', 'replaced_logs_release', 'replica_complain', 'replica_set_image', 'replica_store_identity',
+      'replica_unload', 'replica_wait',
       'saver_await', 'saver_work', 'saver_write', 'say', 'space_release_ballast', 'walrus_log_info',
       'walrus_point_preserve', 'walrus_compression_info', 'walrus_compress_due', 'points_hold', 'held_point_release']
     heal_renames += '-D' + name + '=model_' + name

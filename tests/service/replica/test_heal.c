@@ -20,6 +20,7 @@
 #include "service/cluster/replica/fetch.h"
 #include "service/cluster/replica/heal.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/replaced_logs.h"
 #include "service/cluster/replica/space.h"
 #include "service/core/points.h"
 
@@ -67,6 +68,7 @@ static struct model {
     bool stored_keeps_nothing;
     uint64_t stored_copied_index;
     bool is_unchecked;
+    bool is_set_aside; /* the log, and no other has been loaded since */
 } model;
 
 static unsigned run_number;
@@ -229,6 +231,22 @@ void cross_check_owe(struct cross_check *check)
     model.is_unchecked = true;
 }
 
+enum walrus_code replaced_logs_add(struct replica *own, struct walrus_error *error)
+{
+    (void)own, (void)error;
+    RULE(service.log == NULL && !model.has_image, "no open log and no image uses the files that are set aside");
+    RULE(model.stored_keeps_nothing, "a start completes an interrupted move");
+    RULE(!model.is_set_aside, "a log is set aside once, and the remains of a failed copy never");
+    model.is_set_aside = true;
+    return WALRUS_OK;
+}
+
+bool replaced_logs_release(struct replica *own)
+{
+    (void)own;
+    return false;
+}
+
 bool space_release_ballast(struct replica *own)
 {
     (void)own;
@@ -316,7 +334,7 @@ enum walrus_code machine_load_log(struct machine *machine, struct image *image, 
     if (percent(20))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG, "the image cannot be loaded");
     service.log = (struct walrus_log *)&model;
-    model.is_preserved = false;
+    model.is_preserved = model.is_set_aside = false;
     model.damaged &= ~contents.verified;
     if (contents.keeps_nothing)
         model.is_outvoted = model.knew_outvoted = model.stored_keeps_nothing = false;
@@ -343,6 +361,7 @@ enum walrus_code fetch_image(struct replica *own, const struct fetch_order *orde
         .serial = ++model.fetch_count, .is_own_state = order->state != NULL, .keeps_nothing = order->keeps_nothing};
     (void)own;
     RULE(order->state == NULL || !order->keeps_nothing, "an outvoted state is not repaired");
+    RULE(!order->keeps_nothing || model.is_set_aside, "an outvoted log is set aside before a copy replaces it");
     RULE(service.log == NULL || !model.is_packing, "a fetch keeps no pack that the packer may free again");
     RULE(service.log == NULL || order->state != NULL || model.is_held || model.is_preserved,
          "the log frees no block during a fetch");
@@ -418,6 +437,7 @@ static void start(void)
     replica = (struct replica){.service = &service, .wake_pending = true, .mutex = PTHREAD_MUTEX_INITIALIZER};
     replica.config = (struct cluster_config){.node_id = 1, .election_timeout_ms = 100, .write_timeout_ms = 400};
     replica.identity = (struct identity){.joined = true, .roster = {.count = 3, .members = {{1, true}, {2}, {3}}}};
+    replica.identity.roster.members[0].is_voter = percent(80); /* a standby's copy is a copy too */
     if (percent(10))
         replica.identity.keeps_nothing = model.stored_keeps_nothing = model.is_outvoted = model.knew_outvoted = true;
     assert_int_equal(heal_begin(&healer, &replica, &error), WALRUS_OK);

@@ -110,7 +110,7 @@ static bool has_kept_voters(struct replica *replica, const struct report *leader
         const struct report *voter = situation_report(replica, roster->members[i].id);
         const bool may_know_more = !voter->is_after_join || voter->in_doubt || voter->term > leader->term;
         if (roster->members[i].is_voter)
-            lead += voter->id != leader->id && may_know_more ? -1 : 1;
+            lead += (roster->members[i].id == leader->id ? leader->in_doubt : may_know_more) ? -1 : 1;
     }
     return lead > 0;
 }
@@ -145,6 +145,33 @@ static void judge_removal(void)
     RULE(replica->identity.roster.index ==
              SITUATION_INDEX + (counts && replica_in_doubt(replica) && roster.index > SITUATION_INDEX),
          "a node in doubt takes a peer's roster if it is newer");
+}
+
+static void judge_address(void)
+{
+    struct replica *replica = situation_replica();
+    struct report report = report_of_peer(replica);
+    struct roster roster = replica->identity.roster;
+    unsigned confirming = 0;
+    if (report.id == 0)
+        return;
+    report.is_leader = report.is_settled = true;
+    report.term = SITUATION_TERM + sim_below(2);
+    memcpy(roster.members[replica->config.node_id - 1].address, NEW_ADDRESS, sizeof NEW_ADDRESS);
+    replica->state.vote = sim_percent(30) ? VOTE_CATCHING_UP : VOTE_TRUSTED;
+    for (const struct roster_member *member = roster.members; member < roster.members + roster.count; member++) {
+        const struct report *voter = situation_report(replica, member->id);
+        if (member->id == replica->config.node_id)
+            confirming += member->is_voter && !replica_in_doubt(replica);
+        else if (member->id == report.id)
+            confirming += member->is_voter && !report.in_doubt;
+        else
+            confirming += member->is_voter && voter->is_after_join && !voter->in_doubt && voter->term <= report.term;
+    }
+    take_report(replica, &report, &roster, true);
+    RULE(replica_has_failed(replica) ==
+             (report.answers && report.generation.id == 0 && 2 * confirming > roster_voters(&roster)),
+         "another address stops a node only if a majority has stayed in the leader's term");
 }
 
 static void judge_epoch(void)
@@ -191,13 +218,16 @@ static void judge_digests(void)
         if (id == replica->config.node_id)
             continue;
         situation_report(replica, id)->digests[0] = digest;
+        situation_report(replica, id)->copied_index = seldom();
+        if (situation_report(replica, id)->copied_index != 0)
+            continue;
         holders[digest.sum] += replica->view.members[id - 1].is_voter && digest.index == SITUATION_INDEX;
     }
     const unsigned voters = roster_voters(&replica->identity.roster);
     const bool is_due = replica->machine.applied_index == SITUATION_INDEX && replica->repair.diverged_index == 0;
     agreement_check(replica);
     RULE(replica->repair.has_diverged == (is_due && (2 * holders[1] > voters || 2 * holders[2] > voters)),
-         "a node gives its state up if a majority of the voters agrees on another one, and only then");
+         "a node gives its state up if a majority of independent voters agrees on another one, and only then");
     RULE(replica->identity.keeps_nothing == replica->repair.has_diverged, "an outvoted node keeps none of its blocks");
 }
 
@@ -230,6 +260,7 @@ void situations_of_members(void)
         judge_change();
         judge_removal();
     }
+    judge_address();
     judge_epoch();
     judge_roster();
     judge_digests();

@@ -38,6 +38,7 @@ static void choose_copy(struct surveyed_copy *copy, uint64_t id, uint64_t shard,
     report->is_loaded = !sim_percent(8);
     report->state_index = report->is_loaded ? around(SITUATION_INDEX - 2 + 3 * (uint64_t)seldom()) : 0;
     report->is_leader = sim_percent(20);
+    report->in_doubt = !report->is_leader && sim_percent(40);
     if (is_recovered && !seldom())
         report->generation = (struct generation){1, EARLIER_ID, 1, 4, {1, 2, 3, 4}};
     report->promised = report->generation.number + seldom();

@@ -104,7 +104,7 @@ static void judge_message(void)
     static const int types[] = {RAFT_REQUEST_VOTE, RAFT_REQUEST_VOTE, RAFT_REQUEST_VOTE_RESULT, RAFT_TIMEOUT_NOW,
                                 RAFT_APPEND_ENTRIES};
     struct replica *replica = make_node();
-    struct raft_message message = {.type = types[sim_below(sizeof types / sizeof types[0])]};
+    struct raft_message message = {.type = types[sim_below(sizeof types / sizeof types[0])], .server_address = ""};
     struct raft_request_vote request = {
         .candidate_id = node.raft.id, .last_log_index = SITUATION_INDEX, .last_log_term = SITUATION_TERM};
     const bool stands = message.type == RAFT_REQUEST_VOTE_RESULT || message.type == RAFT_TIMEOUT_NOW;
@@ -155,12 +155,13 @@ static void judge_only_voter(void)
     }
     replica->view.members_index = around(roster->index);
     replica->state.vote = VOTE_IN_DOUBT;
-    RULE(votes_allow_lead_at_start(&node, 1) == (roster->count == 1) && !votes_allow_lead_at_start(&node, 2),
-         "a node in doubt leads at its start only if it knows no other member");
+    replica->is_confirmed_alone = sim_percent(50);
+    all_answer &= roster->count > 1 || replica->is_confirmed_alone;
+    RULE(!votes_allow_lead_at_start(&node), "a node in doubt does not lead at its start");
     votes_work(&node, sim_now_ms());
     RULE((node.caution.own_term != 0) ==
              (all_answer && !is_frozen(replica) && replica->view.members_index <= roster->index),
-         "the only voter waits for all members of its log and its roster");
+         "the only voter waits for all members of its log and its roster, and without any for a confirmation");
     RULE(node.caution.own_term == 0 || stored_term > highest_term, "the only voter leads in a new term");
 }
 
@@ -178,6 +179,7 @@ static void judge_lone_lead(void)
     struct roster *roster = &replica->identity.roster;
     const bool has_lost_promotion = sim_percent(50) && roster->count > 1;
     bool must_wait = false;
+    replica->is_confirmed_alone = true;
     replica->recovery = (struct recovery_state){0};
     replica->state.vote = VOTE_IN_DOUBT;
     roster->index = replica->view.members_index + has_lost_promotion;

@@ -173,11 +173,11 @@ static void only_a_new_seal_of_its_own_makes_a_leader_rotate(void **state)
     }
 }
 
-/* It may never start again, and no other copy has what its rollback has taken out of the log. */
-static void an_only_voter_ends_its_replay_before_it_stops(void **state)
+/* It may never start again, and may be the last copy with what its rollback has taken out of the log. */
+static void a_replica_ends_its_replay_before_it_stops(void **state)
 {
     enum { ALONE, ONE_FAILS, HAS_PEERS, KEEPS_FILES, IS_LOST, CASE_COUNT };
-    const unsigned apply_counts[CASE_COUNT] = {[ALONE] = 3, [ONE_FAILS] = 2};
+    const unsigned apply_counts[CASE_COUNT] = {[ALONE] = 3, [ONE_FAILS] = 2, [HAS_PEERS] = 3};
     (void)state;
     for (unsigned i = ALONE; i < CASE_COUNT; i++) {
         OK(rig_restart());
@@ -263,7 +263,7 @@ int run_applier_tests(void)
         CASE(a_new_level_is_stored_at_once),
         CASE(a_snapshot_gets_its_image),
         CASE(only_a_new_seal_of_its_own_makes_a_leader_rotate),
-        CASE(an_only_voter_ends_its_replay_before_it_stops),
+        CASE(a_replica_ends_its_replay_before_it_stops),
         CASE(a_failed_image_is_stored_later),
         CASE(an_image_that_is_owed_during_a_save_follows_it),
         CASE(the_ballast_makes_room_for_an_image),

@@ -117,7 +117,12 @@ static void a_copy_that_may_be_the_last_one_is_not_rolled_back(void **state)
     REAL(heal_work)(&healer);
     assert_true(replica->keeps_files && replica->repair_pending);
 
-    report_of(3)->answers = true;
+    set_voters(5);
+    report_of(2)->answers = report_of(4)->answers = report_of(5)->answers = false;
+    REAL(heal_work)(&healer); /* two of five could not commit the newest entries again */
+    assert_true(replica->keeps_files && replica->repair_pending);
+
+    report_of(4)->answers = true;
     replica->may_roll_back = stop_while_waiting;
     REAL(heal_work)(&healer);
     assert_true(replica_is_stopping(replica) && replica->keeps_files && replica->repair_pending);

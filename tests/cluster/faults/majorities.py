@@ -1,0 +1,201 @@
+#!/usr/bin/env python3
+"""No node may destroy entries or expel another node unless a majority of independent voters confirms that."""
+import json
+import shutil
+import unittest
+
+import sharded
+from damage import await_sound, copy_directory
+from healing import falsify_image
+from released import require_release
+from sharded import FLAGS, insist
+from support.checks import wait_until
+from support.nodes import Cluster
+from support.programs import WALRUS, run, run_tests
+
+WAITS = "may be an old copy"
+
+
+def settings_version(node):
+    """The field of a stopped node's image that falsify_image() changes."""
+    image = (node.data / ".shard-1" / "image").read_bytes()[8:]
+    start = 24 + int.from_bytes(image[16:24], "little") + 8
+    return int.from_bytes(image[start:start + 8], "little")
+
+
+def is_copy(node):
+    """Whether the stored identity has the mark of an unconfirmed copy, which is its last field."""
+    return any((node.data / ".shard-1" / "identity").read_bytes()[-8:])
+
+
+def await_confirmed(*nodes):
+    wait_until(lambda: not any(is_copy(node) for node in nodes), "a digest has confirmed each copy")
+
+
+def replaced_logs(node):
+    return sorted(node.data.glob(".shard-1.replaced-*"))
+
+
+def restore(node, copy):
+    shutil.rmtree(node.data)
+    copy_directory(copy, node.data)
+
+
+def join_wrong_node(test, cluster):
+    """Node 1 differs from node 2. Node 3 copies from node 1, which is its seed and the first of the members."""
+    wrong, right = cluster.add(1, 2)
+    wrong.walrus("produce", "t", input="entry\n")
+    await_sound(wrong, right)
+    for node in cluster.nodes:
+        node.stop()
+    version = settings_version(right)
+    falsify_image(wrong)
+    test.assertNotEqual(settings_version(wrong), version)
+    cluster.start_all()
+    cluster.program = WALRUS
+    cluster.add(3)
+    verify = right.attempt("cluster", "verify")  # compares the copies, and waits for their repair
+    right.stop()
+    test.assertEqual(settings_version(right), version, "a wrong node and its copy have overwritten the right node")
+    test.assertEqual(verify.returncode, 65)
+
+
+class Data(unittest.TestCase):
+    def test_a_new_node_gives_a_wrong_one_no_majority(self):
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            join_wrong_node(self, cluster)
+
+    def test_each_log_that_is_replaced_stays_readable(self):
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            one, _, three = cluster.found()
+            one.walrus("produce", "t", input="entry\n")
+            await_sound(*cluster.nodes)
+            await_confirmed(*cluster.nodes)
+            self.assertEqual(replaced_logs(three), [])
+            three.stop()
+            falsify_image(three)
+            three.start()
+            one.walrus("cluster", "verify")
+            self.assertIn("stays in .shard-1.replaced-1", three.messages_of_this_run())
+
+            one.walrus("produce", "t", input="later\n")
+            await_sound(*cluster.nodes)
+            three.stop()
+            for name in ("identity", "identity.copy"):
+                (three.data / ".shard-1" / name).unlink()
+            three.start()
+            await_sound(*cluster.nodes)
+            self.assertEqual(three.walrus("cat", "t"), "entry\nlater\n")
+            self.assertEqual([run(WALRUS, "-D", log, "cat", "t") for log in replaced_logs(three)],
+                             ["entry\n", "entry\nlater\n"])
+
+
+class OldCopies(unittest.TestCase):
+    def restore_early_copy(self, *later_ids):
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            first, = cluster.add(1)
+            first.walrus("produce", "t", input="alone\n")
+            first.stop()
+            copy_directory(first.data, first.disk / "copy")
+            first.start()
+            others = cluster.add(*later_ids)
+            first.walrus("produce", "t", input="together\n")
+            await_sound(*cluster.nodes)
+            for node in cluster.nodes:
+                node.kill()
+            restore(first, first.disk / "copy")
+            first.start("--write-timeout", "1s")
+            self.assertNotEqual(first.attempt("produce", "other", input="lost\n").returncode, 0)
+            self.assertIn(WAITS, first.messages_of_this_run())
+            cluster.start_all(others)
+            await_sound(*others, first)
+            self.assertEqual(insist(first, "cat", "t"), "alone\ntogether\n")
+
+    def test_an_early_copy_of_the_first_node_waits_for_the_others(self):
+        self.restore_early_copy(2, 3)
+
+    def test_an_early_copy_hears_of_a_node_that_cannot_lead_without_it(self):
+        self.restore_early_copy(2)
+
+    def move_only_node(self, shard_count):
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            node, = cluster.add(1)
+            if shard_count:
+                sharded.convert(cluster, shard_count)
+            node.walrus("produce", "t", input="before\n")
+            cluster_id = node.status()["cluster"]
+            node.kill()
+            copy_directory(node.data, node.disk / "copy")
+            restore(node, node.disk / "copy")
+            node.raft_port = cluster.reserve_port()
+            node.launch()
+            wait_until(lambda: WAITS in node.messages_of_this_run(), "the node says what it waits for")
+            node.await_start()
+            node.kill()
+            if not shard_count:
+                self.assertEqual(node.walrus("cat", "t"), "before\n", "the wait has changed the files")
+            node.launch()
+            node.await_start()
+            node.walrus("cluster", "recover", "--yes")
+            node.walrus("produce", "t", input="after\n")
+            node.stop()
+            node.start()
+            self.assertEqual(node.walrus("cat", "t"), "before\nafter\n")
+            self.assertEqual(node.status()["cluster"], cluster_id)
+
+    def test_the_operator_confirms_a_copy_of_the_only_node(self):
+        self.move_only_node(0)
+
+    def test_the_operator_confirms_a_copy_of_the_only_node_with_shards(self):
+        self.move_only_node(2)
+
+
+class Released(unittest.TestCase):
+    def test_a_new_node_gives_a_wrong_node_of_0_2_4_no_majority(self):
+        with Cluster(*FLAGS, has_mounts=False, program=require_release("0.2.4")) as cluster:
+            join_wrong_node(self, cluster)
+
+
+class Leaders(unittest.TestCase):
+    def test_a_recovery_waits_for_a_slow_election(self):
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            dead, asked, patient = cluster.add(1, 2, 3)
+            asked.kill()
+            dead.walrus("produce", "t", input="entry\n")
+            for node in (dead, patient):
+                node.kill()
+            # Node 2 lacks an entry, so it cannot win. Node 3 stands only after its long timeout.
+            patient.launch("--election-timeout", "4s")
+            patient.await_start()
+            cluster.start_all([asked])
+            # The command may also refuse to decide yet.
+            plan = json.loads(asked.attempt("cluster", "recover", "--yes", "--json").stdout or "{}")
+            self.assertFalse(plan.get("given_up"))
+            dead.start()
+            await_sound(*cluster.nodes)
+
+    def test_a_boot_beside_a_leader_without_a_majority_changes_no_file(self):
+        """If a recovery has given both nodes up, nothing brings back what the boot takes out of the files."""
+        def is_killed_before_a_snapshot():
+            if not booting.is_running():
+                booting.start()
+            before = image.read_bytes()
+            booting.walrus("produce", "t", input="entry\n")
+            booting.kill()
+            return image.read_bytes() == before
+
+        with Cluster("--election-timeout", "30s", "--write-timeout", "60s", has_mounts=False) as cluster:
+            _, booting = cluster.add(1, 2)
+            image = booting.data / ".shard-1" / "image"
+            wait_until(is_killed_before_a_snapshot, "the node has an entry that its snapshot lacks")
+            entries = booting.walrus("cat", "t")
+            # The node can call the leader, but the leader cannot reach the node.
+            booting.launch("--raft-host", "127.0.0.2", "--raft-advertise-host", booting.host)
+            booting.await_start()
+            booting.kill()
+            left = booting.walrus("cat", "t", accepted=(0, 66))
+            self.assertEqual(left, entries)
+
+
+if __name__ == "__main__":
+    run_tests()
