@@ -262,6 +262,7 @@ static void test_a_node_stops_but_keeps_its_copy_if_it_is_expected_elsewhere(voi
     struct report proof = usual_report();
     (void)state;
     proof.is_leader = proof.is_settled = true;
+    proof.id = 2;
     (void)snprintf(roster.members[0].address, ADDRESS_MAX, "elsewhere");
     answer(0, proof, &roster);
     assert_true(replica_has_failed(&rig.replica) && !rig.has_left);
@@ -274,6 +275,7 @@ static void test_a_deposed_leader_does_not_stop_a_node_that_has_moved(void **sta
     struct report deposed = usual_report();
     struct report third = usual_report();
     (void)state;
+    deposed.id = 2;
     deposed.is_leader = deposed.is_settled = true;
     (void)snprintf(roster.members[0].address, ADDRESS_MAX, "old-address");
     rig.replica.state.vote = VOTE_IN_DOUBT;

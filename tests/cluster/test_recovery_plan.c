@@ -183,7 +183,7 @@ static void the_only_voter_wins_a_tie(void **state)
 {
     (void)state;
     add(1, 0, 1, 9);
-    add(2, 0, 1, 9);
+    add(2, 0, 1, 9)->in_doubt = true; /* otherwise it needs no recovery */
     copies[2][0].voter_count = 1;
     copies[2][0].voters[0] = 2;
     assert_int_equal(make(NULL), WALRUS_OK);

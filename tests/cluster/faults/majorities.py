@@ -16,11 +16,11 @@ from support.programs import WALRUS, run, run_tests
 WAITS = "may be an old copy"
 
 
-def settings_version(node):
-    """The field of a stopped node's image that falsify_image() changes."""
+def is_falsified(node):
+    """Whether a stopped node's image has the bit that falsify_image() sets."""
     image = (node.data / ".shard-1" / "image").read_bytes()[8:]
     start = 24 + int.from_bytes(image[16:24], "little") + 8
-    return int.from_bytes(image[start:start + 8], "little")
+    return int.from_bytes(image[start:start + 8], "little") >= 1 << 32
 
 
 def is_copy(node):
@@ -48,15 +48,14 @@ def join_wrong_node(test, cluster):
     await_sound(wrong, right)
     for node in cluster.nodes:
         node.stop()
-    version = settings_version(right)
     falsify_image(wrong)
-    test.assertNotEqual(settings_version(wrong), version)
+    test.assertTrue(is_falsified(wrong))
     cluster.start_all()
     cluster.program = WALRUS
     cluster.add(3)
     verify = right.attempt("cluster", "verify")  # compares the copies, and waits for their repair
     right.stop()
-    test.assertEqual(settings_version(right), version, "a wrong node and its copy have overwritten the right node")
+    test.assertFalse(is_falsified(right), "a wrong node and its copy have overwritten the right node")
     test.assertEqual(verify.returncode, 65)
 
 
@@ -121,7 +120,7 @@ class OldCopies(unittest.TestCase):
         with Cluster(*FLAGS, has_mounts=False) as cluster:
             node, = cluster.add(1)
             if shard_count:
-                sharded.convert(cluster, shard_count)
+                sharded.convert(cluster, shard_count, "--copies", 1)
             node.walrus("produce", "t", input="before\n")
             cluster_id = node.status()["cluster"]
             node.kill()

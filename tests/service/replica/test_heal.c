@@ -194,7 +194,7 @@ enum walrus_code saver_write(struct replica *own, const struct image *image, str
     RULE(!model.is_in_chunk, "no image from within a chunk is stored");
     RULE(contents.is_own_state || contents.keeps_nothing || model.is_unchecked,
          "a start from a peer's state knows that it must compare the entries that it has kept");
-    RULE(contents.is_own_state || model.stored_copied_index == image->index,
+    RULE(contents.is_own_state || model.stored_copied_index == (image->index > 0 ? image->index : 1),
          "a start from a peer's state knows that it is a copy");
     if (percent(20))
         return service_fail(error, WALRUS_E_IO, EIO, "the image cannot be stored");

@@ -66,6 +66,7 @@ static int set_up(void **state)
 {
     (void)rig_set_up(state);
     OK(saver_write(replica, replica->image, &error));
+    set_voters(1);
     healer = (struct healer){.replica = replica, .saver.replica = replica};
     cross_check_init(&healer.cross_check, replica);
     return 0;
