@@ -453,6 +453,10 @@ static void test_a_copy_is_confirmed_by_a_later_digest_that_the_others_share(voi
 {
     struct status status;
     (void)state;
+    rig.replica.identity.copied_index = 10;
+    compare_sums(19, 1, 1, 0); /* it has not caught up, so this digest may be long before the entries that differ */
+    assert_int_equal(rig.replica.identity.copied_index, 10);
+    rig.replica.state.vote = VOTE_TRUSTED;
     rig.replica.identity.copied_index = 20;
     compare_sums(20, 1, 1, 0);
     compare_sums(21, 1, 0, 0);

@@ -54,6 +54,9 @@ static bool is_unanimous_locked(struct replica *replica, struct digest digest)
 static void confirm_copy_locked(struct replica *replica, const struct digest own[DIGESTS_KEPT])
 {
     struct identity *identity = &replica->identity;
+    /* Until the node has caught up, it is still copying; see extend_copy() in votes.c. */
+    if (replica->state.vote != VOTE_TRUSTED)
+        return;
     for (unsigned i = 0; identity->copied_index != 0 && i < DIGESTS_KEPT && own[i].index > identity->copied_index;
          i++) {
         if (has_majority_locked(replica, own[i]) || is_unanimous_locked(replica, own[i]))

@@ -441,6 +441,19 @@ static void end_doubt(struct raft_node *node, enum replica_event event, const ch
     say(SAY_INFO, "this node %s, and can vote", why);
 }
 
+/*
+ * A copy has also taken the entries after its image from one peer, the leader. An earlier digest among them would
+ * confirm it without covering the rest.
+ */
+static void extend_copy(struct replica *replica)
+{
+    const uint64_t applied_index = replica->machine.applied_index;
+    pthread_mutex_lock(&replica->mutex);
+    if (replica->identity.copied_index != 0 && replica->identity.copied_index < applied_index)
+        replica->identity.copied_index = applied_index;
+    pthread_mutex_unlock(&replica->mutex);
+}
+
 void votes_work(struct raft_node *node, uint64_t now_ms)
 {
     struct replica *replica = node->replica;
@@ -456,6 +469,8 @@ void votes_work(struct raft_node *node, uint64_t now_ms)
     /* It has won only because all voters answered and none had a better log, so there is nothing to catch up with. */
     if (replica->state.vote == VOTE_CATCHING_UP && raft_state(&node->raft) == RAFT_LEADER)
         end_doubt(node, VOTE_WON, "has the best Raft log of all voters");
-    if (replica->state.vote != VOTE_TRUSTED && has_caught_up(node))
+    if (replica->state.vote != VOTE_TRUSTED && has_caught_up(node)) {
+        extend_copy(replica);
         end_doubt(node, VOTE_CAUGHT_UP, "has caught up");
+    }
 }
