@@ -98,6 +98,7 @@ BUGS = {
                                     "return true;"),
     "new-node-is-no-copy": ("replica/heal.c", "majorities", "copied_index = MAX(index, 1);",
                             "copied_index = replica->identity.joined ? index : 0;"),
+    "early-digest-confirms-copy": ("raft/votes.c", "situations", "        extend_copy(replica);\n", ""),
     "outvoted-log-is-not-kept": ("replica/heal.c", "majorities", "if (replaced_logs_add(", "if (false && replaced_logs_add("),
     "early-copy-leads-alone": ("raft/votes.c", "majorities", "RAFT_LEADER && majority_is_unknown(node->replica)",
                                "RAFT_LEADER && false"),

@@ -239,7 +239,9 @@ static void judge_catch_up(void)
     const bool has_begun = !seldom();
     replica->state.vote = VOTE_CATCHING_UP;
     const uint64_t loaded_index = around(SITUATION_INDEX - 1); /* of a peer's image that is not stored yet */
+    const bool is_copy = sim_percent(50);
     replica->machine.applied_index = loaded_index;
+    replica->identity.copied_index = is_copy;
     raft->state = seldom() ? RAFT_CANDIDATE : RAFT_FOLLOWER;
     raft->last_applied = around(SITUATION_INDEX - 1);
     raft->commit_index = raft->last_applied + sim_below(2);
@@ -250,6 +252,8 @@ static void judge_catch_up(void)
     const uint64_t index = raft->last_applied > loaded_index ? raft->last_applied : loaded_index;
     RULE(replica_in_doubt(replica) != (has_begun && raft->last_stored >= index && raft->commit_index >= index),
          "a doubt ends once the node has stored the log up to its own first command");
+    RULE(replica_in_doubt(replica) || replica->identity.copied_index == (is_copy ? loaded_index : 0),
+         "no digest from before a copy has caught up can confirm it");
     RULE(node.witness.stored.last_index == raft->last_stored && node.witness.stored.term == raft->current_term &&
              node.witness.stored.vote == raft->voted_for,
          "the witness has what libraft has stored");
