@@ -157,7 +157,8 @@ REPLACE(void, replica_leave, struct replica *replica)
 
 /* ---- a recovery ---- */
 
-static const struct surveyed_copy *find_running(const struct survey *survey, const struct group_plan *group, uint64_t id)
+static const struct surveyed_copy *find_running(const struct survey *survey, const struct group_plan *group,
+                                                uint64_t id)
 {
     const struct surveyed_node *node = survey_find_node(survey, id);
     const struct surveyed_copy *copy = node != NULL ? survey_find_copy(node, group->shard, group->group_id) : NULL;
@@ -200,7 +201,8 @@ REPLACE(enum walrus_code, recovery_plan_make, const struct survey *survey, const
     if (code != WALRUS_OK || plan->given_up_count == 0)
         return code;
     for (const struct group_plan *group = plan->groups; group < plan->groups + plan->group_count; group++)
-        is_needed |= group->need == GROUP_IS_LOST || (group->need == GROUP_NEEDS_RECOVERY && !has_majority(survey, group));
+        is_needed |=
+            group->need == GROUP_IS_LOST || (group->need == GROUP_NEEDS_RECOVERY && !has_majority(survey, group));
     SIM_CHECK(is_needed, "a recovery gives node %" PRIu64 " up, though each Raft group has a majority",
               plan->given_up[0]);
     return code;

@@ -339,8 +339,9 @@ static void explain_wait(struct replica *replica)
 {
     if (replica->id != DIRECTORY_SHARD && replica_has_siblings(replica))
         return; /* the layout usually decides within a moment */
-    replica_complain(replica, "this node takes no writes, because its directory may be an old copy from before other "
-                              "nodes joined; start those nodes, or run 'walrus cluster recover --yes' if there are none");
+    replica_complain(replica,
+                     "this node takes no writes, because its directory may be an old copy from before other "
+                     "nodes joined; start those nodes, or run 'walrus cluster recover --yes' if there are none");
 }
 
 /*
