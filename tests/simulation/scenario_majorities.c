@@ -263,9 +263,14 @@ static const struct drill {
     void (*run)(void);
     unsigned first_node_count;
     unsigned node_count;
-} drills[] = {{restore_early_copy, 1, 2},       {restore_early_copy, 1, 3},     {move_only_node, 1, 1},
-              {move_only_copies, 3, 3},         {outvote_one, 3, 3},            {join_through_wrong_node, 2, 3},
-              {recover_in_slow_election, 3, 3}, {boot_beside_lone_leader, 5, 5}};
+} drills[] = {{restore_early_copy, 1, 2},
+              {restore_early_copy, 1, 3},
+              {move_only_node, 1, 1},
+              {move_only_copies, 3, 3},
+              {outvote_one, 3, 3},
+              {join_through_wrong_node, 2, 3},
+              {recover_in_slow_election, 3, 3},
+              {boot_beside_lone_leader, 5, 5}};
 
 static const struct drill *chosen_drill(void)
 {

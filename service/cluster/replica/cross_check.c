@@ -31,7 +31,7 @@ struct pass {
 
 struct judges {
     struct roster present; /* the other voters that answer, know the call, and are no unconfirmed copy */
-    unsigned other_count; /* the voters apart from this node, which may be a standby */
+    unsigned other_count;  /* the voters apart from this node, which may be a standby */
 };
 
 enum verdict { VERDICT_AGREED, VERDICT_OUTVOTED, VERDICT_DISPUTED, VERDICT_OPEN };

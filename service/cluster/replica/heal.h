@@ -22,9 +22,9 @@ struct healer {
     struct replica *replica;
     struct saver saver;
     struct cross_check cross_check;
-    struct image *own;         /* the stored image, if its entries were found damaged at the start */
-    struct image *staged;      /* a replacement that was fetched within a chunk */
-    bool has_given_up_log;     /* the files hold nothing of the node's own, until the next load */
+    struct image *own;     /* the stored image, if its entries were found damaged at the start */
+    struct image *staged;  /* a replacement that was fetched within a chunk */
+    bool has_given_up_log; /* the files hold nothing of the node's own, until the next load */
     uint64_t applying_index;
     uint64_t stuck_since_ms;
     uint64_t fetch_at_ms;

@@ -145,8 +145,8 @@ struct replica {
     atomic_bool is_full;
     atomic_bool has_backed_leader;  /* in this run, a leader has reported that a majority answers it */
     atomic_bool is_confirmed_alone; /* the layout has shown that the shard has no other member; see majority.h */
-    atomic_bool repair_pending; /* the applier should look at `repair` */
-    atomic_bool awaits_founder; /* see discover.h */
+    atomic_bool repair_pending;     /* the applier should look at `repair` */
+    atomic_bool awaits_founder;     /* see discover.h */
     atomic_bool has_wrong_clock;
     _Atomic int64_t clock_offset_ns;
     _Atomic uint64_t stamp_ns; /* the newest, and the monotonic time at which it arrived */
