@@ -81,7 +81,6 @@ class Plain(Case):
             self.fill(cluster)
             cluster_id = long.status()["cluster"]
             self.assertIn("Nothing needs", long.walrus("cluster", "recover", "--yes"))
-            long.lead()  # for a dead leader, see the known bug "a recovery gives up a node although a majority runs"
             short.kill()
             self.assertEqual(recover(long, "--yes")["given_up"], [])
             lost[0].lead()
