@@ -88,6 +88,9 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
     enum walrus_code code = check_owner(replica, &stored, error);
     if (code != WALRUS_OK)
         return code;
+    /* These files are no old copy, so their roster is current. A doubt from an earlier start may have another cause. */
+    if (witness == WITNESS_LOST && !replica_in_doubt(replica) && witness_has_seal(&replica->files))
+        replica->is_confirmed_alone = true;
     uint64_t truncation = node_files_read_truncation(&replica->files);
     int status = truncation != 0 ? raft_files_finish_truncation(path, truncation) : 0;
     /* The first check changes no file. The second one repairs them, after fall_into_doubt() has stored a loss. */
