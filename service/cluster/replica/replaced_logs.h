@@ -3,7 +3,7 @@
  * outvoted it, or because it has lost its identity.
  *
  * The files move to the folder `.shard-N.replaced-K` of the data directory, where they are an ordinary log. K counts
- * from 1. The functions are for the applier's thread.
+ * from 1. Only the first and the newest folder stay. The functions are for the applier's thread.
  */
 #ifndef WALRUS_REPLICA_REPLACED_LOGS_H
 #define WALRUS_REPLICA_REPLACED_LOGS_H
