@@ -2,6 +2,7 @@
 """No node may destroy entries or expel another node unless a majority of independent voters confirms that."""
 import json
 import shutil
+import subprocess
 import unittest
 
 import sharded
@@ -9,11 +10,12 @@ from damage import await_sound, copy_directory
 from healing import falsify_image
 from released import require_release
 from sharded import FLAGS, insist
-from support.checks import wait_until
+from support.checks import expect, wait_until
 from support.nodes import Cluster
-from support.programs import WALRUS, run, run_tests
+from support.programs import WALRUS, noise, run, run_tests
 
 WAITS = "may be an old copy"
+ANCESTORS_KEPT = 8
 
 
 def is_falsified(node):
@@ -24,8 +26,25 @@ def is_falsified(node):
 
 
 def is_copy(node):
-    """Whether the stored identity has the mark of an unconfirmed copy, which is its last field."""
-    return any((node.data / ".shard-1" / "identity").read_bytes()[-8:])
+    """Whether the stored identity has the mark of an unconfirmed copy. It follows node_files_write_identity()."""
+    def number():
+        return int.from_bytes(identity.read(8), "little")
+
+    def skip(number_count, text_count=0):
+        identity.read(8 * number_count)
+        for _ in range(text_count):
+            identity.read(number())
+
+    with (node.data / ".shard-1" / "identity").open("rb") as identity:
+        skip(7, 1)
+        skip(4)
+        for _ in range(number()):  # the members
+            skip(2, 2)
+        skip(4)
+        skip(number() + ANCESTORS_KEPT + 3)  # from the survivors on
+        mark = identity.read(8)
+    expect(len(mark) == 8, "the identity has another layout")
+    return any(mark)
 
 
 def await_confirmed(*nodes):
@@ -34,6 +53,14 @@ def await_confirmed(*nodes):
 
 def replaced_logs(node):
     return sorted(node.data.glob(".shard-1.replaced-*"))
+
+
+def forget_identity(node):
+    """The node then sets its log aside, and copies everything again."""
+    node.stop()
+    for name in ("identity", "identity.copy"):
+        (node.data / ".shard-1" / name).unlink()
+    node.start()
 
 
 def restore(node, copy):
@@ -57,6 +84,7 @@ def join_wrong_node(test, cluster):
     right.stop()
     test.assertFalse(is_falsified(right), "a wrong node and its copy have overwritten the right node")
     test.assertEqual(verify.returncode, 65)
+    test.assertTrue(is_copy(cluster.nodes[2]))
 
 
 class Data(unittest.TestCase):
@@ -79,14 +107,44 @@ class Data(unittest.TestCase):
 
             one.walrus("produce", "t", input="later\n")
             await_sound(*cluster.nodes)
-            three.stop()
-            for name in ("identity", "identity.copy"):
-                (three.data / ".shard-1" / name).unlink()
-            three.start()
+            forget_identity(three)
             await_sound(*cluster.nodes)
             self.assertEqual(three.walrus("cat", "t"), "entry\nlater\n")
             self.assertEqual([run(WALRUS, "-D", log, "cat", "t") for log in replaced_logs(three)],
                              ["entry\n", "entry\nlater\n"])
+
+            one.walrus("produce", "t", input="last\n")
+            await_sound(*cluster.nodes)
+            forget_identity(three)
+            await_sound(*cluster.nodes)
+            self.assertEqual([run(WALRUS, "-D", log, "cat", "t") for log in replaced_logs(three)],
+                             ["entry\n", "entry\nlater\nlast\n"], "only the first and the newest log stay")
+            one.walrus("cluster", "verify")
+            three.walrus("backup", "--verify", cluster.root / "backup")
+            three.stop()
+            self.assertRegex(three.walrus("check"), "^clean")
+
+    def test_replaced_logs_give_way_to_the_new_copy(self):
+        with Cluster(*FLAGS, "--raft-log-bytes", "128K", has_mounts=False) as cluster:
+            one, _, small = cluster.prepare_peers(1, 2, 3)
+            if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=96m", "none", small.disk], check=False).returncode:
+                self.skipTest("cannot mount a tmpfs")
+            cluster.callback(subprocess.run, ["umount", "-l", small.disk])
+            cluster.found()
+            one.walrus("topic", "create", "t", "--retention", "all")
+            entries = b"".join(noise(400_000) for _ in range(100)).replace(b"\r", b" ").decode("latin-1")
+            one.attempt("produce", "t", input=entries, encoding="latin-1").check_returncode()
+            await_sound(*cluster.nodes)
+            one.walrus("cluster", "verify")  # every node stores an image
+            # An earlier log takes most of the rest. The operator has deleted those with lower numbers.
+            earlier = small.data / ".shard-1.replaced-7"
+            earlier.mkdir()
+            (earlier / "catalog").write_bytes(bytes(shutil.disk_usage(small.disk).free - (14 << 20)))
+            forget_identity(small)
+            await_sound(*cluster.nodes)
+            self.assertTrue(small.attempt("cat", "t", encoding="latin-1").stdout == entries, "the new copy differs")
+            self.assertIn("deleting .shard-1.replaced-8", small.messages_of_this_run())
+            self.assertEqual(replaced_logs(small), [earlier], "the node deletes no more than it must")
 
 
 class OldCopies(unittest.TestCase):
@@ -135,6 +193,8 @@ class OldCopies(unittest.TestCase):
                 self.assertEqual(node.walrus("cat", "t"), "before\n", "the wait has changed the files")
             node.launch()
             node.await_start()
+            advice = "walrus cluster recover" + ("" if shard_count else " --yes")
+            wait_until(lambda: advice in node.attempt("cluster", "status").stdout, "the status names the command")
             node.walrus("cluster", "recover", "--yes")
             node.walrus("produce", "t", input="after\n")
             node.stop()
@@ -148,8 +208,58 @@ class OldCopies(unittest.TestCase):
     def test_the_operator_confirms_a_copy_of_the_only_node_with_shards(self):
         self.move_only_node(2)
 
+    def test_a_damaged_witness_makes_the_only_node_no_copy(self):
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            node, = cluster.add(1)
+            node.walrus("produce", "t", input="before\n")
+            node.kill()
+            witness = node.data / ".shard-1" / "witness"
+            if witness.stat().st_blocks * 512 < 128 << 10:
+                self.skipTest("the file system reserves no space beyond a file's end")
+            with witness.open("r+b") as file:
+                file.write(b"damaged!")
+            copy_directory(node.data, node.disk / "copy")
+            node.start()
+            node.walrus("produce", "t", input="after\n")
+            self.assertEqual(node.walrus("cat", "t"), "before\nafter\n")
+            node.kill()
+            restore(node, node.disk / "copy")
+            node.launch()
+            wait_until(lambda: WAITS in node.messages_of_this_run(), "the copy of such a directory waits")
+
 
 class Released(unittest.TestCase):
+    def test_a_run_of_0_2_4_ends_an_interrupted_repair_of_the_raft_files(self):
+        """Otherwise the next upgrade would drop the entries of that run."""
+        released = require_release("0.2.4")
+        with Cluster(*FLAGS, has_mounts=False, program=released) as cluster:
+            node, = cluster.add(1)
+            node.stop()
+            node.program = WALRUS
+            (node.data / ".shard-1" / "raft" / "tmp-cut-2").touch()
+            self.assertIn("a repair of the Raft log was interrupted", node.refusal())
+            for program in (released, WALRUS):
+                node.program = program
+                node.start()
+                node.walrus("produce", "t", input="entry\n")
+                node.kill()
+            self.assertEqual(node.walrus("cat", "t"), "entry\n" * 2)
+
+    def test_the_operator_confirms_a_copy_of_a_released_only_node(self):
+        for version in ("0.2.2", "0.2.4"):
+            with self.subTest(version), Cluster(has_mounts=False, program=require_release(version)) as cluster:
+                node, = cluster.add(1)
+                node.walrus("produce", "t", input="before\n")
+                node.stop()
+                copy_directory(node.data, node.disk / "copy")
+                restore(node, node.disk / "copy")
+                node.program = WALRUS
+                node.launch()
+                node.await_start()
+                node.walrus("cluster", "recover", "--yes")
+                node.walrus("produce", "t", input="after\n")
+                self.assertEqual(node.walrus("cat", "t"), "before\nafter\n")
+
     def test_a_new_node_gives_a_wrong_node_of_0_2_4_no_majority(self):
         with Cluster(*FLAGS, has_mounts=False, program=require_release("0.2.4")) as cluster:
             join_wrong_node(self, cluster)
