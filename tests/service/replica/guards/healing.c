@@ -66,6 +66,7 @@ static int set_up(void **state)
 {
     (void)rig_set_up(state);
     OK(saver_write(replica, replica->image, &error));
+    set_voters(1);
     healer = (struct healer){.replica = replica, .saver.replica = replica};
     cross_check_init(&healer.cross_check, replica);
     return 0;
@@ -117,7 +118,12 @@ static void a_copy_that_may_be_the_last_one_is_not_rolled_back(void **state)
     REAL(heal_work)(&healer);
     assert_true(replica->keeps_files && replica->repair_pending);
 
-    report_of(3)->answers = true;
+    set_voters(5);
+    report_of(2)->answers = report_of(4)->answers = report_of(5)->answers = false;
+    REAL(heal_work)(&healer); /* two of five could not commit the newest entries again */
+    assert_true(replica->keeps_files && replica->repair_pending);
+
+    report_of(4)->answers = true;
     replica->may_roll_back = stop_while_waiting;
     REAL(heal_work)(&healer);
     assert_true(replica_is_stopping(replica) && replica->keeps_files && replica->repair_pending);
