@@ -1,5 +1,7 @@
 fs_sources = files(
   'mount_watch.c',
+  'node_options.c',
+  'option_record.c',
   'reclaim.c',
   'reload.c',
   'stale_nodes.c',

@@ -6,6 +6,7 @@
 
 #include <walrus/walrus_undo.h>
 
+#include "fs/node_options.h"
 #include "fs/process/command_line.h"
 #include "fs/process/own_paths.h"
 #include "service/base/say.h"
@@ -45,21 +46,27 @@ static void take(struct fs_options *options, const struct fs_options *fresh, str
     }
 }
 
-/* What topics without settings of their own go by. Who names no retention leaves it as it is. */
-static void take_for_log(struct service *log, struct walrus_options *options, const struct walrus_options *fresh,
-                         struct changes *changes)
+static void take_sync(struct service *log, struct walrus_options *options, const struct walrus_options *fresh,
+                      struct changes *changes)
 {
     struct walrus_error error;
     bool synced = options->sync.mode != fresh->sync.mode || options->sync.interval_ms != fresh->sync.interval_ms;
-    bool retains =
-        fresh->retention.mode != WALRUS_RETAIN_INHERIT &&
-        (options->retention.mode != fresh->retention.mode || options->retention.limit != fresh->retention.limit);
     if (synced && service_log_configure(log, &fresh->sync, NULL, &error) == WALRUS_OK) {
         options->sync = fresh->sync;
         add(changes->taken, "sync");
     } else if (synced) {
         report("cannot change sync: %s", error.message);
     }
+}
+
+/* Options that name no retention leave it as it is. */
+static void take_retention(struct service *log, struct walrus_options *options, const struct walrus_options *fresh,
+                           struct changes *changes)
+{
+    struct walrus_error error;
+    bool retains =
+        fresh->retention.mode != WALRUS_RETAIN_INHERIT &&
+        (options->retention.mode != fresh->retention.mode || options->retention.limit != fresh->retention.limit);
     struct retention_change freed = {0};
     if (retains) {
         retention_change_of_log(&freed, log, &fresh->retention);
@@ -90,17 +97,16 @@ static bool apply_compression(struct service *service, const struct compression_
     return changed;
 }
 
-void reload_start_compression(struct service *service, const struct fs_options *options, bool is_new_log)
+void reload_start_compression(struct service *service, const struct fs_options *options)
 {
     struct compression_options compression = options->compression;
-    if (!is_new_log && !stores_settings(service, options)) {
+    if (!stores_settings(service, options)) {
         compression.setting = WALRUS_COMPRESSION_UNSET;
     }
     (void)apply_compression(service, &compression);
 }
 
-/* A log that was created with compress=off stores nothing, so the default for a new log must not apply again. */
-bool reload_compression(struct service *service, const struct fs_options *options)
+static bool reload_compression(struct service *service, const struct fs_options *options)
 {
     return options->compression.setting != WALRUS_COMPRESSION_UNSET && stores_settings(service, options) &&
            apply_compression(service, &options->compression);
@@ -128,6 +134,57 @@ bool reload_undo(struct service *service, const struct fs_options *options)
         return false;
     }
     return true;
+}
+
+static void take_for_cluster(struct node_options *node, struct changes *changes)
+{
+    struct walrus_error error;
+    unsigned changed = 0;
+    if (!node_options_apply(node, &changed, &error)) {
+        report("cannot finish changing the cluster's settings: %s; reload again", error.message);
+    }
+    if ((changed & 1U << LOG_OPTION_RETENTION) != 0) {
+        add(changes->taken, "retention");
+    }
+    if ((changed & (1U << LOG_OPTION_UNDO | 1U << LOG_OPTION_UNDO_BYTES)) != 0) {
+        add(changes->taken, "undo");
+    }
+    if ((changed & 1U << LOG_OPTION_COMPRESS) != 0) {
+        add(changes->taken, "compress");
+    }
+}
+
+static void take_stored(struct service *log, struct node_options *node, struct fs_options *options,
+                        const struct fs_options *fresh, struct changes *changes)
+{
+    options->undo_ms = fresh->undo_ms;
+    options->undo_bytes = fresh->undo_bytes;
+    options->compression.setting = fresh->compression.setting;
+    if (node != NULL) {
+        options->log.retention = fresh->log.retention;
+        node_options_set(node, fresh);
+        take_for_cluster(node, changes);
+        return;
+    }
+    if (!options->is_remote) {
+        take_retention(log, &options->log, &fresh->log, changes);
+    }
+    if (reload_undo(log, fresh)) {
+        add(changes->taken, "undo");
+    }
+    if (reload_compression(log, options)) {
+        add(changes->taken, "compress");
+    }
+}
+
+void reload_after_remount(struct service *log, struct node_options *node, const struct fs_options *options)
+{
+    if (node != NULL) {
+        take_for_cluster(node, &(struct changes){0});
+        return;
+    }
+    (void)reload_undo(log, options);
+    (void)reload_compression(log, options);
 }
 
 static void compare(const struct fs_options *options, const struct fs_options *fresh, struct changes *changes)
@@ -208,7 +265,8 @@ static void report_changes(const struct fs_options *fresh, const struct changes 
                 changes->waiting[0] != '\0' ? changes->waiting : "nothing");
 }
 
-void reload_options(struct service *log, struct fs_options *options, char *errors, size_t errors_size)
+void reload_options(struct service *log, struct node_options *node, struct fs_options *options, char *errors,
+                    size_t errors_size)
 {
     report_copy_to(errors, errors_size);
     struct fs_options fresh = {0};
@@ -220,17 +278,9 @@ void reload_options(struct service *log, struct fs_options *options, char *error
         report("the configuration file has an error, so nothing was changed");
     } else {
         if (!options->is_remote) {
-            take_for_log(log, &options->log, &fresh.log, &changes);
+            take_sync(log, &options->log, &fresh.log, &changes);
         }
-        if (reload_undo(log, &fresh)) {
-            add(changes.taken, "undo");
-        }
-        options->undo_ms = fresh.undo_ms;
-        options->undo_bytes = fresh.undo_bytes;
-        options->compression.setting = fresh.compression.setting;
-        if (reload_compression(log, options)) {
-            add(changes.taken, "compress");
-        }
+        take_stored(log, node, options, &fresh, &changes);
         take(options, &fresh, &changes);
         compare(options, &fresh, &changes);
         report_changes(&fresh, &changes);

@@ -8,22 +8,25 @@
 #include <stddef.h>
 
 struct fs_options;
+struct node_options;
 struct service;
 
 /*
  * Puts into force what may change at run time (sync and retention of the log, undo, compress, nonblock, showctl,
  * batch_*), and reports what it took and what takes a new mount. A file with an error changes nothing. What fails is
- * reported, and put into `errors`, which is empty if nothing does. One thread at a time.
+ * reported, and put into `errors`, which is empty if nothing does. One thread at a time. `node` is NULL unless the daemon
+ * is a cluster node.
  */
-void reload_options(struct service *log, struct fs_options *options, char *errors, size_t errors_size);
+void reload_options(struct service *log, struct node_options *node, struct fs_options *options, char *errors,
+                    size_t errors_size);
 
 /* Stores the undo options in the log. One that is not given keeps its stored value or default. True if that changed anything. */
 bool reload_undo(struct service *service, const struct fs_options *options);
 
-/* The same for the option compress. */
-bool reload_compression(struct service *service, const struct fs_options *options);
+/* Stores the options that a read-only mount has left out, if it is writable now. */
+void reload_after_remount(struct service *log, struct node_options *node, const struct fs_options *options);
 
-/* Applies compress and compress_delay to a local log that was just opened. A new log is compressed by default. */
-void reload_start_compression(struct service *service, const struct fs_options *options, bool is_new_log);
+/* Applies compress and compress_delay to a local log that was just opened. */
+void reload_start_compression(struct service *service, const struct fs_options *options);
 
 #endif

@@ -1,4 +1,4 @@
-/* api_broker.c - committed offsets, reserved groups and brokers. api_append.c has walrus_append_once(). */
+/* api_broker.c - committed offsets, reserved groups, brokers and revocations. api_append.c has walrus_append_once(). */
 #include <walrus/walrus_broker.h>
 
 #include <string.h>
@@ -8,6 +8,7 @@
 #include "io/cache_id.h"
 #include "store/consume/leases.h"
 #include "store/consume/offsets.h"
+#include "store/log/revocations.h"
 #include "store/state/log_state.h"
 #include "store/write/announce.h"
 #include "store/write/producers.h"
@@ -149,6 +150,22 @@ enum walrus_code walrus_members_load(struct walrus_log *log, void *bytes, size_t
     if (!bytes || !size)
         return error_set(error, WALRUS_E_INVALID, 0, "'bytes' and 'size' must not be NULL");
     return leases_load_members(log, bytes, room, size, error);
+}
+
+enum walrus_code walrus_revocation_add(struct walrus_log *log, const char *name, struct walrus_error *error)
+{
+    if (!name || name[0] == '\0' || strlen(name) > WALRUS_REVOKED_NAME_MAX)
+        return error_set(error, WALRUS_E_INVALID, 0, "a revoked name must have 1 to %u bytes", WALRUS_REVOKED_NAME_MAX);
+    enum walrus_code code = log_check_writable(log, error);
+    return code == WALRUS_OK ? revocations_add(log, name, error) : code;
+}
+
+enum walrus_code walrus_revocation_list(struct walrus_log *log, int (*visit)(const char *name, void *context),
+                                        void *context, struct walrus_error *error)
+{
+    if (!visit)
+        return error_set(error, WALRUS_E_INVALID, 0, "'visit' must not be NULL");
+    return revocations_list(log, visit, context, error);
 }
 
 enum walrus_code walrus_broker_digest(struct walrus_log *log, uint64_t *digest, struct walrus_error *error)

@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "store/log/log.h"
 #include "store/pack/packer.h"
 #include "store/state/log_state.h"
 #include "store/topic/log_settings.h"
@@ -17,6 +18,11 @@ enum walrus_code walrus_compression_set(struct walrus_log *log, bool is_on, stru
         return WALRUS_OK;
     enum walrus_code code = log_check_writable(log, error);
     return code == WALRUS_OK ? log_configure_compression(log, setting, error) : code;
+}
+
+bool walrus_compress_new_logs(bool is_on)
+{
+    return log_compress_new(is_on);
 }
 
 void walrus_compression_set_delay(struct walrus_log *log, uint64_t delay_ms)

@@ -22,6 +22,7 @@ enum note_kind {
     NOTE_FENCE,        /* the highest epoch of a coordinator */
     NOTE_BROKER,       /* node: the time, the lease, its epoch as the coordinator or 0; the address */
     NOTE_MEMBERS,      /* index of a piece: the size and the checksum of the whole; the piece */
+    NOTE_REVOCATION,   /* the name's checksum, its rank among the names with that checksum: 0; the name */
 };
 
 struct note_key {

@@ -70,8 +70,7 @@ static void on_read_only(void *context, bool read_only)
     struct server *server = context;
     read_only = read_only || server->log_read_only;
     if (atomic_exchange(&server->options->read_only, read_only) != read_only) {
-        (void)reload_undo(server->service, server->options);
-        (void)reload_compression(server->service, server->options);
+        reload_after_remount(server->service, server->node_options, server->options);
         service_pause_retention(server->service, read_only);
     }
     atomic_store(&server->control.read_only, read_only);

@@ -10,23 +10,25 @@
 #include <unistd.h>
 
 #include "fs/daemon/kafka.h"
+#include "fs/node_options.h"
 #include "fs/process/workers.h"
 #include "fs/reclaim.h"
-#include "fs/reload.h"
 #include "fs/daemon/serve_settings.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/cluster/machine/segments.h"
 #include "service/cluster/node/cluster_node.h"
 #include "service/cluster/node/shard_metrics.h"
-#include "service/core/retention_change.h"
 #include "service/net/listener.h"
+
+#define CONFIGURE_RETRY_MS 250U
 
 /* A daemon serves one log, so it has one of these. */
 static struct network {
     struct serve_settings settings;
     struct link_key *key;
     struct cluster_node *node; /* NULL without a cluster */
+    struct node_options options;
     struct text_server *text;
     pthread_t configurer;
     bool has_configurer;
@@ -183,36 +185,32 @@ static enum walrus_code open_service(struct server *server, struct service **ser
     cluster->is_cancelled = is_cancelled;
     cluster->waits = on_waiting;
     cluster->context = server;
+    cluster->note_new_node = option_record_begin;
     reclaim_tune_malloc_for_cluster();
     const struct gateway_config gateway = gateway_limits(server);
-    return cluster_node_open(cluster, &gateway, service, &network.node, error);
-}
-
-static enum walrus_code set_retention(struct service *service, const struct walrus_retention *retention)
-{
-    struct retention_change freed = {0};
-    retention_change_of_log(&freed, service, retention);
-    enum walrus_code code = service_log_configure(service, NULL, retention, NULL);
-    if (code == WALRUS_OK || code == WALRUS_E_TIMED_OUT) /* the change may have been made all the same */
-        retention_change_report(&freed, NULL);
-    return code;
+    enum walrus_code code = cluster_node_open(cluster, &gateway, service, &network.node, error);
+    if (code != WALRUS_OK)
+        return code;
+    node_options_init(&network.options, *service, server->options);
+    server->node_options = &network.options;
+    return WALRUS_OK;
 }
 
 /* The replicated log stores retention, undo and compression, so these options take effect once there is a majority. */
 static void *configure_log(void *argument)
 {
-    struct server *server = argument;
-    const struct walrus_retention *retention = &network.settings.cluster.log.retention;
     struct replica_view view;
+    struct walrus_error error;
+    unsigned changed = 0;
+    uint64_t due_ms = 0;
+    (void)argument;
     for (; !network.stopping; sleep_ms(20)) {
         cluster_node_view(network.node, &view);
-        if (view.leader == 0 || view.stale)
+        if (view.leader == 0 || view.stale || monotonic_ms() < due_ms)
             continue;
-        if (retention->mode != WALRUS_RETAIN_INHERIT && set_retention(server->service, retention) == WALRUS_E_TIMED_OUT)
-            continue;
-        (void)reload_undo(server->service, server->options);
-        (void)reload_compression(server->service, server->options);
-        break;
+        if (node_options_apply(&network.options, &changed, &error))
+            break;
+        due_ms = monotonic_ms() + CONFIGURE_RETRY_MS;
     }
     return NULL;
 }
@@ -299,7 +297,7 @@ static int start(struct server *server)
         return status;
     }
     network.has_configurer =
-        network.node != NULL && pthread_create(&network.configurer, NULL, configure_log, server) == 0;
+        network.node != NULL && pthread_create(&network.configurer, NULL, configure_log, NULL) == 0;
     address_of(text->fd, false, address);
     say(SAY_INFO, "listening for clients on %s%s", address,
         text->key != NULL && !text->admits_plain ? " with TLS" : "");

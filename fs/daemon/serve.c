@@ -78,7 +78,7 @@ static void on_hangup(void *context)
     char errors[ERROR_TEXT_BYTES];
     notify_reloading();
     log_file_reopen();
-    reload_options(daemon->server.service, daemon->server.options, errors, sizeof errors);
+    reload_options(daemon->server.service, daemon->server.node_options, daemon->server.options, errors, sizeof errors);
     server_note_format(&daemon->server);
     if (errors[0] != '\0') {
         note_error(daemon, EINVAL, errors);
@@ -285,7 +285,9 @@ static enum walrus_code open_service(struct daemon *daemon, struct walrus_error 
     }
     daemon->is_local = code == WALRUS_OK && server->service == NULL;
     if (daemon->is_local) {
+        const bool before = walrus_compress_new_logs(server->options->compression.setting != WALRUS_COMPRESSION_OFF);
         code = service_open_local(&server->options->log, &server->service, error);
+        (void)walrus_compress_new_logs(before);
         if (code == WALRUS_OK) {
             reload_undo(server->service, server->options);
         }
@@ -339,7 +341,7 @@ static int open_log(struct daemon *daemon)
 /* The user of a new log needs no warning that older versions refuse it. */
 static void start_compression(struct server *server, bool had_log)
 {
-    reload_start_compression(server->service, server->options, !had_log);
+    reload_start_compression(server->service, server->options);
     if (had_log) {
         server_note_format(server);
     } else {

@@ -18,6 +18,7 @@
 #include "service/control/control_server.h"
 #include "service/core/service.h"
 
+struct node_options;
 struct transport;
 
 struct server {
@@ -25,8 +26,9 @@ struct server {
     struct sandbox sandbox;
     /* valid while the log is open */
     struct service *service;
-    bool log_read_only; /* it could not be opened for writing */
-    int directory_fd;   /* of the log: the data directory, or the key's directory in it; -1 if it is remote */
+    struct node_options *node_options; /* NULL unless this is a cluster node */
+    bool log_read_only;                /* it could not be opened for writing */
+    int directory_fd; /* of the log: the data directory, or the key's directory in it; -1 if it is remote */
     uint64_t started_ns;
     _Atomic uint32_t watched_features; /* of the log at its open or at the last note; 0: nothing is left to announce */
     struct control_server control;

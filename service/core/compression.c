@@ -63,16 +63,6 @@ enum walrus_code service_compression_set(struct service *service, bool is_on, st
     return service_submit(service, &(struct mutation){.kind = MUTATION_COMPRESSION_SET, .flags = is_on}, error);
 }
 
-/* A cluster decides about its new log when it is founded. */
-static bool has_new_log(struct service *service)
-{
-    struct walrus_compression_info info;
-    if (!service->backend->applies_inline)
-        return false;
-    walrus_compression_info(service->log, &info);
-    return info.is_new_log && info.setting == WALRUS_COMPRESSION_UNSET;
-}
-
 enum walrus_code service_compression_apply(struct service *service, const struct compression_options *options,
                                            bool *changed, struct walrus_error *error)
 {
@@ -81,7 +71,7 @@ enum walrus_code service_compression_apply(struct service *service, const struct
         *changed = false;
     if (service->backend->applies_inline)
         compression_use_delay(service->log, options);
-    if (options->setting == WALRUS_COMPRESSION_UNSET && !has_new_log(service))
+    if (options->setting == WALRUS_COMPRESSION_UNSET)
         return WALRUS_OK;
     bool is_wanted = options->setting != WALRUS_COMPRESSION_OFF;
     enum walrus_code code = service_space_info(service, &space, error);

@@ -32,10 +32,7 @@ void compression_use_delay(struct walrus_log *log, const struct compression_opti
 /* WALRUS_E_VERSION before cluster level 4, or with a daemon before 0.2.4. */
 enum walrus_code service_compression_set(struct service *service, bool is_on, struct walrus_error *error);
 
-/*
- * Puts the options into force. Without a setting in them, a log that this process has just created becomes compressed,
- * and any other log stays as it is. `changed` may be NULL.
- */
+/* Puts the options into force. Without a setting in them, the log keeps its own. `changed` may be NULL. */
 enum walrus_code service_compression_apply(struct service *service, const struct compression_options *options,
                                            bool *changed, struct walrus_error *error);
 

@@ -225,6 +225,7 @@ def new_node(pair, _):
 def take_backup(side):
     shutil.rmtree(side.root / "backup", ignore_errors=True)
     side.front.walrus("backup", side.root / "backup")
+    side.revocations_in_backup = side.revocations
 
 
 def restore_backup(side):
@@ -252,8 +253,6 @@ def copy(pair, _):
     for remote in side.remotes.values() if side.node_count else ():
         remote.kill()
     restore_backup(side)
-    if not side.shards:
-        side.revoke()  # this exception goes with the known bug "a revoked credential works after a restore"
     if side.node_count:
         side.mount_remotes()
         side.inform_users()
@@ -285,7 +284,8 @@ def go_back(pair, _):
         file.is_lost = True
     for side in pair.sides:
         restore_backup(side)
-        side.revoke()  # the last revocation can be newer than the backup
+        if side.revocations != side.revocations_in_backup:
+            side.revoke()
     pair.unstored = deepcopy(pair.backup.unstored)
     reopening.check(pair, pair.backup.jobs, "backup")
 

@@ -22,7 +22,7 @@ class Side(Cluster):
         self.node_count, self.shards, self.is_remote = node_count, shards, is_remote
         self.is_reference = (node_count, shards, is_remote) == REFERENCE
         self.users, self.remotes = {}, {}
-        self.revocations = 0
+        self.revocations = self.revocations_in_backup = 0
         self.is_spent = False  # an event has made it another set-up
 
     def start(self):

@@ -18,6 +18,7 @@ VARIABLES |= {"sigbus": "the handler of a signal is the process's (io_sigbus.c);
 VARIABLES |= {name: "the locks that a predecessor passed to this process (walrus_locks_import)" for name in ("imported", "imported_count")}
 VARIABLES |= {"stamp_in_use": "a thread's own: walrus_stamp_use()"}
 VARIABLES |= {"announcer_in_use": "a thread's own: walrus_announcer_use()"}
+VARIABLES |= {"compresses_new_logs": "a thread's own: walrus_compress_new_logs()"}
 
 
 def without_comments(text):

@@ -248,8 +248,11 @@ static enum walrus_code open_here_or_served(const struct walrus_options *options
     struct service *opened;
     enum walrus_code code = compression_read_environment(&compression, error);
 
-    if (code == WALRUS_OK)
-        code = service_open(options, &opened, error);
+    if (code != WALRUS_OK)
+        return code;
+    const bool before = walrus_compress_new_logs(compression.setting != WALRUS_COMPRESSION_OFF);
+    code = service_open(options, &opened, error);
+    (void)walrus_compress_new_logs(before);
     if (code != WALRUS_OK)
         return code;
     if (!options->create)

@@ -216,6 +216,20 @@ enum walrus_code walrus_members_store(struct walrus_log *log, uint64_t epoch, st
 enum walrus_code walrus_members_load(struct walrus_log *log, void *bytes, size_t room, size_t *size,
                                      struct walrus_error *error);
 
+/* The length of a revoked name, in bytes. */
+#define WALRUS_REVOKED_NAME_MAX 255U
+
+/*
+ * Stores the name of a revoked credential for good; durable on return. The library only keeps the names, so that
+ * backups have them. A name has 1 to WALRUS_REVOKED_NAME_MAX bytes, and is stored once. After a failed write the log
+ * lists the name, but a crash may lose it.
+ */
+enum walrus_code walrus_revocation_add(struct walrus_log *log, const char *name, struct walrus_error *error);
+
+/* Calls visit for each of those names, in no order. visit may call the library, and a non-zero return ends the walk. */
+enum walrus_code walrus_revocation_list(struct walrus_log *log, int (*visit)(const char *name, void *context),
+                                        void *context, struct walrus_error *error);
+
 /* A checksum of all state of this header, which is equal on replicas that have made the same changes. 0 without any. */
 enum walrus_code walrus_broker_digest(struct walrus_log *log, uint64_t *digest, struct walrus_error *error);
 

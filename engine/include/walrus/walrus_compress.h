@@ -30,6 +30,13 @@ enum walrus_compression {
 enum walrus_code walrus_compression_set(struct walrus_log *log, bool is_on, struct walrus_error *error);
 
 /*
+ * Says whether the logs that the calling thread creates from now on are compressed, and returns the previous choice,
+ * which is false at first. Such a log has the setting from its first moment, so no crash leaves it without. Existing
+ * logs stay as they are.
+ */
+bool walrus_compress_new_logs(bool is_on);
+
+/*
  * Sets how long a finished block stays plain, so that readers who keep up never meet a pack. A topic's last block is
  * packed once the topic has been idle six times as long. A block with little in it may wait longer, so that a trickle
  * of entries is not cut into tiny packs. With 0, every block is packed as soon as no append is under way, however

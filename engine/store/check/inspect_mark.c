@@ -396,8 +396,8 @@ static enum walrus_code inspect_notes(struct inspection *inspection, struct walr
                                .verdict = inspection->mark_clean ? WALRUS_VERDICT_DAMAGED : WALRUS_VERDICT_TORN,
                                .file = NOTES_NAME,
                                .segment = WALRUS_NOWHERE};
-    inspection_note(&item, "invalid places: %" PRIu64 "; the next open removes them, and may forget producers and the "
-                           "texts of commits", invalid);
+    inspection_note(&item, "invalid places: %" PRIu64 "; the next open removes them, and may forget producers, "
+                           "revocations and the texts of commits", invalid);
     inspection_show(inspection, &item);
     return WALRUS_OK;
 }

@@ -68,12 +68,22 @@ static int install_new_file(struct io *io, struct io_file *file)
     return rc == 0 ? io->ops->sync_directory(io) : rc;
 }
 
-enum walrus_code catalog_create(struct io *io, uint64_t log_id, struct walrus_error *error)
+static int write_first_record(struct io_file *file, uint64_t log_id, struct catalog_record *record)
+{
+    uint8_t bytes[CATALOG_RECORD_MAX];
+    record->number = 1;
+    return io_full_write_bytes(file, bytes, catalog_record_encode(record, log_id, bytes), FILE_HEADER_BYTES);
+}
+
+enum walrus_code catalog_create(struct io *io, uint64_t log_id, uint32_t features, struct catalog_record *first,
+                                struct walrus_error *error)
 {
     struct io_file *file = NULL;
-    int rc = create_new_file(io, log_id, clock_realtime_ns(), FORMAT_INCOMPATIBLE, &file);
+    int rc = create_new_file(io, log_id, clock_realtime_ns(), FORMAT_INCOMPATIBLE | features, &file);
     if (rc == 0) {
-        rc = install_new_file(io, file);
+        rc = first ? write_first_record(file, log_id, first) : 0;
+        if (rc == 0)
+            rc = install_new_file(io, file);
         file->ops->close(file);
     }
     return rc < 0 ? error_system(error, rc, "create %s", CATALOG_NAME) : WALRUS_OK;

@@ -73,8 +73,9 @@ static inline bool catalog_record_changes(const struct catalog_record *record)
            record->type == CATALOG_TOPIC_RESTORED;
 }
 
-/* Makes the catalogue of a new log under its final name, durably. */
-enum walrus_code catalog_create(struct io *io, uint64_t log_id, struct walrus_error *error);
+/* Makes the catalogue of a new log under its final name, durably, with further `features` and a record or NULL. */
+enum walrus_code catalog_create(struct io *io, uint64_t log_id, uint32_t features, struct catalog_record *first,
+                                struct walrus_error *error);
 
 /* Opens it and hands every valid record to visit, in their order. said: the clean mark's word, or NULL. */
 enum walrus_code

@@ -26,6 +26,7 @@
 #include "store/log/recovery.h"
 #include "store/read/plain_entries.h"
 #include "store/pack/packer.h"
+#include "store/topic/log_settings.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
 #include "store/write/producers.h"
@@ -51,6 +52,24 @@ int log_look_for_files(struct io *io, bool *has_catalog, bool *has_others)
     return rc;
 }
 
+static _Thread_local bool compresses_new_logs __attribute__((tls_model("initial-exec")));
+
+bool log_compress_new(bool is_on)
+{
+    bool before = compresses_new_logs;
+    compresses_new_logs = is_on;
+    return before;
+}
+
+static enum walrus_code create_catalog(struct io *io, struct walrus_error *error)
+{
+    if (!compresses_new_logs)
+        return catalog_create(io, random_id(), 0, NULL, error);
+    struct catalog_record settings = log_settings_record(&(struct walrus_retention){.mode = WALRUS_RETAIN_DEFAULT});
+    settings.compression = WALRUS_COMPRESSION_ON;
+    return catalog_create(io, random_id(), FORMAT_PACKS, &settings, error);
+}
+
 /* Makes an empty log where there is none. A directory with data but no catalogue is not "none". */
 static enum walrus_code ready_directory(struct io *io, bool create, bool *is_new, struct walrus_error *error)
 {
@@ -68,7 +87,7 @@ static enum walrus_code ready_directory(struct io *io, bool create, bool *is_new
     if (!create)
         return error_set(error, WALRUS_E_NOT_FOUND, 0, "there is no log in this directory");
     *is_new = true;
-    return catalog_create(io, random_id(), error);
+    return create_catalog(io, error);
 }
 
 static void look_for_any(const char *name, void *context)

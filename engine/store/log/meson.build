@@ -21,5 +21,6 @@ store_sources += files(
   'recovery_topic.c',
   'recovery_windows.c',
   'rename.c',
+  'revocations.c',
   'split.c',
 )

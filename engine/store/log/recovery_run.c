@@ -398,7 +398,8 @@ static enum walrus_code load_notes(struct recovery *recovery, struct walrus_erro
     bool has_damage = invalid > 0 && recovery->mark.clean;
     if (code == WALRUS_OK && has_damage)
         recovery_note(recovery, &log->findings.damages,
-                      "%s: damaged records were dropped; producers and the texts of commits may be forgotten",
+                      "%s: damaged records were dropped; producers, revocations and the texts of commits may be"
+                      " forgotten",
                       NOTES_NAME);
     if (code == WALRUS_OK)
         code = producers_load(log, has_damage, error);

@@ -11,6 +11,7 @@
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
 #include "service/cluster/machine/digest.h"
+#include "service/remote/protocol/revocations.h"
 
 #define BULK_APPEND_BYTES ((size_t)16 << 10)
 #define HOLD_MAX_MS 10000U
@@ -387,13 +388,23 @@ static enum walrus_code let_client_go(void *context, uint64_t id, bool keeps_han
     return mutation_failed_locally(code) ? code : WALRUS_OK;
 }
 
+/* A backup has only the log. Below level 5 the names must stay out of it, or older nodes would get another digest. */
+static enum walrus_code store_revocations(struct step *step)
+{
+    struct machine *machine = step->machine;
+    if (machine->level < LEVEL_5)
+        return WALRUS_OK;
+    return revocations_store(&machine->clients, machine->service->log, step->result.error);
+}
+
 static enum walrus_code command_clients(struct step *step, const uint8_t *body, size_t size)
 {
     const struct session_effects effects = effects_of(step);
     struct session_command command;
     if (!session_command_decode(body, size, &command))
         return service_fail(step->result.error, WALRUS_E_INVALID, EINVAL, "a session command is malformed");
-    return sessions_command(&step->machine->clients, &command, &effects, step->result.error);
+    enum walrus_code code = sessions_command(&step->machine->clients, &command, &effects, step->result.error);
+    return code == WALRUS_OK && command.verb == SESSION_REVOKE ? store_revocations(step) : code;
 }
 
 static enum walrus_code command_exchange(struct step *step, const uint8_t *body, size_t size)
@@ -451,7 +462,7 @@ static enum walrus_code raise_level(struct step *step, uint64_t level)
     if (level > machine->level)
         machine->level = level;
     machine_apply_level(machine);
-    return WALRUS_OK;
+    return store_revocations(step);
 }
 
 static enum walrus_code note_digest(struct step *step)

@@ -14,6 +14,8 @@
 #include "service/cluster/monitor/refound_check.h"
 #include "service/cluster/replica/replica_files.h"
 #include "service/cluster/monitor/status.h"
+#include "service/remote/gateway/journal.h"
+#include "service/remote/protocol/revocations.h"
 #include "service/remote/router/directory_calls.h"
 
 enum walrus_code enroll_identify(struct replica *replica, struct origin *origin, struct walrus_error *error)
@@ -72,19 +74,41 @@ static enum walrus_code check_undamaged(struct replica *replica, struct walrus_e
     return code;
 }
 
-/* A new shard gets the setting from the directory, and an existing log keeps its own. */
-static enum walrus_code settle_compression(struct replica *replica, uint64_t level, struct walrus_error *error)
+static enum walrus_code check_packs(struct replica *replica, uint64_t level, struct walrus_error *error)
 {
-    const struct cluster_config *config = &replica->config;
     struct walrus_compression_info info;
     walrus_compression_info(replica->service->log, &info);
     if (level < LEVEL_4 && info.may_have_packs)
         return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
                             "cannot use the compressed log in '%s' before cluster level 4, because older nodes could "
                             "not read it",
-                            config->log.data_dir);
-    bool compresses = config->compresses_new_log && info.is_new_log && !config->order.is_placed && level >= LEVEL_4;
-    return compresses ? walrus_compression_set(replica->service->log, true, error) : WALRUS_OK;
+                            replica->config.log.data_dir);
+    return WALRUS_OK;
+}
+
+/* The log may be a single server's, or a backup. */
+static enum walrus_code take_revocations(struct replica *replica, struct walrus_error *error)
+{
+    struct walrus_log *log = replica->service->log;
+    enum walrus_code code = WALRUS_OK;
+    if (replica->has_single_log)
+        code = journal_pass_revocations(replica->files.data_fd, log, error);
+    return code == WALRUS_OK ? revocations_load(&replica->machine.clients, log, NULL, error) : code;
+}
+
+/* A node enters its cluster through the first shard, or through the directory if it was no member of that shard. */
+static enum walrus_code note_new_member(const struct replica *replica, struct walrus_error *error)
+{
+    const struct cluster_config *config = &replica->config;
+    struct replica_files first;
+    if (config->note_new_node == NULL)
+        return WALRUS_OK;
+    if (!config->order.is_placed)
+        return config->note_new_node(config->log.data_dir, error);
+    if (replica->id != DIRECTORY_SHARD)
+        return WALRUS_OK;
+    replica_files_examine(config->order.node_dir, FIRST_SHARD, &first);
+    return first.was_member ? WALRUS_OK : config->note_new_node(config->order.node_dir, error);
 }
 
 static void stand_alone_locked(struct replica *replica)
@@ -108,11 +132,19 @@ static enum walrus_code found(struct replica *replica, struct walrus_error *erro
     uint64_t segment_entries = config->segment_entries != 0 ? config->segment_entries : SEGMENT_ENTRIES_DEFAULT;
     replica->machine.fence.floor = config->order.is_placed && replica->id != 0;
     uint64_t level = config->level != 0 ? config->level : LEVEL_NEWEST;
+    /* A new shard gets the setting from the directory. */
+    const bool before =
+        walrus_compress_new_logs(config->compresses_new_log && !config->order.is_placed && level >= LEVEL_4);
     enum walrus_code code = machine_found(&replica->machine, &rules, segment_entries, level, error);
+    (void)walrus_compress_new_logs(before);
     if (code == WALRUS_OK)
         code = check_undamaged(replica, error);
     if (code == WALRUS_OK)
-        code = settle_compression(replica, level, error);
+        code = check_packs(replica, level, error);
+    if (code == WALRUS_OK)
+        code = take_revocations(replica, error);
+    if (code == WALRUS_OK)
+        code = note_new_member(replica, error);
     if (code == WALRUS_OK)
         code = machine_save(&replica->machine, 0, &image, error);
     if (code == WALRUS_OK)
@@ -212,6 +244,8 @@ static enum walrus_code begin(struct replica *replica, struct walrus_error *erro
     if (is_listed_here(replica, &cluster.roster))
         say(SAY_WARN,
             "this node has lost its files; it copies them from its peers, and does not vote until it has caught up");
+    else if ((code = note_new_member(replica, error)) != WALRUS_OK)
+        return code;
     pthread_mutex_lock(&replica->mutex);
     replica->identity.group_id = cluster.group_id;
     replica->identity.roster = cluster.roster;

@@ -75,6 +75,8 @@ struct cluster_config {
     /* A thread is waiting for a shard on other nodes; called ten times a second. May be NULL. */
     void (*waits)(void *context);
     void *context;
+    /* The node is about to found a cluster, or to join one that does not list it. May be NULL. */
+    enum walrus_code (*note_new_node)(const char *data_dir, struct walrus_error *error);
 };
 
 #endif

@@ -3,6 +3,8 @@
  * after each change. These are not synced: they outlive a crash of the process, as the log's own writes do. After a
  * restart of the machine they prove nothing, so all sessions have then expired and only the revocations remain.
  *
+ * The log stores the revocations. The file has them too, because versions before 0.2.5 look nowhere else.
+ *
  * A full disk must not keep clients from reading, consuming and deleting. If a record does not fit, the server takes
  * the write permission off the file, which needs no room, and goes on in memory until a new file fits. Such a file is
  * incomplete, so its sessions have expired too. The server also erases the file's boot id if it can.
@@ -26,6 +28,7 @@
 #include "service/core/holders.h"
 #include "service/core/mutation_codec.h"
 #include "service/remote/gateway/intents.h"
+#include "service/remote/protocol/revocations.h"
 
 #define NEW_NAME JOURNAL_NAME ".new"
 #define VERSION 1
@@ -311,6 +314,16 @@ static enum walrus_code renew_file(struct journal *journal, struct walrus_error 
     return code == WALRUS_E_NO_SPACE && mark_incomplete(journal) == 0 ? WALRUS_OK : code;
 }
 
+/* Needs the lock alone. The file is renewed even if the log fails, so that the next start can still find the name. */
+static enum walrus_code store_revocations(struct journal *journal, struct walrus_error *error)
+{
+    enum walrus_code code = revocations_store(&journal->sessions, journal->service->log, error);
+    if (code == WALRUS_OK)
+        return renew_file(journal, error);
+    (void)renew_file(journal, NULL);
+    return code;
+}
+
 enum walrus_code journal_command(struct journal *journal, const struct session_command *command,
                                  struct walrus_error *error)
 {
@@ -324,7 +337,7 @@ enum walrus_code journal_command(struct journal *journal, const struct session_c
     enum walrus_code code = sessions_command(&journal->sessions, command, &journal->effects, error);
     bool lacks_file = journal->fd < 0 && journal->retry_ms == 0;
     if (code == WALRUS_OK && command->verb == SESSION_REVOKE) {
-        code = start_file(journal, error);
+        code = store_revocations(journal, error);
     } else if (code == WALRUS_OK && (lacks_file || needs_new_file(journal))) {
         code = renew_file(journal, error);
     } else if (code == WALRUS_OK) {
@@ -523,29 +536,58 @@ static void replay(struct journal *journal, struct wire_reader opens, struct wir
     buffer_free(&handles);
 }
 
+/* Reads the first record into `sessions`. `*table` gets the rest of that record. */
+static enum walrus_code load_table(struct client_sessions *sessions, struct wire_reader *file,
+                                   struct wire_reader *table, const char **boot_id, struct walrus_error *error)
+{
+    bool is_whole = next_record(file, table) && wire_number(table) == RECORD_TABLE;
+    if (is_whole && wire_number(table) != VERSION)
+        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "the file '" JOURNAL_NAME "' needs a newer version of walrus");
+    *boot_id = is_whole ? row_get_text(table) : "";
+    if (!is_whole || !sessions_load(sessions, table))
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "the file '" JOURNAL_NAME "' in the data directory is damaged; delete it, and revoke again "
+                            "the credentials that a version before 0.2.5 has revoked");
+    return WALRUS_OK;
+}
+
 static enum walrus_code load(struct journal *journal, struct wire_reader file, struct walrus_error *error)
 {
     struct wire_reader table;
     struct stat status;
+    const char *boot_id = "";
     bool is_complete = fstatat(journal->directory_fd, JOURNAL_NAME, &status, 0) == 0 && (status.st_mode & S_IWUSR) != 0;
-    bool is_whole = next_record(&file, &table) && wire_number(&table) == RECORD_TABLE;
-    if (is_whole && wire_number(&table) != VERSION)
-        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
-                            "the file '" JOURNAL_NAME "' needs a newer version of walrus");
-    const char *boot_id = is_whole ? row_get_text(&table) : "";
-    if (!is_whole || !sessions_load(&journal->sessions, &table))
-        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
-                            "the file '" JOURNAL_NAME "' in the data directory is damaged; delete it, and revoke the "
-                            "revoked credentials again");
+    enum walrus_code code = load_table(&journal->sessions, &file, &table, &boot_id, error);
+    if (code != WALRUS_OK)
+        return code;
     if (is_complete && boot_id[0] != '\0' && strcmp(boot_id, journal->boot_id) == 0) {
         sessions_drop_claims(&journal->sessions);
         replay(journal, table, file);
     } else {
         sessions_drop_all(&journal->sessions);
     }
-    /* If this fails, the first command tries again, and no change runs before that. */
-    (void)renew_file(journal, NULL);
     return WALRUS_OK;
+}
+
+enum walrus_code journal_pass_revocations(int directory_fd, struct walrus_log *log, struct walrus_error *error)
+{
+    struct buffer bytes = {0};
+    struct client_sessions sessions;
+    struct wire_reader table;
+    const char *boot_id = "";
+    enum walrus_code code = WALRUS_OK;
+    sessions_init(&sessions);
+    int status = read_file(directory_fd, JOURNAL_NAME, &bytes);
+    if (status == 0)
+        code = load_table(&sessions, &(struct wire_reader){bytes.bytes, bytes.length}, &table, &boot_id, error);
+    else if (status != ENOENT)
+        code = fail(status, error);
+    if (code == WALRUS_OK)
+        code = revocations_store(&sessions, log, error);
+    sessions_fini(&sessions);
+    buffer_free(&bytes);
+    return code;
 }
 
 enum walrus_code journal_open(struct service *service, int directory_fd, struct journal **journal,
@@ -573,6 +615,11 @@ enum walrus_code journal_open(struct service *service, int directory_fd, struct 
     else if (status != ENOENT)
         code = fail(status, error);
     buffer_free(&bytes);
+    if (code == WALRUS_OK)
+        code = revocations_load(&made->sessions, service->log, &made->effects, error);
+    /* If this fails, the first command tries again, and no change runs before that. */
+    if (code == WALRUS_OK && status == 0)
+        (void)renew_file(made, NULL);
     if (code == WALRUS_OK)
         *journal = made;
     else

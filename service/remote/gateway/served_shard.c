@@ -12,9 +12,11 @@
 
 #include "service/base/clock.h"
 #include "service/base/random_id.h"
+#include "service/base/say.h"
 #include "service/core/holders.h"
 #include "service/remote/gateway/journal.h"
 #include "service/remote/gateway/session_upkeep.h"
+#include "service/remote/protocol/revocations.h"
 
 enum walrus_code served_shard_command(struct served_shard *shard, const struct session_command *command,
                                       struct walrus_error *error)
@@ -170,6 +172,16 @@ static void *keep_up(void *argument)
 
 /* ---- starting and stopping ---- */
 
+/* Versions before 0.2.5 kept the names only in the journal. A full disk must not keep the server from starting. */
+static void store_old_revocations(struct served_shard *shard)
+{
+    struct walrus_error error;
+    if (*shard->gateway->config.read_only)
+        return;
+    if (revocations_store(shard->sessions, shard->service->log, &error) != WALRUS_OK)
+        say(SAY_WARN, "cannot store the revoked credentials in the log, so a backup may lack them: %s", error.message);
+}
+
 enum walrus_code served_shard_start(struct gateway *gateway, uint64_t id, struct service *service,
                                     struct gateway_cluster cluster, struct served_shard **shard,
                                     struct walrus_error *error)
@@ -188,8 +200,10 @@ enum walrus_code served_shard_start(struct gateway *gateway, uint64_t id, struct
                                   .stopped = PTHREAD_COND_INITIALIZER};
     enum walrus_code code =
         made->sessions == NULL ? journal_open(service, gateway->config.directory_fd, &made->journal, error) : WALRUS_OK;
-    if (made->journal != NULL)
+    if (made->journal != NULL) {
         made->sessions = journal_sessions(made->journal);
+        store_old_revocations(made);
+    }
     if (code == WALRUS_OK)
         code = service_listen(service, notices_classes(GATEWAY_HEAR_CHANGES | GATEWAY_HEAR_APPENDS), notices_hear, made,
                               error);

@@ -1,1 +1,1 @@
-service_sources += files('generations.c', 'results.c', 'sessions.c')
+service_sources += files('generations.c', 'results.c', 'revocations.c', 'sessions.c')

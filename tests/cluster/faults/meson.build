@@ -31,6 +31,15 @@ foreach each : [
     suite: [each[3], each[1] in ['damage', 'votes', 'catch-up'] ? 'extra' : 'slow'], timeout: 200)
 endforeach
 foreach each : [
+  ['options', 'Options', ['programs', 'extra']],
+  ['settings after a kill', 'Kills', ['plain', 'extra']],
+  ['revocations', 'Revocations', 'programs'],
+  ['settings and revocations of 0.2.4', 'Released', ['plain', 'slow']],
+]
+  test('cluster ' + each[0], python, args: [files('facts.py'), each[1]], env: python_environment, depends: node_programs,
+    suite: each[2], timeout: 600)
+endforeach
+foreach each : [
   ['recovery', 'Plain', 'programs'],
   ['recovery with shards', 'Sharded', 'programs'],
   ['recovery by two operators', 'TwoOperators', ['programs', 'threads']],

@@ -186,7 +186,7 @@ static void torn_headers_of_new_files_are_no_damage(void **state)
 {
     struct temp_log *temp = *state;
     struct io *io = memory_disk_open(temp->disk);
-    OK(catalog_create(io, 7, &failure));
+    OK(catalog_create(io, 7, 0, NULL, &failure));
     io->ops->destroy(io);
     for (size_t at = 8; at < FILE_HEADER_BYTES; at += 8) {
         for (unsigned end_came = 0; end_came < 2; end_came++) {

@@ -538,6 +538,41 @@ static void damaged_notes_never_move_a_cursor(void **state)
     image_free(&image);
 }
 
+static int add_length(const char *name, void *sum)
+{
+    *(size_t *)sum += strlen(name);
+    return 0;
+}
+
+static size_t revoked_bytes(struct walrus_log *log)
+{
+    size_t sum = 0;
+    OK(walrus_revocation_list(log, add_length, &sum, &failure));
+    return sum;
+}
+
+static void each_revoked_name_is_stored_once(void **state)
+{
+    static const char *const twins[] = {"edknxurb", "vrsvxkqp"}; /* they have the same CRC-32C */
+    struct temp_log *temp = *state;
+    char name[WALRUS_REVOKED_NAME_MAX + 2] = "";
+    temp_log_open(temp);
+    FAILS(WALRUS_E_INVALID, walrus_revocation_add(temp->log, NULL, &failure));
+    FAILS(WALRUS_E_INVALID, walrus_revocation_add(temp->log, name, &failure));
+    memset(name, 'n', sizeof(name) - 1);
+    FAILS(WALRUS_E_INVALID, walrus_revocation_add(temp->log, name, &failure));
+    FAILS(WALRUS_E_INVALID, walrus_revocation_list(temp->log, NULL, NULL, &failure));
+    assert_int_equal(revoked_bytes(temp->log), 0);
+    OK(walrus_revocation_add(temp->log, name + 1, &failure));
+    assert_true(file_size(temp, ".notes") > WALRUS_REVOKED_NAME_MAX);
+    for (size_t i = 0; i < 4; i++) {
+        OK(walrus_revocation_add(temp->log, twins[i % 2], &failure));
+        reopen(temp);
+    }
+    assert_int_equal(revoked_bytes(temp->log), WALRUS_REVOKED_NAME_MAX + strlen(twins[0]) + strlen(twins[1]));
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -555,6 +590,7 @@ int main(void)
         LOG_TEST(a_full_disk_never_brings_back_a_replaced_offset),
         LOG_TEST(a_cursor_does_not_return_to_an_offset_that_only_the_file_has),
         LOG_TEST(damaged_notes_never_move_a_cursor),
+        LOG_TEST(each_revoked_name_is_stored_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

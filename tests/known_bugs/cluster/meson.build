@@ -6,14 +6,6 @@ cluster_bug_environment = {
 
 # The name, the script, its case, the finding, and further suites. A test that races a timer is `extra`.
 foreach each : [
-  ['a restarted node applies its old retention to the cluster', 'facts.py', 'Settings.test_restart_with_an_old_option',
-    'a restart has changed the cluster.s retention to age:1h', []],
-  ['a killed founder leaves the cluster uncompressed', 'facts.py', 'Settings.test_killed_founder',
-    'a founder that was killed at rename [0-9]+ does not compress', []],
-  ['a revoked credential works after a restore', 'facts.py', 'Revocations.test_restore',
-    'a revoked credential reads after a restore', []],
-  ['a revoked credential works in a new cluster', 'facts.py', 'Revocations.test_new_cluster',
-    'a revoked credential reads after the server has founded', []],
   ['a killed backup of shards spoils the previous one', 'facts.py', 'Backups.test_killed_backup_of_shards',
     'a killed backup has spoiled the previous one', []],
   ['a client of 0.2.3 backs up a new server only once', 'facts.py', 'Backups.test_old_client',

@@ -9,6 +9,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <walrus/walrus_broker.h>
+
 #include "tests/service/gateway/single_server.h"
 
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
@@ -164,6 +166,18 @@ static void a_damaged_table_does_not_undo_a_revocation(void **state)
     }
 }
 
+/* The state after a kill between the log's note and the new file. */
+static void a_revocation_in_the_log_ends_the_sessions_of_the_file(void **state)
+{
+    (void)state;
+    OK(server_command((struct session_command){SESSION_CREATE, SESSION + 1, UINT64_C(1) << 60, "other"}));
+    server_kill();
+    OK(walrus_revocation_add(server.service->log, "other", &server.error));
+    server_return();
+    assert_true(sessions_is_revoked(journal_sessions(server.journal), "other"));
+    assert_false(sessions_has(journal_sessions(server.journal), SESSION + 1));
+}
+
 /* Long records bring the file quickly to the size at which a change renews it. */
 static void the_renewal_of_a_long_file_keeps_its_results(void **state)
 {
@@ -262,6 +276,7 @@ int run_disk_tests(void)
         SERVER_TEST(sessions_are_safe_again_once_the_disk_has_room),
         SERVER_TEST(a_damaged_result_is_not_sent),
         SERVER_TEST(a_damaged_table_does_not_undo_a_revocation),
+        SERVER_TEST(a_revocation_in_the_log_ends_the_sessions_of_the_file),
         SERVER_TEST(the_renewal_of_a_long_file_keeps_its_results),
         SERVER_TEST(the_boot_id_of_a_container_proves_nothing),
         SERVER_TEST(a_session_outlasts_a_restart_of_the_container),
