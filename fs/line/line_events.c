@@ -287,17 +287,13 @@ static int handle_sync(struct step *step)
 
 static void handle_last_close(const struct step *step)
 {
-    /*
-     * The program's close has succeeded, so after most failures the last known setting is better than a loss. After a
-     * timeout, an append could succeed only if the outage ended, during which the setting may have changed.
-     */
-    const bool is_cut_off =
-        lines_hold_start(step->lines) && step->host->learn_settings(step->context, LINE_NEED_LAST) == ETIMEDOUT;
+    /* The program's close has succeeded. If this wait fails, the last known setting is better than a loss. */
+    if (lines_hold_start(step->lines)) {
+        (void)step->host->learn_settings(step->context, LINE_NEED_LAST);
+    }
     for (size_t i = 0; i < step->lines->count; i++) {
         struct line *line = &step->lines->items[i];
-        if (line->state == LINE_HELD && is_cut_off && !step_settings(step).drops_unfinished) {
-            line_drop_with_notice(step, line, LINE_EMPTY, LINE_LOST_IN_APPEND);
-        } else if (line->state == LINE_HELD) {
+        if (line->state == LINE_HELD) {
             settle_left_line(step, line);
         } else {
             line_drop(step, line, LINE_EMPTY);

@@ -10,7 +10,6 @@
 #include "service/core/service.h"
 
 #define SHARD_PATIENCE_MS 15000U /* of a last close, once the calls to its shard fail at once */
-#define NODE_ATTEMPTS 3U         /* of a last close on a node without a majority; each takes up to the write timeout */
 
 void open_file_keep_settings(struct open_file *file, const struct walrus_topic_info *info)
 {
@@ -62,9 +61,9 @@ enum walrus_code open_file_await_settings(struct open_file *file, bool is_remote
     struct wait_scope *scope = wait_scope_current();
     enum walrus_code code = open_file_confirm_settings(file, is_remote, error);
     const uint64_t deadline_ms = monotonic_ms() + SHARD_PATIENCE_MS;
-    /* There is no scope when the daemon stops. */
+    /* There is no scope when the daemon stops. A node's first attempt may have ended before the write timeout. */
     for (unsigned attempt = 1; scope != NULL && code != WALRUS_OK; attempt++) {
-        bool awaits_node = has_timed_out(code, error) && (is_remote || attempt < NODE_ATTEMPTS);
+        bool awaits_node = has_timed_out(code, error) && (is_remote || attempt == 1);
         bool awaits_shard = error->system_errno == EIO && is_sharded && monotonic_ms() < deadline_ms;
         if (!awaits_node && !awaits_shard) {
             break;

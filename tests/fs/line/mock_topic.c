@@ -80,7 +80,7 @@ enum walrus_code __wrap_service_topic_info_with(struct service_topic *topic, str
 enum walrus_code __wrap_service_topic_info_awaited(struct service_topic *topic, struct walrus_topic_info *info,
                                                    struct walrus_error *error)
 {
-    enum walrus_code code = describe((mock.is_cluster && mock.fails) || mock.returns_late, info, error);
+    enum walrus_code code = describe((mock.is_cluster && mock.fails) || mock.is_behind, info, error);
     info->next_sequence = !mock.fails_early;
     return code;
 }

@@ -24,7 +24,7 @@ struct mock_topic {
     bool fails_early;   /* each write, before it is cut */
     bool holds_outcome; /* a write on a cluster returns LINE_IN_FLIGHT; call mock_complete() or mock_revive() */
     bool hides_processes;
-    bool returns_late; /* an outage lasts until the mount has given up asking for the settings */
+    bool is_behind; /* the node cannot confirm the settings, but its appends reach the leader */
     pid_t exiting;
     unsigned exited; /* a bit for each process id, divided by MOCK_THREADS */
     /* What has happened. */

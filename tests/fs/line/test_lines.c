@@ -172,14 +172,13 @@ static void a_long_start_outlasts_a_late_failure(void **state)
     mock_last_close();
 }
 
-static void a_setting_from_before_an_outage_stores_no_line(void **state)
+static void a_node_that_is_behind_keeps_a_left_line(void **state)
 {
     (void)state;
     open_with((struct mock_topic){.is_cluster = true});
     put(ann, "whole\nhalf");
-    mock.drops_unfinished = mock.returns_late = true;
-    close_with("whole|");
-    assert_non_null(strstr(mock.last_note, "lost 4 bytes"));
+    mock.is_behind = true;
+    close_with("whole|half|");
 }
 
 static void a_repeat_fails_if_the_long_start_is_gone(void **state)
@@ -400,7 +399,7 @@ int main(void)
         cmocka_unit_test(a_start_is_an_entry_of_its_own_after_a_change_to_framing_write),
         cmocka_unit_test(no_entry_exceeds_the_limit),
         cmocka_unit_test(a_long_start_outlasts_a_late_failure),
-        cmocka_unit_test(a_setting_from_before_an_outage_stores_no_line),
+        cmocka_unit_test(a_node_that_is_behind_keeps_a_left_line),
         cmocka_unit_test(a_repeat_fails_if_the_long_start_is_gone),
         cmocka_unit_test(whoever_continues_a_lost_line_is_told),
         cmocka_unit_test(a_command_that_runs_again_continues_the_line),
