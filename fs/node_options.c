@@ -125,22 +125,50 @@ static bool is_settled(const struct node_options *node, unsigned option)
     return is_same(recorded->given, node->wanted[option]) && recorded->replaces.mode == 0;
 }
 
-/* Brings the option's part of the record up to date. Returns whether the cluster must get the option. */
-static bool decide(struct node_options *node, unsigned option, struct option_value present)
+/* Whether the value keeps all the data that the cluster's setting keeps. */
+static bool frees_nothing(unsigned option, struct option_value value, const struct settings *settings)
 {
-    struct recorded_option *recorded = &node->record.options[option];
+    const struct option_value present = settings->values[option];
+    if (option == LOG_OPTION_COMPRESS || (option == LOG_OPTION_RETENTION && value.mode == WALRUS_RETAIN_ALL)) {
+        return true;
+    }
+    if (option != LOG_OPTION_RETENTION && !settings->has_undo) {
+        return true;
+    }
+    return value.mode == present.mode && value.amount >= present.amount;
+}
+
+static bool must_send(const struct node_options *node, unsigned option, const struct settings *settings)
+{
+    const struct recorded_option *recorded = &node->record.options[option];
     const struct option_value wanted = node->wanted[option];
-    const bool differs = wanted.mode != 0 && !is_same(wanted, present);
-    const bool is_due = differs && (!is_same(recorded->given, wanted) || is_same(recorded->replaces, present));
-    if (differs && !is_due && !node->has_compared) {
+    const struct option_value present = settings->values[option];
+    if (wanted.mode == 0 || is_same(wanted, present)) {
+        return false;
+    }
+    if (!is_same(recorded->given, wanted) || is_same(recorded->replaces, present)) {
+        return true;
+    }
+    if (recorded->replaces.mode == OPTION_MODE_UNKNOWN && frees_nothing(option, wanted, settings)) {
+        return true;
+    }
+    if (!node->has_compared) {
         say(SAY_WARN,
-            "ignoring the option %s: the cluster has another value, and a node applies an option only when it has "
-            "changed since the node's last start",
+            "ignoring the option %s: the cluster has another value, and this one may be outdated; to apply it, reload "
+            "or restart this node once without it and once with it",
             names[option]);
     }
-    *recorded = (struct recorded_option){.given = wanted};
+    return false;
+}
+
+/* Brings the option's part of the record up to date. Returns whether the cluster must get the option. */
+static bool decide(struct node_options *node, unsigned option, const struct settings *settings)
+{
+    struct recorded_option *recorded = &node->record.options[option];
+    const bool is_due = must_send(node, option, settings);
+    *recorded = (struct recorded_option){.given = node->wanted[option]};
     if (is_due) {
-        recorded->replaces = present;
+        recorded->replaces = settings->values[option];
     }
     return is_due;
 }
@@ -150,7 +178,7 @@ static unsigned plan(struct node_options *node, unsigned allowed, struct setting
 {
     unsigned due = 0;
     for (unsigned option = 0; option < LOG_OPTION_COUNT; option++) {
-        if ((allowed & BIT(option)) != 0 && decide(node, option, settings->values[option])) {
+        if ((allowed & BIT(option)) != 0 && decide(node, option, settings)) {
             settings->values[option] = node->wanted[option];
             due |= BIT(option);
         }
@@ -241,6 +269,9 @@ void node_options_init(struct node_options *node, struct service *service, const
     }
     for (unsigned option = 0; option < LOG_OPTION_COUNT; option++) {
         node->record.options[option].given = node->wanted[option];
+        if (node->wanted[option].mode != 0) {
+            node->record.options[option].replaces.mode = OPTION_MODE_UNKNOWN;
+        }
     }
     (void)store_record(node, NULL); /* node_options_apply() tries again */
 }

@@ -2,7 +2,7 @@
  * node_options.h - gives a node's options retention, undo, undo_bytes and compress to its cluster.
  *
  * These settings belong to the whole cluster, and another node may have changed them since this one got its options. So
- * an option applies once: when the node is new, or when its value has changed. The calls are thread-safe.
+ * an option applies once: when the node founds a cluster, or when its value has changed. The calls are thread-safe.
  */
 #ifndef WALRUSFS_NODE_OPTIONS_H
 #define WALRUSFS_NODE_OPTIONS_H
@@ -26,8 +26,8 @@ struct node_options {
 };
 
 /*
- * Reads the record. A node without one is a member that was upgraded or has lost its files, so its options count as
- * applied. `options` must outlive the struct, which needs no clean-up.
+ * Reads the record. A node without one has joined, was upgraded or has lost its files. Its options may be outdated, so
+ * it applies only those that free no data. `options` must outlive the struct, which needs no clean-up.
  */
 void node_options_init(struct node_options *node, struct service *service, const struct fs_options *options);
 

@@ -40,7 +40,7 @@ bool option_record_read(const char *data_dir, struct option_record *record)
     }
     bool is_whole = pread(fd, bytes, sizeof bytes, 0) == (ssize_t)sizeof bytes;
     close(fd);
-    /* The checksum is inverted, because zeros would otherwise pass for the record of a new node. */
+    /* The checksum is inverted, because zeros would otherwise pass for the record of a founder. */
     if (!is_whole || wire_load64(bytes) != ~checksum_of(bytes)) {
         return false;
     }
@@ -76,18 +76,8 @@ static int sync_directory(const char *data_dir)
     return status;
 }
 
-enum walrus_code option_record_write(const char *data_dir, const struct option_record *record,
-                                     struct walrus_error *error)
+static enum walrus_code store(const char *data_dir, const uint8_t bytes[FILE_BYTES], struct walrus_error *error)
 {
-    uint8_t bytes[FILE_BYTES];
-    for (size_t i = 0; i < LOG_OPTION_COUNT; i++) {
-        uint8_t *at = bytes + CHECKSUM_BYTES + i * OPTION_BYTES;
-        wire_store64(at, record->options[i].given.mode);
-        wire_store64(at + 8, record->options[i].given.amount);
-        wire_store64(at + 16, record->options[i].replaces.mode);
-        wire_store64(at + 24, record->options[i].replaces.amount);
-    }
-    wire_store64(bytes, ~checksum_of(bytes));
     int status = write_file(data_dir, bytes);
     if (status == 0) {
         status = sync_directory(data_dir);
@@ -100,7 +90,26 @@ enum walrus_code option_record_write(const char *data_dir, const struct option_r
                         strerror(status));
 }
 
-enum walrus_code option_record_begin(const char *data_dir, struct walrus_error *error)
+enum walrus_code option_record_write(const char *data_dir, const struct option_record *record,
+                                     struct walrus_error *error)
 {
-    return option_record_write(data_dir, &(struct option_record){0}, error);
+    uint8_t bytes[FILE_BYTES];
+    for (size_t i = 0; i < LOG_OPTION_COUNT; i++) {
+        uint8_t *at = bytes + CHECKSUM_BYTES + i * OPTION_BYTES;
+        wire_store64(at, record->options[i].given.mode);
+        wire_store64(at + 8, record->options[i].given.amount);
+        wire_store64(at + 16, record->options[i].replaces.mode);
+        wire_store64(at + 24, record->options[i].replaces.amount);
+    }
+    wire_store64(bytes, ~checksum_of(bytes));
+    return store(data_dir, bytes, error);
+}
+
+enum walrus_code option_record_begin(const char *data_dir, bool founds, struct walrus_error *error)
+{
+    static const uint8_t no_record[FILE_BYTES];
+    if (founds) {
+        return option_record_write(data_dir, &(struct option_record){0}, error);
+    }
+    return store(data_dir, no_record, error);
 }

@@ -22,6 +22,9 @@ struct option_value {
     uint64_t amount;
 };
 
+/* In `replaces`: the node has started without a record, and has not yet compared the option with the cluster. */
+#define OPTION_MODE_UNKNOWN UINT64_MAX
+
 struct recorded_option {
     struct option_value given;
     /* The cluster's value before this node began to change it. Its mode is 0 once the change is over. */
@@ -39,7 +42,7 @@ bool option_record_read(const char *data_dir, struct option_record *record);
 enum walrus_code option_record_write(const char *data_dir, const struct option_record *record,
                                      struct walrus_error *error);
 
-/* Writes the record of a node that has given no option yet. */
-enum walrus_code option_record_begin(const char *data_dir, struct walrus_error *error);
+/* A founder gets an empty record, so that all its options count as changed. A node that joins must have none. */
+enum walrus_code option_record_begin(const char *data_dir, bool founds, struct walrus_error *error);
 
 #endif

@@ -97,18 +97,18 @@ static enum walrus_code take_revocations(struct replica *replica, struct walrus_
 }
 
 /* A node enters its cluster through the first shard, or through the directory if it was no member of that shard. */
-static enum walrus_code note_new_member(const struct replica *replica, struct walrus_error *error)
+static enum walrus_code note_new_member(const struct replica *replica, bool founds, struct walrus_error *error)
 {
     const struct cluster_config *config = &replica->config;
     struct replica_files first;
     if (config->note_new_node == NULL)
         return WALRUS_OK;
     if (!config->order.is_placed)
-        return config->note_new_node(config->log.data_dir, error);
+        return config->note_new_node(config->log.data_dir, founds, error);
     if (replica->id != DIRECTORY_SHARD)
         return WALRUS_OK;
     replica_files_examine(config->order.node_dir, FIRST_SHARD, &first);
-    return first.was_member ? WALRUS_OK : config->note_new_node(config->order.node_dir, error);
+    return first.was_member ? WALRUS_OK : config->note_new_node(config->order.node_dir, founds, error);
 }
 
 static void stand_alone_locked(struct replica *replica)
@@ -144,7 +144,7 @@ static enum walrus_code found(struct replica *replica, struct walrus_error *erro
     if (code == WALRUS_OK)
         code = take_revocations(replica, error);
     if (code == WALRUS_OK)
-        code = note_new_member(replica, error);
+        code = note_new_member(replica, true, error);
     if (code == WALRUS_OK)
         code = machine_save(&replica->machine, 0, &image, error);
     if (code == WALRUS_OK)
@@ -244,7 +244,7 @@ static enum walrus_code begin(struct replica *replica, struct walrus_error *erro
     if (is_listed_here(replica, &cluster.roster))
         say(SAY_WARN,
             "this node has lost its files; it copies them from its peers, and does not vote until it has caught up");
-    else if ((code = note_new_member(replica, error)) != WALRUS_OK)
+    else if ((code = note_new_member(replica, false, error)) != WALRUS_OK)
         return code;
     pthread_mutex_lock(&replica->mutex);
     replica->identity.group_id = cluster.group_id;

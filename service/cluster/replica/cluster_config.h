@@ -76,7 +76,7 @@ struct cluster_config {
     void (*waits)(void *context);
     void *context;
     /* The node is about to found a cluster, or to join one that does not list it. May be NULL. */
-    enum walrus_code (*note_new_node)(const char *data_dir, struct walrus_error *error);
+    enum walrus_code (*note_new_node)(const char *data_dir, bool founds, struct walrus_error *error);
 };
 
 #endif

@@ -16,6 +16,7 @@ from support.remote_mount import credential, url_of
 
 OLD = {"retention": "age:1h", "undo": "1h", "undo_bytes": "1000000", "compress": "off"}
 NEW = {"retention": "all", "undo": "2h", "undo_bytes": "2000000", "compress": "on"}
+LIMITS = ["retention", "undo", "undo_bytes"]  # OLD keeps less data than NEW by each of these
 
 
 def as_flags(options):
@@ -104,28 +105,45 @@ class Options(unittest.TestCase):
         self.assertEqual(self.reload(OLD), "retention, undo, compress")
         self.assertEqual(settings_of(self.new), OLD)
 
-    def test_a_node_without_its_record_changes_nothing(self):
+    def expect_no_loss(self, node):
+        await_ignored(node, *LIMITS)
+        await_settings(self.new, NEW | {"compress": "off"})
+
+    def test_a_node_without_its_record_frees_nothing(self):
         record = self.old.data / ".options"
         for spoil in record.unlink, lambda: record.write_bytes(bytes(record.stat().st_size)):
             self.old.stop()
             spoil()
-            self.old.start()
-            self.expect_no_change()
+            self.expect_no_loss(self.old.start())
 
-    def test_an_emptied_node_changes_nothing(self):
-        self.cluster.add(3)
+    def test_a_new_or_emptied_node_frees_nothing(self):
+        node = self.cluster.prepare(3)
+        node.flags += as_flags(OLD)
+        self.cluster.nodes.append(node.start())
+        self.expect_no_loss(node)
+        self.cluster.await_voters()
+        node.stop()
+        await_ignored(node.start(), *LIMITS)
         self.old.stop()
         shutil.rmtree(self.old.data)
-        self.old.start("--join", self.new.address)
-        self.expect_no_change()
+        self.expect_no_loss(self.old.start("--join", self.new.address))
+
+    def test_the_record_of_another_cluster_does_not_count(self):
+        node = self.cluster.prepare(3)
+        node.join = None
+        node.start().stop()
+        record = (node.data / ".options").read_bytes()
+        shutil.rmtree(node.data)
+        node.data.mkdir(mode=0o700)
+        (node.data / ".options").write_bytes(record)  # `rm -r DIRECTORY/*` leaves it
+        self.expect_no_loss(node.start("--join", self.new.address, *as_flags(OLD)))
 
     def test_shards_keep_the_rule(self):
         convert(self.cluster, 2, "--copies", 1)
         self.old.stop()
         self.old.start()
         self.expect_no_change()
-        self.cluster.prepare(3).start(*as_flags(OLD))
-        await_settings(self.new, OLD)
+        self.expect_no_loss(self.cluster.prepare(3).start(*as_flags(OLD)))
 
 
 class Kills(unittest.TestCase):
@@ -293,8 +311,9 @@ class Released(RevocationCase):
         self.cluster.has_mounts = True
         node = self.start(1, program=self.old)
         await_settings(self.switch(node, self.old, *as_flags(NEW)), NEW)
-        await_ignored(self.switch(node, WALRUS, *as_flags(OLD)), *OLD)
-        await_settings(self.switch(node, WALRUS, *as_flags(OLD | {"undo": "3h"})), NEW | {"undo": "3h"})
+        await_ignored(self.switch(node, WALRUS, *as_flags(OLD | {"undo": "3h"})), "retention", "undo_bytes")
+        await_settings(node, NEW | {"undo": "3h", "compress": "off"})
+        await_settings(self.switch(node, WALRUS, *as_flags(OLD)), NEW | {"undo": "1h", "compress": "off"})
         await_settings(self.switch(node, self.old, *as_flags(OLD)), OLD)
 
 
