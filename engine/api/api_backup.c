@@ -18,6 +18,18 @@ enum walrus_code backup_open_directory(const char *directory, struct io **io, st
     return WALRUS_OK;
 }
 
+enum walrus_code backup_lock_directory(const char *directory, struct io **io, struct walrus_error *error)
+{
+    char holder[128] = "";
+    enum walrus_code code = backup_open_directory(directory, io, error);
+    if (code != WALRUS_OK)
+        return code;
+    int rc = (*io)->ops->lock(*io, BACKUP_LOCK_WAIT_MS, holder, sizeof(holder));
+    if (rc < 0 && holder[0])
+        return error_set(error, WALRUS_E_BUSY, 0, "'%s' is held by %s", directory, holder);
+    return rc < 0 ? error_system(error, rc, "lock '%s'", directory) : WALRUS_OK;
+}
+
 static void close_directory(struct io *io)
 {
     if (io)
@@ -70,22 +82,29 @@ enum walrus_code walrus_point_restore(const char *directory, struct walrus_slice
 {
     struct manifest decoded = {0};
     struct io *io = NULL;
-    char holder[128] = "";
     if (!directory)
         return error_set(error, WALRUS_E_INVALID, 0, "the directory is NULL");
     enum walrus_code code = rollback_decode(manifest, &decoded, error);
     manifest_free(&decoded);
     if (code == WALRUS_OK)
-        code = backup_open_directory(directory, &io, error);
-    /* Not log_lock(): it would first finish an older rollback, which removes the files staged for this one. */
-    int rc = code == WALRUS_OK ? io->ops->lock(io, BACKUP_LOCK_WAIT_MS, holder, sizeof(holder)) : 0;
-    if (rc < 0)
-        code = holder[0] ? error_set(error, WALRUS_E_BUSY, 0, "'%s' is held by %s", directory, holder)
-                         : error_system(error, rc, "lock '%s'", directory);
+        code = backup_lock_directory(directory, &io, error);
     if (code == WALRUS_OK)
         code = rollback_decide(io, manifest, error);
     if (code == WALRUS_OK)
         code = rollback_finish(io, error);
     close_directory(io);
     return code;
+}
+
+enum walrus_code walrus_backup_discard(const char *destination, struct walrus_error *error)
+{
+    struct io *io = NULL;
+    if (!destination)
+        return error_set(error, WALRUS_E_INVALID, 0, "the destination is NULL");
+    enum walrus_code code = backup_lock_directory(destination, &io, error);
+    if (code == WALRUS_OK)
+        code = rollback_finish(io, error);
+    int rc = code == WALRUS_OK ? rollback_remove_incoming(io, 0) : 0;
+    close_directory(io);
+    return rc < 0 ? error_system(error, rc, "discard the prepared state") : code;
 }

@@ -14,4 +14,7 @@ enum walrus_code backup_check_copy(const struct walrus_copy *copy, struct walrus
 /* Creates the directory if it is missing. The caller destroys *io unless it is NULL, also after a failure. */
 enum walrus_code backup_open_directory(const char *directory, struct io **io, struct walrus_error *error);
 
+/* The same, and locks it. Unlike log_lock(), it finishes no rollback, which would remove the files of a newer point. */
+enum walrus_code backup_lock_directory(const char *directory, struct io **io, struct walrus_error *error);
+
 #endif

@@ -6,6 +6,8 @@
  * same steps run again for a newer point, and reuse the fetched bytes that are still valid.
  *
  * A plain backup fetches with a merge, which builds a point of its own from the source's entries.
+ *
+ * A prepared backup stops before the rollback. It stores the point's manifest, so that any process can complete it.
  */
 #include <walrus/walrus_backup.h>
 
@@ -21,11 +23,14 @@
 #include "store/files/rollback.h"
 #include "store/log/log.h"
 
+#define KNOWN_FLAGS (WALRUS_BACKUP_VERIFY | WALRUS_BACKUP_SUSPECT | WALRUS_BACKUP_WARN)
+
 struct run {
     const struct walrus_backup *backup;
     struct walrus_copy copy; /* with the manifest of the newest point */
     bool verifies;
     bool is_plain;
+    uint64_t *prepared_id;         /* NULL: the run completes the backup itself */
     struct walrus_options options; /* with which the destination is read */
     struct io *io;
     struct walrus_log *log; /* NULL: the destination has no log that opens */
@@ -84,6 +89,13 @@ static enum walrus_code describe_damaged(struct run *run, const struct walrus_er
     return code;
 }
 
+static void set_options(struct run *run)
+{
+    walrus_options_defaults(&run->options);
+    run->options.data_dir = run->copy.destination;
+    run->options.access = WALRUS_READ_ONLY;
+}
+
 static enum walrus_code describe(struct run *run, struct walrus_error *error)
 {
     struct walrus_point_source unused;
@@ -91,9 +103,7 @@ static enum walrus_code describe(struct run *run, struct walrus_error *error)
     if (has_file(run->io, REPLICA_NAME))
         return error_set(error, WALRUS_E_EXISTS, 0, "'%s' belongs to a cluster node; copy to a new directory",
                          run->copy.destination);
-    walrus_options_defaults(&run->options);
-    run->options.data_dir = run->copy.destination;
-    run->options.access = WALRUS_READ_ONLY;
+    set_options(run);
     enum walrus_code code = walrus_open(&run->options, &run->log, &own);
     if (code == WALRUS_E_NOT_FOUND)
         return log_lock(run->io, true, BACKUP_LOCK_WAIT_MS, error);
@@ -254,6 +264,20 @@ static enum walrus_code fetch_while_held(struct run *run, struct walrus_error *e
     }
 }
 
+/* An open for writing may add entries, which the prepared point would destroy. So that open must discard the point. */
+static enum walrus_code prepare(struct run *run, struct walrus_error *error)
+{
+    const uint64_t point_id = run->transfer.wanted->point_id;
+    enum walrus_code code = WALRUS_OK;
+    if (!run->has_decided && run->log && run->log->findings.damages == 0)
+        code = rollback_decide(run->io, walrus_point_manifest(run->point), error);
+    if (code == WALRUS_OK)
+        code = rollback_prepare(run->io, point_id, run->copy.manifest, error);
+    if (code == WALRUS_OK)
+        *run->prepared_id = point_id;
+    return code;
+}
+
 static enum walrus_code replace(struct run *run, struct walrus_error *error)
 {
     run->transfer = (struct transfer){
@@ -268,18 +292,35 @@ static enum walrus_code replace(struct run *run, struct walrus_error *error)
         run->copy.manifest = (struct walrus_slice){run->plain_bytes, run->plain_size};
         run->transfer.wanted = &run->plain;
     }
+    run->report.repaired_bytes = run->transfer.repaired_bytes;
+    if (run->prepared_id)
+        return prepare(run, error);
     /* A decision that failed may be visible but not durable, so nothing may act on it now. */
     code = rollback_decide(run->io, run->copy.manifest, error);
     if (code == WALRUS_OK)
         code = rollback_finish(run->io, error);
     if (code == WALRUS_OK && run->verifies)
         code = verify_copy(run, error);
-    run->report.repaired_bytes = run->transfer.repaired_bytes;
     return code;
 }
 
-static enum walrus_code back_up(const struct walrus_backup *backup, bool is_plain, struct walrus_backup_report *report,
-                                struct walrus_error *error)
+static void end_run(struct run *run)
+{
+    walrus_point_release(run->point);
+    (void)walrus_close(run->log, NULL);
+    if (run->io)
+        run->io->ops->destroy(run->io);
+    manifest_free(&run->wanted);
+    manifest_free(&run->staged);
+    manifest_free(&run->present);
+    manifest_free(&run->received);
+    manifest_free(&run->plain);
+    free(run->received_bytes);
+    free(run->plain_bytes);
+}
+
+static enum walrus_code back_up(const struct walrus_backup *backup, bool is_plain, uint64_t *prepared_id,
+                                struct walrus_backup_report *report, struct walrus_error *error)
 {
     enum walrus_code code = backup_check_copy(backup ? &backup->copy : NULL, error);
     if (!backup || code != WALRUS_OK)
@@ -288,7 +329,8 @@ static enum walrus_code back_up(const struct walrus_backup *backup, bool is_plai
                       .copy = backup->copy,
                       .is_plain = is_plain,
                       .verifies = (backup->flags & WALRUS_BACKUP_VERIFY) != 0};
-    code = api_check_flags(backup->flags, WALRUS_BACKUP_VERIFY | WALRUS_BACKUP_SUSPECT | WALRUS_BACKUP_WARN, error);
+    run.prepared_id = prepared_id;
+    code = api_check_flags(backup->flags, KNOWN_FLAGS, error);
     if (code == WALRUS_OK)
         code = rollback_decode(run.copy.manifest, &run.wanted, error);
     if (code == WALRUS_OK)
@@ -304,30 +346,57 @@ static enum walrus_code back_up(const struct walrus_backup *backup, bool is_plai
         error->code = WALRUS_OK;
         error->system_errno = 0;
     }
-    walrus_point_release(run.point);
-    (void)walrus_close(run.log, NULL);
-    if (run.io)
-        run.io->ops->destroy(run.io);
-    manifest_free(&run.wanted);
-    manifest_free(&run.staged);
-    manifest_free(&run.present);
-    manifest_free(&run.received);
-    manifest_free(&run.plain);
-    free(run.received_bytes);
-    free(run.plain_bytes);
+    end_run(&run);
     return code;
 }
 
 enum walrus_code walrus_backup_run(const struct walrus_backup *backup, struct walrus_backup_report *report,
                                    struct walrus_error *error)
 {
-    return back_up(backup, false, report, error);
+    return back_up(backup, false, NULL, report, error);
 }
 
 enum walrus_code walrus_backup_plain(const struct walrus_backup *backup, struct walrus_backup_report *report,
                                      struct walrus_error *error)
 {
-    return back_up(backup, true, report, error);
+    return back_up(backup, true, NULL, report, error);
+}
+
+enum walrus_code walrus_backup_prepare(const struct walrus_backup *backup, bool is_plain, uint64_t *point_id,
+                                       struct walrus_backup_report *report, struct walrus_error *error)
+{
+    if (!point_id)
+        return error_set(error, WALRUS_E_INVALID, 0, "a prepared backup needs a place for the id of its point");
+    return back_up(backup, is_plain, point_id, report, error);
+}
+
+static enum walrus_code verify_completed(struct run *run, struct walrus_error *error)
+{
+    enum walrus_code code = read_received(run, run->io, error);
+    set_options(run);
+    run->transfer = (struct transfer){.io = run->io, .copy = &run->copy, .wanted = &run->received};
+    return code == WALRUS_OK ? verify_copy(run, error) : code;
+}
+
+enum walrus_code walrus_backup_complete(const struct walrus_backup *backup, uint64_t point_id,
+                                        struct walrus_backup_report *report, struct walrus_error *error)
+{
+    if (!backup || !backup->copy.destination)
+        return error_set(error, WALRUS_E_INVALID, 0, "a backup needs a destination");
+    struct run run = {.backup = backup, .copy = backup->copy};
+    enum walrus_code code = api_check_flags(backup->flags, KNOWN_FLAGS, error);
+    if (code == WALRUS_OK)
+        code = backup_lock_directory(run.copy.destination, &run.io, error);
+    if (code == WALRUS_OK)
+        code = rollback_decide_prepared(run.io, point_id, error);
+    if (code == WALRUS_OK)
+        code = rollback_finish(run.io, error);
+    if (code == WALRUS_OK && (backup->flags & WALRUS_BACKUP_VERIFY))
+        code = verify_completed(&run, error);
+    if (code == WALRUS_OK && report)
+        report->verified_entries = run.report.verified_entries;
+    end_run(&run);
+    return code;
 }
 
 enum walrus_code walrus_point_copy(const struct walrus_copy *copy, struct walrus_error *error)

@@ -15,6 +15,8 @@
 #include "service/base/wire.h"
 #include "service/core/backend.h"
 #include "service/core/points.h"
+#include "service/core/rows.h"
+#include "service/host/log_features.h"
 
 #define RANGE_BYTES 24U /* the argument of those two: segment, offset and size */
 #define READ_BYTES_MAX ((uint64_t)1 << 20)
@@ -137,6 +139,21 @@ enum walrus_code service_offer_backup(struct service *service, struct walrus_err
     return code;
 }
 
+enum walrus_code backup_check_without_packs(const char *name, const struct walrus_slice *argument,
+                                            const struct service_reply *reply, struct walrus_error *error)
+{
+    struct wire_reader from = {.at = argument->data, .left = argument->length};
+    if (strcmp(name, BACKUP_SHARD_REQUEST) == 0) {
+        (void)wire_number(&from);
+        name = row_get_text(&from);
+    }
+    if (strcmp(name, BACKUP_BEGIN_REQUEST) != 0 || !log_features_point_has_packs(reply->data, reply->length))
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                        "the log is compressed, so this version could neither read nor update the backup; use walrus "
+                        "0.2.4 or later");
+}
+
 /* ---- the client -------------------------------------------------------------------------------------------------- */
 
 struct run {
@@ -246,7 +263,9 @@ enum walrus_code service_backup(struct service *service, const struct service_ba
     if (backup->request == NULL)
         (void)service_offer_backup(service, NULL);
     enum walrus_code code = hold_point(&run, &request.copy.manifest, error);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK && backup->prepared_id != NULL)
+        code = walrus_backup_prepare(&request, backup->is_plain, backup->prepared_id, backup->report, error);
+    else if (code == WALRUS_OK)
         code = (backup->is_plain ? walrus_backup_plain : walrus_backup_run)(&request, backup->report, error);
     walrus_point_source_close(&run.files);
     free(run.manifest.data);

@@ -34,6 +34,13 @@ enum walrus_code backup_answer_range(struct service *service, const struct held_
 #define BACKUP_CUT_REQUEST "backup.cut"
 #define BACKUP_SHARD_REQUEST "backup.shard"
 
+/*
+ * For a client that cannot read packs, after any request has been answered. WALRUS_E_VERSION if the reply would begin
+ * a backup that this client could neither read nor update.
+ */
+enum walrus_code backup_check_without_packs(const char *name, const struct walrus_slice *argument,
+                                            const struct service_reply *reply, struct walrus_error *error);
+
 /* A file in a restored data directory, with a revoked name on each line. The node that founds the directory ends it. */
 #define BACKUP_REVOKED_FILE ".revoked"
 
@@ -44,6 +51,7 @@ struct service_backup {
     const char *destination;
     unsigned flags;                      /* enum walrus_backup_flags */
     bool is_plain;                       /* see walrus_backup_plain() */
+    uint64_t *prepared_id;               /* if set, see walrus_backup_prepare() */
     struct walrus_backup_report *report; /* may be NULL */
     /* As in struct walrus_copy. May be NULL. */
     enum walrus_code (*progress)(void *context, const struct walrus_copy_progress *progress,

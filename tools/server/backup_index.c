@@ -136,7 +136,9 @@ static bool decode(json_t *json, struct backup_index *index)
         const json_t *shard = json_array_get(shards, i);
         if (!json_is_integer(shard) || json_integer_value(shard) < 0 || json_integer_value(shard) > SHARDS_MAX)
             return false;
+        const char *point = json_string_value(json_array_get(json_object_get(json, "points"), i));
         index->has_shard[json_integer_value(shard)] = true;
+        index->point_ids[json_integer_value(shard)] = point != NULL ? strtoull(point, NULL, 16) : 0;
     }
     for (size_t i = 0; i < json_array_size(revoked); i++) {
         if (!json_is_string(json_array_get(revoked, i)))
@@ -165,6 +167,18 @@ enum walrus_code backup_index_read(const char *backup, struct backup_index *inde
     return is_valid ? WALRUS_OK : service_fail(error, WALRUS_E_DAMAGED, EBADMSG, "'%s' is damaged", path);
 }
 
+/* In the order of the shards. */
+static bool add_points(json_t *json, const struct backup_index *index)
+{
+    json_t *points = json_array();
+    bool is_whole = true;
+    for (size_t shard = 0; shard <= SHARDS_MAX; shard++) {
+        if (index->has_shard[shard])
+            is_whole &= json_array_append_new(points, json_sprintf("%016" PRIx64, index->point_ids[shard])) == 0;
+    }
+    return json_object_set_new(json, "points", points) == 0 && is_whole;
+}
+
 enum walrus_code backup_index_write(const char *backup, const struct backup_index *index, struct walrus_error *error)
 {
     json_t *shards = json_array();
@@ -173,6 +187,7 @@ enum walrus_code backup_index_write(const char *backup, const struct backup_inde
         is_whole &= !index->has_shard[shard] || json_array_append_new(shards, json_integer(shard)) == 0;
     json_t *json = json_pack("{s:i, s:s, s:b, s:o, s:O}", "format", FORMAT, "id", index->id, "finished",
                              index->is_finished, "shards", shards, "revoked", index->revoked);
+    is_whole &= index->is_finished || add_points(json, index);
     char *text = is_whole ? json_dumps(json, 0) : NULL;
     enum walrus_code code = text != NULL ? backup_write_file(backup, BACKUP_INDEX_NAME, text, error)
                                          : service_fail_memory(error, "write the index of a backup");

@@ -21,6 +21,8 @@ struct backup_index {
     char id[BACKUP_ID_BYTES];
     bool is_finished; /* false while the folders change from one backup to the next */
     bool has_shard[SHARDS_MAX + 1];
+    /* Until it is finished: the point that each folder has prepared. Versions before 0.2.5 leave zeros. */
+    uint64_t point_ids[SHARDS_MAX + 1];
     json_t *revoked; /* an array of names, which the owner of the struct frees */
 };
 

@@ -8,15 +8,16 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "service/base/parallel.h"
 #include "service/core/rows.h"
 #include "tools/server/backup_index.h"
+#include "tools/server/backup_switch.h"
 
 #define ATTEMPTS_MAX 3
 
 struct copy {
     struct run *run;
     uint64_t shard;
-    pthread_t thread;
     struct walrus_copy_progress progress;
     struct walrus_backup_report report;
     struct walrus_error warning;
@@ -29,8 +30,6 @@ struct run {
     unsigned count;
     struct copy copies[SHARDS_MAX + 1];
     pthread_mutex_t mutex; /* guards the rest, the copies' progress, and the use of `log` */
-    pthread_cond_t changed;
-    unsigned fetched_count;
     enum walrus_code code; /* of the first failure */
     struct walrus_error error;
 };
@@ -42,7 +41,6 @@ static enum walrus_code fail_run_locked(struct run *run, enum walrus_code code, 
     if (run->code == WALRUS_OK && code != WALRUS_OK) {
         run->code = code;
         run->error = *error;
-        pthread_cond_broadcast(&run->changed);
     }
     return run->code;
 }
@@ -76,7 +74,7 @@ static enum walrus_code ask_shard(void *context, const char *name, const struct 
 
 static enum walrus_code report_sum_locked(const struct run *run, struct walrus_error *error)
 {
-    struct walrus_copy_progress sum = {.complete = run->fetched_count == run->count};
+    struct walrus_copy_progress sum = {0};
     for (const struct copy *copy = run->copies; copy < run->copies + run->count; copy++) {
         sum.total_bytes += copy->progress.total_bytes;
         sum.done_bytes += copy->progress.done_bytes;
@@ -85,27 +83,28 @@ static enum walrus_code report_sum_locked(const struct run *run, struct walrus_e
     return run->request.progress(run->request.context, &sum, error);
 }
 
-static enum walrus_code on_progress(void *context, const struct walrus_copy_progress *progress,
-                                    struct walrus_error *error)
+/* Any thread may call it. It fails once the run has, so that the other threads stop. */
+static enum walrus_code report_sum(struct run *run, struct walrus_error *error)
 {
-    struct copy *copy = context;
-    struct run *run = copy->run;
     struct walrus_error own;
     pthread_mutex_lock(&run->mutex);
-    copy->progress = *progress;
-    run->fetched_count += progress->complete;
-    if (fail_run_locked(run, report_sum_locked(run, &own), &own) == WALRUS_OK && run->fetched_count == run->count) {
-        (void)fail_run_locked(run, backup_index_write(run->request.destination, &run->index, &own), &own);
-        pthread_cond_broadcast(&run->changed);
-    }
-    while (progress->complete && run->code == WALRUS_OK && run->fetched_count < run->count)
-        pthread_cond_wait(&run->changed, &run->mutex);
+    (void)fail_run_locked(run, report_sum_locked(run, &own), &own);
     enum walrus_code code = check_run_locked(run, error);
     pthread_mutex_unlock(&run->mutex);
     return code;
 }
 
-static void *copy_shard(void *argument)
+static enum walrus_code on_progress(void *context, const struct walrus_copy_progress *progress,
+                                    struct walrus_error *error)
+{
+    struct copy *copy = context;
+    pthread_mutex_lock(&copy->run->mutex);
+    copy->progress = *progress;
+    pthread_mutex_unlock(&copy->run->mutex);
+    return report_sum(copy->run, error);
+}
+
+static void prepare_shard(void *argument)
 {
     struct copy *copy = argument;
     struct run *run = copy->run;
@@ -115,6 +114,7 @@ static void *copy_shard(void *argument)
     const struct service_backup request = {.destination = folder,
                                            .flags = run->request.flags,
                                            .is_plain = run->request.is_plain,
+                                           .prepared_id = &run->index.point_ids[copy->shard],
                                            .report = &copy->report,
                                            .progress = on_progress,
                                            .context = copy,
@@ -124,13 +124,12 @@ static void *copy_shard(void *argument)
         code = service_backup(run->log, &request, &cause);
     if (code == WALRUS_OK) {
         copy->warning = cause;
-        return NULL;
+        return;
     }
     (void)service_fail(&error, code, cause.system_errno, "shard %" PRIu64 ": %s", copy->shard, cause.message);
     pthread_mutex_lock(&run->mutex);
     (void)fail_run_locked(run, code, &error);
     pthread_mutex_unlock(&run->mutex);
-    return NULL;
 }
 
 /* ---- all shards ---- */
@@ -175,48 +174,55 @@ static enum walrus_code check_no_shard_is_lost(const struct run *run, struct wal
     return WALRUS_OK;
 }
 
-static enum walrus_code stamp_all(const struct run *run, struct walrus_error *error)
+/* A failure costs only space, until the next run. */
+static void discard_prepared(const struct run *run)
 {
-    char folder[PATH_MAX];
-    struct backup_part part = {.backup_id = backup_index_id(&run->index)};
-    enum walrus_code code = backup_shard_folder(run->request.destination, DIRECTORY_SHARD, folder, error);
-    if (code == WALRUS_OK)
-        code = backup_part_read_directory(folder, &part, error);
-    for (unsigned i = 0; code == WALRUS_OK && i < run->count; i++) {
-        part.shard = run->copies[i].shard;
-        code = backup_shard_folder(run->request.destination, part.shard, folder, error);
-        if (code == WALRUS_OK)
-            code = backup_stamp(folder, &part, error);
+    for (uint64_t shard = 0; shard <= SHARDS_MAX; shard++) {
+        char folder[PATH_MAX];
+        if (run->index.point_ids[shard] != 0 &&
+            backup_shard_folder(run->request.destination, shard, folder, NULL) == WALRUS_OK)
+            (void)walrus_backup_discard(folder, NULL);
     }
-    return code;
+}
+
+static enum walrus_code on_verified(void *run, const struct walrus_copy_progress *progress, struct walrus_error *error)
+{
+    (void)progress;
+    return report_sum(run, error);
 }
 
 static enum walrus_code copy_all(struct run *run, struct walrus_error *error)
 {
+    const struct walrus_backup whole = {
+        .copy = {.destination = run->request.destination, .progress = on_verified, .context = run},
+        .flags = run->request.flags};
     struct walrus_backup_report sum = {0};
-    unsigned started = 0;
-    int cause = 0;
-    while (started < run->count &&
-           (cause = pthread_create(&run->copies[started].thread, NULL, copy_shard, &run->copies[started])) == 0)
-        started++;
-    if (cause != 0) {
-        pthread_mutex_lock(&run->mutex);
-        (void)fail_run_locked(
-            run, service_fail(error, WALRUS_E_NO_MEMORY, cause, "cannot start a thread: %s", strerror(cause)), error);
-        pthread_mutex_unlock(&run->mutex);
-    }
-    for (struct copy *copy = run->copies; copy < run->copies + started; copy++) {
-        pthread_join(copy->thread, NULL);
-        sum.verified_entries += copy->report.verified_entries;
-        sum.repaired_bytes += copy->report.repaired_bytes;
-    }
-    if (check_run_locked(run, error) != WALRUS_OK)
+    parallel_run(&(struct parallel_calls){
+        .items = run->copies, .item_bytes = sizeof *run->copies, .count = run->count, .call = prepare_shard});
+    if (check_run_locked(run, error) != WALRUS_OK) {
+        discard_prepared(run);
         return run->code;
-    if (run->request.report != NULL)
+    }
+    /* This step commits the backup. Even a write that fails may be visible, so nothing is discarded from here on. */
+    enum walrus_code code = backup_index_write(run->request.destination, &run->index, error);
+    if (code == WALRUS_OK)
+        code = backup_switch(&whole, &run->index, &sum.verified_entries, error);
+    for (const struct copy *copy = run->copies; copy < run->copies + run->count; copy++)
+        sum.repaired_bytes += copy->report.repaired_bytes;
+    if (code == WALRUS_OK && run->request.report != NULL)
         *run->request.report = sum;
-    run->index.is_finished = true;
-    enum walrus_code code = stamp_all(run, error);
-    return code == WALRUS_OK ? backup_index_write(run->request.destination, &run->index, error) : code;
+    return code;
+}
+
+/* A new copy would discard what an interrupted run has committed. A backup that is beyond help needs that new copy. */
+static enum walrus_code finish_previous(const char *destination, struct walrus_error *error)
+{
+    struct backup_index index;
+    enum walrus_code code = backup_index_read(destination, &index, error);
+    if (code == WALRUS_OK && !index.is_finished)
+        code = backup_switch(&(struct walrus_backup){.copy.destination = destination}, &index, NULL, error);
+    json_decref(index.revoked);
+    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DAMAGED ? WALRUS_OK : code;
 }
 
 /* See WALRUS_BACKUP_WARN. */
@@ -237,7 +243,7 @@ static enum walrus_code attempt(struct service *log, const struct service_backup
     struct run *run = malloc(sizeof *run);
     if (run == NULL)
         return service_fail_memory(error, "begin a backup");
-    *run = (struct run){log, *request, .mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
+    *run = (struct run){log, *request, .mutex = PTHREAD_MUTEX_INITIALIZER};
     enum walrus_code code = request_consistent_snapshot(run, error);
     if (code == WALRUS_OK && service_log_info(log, &info, NULL) == WALRUS_OK && info.recovered_damages > 0)
         run->request.flags |= WALRUS_BACKUP_SUSPECT;
@@ -260,10 +266,12 @@ enum walrus_code backup_shards(const struct cli *cli, struct service *log, const
     enum walrus_code code = backup_claim_folder(request->destination, own_names, &lock_fd, error);
     if (code != WALRUS_OK)
         return code;
-    for (unsigned attempts = 1; (code = attempt(log, request, error)) == WALRUS_E_IO && error->system_errno == ESTALE &&
-                                attempts < ATTEMPTS_MAX;
-         attempts++)
+    for (unsigned attempts = 1; (code = finish_previous(request->destination, error)) == WALRUS_OK; attempts++) {
+        code = attempt(log, request, error);
+        if (code != WALRUS_E_IO || error->system_errno != ESTALE || attempts == ATTEMPTS_MAX)
+            break;
         cli_note(cli, "%s; the backup begins again", error->message);
+    }
     close(lock_fd);
     return code;
 }

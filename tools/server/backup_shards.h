@@ -1,8 +1,8 @@
 /*
  * backup_shards.h - the backup of a sharded cluster.
  *
- * Each shard is copied by a thread of its own. The threads wait for each other before their bytes count, so a backup
- * that fails during the copy leaves the previous one in every folder.
+ * Each shard is copied by a thread of its own, which only prepares the new state. Writing `backup.json` then commits
+ * all of them, and backup_switch.h does the rest. So an interruption leaves either the previous backup or the new one.
  */
 #ifndef WALRUS_TOOLS_BACKUP_SHARDS_H
 #define WALRUS_TOOLS_BACKUP_SHARDS_H

@@ -17,6 +17,7 @@
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
 #include "tools/server/backup_index.h"
+#include "tools/server/backup_switch.h"
 #include "tools/server/commands.h"
 
 #define STAGING ".restoring"
@@ -102,18 +103,47 @@ static void complete_labels(struct restore *restore)
         restore->parts[whole.shard] = whole;
 }
 
-static enum walrus_code check_backup(struct restore *restore, struct walrus_error *error)
+/* Restores share the lock of the backup. One that must first finish an interrupted backup takes the lock alone. */
+static enum walrus_code lock_and_read_index(struct restore *restore, int backup_fd, int lock,
+                                            struct walrus_error *error)
 {
+    if (flock(backup_fd, lock | LOCK_NB) != 0 && errno == EWOULDBLOCK)
+        return service_fail(error, WALRUS_E_BUSY, EBUSY,
+                            lock == LOCK_SH ? "a backup to it is running" : "another command is using it");
+    json_decref(restore->index.revoked);
     enum walrus_code code = backup_index_read(restore->backup, &restore->index, error);
     if (code == WALRUS_E_NOT_FOUND)
         return service_fail(
             error, code, ENOENT,
             "it is no finished backup of a cluster with shards; restore an ordinary one with 'walrus -D "
             "BACKUP backup DIR'");
-    if (code == WALRUS_OK && !restore->index.is_finished)
+    return code;
+}
+
+static enum walrus_code finish_backup(struct restore *restore, int backup_fd, struct walrus_error *error)
+{
+    struct walrus_error cause;
+    enum walrus_code code = lock_and_read_index(restore, backup_fd, LOCK_EX, error);
+    if (code != WALRUS_OK || restore->index.is_finished)
+        return code;
+    code = backup_switch(&(struct walrus_backup){.copy.destination = restore->backup}, &restore->index, NULL, &cause);
+    (void)flock(backup_fd, LOCK_SH | LOCK_NB);
+    if (code == WALRUS_OK)
+        return code;
+    if (code == WALRUS_E_NOT_FOUND)
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the last backup to it is unfinished, so its shards may be of different moments; run that "
                             "backup again, or use another one");
+    return service_fail(error, code, cause.system_errno,
+                        "the last backup to it was interrupted, and finishing it needs write access: %s",
+                        cause.message);
+}
+
+static enum walrus_code check_backup(struct restore *restore, int backup_fd, struct walrus_error *error)
+{
+    enum walrus_code code = lock_and_read_index(restore, backup_fd, LOCK_SH, error);
+    if (code == WALRUS_OK && !restore->index.is_finished)
+        code = finish_backup(restore, backup_fd, error);
     for (uint64_t shard = 0; code == WALRUS_OK && shard <= SHARDS_MAX; shard++) {
         restore->is_chosen[shard] |= !restore->chooses && restore->index.has_shard[shard];
         code = check_shard(restore, shard, error);
@@ -234,9 +264,7 @@ static enum walrus_code restore_shards(struct restore *restore, struct walrus_er
     int backup_fd = open(restore->backup, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (backup_fd < 0)
         return backup_fail_system(error, "read", restore->backup);
-    enum walrus_code code = flock(backup_fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK
-                                ? service_fail(error, WALRUS_E_BUSY, EBUSY, "a backup to it is running")
-                                : check_backup(restore, error);
+    enum walrus_code code = check_backup(restore, backup_fd, error);
     if (code == WALRUS_OK)
         code = backup_claim_folder(restore->dir, leftovers, &lock_fd, error);
     if (code == WALRUS_OK) {

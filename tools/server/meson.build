@@ -3,6 +3,7 @@ tool_sources += files(
   'cluster_shard_text.c',
   'backup_index.c',
   'backup_shards.c',
+  'backup_switch.c',
   'cmd_backup.c',
   'cmd_backup_restore.c',
   'cmd_cluster.c',

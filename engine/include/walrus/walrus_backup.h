@@ -129,6 +129,25 @@ enum walrus_code walrus_backup_plain(const struct walrus_backup *backup, struct 
                                      struct walrus_error *error);
 
 /*
+ * The first half of walrus_backup_run(), or with `is_plain` of walrus_backup_plain(), for backups that must change
+ * together. It stores all that the new state needs, durably, and sets *point_id. The destination still opens with its
+ * earlier state. Opening it for writing, or another backup to it, discards the new state.
+ */
+enum walrus_code walrus_backup_prepare(const struct walrus_backup *backup, bool is_plain, uint64_t *point_id,
+                                       struct walrus_backup_report *report, struct walrus_error *error);
+
+/*
+ * The second half: gives the destination the prepared state. It needs no source, so any process can call it, also again
+ * after an interruption or a success. It uses only the flags, the destination and the progress function of `backup`,
+ * and sets only `verified_entries` in the report. WALRUS_E_NOT_FOUND if that state was discarded.
+ */
+enum walrus_code walrus_backup_complete(const struct walrus_backup *backup, uint64_t point_id,
+                                        struct walrus_backup_report *report, struct walrus_error *error);
+
+/* Frees the space of a state that was prepared and not completed. */
+enum walrus_code walrus_backup_discard(const char *destination, struct walrus_error *error);
+
+/*
  * The first half of replacing a log: fetches the point's bytes into separate files of the destination, durably. The
  * log there may stay open and is not changed. `present` is the manifest of a held point of that log, or empty; its
  * ranges are reused where they match. walrus_point_restore() is the second half.

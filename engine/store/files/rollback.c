@@ -6,11 +6,13 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/bytes.h"
 #include "base/error.h"
 #include "store/files/must.h"
 #include "store/files/segment_set.h"
 
-#define SEGMENT_DIGITS 16U /* at the end of the name of an incoming file */
+#define SEGMENT_DIGITS 16U          /* at the end of the name of an incoming file */
+#define PREPARED_SEGMENT UINT64_MAX /* in the name of the incoming file that holds a prepared manifest */
 
 const char *const rollback_small_files[] = {"catalog", "cursors", "queue.state", HISTORY_NAME, ".notes", NULL};
 
@@ -86,6 +88,41 @@ enum walrus_code rollback_decide(struct io *io, struct walrus_slice manifest, st
     return rc < 0 ? error_system(error, rc, "write %s", ROLLBACK_NAME) : WALRUS_OK;
 }
 
+enum walrus_code rollback_prepare(struct io *io, uint64_t point_id, struct walrus_slice manifest,
+                                  struct walrus_error *error)
+{
+    char name[INCOMING_NAME_BYTES];
+    rollback_incoming_name(point_id, PREPARED_SEGMENT, name);
+    int rc = rollback_replace_file(io, name, ROLLBACK_NEW_NAME, manifest);
+    return rc < 0 ? error_system(error, rc, "write %s", name) : WALRUS_OK;
+}
+
+uint64_t rollback_point_id(struct io *io, const char *name)
+{
+    struct io_file *file = NULL;
+    uint8_t id[8];
+    if (io->ops->open(io, name, IO_READ_ONLY, &file) < 0)
+        return 0;
+    int rc = io_full_read(file, id, sizeof(id), MANIFEST_POINT_ID_AT);
+    file->ops->close(file);
+    return rc == 0 ? load_le64(id) : 0;
+}
+
+enum walrus_code rollback_decide_prepared(struct io *io, uint64_t point_id, struct walrus_error *error)
+{
+    char name[INCOMING_NAME_BYTES];
+    rollback_incoming_name(point_id, PREPARED_SEGMENT, name);
+    int rc = io->ops->rename(io, name, ROLLBACK_NAME); /* rollback_finish() begins with a sync of the directory */
+    if (rc != -ENOENT)
+        return rc < 0 ? error_system(error, rc, "write %s", ROLLBACK_NAME) : WALRUS_OK;
+    uint64_t decided_id = rollback_point_id(io, ROLLBACK_NAME);
+    if (decided_id == 0)
+        decided_id = rollback_point_id(io, ROLLBACK_DONE_NAME);
+    if (decided_id != 0 && decided_id == point_id)
+        return WALRUS_OK;
+    return error_set(error, WALRUS_E_NOT_FOUND, 0, "the prepared state was discarded");
+}
+
 static int clear(struct io_file *file, uint64_t from, uint64_t to)
 {
     uint64_t data = from;
@@ -152,6 +189,14 @@ struct sweep {
     bool failed;
 };
 
+static bool is_prepared_manifest(const char *name)
+{
+    char model[INCOMING_NAME_BYTES];
+    rollback_incoming_name(0, PREPARED_SEGMENT, model);
+    const size_t at = strlen(model) - SEGMENT_DIGITS;
+    return strlen(name) == strlen(model) && strcmp(name + at, model + at) == 0;
+}
+
 /* Incoming files of other points are unwanted, and so are the segment files that the manifest lacks. */
 static bool is_unwanted(const struct sweep *sweep, const char *name)
 {
@@ -182,6 +227,11 @@ static int remove_unwanted(struct io *io, struct sweep *sweep)
     int rc = io->ops->list(io, note_unwanted, sweep);
     if (rc == 0 && sweep->failed)
         rc = -ENOMEM;
+    /* A prepared manifest goes first and durably, because it promises that the bytes of its point are there. */
+    for (size_t i = 0; rc == 0 && i < sweep->count; i++) {
+        if (is_prepared_manifest(sweep->names[i]) && (rc = remove_file(io, sweep->names[i])) == 0)
+            rc = io->ops->sync_directory(io);
+    }
     for (size_t i = 0; rc == 0 && i < sweep->count; i++)
         rc = remove_file(io, sweep->names[i]);
     free(sweep->names);

@@ -39,6 +39,22 @@ int rollback_replace_file(struct io *io, const char *name, const char *new_name,
 /* Stores the manifest durably, in place of any earlier one. The caller holds the directory's lock. */
 enum walrus_code rollback_decide(struct io *io, struct walrus_slice manifest, struct walrus_error *error);
 
+/*
+ * Stores the manifest durably, without deciding. The file is one of the point's incoming files, so whatever removes
+ * those in any version removes it too. The caller holds the directory's lock.
+ */
+enum walrus_code rollback_prepare(struct io *io, uint64_t point_id, struct walrus_slice manifest,
+                                  struct walrus_error *error);
+
+/*
+ * Decides for a prepared point, unless that has happened. WALRUS_E_NOT_FOUND if the point was discarded. The caller
+ * holds the directory's lock.
+ */
+enum walrus_code rollback_decide_prepared(struct io *io, uint64_t point_id, struct walrus_error *error);
+
+/* The point id of the manifest in this file, or 0. */
+uint64_t rollback_point_id(struct io *io, const char *name);
+
 /* Carries out a stored rollback, if there is one. The caller holds the directory's lock. */
 enum walrus_code rollback_finish(struct io *io, struct walrus_error *error);
 

@@ -72,18 +72,6 @@ int history_is_shared(const struct manifest *state, const struct manifest *own, 
     return rc < 0 ? rc : within;
 }
 
-/* The id of the point that the directory received last, or 0. */
-static uint64_t received_point(struct io *io)
-{
-    struct io_file *file = NULL;
-    uint8_t id[8];
-    if (io->ops->open(io, ROLLBACK_DONE_NAME, IO_READ_ONLY, &file) < 0)
-        return 0;
-    int rc = io_full_read(file, id, sizeof(id), MANIFEST_POINT_ID_AT);
-    file->ops->close(file);
-    return rc == 0 ? load_le64(id) : 0;
-}
-
 struct topic_walk {
     struct manifest *state;
     size_t capacity; /* of state->topics */
@@ -125,7 +113,8 @@ static void append_fork(struct walrus_log *log, struct walrus_slice earlier, uin
 void history_note_fork(struct walrus_log *log)
 {
     /* The nodes of a cluster receive points from each other, and still have one history. */
-    uint64_t point_id = log->is_replica ? 0 : received_point(log->io), last_point_id = 0, size = 0;
+    uint64_t point_id = log->is_replica ? 0 : rollback_point_id(log->io, ROLLBACK_DONE_NAME), last_point_id = 0,
+             size = 0;
     uint8_t *bytes = NULL;
     if (point_id == 0)
         return;

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "service/core/backup.h"
 #include "service/core/holders.h"
 #include "service/remote/gateway/access.h"
 #include "service/remote/gateway/additions.h"
@@ -375,10 +376,12 @@ static enum walrus_code answer_named(struct served_call *call, struct wire_reade
         return code;
     if (keeps_state)
         pthread_mutex_lock(&client->asking);
-    code = service_answer(service, &client->caller, name, &(struct walrus_slice){body->at, body->left}, &reply,
-                          &call->error);
+    const struct walrus_slice argument = {body->at, body->left};
+    code = service_answer(service, &client->caller, name, &argument, &reply, &call->error);
     if (keeps_state)
         pthread_mutex_unlock(&client->asking);
+    if (code == WALRUS_OK && client->lacks_packs)
+        code = backup_check_without_packs(name, &argument, &reply, &call->error);
     if (code == WALRUS_OK && reply.length > 0)
         buffer_append(&call->reply, reply.data, reply.length);
     free(reply.data);

@@ -24,3 +24,8 @@ foreach each : [
   test('shards ' + each[1], python, args: files(each[0]) + each[2], env: shard_data_environment,
     depends: node_programs, suite: [each[3], 'slow'], timeout: 300)
 endforeach
+
+foreach each : [['that are interrupted', 'Interrupted', 'extra'], ['and released versions', 'Released', 'slow']]
+  test('shards backups ' + each[0], python, args: [files('interrupted_backups.py'), each[1]], env: shard_data_environment,
+    depends: node_programs, suite: ['plain', each[2]], timeout: 600)
+endforeach

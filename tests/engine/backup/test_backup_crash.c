@@ -177,6 +177,75 @@ static void fail_each_operation(void **state, enum variant variant)
     finish(&script);
 }
 
+static uint64_t prepared_id;
+
+static enum walrus_code complete_prepared(void)
+{
+    return walrus_backup_complete(&(struct walrus_backup){.copy.destination = "copy"}, prepared_id, NULL, NULL);
+}
+
+static struct script prepare_later_backup(void **state, enum variant variant)
+{
+    struct script script = prepare(state, variant);
+    const struct walrus_backup later = {.copy = {.manifest = walrus_point_manifest(script.points[LATER_BACKUP]),
+                                                 .source = script.source,
+                                                 .destination = "copy"}};
+    assert_int_equal(copy_point(&script, EARLIER_BACKUP), WALRUS_OK);
+    OK(walrus_backup_prepare(&later, variant == UNPACKING, &prepared_id, NULL, &failure));
+    return script;
+}
+
+/* `before` is the worst state that a completion may leave. It must fail unless it leaves the later one. */
+static void cut_power_and_complete(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    (void)kind;
+    struct script *script = context;
+    for (unsigned i = 0; i < CUTS_PER_OPERATION; i++) {
+        destination = memory_disk_crash(disk, ++script->cuts);
+        enum walrus_code code = complete_prepared();
+        assert_true(code == WALRUS_OK || (code == WALRUS_E_NOT_FOUND && script->before == EARLIER_BACKUP));
+        assert_int_equal(state_of(script, destination), code == WALRUS_OK ? LATER_BACKUP : EARLIER_BACKUP);
+        memory_disk_destroy(destination);
+    }
+    destination = disk;
+}
+
+static void complete_after_each_cut(struct script *script, enum state worst)
+{
+    script->before = worst;
+    memory_disk_knobs(destination)->on_operation = cut_power_and_complete;
+    memory_disk_knobs(destination)->on_operation_context = script;
+}
+
+static void a_prepared_backup_completes_after_any_power_cut(void **state)
+{
+    struct script script = prepare_later_backup(state, WITH_PACKS);
+    complete_after_each_cut(&script, LATER_BACKUP);
+    assert_int_equal(complete_prepared(), WALRUS_OK);
+    assert_int_equal(complete_prepared(), WALRUS_OK);
+    assert_true(script.cuts > 30);
+    finish(&script);
+}
+
+static void a_discarded_backup_completes_wholly_or_not_at_all(void **state)
+{
+    struct script script = prepare_later_backup(state, WITH_PACKS);
+    complete_after_each_cut(&script, EARLIER_BACKUP);
+    OK(walrus_backup_discard("copy", &failure));
+    memory_disk_knobs(destination)->on_operation = NULL;
+    assert_int_equal(complete_prepared(), WALRUS_E_NOT_FOUND);
+    assert_int_equal(state_of(&script, destination), EARLIER_BACKUP);
+    finish(&script);
+}
+
+static void an_open_for_writing_discards_a_prepared_plain_backup(void **state)
+{
+    struct script script = prepare_later_backup(state, UNPACKING);
+    assert_int_equal(state_of(&script, destination), EARLIER_BACKUP);
+    assert_int_equal(complete_prepared(), WALRUS_E_NOT_FOUND);
+    finish(&script);
+}
+
 static void a_power_cut_leaves_one_whole_backup(void **state)
 {
     cut_at_each_operation(state, WITHOUT_PACKS);
@@ -222,6 +291,9 @@ int main(void)
         LOG_TEST(an_error_leaves_one_whole_backup_and_the_next_run_succeeds),
         LOG_TEST(an_error_while_packs_replace_blocks),
         LOG_TEST(an_error_in_a_plain_backup),
+        LOG_TEST(a_prepared_backup_completes_after_any_power_cut),
+        LOG_TEST(a_discarded_backup_completes_wholly_or_not_at_all),
+        LOG_TEST(an_open_for_writing_discards_a_prepared_plain_backup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,8 +6,7 @@ import shutil
 import subprocess
 import unittest
 
-from released import require_release
-from sharded import FLAGS, convert, name_on_each_shard
+from sharded import FLAGS
 from support.checks import expect, wait_until
 from support.nodes import Cluster
 from support.programs import WALRUS, run, run_tests
@@ -86,39 +85,6 @@ class Revocations(unittest.TestCase):
         self.server.stop()
         self.server.id = 1
         self.check_after("the server has founded a cluster")
-
-
-class Backups(unittest.TestCase):
-    def test_killed_backup_of_shards(self):
-        with Cluster(*FLAGS, has_mounts=False) as cluster:
-            node, = cluster.add(1)
-            convert(cluster, 2, "--copies", 1)
-            names = name_on_each_shard(node, "t").values()
-            previous = cluster.root / "previous"
-            node.walrus("backup", previous)
-            for name in names:
-                node.walrus("produce", name, input="new\n")
-            for number in itertools.count(1):
-                backup = cluster.root / f"backup-{number}"
-                run("cp", "-a", "--sparse=always", previous, backup)
-                code = subprocess.call(killed_at_rename(number, WALRUS, "-D", node.data, "backup", backup))
-                restore = cluster.prepare(1).attempt("cluster", "restore", backup)
-                expect(restore.returncode == 0, f"a killed backup has spoiled the previous one: {restore.stderr}")
-                if code == 0:
-                    break
-            self.assertGreater(number, 1)
-
-    def test_old_client(self):
-        old = require_release("0.2.3")
-        with Cluster(has_mounts=False) as cluster:
-            server = cluster.prepare_single("--cluster-key", cluster.key()).start()
-            server.walrus("produce", "t", input="first\n")
-            command = [old, "-D", url_of(server.port), "--credential", credential(cluster)]
-            self.assertEqual(run(*command, "cat", "t"), "first\n")
-            command += ["backup", cluster.root / "backup"]
-            if subprocess.call(command) == 0:  # the server may refuse this client
-                server.walrus("produce", "t", input="second\n")
-                expect(subprocess.call(command) == 0, "a client of 0.2.3 cannot update its own backup")
 
 
 if __name__ == "__main__":
