@@ -387,16 +387,27 @@ struct node *node_table_look_up_directory(struct node_table *table, struct node_
     return node_table_look_up_again(table, newest_id);
 }
 
+static bool mark_removed_locked(struct node_entry *entry, const struct node_place *place)
+{
+    if (entry == NULL || !is_directory_at(&entry->node, place)) {
+        return false;
+    }
+    entry->is_removed = true;
+    node_entry_keep_locked(entry);
+    return true;
+}
+
 void node_table_note_removed(struct node_table *table, const struct node_place *place)
 {
     const struct file_key key = key_of(place);
     struct node_file *file;
     pthread_mutex_lock(&table->mutex);
     HASH_FIND(hh, table->files, &key, sizeof key, file);
-    struct node_entry *entry = file != NULL ? first_live_entry(file) : NULL;
-    if (entry != NULL && is_directory_at(&entry->node, place)) {
-        entry->is_removed = true;
-        node_entry_keep_locked(entry);
+    /* If another client has replaced the directory since the kernel's lookup, the kernel removes the former one. */
+    if (file == NULL || !mark_removed_locked(first_live_entry(file), place)) {
+        for (struct node_entry *entry = table->nodes; entry != NULL; entry = entry->hh.next) {
+            (void)mark_removed_locked(entry, place);
+        }
     }
     pthread_mutex_unlock(&table->mutex);
 }

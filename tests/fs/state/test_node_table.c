@@ -163,6 +163,21 @@ static void test_a_removed_directory_is_not_handed_out_again(void **state)
     node_table_fini(&table);
 }
 
+static void test_nor_is_one_that_was_replaced_before_its_removal(void **state)
+{
+    (void)state;
+    struct node_table table;
+    table_init(&table);
+    const struct node_place former = {.kind = WALRUS_NODE_NAMESPACE, .id = 5, .name = "space"};
+    const struct node_place other = {.kind = WALRUS_NODE_NAMESPACE, .id = 6, .name = "other"};
+    uint64_t removed_id = node_table_look_up(&table, &former, 1)->node_id;
+    uint64_t other_id = node_table_look_up(&table, &other, 1)->node_id;
+    node_table_note_removed(&table, &(struct node_place){.id = 7, .name = "space"});
+    assert_int_not_equal(node_table_look_up(&table, &former, 1)->node_id, removed_id);
+    assert_int_equal(node_table_look_up(&table, &other, 1)->node_id, other_id);
+    node_table_fini(&table);
+}
+
 static void test_forgetting(void **state)
 {
     (void)state;
@@ -325,6 +340,7 @@ int main(void)
         cmocka_unit_test(test_a_renamed_topic_keeps_its_node),
         cmocka_unit_test(test_namespaces_have_one),
         cmocka_unit_test(test_a_removed_directory_is_not_handed_out_again),
+        cmocka_unit_test(test_nor_is_one_that_was_replaced_before_its_removal),
         cmocka_unit_test(test_a_plain_reader_keeps_the_name),
         cmocka_unit_test(test_who_does_not_get_a_readers_node),
         cmocka_unit_test(test_a_restart_keeps_the_name_with_its_node),
