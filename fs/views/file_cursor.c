@@ -121,6 +121,7 @@ static int resolve(struct fs *fs, const struct offset *offset, struct cursor_mov
     enum offset_result result = offset_resolve(offset, &origin, &move->to);
     if (offset->kind == OFFSET_END) { /* scripts empty a queue this way, so it passes the jobs before the cursor too */
         move->from = info.first_sequence;
+        move->is_to_end = true;
     }
     if (result == OFFSET_SEEK_TIME) {
         return find_time(fs, topic, move->to, &move->to);

@@ -62,8 +62,8 @@ enum walrus_code cursor_move_submit(struct service_cursor *cursor, struct cursor
     struct mutation mutation = {
         .kind = MUTATION_CURSOR_MOVE, .sequence = move->to - passed, .count = passed, .result.number = &move->dropped};
     struct service_cursor_report before = {0};
-    *move = (struct cursor_move){move->topic, move->group, move->is_group_implied,
-                                 move->from,  move->to,    .first_kept = WALRUS_NO_JOB};
+    *move = (struct cursor_move){move->topic, move->group,     move->is_group_implied,     move->from,
+                                 move->to,    move->is_to_end, .first_kept = WALRUS_NO_JOB};
     /* The warnings need the right to read, which the move does not. */
     const enum walrus_code found = service_cursor_find(move->topic, move->group, &before, NULL);
     if (found == WALRUS_E_NOT_FOUND && move->is_group_implied)
@@ -93,7 +93,7 @@ void cursor_move_warn(const struct cursor_move *move, void (*warn)(const char *t
     if (move->dropped > 0) {
         (void)snprintf(text, sizeof text, "the move to %" PRIu64 " dropped %s%" PRIu64 " unfinished %s%s", move->to,
                        move->is_estimate ? "up to " : "", move->dropped, jobs_noun(move->dropped),
-                       move->is_estimate ? reason : "");
+                       move->is_estimate && !move->is_to_end ? reason : "");
         warn(text, context);
     }
     if (move->revived > 0) {

@@ -10,6 +10,7 @@ struct cursor_move {
     bool is_group_implied; /* the user has named no group */
     uint64_t from;         /* where the user saw the cursor */
     uint64_t to;
+    bool is_to_end; /* the user has asked for `end`, which drops the held and waiting jobs too */
     /* results */
     uint64_t dropped;   /* unfinished jobs */
     bool is_estimate;   /* an older daemon or cluster has dropped all jobs before `to`; `dropped` is an upper limit */

@@ -246,6 +246,7 @@ static int set(const struct topic_part *part, void *args)
         if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
             return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
         move.from = info.first_sequence;
+        move.is_to_end = true;
     }
     if (!arguments->dry_run && move_clipped(cursor, kind, &move, &error) != WALRUS_OK)
         return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
