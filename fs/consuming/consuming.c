@@ -235,7 +235,13 @@ int consuming_check_share(struct fs *fs, struct open_file *file)
     return ENOMEM;
 }
 
-enum walrus_code consuming_peek(struct open_file *file, size_t bytes, struct walrus_error *error)
+struct peek_read {
+    struct open_file *file;
+    size_t bytes;
+    struct consumer_peek before;
+};
+
+static enum walrus_code peek_retained(struct open_file *file, size_t bytes, struct walrus_error *error)
 {
     const struct walrus_read_limits limits = {.max_bytes = bytes, .count_delimiters = true};
     struct consuming *consuming = file->consuming;
@@ -250,6 +256,25 @@ enum walrus_code consuming_peek(struct open_file *file, size_t bytes, struct wal
         }
         *position = (struct walrus_position){.sequence = info.first_sequence, .offset = info.first_offset};
     }
+}
+
+static enum walrus_code read_peek(void *context, struct walrus_position *end, struct walrus_error *error)
+{
+    const struct peek_read *read = context;
+    read->file->consuming->peek = read->before;
+    enum walrus_code code = peek_retained(read->file, read->bytes, error);
+    end->sequence = read->file->consuming->peek.position.sequence;
+    return code;
+}
+
+enum walrus_code consuming_peek(struct open_file *file, size_t bytes, struct walrus_error *error)
+{
+    struct peek_read read = {file, bytes, file->consuming->peek};
+    enum walrus_code code = topic_history_read(&file->history, file->topic, read_peek, &read, error);
+    if (code != WALRUS_OK) {
+        file->consuming->peek = read.before;
+    }
+    return code;
 }
 
 size_t consuming_shown_length_of_all(const struct open_file *file, const struct walrus_entries *entries)

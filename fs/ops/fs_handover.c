@@ -107,6 +107,9 @@ void fs_save_file(struct open_file *file, bool is_lost, struct handover *state)
     if (file->topic != NULL) {
         handover_put_number(state, "topic_created", file->topic_created_ns);
     }
+    if ((file->uses & NODE_READS) != 0) {
+        topic_history_save(&file->history, state);
+    }
     handover_put_number(state, "base_offset", file->base_offset);
     /* Plus one, so that a missing field means WALRUS_NOWHERE. */
     handover_put_number(state, "gone_bytes", file->gone_bytes + 1);
@@ -188,6 +191,7 @@ static int restore_contents(struct fs *fs, struct open_file *file, const struct 
         status = replay_restore(record, &file->share, &replay);
         atomic_store(&file->replay, replay);
     }
+    topic_history_restore(&file->history, record);
     file->base_offset = handover_number(record, "base_offset");
     file->gone_bytes = handover_number(record, "gone_bytes") - 1;
     file->seen_end = handover_number(record, "seen_end") - 1;

@@ -164,7 +164,7 @@ void fs_revival_record(struct fs *fs)
         struct open_file *file = file_table_find(&fs->files, handle);
         if (file != NULL) {
             keep_file(file);
-            replay_keep(atomic_load(&file->replay), handle, file->kept.marks.opened);
+            replay_keep(atomic_load(&file->replay), &file->history, handle, file->kept.marks.opened);
         }
     }
     file_lock_keep_all(&fs->locks);
@@ -272,6 +272,7 @@ static int restore_replays(struct fs *fs, const struct handover *state)
         if (file != NULL && file->kept.marks.opened == handover_number(record, "opened")) {
             status = replay_restore(record, &file->share, &replay);
             atomic_store(&file->replay, replay);
+            topic_history_restore(&file->history, record);
         }
     }
     return status;

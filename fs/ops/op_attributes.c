@@ -33,7 +33,7 @@
 
 static int attributes_of_request(struct request *request, const struct node *node, struct stat *st)
 {
-    const struct open_file *file = open_file_of(request);
+    struct open_file *file = open_file_of(request);
     if (file != NULL && node->kind == WALRUS_NODE_TOPIC) {
         return attributes_of_open_file(request->fs, node, file, st);
     }

@@ -14,6 +14,7 @@
 
 #include <walrus/walrus.h>
 
+#include "service/core/topic_history.h"
 #include "service/host/budget.h"
 #include "fs/revive/kept_file.h"
 #include "fs/state/tail_state.h"
@@ -84,6 +85,8 @@ struct open_file {
     uint64_t topic_created_ns; /* tells it from a topic that got the same id after a restore */
     uint64_t base_offset;      /* stream offset that is byte 0 of this open file */
     uint64_t first_offset;     /* stream offset of the topic's first entry when the file was opened */
+    /* Every read by position goes through it. It has begun only if the log can change under the mount. */
+    struct topic_history history;
     /* What repairs had given up after base_offset at the open. WALRUS_NOWHERE: the first read finds it out. */
     _Atomic uint64_t gone_bytes;
     _Atomic uint64_t read_end; /* where the last read ended */

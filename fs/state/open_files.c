@@ -78,6 +78,9 @@ void open_files_set_topic(struct fs *fs, struct open_file *file, struct service_
     pthread_mutex_unlock(&fs->files.mutex);
     file->base_offset = file->first_offset = info->first_offset;
     file->gone_bytes = info->gone_bytes;
+    if (service_lookups_wait(fs->log)) {
+        topic_history_begin(&file->history, info);
+    }
     open_file_keep_settings(file, info);
 }
 

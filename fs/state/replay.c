@@ -6,6 +6,7 @@
 
 #include "fs/revive/ledger.h"
 #include "service/core/handover.h"
+#include "service/core/topic_history.h"
 
 /* Shells, head and stdio read at most so much before they seek back to the end of a line. */
 #define LAST_READ_BYTES_MAX 8192
@@ -68,12 +69,12 @@ void replay_save(const struct replay *replay, struct handover *state)
     }
 }
 
-void replay_keep(struct replay *replay, uint64_t handle, uint64_t opened)
+void replay_keep(struct replay *replay, struct topic_history *history, uint64_t handle, uint64_t opened)
 {
     if (replay == NULL || !ledger_is_on()) {
         return;
     }
-    if (atomic_load(&replay->skipped_bytes) == 0 && replay->cut.length == 0) {
+    if (atomic_load(&replay->skipped_bytes) == 0 && replay->cut.length == 0 && !history->has_begun) {
         ledger_drop(&replay->kept);
         return;
     }
@@ -82,6 +83,7 @@ void replay_keep(struct replay *replay, uint64_t handle, uint64_t opened)
     handover_put_number(draft, "handle", handle);
     handover_put_number(draft, "opened", opened);
     replay_save(replay, draft);
+    topic_history_save(history, draft);
     ledger_put(&replay->kept, LEDGER_REPLAY, opened, NULL);
 }
 

@@ -17,6 +17,7 @@ struct budget_share;
 struct handover;
 struct handover_record;
 struct ledger_block;
+struct topic_history;
 
 struct replay {
     /*
@@ -59,7 +60,7 @@ bool replay_line_starts_locked(const struct replay *replay, uint64_t offset);
 void replay_save(const struct replay *replay, struct handover *state);
 
 /* For -o revive, under the mutex: stores what a successor cannot find out again. NULL is allowed. */
-void replay_keep(struct replay *replay, uint64_t handle, uint64_t opened);
+void replay_keep(struct replay *replay, struct topic_history *history, uint64_t handle, uint64_t opened);
 
 /* *replay stays NULL if none was saved. Returns 0 or ENOMEM. */
 int replay_restore(const struct handover_record *record, struct budget_share *share, struct replay **replay);

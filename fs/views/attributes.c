@@ -409,7 +409,7 @@ int attributes_of_node(struct fs *fs, const struct node *node, struct stat *st)
     return 0;
 }
 
-int attributes_of_open_file(struct fs *fs, const struct node *node, const struct open_file *file, struct stat *st)
+int attributes_of_open_file(struct fs *fs, const struct node *node, struct open_file *file, struct stat *st)
 {
     if (file->topic == NULL) {
         return attributes_of_node(fs, node, st);
@@ -418,7 +418,11 @@ int attributes_of_open_file(struct fs *fs, const struct node *node, const struct
     struct walrus_topic_info info;
     struct node_place place = place_of(node);
     place.base_offset = file->base_offset;
-    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK ||
+    /* A reader may go on at the end that it learns here. A writer does not depend on what the topic had. */
+    enum walrus_code code = file->only_reads && view_of(node)->size != NULL
+                                ? topic_history_info(&file->history, file->topic, &info, READ_FRESH, &error)
+                                : service_topic_info(file->topic, &info, &error);
+    if (code != WALRUS_OK ||
         count_gone_bytes(file->topic, &place, &info, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }

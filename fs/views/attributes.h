@@ -66,7 +66,7 @@ void attributes_withdraw(struct fs *fs, uint64_t node_id);
 int attributes_of_node(struct fs *fs, const struct node *node, struct stat *st);
 
 /* As above, through an open file: works for a deleted topic, and the size is what this open file can replay. */
-int attributes_of_open_file(struct fs *fs, const struct node *node, const struct open_file *file, struct stat *st);
+int attributes_of_open_file(struct fs *fs, const struct node *node, struct open_file *file, struct stat *st);
 
 /* Who owns what the caller of `request` makes in `parent` with the mode it asks for. 0 or an errno. May wait. */
 int attributes_for_new(struct request *request, const struct node *parent, bool is_namespace,

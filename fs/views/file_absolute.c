@@ -28,7 +28,7 @@ static uint64_t find_first_readable(const struct open_file *file, uint64_t offse
 }
 
 /* Reads one run of zeros or of data. *got is 0 at the end of the topic. */
-static enum walrus_code read_run(const struct open_file *file, uint64_t offset, char *buffer, size_t size, size_t *got,
+static enum walrus_code read_run(struct open_file *file, uint64_t offset, char *buffer, size_t size, size_t *got,
                                  struct walrus_error *error)
 {
     struct service_topic *topic = file->topic;
@@ -38,7 +38,7 @@ static enum walrus_code read_run(const struct open_file *file, uint64_t offset, 
     *got = 0;
     /* The first round tries entries that may linger. Another follows if the entries are freed during a round. */
     for (int round = 0; round < 3; round++) {
-        code = service_topic_info(topic, &info, error);
+        code = topic_history_info(&file->history, topic, &info, READ_FRESH, error);
         if (code != WALRUS_OK || offset >= info.next_offset) {
             return code;
         }
@@ -57,7 +57,8 @@ static enum walrus_code read_run(const struct open_file *file, uint64_t offset, 
             }
             return WALRUS_OK;
         }
-        code = service_read_stream(topic, position, offset, buffer, size, got, error);
+        code = topic_history_read_stream(&file->history, topic, position, offset, buffer, size, got, false, READ_FRESH,
+                                         error);
         if (code != WALRUS_E_RANGE) {
             break;
         }
@@ -75,6 +76,7 @@ int file_absolute_fill_locked(struct request *request, struct open_file *file, s
             return fs_errno(request->fs, &error);
         }
     }
+    replay_keep(file->replay, &file->history, file->handle, file->kept.marks.opened);
     return 0;
 }
 

@@ -89,7 +89,7 @@ static int follow_open(struct request *request, struct open_file *file, const st
     if (follow_restore(request->fs, file, NULL, NULL) != 0) {
         return ENOMEM;
     }
-    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+    if (topic_history_info(&file->history, file->topic, &info, READ_FRESH, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     file->base_offset = info.next_offset;

@@ -52,7 +52,7 @@ static int find_rest(const struct fs *fs, struct open_file *file, uint64_t offse
     struct walrus_topic_info info;
     struct walrus_error error;
     uint64_t gone_bytes = 0;
-    if (service_topic_info_with(file->topic, &info, mode, &error) != WALRUS_OK ||
+    if (topic_history_info(&file->history, file->topic, &info, mode, &error) != WALRUS_OK ||
         service_stream_gone_with(file->topic, file->base_offset, info.next_offset, &gone_bytes, mode, &error) !=
             WALRUS_OK) {
         return fs_errno(fs, &error);
@@ -160,9 +160,8 @@ static enum walrus_code read_once(struct open_file *file, uint64_t stream_offset
     struct replay *replay = file->replay;
     struct walrus_position *position = &replay->position;
     const struct walrus_position before = *position;
-    enum walrus_code code =
-        cached ? service_read_stream_cached(file->topic, position, stream_offset, buffer, size, got, error)
-               : service_read_stream_with(file->topic, position, stream_offset, buffer, size, got, mode, error);
+    enum walrus_code code = topic_history_read_stream(&file->history, file->topic, position, stream_offset, buffer,
+                                                      size, got, cached, mode, error);
     if (code == WALRUS_E_RANGE) {
         *got = cut_entry_read(&replay->cut, stream_offset, buffer, size);
         return *got > 0 ? WALRUS_OK : code;
@@ -211,7 +210,7 @@ static void note_bytes_locked(struct open_file *file, uint64_t offset, const voi
     }
     replay_note_read_locked(replay, offset, bytes, got);
     note_read(file, offset + got, got == 0);
-    replay_keep(replay, file->handle, file->kept.marks.opened);
+    replay_keep(replay, &file->history, file->handle, file->kept.marks.opened);
 }
 
 int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t offset, void *buffer, size_t size,
@@ -274,8 +273,9 @@ int file_topic_fill_locked(struct request *request, struct open_file *file, size
         run = 0;
         code = find_stream_offset(file, offset + *got, &stream_offset, READ_FRESH, &error);
         if (code == WALRUS_OK) {
-            code = service_read_stream(file->topic, &replay->position, stream_offset, (char *)request->reply + *got,
-                                       request->size - *got, &run, &error);
+            code = topic_history_read_stream(&file->history, file->topic, &replay->position, stream_offset,
+                                             (char *)request->reply + *got, request->size - *got, &run, false,
+                                             READ_FRESH, &error);
         }
         if (code == WALRUS_OK && run > 0) {
             *got += run;
@@ -308,15 +308,32 @@ enum walrus_code file_topic_seek(const struct open_file *file, uint64_t sequence
     return code == WALRUS_E_RANGE && pass_freed(file, sequence, position) ? WALRUS_OK : code;
 }
 
-enum walrus_code file_topic_read_entries(const struct open_file *file, struct walrus_position *position,
+struct entries_read {
+    const struct open_file *file;
+    struct walrus_position before;
+    struct walrus_position *position;
+    const struct walrus_read_limits *limits;
+    struct walrus_entries *entries;
+};
+
+static enum walrus_code read_retained(void *context, struct walrus_position *end, struct walrus_error *error)
+{
+    const struct entries_read *read = context;
+    enum walrus_code code;
+    *read->position = read->before;
+    do {
+        code = service_read_entries(read->file->topic, read->position, read->limits, read->entries, error);
+    } while (code == WALRUS_E_RANGE && pass_freed(read->file, read->position->sequence, read->position));
+    end->sequence = read->position->sequence;
+    return code;
+}
+
+enum walrus_code file_topic_read_entries(struct open_file *file, struct walrus_position *position,
                                          const struct walrus_read_limits *limits, struct walrus_entries *entries,
                                          struct walrus_error *error)
 {
-    enum walrus_code code;
-    do {
-        code = service_read_entries(file->topic, position, limits, entries, error);
-    } while (code == WALRUS_E_RANGE && pass_freed(file, position->sequence, position));
-    return code;
+    struct entries_read read = {file, *position, position, limits, entries};
+    return topic_history_read(&file->history, file->topic, read_retained, &read, error);
 }
 
 /* False, with `cached`: the disk would have to be waited for. Also false if a node's repair would. */

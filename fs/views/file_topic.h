@@ -44,7 +44,7 @@ int file_topic_fill_locked(struct request *request, struct open_file *file, size
  */
 enum walrus_code file_topic_seek(const struct open_file *file, uint64_t sequence, struct walrus_position *position,
                                  struct walrus_error *error);
-enum walrus_code file_topic_read_entries(const struct open_file *file, struct walrus_position *position,
+enum walrus_code file_topic_read_entries(struct open_file *file, struct walrus_position *position,
                                          const struct walrus_read_limits *limits, struct walrus_entries *entries,
                                          struct walrus_error *error);
 

@@ -21,4 +21,5 @@ service_sources += files(
   'service_read.c',
   'service_rename.c',
   'service_rules.c',
+  'topic_history.c',
 )

@@ -143,11 +143,27 @@ static int stream_plain_part(const struct cli *cli, struct service_topic *topic,
     return cli_error(cli, CLI_IO, "entry %" PRIu64 " could not be read to its end", done.sequence);
 }
 
+/* The output may have come from two histories if a restore or a recovery has overtaken it. */
+static int check_history(const struct cli *cli, struct topic_history *history, struct service_topic *topic)
+{
+    struct walrus_topic_info info;
+    struct walrus_error error = {0};
+
+    if (std_out.error != 0 || cli_stop_signal() != 0)
+        return CLI_OK;
+    (void)topic_history_info(history, topic, &info, READ_NO_WAIT, &error);
+    if (!topic_history_is_lost(history))
+        return CLI_OK;
+    out_flush(&std_out);
+    return cli_fail(cli, &error, NULL);
+}
+
 static int cat_topic(const struct topic_part *part, void *args)
 {
     struct cat *cat = args;
     struct service_topic *topic = part->topic;
     struct printing *printing = &cat->printing;
+    struct topic_history history;
     struct walrus_topic_info info;
     struct walrus_error error = {0};
     int status = CLI_OK;
@@ -159,6 +175,7 @@ static int cat_topic(const struct topic_part *part, void *args)
                             .printer = topic_part_printer(part, cat->cli, printing->format, info.settings.framing),
                             .skip_damage = printing->skip_damage};
     uint64_t to = info.next_sequence;
+    topic_history_begin(&history, &info);
     if (!cat->has_range && printing->count == UINT64_MAX && printing->format == NULL && !cat->cli->json)
         status = stream_plain_part(cat->cli, topic, &info, &replay.position.sequence);
     else
@@ -167,6 +184,8 @@ static int cat_topic(const struct topic_part *part, void *args)
         status = replay_check_empty(cat->cli, topic, &info);
     if (status == CLI_OK)
         status = replay_print(&replay, to, printing->count);
+    if (status == CLI_OK)
+        status = check_history(cat->cli, &history, topic);
     if (printing->count != UINT64_MAX)
         printing->count -= replay.printed;
     replay_free(&replay);

@@ -19,8 +19,8 @@
 struct tail_place {
     bool begun; /* what is next is known: the topic's id, and the sequence */
     uint64_t topic_id;
-    uint64_t seen_ns; /* the topic's appended_ns at the last look */
     uint64_t sequence;
+    struct topic_history history;
 };
 
 struct tail {
@@ -91,36 +91,60 @@ static uint64_t first_to_print(const struct tail *tail, const struct walrus_topi
     return info->next_sequence - MIN(count, entries);
 }
 
-/* One look at the open topic or partition: what was appended since the last one. */
-static int look_at(struct tail *tail, const struct topic_part *part, bool reopened)
+static int begin_place(struct tail *tail, const struct topic_part *part, const struct walrus_topic_info *info)
 {
     struct tail_place *place = &tail->places[part->index];
+
+    if (place->begun) {
+        cli_note(tail->cli, "topic '%s' was deleted and created again; continuing at its first entry",
+                 tail->topic_name);
+        place->sequence = info->first_sequence;
+    } else {
+        int refusal = replay_check_empty(tail->cli, part->topic, info);
+        if (refusal != CLI_OK)
+            return refusal;
+        place->sequence = first_to_print(tail, info);
+    }
+    place->begun = true;
+    place->topic_id = info->id;
+    topic_history_begin(&place->history, info);
+    return CLI_OK;
+}
+
+static enum walrus_code find_end(struct tail *tail, const struct topic_part *part, struct walrus_topic_info *info,
+                                 struct walrus_error *error)
+{
+    struct tail_place *place = &tail->places[part->index];
+
+    for (;;) {
+        enum walrus_code code = topic_history_info(&place->history, part->topic, info, READ_FRESH, error);
+        if (code == WALRUS_OK)
+            return code;
+        code = replay_go_back(tail->cli, &place->history, part->topic, &place->sequence, code, error);
+        if (code != WALRUS_OK)
+            return code;
+    }
+}
+
+/* One look at the open topic or partition: what was appended since the last one. */
+static int look_at(struct tail *tail, const struct topic_part *part)
+{
+    struct tail_place *place = &tail->places[part->index];
+    bool is_new = !place->begun || service_topic_id(part->topic) != place->topic_id;
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
+    if ((is_new ? service_topic_info(part->topic, &info, &error) : find_end(tail, part, &info, &error)) != WALRUS_OK)
         return fail(tail, &error);
-    if (!place->begun) {
-        int refusal = replay_check_empty(tail->cli, part->topic, &info);
-        if (refusal != CLI_OK)
-            return refusal;
-        place->sequence = first_to_print(tail, &info);
-    } else if (info.id != place->topic_id) {
-        cli_note(tail->cli, "topic '%s' was deleted and created again; continuing at its first entry",
-                 tail->topic_name);
-        place->sequence = info.first_sequence;
-    } else if (reopened) {
-        place->sequence = replay_resume(tail->cli, part->topic, place->sequence, place->seen_ns);
-    }
-    place->begun = true;
-    place->seen_ns = info.appended_ns;
-    place->topic_id = info.id;
-    int status = show(tail, part, &place->sequence, &info);
+    int status = is_new ? begin_place(tail, part, &info) : CLI_OK;
+    if (status != CLI_OK)
+        return status;
+    status = show(tail, part, &place->sequence, &info);
     tail->is_deleted |= info.deleted;
     return status;
 }
 
-static int look(struct tail *tail, bool reopened)
+static int look(struct tail *tail)
 {
     struct walrus_error error = {0};
     int status = CLI_OK;
@@ -132,7 +156,7 @@ static int look(struct tail *tail, bool reopened)
             return fail(tail, &error);
         struct topic_part part = topic_set_part(&tail->set, i);
         if (part.topic != NULL)
-            status = look_at(tail, &part, reopened);
+            status = look_at(tail, &part);
     }
     tail->has_looked = true;
     if (status == CLI_OK && tail->follow && tail->is_deleted)
@@ -156,6 +180,8 @@ static int open_topics(struct tail *tail)
 {
     struct walrus_error error = {0};
 
+    for (struct tail_place *place = tail->places; place < tail->places + PARTITIONS_MAX; place++)
+        topic_history_doubt(&place->history);
     if (topic_set_open(&tail->set, tail->look.log, tail->topic_name, 0, NULL, &error) == WALRUS_OK)
         return CLI_OK;
     topic_set_close(&tail->set);
@@ -191,13 +217,12 @@ static int follow(struct tail *tail)
         if (status != CLI_OK || !out_idle(&std_out, pause_ms))
             break;
         opened_ns = monotonic_ns();
-        bool reopens = tail->look.log == NULL;
-        if (reopens)
+        if (tail->look.log == NULL)
             status = open_again(tail);
         else if (tail->set.found.count == 0)
             status = open_topics(tail);
         if (status == CLI_OK && tail->set.found.count > 0)
-            status = look(tail, reopens);
+            status = look(tail);
     }
     return status;
 }
@@ -218,7 +243,7 @@ static int run_tail(struct cli *cli, int argc, char **argv)
     if (status == CLI_OK)
         status = open_topics(&tail);
     if (status == CLI_OK && tail.set.found.count > 0)
-        status = look(&tail, false);
+        status = look(&tail);
     if (status == CLI_OK && tail.follow)
         status = follow(&tail);
     replay_free(&tail.replay);

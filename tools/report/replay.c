@@ -53,6 +53,34 @@ uint64_t replay_resume(const struct cli *cli, struct service_topic *topic, uint6
     return newer.sequence;
 }
 
+enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *history, struct service_topic *topic,
+                                uint64_t *sequence, enum walrus_code code, struct walrus_error *error)
+{
+    const struct topic_mark lost = topic_history_mark(history);
+    struct walrus_topic_info info;
+    struct walrus_position newer;
+
+    if (!topic_history_is_lost(history))
+        return code;
+    enum walrus_code found = service_topic_info(topic, &info, error);
+    if (found == WALRUS_OK)
+        found = service_seek_time(topic, lost.time_ns + 1, &newer, error);
+    if (found != WALRUS_OK)
+        return found;
+    if (newer.sequence >= lost.sequence) /* the clock has gone back too, or the new entries were freed */
+        return topic_history_info(history, topic, &info, READ_FRESH, error);
+    if (newer.sequence < *sequence) {
+        cli_note(cli,
+                 "topic '%s' no longer has entries that were already read; continuing at sequence %" PRIu64
+                 " instead of %" PRIu64,
+                 service_topic_name(topic), newer.sequence, *sequence);
+        *sequence = newer.sequence;
+    }
+    topic_history_begin(history, &info);
+    topic_history_doubt(history);
+    return WALRUS_OK;
+}
+
 int replay_print(struct replay *replay, uint64_t to, uint64_t count)
 {
     struct walrus_error error = {0};

@@ -2,6 +2,7 @@
 #ifndef WALRUS_TOOLS_REPLAY_H
 #define WALRUS_TOOLS_REPLAY_H
 
+#include "service/core/topic_history.h"
 #include "tools/cli/format.h"
 
 /* Zero-initialise, set the first part; ended by replay_free(). */
@@ -48,5 +49,13 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct service_topic *
  * to go on.
  */
 uint64_t replay_resume(const struct cli *cli, struct service_topic *topic, uint64_t sequence, uint64_t seen_ns);
+
+/*
+ * For a follower, after a call of topic_history.h has failed with `code`. If the log has gone back to an earlier state,
+ * tells the user, moves *sequence back to the first new entry, and begins the history again. Otherwise, or if that entry
+ * cannot be found, returns `code`.
+ */
+enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *history, struct service_topic *topic,
+                                uint64_t *sequence, enum walrus_code code, struct walrus_error *error);
 
 #endif

@@ -11,6 +11,7 @@
 #include "service/core/local.h"
 #include "service/core/points.h"
 #include "service/core/query.h"
+#include "service/core/topic_history.h"
 
 #define WAIT_STEP_MS 100U
 #define HEAL_ATTEMPTS 3
@@ -165,6 +166,7 @@ void replica_handles_detach(struct service *service)
 void replica_handles_attach(struct service *service)
 {
     struct replica_handles *handles = handles_of(service);
+    topic_history_announce_change();
     for (struct service_topic *topic = handles->topics; topic != NULL; topic = topic->next) {
         INVARIANT(topic->engine == NULL); /* it would point into the log that was closed */
         topic->is_detached = local_find_topic(service->log, topic, &topic->engine, NULL) != WALRUS_OK;

@@ -22,6 +22,7 @@
 #include <utlist.h>
 
 #include "service/base/clock.h"
+#include "service/core/topic_history.h"
 #include "service/request/connection_calls.h"
 
 #define IDLE_TOPICS_MAX 256U
@@ -121,8 +122,11 @@ static bool name_locked(struct client *client, struct known_topic *known, const 
     return true;
 }
 
+/* Readers compare again after the confirmation, because until then the info is that of the former history. */
 static void set_unconfirmed_locked(struct client *client, struct known_topic *known, bool is_unconfirmed)
 {
+    if (known->is_unconfirmed != is_unconfirmed)
+        topic_history_announce_change();
     client->unconfirmed_count -= known->is_unconfirmed;
     known->is_unconfirmed = is_unconfirmed;
     client->unconfirmed_count += known->is_unconfirmed;

@@ -15,6 +15,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/wait_scope.h"
+#include "service/core/topic_history.h"
 
 #define IDLE_MS 30000U
 #define IDLE_TICKS 15U
@@ -304,6 +305,13 @@ static enum walrus_code check_majority(struct routed_shard *shard, struct servic
     return has_cursors ? service_barrier(local, BARRIER_STRICT, error) : WALRUS_OK;
 }
 
+/* The new route may lead to a copy of the shard that was restored from a backup. */
+static void use_route_locked(struct route *route)
+{
+    topic_history_announce_change();
+    route->shard->side = route->side;
+}
+
 /* `local` NULL: a client. */
 static enum walrus_code switch_route(struct routed_shard *shard, struct service *local, bool is_forced,
                                      struct walrus_error *error)
@@ -320,7 +328,7 @@ static enum walrus_code switch_route(struct routed_shard *shard, struct service 
     /* The old route may have failed, and moving the cursors can take long. So reads leave it first. */
     if (is_forced) {
         fresh->may_lag = true;
-        shard->side = fresh->side;
+        use_route_locked(fresh);
     }
     pthread_mutex_unlock(&shard->mutex);
     enum walrus_code code = move_cursors(old, fresh, is_forced, error);
@@ -334,7 +342,7 @@ static enum walrus_code switch_route(struct routed_shard *shard, struct service 
     bool was_used = old->service != NULL;
     struct service *lagging = was_used ? fresh->service : NULL; /* a later client's greeting is a barrier */
     fresh->may_lag = lagging != NULL;
-    shard->side = fresh->side;
+    use_route_locked(fresh);
     pthread_mutex_unlock(&shard->mutex);
     hold_changes(shard, false);
 

@@ -8,6 +8,12 @@ foreach name, suite : {'Single': ['programs', 'threads'], 'Replaced': ['programs
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 400)
 endforeach
 
+foreach name, suite : {'Server': ['programs', 'threads'], 'Daemons': ['programs', 'extra'], 'Clusters': ['programs', 'extra'],
+                       'Clocks': ['plain', 'extra'], 'Released': ['plain', 'slow']}
+  test('remote history ' + name.to_lower(), python, args: [files('test_history.py'), name], env: client_environment,
+    depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 400)
+endforeach
+
 foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': ['Listings', 'Modes', 'Reads', 'Jobs']}
   test('remote ' + name, python, args: [files('test_slow_link.py'), classes], env: client_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: ['programs', 'threads', 'extra'], timeout: 200)

@@ -1,0 +1,294 @@
+#include "service/core/topic_history.h"
+
+#include <errno.h>
+
+#include "service/core/backend.h"
+#include "service/core/handover.h"
+
+/* One count serves the whole process. Announcements are rare, and a needless comparison costs only time. */
+static _Atomic uint64_t present_epoch = 1;
+
+enum verdict {
+    MARK_IS_KEPT,
+    MARK_IS_LOST,
+    MARK_IS_UNDECIDED /* nothing can have been skipped yet, and the next call compares again */
+};
+
+void topic_history_announce_change(void)
+{
+    present_epoch++;
+}
+
+/* A daemon's handle may be on a cluster, and the daemon does not pass its announcements on. */
+static bool is_in_other_process(const struct service *service)
+{
+    return service->backend->is_remote && !service->backend->forwards_reads;
+}
+
+/* A node's copy can be behind for a while. A remote client's greeting waits until its node has caught up. */
+static bool may_lag(const struct service *service)
+{
+    return !service->backend->applies_inline && (!service->backend->is_remote || is_in_other_process(service));
+}
+
+/* ---- comparing a mark with the log ---- */
+
+/* Finds the first retained entry of this time or later, or the end. The times of a topic never go back. */
+static enum walrus_code seek(struct service_topic *topic, uint64_t time_ns, struct walrus_position *position,
+                             enum read_mode mode, struct walrus_error *error)
+{
+    struct query query = {QUERY_SEEK_TIME, .topic = topic, .start = time_ns, .position = position};
+    return service_query(topic->service, &query, mode, error);
+}
+
+/* No entry before the mark has its time. That proves nothing if those entries were freed, and none can be skipped. */
+static enum walrus_code judge_by_first(struct service_topic *topic, const struct topic_mark *mark, enum read_mode mode,
+                                       enum verdict *verdict, struct walrus_error *error)
+{
+    struct walrus_position first = {0};
+    enum walrus_code code = seek(topic, 0, &first, mode, error);
+    *verdict = first.sequence >= mark->sequence && first.offset >= mark->offset ? MARK_IS_KEPT : MARK_IS_LOST;
+    return code;
+}
+
+/* The entries up to the mark's time end at `position`, which is too early. */
+static enum walrus_code judge_by_next(struct service_topic *topic, const struct topic_mark *mark,
+                                      struct walrus_position position, enum verdict *verdict,
+                                      struct walrus_error *error)
+{
+    struct walrus_entries next = {0};
+    enum walrus_code code = service_read_entries_with(topic, &position, &(struct walrus_read_limits){.max_entries = 1},
+                                                      &next, READ_NO_WAIT, error);
+    *verdict = MARK_IS_UNDECIDED;
+    if (code == WALRUS_OK && next.count == 0 && !may_lag(topic->service))
+        *verdict = MARK_IS_LOST;
+    else if (code == WALRUS_OK && next.count > 0 && next.items[0].time_ns > mark->time_ns)
+        *verdict = next.items[0].sequence < mark->sequence ? MARK_IS_LOST : MARK_IS_KEPT;
+    else if (code == WALRUS_E_DAMAGED) /* a seek stops before damage, which the reader meets by itself */
+        *verdict = MARK_IS_KEPT;
+    walrus_entries_free(&next);
+    return code == WALRUS_E_DAMAGED || code == WALRUS_E_RANGE ? WALRUS_OK : code;
+}
+
+static enum walrus_code compare(struct service_topic *topic, const struct topic_mark *mark,
+                                const struct walrus_topic_info *info, enum read_mode mode, enum verdict *verdict,
+                                struct walrus_error *error)
+{
+    struct walrus_position position = {0};
+    *verdict = MARK_IS_KEPT;
+    if (mark->sequence == 0 || (info->next_sequence == mark->sequence && info->appended_ns == mark->time_ns))
+        return WALRUS_OK;
+
+    enum walrus_code code = seek(topic, mark->time_ns, &position, mode, error);
+    if (code == WALRUS_OK && position.sequence >= mark->sequence)
+        return judge_by_first(topic, mark, mode, verdict, error);
+    if (code == WALRUS_OK)
+        code = seek(topic, mark->time_ns + 1, &position, mode, error);
+    if (code == WALRUS_OK && position.sequence < mark->sequence)
+        return judge_by_next(topic, mark, position, verdict, error);
+    return code;
+}
+
+/* ---- the mark ---- */
+
+struct snapshot {
+    struct topic_mark mark;
+    uint64_t epoch;
+    bool is_lost;
+};
+
+static struct snapshot snapshot_of(struct topic_history *history)
+{
+    pthread_mutex_lock(&history->mutex);
+    const struct snapshot snapshot = {history->mark, history->epoch, history->is_lost};
+    pthread_mutex_unlock(&history->mutex);
+    return snapshot;
+}
+
+static struct topic_mark mark_of(const struct walrus_topic_info *info)
+{
+    return (struct topic_mark){info->next_sequence, info->next_offset, info->appended_ns};
+}
+
+void topic_history_begin(struct topic_history *history, const struct walrus_topic_info *info)
+{
+    *history = (struct topic_history){
+        .has_begun = true, .mutex = PTHREAD_MUTEX_INITIALIZER, .mark = mark_of(info), .epoch = present_epoch};
+}
+
+void topic_history_doubt(struct topic_history *history)
+{
+    if (!history->has_begun)
+        return;
+    pthread_mutex_lock(&history->mutex);
+    history->epoch = 0;
+    pthread_mutex_unlock(&history->mutex);
+}
+
+bool topic_history_is_lost(struct topic_history *history)
+{
+    return history->has_begun && snapshot_of(history).is_lost;
+}
+
+struct topic_mark topic_history_mark(struct topic_history *history)
+{
+    return history->has_begun ? snapshot_of(history).mark : (struct topic_mark){0};
+}
+
+/* False if the verdict is outdated: a log may have changed since `epoch`, or the mark is no longer the judged one. */
+static bool apply(struct topic_history *history, const struct snapshot *judged, uint64_t epoch, enum verdict verdict,
+                  const struct walrus_topic_info *info)
+{
+    pthread_mutex_lock(&history->mutex);
+    bool counts =
+        epoch == present_epoch && (history->epoch == epoch || history->mark.sequence == judged->mark.sequence);
+    if (counts && verdict == MARK_IS_LOST)
+        history->is_lost = true;
+    if (counts && verdict == MARK_IS_KEPT && !history->is_lost) {
+        history->epoch = epoch;
+        if (info->next_sequence > history->mark.sequence)
+            history->mark = mark_of(info);
+    }
+    pthread_mutex_unlock(&history->mutex);
+    return counts;
+}
+
+static enum walrus_code fail_lost(const struct service_topic *topic, struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_IO, ESTALE,
+                        "cannot read '%s': the log has gone back to an earlier state, as after a restore; open the "
+                        "topic again",
+                        topic->name);
+}
+
+enum walrus_code topic_history_info(struct topic_history *history, struct service_topic *topic,
+                                    struct walrus_topic_info *info, enum read_mode mode, struct walrus_error *error)
+{
+    if (!history->has_begun)
+        return service_topic_info_with(topic, info, mode, error);
+    for (;;) {
+        const uint64_t epoch = present_epoch;
+        const struct snapshot seen = snapshot_of(history);
+        if (seen.is_lost)
+            return fail_lost(topic, error);
+        enum walrus_code code = service_topic_info_with(topic, info, mode, error);
+        if (code != WALRUS_OK)
+            return code;
+
+        enum verdict verdict = MARK_IS_KEPT;
+        if (seen.epoch != epoch || is_in_other_process(topic->service))
+            code = compare(topic, &seen.mark, info, mode, &verdict, error);
+        if (code == WALRUS_E_DELETED) /* every read reports that by itself */
+            verdict = MARK_IS_UNDECIDED;
+        else if (code != WALRUS_OK)
+            return code;
+        if (apply(history, &seen, epoch, verdict, info) && verdict != MARK_IS_LOST)
+            return WALRUS_OK;
+    }
+}
+
+/* ---- reading ---- */
+
+static bool reaches(struct topic_mark mark, struct walrus_position end)
+{
+    return mark.sequence >= end.sequence && mark.offset >= end.offset;
+}
+
+/* A read can get further than the last info. The mark must follow, or a log that ends in between would pass. */
+static enum walrus_code move_mark(struct topic_history *history, struct service_topic *topic,
+                                  struct walrus_position end, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    const struct snapshot seen = snapshot_of(history);
+    if (seen.epoch == present_epoch && !seen.is_lost && reaches(seen.mark, end) && !is_in_other_process(topic->service))
+        return WALRUS_OK;
+    enum walrus_code code = topic_history_info(history, topic, &info, READ_NO_WAIT, error);
+    if (code != WALRUS_OK || info.deleted || reaches(mark_of(&info), end))
+        return code;
+    if (snapshot_of(history).epoch != present_epoch || is_in_other_process(topic->service))
+        return WALRUS_OK; /* the copy is behind */
+    /* The reply has overtaken the push of the new info. A wait without a time makes a client ask its node. */
+    code = service_topic_wait(topic, info.next_sequence, 0, error);
+    return code == WALRUS_OK ? topic_history_info(history, topic, &info, READ_NO_WAIT, error) : code;
+}
+
+enum walrus_code topic_history_read(struct topic_history *history, struct service_topic *topic,
+                                    topic_history_reader *read, void *context, struct walrus_error *error)
+{
+    for (;;) {
+        const uint64_t epoch = present_epoch;
+        struct walrus_position end = {0};
+        struct walrus_error own;
+        enum walrus_code code = read(context, &end, error);
+        /* A position after the end of a log that has gone back is out of range. */
+        if (!history->has_begun || (code != WALRUS_OK && code != WALRUS_E_RANGE))
+            return code;
+        enum walrus_code moved = move_mark(history, topic, code == WALRUS_OK ? end : (struct walrus_position){0}, &own);
+        if (epoch != present_epoch)
+            continue;
+        if (moved != WALRUS_OK && error != NULL)
+            *error = own;
+        return moved != WALRUS_OK ? moved : code;
+    }
+}
+
+struct stream_read {
+    struct service_topic *topic;
+    struct walrus_position before;
+    struct walrus_position *position;
+    uint64_t offset;
+    void *buffer;
+    size_t size;
+    size_t got;
+    bool cached;
+    enum read_mode mode;
+};
+
+static enum walrus_code read_stream(void *context, struct walrus_position *end, struct walrus_error *error)
+{
+    struct stream_read *read = context;
+    enum walrus_code code;
+    *read->position = read->before;
+    read->got = 0;
+    if (read->cached)
+        code = service_read_stream_cached(read->topic, read->position, read->offset, read->buffer, read->size,
+                                          &read->got, error);
+    else
+        code = service_read_stream_with(read->topic, read->position, read->offset, read->buffer, read->size, &read->got,
+                                        read->mode, error);
+    end->offset = read->got > 0 ? read->offset + read->got : 0;
+    return code;
+}
+
+enum walrus_code topic_history_read_stream(struct topic_history *history, struct service_topic *topic,
+                                           struct walrus_position *position, uint64_t offset, void *buffer, size_t size,
+                                           size_t *got, bool cached, enum read_mode mode, struct walrus_error *error)
+{
+    struct stream_read read = {topic, *position, position, offset, buffer, size, 0, cached, mode};
+    enum walrus_code code = topic_history_read(history, topic, read_stream, &read, error);
+    *got = code == WALRUS_OK ? read.got : 0;
+    return code;
+}
+
+/* ---- restarts ---- */
+
+void topic_history_save(struct topic_history *history, struct handover *state)
+{
+    if (!history->has_begun)
+        return;
+    const struct snapshot now = snapshot_of(history);
+    handover_put_number(state, "mark_sequence", now.mark.sequence);
+    handover_put_number(state, "mark_offset", now.mark.offset);
+    handover_put_number(state, "mark_time", now.mark.time_ns);
+    handover_put_number(state, "mark_is_lost", now.is_lost);
+}
+
+void topic_history_restore(struct topic_history *history, const struct handover_record *record)
+{
+    if (!history->has_begun || handover_number(record, "mark_time") == 0)
+        return;
+    history->mark = (struct topic_mark){handover_number(record, "mark_sequence"),
+                                        handover_number(record, "mark_offset"), handover_number(record, "mark_time")};
+    history->is_lost = handover_number(record, "mark_is_lost") != 0;
+    history->epoch = 0;
+}
