@@ -6,3 +6,6 @@ test('service replicas', executable('test_replicas', 'test_replicas.c', 'replica
   link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 240)
 test('service rules', executable('test_rules', 'test_rules.c', include_directories: test_includes,
   c_args: have_cluster ? ['-DTEST_SHARDS'] : [], dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
+
+test('topic history', executable('test_topic_history', 'test_topic_history.c', dependencies: [service_dep, cmocka]),
+  suite: 'unit')
