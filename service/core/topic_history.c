@@ -198,7 +198,7 @@ static bool reaches(struct topic_mark mark, struct walrus_position end)
 static enum walrus_code move_mark(struct topic_history *history, struct service_topic *topic,
                                   struct walrus_position end, struct walrus_error *error)
 {
-    struct walrus_topic_info info;
+    struct walrus_topic_info info = {0};
     const struct snapshot seen = snapshot_of(history);
     if (seen.epoch == present_epoch && !seen.is_lost && reaches(seen.mark, end) && !is_in_other_process(topic->service))
         return WALRUS_OK;
