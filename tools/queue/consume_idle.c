@@ -28,7 +28,8 @@ static void note_topic(const char *name, const struct service_topic_report *repo
     if (lane->consumer == NULL || report->info.id != lane->topic_id)
         return;
     if (consume->peek)
-        lane->is_quiet = lane->place.position.sequence == report->info.next_sequence;
+        lane->is_quiet = lane->place.position.sequence == report->info.next_sequence &&
+                         topic_history_mark(&lane->history).time_ns == report->info.appended_ns;
     else
         survey->lane = lane;
 }

@@ -124,7 +124,6 @@ static int look_at_empty_lanes(struct consume *consume, struct consume_topic *to
             return fail(consume, &error);
         if (info.deleted)
             return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", topic->name);
-        lane->seen_ns = info.appended_ns;
         if (!is_served)
             note_due(consume, lane);
     }
@@ -241,11 +240,11 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
         if (consumer_peek_begin(consume->lane->consumer, &consume->lane->place, &error) != WALRUS_OK ||
             service_topic_info(consume->lane->topic, &info, &error) != WALRUS_OK)
             return fail(consume, &error);
-        consume->lane->seen_ns = info.appended_ns;
+        topic_history_begin(&consume->lane->history, &info);
     } else {
-        uint64_t sequence = replay_resume(consume->cli, consume->lane->topic, consume->lane->place.position.sequence,
-                                          consume->lane->seen_ns);
+        uint64_t sequence = consume->lane->place.position.sequence;
 
+        topic_history_doubt(&consume->lane->history);
         /* Only a follower comes back, and it had reached the end of the topic. */
         consume->lane->place = (struct consumer_peek){.position = {.sequence = sequence}, .run = {0, UINT64_MAX}};
     }

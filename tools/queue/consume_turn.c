@@ -27,6 +27,7 @@
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "service/core/mutation.h"
+#include "tools/report/replay.h"
 
 #define READ_BYTES ((size_t)512 << 10)
 
@@ -93,6 +94,44 @@ const char *consume_subject(const struct consume *consume)
     return is_one_of_many && consume->lane->topic != NULL ? service_topic_name(consume->lane->topic) : NULL;
 }
 
+struct peek_read {
+    struct consume *consume;
+    const struct walrus_read_limits *limits;
+    struct consumer_peek before;
+};
+
+static enum walrus_code read_peek(void *context, struct walrus_position *end, struct walrus_error *error)
+{
+    const struct peek_read *read = context;
+    struct consume_lane *lane = read->consume->lane;
+    struct walrus_entries *entries = &read->consume->entries;
+
+    lane->place = read->before;
+    enum walrus_code code = consumer_peek(lane->consumer, lane->topic, &lane->place, read->limits, entries, error);
+    end->sequence = lane->place.position.sequence;
+    return code;
+}
+
+static enum walrus_code peek(struct consume *consume, const struct walrus_read_limits *limits,
+                             struct walrus_error *error)
+{
+    struct consume_lane *lane = consume->lane;
+
+    for (;;) {
+        struct peek_read read = {consume, limits, lane->place};
+        uint64_t sequence = lane->place.position.sequence;
+        enum walrus_code code = topic_history_read(&lane->history, lane->topic, read_peek, &read, error);
+
+        if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DAMAGED)
+            return code;
+        lane->place = read.before;
+        code = replay_go_back(consume->cli, &lane->history, lane->topic, &sequence, code, error);
+        if (code != WALRUS_OK)
+            return code;
+        lane->place = (struct consumer_peek){.position = {.sequence = sequence}};
+    }
+}
+
 enum walrus_code consume_read(struct consume *consume, struct walrus_error *error)
 {
     struct walrus_read_limits limits = {.max_bytes = READ_BYTES, .max_entries = WALRUS_BATCH_ENTRIES_MAX};
@@ -102,8 +141,7 @@ enum walrus_code consume_read(struct consume *consume, struct walrus_error *erro
     if (share < limits.max_entries)
         limits.max_entries = (size_t)share;
     if (consume->peek)
-        return consumer_peek(consume->lane->consumer, consume->lane->topic, &consume->lane->place, &limits,
-                             &consume->entries, error);
+        return peek(consume, &limits, error);
     if (consume->takes)
         return job_source_take(&consume->topic->source, &consume->entries, error);
     if (consume->acknowledges)
@@ -167,7 +205,6 @@ enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *e
         cli_note(consume->cli, "entry %" PRIu64 " was written only in part: the reader did not take the rest",
                  entries->items[complete].sequence);
     consume->taken += complete;
-    consume->lane->seen_ns = entries->items[entries->count - 1].time_ns;
     consume->printing.count -= consume->printing.count == UINT64_MAX ? 0 : complete;
     if (consume->acknowledges && !consume->peek)
         return acknowledge_batch(consume, consume->consistency.mode == WALRUS_AT_LEAST_ONCE ? complete : begun, error);

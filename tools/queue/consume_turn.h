@@ -2,6 +2,7 @@
 #ifndef WALRUS_TOOLS_CONSUME_TURN_H
 #define WALRUS_TOOLS_CONSUME_TURN_H
 
+#include "service/core/topic_history.h"
 #include "tools/cli/shared_options.h"
 #include "tools/cli/topic_set.h"
 #include "tools/queue/ack_input.h"
@@ -17,8 +18,8 @@ struct consume_lane {
     struct entry_printer printer;
     struct consumer_peek place; /* --peek: the next entry */
     bool has_position;
-    uint64_t topic_id; /* of the topic that was opened last */
-    uint64_t seen_ns;  /* no entry before the position is newer */
+    uint64_t topic_id;            /* of the topic that was opened last */
+    struct topic_history history; /* of `place` */
     uint64_t missed_checked_ns;
     uint64_t empty_round; /* consume.round when the lane was last found empty */
     uint64_t empty_ns;

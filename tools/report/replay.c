@@ -39,20 +39,6 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct service_topic *
     return WALRUS_OK;
 }
 
-uint64_t replay_resume(const struct cli *cli, struct service_topic *topic, uint64_t sequence, uint64_t seen_ns)
-{
-    struct walrus_position newer;
-    struct walrus_error ignored = {0}; /* the read that follows meets it, if it matters */
-
-    if (service_seek_time(topic, seen_ns + 1, &newer, &ignored) != WALRUS_OK || newer.sequence >= sequence)
-        return sequence;
-    cli_note(cli,
-             "topic '%s' no longer has entries that were already read; continuing at sequence %" PRIu64
-             " instead of %" PRIu64,
-             service_topic_name(topic), newer.sequence, sequence);
-    return newer.sequence;
-}
-
 enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *history, struct service_topic *topic,
                                 uint64_t *sequence, enum walrus_code code, struct walrus_error *error)
 {

@@ -44,16 +44,9 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct service_topic *
                                    uint64_t to, struct walrus_error *error);
 
 /*
- * For who follows a topic and has opened it anew: an older copy of the log may have been put in its place. No entry
- * before `sequence` was newer than `seen_ns`; if one is now, or the topic ends before it, that is told. Returns where
- * to go on.
- */
-uint64_t replay_resume(const struct cli *cli, struct service_topic *topic, uint64_t sequence, uint64_t seen_ns);
-
-/*
  * For a follower, after a call of topic_history.h has failed with `code`. If the log has gone back to an earlier state,
- * tells the user, moves *sequence back to the first new entry, and begins the history again. Otherwise, or if that entry
- * cannot be found, returns `code`.
+ * tells the user, moves *sequence back to the first new entry, and begins the history again. Otherwise, or if that
+ * entry cannot be found, returns a failure.
  */
 enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *history, struct service_topic *topic,
                                 uint64_t *sequence, enum walrus_code code, struct walrus_error *error);
