@@ -9,6 +9,7 @@
 #include "service/base/wait_scope.h"
 #include "service/consumer/consumer.h"
 #include "service/consumer/partitions.h"
+#include "service/core/topic_history.h"
 #include "service/remote/router/router_state.h"
 #include "service/report/prometheus.h"
 
@@ -663,6 +664,25 @@ static void move_shard(bool is_here)
         router_detach(service, 2);
 }
 
+static void test_readers_compare_their_marks_after_a_move(void **state)
+{
+    const struct walrus_position end = {.sequence = 1};
+    struct topic_history same, other;
+    struct walrus_topic_info info;
+    (void)state;
+    create_on(2, "t", "a");
+    topic = open_topic("t", 0);
+    for (unsigned round = 0; round < 2; round++) {
+        OK(service_topic_info(topic, &info, &error));
+        topic_history_begin(&same, &info);
+        info.appended_ns--; /* as if the entry were of another history */
+        topic_history_begin(&other, &info);
+        move_shard(round != 0);
+        OK(topic_history_info(&same, topic, end, &info, READ_FRESH, &error));
+        FAILS_WITH(WALRUS_E_IO, ESTALE, topic_history_info(&other, topic, end, &info, READ_FRESH, &error));
+    }
+}
+
 static void test_handles_survive_moves(void **state)
 {
     const struct walrus_read_limits one = {0};
@@ -894,6 +914,7 @@ int main(void)
         SHARDED(test_metrics_need_no_other_node),
         SHARDED(test_holds_need_no_other_node),
         SHARDED(test_a_new_copy_catches_up_in_the_switch),
+        SHARDED(test_readers_compare_their_marks_after_a_move),
         SHARDED(test_handles_survive_moves),
         SHARDED(test_a_handle_reaches_no_successor_with_its_id),
         SHARDED(test_reads_leave_a_failed_replica_before_its_cursors),

@@ -2,6 +2,7 @@
 #include "rig.h"
 #include "service/cluster/replica/current.h"
 #include "service/cluster/replica/entry_sums.h"
+#include "service/core/topic_history.h"
 
 static _Thread_local unsigned failing_reads;
 static _Thread_local enum walrus_code read_failure;
@@ -77,6 +78,25 @@ static void a_follower_misses_nothing_when_the_log_is_replaced(void **state)
     assert_true(wake_count > 0);
     service_unlisten(replica->service, count_reload, &reload_count);
     service_watch_destroy(watch);
+}
+
+static void readers_compare_their_marks_when_the_log_is_replaced(void **state)
+{
+    const struct walrus_position end = {.sequence = 1};
+    struct service_topic *reader = NULL;
+    struct topic_history same, other;
+    (void)state;
+    OK(mutation_of_peer(append_of(1)));
+    rig_save();
+    OK(service_topic_open_with(replica->service, "a", 0, NULL, &reader, READ_NO_WAIT, &error));
+    struct walrus_topic_info info = info_of("a");
+    topic_history_begin(&same, &info);
+    info.appended_ns--; /* as if the entry were of another history */
+    topic_history_begin(&other, &info);
+    OK(rig_replace_state());
+    OK(topic_history_info(&same, reader, end, &info, READ_NO_WAIT, &error));
+    FAILS(WALRUS_E_IO, topic_history_info(&other, reader, end, &info, READ_NO_WAIT, &error));
+    service_topic_close(reader);
 }
 
 static void a_handle_does_not_pass_to_a_new_topic_of_its_name(void **state)
@@ -360,6 +380,7 @@ int run_read_tests(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(a_follower_misses_nothing_when_the_log_is_replaced),
+        CASE(readers_compare_their_marks_when_the_log_is_replaced),
         CASE(a_handle_does_not_pass_to_a_new_topic_of_its_name),
         CASE(a_handle_finds_its_renamed_topic_in_another_log),
         CASE(a_handle_changes_no_other_topic_with_its_id),
