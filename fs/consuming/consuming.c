@@ -270,7 +270,8 @@ static enum walrus_code read_peek(void *context, struct walrus_position *end, st
 enum walrus_code consuming_peek(struct open_file *file, size_t bytes, struct walrus_error *error)
 {
     struct peek_read read = {file, bytes, file->consuming->peek};
-    enum walrus_code code = topic_history_read(&file->history, file->topic, read_peek, &read, error);
+    enum walrus_code code =
+        topic_history_read(&file->history, file->topic, read.before.position, read_peek, &read, error);
     if (code != WALRUS_OK) {
         file->consuming->peek = read.before;
     }

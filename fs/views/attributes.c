@@ -418,9 +418,10 @@ int attributes_of_open_file(struct fs *fs, const struct node *node, struct open_
     struct walrus_topic_info info;
     struct node_place place = place_of(node);
     place.base_offset = file->base_offset;
+    const struct walrus_position start = {.offset = file->base_offset};
     /* A reader may go on at the end that it learns here. A writer does not depend on what the topic had. */
     enum walrus_code code = file->only_reads && view_of(node)->size != NULL
-                                ? topic_history_info(&file->history, file->topic, &info, READ_FRESH, &error)
+                                ? topic_history_info(&file->history, file->topic, start, &info, READ_FRESH, &error)
                                 : service_topic_info(file->topic, &info, &error);
     if (code != WALRUS_OK ||
         count_gone_bytes(file->topic, &place, &info, &error) != WALRUS_OK) {

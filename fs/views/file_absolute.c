@@ -33,12 +33,13 @@ static enum walrus_code read_run(struct open_file *file, uint64_t offset, char *
 {
     struct service_topic *topic = file->topic;
     struct walrus_position *position = &file->replay->position;
+    const struct walrus_position at = {.offset = offset};
     struct walrus_topic_info info;
     enum walrus_code code = WALRUS_OK;
     *got = 0;
     /* The first round tries entries that may linger. Another follows if the entries are freed during a round. */
     for (int round = 0; round < 3; round++) {
-        code = topic_history_info(&file->history, topic, &info, READ_FRESH, error);
+        code = topic_history_info(&file->history, topic, at, &info, READ_FRESH, error);
         if (code != WALRUS_OK || offset >= info.next_offset) {
             return code;
         }

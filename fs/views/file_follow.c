@@ -89,7 +89,8 @@ static int follow_open(struct request *request, struct open_file *file, const st
     if (follow_restore(request->fs, file, NULL, NULL) != 0) {
         return ENOMEM;
     }
-    if (topic_history_info(&file->history, file->topic, &info, READ_FRESH, &error) != WALRUS_OK) {
+    const struct walrus_position nowhere = {0};
+    if (topic_history_info(&file->history, file->topic, nowhere, &info, READ_FRESH, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     file->base_offset = info.next_offset;

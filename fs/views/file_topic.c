@@ -52,7 +52,8 @@ static int find_rest(const struct fs *fs, struct open_file *file, uint64_t offse
     struct walrus_topic_info info;
     struct walrus_error error;
     uint64_t gone_bytes = 0;
-    if (topic_history_info(&file->history, file->topic, &info, mode, &error) != WALRUS_OK ||
+    const struct walrus_position at = {.offset = file->base_offset + offset + skipped_bytes_at(file, offset)};
+    if (topic_history_info(&file->history, file->topic, at, &info, mode, &error) != WALRUS_OK ||
         service_stream_gone_with(file->topic, file->base_offset, info.next_offset, &gone_bytes, mode, &error) !=
             WALRUS_OK) {
         return fs_errno(fs, &error);
@@ -333,7 +334,7 @@ enum walrus_code file_topic_read_entries(struct open_file *file, struct walrus_p
                                          struct walrus_error *error)
 {
     struct entries_read read = {file, *position, position, limits, entries};
-    return topic_history_read(&file->history, file->topic, read_retained, &read, error);
+    return topic_history_read(&file->history, file->topic, read.before, read_retained, &read, error);
 }
 
 /* False, with `cached`: the disk would have to be waited for. Also false if a node's repair would. */

@@ -1,6 +1,7 @@
 #include "service/core/topic_history.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "service/core/backend.h"
 #include "service/core/handover.h"
@@ -11,7 +12,8 @@ static _Atomic uint64_t present_epoch = 1;
 enum verdict {
     MARK_IS_KEPT,
     MARK_IS_LOST,
-    MARK_IS_UNDECIDED /* nothing can have been skipped yet, and the next call compares again */
+    MARK_IS_AFTER_FORK, /* lost too, but it is known where the two histories part */
+    MARK_IS_UNDECIDED   /* nothing can have been skipped yet, and the next call compares again */
 };
 
 void topic_history_announce_change(void)
@@ -53,17 +55,18 @@ static enum walrus_code judge_by_first(struct service_topic *topic, const struct
 
 /* The entries up to the mark's time end at `position`, which is too early. */
 static enum walrus_code judge_by_next(struct service_topic *topic, const struct topic_mark *mark,
-                                      struct walrus_position position, enum verdict *verdict,
-                                      struct walrus_error *error)
+                                      const struct walrus_topic_info *info, struct walrus_position position,
+                                      enum verdict *verdict, struct walrus_error *error)
 {
     struct walrus_entries next = {0};
     enum walrus_code code = service_read_entries_with(topic, &position, &(struct walrus_read_limits){.max_entries = 1},
                                                       &next, READ_NO_WAIT, error);
     *verdict = MARK_IS_UNDECIDED;
-    if (code == WALRUS_OK && next.count == 0 && !may_lag(topic->service))
-        *verdict = MARK_IS_LOST;
+    /* If a repair has given up the last entries, the topic still ends after them. */
+    if (code == WALRUS_OK && next.count == 0 && info->next_sequence < mark->sequence && !may_lag(topic->service))
+        *verdict = MARK_IS_AFTER_FORK;
     else if (code == WALRUS_OK && next.count > 0 && next.items[0].time_ns > mark->time_ns)
-        *verdict = next.items[0].sequence < mark->sequence ? MARK_IS_LOST : MARK_IS_KEPT;
+        *verdict = next.items[0].sequence < mark->sequence ? MARK_IS_AFTER_FORK : MARK_IS_KEPT;
     else if (code == WALRUS_E_DAMAGED) /* a seek stops before damage, which the reader meets by itself */
         *verdict = MARK_IS_KEPT;
     walrus_entries_free(&next);
@@ -72,20 +75,19 @@ static enum walrus_code judge_by_next(struct service_topic *topic, const struct 
 
 static enum walrus_code compare(struct service_topic *topic, const struct topic_mark *mark,
                                 const struct walrus_topic_info *info, enum read_mode mode, enum verdict *verdict,
-                                struct walrus_error *error)
+                                struct walrus_position *fork, struct walrus_error *error)
 {
-    struct walrus_position position = {0};
     *verdict = MARK_IS_KEPT;
     if (mark->sequence == 0 || (info->next_sequence == mark->sequence && info->appended_ns == mark->time_ns))
         return WALRUS_OK;
 
-    enum walrus_code code = seek(topic, mark->time_ns, &position, mode, error);
-    if (code == WALRUS_OK && position.sequence >= mark->sequence)
+    enum walrus_code code = seek(topic, mark->time_ns, fork, mode, error);
+    if (code == WALRUS_OK && fork->sequence >= mark->sequence)
         return judge_by_first(topic, mark, mode, verdict, error);
     if (code == WALRUS_OK)
-        code = seek(topic, mark->time_ns + 1, &position, mode, error);
-    if (code == WALRUS_OK && position.sequence < mark->sequence)
-        return judge_by_next(topic, mark, position, verdict, error);
+        code = seek(topic, mark->time_ns + 1, fork, mode, error);
+    if (code == WALRUS_OK && fork->sequence < mark->sequence)
+        return judge_by_next(topic, mark, info, *fork, verdict, error);
     return code;
 }
 
@@ -93,16 +95,24 @@ static enum walrus_code compare(struct service_topic *topic, const struct topic_
 
 struct snapshot {
     struct topic_mark mark;
+    struct walrus_position reach;
     uint64_t epoch;
     bool is_lost;
 };
 
-static struct snapshot snapshot_of(struct topic_history *history)
+static struct snapshot come_to(struct topic_history *history, struct walrus_position position)
 {
     pthread_mutex_lock(&history->mutex);
-    const struct snapshot snapshot = {history->mark, history->epoch, history->is_lost};
+    history->reach.sequence = MAX(history->reach.sequence, position.sequence);
+    history->reach.offset = MAX(history->reach.offset, position.offset);
+    const struct snapshot snapshot = {history->mark, history->reach, history->epoch, history->is_lost};
     pthread_mutex_unlock(&history->mutex);
     return snapshot;
+}
+
+static struct snapshot snapshot_of(struct topic_history *history)
+{
+    return come_to(history, (struct walrus_position){0});
 }
 
 static struct topic_mark mark_of(const struct walrus_topic_info *info)
@@ -135,22 +145,28 @@ struct topic_mark topic_history_mark(struct topic_history *history)
     return history->has_begun ? snapshot_of(history).mark : (struct topic_mark){0};
 }
 
-/* False if the verdict is outdated: a log may have changed since `epoch`, or the mark is no longer the judged one. */
+/*
+ * False if the reader is lost, or if the verdict is outdated: a log may have changed since `epoch`, or the mark is no
+ * longer the judged one.
+ */
 static bool apply(struct topic_history *history, const struct snapshot *judged, uint64_t epoch, enum verdict verdict,
-                  const struct walrus_topic_info *info)
+                  struct walrus_position fork, const struct walrus_topic_info *info)
 {
     pthread_mutex_lock(&history->mutex);
-    bool counts =
-        epoch == present_epoch && (history->epoch == epoch || history->mark.sequence == judged->mark.sequence);
-    if (counts && verdict == MARK_IS_LOST)
+    const bool is_judged =
+        history->mark.sequence == judged->mark.sequence && history->mark.time_ns == judged->mark.time_ns;
+    const bool has_passed_fork = history->reach.sequence > fork.sequence || history->reach.offset > fork.offset;
+    const bool counts = epoch == present_epoch && (is_judged || (verdict == MARK_IS_KEPT && history->epoch == epoch));
+    if (counts && (verdict == MARK_IS_LOST || (verdict == MARK_IS_AFTER_FORK && has_passed_fork)))
         history->is_lost = true;
-    if (counts && verdict == MARK_IS_KEPT && !history->is_lost) {
+    const bool goes_on = counts && !history->is_lost;
+    if (goes_on && verdict != MARK_IS_UNDECIDED) {
         history->epoch = epoch;
-        if (info->next_sequence > history->mark.sequence)
+        if (verdict == MARK_IS_AFTER_FORK || info->next_sequence > history->mark.sequence)
             history->mark = mark_of(info);
     }
     pthread_mutex_unlock(&history->mutex);
-    return counts;
+    return goes_on;
 }
 
 static enum walrus_code fail_lost(const struct service_topic *topic, struct walrus_error *error)
@@ -162,13 +178,14 @@ static enum walrus_code fail_lost(const struct service_topic *topic, struct walr
 }
 
 enum walrus_code topic_history_info(struct topic_history *history, struct service_topic *topic,
-                                    struct walrus_topic_info *info, enum read_mode mode, struct walrus_error *error)
+                                    struct walrus_position at, struct walrus_topic_info *info, enum read_mode mode,
+                                    struct walrus_error *error)
 {
     if (!history->has_begun)
         return service_topic_info_with(topic, info, mode, error);
     for (;;) {
         const uint64_t epoch = present_epoch;
-        const struct snapshot seen = snapshot_of(history);
+        const struct snapshot seen = come_to(history, at);
         if (seen.is_lost)
             return fail_lost(topic, error);
         enum walrus_code code = service_topic_info_with(topic, info, mode, error);
@@ -176,13 +193,14 @@ enum walrus_code topic_history_info(struct topic_history *history, struct servic
             return code;
 
         enum verdict verdict = MARK_IS_KEPT;
+        struct walrus_position fork = {0};
         if (seen.epoch != epoch || is_in_other_process(topic->service))
-            code = compare(topic, &seen.mark, info, mode, &verdict, error);
+            code = compare(topic, &seen.mark, info, mode, &verdict, &fork, error);
         if (code == WALRUS_E_DELETED) /* every read reports that by itself */
             verdict = MARK_IS_UNDECIDED;
         else if (code != WALRUS_OK)
             return code;
-        if (apply(history, &seen, epoch, verdict, info) && verdict != MARK_IS_LOST)
+        if (apply(history, &seen, epoch, verdict, fork, info))
             return WALRUS_OK;
     }
 }
@@ -196,24 +214,25 @@ static bool reaches(struct topic_mark mark, struct walrus_position end)
 
 /* A read can get further than the last info. The mark must follow, or a log that ends in between would pass. */
 static enum walrus_code move_mark(struct topic_history *history, struct service_topic *topic,
-                                  struct walrus_position end, struct walrus_error *error)
+                                  struct walrus_position start, struct walrus_position end, struct walrus_error *error)
 {
     struct walrus_topic_info info = {0};
-    const struct snapshot seen = snapshot_of(history);
+    const struct snapshot seen = come_to(history, start);
     if (seen.epoch == present_epoch && !seen.is_lost && reaches(seen.mark, end) && !is_in_other_process(topic->service))
         return WALRUS_OK;
-    enum walrus_code code = topic_history_info(history, topic, &info, READ_NO_WAIT, error);
+    enum walrus_code code = topic_history_info(history, topic, start, &info, READ_NO_WAIT, error);
     if (code != WALRUS_OK || info.deleted || reaches(mark_of(&info), end))
         return code;
     if (snapshot_of(history).epoch != present_epoch || is_in_other_process(topic->service))
         return WALRUS_OK; /* the copy is behind */
     /* The reply has overtaken the push of the new info. A wait without a time makes a client ask its node. */
     code = service_topic_wait(topic, info.next_sequence, 0, error);
-    return code == WALRUS_OK ? topic_history_info(history, topic, &info, READ_NO_WAIT, error) : code;
+    return code == WALRUS_OK ? topic_history_info(history, topic, start, &info, READ_NO_WAIT, error) : code;
 }
 
 enum walrus_code topic_history_read(struct topic_history *history, struct service_topic *topic,
-                                    topic_history_reader *read, void *context, struct walrus_error *error)
+                                    struct walrus_position start, topic_history_reader *read, void *context,
+                                    struct walrus_error *error)
 {
     for (;;) {
         const uint64_t epoch = present_epoch;
@@ -223,9 +242,13 @@ enum walrus_code topic_history_read(struct topic_history *history, struct servic
         /* A position after the end of a log that has gone back is out of range. */
         if (!history->has_begun || (code != WALRUS_OK && code != WALRUS_E_RANGE))
             return code;
-        enum walrus_code moved = move_mark(history, topic, code == WALRUS_OK ? end : (struct walrus_position){0}, &own);
+        if (code != WALRUS_OK)
+            end = (struct walrus_position){0};
+        enum walrus_code moved = move_mark(history, topic, start, end, &own);
         if (epoch != present_epoch)
             continue;
+        if (moved == WALRUS_OK) /* only now, because the read may have come from the new history */
+            (void)come_to(history, end);
         if (moved != WALRUS_OK && error != NULL)
             *error = own;
         return moved != WALRUS_OK ? moved : code;
@@ -265,7 +288,8 @@ enum walrus_code topic_history_read_stream(struct topic_history *history, struct
                                            size_t *got, bool cached, enum read_mode mode, struct walrus_error *error)
 {
     struct stream_read read = {topic, *position, position, offset, buffer, size, 0, cached, mode};
-    enum walrus_code code = topic_history_read(history, topic, read_stream, &read, error);
+    const struct walrus_position start = {.offset = offset};
+    enum walrus_code code = topic_history_read(history, topic, start, read_stream, &read, error);
     *got = code == WALRUS_OK ? read.got : 0;
     return code;
 }
@@ -281,6 +305,8 @@ void topic_history_save(struct topic_history *history, struct handover *state)
     handover_put_number(state, "mark_offset", now.mark.offset);
     handover_put_number(state, "mark_time", now.mark.time_ns);
     handover_put_number(state, "mark_is_lost", now.is_lost);
+    handover_put_number(state, "reach_sequence", now.reach.sequence);
+    handover_put_number(state, "reach_offset", now.reach.offset);
 }
 
 void topic_history_restore(struct topic_history *history, const struct handover_record *record)
@@ -289,6 +315,8 @@ void topic_history_restore(struct topic_history *history, const struct handover_
         return;
     history->mark = (struct topic_mark){handover_number(record, "mark_sequence"),
                                         handover_number(record, "mark_offset"), handover_number(record, "mark_time")};
+    history->reach.sequence = handover_number(record, "reach_sequence");
+    history->reach.offset = handover_number(record, "reach_offset");
     history->is_lost = handover_number(record, "mark_is_lost") != 0;
     history->epoch = 0;
 }

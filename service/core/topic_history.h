@@ -5,6 +5,9 @@
  * the new entries before that position. So it also keeps a *mark*: the end of the topic as it last saw it, with the
  * time of the last entry. That time has nanoseconds, so a log that has this entry at this place has the same history.
  *
+ * A reader that has not come to the first lost entry has nothing to skip, so it goes on in the new history. For that,
+ * each call names the reader's position, by its sequence or its offset. The other field may be 0.
+ *
  * Comparing the mark with the log costs a few queries. It is done only after a back end has announced that some log may
  * have changed, or if the log belongs to another process, which announces nothing.
  *
@@ -31,7 +34,8 @@ struct topic_history {
     bool has_begun;
     pthread_mutex_t mutex; /* guards the rest, and is never held during a query */
     struct topic_mark mark;
-    uint64_t epoch; /* the count of announcements at which the log last had the mark; 0: unknown */
+    struct walrus_position reach; /* the highest sequence and the highest offset that the reader has come to */
+    uint64_t epoch;               /* the count of announcements at which the log last had the mark; 0: unknown */
     bool is_lost;
 };
 
@@ -46,17 +50,19 @@ void topic_history_doubt(struct topic_history *history);
 
 /*
  * service_topic_info_with(), which also moves the mark to the present end. WALRUS_E_IO with ESTALE once the log has
- * lost the marked entry. Every later call then fails too.
+ * lost an entry before `at`, or before an earlier position. Every later call then fails too.
  */
 enum walrus_code topic_history_info(struct topic_history *history, struct service_topic *topic,
-                                    struct walrus_topic_info *info, enum read_mode mode, struct walrus_error *error);
+                                    struct walrus_position at, struct walrus_topic_info *info, enum read_mode mode,
+                                    struct walrus_error *error);
 
 /* Reads by position, and sets the sequence or the offset at which it has ended. A repeat must start where it did. */
 typedef enum walrus_code topic_history_reader(void *context, struct walrus_position *end, struct walrus_error *error);
 
 /* Calls `read`, again if the log changes meanwhile. Fails like topic_history_info(); the results do not count then. */
 enum walrus_code topic_history_read(struct topic_history *history, struct service_topic *topic,
-                                    topic_history_reader *read, void *context, struct walrus_error *error);
+                                    struct walrus_position start, topic_history_reader *read, void *context,
+                                    struct walrus_error *error);
 
 /* service_read_stream_with(), or service_read_stream_cached(), through topic_history_read(). */
 enum walrus_code topic_history_read_stream(struct topic_history *history, struct service_topic *topic,

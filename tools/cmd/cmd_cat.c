@@ -144,18 +144,18 @@ static int stream_plain_part(const struct cli *cli, struct service_topic *topic,
 }
 
 /* The output may have come from two histories if a restore or a recovery has overtaken it. */
-static int check_history(const struct cli *cli, struct topic_history *history, struct service_topic *topic)
+static int check_history(const struct replay *replay, struct topic_history *history)
 {
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
     if (std_out.error != 0 || cli_stop_signal() != 0)
         return CLI_OK;
-    (void)topic_history_info(history, topic, &info, READ_NO_WAIT, &error);
+    (void)topic_history_info(history, replay->topic, replay->position, &info, READ_NO_WAIT, &error);
     if (!topic_history_is_lost(history))
         return CLI_OK;
     out_flush(&std_out);
-    return cli_fail(cli, &error, NULL);
+    return cli_fail(replay->cli, &error, NULL);
 }
 
 static int cat_topic(const struct topic_part *part, void *args)
@@ -185,7 +185,7 @@ static int cat_topic(const struct topic_part *part, void *args)
     if (status == CLI_OK)
         status = replay_print(&replay, to, printing->count);
     if (status == CLI_OK)
-        status = check_history(cat->cli, &history, topic);
+        status = check_history(&replay, &history);
     if (printing->count != UINT64_MAX)
         printing->count -= replay.printed;
     replay_free(&replay);

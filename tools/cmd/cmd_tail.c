@@ -117,7 +117,8 @@ static enum walrus_code find_end(struct tail *tail, const struct topic_part *par
     struct tail_place *place = &tail->places[part->index];
 
     for (;;) {
-        enum walrus_code code = topic_history_info(&place->history, part->topic, info, READ_FRESH, error);
+        const struct walrus_position at = {.sequence = place->sequence};
+        enum walrus_code code = topic_history_info(&place->history, part->topic, at, info, READ_FRESH, error);
         if (code == WALRUS_OK)
             return code;
         code = replay_go_back(tail->cli, &place->history, part->topic, &place->sequence, code, error);

@@ -120,7 +120,8 @@ static enum walrus_code peek(struct consume *consume, const struct walrus_read_l
     for (;;) {
         struct peek_read read = {consume, limits, lane->place};
         uint64_t sequence = lane->place.position.sequence;
-        enum walrus_code code = topic_history_read(&lane->history, lane->topic, read_peek, &read, error);
+        enum walrus_code code =
+            topic_history_read(&lane->history, lane->topic, read.before.position, read_peek, &read, error);
 
         if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DAMAGED)
             return code;

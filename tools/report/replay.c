@@ -54,7 +54,7 @@ enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *his
     if (found != WALRUS_OK)
         return found;
     if (newer.sequence >= lost.sequence) /* the clock has gone back too, or the new entries were freed */
-        return topic_history_info(history, topic, &info, READ_FRESH, error);
+        return topic_history_info(history, topic, newer, &info, READ_FRESH, error);
     if (newer.sequence < *sequence) {
         cli_note(cli,
                  "topic '%s' no longer has entries that were already read; continuing at sequence %" PRIu64

@@ -137,6 +137,43 @@ class Server(Case):
         os.write(writer, b"last\n")
         self.assertEqual(run("cat", self.remote.mount / "more"), numbered("old", 1) + numbered("new", 5) + "last\n")
 
+    def test_files_that_have_not_come_to_the_lost_entries_go_on(self):
+        self.begin_server()
+        self.append("old", dict.fromkeys(NEW_COUNTS, 1))
+        self.server.walrus("backup", self.copy)
+        followers = {topic: self.open(self.remote.mount / ".follow" / topic, os.O_NONBLOCK) for topic in NEW_COUNTS}
+        self.append("bad", dict.fromkeys(NEW_COUNTS, LOST))
+        readers = self.open_readers(self.remote.mount, NEW_COUNTS)
+        late = {key: readers.pop(key) for key in list(readers) if key[0] == ".follow"}
+        self.server.walrus("consume", "more")
+        late |= {flags: self.open(self.remote.mount / ".peek" / "more", flags) for flags in (0, os.O_NONBLOCK)}
+        self.server.walrus("trim", "more", 1 + LOST)
+        late |= {view: self.open(self.remote.mount / view / "more") for view in ("", ".records")}
+        late["placed"] = self.open(self.remote.mount / "equal")
+        os.lseek(late["placed"], len(numbered("old", 1)) + 1, os.SEEK_SET)
+        self.restore(NEW_COUNTS)
+        for (view, _, topic), reader in readers.items():
+            with self.subTest(view=view, topic=topic):
+                self.assertEqual(read_to_end(reader), run("cat", self.remote.mount / view / topic))
+        for topic, follower in followers.items():
+            self.assertEqual(read_to_end(follower), numbered("new", NEW_COUNTS[topic]))
+        self.assert_stale(late)
+
+    def test_a_repair_of_the_last_entry_is_no_new_history(self):
+        self.begin_server()
+        self.server.walrus("compress", "--off")  # so that the entry can be found in the segment
+        self.append("old", {"t": 1})
+        self.server.walrus("produce", "t", input="damaged entry\n")
+        follower = self.open(self.remote.mount / ".follow" / "t", os.O_NONBLOCK)
+        self.server.stop()
+        with open(next(self.server.data.rglob("segment-*1")), "r+b") as segment:
+            os.pwrite(segment.fileno(), b"D", segment.read().index(b"damaged entry"))
+        self.server.walrus("check", "--repair")
+        self.server.start()
+        self.assertEqual(read_to_end(follower), "")
+        self.append("new", {"t": 1})
+        self.assert_goes_on({"the follower": follower}, "new")
+
     def test_a_restart_that_loses_nothing_disturbs_nobody(self):
         self.begin_server()
         readers = self.back_up_and_go_on(["grown", "trimmed"])
@@ -210,14 +247,13 @@ class Daemons(Case):
         self.restart()
         self.assert_stale(readers)
 
-    def test_and_a_crash_while_the_server_is_restored(self):
+    def test_and_a_crash_before_the_first_read_of_the_restored_server(self):
         self.begin_server("revive", "transport=plain")
         readers = self.back_up_and_go_on(["t"])
-        self.server.stop()
+        self.restore({"t": 5})  # before the kill, or each new process would wait to close the files that it inherits
         keeper = self.remote.process.pid
         for child in run("pgrep", "-P", keeper).split():
             os.kill(int(child), signal.SIGKILL)
-        self.restore({"t": 5})
         wait_until(lambda: "has revived" in self.remote.messages(), "the mount is revived")
         self.assert_stale(readers)
 

@@ -403,9 +403,7 @@ class Reads(Slow):
             run(WALRUS, "-D", self.cluster.root / "copy", "produce", name, input="next\n" * 8000)
         self.come_back_with(self.cluster.root / "copy")
         os.stat(self.remote.mount / "t")
-        self.assertTrue(kept.startswith(start))
-        self.assert_fails(errno.ESTALE, os.read, reader, 4096)
-        self.assertTrue((self.remote.mount / "t").read_bytes() == kept + b"next\n" * 8000)
+        self.assertTrue(start + read_rest(reader) == kept + b"next\n" * 8000)
         self.assertRaises(OSError, os.read, other, 4096)
 
     def test_a_repaired_topic_reads_as_on_the_server(self):

@@ -93,7 +93,7 @@ static uint8_t bytes[ENTRIES_MAX];
 static enum walrus_code ask_info(void)
 {
     struct walrus_topic_info info;
-    return topic_history_info(&history, &topic, &info, READ_FRESH, NULL);
+    return topic_history_info(&history, &topic, (struct walrus_position){0}, &info, READ_FRESH, NULL);
 }
 
 static size_t read_from(uint64_t offset)
@@ -149,6 +149,20 @@ static void a_read_is_repeated_if_a_restore_follows_at_once(void **state)
     assert_int_equal(bytes[1], made_up.times[3]);
 }
 
+static void a_reader_before_the_fork_goes_on_in_the_new_history(void **state)
+{
+    (void)state;
+    assert_int_equal(read_from(0), 2);
+    append(3);
+    assert_int_equal(ask_info(), WALRUS_OK);
+    restore(2, 2);
+    assert_int_equal(read_from(2), 2);
+    restore(4, 0);
+    assert_int_equal(ask_info(), WALRUS_OK);
+    restore(3, 0);
+    assert_int_equal(ask_info(), WALRUS_E_IO);
+}
+
 static void a_copy_that_is_behind_has_lost_nothing_yet(void **state)
 {
     (void)state;
@@ -166,6 +180,7 @@ int main(void)
         cmocka_unit_test_setup(nothing_is_compared_without_an_announcement, begin_with_two_entries),
         cmocka_unit_test_setup(the_mark_follows_a_read_that_overtakes_the_push, begin_with_two_entries),
         cmocka_unit_test_setup(a_read_is_repeated_if_a_restore_follows_at_once, begin_with_two_entries),
+        cmocka_unit_test_setup(a_reader_before_the_fork_goes_on_in_the_new_history, begin_with_two_entries),
         cmocka_unit_test_setup(a_copy_that_is_behind_has_lost_nothing_yet, begin_with_two_entries),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
