@@ -295,6 +295,8 @@ class Clusters(Case):
         tail = Program(self.cluster, WALRUS, "-D", self.server.data, "tail", "-f", topic)
         readers = self.back_up_and_go_on([topic])
         idle = self.open_readers(self.server.mount, [topic])
+        for reader in idle.values():
+            read_to_end(reader)
         tail.await_text(numbered("bad", LOST))
         holder.kill()
         shutil.rmtree(holder.data / ".shard-2")
