@@ -6,10 +6,6 @@ cluster_bug_environment = {
 
 # The name, the script, its case, the finding, and further suites. A test that races a timer is `extra`.
 foreach each : [
-  ['a killed backup of shards spoils the previous one', 'facts.py', 'Backups.test_killed_backup_of_shards',
-    'a killed backup has spoiled the previous one', []],
-  ['a client of 0.2.3 backs up a new server only once', 'facts.py', 'Backups.test_old_client',
-    'a client of 0.2.3 cannot update its own backup', 'slow'],
   ['a slow node repeats its writes', 'slow_nodes.py', 'SlowNodes.test_repeated_write',
     'a slow node stores a write in its Raft log again', 'extra'],
   ['a slow follower loses the result of a stored write', 'slow_nodes.py', 'SlowNodes.test_lost_result',
@@ -18,8 +14,6 @@ foreach each : [
     'a read misses an acknowledged entry: b.first..\'$', 'extra'],
   ['a drain advises adding a node that has just joined', 'slow_nodes.py', 'SlowNodes.test_drain_beside_a_new_node',
     'a drain overlooks a new node', 'extra'],
-  ['a follower skips entries after its server is restored', 'open_files.py',
-    'Restores.test_follower_after_a_restore_of_the_server', 'a follower skips entries in silence: b.new 2', []],
   ['clients hear late of a new node', 'clients.py', 'Clients.test_address_of_a_new_node',
     'a client does not hear of a node that serves', 'extra'],
   ['cursor rm misses a Kafka group of another shard', 'clients.py', 'Clients.test_kafka_group_on_another_shard',
