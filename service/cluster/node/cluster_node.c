@@ -212,8 +212,45 @@ static enum walrus_code add_thread(struct cluster_node *node, const char *name, 
     return code;
 }
 
+static struct replica *borrow_widest(struct cluster_node *node, struct peer_visit *visit)
+{
+    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, visit);
+    if (!node->is_marked)
+        return first;
+    peer_port_return(node->port, visit);
+    return peer_port_borrow(node->port, DIRECTORY_SHARD, visit);
+}
+
+static bool has_joined(const char *dir)
+{
+    struct replica_files files;
+    replica_files_examine(dir, DIRECTORY_SHARD, &files);
+    if (!files.identity.joined)
+        replica_files_examine(dir, FIRST_SHARD, &files);
+    return files.identity.joined;
+}
+
+/*
+ * A client that comes once a new node serves must hear of that node, because its own may fail at once. Only a node that
+ * has just joined can count on a leader. For the others, and after a failure, session_upkeep.h announces the address.
+ */
+static void announce_address(struct cluster_node *node)
+{
+    const struct session_command announcement = {SESSION_ADDRESS, node->config.node_id,
+                                                 .text = node->config.client_address};
+    struct buffer command = {0};
+    struct peer_visit visit;
+    struct replica *replica = borrow_widest(node, &visit);
+    session_command_encode(&announcement, &command);
+    if (replica != NULL && !command.failed)
+        (void)replica_for_gateway(replica).send(replica, &command, &(struct walrus_error){0});
+    peer_port_return(node->port, &visit);
+    buffer_free(&command);
+}
+
 static enum walrus_code open_replicas(struct cluster_node *node, struct walrus_error *error)
 {
+    const bool is_new = !has_joined(node->dir);
     bool is_sharded = false;
     enum walrus_code code = open_first(node, &is_sharded, error);
     if (code == WALRUS_OK && is_sharded)
@@ -232,6 +269,8 @@ static enum walrus_code open_replicas(struct cluster_node *node, struct walrus_e
         code = add_thread(node, "walrus-balancer", balancer_run, error);
     if (code == WALRUS_OK)
         await_conversion(node);
+    if (code == WALRUS_OK && is_new && node->config.key != NULL)
+        announce_address(node);
     return code;
 }
 
@@ -309,15 +348,6 @@ enum walrus_code cluster_node_open(const struct cluster_config *config, const st
 struct gateway *cluster_node_gateway(struct cluster_node *node)
 {
     return node->gateway;
-}
-
-static struct replica *borrow_widest(struct cluster_node *node, struct peer_visit *visit)
-{
-    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, visit);
-    if (!node->is_marked)
-        return first;
-    peer_port_return(node->port, visit);
-    return peer_port_borrow(node->port, DIRECTORY_SHARD, visit);
 }
 
 uint64_t cluster_node_cluster_id(struct cluster_node *node)

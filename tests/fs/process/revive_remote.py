@@ -415,7 +415,6 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
 
     def start_on_cluster(self):
         nodes = remote_rig.start_cluster([self.prepare(f"node{number}", number) for number in (1, 2, 3)])
-        remote_rig.await_addresses(nodes, (self.work / "credential").read_text())
         self.url = f"walrus://127.0.0.1:{nodes[0].port}"
         self.start()
         return nodes

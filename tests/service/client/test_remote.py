@@ -24,9 +24,6 @@ from support.nodes import Cluster
 from support.programs import WALRUS, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
 
-sys.path.append(os.path.join(os.path.dirname(__file__), "../gateway"))
-import remote_rig  # noqa: E402
-
 APPEND = os.O_WRONLY | os.O_APPEND
 DELAY_SECONDS = int(os.environ.get("WALRUS_TEST_DELAY_MS", 0)) / 2000
 
@@ -475,7 +472,6 @@ class RecoveredShards(ThreeNodes):
 
 class Failover(ThreeNodes):
     def mount_with_one_address(self, port, **options):
-        remote_rig.await_addresses(self.nodes, credential(self.cluster).read_text())
         return RemoteMount(self.cluster, url_of(port), **options)
 
     def test_the_other_nodes_are_learned(self):

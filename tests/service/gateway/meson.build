@@ -1,5 +1,6 @@
 gateway_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUS_CLI': walrus_cli.full_path()} + node_variables
 foreach name, arguments : {
+  'addresses': [files('test_addresses.py')],
   'admission': [files('test_admission.py')],
   'guards': [files('test_guards.py')],
   'permissions': [files('test_permissions.py')],
@@ -7,7 +8,7 @@ foreach name, arguments : {
   'once on a cluster': [files('test_once.py'), 'Cluster'],
 }
   test('gateway ' + name, python, args: ['-B', arguments], env: gateway_environment,
-    depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: name in ['guards', 'permissions'] ? 'programs' : ['programs', 'extra'], timeout: 300)
+    depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: name in ['addresses', 'guards', 'permissions'] ? 'programs' : ['programs', 'extra'], timeout: 300)
 endforeach
 
 # The linker makes the journal's writes fail. That does not work across link-time optimization.

@@ -1,5 +1,4 @@
 """Servers with a cluster key, and a remote client that is written from docs/internals/network.md alone."""
-import contextlib
 import ctypes
 import json
 import os
@@ -237,19 +236,6 @@ def start_cluster(nodes):
         return sum(bool(member.get("voter")) for member in status.get("nodes", []))
     wait_until(lambda: count_voters() >= 3, "three nodes vote")
     return nodes
-
-
-def await_addresses(nodes, credential):
-    """Waits until each node tells its clients of all nodes. A new node announces its address a moment after it votes.
-
-    A client that got one address needs this to survive the loss of that node. This function and its calls go with the
-    known bug "clients hear late of a new node".
-    """
-    for node in nodes:
-        with contextlib.closing(Client(credential).connect(node)) as client:
-            wait_until(lambda: all(b":%d\0" % other.port in client.call(PING).body for other in nodes),
-                       f"node {node.id} lists all nodes")
-            client.call(BYE)
 
 
 class Case(unittest.TestCase):
