@@ -17,7 +17,6 @@
 #include "service/cluster/node/shards_status.h"
 
 #define AWAIT_STEP_MS 10
-#define LISTING_STEP_MS 100
 
 struct request {
     struct cluster_node *node;
@@ -28,7 +27,6 @@ struct request {
     uint64_t numbers[2];
     bool forces;
     layout_editor *edit;
-    bool is_early; /* `edit` has refused a layout that lacks a running member */
 };
 
 static enum walrus_code parse_numbers(struct request *request, const char *text, unsigned count)
@@ -105,37 +103,42 @@ static enum walrus_code answer_digest(struct request *request)
 
 /* ---- shards ---- */
 
-static bool lacks_member(const struct layout *layout, struct cluster_node *node)
+/* The monitor notices a node that has just started or stopped only later. The drain of a stopped one might never end.
+ */
+static bool answers_now(struct cluster_node *node, const struct roster_member *member)
 {
-    struct neighbors neighbors;
-    node_neighbors(node, &neighbors);
-    for (unsigned i = 0; i < neighbors.roster.count; i++) {
-        if (neighbors.answers[i] && layout_find_node(layout, neighbors.roster.members[i].id) == NULL)
-            return true;
-    }
-    return false;
+    struct buffer reply = {0};
+    bool answers = member->id == node->config.node_id ||
+                   node_call(node, member, (uint64_t[4]){NODE_DESCRIBE}, &reply, NULL) == WALRUS_OK;
+    buffer_free(&reply);
+    return answers;
 }
 
-static enum walrus_code try_edit(struct layout *layout, void *context, struct walrus_error *error)
+/* The balancer lists a new member a moment after it joins. A request must count it before that, and may name it. */
+static void list_new_members(struct cluster_node *node, struct layout *layout)
+{
+    struct replica_view view;
+    struct roster roster = {0};
+    replica_view(node->directory, &view);
+    roster_of_view(&view, &roster);
+    for (unsigned i = 0; i < roster.count && layout->node_count < MEMBERS_MAX; i++) {
+        const struct roster_member *member = &roster.members[i];
+        if (layout_find_node(layout, member->id) == NULL && answers_now(node, member))
+            layout->nodes[layout->node_count++] = (struct layout_node){.id = member->id};
+    }
+}
+
+static enum walrus_code edit_with_all_members(struct layout *layout, void *context, struct walrus_error *error)
 {
     struct request *request = context;
-    enum walrus_code code = request->edit(layout, request, error);
-    request->is_early = code != WALRUS_OK && code != WALRUS_E_EXISTS && lacks_member(layout, request->node);
-    return code;
+    list_new_members(request->node, layout);
+    return request->edit(layout, request, error);
 }
 
-/* The balancer lists a new member a moment after it joins. Until then, a refusal may have counted too few nodes. */
 static enum walrus_code edit_layout(struct request *request, layout_editor *edit)
 {
-    struct cluster_node *node = request->node;
-    const uint64_t end_ms = monotonic_ms() + node->config.write_timeout_ms;
     request->edit = edit;
-    for (;; sleep_ms(LISTING_STEP_MS)) {
-        request->is_early = false;
-        enum walrus_code code = layout_update(node->directory->service, try_edit, request, request->error);
-        if (!request->is_early || node->stopping || monotonic_ms() >= end_ms)
-            return code;
-    }
+    return layout_update(request->node->directory->service, edit_with_all_members, request, request->error);
 }
 
 static enum walrus_code check_copies(uint64_t copies, unsigned nodes, struct walrus_error *error)
@@ -212,11 +215,6 @@ static enum walrus_code set_duty(struct layout *layout, void *context, struct wa
 {
     const struct request *request = context;
     struct layout_node *member = (struct layout_node *)layout_find_node(layout, request->numbers[0]);
-    /* A new member is not listed yet. Without this entry, it could get copies while it is being removed. */
-    if (member == NULL && request->numbers[1] == DUTY_LEAVING && layout->node_count < MEMBERS_MAX) {
-        member = &layout->nodes[layout->node_count++];
-        *member = (struct layout_node){.id = request->numbers[0]};
-    }
     if (member == NULL)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "the cluster has no node %" PRIu64, request->numbers[0]);
     if (member->duty == request->numbers[1])
@@ -356,6 +354,8 @@ static enum walrus_code remove_at_once(struct request *request, bool is_member, 
     if (layout == NULL)
         return service_fail_memory(request->error, "remove a node");
     enum walrus_code code = layout_read(request->node->directory->service, READ_FRESH, layout, request->error);
+    if (code == WALRUS_OK)
+        list_new_members(request->node, layout);
     if (code == WALRUS_OK && forces && !answers)
         code = remove_lost(request, is_member, is_missing);
     else if (code == WALRUS_OK && (code = check_removal(request, layout, answers, forces)) == WALRUS_OK)
@@ -364,16 +364,6 @@ static enum walrus_code remove_at_once(struct request *request, bool is_member, 
         tell_costs(request, layout, is_missing);
     free(layout);
     return code;
-}
-
-/* The monitor notices a node that has just stopped only later, and the drain of such a node might never end. */
-static bool answers_now(struct cluster_node *node, const struct roster_member *member)
-{
-    struct buffer reply = {0};
-    bool answers = member->id == node->config.node_id ||
-                   node_call(node, member, (uint64_t[4]){NODE_DESCRIBE}, &reply, NULL) == WALRUS_OK;
-    buffer_free(&reply);
-    return answers;
 }
 
 /* A node that answers is emptied first, if the others can take its copies. The reply then says so. */

@@ -73,6 +73,7 @@ test('cluster shards faults', python, args: [files('shard_campaign.py'), '--loop
   env: python_environment, depends: node_programs, suite: ['plain', 'slow', 'shards'], timeout: 400)
 foreach each : [
   ['shard_moves.py', 'conversion', 'Conversion', 'programs'],
+  ['shard_moves.py', 'new node', 'NewNode', 'programs'],
   ['shard_moves.py', 'leaving voter', 'LeavingVoter', 'programs'],
   ['shard_moves.py', 'placement', 'Placement', 'plain'],
   ['shard_moves.py', 'crashes in the conversion', 'CrashInConversion', 'plain'],

@@ -18,6 +18,7 @@ from sharded import (FLAGS, await_balanced, await_status, convert, fill, folders
 from support.checks import PATIENCE_SECONDS, await_step, expect, wait_until
 from support.nodes import Cluster
 from support.programs import numbered, run_tests
+from threads import paused
 
 IS_THOROUGH = bool(os.environ.get("WALRUS_TEST_THOROUGH"))
 
@@ -194,6 +195,17 @@ class CrashInMove(unittest.TestCase):
                 for victim in self.VICTIMS if IS_THOROUGH else [self.VICTIMS[-1 - turn % len(self.VICTIMS)]]:
                     self.move(cluster, step, victim)
             print(load.judge())
+
+
+class NewNode(unittest.TestCase):
+    def test_a_drain_counts_a_node_that_the_balancer_has_not_seen(self):
+        with Cluster("--election-timeout", "10s", has_mounts=False) as cluster:
+            first, = cluster.add(1)
+            convert(cluster, 1, "--copies", 1)
+            with paused(first, "walrus-balancer"):
+                second, = cluster.add(2)
+                first.walrus("cluster", "drain", "--no-wait", first.id)
+            await_status(first, lambda status: holders(status, 1) == {second.id}, "the shard has moved")
 
 
 class LeavingVoter(unittest.TestCase):

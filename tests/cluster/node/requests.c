@@ -61,36 +61,39 @@ static void a_drain_leaves_enough_nodes_for_the_copies(void **state)
     assert_int_equal(mock.layout.nodes[1].duty, DUTY_SERVING);
 }
 
-static void list_the_last_member(void)
+static void a_request_counts_a_new_member_before_the_balancer_lists_it(void **state)
 {
-    mock.layout.node_count++;
-}
-
-static void list_it_before_the_next_try(void)
-{
-    mock_before("update layout", list_the_last_member);
-}
-
-static void a_request_waits_until_a_new_member_is_listed(void **state)
-{
-    static const char *const requests[][2] = {
-        {CLUSTER_DRAIN_REQUEST, "2"}, {CLUSTER_DRAIN_REQUEST, "4"}, {CLUSTER_SHARDS_REQUEST, "2 4"}};
+    static const char *const requests[][2] = {{CLUSTER_DRAIN_REQUEST, "2"},
+                                              {CLUSTER_DRAIN_REQUEST, "4"},
+                                              {CLUSTER_REMOVE_REQUEST, "2"},
+                                              {CLUSTER_REMOVE_REQUEST, "4"},
+                                              {CLUSTER_SHARDS_REQUEST, "2 4"}};
     (void)state;
     for (size_t i = 0; i < COUNT_OF(requests); i++) {
         begin_with_three_copies();
         mock.layout.node_count--;
-        FAILS(mock_request(requests[i][0], requests[i][1]));
-        mock_before("update layout", list_it_before_the_next_try);
+        directory->replica.reports[4] = (struct report){0}; /* the monitor has not asked it yet */
+        if (strcmp(requests[i][0], CLUSTER_REMOVE_REQUEST) == 0)
+            mock_set_members(DIRECTORY_SHARD, "1234");
         OK(mock_request(requests[i][0], requests[i][1]));
+        assert_non_null(layout_find_node(&mock.layout, 4));
+        assert_true(mock_count("update layout") == 1 && mock_count(REMOVAL) == 0);
     }
+
+    /* With the new member, the others can take the copies of a node that has stopped. */
+    begin_with_three_copies();
+    mock.layout.node_count--;
+    mock_stop_peer(3);
+    OK(mock_request(CLUSTER_REMOVE_REQUEST, "3"));
+    assert_null(strstr(mock_reply(), "degraded"));
 }
 
-static void a_request_does_not_wait_for_a_new_member_that_is_down(void **state)
+static void a_request_does_not_count_a_new_member_that_is_down(void **state)
 {
     (void)state;
     begin_with_three_copies();
     mock.layout.node_count--;
-    directory->replica.reports[4].answers = false;
+    mock_stop_peer(4);
     assert_int_equal(mock_request(CLUSTER_DRAIN_REQUEST, "2"), WALRUS_E_INVALID);
     assert_int_equal(mock_count("update layout"), 1);
 }
@@ -424,8 +427,8 @@ int run_request_tests(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_number_of_shards_only_grows_and_the_copies_fit_the_nodes),
         cmocka_unit_test(a_drain_leaves_enough_nodes_for_the_copies),
-        cmocka_unit_test(a_request_waits_until_a_new_member_is_listed),
-        cmocka_unit_test(a_request_does_not_wait_for_a_new_member_that_is_down),
+        cmocka_unit_test(a_request_counts_a_new_member_before_the_balancer_lists_it),
+        cmocka_unit_test(a_request_does_not_count_a_new_member_that_is_down),
         cmocka_unit_test(a_running_node_is_emptied_before_it_goes),
         cmocka_unit_test(a_running_node_takes_copies_along_only_by_force),
         cmocka_unit_test(a_removal_leaves_every_shard_a_majority),

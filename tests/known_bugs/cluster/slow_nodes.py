@@ -5,7 +5,6 @@ import os
 import select
 import unittest
 
-from sharded import convert
 from support.checks import PATIENCE_SECONDS, expect, poll
 from support.nodes import Cluster
 from support.programs import run_tests
@@ -70,15 +69,6 @@ class SlowNodes(unittest.TestCase):
                     poll(reading.done, PAUSE_SECONDS)
                 got = reading.result(PATIENCE_SECONDS)
             expect(got == b"first\nsecond\n", f"a read misses an acknowledged entry: {got}")
-
-    def test_drain_beside_a_new_node(self):
-        with Cluster("--election-timeout", "10s", "--write-timeout", "10s", has_mounts=False) as cluster:
-            first, = cluster.add(1)
-            convert(cluster, 1, "--copies", 1)
-            with paused(first, "walrus-balancer"):
-                cluster.add(2)
-                said = first.attempt("cluster", "drain", first.id).stderr
-            expect("add a node" not in said, f"a drain overlooks a new node: {said}")
 
 
 if __name__ == "__main__":

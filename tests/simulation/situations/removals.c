@@ -39,6 +39,9 @@ void situations_of_removals(void)
     *layout = (struct layout){.is_ready = true, .copies = 1 + (unsigned)sim_below(LEAVER)};
     for (unsigned count = sim_percent(50) ? LEAVER : LEAVER - 1; layout->node_count < count; layout->node_count++)
         layout->nodes[layout->node_count] = (struct layout_node){.id = layout->node_count + 1};
+    for (unsigned i = 0; i < LEAVER; i++)
+        asker->directory->view.members[i] = (struct member){.id = i + 1};
+    asker->directory->view.member_count = LEAVER;
     (void)node_requests_offer(asker, &error);
     const enum walrus_code code = removal.handle(&(struct walrus_slice){"3", 1}, &reply, removal.context, &error);
     const struct layout_node *leaver = layout_find_node(layout, LEAVER);
