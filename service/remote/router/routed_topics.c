@@ -267,6 +267,18 @@ static enum walrus_code submit_batch(struct route *route, struct mutation own, s
     return code;
 }
 
+/* The shard calls a group missing that a Kafka client has created on other shards. It lacks only the cursor. */
+static void explain_missing_cursor(const struct mutation *deletion)
+{
+    struct router *router = routed(deletion->topic)->shard->router;
+    struct walrus_group_info group;
+    const struct query find = {QUERY_GROUP_FIND, .name = deletion->name, .row = &group};
+    if (deletion->name != NULL && router_has_shards(router) &&
+        settings_ask_group(router, &find, BARRIER_NAMES, &(struct walrus_error){0}) == WALRUS_OK)
+        (void)service_fail(deletion->result.error, WALRUS_E_NOT_FOUND, ENOENT, "group '%s' has no cursor on '%s'",
+                           deletion->name, deletion->topic->name);
+}
+
 enum submit_outcome routed_topic_submit(struct mutation *mutation)
 {
     struct service_topic *topic = mutation->topic != NULL ? mutation->topic : mutation->batch[0].topic;
@@ -287,7 +299,10 @@ enum submit_outcome routed_topic_submit(struct mutation *mutation)
         else
             *code = service_submit(route->service, &own, error);
     }
-    if (outcome != SUBMIT_PENDING)
-        route_leave(route, USE_CHANGE);
+    if (outcome == SUBMIT_PENDING)
+        return outcome;
+    route_leave(route, USE_CHANGE);
+    if (mutation->kind == MUTATION_CURSOR_DELETE && outcome == SUBMIT_DONE && *code == WALRUS_E_NOT_FOUND)
+        explain_missing_cursor(mutation);
     return outcome;
 }

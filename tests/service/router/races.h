@@ -75,6 +75,7 @@ void test_only_a_partition_gets_a_shard_of_its_own(void **state);
 void test_partitions_are_kept_together_with_other_names(void **state);
 void test_a_new_shard_gets_the_changes_of_groups(void **state);
 void test_a_setting_makes_a_temporary_group_last(void **state);
+void test_a_temporary_group_lacks_only_its_cursor_on_other_shards(void **state);
 void test_a_change_that_the_directory_lacks_reaches_no_shard(void **state);
 void test_a_group_is_reserved_on_all_shards_or_on_none(void **state);
 void test_a_new_coordinator_shuts_the_old_one_out_of_every_shard(void **state);

@@ -262,6 +262,22 @@ void test_a_setting_makes_a_temporary_group_last(void **state)
     }
 }
 
+void test_a_temporary_group_lacks_only_its_cursor_on_other_shards(void **state)
+{
+    struct service_topic *first = NULL;
+    (void)state;
+    create_topic_on_each_shard();
+    OK(commit_to_second("kafka", 0));
+    OK(service_topic_open(near->router, "first", 0, NULL, &first, &error));
+    assert_int_equal(service_cursor_delete(first, "kafka", &error), WALRUS_E_NOT_FOUND);
+    assert_non_null(strstr(error.message, "group 'kafka' has no cursor on 'first'"));
+    assert_int_equal(error.system_errno, ENOENT);
+    assert_false(has_group(1, "kafka"));
+    assert_int_equal(service_cursor_delete(first, "none", &error), WALRUS_E_NOT_FOUND);
+    assert_non_null(strstr(error.message, "no group 'none'"));
+    service_topic_close(first);
+}
+
 void test_a_change_that_the_directory_lacks_reaches_no_shard(void **state)
 {
     (void)state;

@@ -132,6 +132,7 @@ int main(int count, char **arguments)
         IN_CLUSTER(test_partitions_are_kept_together_with_other_names),
         IN_CLUSTER(test_a_new_shard_gets_the_changes_of_groups),
         IN_CLUSTER(test_a_setting_makes_a_temporary_group_last),
+        IN_CLUSTER(test_a_temporary_group_lacks_only_its_cursor_on_other_shards),
         IN_CLUSTER(test_a_change_that_the_directory_lacks_reaches_no_shard),
         IN_CLUSTER(test_a_group_is_reserved_on_all_shards_or_on_none),
         IN_CLUSTER(test_a_new_coordinator_shuts_the_old_one_out_of_every_shard),
