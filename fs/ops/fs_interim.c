@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "fs/ops/fs_revival.h"
+#include "fs/ops/known_directories.h"
 #include "fs/revive/pending.h"
 #include "fs/transport/queued_calls.h"
 #include "service/base/buffer.h"
@@ -41,7 +42,8 @@ struct interim {
     struct waiter *waiters;
     size_t count;
     size_t received_count;
-    struct buffer owners; /* fs_revival_list_owners(), and those of later writes */
+    struct buffer owners;     /* fs_revival_list_owners(), and those of later writes */
+    struct node_table *nodes; /* known_directories_load() */
 };
 
 static bool is_stopped_within(const struct interim *interim, int timeout_ms)
@@ -99,6 +101,21 @@ static void note_unheard_close(struct pending *request)
     }
 }
 
+/* The kernel keeps a name after EINTR. After a timeout, a directory leaves the failure to its GETATTR. */
+static void fail(const struct interim *interim, const struct waiter *waiter, int status)
+{
+    const uint64_t directory_id =
+        status == ETIMEDOUT ? known_directories_confirm(interim->nodes, interim->device_fd, waiter->request) : 0;
+    const struct queued_call call = queued_call_of(waiter);
+    queued_calls_note_failure(&call, waiter->since_ms);
+    if (directory_id != 0) {
+        queued_calls_note_postponed(directory_id, waiter->since_ms);
+        return;
+    }
+    note_unheard_close(waiter->request); /* before the answer lets the caller go on */
+    pending_abandon(interim->device_fd, waiter->request, status);
+}
+
 static void fail_those_who_give_up(struct interim *interim, uint64_t now_ms)
 {
     for (size_t i = interim->count; i-- > 0;) {
@@ -107,10 +124,7 @@ static void fail_those_who_give_up(struct interim *interim, uint64_t now_ms)
         if (status == 0) {
             continue;
         }
-        const struct queued_call call = queued_call_of(waiter);
-        queued_calls_note_failure(&call, waiter->since_ms);
-        note_unheard_close(waiter->request); /* before the answer lets the caller go on */
-        pending_abandon(interim->device_fd, waiter->request, status);
+        fail(interim, waiter, status);
         if (!failure_changes_file(waiter)) {
             pending_forget(waiter->request);
             interim->received_count--;
@@ -211,6 +225,7 @@ static bool inherit(struct interim *interim, uint64_t since_ms)
         interim->waiters[interim->count++] = (struct waiter){requests[i], since_ms, true, since_ms};
     }
     free(requests);
+    interim->nodes = known_directories_load();
     return interim->waiters != NULL && fs_revival_list_owners(&interim->owners);
 }
 
@@ -270,6 +285,7 @@ void interim_stop(struct interim *interim)
         close(interim->stop_fd);
         free(interim->waiters);
         buffer_free(&interim->owners);
+        known_directories_free(interim->nodes);
         free(interim);
     }
 }

@@ -3,6 +3,7 @@ fs_sources += files(
   'fs_interim.c',
   'fs_life.c',
   'fs_revival.c',
+  'known_directories.c',
   'op_attributes.c',
   'op_directory.c',
   'op_file.c',

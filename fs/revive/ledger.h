@@ -30,7 +30,7 @@ enum ledger_type {
 /* What an open file changes in place, too often to write a new version for it. */
 struct ledger_marks {
     _Atomic uint64_t write; /* the last WRITE whose effect the block includes */
-    uint64_t read;          /* likewise for READ; only kinds that take entries set it */
+    uint64_t read;          /* likewise for READ, if it takes entries. Of a node: its lookups in an interim */
     uint64_t opened;        /* the request that opened the file */
     _Atomic uint64_t poll_handle;
     _Atomic uint64_t read_end; /* of a file whose block never changes otherwise; 0: as in the block */

@@ -98,7 +98,8 @@ static int restore_node_locked(struct node_table *table, const struct handover_r
         return ENOMEM;
     }
     struct node_file *file = entry->node.file;
-    entry->lookup_count = handover_number(saved, "lookups");
+    const struct ledger_block *block = ledger_find(LEDGER_NODE, node_id); /* see fs/ops/known_directories.c */
+    entry->lookup_count = handover_number(saved, "lookups") + (block != NULL ? block->marks.read : 0);
     entry->write_opens = handover_number(saved, "write_opens");
     entry->told_size = handover_number(saved, "told_size");
     entry->is_cached = entry->has_short_page = handover_number(saved, "is_cached") != 0;

@@ -226,6 +226,22 @@ calls = [futures.ThreadPoolExecutor().submit(open, f"mnt/new-{number}", "a") for
 assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         self.assertEqual(self.spawn(sys.executable, "-c", script).wait(90), 0)
 
+    def test_a_timeout_takes_no_working_directory_away_while_the_new_daemon_waits(self):
+        self.start("remote_timeout=1s")
+        (self.mnt / "shop/late").mkdir(parents=True)
+        (self.mnt / ".work/@g").mkdir()
+        paths = [self.mnt / name for name in ("shop", "shop/late", ".work", ".work/@g", ".work/@g/shop")]
+        directories = [os.open(path, os.O_PATH) for path in paths]
+        for each in directories:
+            self.addCleanup(os.close, each)
+        self.crash_without_server()
+        for path in paths:
+            self.fails(errno.ETIMEDOUT, os.stat, path)
+        self.fails(errno.ETIMEDOUT, os.stat, self.mnt / "missing")
+        self.end_outage()
+        self.assertEqual([os.readlink(f"/proc/self/fd/{each}") for each in directories], list(map(str, paths)))
+        self.assertEqual(os.listdir(f"/proc/self/fd/{directories[0]}"), ["late"])
+
     def test_remote_timeout_holds_while_the_new_daemon_waits(self):
         self.start("remote_timeout=1s")
         fd, batch = self.open("t", APPEND), self.open(".batch", os.O_WRONLY)
