@@ -8,19 +8,10 @@ foreach name, suite : {'Single': ['programs', 'threads'], 'Replaced': ['programs
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 400)
 endforeach
 
-foreach name, classes : {'round trips': ['Counts', 'Spread'], 'reading ahead': ['Listings', 'Modes', 'Reads', 'Jobs']}
+foreach name, classes : {'round trips': ['Counts', 'BusyTopic', 'Spread'], 'reading ahead': ['Listings', 'Modes', 'Reads', 'Jobs']}
   test('remote ' + name, python, args: [files('test_slow_link.py'), classes], env: client_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: ['programs', 'threads', 'extra'], timeout: 200)
 endforeach
-
-# docs/internals/remote-client.md says why the lookup's answer cannot serve the GETATTR.
-known_bugs += {'stat of a topic that a reader has open takes two round trips': {
-  'command': [python.full_path(), files('test_slow_link.py'), 'BusyTopic'],
-  'shows': 'AssertionError: [0-9]+ not less than or equal to',
-  'env': client_environment,
-  'depends': [walrusfs, walrus_tool] + node_libraries,
-  'suite': 'extra',
-}}
 
 foreach name, suite : {'Dead': ['programs', 'threads'], 'Behind': ['programs', 'threads'], 'Refused': ['programs', 'threads'], 'Stopped': 'plain', 'Unreachable': 'plain',
                        'Distant': 'plain', 'Shards': 'plain'}

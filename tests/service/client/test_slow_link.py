@@ -164,14 +164,24 @@ class Counts(Counting, Slow):
 
 
 class BusyTopic(Counting, Slow):
-    def test_a_busy_topic_costs_no_more(self):
-        """Each reply comes after the push of an append."""
+    """Each reply comes after the push of an append."""
+
+    def check_stats(self, flags, round_trips):
         writer = self.open(self.own / "t", APPEND | os.O_CREAT)
-        reader = self.open(self.remote.mount / "t", os.O_RDONLY)
-        with self.at_most(100 + 20):
+        descriptor = self.open(self.remote.mount / "t", flags)
+        with self.at_most(100 * round_trips + 20):
             for count in range(1, 101):
                 os.write(writer, b"\n")
                 self.assertEqual(os.stat(self.remote.mount / "t").st_size, count)
+        return descriptor
+
+    def test_a_busy_topic_costs_no_more(self):
+        self.check_stats(APPEND, round_trips=1)
+
+    def test_a_reader_keeps_its_path_for_one_more_round_trip(self):
+        """docs/internals/remote-client.md says why the lookup's answer cannot serve the GETATTR."""
+        reader = self.check_stats(os.O_RDONLY, round_trips=2)
+        self.assertEqual(os.readlink(f"/proc/self/fd/{reader}"), str(self.remote.mount / "t"))
         self.assertEqual(os.read(reader, 200), b"\n" * 100)
 
 
