@@ -177,12 +177,15 @@ void remote_save(struct handover *state)
         handover_put_number(state, "number", met->number);
         handover_put_number(state, "id", met->id);
         handover_put_number(state, "former_group", met->former_group);
+        handover_put_number(state, "joined_ns", identity()->home.joined_ns[i]);
     }
 }
 
-static void restore_generation(struct client_generation *met, const struct handover_record *record)
+static void restore_generation(size_t index, const struct handover_record *record)
 {
+    struct client_generation *met = &identity()->home.generations[index];
     if (record != NULL) {
+        identity()->home.joined_ns[index] = handover_number(record, "joined_ns");
         met->group = handover_number(record, "group");
         met->number = handover_number(record, "number");
         met->id = handover_number(record, "id");
@@ -199,7 +202,7 @@ static void restore_home(const struct handover *state)
         identity()->home.cluster = handover_number(record, "cluster");
     }
     for (size_t i = 0; i < GENERATION_COUNT; i++) {
-        restore_generation(&identity()->home.generations[i], handover_first(state, generation_records[i]));
+        restore_generation(i, handover_first(state, generation_records[i]));
     }
 }
 

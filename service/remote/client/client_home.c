@@ -31,25 +31,37 @@ static void unlock_home(const struct client *client)
 /* ---- generations ---- */
 
 /* The home outlives the process, and has no room for every shard. */
-static struct client_generation *shard_generation_of(struct client *client, struct client_home *home)
+static bool is_in_home(uint64_t shard)
 {
-    if (client->config.shard <= GATEWAY_FIRST_SHARD)
-        return &home->generations[client->config.shard];
-    return &client->shard_generation;
+    return shard <= GATEWAY_FIRST_SHARD;
 }
 
-static struct gateway_generation load(const struct client_generation *met)
+static struct gateway_generation load(const struct client *client, const struct client_home *home, uint64_t shard)
 {
-    return (struct gateway_generation){
-        .group = met->group, .number = met->number, .id = met->id, .former_group = met->former_group};
+    const struct client_generation *met = is_in_home(shard) ? &home->generations[shard] : &client->shard_generation;
+    return (struct gateway_generation){.group = met->group,
+                                       .number = met->number,
+                                       .id = met->id,
+                                       .former_group = met->former_group,
+                                       .joined_ns = is_in_home(shard) ? home->joined_ns[shard] : 0};
+}
+
+/* The earliest time is the closest to the group's founding, and leaves the most room for a wrong clock. */
+static void advance_time(_Atomic uint64_t *met_ns, uint64_t offered_ns)
+{
+    if (offered_ns != 0 && (*met_ns == 0 || offered_ns < *met_ns))
+        *met_ns = offered_ns;
 }
 
 /* With this order of the stores, a kill in between leaves nothing that would refuse `offered`. */
-static void advance(struct client_generation *met, struct gateway_generation offered)
+static void advance(struct client *client, struct client_home *home, uint64_t shard, struct gateway_generation offered)
 {
+    struct client_generation *met = is_in_home(shard) ? &home->generations[shard] : &client->shard_generation;
     if (offered.group == 0)
         return;
     if (offered.group != met->group) {
+        if (is_in_home(shard))
+            home->joined_ns[shard] = 0;
         met->number = 0;
         met->id = 0;
         met->group = offered.group;
@@ -59,12 +71,14 @@ static void advance(struct client_generation *met, struct gateway_generation off
         met->former_group = offered.former_group;
     met->id = offered.id;
     met->number = offered.number;
+    if (is_in_home(shard))
+        advance_time(&home->joined_ns[shard], offered.joined_ns);
 }
 
-static struct gateway_generations met_locked(struct client *client, struct client_home *home)
+static struct gateway_generations met_locked(const struct client *client, const struct client_home *home)
 {
-    return (struct gateway_generations){.shard = load(shard_generation_of(client, home)),
-                                        .directory = load(&home->generations[GATEWAY_DIRECTORY_SHARD])};
+    return (struct gateway_generations){.shard = load(client, home, client->config.shard),
+                                        .directory = load(client, home, GATEWAY_DIRECTORY_SHARD)};
 }
 
 /*
@@ -107,8 +121,8 @@ static bool accept_generations(struct client *client, struct client_home *home, 
     const struct gateway_generations offered = offered_by(greeting, &met);
     bool is_accepted = !gateway_generations_are_behind(&offered, &met);
     if (is_accepted) {
-        advance(shard_generation_of(client, home), offered.shard);
-        advance(&home->generations[GATEWAY_DIRECTORY_SHARD], offered.directory);
+        advance(client, home, client->config.shard, offered.shard);
+        advance(client, home, GATEWAY_DIRECTORY_SHARD, offered.directory);
         client->node_directory = offered.directory;
     }
     unlock_home(client);
@@ -129,6 +143,7 @@ void home_put_wanted(struct client *client, struct buffer *hello)
     wire_put_number(hello, home != NULL ? home->log : 0);
     wire_put_number(hello, home != NULL ? home->cluster : 0);
     gateway_generations_put(hello, &met);
+    gateway_generations_put_times(hello, &met);
 }
 
 bool home_accept(struct client *client, const struct client_greeting *greeting)
@@ -152,5 +167,5 @@ bool home_has_left_node(const struct client *client)
 {
     const struct client_home *home = home_of(client);
     return home != NULL &&
-           gateway_generation_is_behind(client->node_directory, load(&home->generations[GATEWAY_DIRECTORY_SHARD]));
+           gateway_generation_is_behind(client->node_directory, load(client, home, GATEWAY_DIRECTORY_SHARD));
 }

@@ -177,7 +177,7 @@ static uint64_t wishes_of(const struct client *client)
 {
     unsigned heard = client->is_lazy ? client->service->heard_classes : CHANGE_ANY;
     heard = client->config.hears_changes && !client->has_predecessor ? heard : 0;
-    return GATEWAY_NAMES_LOG | GATEWAY_NAMES_GENERATIONS | GATEWAY_ADDS_CURSOR |
+    return GATEWAY_NAMES_LOG | GATEWAY_NAMES_GENERATIONS | GATEWAY_NAMES_TIMES | GATEWAY_ADDS_CURSOR |
            (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) | ((heard & CHANGE_APPEND) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
            (client->is_sharded || client->status.connections > 0 ? 0 : GATEWAY_UNLESS_SHARDED);
 }
@@ -223,6 +223,8 @@ static struct client_greeting read_greeting(const struct client *client, uint32_
     }
     if ((flags & GATEWAY_HAS_GENERATIONS) != 0)
         greeting.generations = gateway_generations_get(reply);
+    if ((flags & GATEWAY_HAS_TIMES) != 0)
+        gateway_generations_get_times(reply, &greeting.generations);
     return greeting;
 }
 

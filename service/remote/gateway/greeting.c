@@ -62,11 +62,15 @@ static enum walrus_code check_generations(struct served_call *call, const struct
     return WALRUS_OK;
 }
 
-static void put_generations(struct served_call *call)
+static void put_generations(struct served_call *call, uint64_t wishes)
 {
     const struct gateway_generations own = gateway_generations_of(call->client);
     call->greeting_flags |= GATEWAY_HAS_GENERATIONS;
     gateway_generations_put(&call->reply, &own);
+    if ((wishes & GATEWAY_NAMES_TIMES) == 0)
+        return;
+    call->greeting_flags |= GATEWAY_HAS_TIMES;
+    gateway_generations_put_times(&call->reply, &own);
 }
 
 static void put_names(struct served_call *call)
@@ -92,7 +96,7 @@ static void put_greeting(struct served_call *call, uint64_t wishes)
     if ((wishes & GATEWAY_NAMES_LOG) != 0)
         put_names(call);
     if ((wishes & GATEWAY_NAMES_GENERATIONS) != 0)
-        put_generations(call);
+        put_generations(call, wishes);
     served_shard_put_addresses(client->shard, &call->reply);
 }
 
@@ -119,6 +123,8 @@ enum walrus_code call_greet(struct served_call *call, struct wire_reader *body)
     struct gateway_generations met = {0};
     if ((wishes & GATEWAY_NAMES_GENERATIONS) != 0)
         met = gateway_generations_get(body);
+    if ((wishes & GATEWAY_NAMES_TIMES) != 0)
+        gateway_generations_get_times(body, &met);
     if (body->failed || client->shard != NULL)
         return call_fail_malformed(call);
     bool is_here = gateway_join(client, shard);

@@ -1,11 +1,21 @@
 #include "service/remote/protocol/generations.h"
 
+/* What --recover has replaced is certain, so it counts before the nodes' clocks. */
+static bool is_earlier_group(struct gateway_generation offered, struct gateway_generation met)
+{
+    if (offered.group == met.former_group)
+        return true;
+    if (met.group == offered.former_group)
+        return false;
+    return offered.joined_ns != 0 && offered.joined_ns < met.joined_ns;
+}
+
 bool gateway_generation_is_behind(struct gateway_generation offered, struct gateway_generation met)
 {
     if (offered.group == 0)
         return false;
     if (offered.group != met.group)
-        return offered.group == met.former_group;
+        return is_earlier_group(offered, met);
     if (offered.number != met.number)
         return offered.number < met.number;
     return offered.id != met.id;
@@ -47,4 +57,16 @@ struct gateway_generations gateway_generations_get(struct wire_reader *from)
     generations.shard = get_one(from);
     generations.directory = get_one(from);
     return generations;
+}
+
+void gateway_generations_put_times(struct buffer *to, const struct gateway_generations *generations)
+{
+    wire_put_number(to, generations->shard.joined_ns);
+    wire_put_number(to, generations->directory.joined_ns);
+}
+
+void gateway_generations_get_times(struct wire_reader *from, struct gateway_generations *generations)
+{
+    generations->shard.joined_ns = wire_number(from);
+    generations->directory.joined_ns = wire_number(from);
 }

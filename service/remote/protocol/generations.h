@@ -1,5 +1,5 @@
 /*
- * generations.h - tells the nodes of a recovered cluster from those that the recovery has left behind.
+ * generations.h - tells the nodes of a recovered or restored cluster from those that were left behind.
  *
  * Nodes that were given up can still form a majority among themselves, and acknowledge writes that the cluster never
  * gets. So a client names the newest generations that it has met, and both ends refuse an older one.
@@ -18,6 +18,7 @@ struct gateway_generation {
     uint64_t number;       /* grows with each `walrus cluster recover` */
     uint64_t id;           /* random; 0 before the first recovery */
     uint64_t former_group; /* that --recover has replaced by this one, or 0 */
+    uint64_t joined_ns;    /* when the node founded or joined the group; for a client, the earliest of those. Or 0 */
 };
 
 /* The directory's generation speaks for every shard. A recovery that leaves it alone shows only in its own shards. */
@@ -28,12 +29,17 @@ struct gateway_generations {
 
 /*
  * Whether a client that has met `met` must not use `offered`. Two recoveries with the same number were made apart, and
- * the client stays with the first. Unrelated groups, as after a restore, have no order.
+ * the client stays with the first. A restore founds a group that knows nothing of the old one. But all its nodes have
+ * joined later than the old ones, so that time orders unrelated groups.
  */
 bool gateway_generation_is_behind(struct gateway_generation offered, struct gateway_generation met);
 bool gateway_generations_are_behind(const struct gateway_generations *offered, const struct gateway_generations *met);
 
 void gateway_generations_put(struct buffer *to, const struct gateway_generations *generations);
 struct gateway_generations gateway_generations_get(struct wire_reader *from);
+
+/* The times of joining travel apart from the other numbers, because version 0.2.4 does not know them. */
+void gateway_generations_put_times(struct buffer *to, const struct gateway_generations *generations);
+void gateway_generations_get_times(struct wire_reader *from, struct gateway_generations *generations);
 
 #endif

@@ -45,6 +45,8 @@ static inline bool gateway_call_has_operation(uint32_t kind)
 #define GATEWAY_ADDS_CURSOR 16U
 /* The client's generations follow its cluster, and it wants to hear the server's. Version 0.2.3 ignores this. */
 #define GATEWAY_NAMES_GENERATIONS 32U
+/* Likewise for the times of joining, which follow the generations. Version 0.2.4 ignores this. */
+#define GATEWAY_NAMES_TIMES 64U
 
 #define GATEWAY_DIRECTORY_SHARD 0U
 #define GATEWAY_FIRST_SHARD 1U /* the only one of a single server, and of a cluster that is not sharded */
@@ -65,6 +67,8 @@ static inline bool gateway_call_has_operation(uint32_t kind)
 #define GATEWAY_FOREIGN 16U
 /* A flag of the reply to HELLO: the generations (generations.h) come before the client addresses. */
 #define GATEWAY_HAS_GENERATIONS 32U
+/* Likewise for the times of joining, which follow the generations. */
+#define GATEWAY_HAS_TIMES 64U
 
 /* What a server says of the shard that it serves. 0: none, or unknown. */
 struct gateway_names {

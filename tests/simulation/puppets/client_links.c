@@ -122,7 +122,8 @@ static void keep_session_despite_strangers(void)
 enum release {
     RELEASE_0_2_2 = 0,
     RELEASE_0_2_3 = GATEWAY_NAMED,
-    RELEASE_NOW = GATEWAY_NAMED | GATEWAY_HAS_GENERATIONS
+    RELEASE_0_2_4 = RELEASE_0_2_3 | GATEWAY_HAS_GENERATIONS,
+    RELEASE_NOW = RELEASE_0_2_4 | GATEWAY_HAS_TIMES
 };
 
 struct node_kind {
@@ -147,6 +148,12 @@ static void refuse_nodes_from_before_recovery(void)
     const struct gateway_generation recovered = {GROUP, 1, RECOVERY};
     const struct gateway_generation twice = {GROUP, 2, 2 * RECOVERY};
     const struct gateway_generation refounded = {.group = GROUP, .former_group = FORMER_GROUP};
+    const struct gateway_generation old_founder = {FORMER_GROUP, .joined_ns = 1};
+    const struct gateway_generation old_member = {FORMER_GROUP, .joined_ns = 5};
+    const struct gateway_generation old_with_fast_clock = {FORMER_GROUP, .joined_ns = 99};
+    const struct gateway_generation restored = {GROUP, .joined_ns = 10};
+    const struct gateway_generation later_member = {GROUP, .joined_ns = 20};
+    const struct gateway_generation timed_refounded = {GROUP, .former_group = FORMER_GROUP, .joined_ns = 10};
     const struct {
         struct node_kind met[2]; /* in this order */
         struct node_kind offered;
@@ -164,6 +171,12 @@ static void refuse_nodes_from_before_recovery(void)
         {{{RELEASE_NOW, first}, {RELEASE_0_2_2, first}}, {RELEASE_0_2_3, recovered}, false, true},
         {{{RELEASE_0_2_3, first}, {RELEASE_0_2_3, recovered}}, {RELEASE_NOW, recovered}, false, true},
         {{{RELEASE_NOW, recovered}, {RELEASE_NOW, twice}}, {RELEASE_0_2_3, twice}, true, true},
+        {{{RELEASE_NOW, old_founder}, {RELEASE_NOW, restored}}, {RELEASE_NOW, old_member}, false, false},
+        {{{RELEASE_NOW, later_member}, {RELEASE_0_2_4, restored}}, {RELEASE_NOW, old_member}, false, false},
+        {{{RELEASE_NOW, later_member}, {RELEASE_NOW, later_member}}, {RELEASE_NOW, restored}, false, true},
+        {{{RELEASE_NOW, old_member}, {RELEASE_NOW, old_with_fast_clock}}, {RELEASE_NOW, restored}, false, true},
+        {{{RELEASE_NOW, old_with_fast_clock}, {RELEASE_NOW, timed_refounded}}, {RELEASE_NOW, restored}, false, true},
+        {{{RELEASE_NOW, old_founder}, {RELEASE_NOW, old_member}}, {RELEASE_0_2_4, restored}, false, true},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct puppet *puppet = puppet_create();

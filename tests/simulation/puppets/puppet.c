@@ -64,6 +64,7 @@ static bool greet(struct puppet *puppet, struct link *link, const struct message
     puppet->wanted_names.log = wire_number(&from);
     puppet->wanted_names.cluster = wire_number(&from);
     puppet->met = gateway_generations_get(&from);
+    gateway_generations_get_times(&from, &puppet->met);
 
     const enum walrus_code refusal = session == puppet->expired_session ? WALRUS_E_DELETED : puppet->refusal;
     if (refusal != WALRUS_OK) {
@@ -85,6 +86,8 @@ static bool greet(struct puppet *puppet, struct link *link, const struct message
     }
     if ((puppet->greeting_flags & GATEWAY_HAS_GENERATIONS) != 0)
         gateway_generations_put(&body, &puppet->generations);
+    if ((puppet->greeting_flags & GATEWAY_HAS_TIMES) != 0)
+        gateway_generations_put_times(&body, &puppet->generations);
     message_send(link, (struct gateway_header){0, WALRUS_OK, puppet->greeting_flags, hello->header.number}, &body);
     puppet->session = session;
     puppet->connection_count++;
