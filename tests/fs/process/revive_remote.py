@@ -234,12 +234,16 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         directories = [os.open(path, os.O_PATH) for path in paths]
         for each in directories:
             self.addCleanup(os.close, each)
+        self.mnt.stat()  # or each path fails at the mount point
         self.crash_without_server()
-        for path in paths:
+        for path in reversed(paths):
             self.fails(errno.ETIMEDOUT, os.stat, path)
-        self.fails(errno.ETIMEDOUT, os.stat, self.mnt / "missing")
-        self.end_outage()
+        # Not every kernel drops a name after a failed lookup. These calls show that the lookups succeed.
+        for name in "shop", ".work":
+            os.close(os.open(self.mnt / name, os.O_PATH))
+        self.fails(errno.ETIMEDOUT, os.open, self.mnt / "missing", os.O_PATH)
         self.assertEqual([os.readlink(f"/proc/self/fd/{each}") for each in directories], list(map(str, paths)))
+        self.end_outage()
         self.assertEqual(os.listdir(f"/proc/self/fd/{directories[0]}"), ["late"])
 
     def test_remote_timeout_holds_while_the_new_daemon_waits(self):
