@@ -387,6 +387,12 @@ struct node *node_table_look_up_directory(struct node_table *table, struct node_
     return node_table_look_up_again(table, newest_id);
 }
 
+static void note_removed_locked(struct node_entry *entry)
+{
+    entry->is_removed = true;
+    node_entry_keep_locked(entry);
+}
+
 void node_table_note_removed(struct node_table *table, const struct node_place *place)
 {
     const struct file_key key = key_of(place);
@@ -395,8 +401,13 @@ void node_table_note_removed(struct node_table *table, const struct node_place *
     HASH_FIND(hh, table->files, &key, sizeof key, file);
     struct node_entry *entry = file != NULL ? first_live_entry(file) : NULL;
     if (entry != NULL && is_directory_at(&entry->node, place)) {
-        entry->is_removed = true;
-        node_entry_keep_locked(entry);
+        note_removed_locked(entry);
+    } else { /* another client has replaced the directory since the kernel's lookup */
+        for (entry = table->nodes; entry != NULL; entry = entry->hh.next) {
+            if (is_directory_at(&entry->node, place)) {
+                note_removed_locked(entry);
+            }
+        }
     }
     pthread_mutex_unlock(&table->mutex);
 }

@@ -2,6 +2,7 @@
 #include "service/cluster/calls/replica_life.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "service/cluster/replica/health.h"
 
@@ -59,6 +60,7 @@ static struct gateway_names get_names(void *context)
         .log = replica_log_id(replica), .cluster = replica->group_id, .history = get_history(replica)};
 }
 
+/* A node that has joined before version 0.2.5 has no time, and counts as the earliest. */
 static struct gateway_generation get_generation(void *context)
 {
     struct identity stored;
@@ -66,7 +68,8 @@ static struct gateway_generation get_generation(void *context)
     return (struct gateway_generation){.group = stored.group_id,
                                        .number = stored.generation.number,
                                        .id = stored.generation.id,
-                                       .former_group = stored.former_id != 0 ? stored.former_id : stored.replaced_id};
+                                       .former_group = stored.former_id != 0 ? stored.former_id : stored.replaced_id,
+                                       .joined_ns = MAX(stored.joined_ns, 1)};
 }
 
 static bool gives_way(void *context)

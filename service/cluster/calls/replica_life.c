@@ -192,10 +192,15 @@ static enum walrus_code start_member(struct replica_parts *parts, struct walrus_
     return code == WALRUS_OK ? monitor_start(replica, &parts->monitor, error) : code;
 }
 
+/* A replica without a state sends no command, so generation_must_give_way() would never see one time out. */
 static enum walrus_code await_state(struct replica *replica, struct walrus_error *error)
 {
-    while (!replica_is_loaded(replica) && !replica_is_cancelled(replica))
+    const uint64_t end_ms = monotonic_ms() + replica->config.write_timeout_ms;
+    while (!replica_is_loaded(replica) && !replica_is_cancelled(replica)) {
+        if (replica->recovery.sees_successor && monotonic_ms() >= end_ms)
+            outbox_stall(replica->outbox);
         (void)replica_wait(replica, 100);
+    }
     if (!replica_is_loaded(replica) && !replica_is_stopping(replica))
         return service_fail(error, WALRUS_E_TIMED_OUT, EINTR, "the copy from a peer was interrupted");
     pthread_mutex_lock(&replica->mutex);

@@ -191,6 +191,7 @@ static enum walrus_code read_identity(const struct node_files *files, const char
         identity->given_up_by = wire_number(&from);
         identity->replaced_id = wire_number(&from);
         identity->copied_index = wire_number(&from);
+        identity->joined_ns = wire_number(&from);
     }
     buffer_free(&bytes);
     return code;
@@ -239,6 +240,7 @@ enum walrus_code node_files_write_identity(const struct node_files *files, const
     wire_put_number(&bytes, identity->given_up_by);
     wire_put_number(&bytes, identity->replaced_id);
     wire_put_number(&bytes, identity->copied_index);
+    wire_put_number(&bytes, identity->joined_ns);
     enum walrus_code code = write_file(files, "identity.copy", &bytes, error);
     if (code == WALRUS_OK)
         code = write_file(files, "identity", &bytes, error);

@@ -31,6 +31,8 @@ struct identity {
     uint64_t replaced_id; /* of the directory that --recover has replaced, on this node or on one that it joined */
     /* Version 0.2.3 ignores the rest, and drops it. */
     uint64_t copied_index; /* of a peer's state that this voter has taken, until a digest has confirmed it; or 0 */
+    /* Version 0.2.4 ignores the rest, and drops it. */
+    uint64_t joined_ns; /* the wall clock when the replica got `group_id`; or 0 */
 };
 
 struct node_files {

@@ -231,6 +231,8 @@ enum walrus_code replica_store_identity(struct replica *replica, struct walrus_e
 {
     pthread_mutex_lock(&replica->identity_mutex);
     pthread_mutex_lock(&replica->mutex);
+    if (replica->identity.group_id != replica->stored_identity.group_id)
+        replica->identity.joined_ns = realtime_ns();
     struct identity identity = replica->identity;
     identity.in_doubt = replica_in_doubt(replica);
     pthread_mutex_unlock(&replica->mutex);

@@ -417,6 +417,28 @@ class Flag(Case):
             first.start()
             self.assert_one_cluster(cluster)
 
+    @unittest.skipUnless(os.environ.get("WALRUS_TEST_PAUSE"), "needs WALRUS_TEST_PAUSE")
+    def test_a_copy_without_a_state_does_not_wait_for_a_replaced_directory(self):
+        with Cluster(*FLAGS, has_mounts=False) as cluster:
+            first, member = cluster.add(1, 2)
+            self.fill(cluster, shards=1, copies=1)
+            directory = first.status()["directory"]
+            newcomer = cluster.prepare(3)
+            countdown = cluster.root / "countdown"
+            countdown.write_bytes(bytes(1))
+            newcomer.launch(env=os.environ | {"LD_PRELOAD": os.environ["WALRUS_TEST_PAUSE"],
+                                              "WALRUS_TEST_COUNTDOWN": str(countdown)})
+            wait_until(lambda: is_stopped(newcomer), "the new node has stored the directory's id")
+            newcomer.kill()
+            lose(cluster, member)
+            (member.data / ".shard-0" / "image").unlink()
+            first.stop()
+            first.start("--recover", directory)
+            self.assert_given_up(member)
+            cluster.nodes.append(newcomer.start())
+            cluster.await_voters()
+            self.assertEqual(newcomer.status()["directory"], first.status()["directory"])
+
     def test_the_flag_is_refused_beside_a_majority_without_a_leader_and_beside_a_successor(self):
         with Cluster(*FLAGS) as cluster:
             *majority, mistaken = cluster.found(3)

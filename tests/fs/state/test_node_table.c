@@ -160,6 +160,11 @@ static void test_a_removed_directory_is_not_handed_out_again(void **state)
     assert_int_equal(found.count, 1);
     assert_int_equal(found.items[0], returned->node_id);
     free(found.items);
+
+    /* The kernel removes the node that it has looked up, even if the name has another directory by then. */
+    removed_id = returned->node_id;
+    node_table_note_removed(&table, &(struct node_place){.id = place.id + 1, .name = place.name});
+    assert_int_not_equal(node_table_look_up(&table, &place, 1)->node_id, removed_id);
     node_table_fini(&table);
 }
 

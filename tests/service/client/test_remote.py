@@ -462,6 +462,58 @@ class ThreeNodes(Case):
         self.assertEqual(survivor.walrus("cat", unused).split(), ["1", "2"])
 
 
+class Refounded(Case):
+    """The mount meets only a node of the new cluster that knows nothing of the old one. Then the old one comes back."""
+
+    def setUp(self):
+        self.begin("--election-timeout", "300ms")
+        self.old, = self.cluster.add(1)
+        self.old.walrus("produce", "t", input="1\n")
+
+    def check_old_node(self, new):
+        remote = RemoteMount(self.cluster, url_of(new.port, self.old.port))
+        writer = self.open(remote.mount / "t", APPEND)
+        run(WALRUS, "restart", remote.mount)
+        new.stop()
+        self.old.start()
+        writing = self.pool.submit(os.write, writer, b"2\n")
+        wait_until(lambda: writing.done() or "before a recovery" in remote.messages(), "the mount meets the old node")
+        new.start()
+        writing.result(PATIENCE_SECONDS)
+        self.assertEqual([node.walrus("cat", "t") for node in (self.old, new)], ["1\n", "1\n2\n"])
+
+    def prepare_founder(self):
+        """Stops the old cluster."""
+        self.old.stop()
+        self.cluster.nodes.clear()
+        self.cluster.nodes.append(self.cluster.prepare(1))
+        return self.cluster.nodes[0]
+
+    def test_after_a_restore(self):
+        backup = self.cluster.root / "backup"
+        self.old.walrus("backup", backup)
+        founder = self.prepare_founder()
+        backup.rename(founder.data)
+        self.check_old_node(founder.start())
+
+    def test_after_a_restore_of_shards(self):
+        convert(self.cluster, 1, "--copies", 1)
+        backup = self.cluster.root / "backup"
+        self.old.walrus("backup", backup)
+        founder = self.prepare_founder()
+        founder.walrus("cluster", "restore", backup)
+        insist(founder.start(), "cat", "t")
+        self.check_old_node(founder)
+
+    def test_after_the_flag(self):
+        cluster_id = self.old.status()["cluster"]
+        founder = self.prepare_founder()
+        run("cp", "-a", self.old.data, founder.data)
+        founder.start("--recover", cluster_id)
+        later, = self.cluster.add(2)
+        self.check_old_node(later)
+
+
 class RecoveredShards(ThreeNodes):
     def test_a_mount_refuses_given_up_nodes_for_a_shard_that_it_has_not_used(self):
         convert(self.cluster, 2)
