@@ -1,5 +1,11 @@
 #include "service/remote/protocol/generations.h"
 
+#include "service/base/clock.h"
+
+#define EARLIEST_NS 1
+#define AGE_UNKNOWN 0
+#define AGE_OF_EARLIEST UINT64_MAX
+
 /* What --recover has replaced is certain, so it counts before the nodes' clocks. */
 static bool is_earlier_group(struct gateway_generation offered, struct gateway_generation met)
 {
@@ -59,14 +65,35 @@ struct gateway_generations gateway_generations_get(struct wire_reader *from)
     return generations;
 }
 
+/* A time travels as its age, so the clocks of two machines are never compared. */
+static void put_age(struct buffer *to, uint64_t joined_ns)
+{
+    const uint64_t now_ns = realtime_ns();
+    if (joined_ns == EARLIEST_NS)
+        wire_put_number(to, AGE_OF_EARLIEST);
+    else if (joined_ns == 0 || joined_ns >= now_ns)
+        wire_put_number(to, AGE_UNKNOWN);
+    else
+        wire_put_number(to, now_ns - joined_ns);
+}
+
+static uint64_t get_time(struct wire_reader *from)
+{
+    const uint64_t age_ns = wire_number(from);
+    const uint64_t now_ns = realtime_ns();
+    if (age_ns == AGE_OF_EARLIEST)
+        return EARLIEST_NS;
+    return age_ns == AGE_UNKNOWN || age_ns >= now_ns ? 0 : now_ns - age_ns;
+}
+
 void gateway_generations_put_times(struct buffer *to, const struct gateway_generations *generations)
 {
-    wire_put_number(to, generations->shard.joined_ns);
-    wire_put_number(to, generations->directory.joined_ns);
+    put_age(to, generations->shard.joined_ns);
+    put_age(to, generations->directory.joined_ns);
 }
 
 void gateway_generations_get_times(struct wire_reader *from, struct gateway_generations *generations)
 {
-    generations->shard.joined_ns = wire_number(from);
-    generations->directory.joined_ns = wire_number(from);
+    generations->shard.joined_ns = get_time(from);
+    generations->directory.joined_ns = get_time(from);
 }

@@ -21,7 +21,7 @@ from released import require_release
 from sharded import convert, insist, name_on_each_shard
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Cluster
-from support.programs import WALRUS, numbered, run, run_tests
+from support.programs import WALRUS, faketime_library, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
 
 APPEND = os.O_WRONLY | os.O_APPEND
@@ -463,7 +463,7 @@ class ThreeNodes(Case):
 
 
 class Refounded(Case):
-    """The mount meets only a node of the new cluster that knows nothing of the old one. Then the old one comes back."""
+    """A mount meets a node of the new cluster that knows nothing of the old one. Then the old one comes back."""
 
     def setUp(self):
         self.begin("--election-timeout", "300ms")
@@ -489,12 +489,33 @@ class Refounded(Case):
         self.cluster.nodes.append(self.cluster.prepare(1))
         return self.cluster.nodes[0]
 
-    def test_after_a_restore(self):
+    def restore(self):
+        """Returns the founder, which has not started. Its clock is earlier than the founding of the old cluster."""
         backup = self.cluster.root / "backup"
         self.old.walrus("backup", backup)
         founder = self.prepare_founder()
         backup.rename(founder.data)
-        self.check_old_node(founder.start())
+        if faketime_library():
+            founder.set_clock(-86400)
+        return founder
+
+    def test_after_a_restore(self):
+        self.check_old_node(self.restore().start())
+
+    def test_a_running_mount_follows_a_restore_and_says_why_it_does_not_go_back(self):
+        new = self.restore()
+        remote = RemoteMount(self.cluster, url_of(self.old.start().port, new.port), "remote_timeout=1s")
+        self.old.stop()
+        new.start()
+        wait_until(lambda: remote.figure("connections") > 1 or "before a recovery" in remote.messages(),
+                   "the mount meets the new node")
+        self.assertNotIn("before a recovery", remote.messages())
+        new.stop()
+        self.old.start()
+        wait_until(lambda: "mount again" in remote.messages(), "the mount meets the old node")
+        self.assert_fails(errno.ETIMEDOUT, os.stat, remote.mount / "t")
+        again = RemoteMount(self.cluster, url_of(self.old.port), name="again")
+        self.assertEqual((again.mount / "t").read_text(), "1\n")
 
     def test_after_a_restore_of_shards(self):
         convert(self.cluster, 1, "--copies", 1)

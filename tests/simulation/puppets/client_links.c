@@ -148,12 +148,14 @@ static void refuse_nodes_from_before_recovery(void)
     const struct gateway_generation recovered = {GROUP, 1, RECOVERY};
     const struct gateway_generation twice = {GROUP, 2, 2 * RECOVERY};
     const struct gateway_generation refounded = {.group = GROUP, .former_group = FORMER_GROUP};
+    const uint64_t second_ns = 1000000000;
     const struct gateway_generation old_founder = {FORMER_GROUP, .joined_ns = 1};
-    const struct gateway_generation old_member = {FORMER_GROUP, .joined_ns = 5};
-    const struct gateway_generation old_with_fast_clock = {FORMER_GROUP, .joined_ns = 99};
-    const struct gateway_generation restored = {GROUP, .joined_ns = 10};
-    const struct gateway_generation later_member = {GROUP, .joined_ns = 20};
-    const struct gateway_generation timed_refounded = {GROUP, .former_group = FORMER_GROUP, .joined_ns = 10};
+    const struct gateway_generation old_member = {FORMER_GROUP, .joined_ns = 5 * second_ns};
+    const struct gateway_generation old_with_fast_clock = {FORMER_GROUP, .joined_ns = 99 * second_ns};
+    const struct gateway_generation restored = {GROUP, .joined_ns = 10 * second_ns};
+    const struct gateway_generation later_member = {GROUP, .joined_ns = 20 * second_ns};
+    const struct gateway_generation timed_refounded = {GROUP, .former_group = FORMER_GROUP,
+                                                       .joined_ns = 10 * second_ns};
     const struct {
         struct node_kind met[2]; /* in this order */
         struct node_kind offered;
