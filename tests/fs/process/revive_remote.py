@@ -226,6 +226,26 @@ calls = [futures.ThreadPoolExecutor().submit(open, f"mnt/new-{number}", "a") for
 assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
         self.assertEqual(self.spawn(sys.executable, "-c", script).wait(90), 0)
 
+    def test_a_timeout_takes_no_working_directory_away_while_the_new_daemon_waits(self):
+        self.start("remote_timeout=1s")
+        (self.mnt / "shop/late").mkdir(parents=True)
+        (self.mnt / ".work/@g").mkdir()
+        paths = [self.mnt / name for name in ("shop", "shop/late", ".work", ".work/@g", ".work/@g/shop")]
+        directories = [os.open(path, os.O_PATH) for path in paths]
+        for each in directories:
+            self.addCleanup(os.close, each)
+        self.mnt.stat()  # or each path fails at the mount point
+        self.crash_without_server()
+        for path in reversed(paths):
+            self.fails(errno.ETIMEDOUT, os.stat, path)
+        # Not every kernel drops a name after a failed lookup. These calls show that the lookups succeed.
+        for name in "shop", ".work":
+            os.close(os.open(self.mnt / name, os.O_PATH))
+        self.fails(errno.ETIMEDOUT, os.open, self.mnt / "missing", os.O_PATH)
+        self.assertEqual([os.readlink(f"/proc/self/fd/{each}") for each in directories], list(map(str, paths)))
+        self.end_outage()
+        self.assertEqual(os.listdir(f"/proc/self/fd/{directories[0]}"), ["late"])
+
     def test_remote_timeout_holds_while_the_new_daemon_waits(self):
         self.start("remote_timeout=1s")
         fd, batch = self.open("t", APPEND), self.open(".batch", os.O_WRONLY)
@@ -415,7 +435,6 @@ assert all(isinstance(call.exception(), TimeoutError) for call in calls)"""
 
     def start_on_cluster(self):
         nodes = remote_rig.start_cluster([self.prepare(f"node{number}", number) for number in (1, 2, 3)])
-        remote_rig.await_addresses(nodes, (self.work / "credential").read_text())
         self.url = f"walrus://127.0.0.1:{nodes[0].port}"
         self.start()
         return nodes

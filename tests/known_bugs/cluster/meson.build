@@ -12,12 +12,6 @@ foreach each : [
     'a slow follower reports a stored entry as failed', 'extra'],
   ['a remote read of .follow is short', 'slow_nodes.py', 'SlowNodes.test_short_read_of_follow',
     'a read misses an acknowledged entry: b.first..\'$', 'extra'],
-  ['a drain advises adding a node that has just joined', 'slow_nodes.py', 'SlowNodes.test_drain_beside_a_new_node',
-    'a drain overlooks a new node', 'extra'],
-  ['clients hear late of a new node', 'clients.py', 'Clients.test_address_of_a_new_node',
-    'a client does not hear of a node that serves', 'extra'],
-  ['cursor rm misses a Kafka group of another shard', 'clients.py', 'Clients.test_kafka_group_on_another_shard',
-    'the refusal does not say that the cursor is missing: .*no group', []],
   ['an idle worker keeps a cluster writing', 'clients.py', 'Clients.test_idle_worker',
     'an idle worker writes to the Raft log', 'extra'],
 ]

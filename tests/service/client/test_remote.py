@@ -21,11 +21,8 @@ from released import require_release
 from sharded import convert, insist, name_on_each_shard
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Cluster
-from support.programs import WALRUS, numbered, run, run_tests
+from support.programs import WALRUS, faketime_library, numbered, run, run_tests
 from support.remote_mount import RemoteMount, credential, url_of
-
-sys.path.append(os.path.join(os.path.dirname(__file__), "../gateway"))
-import remote_rig  # noqa: E402
 
 APPEND = os.O_WRONLY | os.O_APPEND
 DELAY_SECONDS = int(os.environ.get("WALRUS_TEST_DELAY_MS", 0)) / 2000
@@ -465,6 +462,79 @@ class ThreeNodes(Case):
         self.assertEqual(survivor.walrus("cat", unused).split(), ["1", "2"])
 
 
+class Refounded(Case):
+    """A mount meets a node of the new cluster that knows nothing of the old one. Then the old one comes back."""
+
+    def setUp(self):
+        self.begin("--election-timeout", "300ms")
+        self.old, = self.cluster.add(1)
+        self.old.walrus("produce", "t", input="1\n")
+
+    def check_old_node(self, new):
+        remote = RemoteMount(self.cluster, url_of(new.port, self.old.port))
+        writer = self.open(remote.mount / "t", APPEND)
+        run(WALRUS, "restart", remote.mount)
+        new.stop()
+        self.old.start()
+        writing = self.pool.submit(os.write, writer, b"2\n")
+        wait_until(lambda: writing.done() or "before a recovery" in remote.messages(), "the mount meets the old node")
+        new.start()
+        writing.result(PATIENCE_SECONDS)
+        self.assertEqual([node.walrus("cat", "t") for node in (self.old, new)], ["1\n", "1\n2\n"])
+
+    def prepare_founder(self):
+        """Stops the old cluster."""
+        self.old.stop()
+        self.cluster.nodes.clear()
+        self.cluster.nodes.append(self.cluster.prepare(1))
+        return self.cluster.nodes[0]
+
+    def restore(self):
+        """Returns the founder, which has not started. Its clock is earlier than the founding of the old cluster."""
+        backup = self.cluster.root / "backup"
+        self.old.walrus("backup", backup)
+        founder = self.prepare_founder()
+        backup.rename(founder.data)
+        if faketime_library():
+            founder.set_clock(-86400)
+        return founder
+
+    def test_after_a_restore(self):
+        self.check_old_node(self.restore().start())
+
+    def test_a_running_mount_follows_a_restore_and_says_why_it_does_not_go_back(self):
+        new = self.restore()
+        remote = RemoteMount(self.cluster, url_of(self.old.start().port, new.port), "remote_timeout=1s")
+        self.old.stop()
+        new.start()
+        wait_until(lambda: remote.figure("connections") > 1 or "before a recovery" in remote.messages(),
+                   "the mount meets the new node")
+        self.assertNotIn("before a recovery", remote.messages())
+        new.stop()
+        self.old.start()
+        wait_until(lambda: "mount again" in remote.messages(), "the mount meets the old node")
+        self.assert_fails(errno.ETIMEDOUT, os.stat, remote.mount / "t")
+        again = RemoteMount(self.cluster, url_of(self.old.port), name="again")
+        self.assertEqual((again.mount / "t").read_text(), "1\n")
+
+    def test_after_a_restore_of_shards(self):
+        convert(self.cluster, 1, "--copies", 1)
+        backup = self.cluster.root / "backup"
+        self.old.walrus("backup", backup)
+        founder = self.prepare_founder()
+        founder.walrus("cluster", "restore", backup)
+        insist(founder.start(), "cat", "t")
+        self.check_old_node(founder)
+
+    def test_after_the_flag(self):
+        cluster_id = self.old.status()["cluster"]
+        founder = self.prepare_founder()
+        run("cp", "-a", self.old.data, founder.data)
+        founder.start("--recover", cluster_id)
+        later, = self.cluster.add(2)
+        self.check_old_node(later)
+
+
 class RecoveredShards(ThreeNodes):
     def test_a_mount_refuses_given_up_nodes_for_a_shard_that_it_has_not_used(self):
         convert(self.cluster, 2)
@@ -475,7 +545,6 @@ class RecoveredShards(ThreeNodes):
 
 class Failover(ThreeNodes):
     def mount_with_one_address(self, port, **options):
-        remote_rig.await_addresses(self.nodes, credential(self.cluster).read_text())
         return RemoteMount(self.cluster, url_of(port), **options)
 
     def test_the_other_nodes_are_learned(self):
