@@ -7,6 +7,7 @@
 
 #include "service/base/crc.h"
 #include "service/cluster/raft/leader.h"
+#include "service/cluster/replica/identity_store.h"
 #include "service/cluster/replica/space.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/majority_checks.h"

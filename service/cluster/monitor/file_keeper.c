@@ -6,6 +6,7 @@
 #include "service/base/clock.h"
 #include "service/cluster/replica/generation.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/identity_store.h"
 #include "service/cluster/replica/space.h"
 #include "service/core/file_check.h"
 #include "service/core/points.h"

@@ -9,6 +9,7 @@
 #include "service/cluster/monitor/discover.h"
 #include "service/cluster/replica/generation.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/identity_store.h"
 #include "service/cluster/replica/known_hosts.h"
 #include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/monitor/refound_check.h"

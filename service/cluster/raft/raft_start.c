@@ -8,6 +8,7 @@
 #include "service/cluster/monitor/discover.h"
 #include "service/cluster/raft/enroll.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/identity_store.h"
 #include "service/cluster/replica/space.h"
 #include "service/cluster/raft_log/raft_check.h"
 #include "service/cluster/raft_log/raft_files.h"

@@ -4,6 +4,7 @@
 #include "service/cluster/replica/applier.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft_log/raft_check.h"
+#include "service/cluster/replica/identity_store.h"
 
 #define FIRST_PASS_MS 60000
 #define STEP_BYTES ((uint64_t)8 << 20)

@@ -6,6 +6,7 @@
 #include "service/base/say.h"
 #include "service/cluster/raft/takeover.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/identity_store.h"
 #include "service/cluster/replica/majority.h"
 #include "service/remote/router/directory_calls.h"
 

@@ -6,6 +6,7 @@
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/say.h"
+#include "service/cluster/replica/identity_store.h"
 
 #define AWAIT_STEP_MS 2
 

@@ -12,6 +12,7 @@
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/fetch.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/identity_store.h"
 #include "service/cluster/replica/majority.h"
 #include "service/cluster/replica/replaced_logs.h"
 #include "service/cluster/replica/space.h"

@@ -1,6 +1,7 @@
 if have_cluster
   service_sources += files(
     'applier.c',
+    'ballast.c',
     'clocks.c',
     'cross_check.c',
     'current.c',
@@ -10,6 +11,7 @@ if have_cluster
     'generation.c',
     'heal.c',
     'health.c',
+    'identity_store.c',
     'known_hosts.c',
     'majority.c',
     'node_files.c',

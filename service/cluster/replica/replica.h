@@ -293,7 +293,6 @@ bool replica_has_unlisted_leader_locked(const struct replica *replica, uint64_t 
  */
 void replica_peer_addresses(struct replica *replica, bool answering, struct addresses *addresses);
 
-enum walrus_code replica_store_identity(struct replica *replica, struct walrus_error *error);
 void replica_stored_identity(struct replica *replica, struct identity *identity);
 bool replica_identity_is_stored(struct replica *replica);
 

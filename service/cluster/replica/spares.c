@@ -1,5 +1,6 @@
 #include "service/cluster/replica/spares.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,8 +10,7 @@
 
 #include <utlist.h>
 
-#include "service/cluster/raft_log/raft_files.h"
-#include "service/cluster/replica/space.h"
+#include "service/cluster/replica/ballast.h"
 
 #define OPEN_SEGMENT_PREFIX "open-"
 #define GROWING_NAME ".spare-new"
@@ -207,21 +207,34 @@ static uint64_t find_used_bytes(int folder_fd, const char *name, uint64_t size)
     return size;
 }
 
-static void keep_open_segments(struct replica *replica, int folder_fd)
+static int names_open_segment(const struct dirent *entry)
 {
-    struct raft_listing listing;
-    (void)raft_files_list(replica->files.raft_path, &listing);
-    for (int i = 0; i < listing.count; i++) {
-        const char *name = listing.entries[i]->d_name;
-        if (!is_open_segment(name) || !is_segment_file(replica, folder_fd, name))
-            continue;
-        uint64_t used_bytes = find_used_bytes(folder_fd, name, replica->space.segment_bytes);
-        if (used_bytes == 0)
-            (void)spares_keep(replica, name);
-        else
-            spares_keep_rest(replica, name, used_bytes);
+    return is_open_segment(entry->d_name);
+}
+
+/* Visits the open segments that have all their space, and returns true if any visit did. */
+static bool visit_open_segments(struct replica *replica, int folder_fd,
+                                bool (*visit)(struct replica *replica, int folder_fd, const char *name))
+{
+    struct dirent **entries = NULL;
+    bool is_any = false;
+    int count = scandirat(folder_fd, ".", &entries, names_open_segment, versionsort);
+    for (int i = 0; i < count; i++) {
+        if (is_segment_file(replica, folder_fd, entries[i]->d_name) && visit(replica, folder_fd, entries[i]->d_name))
+            is_any = true;
+        free(entries[i]);
     }
-    raft_files_free_listing(&listing);
+    free((void *)entries);
+    return is_any;
+}
+
+static bool keep_open_segment(struct replica *replica, int folder_fd, const char *name)
+{
+    uint64_t used_bytes = find_used_bytes(folder_fd, name, replica->space.segment_bytes);
+    if (used_bytes == 0)
+        return spares_keep(replica, name);
+    spares_keep_rest(replica, name, used_bytes);
+    return false;
 }
 
 void spares_prepare_start(struct replica *replica)
@@ -235,13 +248,14 @@ void spares_prepare_start(struct replica *replica)
         (void)unlinkat(folder_fd, spare_names[i], 0);
     (void)space_measure(replica);
     if (spares_reach_libraft() && space_lacks_segment(replica))
-        keep_open_segments(replica, folder_fd);
+        (void)visit_open_segments(replica, folder_fd, keep_open_segment);
     close(folder_fd);
 }
 
 /* A segment begins with its format, which is not 0. */
-static bool is_unwritten(int folder_fd, const char *name)
+static bool is_unwritten(struct replica *replica, int folder_fd, const char *name)
 {
+    (void)replica;
     uint64_t format = 0;
     int fd = openat(folder_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
@@ -251,22 +265,9 @@ static bool is_unwritten(int folder_fd, const char *name)
     return is_read && format == 0;
 }
 
-static bool has_unwritten_segment(const struct replica *replica, int folder_fd)
-{
-    struct raft_listing listing;
-    bool is_found = false;
-    (void)raft_files_list(replica->files.raft_path, &listing);
-    for (int i = 0; i < listing.count && !is_found; i++) {
-        const char *name = listing.entries[i]->d_name;
-        is_found = is_open_segment(name) && is_segment_file(replica, folder_fd, name) && is_unwritten(folder_fd, name);
-    }
-    raft_files_free_listing(&listing);
-    return is_found;
-}
-
 static bool provide_in(struct replica *replica, int folder_fd)
 {
-    if (has_unwritten_segment(replica, folder_fd)) /* a write that waits has only met a slow disk */
+    if (visit_open_segments(replica, folder_fd, is_unwritten)) /* a write that waits has only met a slow disk */
         return true;
     for (size_t i = 0; i < SPARE_COUNT; i++) {
         if (is_segment_file(replica, folder_fd, spare_names[i]))

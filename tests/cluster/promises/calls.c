@@ -1,4 +1,5 @@
 /* The upgrade of a cluster, and what a replica tells the gateway for remote clients. */
+#include "service/cluster/replica/identity_store.h"
 #include "tests/cluster/promises/rig.h"
 
 #include "service/cluster/calls/overview.h"

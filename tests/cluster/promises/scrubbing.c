@@ -1,4 +1,5 @@
 /* One pass of the scrub, on the test's thread. The stand-in for its waits plays the loop and the applier. */
+#include "service/cluster/replica/identity_store.h"
 #include "tests/cluster/promises/rig.h"
 
 #include <unistd.h>

@@ -20,6 +20,7 @@
 #include "service/cluster/replica/fetch.h"
 #include "service/cluster/replica/heal.h"
 #include "service/cluster/replica/health.h"
+#include "service/cluster/replica/identity_store.h"
 #include "service/cluster/replica/replaced_logs.h"
 #include "service/cluster/replica/space.h"
 #include "service/core/points.h"

@@ -3,6 +3,7 @@
 #include "service/cluster/monitor/status.h"
 #include "service/cluster/recovery/recovery_step.h"
 #include "service/cluster/replica/generation.h"
+#include "service/cluster/replica/identity_store.h"
 #include "tests/simulation/situations/situations.h"
 
 #define STEPS 80

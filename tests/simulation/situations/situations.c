@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "service/cluster/replica/identity_store.h"
+
 static struct replica made_up;
 static bool is_running;
 static bool has_left;

@@ -6,6 +6,7 @@
 #include "rig.h"
 #include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/replica/generation.h"
+#include "service/cluster/replica/identity_store.h"
 #include "service/cluster/replica/replica_files.h"
 #include "service/cluster/replica/space.h"
 

@@ -1,0 +1,237 @@
+#include "service/cluster/replica/ballast.h"
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "service/base/clock.h"
+#include "service/base/invariant.h"
+
+#define MIB ((uint64_t)1 << 20)
+#define BALLAST_NAME "ballast"
+#define DIRECTORY_BALLAST_PATH "../.shard-0/" BALLAST_NAME
+#define LITTLE_BYTES (MIB / 2)
+#define XFS_NAME_BYTES (448 * (MIB / 1024)) /* XFS creates a file only if about so much is free */
+#define SERIES_GAP_MS 100
+#define SERIES_DIVISOR 4
+/* btrfs frees only whole extents, and each allocation is one. */
+#define BALLAST_PIECE_BYTES (MIB / 16)
+
+/* Guards the size of the ballast, which all replicas of a node share. No sync happens under it. */
+static pthread_mutex_t ballast_mutex = PTHREAD_MUTEX_INITIALIZER;
+
+static uint64_t less(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static uint64_t shown_free_bytes(const struct replica *replica)
+{
+    struct statvfs disk;
+    if (fstatvfs(replica->files.data_fd, &disk) != 0)
+        return replica->space.free_bytes;
+    return (uint64_t)disk.f_bavail * disk.f_frsize;
+}
+
+uint64_t space_measure(struct replica *replica)
+{
+    uint64_t free_bytes = replica->space.is_at_quota ? 0 : shown_free_bytes(replica);
+    replica->space.free_bytes = free_bytes;
+    return free_bytes;
+}
+
+uint64_t space_segment_need_bytes(const struct space *space)
+{
+    return space->segment_bytes + MIB;
+}
+
+bool space_lacks_segment(const struct replica *replica)
+{
+    return replica->space.free_bytes < space_segment_need_bytes(&replica->space);
+}
+
+/* ---- the ballast ---- */
+
+/* Room for a whole ballast beside the Raft log. A write that fails all the same has met a quota. */
+static bool has_plenty(const struct replica *replica)
+{
+    return shown_free_bytes(replica) >= replica->space.ballast_bytes + 2 * replica->space.segment_bytes;
+}
+
+void space_note_lack(struct replica *replica)
+{
+    if (!has_plenty(replica) || atomic_exchange(&replica->space.is_at_quota, true))
+        return;
+    replica->space.released_ms = monotonic_ms();
+    (void)space_measure(replica);
+}
+
+void space_look_beyond_quota(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    if (!space->is_at_quota || monotonic_ms() < space->released_ms + BALLAST_PAUSE_MS)
+        return;
+    uint64_t bytes = less(space->ballast_bytes, space->held_bytes) + 2 * space->segment_bytes;
+    int fd = openat(replica->files.shard_fd, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    bool is_allocated = fd >= 0 && fallocate(fd, 0, 0, (off_t)bytes) == 0;
+    space->is_at_quota = !is_allocated && space_is_lacking(errno);
+    if (fd >= 0)
+        close(fd);
+    space->released_ms = monotonic_ms();
+}
+
+bool ballast_is_borrowed(const struct replica *replica)
+{
+    return replica->config.order.is_placed && replica->id != 0;
+}
+
+static const char *ballast_path(const struct replica *replica)
+{
+    return ballast_is_borrowed(replica) ? DIRECTORY_BALLAST_PATH : BALLAST_NAME;
+}
+
+void ballast_measure(struct replica *replica)
+{
+    struct stat file;
+    pthread_mutex_lock(&ballast_mutex);
+    bool exists = fstatat(replica->files.shard_fd, ballast_path(replica), &file, AT_SYMLINK_NOFOLLOW) == 0;
+    replica->space.held_bytes = exists ? (uint64_t)file.st_size : 0;
+    pthread_mutex_unlock(&ballast_mutex);
+}
+
+/* Returns -1 for a stranger's file, which may have been planted as a hard link. */
+static int open_ballast(const struct replica *replica, const char *path, int flags, uint64_t *size)
+{
+    struct stat file;
+    struct stat folder;
+    int folder_fd = replica->files.shard_fd;
+    int fd = openat(folder_fd, path, flags | O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return -1;
+    if (fstat(fd, &file) != 0 || fstat(folder_fd, &folder) != 0 ||
+        (file.st_nlink > 1 && file.st_uid != folder.st_uid)) {
+        close(fd);
+        return -1;
+    }
+    *size = (uint64_t)file.st_size;
+    return fd;
+}
+
+/* Frees at least `bytes`, or all that is left. False if that is nothing. A quota can refuse the truncation. */
+static bool shorten(struct replica *replica, const char *path, uint64_t bytes)
+{
+    uint64_t size = 0;
+    pthread_mutex_lock(&ballast_mutex);
+    int fd = open_ballast(replica, path, 0, &size);
+    uint64_t left = less(size, bytes) / BALLAST_PIECE_BYTES * BALLAST_PIECE_BYTES;
+    bool is_shorter = size > 0 && ftruncate(fd, (off_t)left) == 0;
+    replica->space.held_bytes = is_shorter ? left : 0;
+    bool is_removed = replica->space.held_bytes == 0 && unlinkat(replica->files.shard_fd, path, 0) == 0;
+    pthread_mutex_unlock(&ballast_mutex);
+    if (fd >= 0)
+        close(fd);
+    return is_shorter || is_removed;
+}
+
+/* It does not sync, because another program would take the space meanwhile. A write that needs it waits for it. */
+static bool release(struct replica *replica, uint64_t bytes)
+{
+    replica->space.released_ms = monotonic_ms();
+    if (!shorten(replica, ballast_path(replica), bytes))
+        return false;
+    replica_complain(replica, "the disk is nearly full; this node now uses the space of its ballast file");
+    return true;
+}
+
+void ballast_release_ahead(struct replica *replica, uint64_t bytes)
+{
+    uint64_t size = 0;
+    if (bytes == 0 || !release(replica, bytes))
+        return;
+    int fd = open_ballast(replica, ballast_path(replica), 0, &size);
+    (void)fsync(fd >= 0 ? fd : replica->files.shard_fd);
+    if (fd >= 0)
+        close(fd);
+}
+
+void ballast_release_up_to(struct replica *replica, uint64_t bytes)
+{
+    ballast_release_ahead(replica, less(bytes, space_measure(replica)));
+}
+
+void space_release_little(struct replica *replica)
+{
+    ballast_release_up_to(replica, LITTLE_BYTES);
+}
+
+bool space_release_bytes(struct replica *replica, uint64_t bytes)
+{
+    space_note_lack(replica);
+    if (has_plenty(replica))
+        return release(replica, UINT64_MAX); /* nothing shows how much the other writes lack */
+    return release(replica, bytes);
+}
+
+static uint64_t least_step_bytes(const struct replica *replica)
+{
+    struct statfs disk;
+    bool is_xfs = fstatfs(replica->files.data_fd, &disk) == 0 && (uint32_t)disk.f_type == XFS_SUPER_MAGIC;
+    return is_xfs ? XFS_NAME_BYTES : BALLAST_PIECE_BYTES;
+}
+
+/* The steps must grow for a large write, even if another program takes them. But several small writes look the same. */
+bool space_release_ballast(struct replica *replica)
+{
+    static _Thread_local struct {
+        uint64_t bytes;
+        uint64_t last_ms;
+    } series;
+    if (monotonic_ms() >= series.last_ms + SERIES_GAP_MS)
+        series.bytes = 0;
+    uint64_t bytes = MAX(series.bytes / SERIES_DIVISOR, space_measure(replica));
+    bytes = MAX(bytes, least_step_bytes(replica));
+    bool is_released = space_release_bytes(replica, bytes);
+    series.bytes = is_released ? series.bytes + bytes : 0;
+    series.last_ms = monotonic_ms();
+    return is_released;
+}
+
+void ballast_fill(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    uint64_t size = 0;
+    INVARIANT(!ballast_is_borrowed(replica));
+    pthread_mutex_lock(&ballast_mutex);
+    int fd = open_ballast(replica, BALLAST_NAME, O_CREAT, &size);
+    while (fd >= 0 && size < space->ballast_bytes) {
+        uint64_t piece = MIN(BALLAST_PIECE_BYTES, space->ballast_bytes - size);
+        if (fallocate(fd, 0, (off_t)size, (off_t)piece) != 0)
+            break;
+        size += piece;
+    }
+    if (fd >= 0)
+        close(fd);
+    space->held_bytes = size;
+    pthread_mutex_unlock(&ballast_mutex);
+    if (size >= space->ballast_bytes)
+        return;
+    space->released_ms = monotonic_ms();
+    if (has_plenty(replica)) /* it must not take the rest of a quota */
+        (void)shorten(replica, BALLAST_NAME, UINT64_MAX);
+}
+
+void ballast_renew(struct replica *replica)
+{
+    struct stat file = {0};
+    bool exists = fstatat(replica->files.shard_fd, BALLAST_NAME, &file, AT_SYMLINK_NOFOLLOW) == 0;
+    bool has_blocks = exists && file.st_blocks * S_BLKSIZE >= file.st_size;
+    if (!exists || (has_blocks && !ballast_is_borrowed(replica) && !has_plenty(replica)))
+        return;
+    (void)shorten(replica, BALLAST_NAME, UINT64_MAX);
+    if (!ballast_is_borrowed(replica) && has_plenty(replica))
+        ballast_fill(replica);
+}

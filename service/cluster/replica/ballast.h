@@ -1,0 +1,67 @@
+/*
+ * ballast.h - a node's free space, and the file that only holds space for the time when the disk is full.
+ *
+ * The program that has filled the disk may go on writing. So after a first part, the ballast releases only what a
+ * waiting write needs. space.h decides when it is filled again.
+ */
+#ifndef WALRUS_REPLICA_BALLAST_H
+#define WALRUS_REPLICA_BALLAST_H
+
+#include <errno.h>
+
+#include "service/cluster/replica/replica.h"
+
+#define BALLAST_PAUSE_MS 2000 /* after a release, before the node tries to take the space back */
+
+static inline bool space_is_lacking(int error_number)
+{
+    return error_number == ENOSPC || error_number == EDQUOT;
+}
+
+/*
+ * Call it when an allocation has failed for lack of space. If statvfs shows plenty, the node has met a quota. The disk
+ * then counts as full until a trial shows room.
+ */
+void space_note_lack(struct replica *replica);
+
+/* The free bytes of the disk. */
+uint64_t space_measure(struct replica *replica);
+
+/* Only an allocation shows whether a quota has room again. A file system that refuses the trial gets the benefit. */
+void space_look_beyond_quota(struct replica *replica);
+
+uint64_t space_segment_need_bytes(const struct space *space);
+
+/* Whether the disk lacks the room for the Raft log's next segment, as last measured. */
+bool space_lacks_segment(const struct replica *replica);
+
+/*
+ * For a write that has failed for lack of space, and is tried again at once. It begins with a small piece, and releases
+ * more with further calls in quick succession. Returns false if nothing is left. Thread-safe.
+ */
+bool space_release_ballast(struct replica *replica);
+
+/* The same for a write whose size is known. */
+bool space_release_bytes(struct replica *replica, uint64_t bytes);
+
+/* Makes room for a few small writes, as far as the ballast reaches. */
+void space_release_little(struct replica *replica);
+
+/* The replica of a shard uses the ballast of the node's directory. */
+bool ballast_is_borrowed(const struct replica *replica);
+
+/* Other replicas of the node draw on the same file. */
+void ballast_measure(struct replica *replica);
+
+/* For writes that come later. btrfs shows the space as free only after a sync. */
+void ballast_release_ahead(struct replica *replica, uint64_t bytes);
+
+/* Brings the free space up to `bytes`, as far as the ballast reaches. */
+void ballast_release_up_to(struct replica *replica, uint64_t bytes);
+
+void ballast_fill(struct replica *replica);
+
+/* A copy of the ballast may be sparse or share its blocks, so a start makes a new one, unless the disk is full. */
+void ballast_renew(struct replica *replica);
+
+#endif
