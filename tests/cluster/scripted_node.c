@@ -46,7 +46,7 @@ void __wrap_applier_save(struct applier *applier, uint64_t index)
 uint64_t __wrap_applier_backlog_bytes(struct applier *applier)
 {
     (void)applier;
-    return 0;
+    return script.backlog_bytes;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 

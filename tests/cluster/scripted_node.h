@@ -16,6 +16,7 @@ struct script {
     char path[64];
     raft_time now_ms;
     bool holds_image;         /* the node's own snapshot waits for its image */
+    uint64_t backlog_bytes;   /* of the applier */
     unsigned save_count;      /* the images that were asked for */
     bool skips_settling;      /* after a message */
     struct raft_message sent; /* the last one, without its pointers */

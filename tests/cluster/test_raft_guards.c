@@ -720,7 +720,7 @@ static void propose_chunk(void)
 
 static void the_first_entry_after_a_pause_is_sent_at_once(void **state)
 {
-    const struct outbox_config config = {.origin = {.node = 1, .epoch = 1, .session = 1}, .resend_ms = UINT32_MAX};
+    const struct outbox_config config = {.origin = {.node = 1, .epoch = 1, .session = 1}};
     (void)state;
     begin("12");
     lead();

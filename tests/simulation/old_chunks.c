@@ -1,5 +1,6 @@
 #include "tests/simulation/old_chunks.h"
 
+#include "service/cluster/raft/logged_chunks.h"
 #include "service/cluster/shards/node_state.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/kernel.h"
@@ -52,9 +53,41 @@ void old_chunks_send_again(void)
     }
 }
 
-/* A leader drops chunks when too many are waiting, so the next one of that node comes too early. */
+static bool has_mishap(unsigned divisor)
+{
+    return !sim.is_calm && sim_percent(sim.settings.mishap_percent / divisor);
+}
+
+static void reset_later(void *argument)
+{
+    struct sim_node **ends = argument;
+    sim_sleep_ms(sim_below(sim_election_ms()));
+    network_reset(ends[0], ends[1]);
+    free(ends);
+}
+
+/*
+ * The inbox may be full. Or a chunk is lost with its connection, whose sender notices that only later, so that its next
+ * chunk comes too early.
+ */
 REPLACE(void, replica_receive_chunk, struct replica *replica, struct buffer *bytes)
 {
-    if (sim.is_calm || !sim_percent(sim.settings.mishap_percent / 4))
+    struct chunk chunk;
+    if (has_mishap(2))
+        return;
+    if (!has_mishap(4) || !chunk_decode(bytes->bytes, bytes->length, &chunk)) {
         REAL(replica_receive_chunk)(replica, bytes);
+        return;
+    }
+    struct sim_node **ends = sim_allocate(sizeof(struct sim_node *[2]));
+    ends[0] = sim_own_node();
+    ends[1] = &sim.nodes[chunk.origin.node - 1];
+    sim_spawn_fault(reset_later, ends);
+    buffer_free(bytes);
+}
+
+/* A leader may have forgotten its log's chunks, and that of an older version knows none. */
+REPLACE(bool, logged_chunks_include, struct raft_node *node, const struct chunk *chunk)
+{
+    return (sim.is_calm || sim_percent(70)) && REAL(logged_chunks_include)(node, chunk);
 }

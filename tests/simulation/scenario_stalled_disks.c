@@ -2,7 +2,8 @@
  * scenario_stalled_disks.c - a disk completes nothing for many election timeouts, and then goes on.
  *
  * The node's process and its network still work, so only the node itself can say that it makes no progress. The drills
- * check that it does, that another node leads, and that a remote client goes on there without repeating a write.
+ * check that it does, that another node leads, and that a remote client goes on there without repeating a write. If all
+ * disks are slow, the cluster must go on at their pace.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,6 +20,8 @@
 
 #define TOPIC "steady"
 #define WRITES_PER_DRILL 3
+#define SLOW_SYNC_ELECTIONS 2
+#define SLOW_SYNCS_MAX 150 /* for an election and a write */
 #define CLIENT_PATIENCE_MS 3000 /* with a node that does not answer its HELLO */
 
 /* A device that hangs holds up the syncs. A frozen file system also holds up each write to the page cache. */
@@ -199,12 +202,36 @@ static void drill_stall(struct sim_node *node, enum stall_kind kind)
     SIM_CHECK(drill_read(node, TOPIC, TOPIC) == count + WRITES_PER_DRILL, "a remote write was lost or repeated");
 }
 
+static void set_all_syncs(uint64_t sync_ns)
+{
+    FOR_EACH_NODE(node)
+    {
+        node->sync_ns = sync_ns;
+    }
+}
+
+/* A voter syncs twice before it answers, so each vote takes several election timeouts. */
+static void drill_slow_election(void)
+{
+    const uint64_t sync_ms = SLOW_SYNC_ELECTIONS * sim_election_ms();
+    struct sim_node *dead = drill_leader();
+    sim_note("each sync takes %" PRIu64 " ms", sync_ms);
+    set_all_syncs(sync_ms * MS_NS);
+    drill_hold_down(dead);
+    DRILL_AWAIT(sim_leader(FIRST_SHARD) != NULL && sim_leader(FIRST_SHARD)->raft->leadership.state == LEADER_READY,
+                SLOW_SYNCS_MAX * sync_ms, "nodes with slow disks elect no leader");
+    set_all_syncs(sim.settings.sync_ns);
+    node_start(dead);
+    sim_settle();
+}
+
 static void finish(void)
 {
     drill_begin();
     drill_create_topic(TOPIC, (struct walrus_retention){WALRUS_RETAIN_ALL});
     struct sim_node *leader = drill_leader();
     drill_stall(sim_percent(50) ? leader : drill_next(leader), (enum stall_kind)sim_below(STALL_KINDS));
+    drill_slow_election();
 }
 
 const struct scenario stalled_disks_scenario = {.name = "stalled-disks",

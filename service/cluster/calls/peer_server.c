@@ -14,6 +14,7 @@
 
 #define CALL_IDLE_MS 120000
 #define IMAGE_WAIT_MS 20000
+#define INBOX_RETRY_MS 10
 
 struct caller {
     struct replica *replica;
@@ -128,14 +129,23 @@ enum walrus_code peer_server_check(struct replica *replica, const struct greetin
 
 /* ---- forwarded chunks ---- */
 
+/* The sender repeats a chunk only on a new connection, so this one waits for room. False if the replica stops. */
+static bool hand_in_chunk(struct caller *caller)
+{
+    do
+        replica_receive_chunk(caller->replica, &caller->request);
+    while (caller->request.length > 0 && replica_wait(caller->replica, INBOX_RETRY_MS));
+    return caller->request.length == 0;
+}
+
 static void receive_chunks(struct caller *caller)
 {
     struct chunk chunk;
     while (link_read_frame(caller->link, &caller->request, CHUNK_BYTES_MAX, LINK_NEVER) == 0 &&
            chunk_decode(caller->request.bytes, caller->request.length, &chunk) &&
            chunk.origin.node == caller->greeting.from_id &&
-           check_generation(caller->replica, &caller->greeting, NULL) == WALRUS_OK)
-        replica_receive_chunk(caller->replica, &caller->request);
+           check_generation(caller->replica, &caller->greeting, NULL) == WALRUS_OK && hand_in_chunk(caller)) {
+    }
 }
 
 /* ---- calls ---- */

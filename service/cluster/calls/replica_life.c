@@ -97,10 +97,8 @@ static enum walrus_code create_service(struct replica_parts *parts, struct walru
 {
     struct replica *replica = &parts->replica;
     const struct cluster_config *config = &replica->config;
-    struct outbox_config outbox = {.timeout_ms = config->write_timeout_ms,
-                                   .resend_ms = 2 * config->election_timeout_ms,
-                                   .wake = replica_wake_sender,
-                                   .context = replica};
+    struct outbox_config outbox = {
+        .timeout_ms = config->write_timeout_ms, .wake = replica_wake_sender, .context = replica};
     const char *node_dir = config->order.is_placed ? config->order.node_dir : config->log.data_dir;
     enum walrus_code code = node_files_open(&replica->files, node_dir, replica->id, config->log.data_dir, error);
     if (code == WALRUS_OK)

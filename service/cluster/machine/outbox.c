@@ -41,7 +41,6 @@ struct outbox {
     uint64_t passed_commands;
     uint64_t term;
     uint64_t progress_ms;
-    uint64_t resend_from_ms;
     atomic_bool stopped; /* also read without the mutex */
 };
 
@@ -193,13 +192,11 @@ static void cut_locked(struct outbox *outbox)
     chunk->length = chunk_size(used);
 }
 
-bool outbox_next(struct outbox *outbox, uint64_t term, uint64_t now_ms, struct buffer *chunk)
+bool outbox_next(struct outbox *outbox, uint64_t term, struct buffer *chunk)
 {
     pthread_mutex_lock(&outbox->mutex);
-    if (term != outbox->term || now_ms >= outbox->resend_from_ms + outbox->config.resend_ms)
+    if (term != outbox->term)
         outbox->sent_serial = outbox->passed_serial;
-    if (outbox->sent_serial == outbox->passed_serial)
-        outbox->resend_from_ms = now_ms;
     outbox->term = term;
     if (outbox->sent_serial == outbox->cut_serial && outbox->waiting.first != NULL &&
         outbox->cut_serial - outbox->passed_serial < WINDOW_CHUNKS)
@@ -207,16 +204,17 @@ bool outbox_next(struct outbox *outbox, uint64_t term, uint64_t now_ms, struct b
     bool found = outbox->sent_serial < outbox->cut_serial;
     chunk->length = 0;
     if (found) {
-        const struct buffer *next = &outbox->window[++outbox->sent_serial % WINDOW_CHUNKS];
+        const struct buffer *next = &outbox->window[(outbox->sent_serial + 1) % WINDOW_CHUNKS];
         struct chunk header;
-        INVARIANT(chunk_decode(next->bytes, next->length, &header) && header.serial == outbox->sent_serial);
+        INVARIANT(chunk_decode(next->bytes, next->length, &header) && header.serial == outbox->sent_serial + 1);
         INVARIANT(header.origin.epoch == outbox->config.origin.epoch);
         buffer_append(chunk, next->bytes, next->length);
+        outbox->sent_serial += !chunk->failed;
     }
     check_locked(outbox);
     pthread_mutex_unlock(&outbox->mutex);
     if (chunk->failed)
-        buffer_free(chunk); /* the chunk counts as lost on the way */
+        buffer_free(chunk);
     return chunk->length > 0;
 }
 
@@ -227,11 +225,20 @@ void outbox_rewind(struct outbox *outbox)
     pthread_mutex_unlock(&outbox->mutex);
 }
 
+uint64_t outbox_awaited_serial(struct outbox *outbox)
+{
+    pthread_mutex_lock(&outbox->mutex);
+    uint64_t serial = outbox->sent_serial > outbox->passed_serial ? outbox->passed_serial + 1 : 0;
+    pthread_mutex_unlock(&outbox->mutex);
+    return serial;
+}
+
 void outbox_pass_epoch(struct outbox *outbox, uint64_t epoch)
 {
     struct origin *origin = &outbox->config.origin;
     pthread_mutex_lock(&outbox->mutex);
-    if (outbox->passed_serial == 0 && origin->epoch <= epoch) {
+    const bool is_blocked = outbox->passed_serial == 0 && origin->epoch <= epoch;
+    if (is_blocked) {
         origin->epoch = epoch + 1;
         outbox->sent_serial = 0;
         for (uint64_t serial = 1; serial <= outbox->cut_serial; serial++) {
@@ -241,7 +248,8 @@ void outbox_pass_epoch(struct outbox *outbox, uint64_t epoch)
     }
     check_locked(outbox);
     pthread_mutex_unlock(&outbox->mutex);
-    wake(outbox);
+    if (is_blocked)
+        wake(outbox);
 }
 
 /* Removes the oldest command that is wholly in chunks, if fewer than `count` have passed. */
@@ -282,7 +290,7 @@ void outbox_passed(struct outbox *outbox, uint64_t serial, uint64_t commands, ui
     if (progress) {
         outbox->passed_serial = serial;
         outbox->sent_serial = outbox->sent_serial > serial ? outbox->sent_serial : serial;
-        outbox->progress_ms = outbox->resend_from_ms = now_ms;
+        outbox->progress_ms = now_ms;
         atomic_store(&outbox->stalled, false);
     }
     check_locked(outbox);

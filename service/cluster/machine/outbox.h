@@ -1,8 +1,9 @@
 /*
  * outbox.h - this node's stream of commands, from submission until they are applied here.
  *
- * A chunk is kept and sent again, in order, until the state machine reports it. The state machine accepts only the next
- * serial of a session, so a chunk may be sent any number of times, to any leader, and is applied once.
+ * A chunk is kept until the state machine reports it. It is sent again only if it may be lost, never because it takes
+ * long. The state machine accepts only the next serial of a session, so a chunk may be sent any number of times, to any
+ * leader, and is applied once.
  *
  * Thread-safe. It does no I/O and reads no clock. Waiters are completed with no lock held.
  */
@@ -19,7 +20,6 @@ struct proposal;
 struct outbox_config {
     struct origin origin;
     uint64_t timeout_ms; /* a waiter fails after the stream has made no progress for so long */
-    uint64_t resend_ms;
     void (*wake)(void *context); /* outbox_next() may have something; may be NULL */
     void *context;
 };
@@ -44,13 +44,16 @@ void outbox_add(struct outbox *outbox, struct proposal *proposal, struct mutatio
                 uint64_t now_ms);
 
 /*
- * Replaces `chunk` by the next one to send to the leader of `term`. False if there is none. A new term, or a long wait,
- * starts again at the oldest chunk.
+ * Replaces `chunk` by the next one to send to the leader of `term`. False if there is none, or no memory for it. A new
+ * term starts again at the oldest chunk.
  */
-bool outbox_next(struct outbox *outbox, uint64_t term, uint64_t now_ms, struct buffer *chunk);
+bool outbox_next(struct outbox *outbox, uint64_t term, struct buffer *chunk);
 
-/* What was sent is probably lost: start again at the oldest chunk. */
+/* What was sent may be lost: start again at the oldest chunk. */
 void outbox_rewind(struct outbox *outbox);
+
+/* The serial of the oldest chunk that was sent and is not applied, or 0. */
+uint64_t outbox_awaited_serial(struct outbox *outbox);
 
 /* The session's next command is about to be applied. Returns its waiter, which the caller completes, or NULL. */
 struct mutation *outbox_claim(struct outbox *outbox);

@@ -9,6 +9,7 @@
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/laggards.h"
+#include "service/cluster/raft/logged_chunks.h"
 #include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_receive.h"
 #include "service/base/clock.h"
@@ -103,7 +104,7 @@ static struct report report_of(struct raft_node *node, uint64_t id)
 
 /* ---- proposing ---- */
 
-/* The outcome does not matter here: the sender repeats a chunk until it has seen it applied. */
+/* A proposal fails only with the leadership, and the sender then repeats its chunk in the next term. */
 static void on_proposed(struct raft_apply *request, int status, void *result)
 {
     (void)status, (void)result;
@@ -147,14 +148,18 @@ static bool awaits_level(const struct raft_node *node, uint64_t now_ms)
     return leader_awaits_level(&node->leadership, node->replica->machine.level, has_backlog, now_ms);
 }
 
-static void propose(struct raft_node *node, const struct buffer *chunk)
+/* False if the log lacks the chunk and cannot take it now. */
+static bool propose(struct raft_node *node, const struct buffer *chunk)
 {
+    struct chunk header;
     /* An entry that no node can decode would stop them all. */
-    INVARIANT(chunk_decode(chunk->bytes, chunk->length, &(struct chunk){0}));
+    INVARIANT(chunk_decode(chunk->bytes, chunk->length, &header));
     INVARIANT(node->leadership.state != LEADER_DRAINING && node->leadership.state != LEADER_TRANSFERRING);
+    if (logged_chunks_include(node, &header))
+        return true;
     uint64_t stamp_ns = clocks_next_stamp(node->replica);
     if (stamp_ns == 0)
-        return; /* the node was suspended just now; the sender repeats the chunk */
+        return false; /* the node was suspended just now */
     struct raft_apply *request = malloc(sizeof *request);
     struct raft_buffer buffer = {.base = raft_malloc(chunk->length), .len = chunk->length};
     int status = RAFT_NOMEM;
@@ -167,25 +172,38 @@ static void propose(struct raft_node *node, const struct buffer *chunk)
     }
     node->leadership.has_proposed |= status == 0;
     if (status == 0)
-        return;
+        return true;
     if (request == NULL || status == RAFT_NOTLEADER || status == RAFT_NOSPACE)
         raft_free(buffer.base);
     if (status == RAFT_NOSPACE)
         replica_complain(node->replica, "cannot commit changes: a majority of the nodes has no disk space");
     free(request);
+    return false;
 }
 
+static bool take_chunk(struct raft_node *node)
+{
+    struct leadership *leadership = &node->leadership;
+    return leadership->holds_chunk || replica_next_chunk(node->replica, &leadership->chunk) ||
+           outbox_next(node->replica->outbox, leadership->term, &leadership->chunk);
+}
+
+/* No sender repeats a chunk within a term, so a leader drops none. */
 static void propose_all(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
     if (clocks_next_stamp(node->replica) == 0 || raft_hooks_congested(node))
         return;
+    /* The state machine would skip the chunk. */
+    if (raft_last_index(&node->raft) < replica_state_index(node->replica))
+        return;
     if (leadership->resumed_ms == 0)
         leadership->resumed_ms = now_ms;
-    while (replica_next_chunk(node->replica, &leadership->chunk))
-        propose(node, &leadership->chunk);
-    while (outbox_next(node->replica->outbox, leadership->term, now_ms, &leadership->chunk))
-        propose(node, &leadership->chunk);
+    while (take_chunk(node)) {
+        leadership->holds_chunk = !propose(node, &leadership->chunk);
+        if (leadership->holds_chunk)
+            return;
+    }
 }
 
 static void on_barrier(struct raft_barrier *request, int status)
@@ -205,7 +223,9 @@ static void submit_barrier(struct raft_node *node)
     if (request == NULL)
         return;
     request->data = node;
-    if (raft_barrier(&node->raft, request, on_barrier) != 0)
+    if (raft_barrier(&node->raft, request, on_barrier) == 0)
+        node->leadership.has_barrier = true;
+    else
         free(request);
 }
 
@@ -489,7 +509,8 @@ static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
     leadership->successor = 0;
     leadership->forgetful = 0;
     memset(leadership->laggards, 0, sizeof leadership->laggards);
-    leadership->settle_at_ms = 0;
+    leadership->has_barrier = false;
+    leadership->holds_chunk = false;
     leadership->resumed_ms = 0;
     leadership->has_proposed = false;
     pthread_mutex_lock(&node->replica->mutex);
@@ -511,10 +532,8 @@ static uint64_t lead(struct raft_node *node, uint64_t now_ms)
     /* After a recovery the state can be ahead of the Raft log, and the state machine would skip those indexes. */
     for (uint64_t index = index_before; index < replica_state_index(node->replica); index++)
         submit_barrier(node);
-    if (leadership->state == LEADER_SETTLING && now_ms >= leadership->settle_at_ms) {
-        leadership->settle_at_ms = now_ms + node->raft.election_timeout;
+    if (leadership->state == LEADER_SETTLING && !leadership->has_barrier)
         submit_barrier(node);
-    }
     bool awaits = awaits_level(node, now_ms);
     if (!awaits)
         propose_all(node, now_ms);

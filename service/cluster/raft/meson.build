@@ -4,7 +4,9 @@ if have_cluster
     'enroll.c',
     'laggards.c',
     'leader.c',
+    'logged_chunks.c',
     'member_change.c',
+    'patience.c',
     'raft_hooks.c',
     'raft_load.c',
     'raft_loop.c',
@@ -14,6 +16,7 @@ if have_cluster
     'raft_transport.c',
     'raft_writes.c',
     'scrub.c',
+    'sent_entries.c',
     'takeover.c',
     'votes.c',
   )

@@ -8,6 +8,7 @@
 
 #include "service/base/wait_scope.h"
 #include "service/cluster/raft/leader.h"
+#include "service/cluster/raft/patience.h"
 #include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_start.h"
 #include "service/cluster/raft/raft_writes.h"
@@ -169,6 +170,7 @@ static void turn(struct raft_loop *loop)
     votes_work(node, now_ms);
     raft_hooks_work(node, now_ms);
     uint64_t next_ms = leader_work(node, now_ms);
+    patience_work(node);
     publish(node);
     uint64_t tick_ms = replica_pace_ms(node->replica, TICK_MS);
     (void)uv_timer_start(&loop->timer, on_timer, next_ms < tick_ms ? next_ms + 1 : tick_ms, 0);
@@ -233,6 +235,7 @@ enum walrus_code raft_loop_start(struct raft_loop *loop, struct walrus_error *er
     enum walrus_code code = raft_node_start(node, error);
     if (code != WALRUS_OK)
         return code;
+    patience_begin(node);
     votes_store_position(node);
     (void)uv_poll_start(&loop->woken, UV_READABLE, on_woken);
     (void)uv_check_start(&loop->turned, on_turned);

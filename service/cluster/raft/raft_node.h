@@ -42,6 +42,37 @@ struct catch_up {
     char address[ADDRESS_MAX];
 };
 
+/* The refusal that a congested follower owes its leader. It is the answer to this heartbeat. */
+struct owed_refusal {
+    bool is_owed;
+    struct raft_message message;
+    char address[ADDRESS_MAX];
+};
+
+/* The last chunks of one node in the Raft log, as far as their serials are consecutive. See logged_chunks.h. */
+struct logged_chunks {
+    struct origin origin;
+    uint64_t first_serial;
+    uint64_t last_serial;
+    uint64_t index; /* of the last one's entry; 0: a free place */
+    uint64_t term;
+};
+
+/* See sent_entries.h. */
+struct sent_entries {
+    uint64_t id;
+    uint64_t term;
+    uint64_t index; /* of the last entry that the member was sent in this term, since its last refusal */
+};
+
+/* See patience.h. */
+struct patience {
+    uint64_t read_ms;   /* when libraft last read its clock */
+    uint64_t lost_ms;   /* by which that clock is behind */
+    uint64_t late_term; /* the last one for which a vote came too late */
+    unsigned doublings; /* of a candidate's timeout */
+};
+
 /* libraft writes entries one write at a time. See raft_writes.h. */
 struct raft_writes {
     enum { WRITE_NONE, WRITE_RUNNING, WRITE_ENDED /* and no append has succeeded since */ } state;
@@ -72,7 +103,7 @@ struct leadership {
     enum leader_state state;
     uint64_t term; /* 0 in LEADER_NONE */
     uint64_t since_ms;
-    uint64_t settle_at_ms;   /* when to try an entry of this term next */
+    bool has_barrier;        /* of this term; its commit ends LEADER_SETTLING */
     uint64_t proposed_ms;    /* of the last chunk */
     uint64_t resumed_ms;     /* when it could first propose a chunk in this term; 0: not yet */
     bool has_proposed;       /* in this term */
@@ -86,6 +117,7 @@ struct leadership {
     struct raft_transfer transfer;
     struct raft_change change;
     struct buffer chunk;
+    bool holds_chunk; /* that chunk could not be proposed yet */
 };
 
 struct raft_node {
@@ -126,6 +158,10 @@ struct raft_node {
     struct own_snapshot own_snapshot;
     struct newest_snapshot newest_snapshot;
     struct catch_up catch_up;
+    struct owed_refusal owed_refusal;
+    struct logged_chunks logged_chunks[MEMBERS_MAX];
+    struct sent_entries sent_entries[MEMBERS_MAX];
+    struct patience patience;
     struct leadership leadership;
     struct peer_silence silences[MEMBERS_MAX];
 };

@@ -5,7 +5,11 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/cluster/raft/patience.h"
+#include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_writes.h"
+#include "service/cluster/raft/sent_entries.h"
+#include "service/cluster/raft/votes.h"
 #include "service/cluster/raft_log/raft_segment.h"
 #include "service/cluster/replica/space.h"
 
@@ -17,7 +21,7 @@ static void drop_install(struct raft_message *message)
     raft_free(message->install_snapshot.data.base);
 }
 
-/* The applier fetches the state, and raft_receive_work() then passes the message on. */
+/* The applier fetches the state, and end_catch_up() then passes the message on. */
 static void begin_catch_up(struct raft_node *node, const struct raft_message *message)
 {
     struct catch_up *state = &node->catch_up;
@@ -85,7 +89,7 @@ static bool catch_up_has_ended(struct raft_node *node)
     return ended;
 }
 
-void raft_receive_work(struct raft_node *node)
+static void end_catch_up(struct raft_node *node)
 {
     if (node->catch_up.running && catch_up_has_ended(node)) {
         node->catch_up.running = false;
@@ -213,6 +217,37 @@ static void pass_entries(struct raft_node *node, struct raft_message *message)
         raft_free(batch);
 }
 
+/*
+ * A refusal makes the leader send its entries again, which is of no use until this node has room for them. So the node
+ * answers for the entries that it has, and refuses later.
+ */
+static void postpone_refusal(struct raft_node *node, struct raft_message *message)
+{
+    struct raft *raft = &node->raft;
+    struct raft_append_entries *append = &message->append_entries;
+    struct owed_refusal *refusal = &node->owed_refusal;
+    if (raft_state(raft) != RAFT_FOLLOWER || append->term != raft_current_term(raft) ||
+        append->prev_log_index + append->n_entries <= raft_last_index(raft))
+        return;
+    const raft_index match = raft->follower_state.match;
+    if (match == 0 || raft_term_at(raft, match) == 0)
+        return;
+    (void)snprintf(refusal->address, sizeof refusal->address, "%s", message->server_address);
+    refusal->is_owed = true;
+    refusal->message = *message;
+    refusal->message.server_address = refusal->address;
+    struct raft_append_entries *heartbeat = &refusal->message.append_entries;
+    heartbeat->prev_log_index += append->n_entries;
+    if (append->n_entries > 0)
+        heartbeat->prev_log_term = append->entries[append->n_entries - 1].term;
+    heartbeat->entries = NULL;
+    heartbeat->n_entries = 0;
+    if (append->prev_log_index > raft_last_index(raft)) {
+        append->prev_log_index = match;
+        append->prev_log_term = raft_term_at(raft, match);
+    }
+}
+
 static void receive_entries(struct raft_node *node, struct raft_message *message, bool is_congested)
 {
     struct raft_append_entries *append = &message->append_entries;
@@ -222,9 +257,11 @@ static void receive_entries(struct raft_node *node, struct raft_message *message
         return;
     }
     fit_into_segment(node, append);
+    if (is_congested)
+        postpone_refusal(node, message); /* any entries are dropped next */
     if (append->n_entries > 0 && (is_congested || !can_append(node, append))) {
         drop_entries(append);
-        /* Treat the message as a heartbeat. Reply only now and then, because each reply makes the leader resend. */
+        /* Treat the message as a heartbeat. Reply only now and then, because a refusal makes the leader resend. */
         if (monotonic_ms() < node->throttled_ms + node->raft.heartbeat_timeout)
             return;
         node->throttled_ms = monotonic_ms();
@@ -234,6 +271,23 @@ static void receive_entries(struct raft_node *node, struct raft_message *message
     if (append->prev_log_index + append->n_entries < commit && append->leader_commit > commit)
         append->leader_commit = commit;
     pass_entries(node, message);
+}
+
+static void send_owed_refusal(struct raft_node *node)
+{
+    struct raft_message *message = &node->owed_refusal.message;
+    if (!node->owed_refusal.is_owed || raft_hooks_congested(node))
+        return;
+    node->owed_refusal.is_owed = false;
+    if (raft_state(&node->raft) == RAFT_FOLLOWER && message->append_entries.term == raft_current_term(&node->raft) &&
+        !replica_is_stopping(node->replica) && votes_admit(node, message))
+        receive_entries(node, message, false);
+}
+
+void raft_receive_work(struct raft_node *node)
+{
+    end_catch_up(node);
+    send_owed_refusal(node);
 }
 
 /* ---- results and votes ---- */
@@ -252,6 +306,8 @@ static void receive_result(struct raft_node *node, struct raft_message *message)
     if (result->rejected == 0 && result->term <= raft_current_term(&node->raft) &&
         result->last_log_index > raft_last_index(&node->raft))
         return;
+    if (result->rejected > 0)
+        sent_entries_forget(node, message->server_id);
     if (result->rejected > 0 && result->term == leadership->term && raft_state(&node->raft) == RAFT_LEADER &&
         raft_match_index(&node->raft, message->server_id, &match) == 0 && result->last_log_index < match &&
         result->rejected >= match) {
@@ -318,6 +374,8 @@ static bool is_late_vote(struct raft_node *node, const struct raft_message *mess
 
 void raft_receive(struct raft_node *node, struct raft_message *message, bool is_congested)
 {
+    if (message->type == RAFT_REQUEST_VOTE_RESULT)
+        patience_note_vote(node, &message->request_vote_result);
     if (stop_if_rivalled(node, message) || is_late_vote(node, message))
         raft_receive_drop(message);
     else if (message->type == RAFT_APPEND_ENTRIES_RESULT)

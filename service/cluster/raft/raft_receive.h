@@ -16,7 +16,10 @@ raft_term raft_term_at(struct raft *raft, raft_index index);
 /* Frees the entries or the snapshot of a message that libraft will not see. */
 void raft_receive_drop(struct raft_message *message);
 
-/* Passes on the snapshot that was held back, once the applier has tried to fetch its state. */
+/*
+ * Passes on the snapshot that was held back, once the applier has tried to fetch its state. Sends the
+ * refusal that was held back, once the node has room for entries.
+ */
 void raft_receive_work(struct raft_node *node);
 
 #endif

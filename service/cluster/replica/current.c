@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "service/base/clock.h"
 #include "service/base/wait_scope.h"
@@ -158,10 +159,17 @@ static bool send_call(struct replica *replica, struct line *line, uint64_t id, c
            peer_send(&line->peer, &(struct peer_call){.operation = CALL_POSITION}, PEER_TIMEOUT_MS, NULL) == WALRUS_OK;
 }
 
-static enum walrus_code receive_position(struct replica *replica, struct line *line, struct position *position)
+/* Another voter can answer for a slow one. A slow leader would only get the same question on a new connection. */
+static uint64_t patience_ms(const struct replica *replica, bool is_leader)
+{
+    const uint64_t voter_ms = replica->config.election_timeout_ms / 2;
+    return is_leader ? MAX(voter_ms, PEER_TIMEOUT_MS) : voter_ms;
+}
+
+static enum walrus_code receive_position(struct line *line, uint64_t timeout_ms, struct position *position)
 {
     struct walrus_slice got = {0};
-    enum walrus_code code = peer_receive(&line->peer, replica->config.election_timeout_ms / 2, &got, NULL);
+    enum walrus_code code = peer_receive(&line->peer, timeout_ms, &got, NULL);
     struct wire_reader from = {.at = got.data, .left = code == WALRUS_OK ? got.length : 0};
     position->term = wire_number(&from);
     position->leads = wire_number(&from) != 0;
@@ -195,8 +203,9 @@ static struct round run_round(struct replica *replica)
     }
     for (unsigned i = 0; i < quorum.count; i++) {
         struct position position = {0};
+        const uint64_t timeout_ms = patience_ms(replica, quorum.ids[i] == quorum.leader);
         enum walrus_code code =
-            quorum.lines[i]->id != 0 ? receive_position(replica, quorum.lines[i], &position) : WALRUS_E_IO;
+            quorum.lines[i]->id != 0 ? receive_position(quorum.lines[i], timeout_ms, &position) : WALRUS_E_IO;
         if (code != WALRUS_OK && quorum.lines[i]->id != 0)
             give_up_on(replica, quorum.lines[i]);
         if (code != WALRUS_OK || (!position.confirms && !position.leads))

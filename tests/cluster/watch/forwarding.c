@@ -12,21 +12,30 @@ __typeof__(replica_leader) __real_replica_leader;     /* NOLINT(bugprone-reserve
 
 enum mishap { NO_MISHAP, REFUSES, HAS_CLOSED, WRITE_FAILS };
 
-/* One chunk waits through all these rounds, and its time to be sent again never comes. */
+/* One chunk waits through all these rounds. Node 3 offers level 4, and the election timeout is a second. */
 static const struct round {
     uint64_t leader;
     uint64_t term;
     enum mishap mishap;
     bool dials;
     unsigned write_count;
+    uint64_t after_ms;
 } rounds[] = {
     {0, 1, NO_MISHAP, false, 0},
     {1, 1, NO_MISHAP, false, 0},
     {2, 2, REFUSES, true, 0},
     {2, 2, NO_MISHAP, true, 1},
     {2, 2, NO_MISHAP, false, 0},
+    {2, 2, NO_MISHAP, false, 0, 60000},
     {2, 2, HAS_CLOSED, true, 1},
     {3, 3, NO_MISHAP, true, 1},
+    {3, 3, NO_MISHAP, false, 0},
+    {3, 3, NO_MISHAP, false, 0, 1999},
+    {3, 3, NO_MISHAP, false, 1, 1},
+    {3, 3, NO_MISHAP, false, 0, 3999},
+    {3, 3, NO_MISHAP, false, 1, 1},
+    {3, 3, NO_MISHAP, false, 0, 4999},
+    {3, 3, NO_MISHAP, false, 1, 1}, /* after the write timeout at the latest */
     {2, 4, NO_MISHAP, false, 1},
     {2, 5, WRITE_FAILS, false, 1},
     {2, 5, NO_MISHAP, true, 1},
@@ -60,6 +69,7 @@ STAND_IN(uint64_t, replica_leader, struct replica *replica, uint64_t *term, char
     if (course.begun_count == COUNT_OF(rounds))
         replica->state.phase = PHASE_STOPPING;
     rig_fail(2, round->mishap == REFUSES ? WALRUS_E_IO : WALRUS_OK, ECONNREFUSED);
+    rig.now_ms += round->after_ms;
     rig.dialed_id = course.write_count = 0;
     replica->forward_due = true;
     *term = round->term;
@@ -87,8 +97,11 @@ static void test_a_chunk_is_sent_again_at_once_if_it_may_be_lost(void **state)
     struct replica *replica = &rig.replica;
     (void)state;
     outbox_destroy(replica->outbox);
-    replica->outbox = outbox_create(&(struct outbox_config){.origin = {1, 1, 1}, .resend_ms = PATIENCE_MS});
+    replica->outbox = outbox_create(&(struct outbox_config){.origin = {1, 1, 1}});
     outbox_add(replica->outbox, proposal_create(COMMAND_BARRIER, 0), NULL, true, rig.now_ms);
+    rig_set_voters(3);
+    for (unsigned i = 0; i < MEMBERS_MAX; i++)
+        replica->reports[i].level = replica->reports[i].id == 3 ? LEVEL_4 : LEVEL_NEWEST;
     course.is_running = true;
     (void)forwarder_run(replica);
     course.is_running = false;

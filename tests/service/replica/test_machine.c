@@ -74,8 +74,7 @@ static void create_service(struct node *node)
     node->epoch++;
     const struct outbox_config outbox = {
         .origin = {.node = id, .epoch = node->epoch, .session = 1000 * id + node->epoch},
-        .timeout_ms = TIMEOUT_MS,
-        .resend_ms = TIMEOUT_MS};
+        .timeout_ms = TIMEOUT_MS};
     struct replicated_config config = {.outbox = outbox_create(&outbox), .stop = on_stop, .context = node};
     config.await_current = give_up_reading;
     walrus_options_defaults(&config.options);
@@ -129,7 +128,7 @@ static void join(struct node *node, struct node *peer)
 static bool commit_chunk(void)
 {
     struct buffer chunk = {0};
-    bool has_chunk = outbox_next(nodes[0].outbox, 1, 0, &chunk);
+    bool has_chunk = outbox_next(nodes[0].outbox, 1, &chunk);
     if (has_chunk)
         chunk_stamp(chunk.bytes, 1, UINT64_C(1000000000000000000) + ++last_index);
     for (size_t i = 0; has_chunk && i < NODES; i++)

@@ -9,7 +9,6 @@
 #include "service/cluster/machine/outbox.h"
 
 #define TIMEOUT_MS 1000
-#define RESEND_MS 100
 #define WINDOW 4
 
 struct waiter {
@@ -27,8 +26,7 @@ static int set_up(void **state)
 {
     (void)state;
     memset(waiters, 0, sizeof waiters);
-    outbox =
-        outbox_create(&(struct outbox_config){.origin = {1, 2, 3}, .timeout_ms = TIMEOUT_MS, .resend_ms = RESEND_MS});
+    outbox = outbox_create(&(struct outbox_config){.origin = {1, 2, 3}, .timeout_ms = TIMEOUT_MS});
     return outbox == NULL;
 }
 
@@ -56,9 +54,9 @@ static void add(struct waiter *waiter, size_t size, bool must_apply, uint64_t no
 }
 
 /* The serial of the next chunk, or 0. */
-static uint64_t next(uint64_t term, uint64_t now_ms)
+static uint64_t next(uint64_t term)
 {
-    if (!outbox_next(outbox, term, now_ms, &bytes))
+    if (!outbox_next(outbox, term, &bytes))
         return 0;
     assert_true(chunk_decode(bytes.bytes, bytes.length, &chunk));
     assert_int_equal(chunk.origin.session, 3);
@@ -75,17 +73,17 @@ static void expect_failure(const struct waiter *waiter, const char *words)
 static void test_small_commands_share_a_chunk(void **state)
 {
     (void)state;
-    assert_int_equal(next(1, 0), 0);
+    assert_int_equal(next(1), 0);
     add(&waiters[0], 1, false, 0);
     add(&waiters[1], 2, false, 0);
-    assert_int_equal(next(1, 0), 1);
+    assert_int_equal(next(1), 1);
     assert_int_equal(chunk.payload.length, 19);
     assert_memory_equal(chunk.payload.data, "\1\0\0\0\2\0\0\0x\2\0\0\0\2\0\0\0xx", 19);
     assert_int_equal(bytes.length % 8, 0);
     assert_ptr_equal(outbox_claim(outbox), &waiters[0]);
     assert_ptr_equal(outbox_claim(outbox), &waiters[1]);
     outbox_passed(outbox, 1, 2, 0);
-    assert_int_equal(next(2, TIMEOUT_MS), 0);
+    assert_int_equal(next(2), 0);
     assert_int_equal(waiters[0].completions + waiters[1].completions, 0);
 }
 
@@ -94,13 +92,13 @@ static void test_large_command_moves_through_the_window(void **state)
     (void)state;
     add(&waiters[0], WINDOW * CHUNK_PAYLOAD_MAX, false, 0);
     for (uint64_t serial = 1; serial <= WINDOW; serial++)
-        assert_int_equal(next(1, 0), serial);
-    assert_int_equal(next(1, 0), 0);
+        assert_int_equal(next(1), serial);
+    assert_int_equal(next(1), 0);
     /* Progress keeps a slow command from timing out. */
     outbox_passed(outbox, 1, 0, TIMEOUT_MS);
     outbox_expire(outbox, TIMEOUT_MS + 1);
     assert_int_equal(waiters[0].completions, 0);
-    assert_int_equal(next(1, TIMEOUT_MS), WINDOW + 1);
+    assert_int_equal(next(1), WINDOW + 1);
     assert_int_equal(chunk.payload.length, COMMAND_HEADER_BYTES);
     assert_ptr_equal(outbox_claim(outbox), &waiters[0]);
 }
@@ -110,24 +108,24 @@ static void test_chunks_are_sent_again(void **state)
     (void)state;
     for (uint64_t i = 0; i < 2; i++) {
         add(&waiters[i], 1, false, 0);
-        assert_int_equal(next(1, 0), i + 1);
+        assert_int_equal(next(1), i + 1);
     }
-    assert_int_equal(next(1, RESEND_MS - 1), 0);
-    assert_int_equal(next(1, RESEND_MS), 1);
-    assert_int_equal(next(1, RESEND_MS), 2);
-    assert_int_equal(next(2, RESEND_MS), 1); /* a new leader */
+    assert_int_equal(next(1), 0);
+    assert_int_equal(outbox_awaited_serial(outbox), 1);
+    assert_int_equal(next(2), 1); /* a new leader */
     assert_ptr_equal(outbox_claim(outbox), &waiters[0]);
-    outbox_passed(outbox, 1, 1, RESEND_MS);
-    assert_int_equal(next(2, RESEND_MS), 2);
+    outbox_passed(outbox, 1, 1, 0);
+    assert_int_equal(outbox_awaited_serial(outbox), 0);
+    assert_int_equal(next(2), 2);
     outbox_rewind(outbox);
-    assert_int_equal(next(2, RESEND_MS), 2);
+    assert_int_equal(next(2), 2);
 }
 
 static void test_timeout_tells_what_may_still_happen(void **state)
 {
     (void)state;
     add(&waiters[0], 1, false, 0);
-    assert_int_equal(next(1, 0), 1);
+    assert_int_equal(next(1), 1);
     add(&waiters[1], 2, false, 0);
     add(&waiters[2], 3, true, 0);
     add(&waiters[3], 4, false, 1);
@@ -138,8 +136,7 @@ static void test_timeout_tells_what_may_still_happen(void **state)
     expect_failure(&waiters[0], "unknown");
     expect_failure(&waiters[1], "not applied");
     expect_failure(&waiters[2], "unknown");
-    assert_int_equal(next(1, TIMEOUT_MS), 1);
-    assert_int_equal(next(1, TIMEOUT_MS), 2);
+    assert_int_equal(next(1), 2); /* a timeout repeats nothing */
     assert_int_equal(chunk.payload.length, 2 * COMMAND_HEADER_BYTES + 3 + 4);
     assert_null(outbox_claim(outbox));
     assert_false(outbox_is_stalled(outbox));
@@ -152,7 +149,7 @@ static void test_results_are_lost_with_a_copied_image(void **state)
     (void)state;
     for (uint64_t i = 0; i < 2; i++) {
         add(&waiters[i], 1, false, 0);
-        assert_int_equal(next(1, 0), i + 1);
+        assert_int_equal(next(1), i + 1);
     }
     outbox_passed(outbox, 1, 1, 0);
     expect_failure(&waiters[0], "unknown");
@@ -163,7 +160,7 @@ static void test_stop_fails_everybody(void **state)
 {
     (void)state;
     add(&waiters[0], 1, false, 0);
-    assert_int_equal(next(1, 0), 1);
+    assert_int_equal(next(1), 1);
     add(&waiters[1], 1, false, 0);
     outbox_stop(outbox);
     add(&waiters[2], 1, false, 0);
@@ -186,9 +183,9 @@ static void test_only_a_session_that_has_not_begun_changes_its_epoch(void **stat
 {
     (void)state;
     add(&waiters[0], 1, false, 0);
-    assert_int_equal(next(1, 0), 1);
+    assert_int_equal(next(1), 1);
     outbox_pass_epoch(outbox, 5);
-    assert_int_equal(next(1, 0), 1);
+    assert_int_equal(next(1), 1);
     assert_int_equal(chunk.origin.epoch, 6);
     outbox_passed(outbox, 1, 1, 0);
     outbox_pass_epoch(outbox, 9);

@@ -104,7 +104,7 @@ void situation_begin_run(struct replica *replica)
     struct proposal *proposal = proposal_create(COMMAND_BARRIER, 0);
     SIM_CHECK(proposal != NULL, "out of memory");
     outbox_add(replica->outbox, proposal, NULL, false, sim_now_ms());
-    (void)outbox_next(replica->outbox, SITUATION_TERM, sim_now_ms(), &chunk);
+    (void)outbox_next(replica->outbox, SITUATION_TERM, &chunk);
     outbox_passed(replica->outbox, 1, 1, sim_now_ms());
     buffer_free(&chunk);
 }

@@ -207,22 +207,22 @@ static void count_call(struct mutation *mutation)
 
 static void a_command_that_comes_with_a_copied_state_is_not_sent_again(void **state)
 {
-    struct outbox *own = outbox_create(&(struct outbox_config){.origin = peer_origin, .resend_ms = 1});
+    struct outbox *own = outbox_create(&(struct outbox_config){.origin = peer_origin});
     struct mutation waiters[2] = {{.complete = count_call}, {.complete = count_call}};
     struct buffer chunk = {0};
     (void)state;
     /* The image has the first chunk of this session, with one command. */
     for (size_t i = 0; i < COUNT_OF(waiters); i++) {
         outbox_add(own, proposal_create(COMMAND_BARRIER, 0), &waiters[i], false, 0);
-        assert_true(outbox_next(own, 1, 0, &chunk));
+        assert_true(outbox_next(own, 1, &chunk));
     }
     machine->outbox = own;
     OK(rig_replace_state());
     machine->outbox = replica->outbox;
     assert_int_equal(rig.completions, 1);
     assert_int_equal(waiters[0].result.code, WALRUS_E_TIMED_OUT);
-    assert_true(outbox_next(own, 2, 0, &chunk));
-    assert_false(outbox_next(own, 2, 0, &chunk));
+    assert_true(outbox_next(own, 2, &chunk));
+    assert_false(outbox_next(own, 2, &chunk));
     buffer_free(&chunk);
     outbox_destroy(own);
 }

@@ -86,7 +86,7 @@ static void commit_own_chunks(void *context)
     }
     is_committing = true;
     rig.apply_code = WALRUS_OK;
-    while (!rig.is_cut_off && rig.apply_code == WALRUS_OK && outbox_next(replica->outbox, 1, 0, &chunk))
+    while (!rig.is_cut_off && rig.apply_code == WALRUS_OK && outbox_next(replica->outbox, 1, &chunk))
         rig.apply_code = stamp_and_apply(&chunk);
     buffer_free(&chunk);
     outbox_expire(replica->outbox, UINT64_MAX);
@@ -271,7 +271,7 @@ static void start(void)
                                 .applied = PTHREAD_COND_INITIALIZER};
     machine = &replica->machine;
     replica->outbox = outbox_create(&(struct outbox_config){
-        .origin = {OWN_ID, run_count, 1000 + run_count}, .resend_ms = HOUR_MS, .wake = commit_own_chunks});
+        .origin = {OWN_ID, run_count, 1000 + run_count}, .wake = commit_own_chunks});
     rig.config.outbox = replica->outbox;
     rig.config.level = &machine->level;
     OK(node_files_open(&replica->files, rig.directory, FIRST_SHARD, rig.directory, &error));
