@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "service/base/outage.h"
+#include "service/core/broker.h"
 
 #define INDEX_BYTES sizeof("/4294967295")
 
@@ -33,12 +34,19 @@ static void note_topic(const char *name, const struct service_topic_report *repo
         survey->lane = lane;
 }
 
+static bool shows_nothing_to_do(const struct service_cursor_report *report)
+{
+    if (report->queue.missed_entries > 0)
+        return false;
+    return report->is_paused || (report->cursor.sequence >= report->next_sequence && report->queue.waiting_again == 0);
+}
+
 static int note_cursor(const struct service_cursor_report *report, void *context)
 {
     const struct survey *survey = context;
 
     if (survey->lane != NULL && strcmp(report->cursor.group, survey->consume->group) == 0)
-        survey->lane->is_quiet = report->cursor.sequence >= report->next_sequence && report->queue.missed_entries == 0;
+        survey->lane->is_quiet = shows_nothing_to_do(report);
     return 0;
 }
 
@@ -62,6 +70,18 @@ static enum walrus_code survey_lanes(struct consume *consume, struct consume_top
     return code;
 }
 
+/* The first read fails on a node without a majority, as the take will. */
+static bool is_replica_quiet(const struct consume *consume, const struct consume_lane *lane)
+{
+    struct walrus_topic_info info;
+    struct service_cursor_report report;
+    struct walrus_error error;
+
+    return lane->consumer != NULL && service_topic_info_current(lane->topic, &info, &error) == WALRUS_OK &&
+           !info.deleted && service_cursor_find(lane->topic, consume->group, &report, &error) == WALRUS_OK &&
+           shows_nothing_to_do(&report);
+}
+
 void consume_find_quiet_lanes(struct consume *consume, struct consume_topic *topic)
 {
     struct walrus_error error;
@@ -73,4 +93,6 @@ void consume_find_quiet_lanes(struct consume *consume, struct consume_topic *top
     }
     for (uint32_t i = 0; i < topic->set.found.count; i++)
         topic->lanes[i].is_quiet = false;
+    if (consume->is_replicated && !consume->peek && topic->set.found.count == 1)
+        topic->lanes[0].is_quiet = is_replica_quiet(consume, &topic->lanes[0]);
 }

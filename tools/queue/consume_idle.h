@@ -1,4 +1,8 @@
-/* consume_idle.h - lets a follower that waits on many partitions look at all of them with one request. */
+/*
+ * consume_idle.h - lets a follower that waits look for entries without taking any.
+ *
+ * One request then covers all partitions. A cluster would also store each take, even one that finds nothing.
+ */
 #ifndef WALRUS_TOOLS_CONSUME_IDLE_H
 #define WALRUS_TOOLS_CONSUME_IDLE_H
 

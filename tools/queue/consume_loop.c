@@ -483,7 +483,8 @@ static int consume_topics(struct consume *consume)
     int status = CLI_OK;
 
     consume->has_retired = consume->must_reopen = false;
-    consume->on_cluster = outlasts_outages(consume) && cli_log_is_replica(consume->cli, consume->look.log);
+    consume->is_replicated = consume->follow && cli_log_is_replica(consume->cli, consume->look.log);
+    consume->on_cluster = outlasts_outages(consume) && consume->is_replicated;
     consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
     /* All topics first, so that a mistyped name leaves no cursor on the others. */
     for (unsigned i = 0; status == CLI_OK && i < consume->topic_count; i++)

@@ -55,6 +55,7 @@ struct consume {
     struct walrus_consistency consistency;
 
     bool on_cluster;              /* with --follow --served, a cluster node serves the log */
+    bool is_replicated;           /* with --follow, the log may be a cluster's */
     bool acknowledges;            /* takes each batch, and acknowledges it once it is written */
     bool in_outage;               /* the user knows that it has no majority */
     bool has_retired;             /* a cursor has failed while jobs ran, and the topics have stayed open */
