@@ -3,9 +3,7 @@
 It reads [call, arguments] as lines of JSON, makes the call on its side, and prints [result, remark]. Only the result is
 compared. A failed system call gives the name of its errno, and a failed command "exit CODE".
 """
-import contextlib
 import errno
-import fcntl
 import json
 import os
 import re
@@ -152,15 +150,7 @@ class Calls:
         os.write(self.files[slot], expanded(text))
 
     def get(self, slot):
-        file = self.files[slot]
-        data = os.read(file, READ_BYTES)
-        # A node that lags can answer a read of .follow with a part. The rest must come before any EAGAIN (remote.md).
-        # This exception goes with the known bug "a remote read of .follow is short".
-        if fcntl.fcntl(file, fcntl.F_GETFL) & os.O_ACCMODE == os.O_RDONLY:
-            with contextlib.suppress(BlockingIOError):
-                while 0 < len(data) < READ_BYTES and (rest := os.read(file, READ_BYTES - len(data))):
-                    data += rest
-        return brief(data)
+        return brief(os.read(self.files[slot], READ_BYTES))
 
     def close(self, slot):
         os.close(self.files.pop(slot))

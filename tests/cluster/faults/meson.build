@@ -9,6 +9,10 @@ foreach name, suite : {'Reference': 'programs', 'Members': ['programs', 'threads
   test('cluster scenarios ' + name.to_lower(), python, args: [files('scenarios.py'), name], env: python_environment,
     depends: node_programs, suite: suite, timeout: 200)
 endforeach
+test('cluster slow nodes', python, args: files('slow_nodes.py'), env: python_environment, depends: node_programs,
+  suite: ['plain', 'extra'], timeout: 400)
+test('cluster starvation', python, args: [files('starvation.py'), '--nodes=6', '--cluster-size=3', '--cpus=1', '--seconds=10'],
+  env: python_environment, depends: node_programs, suite: ['plain', 'slow'], timeout: 400)
 # libfaketime does not work with the sanitizers, so the tests that need it are in the suite 'plain'.
 foreach each : [
   ['healing.py', 'damage', ['Damage'], ['programs', 'threads']],

@@ -252,9 +252,7 @@ class Members(unittest.TestCase):
             self.assertNotIn("uncommitted", topic.read_text())
 
     def test_an_entry_larger_than_the_raft_log(self):
-        # A node repeats a write after two election timeouts without progress. Use FLAGS here once these known bugs are
-        # fixed: "a slow node repeats its writes" and "a slow follower loses the result of a stored write".
-        with Cluster(*WITHOUT_ELECTIONS, "--raft-log-bytes", "2M") as cluster:
+        with Cluster(*FLAGS, "--raft-log-bytes", "2M") as cluster:
             nodes = cluster.add(1, 2, 3)
             payload = random.Random(os.environ.get("WALRUS_TEST_SEED")).randbytes(6 << 20).hex()
             nodes[1].walrus("produce", "t", input=payload + "\n")

@@ -26,12 +26,6 @@ foreach each : [
     'Majorities.test_recovery_during_a_slow_election', 'a recovery gives up \\[1\\] although a majority runs', 'extra'],
   ['a boot drops entries on the word of a leader without a majority', 'majorities.py',
     'Majorities.test_boot_beside_a_leader_without_a_majority', 'a boot has dropped acknowledged entries', 'extra'],
-  ['a slow node repeats its writes', 'slow_nodes.py', 'SlowNodes.test_repeated_write',
-    'a slow node stores a write in its Raft log again', 'extra'],
-  ['a slow follower loses the result of a stored write', 'slow_nodes.py', 'SlowNodes.test_lost_result',
-    'a slow follower reports a stored entry as failed', 'extra'],
-  ['a remote read of .follow is short', 'slow_nodes.py', 'SlowNodes.test_short_read_of_follow',
-    'a read misses an acknowledged entry: b.first..\'$', 'extra'],
   ['a drain advises adding a node that has just joined', 'slow_nodes.py', 'SlowNodes.test_drain_beside_a_new_node',
     'a drain overlooks a new node', 'extra'],
   ['a follower skips entries after its server is restored', 'open_files.py',
@@ -40,8 +34,6 @@ foreach each : [
     'a client does not hear of a node that serves', 'extra'],
   ['cursor rm misses a Kafka group of another shard', 'clients.py', 'Clients.test_kafka_group_on_another_shard',
     'the refusal does not say that the cursor is missing: .*no group', []],
-  ['an idle worker keeps a cluster writing', 'clients.py', 'Clients.test_idle_worker',
-    'an idle worker writes to the Raft log', 'extra'],
 ]
   known_bugs += {each[0]: {'command': [python.full_path(), files(each[1]), each[2]], 'shows': 'Finding: ' + each[3], 'suite': each[4],
     'env': cluster_bug_environment, 'depends': [walrusfs, walrus_tool], 'timeout': 'slow' in [each[4]] ? 600 : 200}}
