@@ -21,7 +21,7 @@
 #define TOPIC "steady"
 #define WRITES_PER_DRILL 3
 #define SLOW_SYNC_ELECTIONS 2
-#define SLOW_SYNCS_MAX 150 /* for an election and a write */
+#define SLOW_SYNCS_MAX 150      /* for an election and a write */
 #define CLIENT_PATIENCE_MS 3000 /* with a node that does not answer its HELLO */
 
 /* A device that hangs holds up the syncs. A frozen file system also holds up each write to the page cache. */

@@ -19,7 +19,7 @@ struct proposal;
 
 struct outbox_config {
     struct origin origin;
-    uint64_t timeout_ms; /* a waiter fails after the stream has made no progress for so long */
+    uint64_t timeout_ms;         /* a waiter fails after the stream has made no progress for so long */
     void (*wake)(void *context); /* outbox_next() may have something; may be NULL */
     void *context;
 };

@@ -108,7 +108,8 @@ def apply_load(options, writers):
 def main():
     options = parse_options()
     os.sched_setaffinity(0, sorted(os.sched_getaffinity(0))[:options.cpus])
-    sizes = [min(options.cluster_size, options.nodes - first) for first in range(0, options.nodes, options.cluster_size)]
+    firsts = range(0, options.nodes, options.cluster_size)
+    sizes = [min(options.cluster_size, options.nodes - first) for first in firsts]
     with contextlib.ExitStack() as stack:
         groups = [Group(stack.enter_context(Cluster(has_mounts=False)), size) for size in sizes]
         apply_load(options, list(itertools.chain.from_iterable(group.writers for group in groups)))

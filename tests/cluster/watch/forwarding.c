@@ -21,25 +21,16 @@ static const struct round {
     unsigned write_count;
     uint64_t after_ms;
 } rounds[] = {
-    {0, 1, NO_MISHAP, false, 0},
-    {1, 1, NO_MISHAP, false, 0},
-    {2, 2, REFUSES, true, 0},
-    {2, 2, NO_MISHAP, true, 1},
-    {2, 2, NO_MISHAP, false, 0},
-    {2, 2, NO_MISHAP, false, 0, 60000},
-    {2, 2, HAS_CLOSED, true, 1},
-    {3, 3, NO_MISHAP, true, 1},
-    {3, 3, NO_MISHAP, false, 0},
-    {3, 3, NO_MISHAP, false, 0, 1999},
-    {3, 3, NO_MISHAP, false, 1, 1},
-    {3, 3, NO_MISHAP, false, 0, 3999},
-    {3, 3, NO_MISHAP, false, 1, 1},
-    {3, 3, NO_MISHAP, false, 0, 4999},
+    {0, 1, NO_MISHAP, false, 0},    {1, 1, NO_MISHAP, false, 0},
+    {2, 2, REFUSES, true, 0},       {2, 2, NO_MISHAP, true, 1},
+    {2, 2, NO_MISHAP, false, 0},    {2, 2, NO_MISHAP, false, 0, 60000},
+    {2, 2, HAS_CLOSED, true, 1},    {3, 3, NO_MISHAP, true, 1},
+    {3, 3, NO_MISHAP, false, 0},    {3, 3, NO_MISHAP, false, 0, 1999},
+    {3, 3, NO_MISHAP, false, 1, 1}, {3, 3, NO_MISHAP, false, 0, 3999},
+    {3, 3, NO_MISHAP, false, 1, 1}, {3, 3, NO_MISHAP, false, 0, 4999},
     {3, 3, NO_MISHAP, false, 1, 1}, /* after the write timeout at the latest */
-    {2, 4, NO_MISHAP, false, 1},
-    {2, 5, WRITE_FAILS, false, 1},
-    {2, 5, NO_MISHAP, true, 1},
-    {2 + MEMBERS_MAX, 6, NO_MISHAP, true, 1}, /* it shares the place of node 2 */
+    {2, 4, NO_MISHAP, false, 1},    {2, 5, WRITE_FAILS, false, 1},
+    {2, 5, NO_MISHAP, true, 1},     {2 + MEMBERS_MAX, 6, NO_MISHAP, true, 1}, /* it shares the place of node 2 */
 };
 
 static struct {

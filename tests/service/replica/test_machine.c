@@ -73,8 +73,7 @@ static void create_service(struct node *node)
     uint64_t id = (uint64_t)(node - nodes) + 1;
     node->epoch++;
     const struct outbox_config outbox = {
-        .origin = {.node = id, .epoch = node->epoch, .session = 1000 * id + node->epoch},
-        .timeout_ms = TIMEOUT_MS};
+        .origin = {.node = id, .epoch = node->epoch, .session = 1000 * id + node->epoch}, .timeout_ms = TIMEOUT_MS};
     struct replicated_config config = {.outbox = outbox_create(&outbox), .stop = on_stop, .context = node};
     config.await_current = give_up_reading;
     walrus_options_defaults(&config.options);

@@ -270,8 +270,8 @@ static void start(void)
                                 .to_forward = PTHREAD_COND_INITIALIZER,
                                 .applied = PTHREAD_COND_INITIALIZER};
     machine = &replica->machine;
-    replica->outbox = outbox_create(&(struct outbox_config){
-        .origin = {OWN_ID, run_count, 1000 + run_count}, .wake = commit_own_chunks});
+    replica->outbox = outbox_create(
+        &(struct outbox_config){.origin = {OWN_ID, run_count, 1000 + run_count}, .wake = commit_own_chunks});
     rig.config.outbox = replica->outbox;
     rig.config.level = &machine->level;
     OK(node_files_open(&replica->files, rig.directory, FIRST_SHARD, rig.directory, &error));
