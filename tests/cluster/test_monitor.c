@@ -101,6 +101,25 @@ static void test_a_peer_that_hangs_delays_no_other(void **state)
     assert_int_equal(rig.actions.probed_slots, 1U << 1);
 }
 
+static void test_many_followers_ask_each_other_less_often(void **state)
+{
+    struct replica_view *view = &rig.replica.view;
+    const unsigned all_slots = (1U << 8) - 1;
+    (void)state;
+    view->leader = 2;
+    view->members_index++;
+    for (; view->member_count < 9; view->member_count++)
+        view->members[view->member_count] = (struct member){.id = view->member_count + 1, .is_voter = true};
+    wake_after(0);
+    for (unsigned slot = 0; slot < 8; slot++)
+        answer(slot, usual_report(), &rig.replica.identity.roster);
+    wake_after(HEARTBEAT_MS);
+    assert_int_equal(rig.actions.probed_slots, 1U << 0);
+    view->leader = 0;
+    wake_after(0);
+    assert_int_equal(rig.actions.probed_slots, all_slots - 1);
+}
+
 static void test_a_change_of_members_gets_one_new_report_of_each_peer(void **state)
 {
     (void)state;
@@ -465,6 +484,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_peer_that_hangs_delays_no_other),
+        TEST(test_many_followers_ask_each_other_less_often),
         TEST(test_a_change_of_members_gets_one_new_report_of_each_peer),
         TEST(test_an_answer_from_an_old_address_does_not_count),
         TEST(test_a_replaced_directory_gives_way_after_a_timeout_but_not_in_a_stop),

@@ -301,6 +301,9 @@ enum walrus_code machine_load(struct machine *machine, struct image *image, uint
         const struct session *session = &machine->sessions[i];
         if (session->origin.session == outbox_origin(machine->outbox)->session)
             outbox_passed(machine->outbox, session->serial, session->commands, now_ms);
+        /* The image may have come in place of the entries that would have shown this. */
+        else if (session->origin.node == outbox_origin(machine->outbox)->node)
+            outbox_pass_epoch(machine->outbox, session->origin.epoch);
     }
     return WALRUS_OK;
 }

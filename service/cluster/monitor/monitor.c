@@ -18,6 +18,7 @@
 #define QUIET_AFTER_MS 500
 #define QUIET_PROBE_FACTOR 40
 #define QUIET_DIRECTORY_PROBE_FACTOR 3
+#define PROBES_PER_HEARTBEAT 4U
 
 /* ---- a peer's answer ---- */
 
@@ -227,6 +228,20 @@ static uint64_t probe_interval_ms_locked(const struct replica *replica, const st
     return interval_ms * (replica->id == 0 ? QUIET_DIRECTORY_PROBE_FACTOR : QUIET_PROBE_FACTOR);
 }
 
+/*
+ * All members ask each other, so the work grows with the square of their number. While there is a leader, a follower
+ * without a doubt needs no fresh reports of the other followers.
+ */
+static uint64_t least_interval_ms_locked(const struct replica *replica, const struct report *report)
+{
+    const unsigned member_count = replica->identity.roster.count;
+    const uint64_t leader = replica->view.leader;
+    if (member_count <= PROBES_PER_HEARTBEAT + 1 || leader == 0 || leader == replica->config.node_id ||
+        leader == report->id || replica_in_doubt(replica))
+        return 0;
+    return replica->config.election_timeout_ms / HEARTBEATS_PER_ELECTION * (member_count - 1) / PROBES_PER_HEARTBEAT;
+}
+
 static uint64_t probe_due_ms_locked(const struct monitor *monitor, unsigned slot, struct clock_pair now)
 {
     const struct replica *replica = monitor->replica;
@@ -236,7 +251,8 @@ static uint64_t probe_due_ms_locked(const struct monitor *monitor, unsigned slot
         return UINT64_MAX;
     if (!report->is_asked || peer->is_urgent || clocks_await(replica, report, now))
         return 0;
-    uint64_t due_ms = peer->ended_ms + probe_interval_ms_locked(replica, report);
+    uint64_t due_ms =
+        peer->ended_ms + MAX(probe_interval_ms_locked(replica, report), least_interval_ms_locked(replica, report));
     return clocks_ms(peer->asked_at) < replica->reports_due_ms ? MIN(due_ms, replica->reports_due_ms) : due_ms;
 }
 

@@ -3,11 +3,13 @@
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/laggards.h"
+#include "service/cluster/raft/logged_chunks.h"
 #include "service/cluster/raft_log/raft_check.h"
 #include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/raft/raft_load.h"
 #include "service/cluster/raft/raft_receive.h"
 #include "service/cluster/raft/raft_writes.h"
+#include "service/cluster/raft/sent_entries.h"
 #include "service/cluster/raft/takeover.h"
 #include "service/cluster/raft/votes.h"
 #include "service/base/clock.h"
@@ -293,7 +295,8 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
         sent(request, 0);
         return 0;
     }
-    return node->unguarded.send(io, request, message, sent);
+    const struct raft_message rest = sent_entries_omit(node, message);
+    return node->unguarded.send(io, request, &rest, sent);
 }
 
 /* ---- the files ---- */
@@ -370,6 +373,7 @@ static int append_entries(struct raft_io *io, struct raft_io_append *request, co
     if (status == 0)
         status = raft_members_correct(&node->members, &node->raft);
     votes_before_append(node, entries, count);
+    logged_chunks_note(node, entries, count);
     note_entries(node, entries, count);
     if (status == 0)
         status = raft_writes_append(node, request, entries, count, appended);

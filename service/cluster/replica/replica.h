@@ -306,7 +306,7 @@ uint64_t replica_log_id(struct replica *replica);
 /* Makes `image` the stored one, and takes its reference over. NULL is allowed. */
 void replica_set_image(struct replica *replica, struct image *image);
 
-/* Takes the bytes of a forwarded chunk over. Drops it if too many are waiting. */
+/* Takes the bytes of a forwarded chunk over. If too many are waiting, they stay with the caller. */
 void replica_receive_chunk(struct replica *replica, struct buffer *bytes);
 
 /* The oldest forwarded chunk, in place of `bytes`. False if there is none. */

@@ -268,6 +268,20 @@ static enum walrus_code check_access(struct served_call *call, unsigned number, 
     return access_check_on_shard(scope, &client->credential, number, arguments, &call->error);
 }
 
+/* Whether the answer says where a topic ends. A node that lags would hide entries that others have acknowledged. */
+static bool shows_end(const struct served_call *call)
+{
+    const struct operation_request *request = &call->request;
+    const struct mutation *read = &request->arguments;
+    struct walrus_topic_info info;
+    if (request->number == READ_OPERATION(QUERY_TOPIC_INFO))
+        return true;
+    if (request->number != READ_OPERATION(QUERY_STREAM) || !service_lookups_wait(service_of(call)) ||
+        service_topic_info_with(read->topic, &info, READ_NO_WAIT, NULL) != WALRUS_OK)
+        return false;
+    return read->sequence > info.next_offset || read->count > info.next_offset - read->sequence;
+}
+
 static enum walrus_code operate(struct served_call *call, struct wire_reader *body, bool *is_pending)
 {
     struct remote_client *client = call->client;
@@ -290,7 +304,10 @@ static enum walrus_code operate(struct served_call *call, struct wire_reader *bo
                                                                NULL, NULL) != RECALL_NEW;
     if (call->awaits_result || opened != WALRUS_OK)
         return call->awaits_result ? WALRUS_OK : opened;
-    code = check_access(call, request->number, &request->arguments);
+    if (shows_end(call))
+        code = service_barrier(service_of(call), BARRIER_NAMES, &call->error);
+    if (code == WALRUS_OK)
+        code = check_access(call, request->number, &request->arguments);
     if (code != WALRUS_OK)
         return code;
     if (call->serial != 0)
