@@ -156,6 +156,24 @@ static void a_congested_follower_refuses_only_when_it_has_room(void **state)
     assert_int_equal(script.sent_count, sent_count);
 }
 
+/* The node would forward its chunks to the former leader, and would not repeat them in this term. */
+static void a_dropped_message_does_not_renew_the_former_leader(void **state)
+{
+    const struct raft_append_entries heartbeat = {.term = 2, .prev_log_index = 1, .prev_log_term = 1};
+    const struct raft_request_vote request = {
+        .term = 3, .candidate_id = 2, .last_log_index = 1, .last_log_term = 1, .disrupt_leader = true};
+    (void)state;
+    begin("123");
+    script_receive((struct raft_message){.type = RAFT_APPEND_ENTRIES, .server_id = 3, .append_entries = heartbeat});
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 2, .request_vote = request});
+    script.backlog_bytes = UINT64_MAX;
+    script.node.throttled_ms = UINT64_MAX / 2;
+    APPEND(.term = 3, .after = 1, .after_term = 1, .entries = "-");
+    assert_int_equal(leader_of_term(&script.node), 0);
+    APPEND(.term = 3, .after = 1, .after_term = 1);
+    assert_int_equal(leader_of_term(&script.node), 2);
+}
+
 /* ---- elections ---- */
 
 /* Returns how long the node waits for its next election. */
@@ -213,6 +231,7 @@ int main(int argc, char **argv)
         TEST(a_leader_that_waits_for_its_first_commit_adds_no_entries),
         TEST(a_slow_follower_gets_an_entry_again_only_after_a_refusal),
         TEST(a_congested_follower_refuses_only_when_it_has_room),
+        TEST(a_dropped_message_does_not_renew_the_former_leader),
         TEST(a_node_that_stood_still_does_not_blame_its_leader),
         TEST(a_candidate_waits_longer_only_after_a_late_vote),
     };

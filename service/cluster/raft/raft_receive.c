@@ -251,7 +251,6 @@ static void postpone_refusal(struct raft_node *node, struct raft_message *messag
 static void receive_entries(struct raft_node *node, struct raft_message *message, bool is_congested)
 {
     struct raft_append_entries *append = &message->append_entries;
-    node->led_term = append->term > node->led_term ? append->term : node->led_term;
     if (stop_if_contradicted(node, message)) {
         drop_entries(append);
         return;
@@ -270,6 +269,8 @@ static void receive_entries(struct raft_node *node, struct raft_message *message
     raft_index commit = raft_commit_index(&node->raft);
     if (append->prev_log_index + append->n_entries < commit && append->leader_commit > commit)
         append->leader_commit = commit;
+    /* Only now, because libraft names the former leader until it has seen a message of the new one. */
+    node->led_term = append->term > node->led_term ? append->term : node->led_term;
     pass_entries(node, message);
 }
 
