@@ -129,12 +129,17 @@ enum walrus_code peer_server_check(struct replica *replica, const struct greetin
 
 /* ---- forwarded chunks ---- */
 
-/* The sender repeats a chunk only on a new connection, so this one waits for room. False if the replica stops. */
+/*
+ * The sender repeats a chunk only on a new connection, so this one waits for room. False if it must end instead. A
+ * sender that cannot write connects again, and without the limit its old connections would fill the peer port.
+ */
 static bool hand_in_chunk(struct caller *caller)
 {
+    struct replica *replica = caller->replica;
+    const uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
     do
-        replica_receive_chunk(caller->replica, &caller->request);
-    while (caller->request.length > 0 && replica_wait(caller->replica, INBOX_RETRY_MS));
+        replica_receive_chunk(replica, &caller->request);
+    while (caller->request.length > 0 && monotonic_ms() < deadline_ms && replica_wait(replica, INBOX_RETRY_MS));
     return caller->request.length == 0;
 }
 

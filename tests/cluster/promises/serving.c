@@ -193,10 +193,9 @@ static void a_replica_heals_what_a_peer_could_not_copy(void **state)
         assert_int_equal(suspects_include(&replica->repair.suspects, segment), segment > 3);
 }
 
-static bool takes_chunk(uint64_t origin)
+static void forward_chunk(uint64_t origin)
 {
     uint8_t bytes[CHUNK_HEADER_BYTES + COMMAND_HEADER_BYTES] = {0};
-    struct buffer chunk = {0};
     struct link client;
     struct link server;
     connect_links(&client, &server);
@@ -204,9 +203,20 @@ static bool takes_chunk(uint64_t origin)
     assert_int_equal(link_write_frame(&client, bytes, sizeof bytes, LINK_NEVER), 0);
     serve_link(&client, &server);
     link_close(&client);
+}
+
+static bool take_chunk(void)
+{
+    struct buffer chunk = {0};
     const bool is_taken = replica_next_chunk(replica, &chunk);
     buffer_free(&chunk);
     return is_taken;
+}
+
+static bool takes_chunk(uint64_t origin)
+{
+    forward_chunk(origin);
+    return take_chunk();
 }
 
 static void a_peer_forwards_only_its_own_chunks_and_none_after_a_recovery(void **state)
@@ -217,6 +227,27 @@ static void a_peer_forwards_only_its_own_chunks_and_none_after_a_recovery(void *
     assert_false(takes_chunk(3));
     replica->recovery.generation_id = 77;
     assert_false(takes_chunk(2));
+}
+
+static void a_chunk_waits_for_room_until_the_write_timeout(void **state)
+{
+    unsigned full_count = 0;
+    (void)state;
+    begin_running(PURPOSE_FORWARD);
+    do {
+        full_count = replica->inbox_count;
+        forward_chunk(2);
+    } while (replica->inbox_count > full_count);
+    rig.on_wait = take_chunk;
+    forward_chunk(2);
+    assert_int_equal(replica->inbox_count, full_count);
+
+    const struct forwarded *oldest = replica->inbox;
+    replica->config.write_timeout_ms = 0;
+    forward_chunk(2);
+    assert_ptr_equal(replica->inbox, oldest);
+    while (take_chunk()) {
+    }
 }
 
 static void free_handle(uv_handle_t *handle)
@@ -276,6 +307,7 @@ int test_serving(void)
         RIG_TEST(a_copy_fails_once_the_log_of_its_image_is_replaced),
         RIG_TEST(a_replica_heals_what_a_peer_could_not_copy),
         RIG_TEST(a_peer_forwards_only_its_own_chunks_and_none_after_a_recovery),
+        RIG_TEST(a_chunk_waits_for_room_until_the_write_timeout),
         RIG_TEST(raft_gets_no_stream_from_before_a_recovery),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
