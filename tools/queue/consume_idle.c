@@ -70,29 +70,40 @@ static enum walrus_code survey_lanes(struct consume *consume, struct consume_top
     return code;
 }
 
-/* The first read fails on a node without a majority, as the take will. */
-static bool is_replica_quiet(const struct consume *consume, const struct consume_lane *lane)
+/* The first read fails on a node without a majority. A turn would wait once more, and then fail in the same way. */
+static enum walrus_code look_at_replica(const struct consume *consume, struct consume_lane *lane,
+                                        struct walrus_error *error)
 {
     struct walrus_topic_info info;
     struct service_cursor_report report;
-    struct walrus_error error;
+    struct walrus_error own;
 
-    return lane->consumer != NULL && service_topic_info_current(lane->topic, &info, &error) == WALRUS_OK &&
-           !info.deleted && service_cursor_find(lane->topic, consume->group, &report, &error) == WALRUS_OK &&
-           shows_nothing_to_do(&report);
+    if (lane->consumer == NULL)
+        return WALRUS_OK;
+    enum walrus_code code = service_topic_info_awaited(lane->topic, &info, &own);
+    if (code == WALRUS_E_TIMED_OUT && !consume->on_cluster) {
+        *error = own;
+        return code;
+    }
+    lane->is_quiet = code == WALRUS_OK && !info.deleted &&
+                     service_cursor_find(lane->topic, consume->group, &report, &own) == WALRUS_OK &&
+                     shows_nothing_to_do(&report);
+    return WALRUS_OK;
 }
 
-void consume_find_quiet_lanes(struct consume *consume, struct consume_topic *topic)
+enum walrus_code consume_find_quiet_lanes(struct consume *consume, struct consume_topic *topic,
+                                          struct walrus_error *error)
 {
-    struct walrus_error error;
+    struct walrus_error own;
 
     if (consume->follow && topic->set.found.count > 1 && !consume->lacks_reports) {
-        if (survey_lanes(consume, topic, &error) == WALRUS_OK)
-            return;
-        consume->lacks_reports = !error_is_outage(&error);
+        if (survey_lanes(consume, topic, &own) == WALRUS_OK)
+            return WALRUS_OK;
+        consume->lacks_reports = !error_is_outage(&own);
     }
     for (uint32_t i = 0; i < topic->set.found.count; i++)
         topic->lanes[i].is_quiet = false;
     if (consume->is_replicated && !consume->peek && topic->set.found.count == 1)
-        topic->lanes[0].is_quiet = is_replica_quiet(consume, &topic->lanes[0]);
+        return look_at_replica(consume, &topic->lanes[0], error);
+    return WALRUS_OK;
 }

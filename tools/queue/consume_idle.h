@@ -10,8 +10,9 @@
 
 /*
  * Sets `is_quiet` of each lane. A lane is quiet only if the report shows that its turn would find nothing. So whatever
- * is unusual, such as a deletion or a failure, is left to that turn.
+ * is unusual, such as a deletion or a failure, is left to that turn. Only a timeout that ends the command fails here.
  */
-void consume_find_quiet_lanes(struct consume *consume, struct consume_topic *topic);
+enum walrus_code consume_find_quiet_lanes(struct consume *consume, struct consume_topic *topic,
+                                          struct walrus_error *error);
 
 #endif

@@ -100,16 +100,20 @@ static int idle_ms(const struct consume *consume)
 }
 
 /* After a wait, each lane gets a turn again, unless a report shows that it would find nothing. */
-static void begin_round(struct consume *consume)
+static enum walrus_code begin_round(struct consume *consume, struct walrus_error *error)
 {
     consume->round++;
     for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
-        consume_find_quiet_lanes(consume, topic);
+        enum walrus_code code = consume_find_quiet_lanes(consume, topic, error);
+
+        if (code != WALRUS_OK)
+            return code;
         for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
             if (lane->is_quiet)
                 lane->empty_round = consume->round;
         }
     }
+    return WALRUS_OK;
 }
 
 static int look_at_empty_lanes(struct consume *consume, struct consume_topic *topic, bool is_served)
@@ -134,6 +138,7 @@ static int look_at_empty_lanes(struct consume *consume, struct consume_topic *to
 /* Nothing is there now, and no job runs. CLI_OK: look again. */
 static int wait_for_more(struct consume *consume)
 {
+    struct walrus_error error = {0};
     bool is_served = look_is_served(&consume->look);
 
     if (consume_has_timed_out(consume))
@@ -157,8 +162,7 @@ static int wait_for_more(struct consume *consume)
         return ALONE;
     worker_reap(&consume->worker);
     out_idle(&std_out, idle_ms(consume));
-    begin_round(consume);
-    return CLI_OK;
+    return begin_round(consume, &error) == WALRUS_OK ? CLI_OK : fail(consume, &error);
 }
 
 /* Jobs run, and there is no room or no entry for another. */
@@ -169,7 +173,7 @@ static enum walrus_code wait_for_jobs(struct consume *consume, struct walrus_err
     enum walrus_code code = consume_jobs_wait(consume, has_room ? idle_ms(consume) : JOB_WAIT_MS, error);
 
     if (code == WALRUS_OK && has_room && consume->round == round)
-        begin_round(consume);
+        code = begin_round(consume, error);
     return code;
 }
 

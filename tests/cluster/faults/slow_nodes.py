@@ -18,6 +18,8 @@ FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s"]
 PAUSE_SECONDS = 1  # for a wrong answer to come
 UNASKED_ENTRIES = 4  # a digest, and the barriers after it
 IDLE_WAITS = 80
+WRITE_SECONDS = 15  # so long that a busy machine does not double it
+TIMED_OUT = 124
 
 
 def waits_of(task):
@@ -129,6 +131,30 @@ class IdleWorkers(unittest.TestCase):
             self.assertEqual([worker.stdout.readline() for worker in workers], ["due\n"] * 3)
             node.walrus("topic", "rm", "jobs")
             self.assertTrue(all(worker.wait(PATIENCE_SECONDS) != 0 for worker in workers))
+
+    def test_an_idle_worker_gets_a_job_that_comes_back(self):
+        with Cluster(*FLAGS) as cluster:
+            node, = cluster.add(1)
+            node.walrus("produce", "jobs", input="held\nfree\n")
+            with open(node.mount / ".work" / "jobs", "r+b", 0) as holder:
+                self.assertEqual(holder.read(100), b"held\n")
+                worker = self.follow(cluster, [node.data], "--exec", "cat")
+                self.assertEqual(worker.stdout.readline(), "free\n")
+                self.check_idle(node, [worker])
+            self.assertEqual(worker.stdout.readline(), "held\n")
+            self.check_idle(node, [worker])
+            node.walrus("cursor", "set", "jobs", "1")
+            self.assertEqual(worker.stdout.readline(), "free\n")
+
+    def test_an_idle_consumer_waits_for_a_lost_majority_only_once(self):
+        with Cluster("--election-timeout", "300ms", "--write-timeout", f"{WRITE_SECONDS}s") as cluster:
+            node, other = cluster.add(1, 2)
+            node.walrus("produce", "jobs", input="first\n")
+            consumer = self.follow(cluster, [node.data])
+            self.assertEqual(consumer.stdout.readline(), "first\n")
+            self.check_idle(node, [consumer])
+            other.kill()
+            self.assertEqual(consumer.wait(2 * WRITE_SECONDS - 1), TIMED_OUT)
 
 
 if __name__ == "__main__":
