@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "service/base/outage.h"
+#include "service/core/broker.h"
 
 #define INDEX_BYTES sizeof("/4294967295")
 
@@ -34,12 +35,19 @@ static void note_topic(const char *name, const struct service_topic_report *repo
         survey->lane = lane;
 }
 
+static bool shows_nothing_to_do(const struct service_cursor_report *report)
+{
+    if (report->queue.missed_entries > 0)
+        return false;
+    return report->is_paused || (report->cursor.sequence >= report->next_sequence && report->queue.waiting_again == 0);
+}
+
 static int note_cursor(const struct service_cursor_report *report, void *context)
 {
     const struct survey *survey = context;
 
     if (survey->lane != NULL && strcmp(report->cursor.group, survey->consume->group) == 0)
-        survey->lane->is_quiet = report->cursor.sequence >= report->next_sequence && report->queue.missed_entries == 0;
+        survey->lane->is_quiet = shows_nothing_to_do(report);
     return 0;
 }
 
@@ -63,15 +71,40 @@ static enum walrus_code survey_lanes(struct consume *consume, struct consume_top
     return code;
 }
 
-void consume_find_quiet_lanes(struct consume *consume, struct consume_topic *topic)
+/* The first read fails on a node without a majority. A turn would wait once more, and then fail in the same way. */
+static enum walrus_code look_at_replica(const struct consume *consume, struct consume_lane *lane,
+                                        struct walrus_error *error)
 {
-    struct walrus_error error;
+    struct walrus_topic_info info;
+    struct service_cursor_report report;
+    struct walrus_error own;
+
+    if (lane->consumer == NULL)
+        return WALRUS_OK;
+    enum walrus_code code = service_topic_info_awaited(lane->topic, &info, &own);
+    if (code == WALRUS_E_TIMED_OUT && !consume->on_cluster) {
+        *error = own;
+        return code;
+    }
+    lane->is_quiet = code == WALRUS_OK && !info.deleted &&
+                     service_cursor_find(lane->topic, consume->group, &report, &own) == WALRUS_OK &&
+                     shows_nothing_to_do(&report);
+    return WALRUS_OK;
+}
+
+enum walrus_code consume_find_quiet_lanes(struct consume *consume, struct consume_topic *topic,
+                                          struct walrus_error *error)
+{
+    struct walrus_error own;
 
     if (consume->follow && topic->set.found.count > 1 && !consume->lacks_reports) {
-        if (survey_lanes(consume, topic, &error) == WALRUS_OK)
-            return;
-        consume->lacks_reports = !error_is_outage(&error);
+        if (survey_lanes(consume, topic, &own) == WALRUS_OK)
+            return WALRUS_OK;
+        consume->lacks_reports = !error_is_outage(&own);
     }
     for (uint32_t i = 0; i < topic->set.found.count; i++)
         topic->lanes[i].is_quiet = false;
+    if (consume->is_replicated && !consume->peek && topic->set.found.count == 1)
+        return look_at_replica(consume, &topic->lanes[0], error);
+    return WALRUS_OK;
 }
