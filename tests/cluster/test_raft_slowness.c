@@ -182,7 +182,7 @@ static unsigned await_election(void)
     const raft_term term = raft_current_term(raft);
     unsigned waited_ms = 0;
     for (; raft_current_term(raft) == term; waited_ms += HEARTBEAT_MS) {
-        patience_work(&script.node);
+        patience_work(&script.node, leader_of_term(&script.node) != 0);
         script_tick(HEARTBEAT_MS);
     }
     return waited_ms;

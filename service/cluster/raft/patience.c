@@ -2,8 +2,6 @@
 
 #include <limits.h>
 
-#include "service/cluster/raft/leader.h"
-
 #define DOUBLINGS_MAX 4U
 
 /* libraft reads its clock at each tick, which is five times in an election timeout. A longer gap is a stall. */
@@ -37,11 +35,11 @@ void patience_note_vote(struct raft_node *node, const struct raft_request_vote_r
         patience->doublings++;
 }
 
-void patience_work(struct raft_node *node)
+void patience_work(struct raft_node *node, bool has_leader)
 {
     struct patience *patience = &node->patience;
     struct raft *raft = &node->raft;
-    if (leader_of_term(node) != 0)
+    if (has_leader)
         patience->doublings = 0;
     if (raft_state(raft) != RAFT_CANDIDATE || raft->candidate_state.in_pre_vote)
         return;

@@ -17,6 +17,6 @@ void patience_begin(struct raft_node *node);
 void patience_note_vote(struct raft_node *node, const struct raft_request_vote_result *result);
 
 /* Called in every turn of the loop. */
-void patience_work(struct raft_node *node);
+void patience_work(struct raft_node *node, bool has_leader);
 
 #endif

@@ -217,6 +217,15 @@ bool raft_hooks_congested(struct raft_node *node)
 
 /* ---- messages ---- */
 
+static void send_owed_refusal(struct raft_node *node)
+{
+    if (!node->owed_refusal.is_owed || raft_hooks_congested(node))
+        return;
+    struct raft_message *message = raft_receive_take_postponed(node);
+    if (message != NULL && !replica_is_stopping(node->replica) && votes_admit(node, message))
+        raft_receive(node, message, false);
+}
+
 static void on_receive(struct raft_io *io, struct raft_message *message)
 {
     struct raft_node *node = node_of(io);
@@ -508,6 +517,7 @@ void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
     check_log(node);
     pass_own_snapshot(node);
     raft_receive_work(node);
+    send_owed_refusal(node);
     if (node->own_snapshot.taking || node->raft.snapshot.installing)
         return;
     if (serve_scrub(node) || is_snapshot_due(node, now_ms))

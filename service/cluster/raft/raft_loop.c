@@ -184,7 +184,7 @@ static void turn(struct raft_loop *loop)
     votes_work(node, now_ms);
     raft_hooks_work(node, now_ms);
     uint64_t next_ms = leader_work(node, now_ms);
-    patience_work(node);
+    patience_work(node, leader_of_term(node) != 0);
     publish(node);
     uint64_t tick_ms = replica_pace_ms(node->replica, TICK_MS);
     (void)uv_timer_start(&loop->timer, on_timer, next_ms < tick_ms ? next_ms + 1 : tick_ms, 0);

@@ -6,10 +6,8 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/cluster/raft/patience.h"
-#include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_writes.h"
 #include "service/cluster/raft/sent_entries.h"
-#include "service/cluster/raft/votes.h"
 #include "service/cluster/raft_log/raft_segment.h"
 #include "service/cluster/replica/space.h"
 
@@ -21,7 +19,7 @@ static void drop_install(struct raft_message *message)
     raft_free(message->install_snapshot.data.base);
 }
 
-/* The applier fetches the state, and end_catch_up() then passes the message on. */
+/* The applier fetches the state, and raft_receive_work() then passes the message on. */
 static void begin_catch_up(struct raft_node *node, const struct raft_message *message)
 {
     struct catch_up *state = &node->catch_up;
@@ -89,7 +87,7 @@ static bool catch_up_has_ended(struct raft_node *node)
     return ended;
 }
 
-static void end_catch_up(struct raft_node *node)
+void raft_receive_work(struct raft_node *node)
 {
     if (node->catch_up.running && catch_up_has_ended(node)) {
         node->catch_up.running = false;
@@ -274,21 +272,15 @@ static void receive_entries(struct raft_node *node, struct raft_message *message
     pass_entries(node, message);
 }
 
-static void send_owed_refusal(struct raft_node *node)
+struct raft_message *raft_receive_take_postponed(struct raft_node *node)
 {
     struct raft_message *message = &node->owed_refusal.message;
-    if (!node->owed_refusal.is_owed || raft_hooks_congested(node))
-        return;
+    if (!node->owed_refusal.is_owed)
+        return NULL;
     node->owed_refusal.is_owed = false;
-    if (raft_state(&node->raft) == RAFT_FOLLOWER && message->append_entries.term == raft_current_term(&node->raft) &&
-        !replica_is_stopping(node->replica) && votes_admit(node, message))
-        receive_entries(node, message, false);
-}
-
-void raft_receive_work(struct raft_node *node)
-{
-    end_catch_up(node);
-    send_owed_refusal(node);
+    if (raft_state(&node->raft) != RAFT_FOLLOWER || message->append_entries.term != raft_current_term(&node->raft))
+        return NULL;
+    return message;
 }
 
 /* ---- results and votes ---- */

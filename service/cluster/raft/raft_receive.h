@@ -16,10 +16,10 @@ raft_term raft_term_at(struct raft *raft, raft_index index);
 /* Frees the entries or the snapshot of a message that libraft will not see. */
 void raft_receive_drop(struct raft_message *message);
 
-/*
- * Passes on the snapshot that was held back, once the applier has tried to fetch its state. Sends the
- * refusal that was held back, once the node has room for entries.
- */
+/* Passes on the snapshot that was held back, once the applier has tried to fetch its state. */
 void raft_receive_work(struct raft_node *node);
+
+/* The heartbeat whose refusal a congested node has held back, or NULL. Receive it once the node has room. */
+struct raft_message *raft_receive_take_postponed(struct raft_node *node);
 
 #endif
