@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "service/cluster/raft/leader.h"
 #include "service/cluster/raft/patience.h"
 #include "tests/cluster/scripted_peers.h"
 

@@ -154,7 +154,7 @@ BUGS = {
     "file-renamed-before-sync": ("replica/node_files.c", "faults", "fflush(file) == 0 && fsync(fd) == 0",
                                  "fflush(file) == 0"),
     "copy-is-trusted": ("raft/raft_start.c", "faults", "status == 0 && witness != WITNESS_SOUND", "false"),
-    "doubt-is-not-stored": ("replica/replica.c", "faults", "identity.in_doubt = replica_in_doubt(replica);",
+    "doubt-is-not-stored": ("replica/identity_store.c", "faults", "identity.in_doubt = replica_in_doubt(replica);",
                             "identity.in_doubt = false;"),
     "doubt-ends-at-stored-image": ("raft/votes.c", "situations", "replica_state_index(replica);",
                                    "replica->stored_index;"),

@@ -152,7 +152,8 @@ static void check_starving(struct replica *replica, uint64_t free_bytes, uint64_
     bool stands = replica->view.commit_index == space->seen_index;
     if (!stands)
         space->delays_truncation = false;
-    bool lacks_space = space->delays_truncation || (space->held_bytes == 0 && free_bytes < space_segment_need_bytes(space));
+    bool lacks_space =
+        space->delays_truncation || (space->held_bytes == 0 && free_bytes < space_segment_need_bytes(space));
     bool is_stuck = lacks_space && stands && leader->answers && leader->last_index > space->seen_index;
     space->seen_index = replica->view.commit_index;
     pthread_mutex_unlock(&replica->mutex);
