@@ -66,7 +66,7 @@ select.select([daemon], [], [])' "$DAEMON" "$MNT" "${views[@]}"
 read -r -u "${churn[0]}" || fail "making and deleting topics"
 comes_to_rest "topics came and went"
 
-# The cache of decoded packs holds 16 MiB. Five decoders, and eight frames that are decoded ahead, take at most 1 MiB each.
+# The cache of decoded packs holds 16 MiB. Five decoders, and eight frames that are decoded ahead, take about 1 MiB each.
 for i in 0 1 2 3; do
     cmp "$MNT/t$i" <(cat "$WORK/lines" "$WORK/lines") || fail "packed topic $i"
 done

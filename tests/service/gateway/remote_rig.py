@@ -192,11 +192,11 @@ class Client:
     def insist(self, server, request):
         """The reply to an operation. This client sends no pings, so a server may have closed its connection."""
         def ask():
-            try:
+            with contextlib.suppress(ConnectionError):
                 return self.call(OPERATE, request)
-            except ConnectionError:
+            with contextlib.suppress(ConnectionError):
                 self.connect(server)
-                return None
+            return None
         return wait_until(ask, "the server answers")
 
     def numbered(self, kind, slot=0, **fields):

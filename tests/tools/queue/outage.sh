@@ -79,10 +79,12 @@ follow later -j 3 chain --exec 'read -r n
     sleep 0.1
     [ ! -e end-chain ] || exit 0
     echo $((n + 1)) | "$WALRUS" produce chain
+    until [ -e link$((n + 1)) ] || [ -e is-anew ]; do sleep 0.02; done
     for _ in $(seq 50); do [ -e link$((n + 1)) ] || sleep 0.02; done'
 eventually has later 1
 "$WALRUS" topic rm later || fail "the topic was not deleted"
 eventually append later 2 2
+touch is-anew
 eventually has later "1 2"
 touch end-chain
 
