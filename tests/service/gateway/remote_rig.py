@@ -1,4 +1,5 @@
 """Servers with a cluster key, and a remote client that is written from docs/internals/network.md alone."""
+import contextlib
 import ctypes
 import json
 import os
