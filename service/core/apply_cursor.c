@@ -9,6 +9,7 @@
 
 #include "service/base/say.h"
 #include "service/core/holders.h"
+#include "service/core/operation.h"
 
 /* Sets `*settings` to `room`, or to NULL if the mutation has no settings. */
 static enum walrus_code queue_of(const struct mutation *mutation, struct walrus_queue_settings *room,
@@ -70,6 +71,9 @@ static enum walrus_code claim(const struct mutation *mutation, struct walrus_cur
 
 static enum walrus_code redrive_chosen(const struct mutation *mutation, struct walrus_cursor *cursor, uint64_t *moved)
 {
+    /* A local log gets a client's mutation without mutation_check(). */
+    if (mutation_check_choice(mutation, mutation->result.error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
     struct walrus_run *runs = calloc(mutation->count / 2 + 1, sizeof *runs);
     size_t count = 0;
     if (runs == NULL)

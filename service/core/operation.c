@@ -422,6 +422,14 @@ static bool lacks_metadata(const struct mutation *mutation)
     return mutation->count == 0;
 }
 
+enum walrus_code mutation_check_choice(const struct mutation *mutation, struct walrus_error *error)
+{
+    if (mutation->has_choice && (mutation->choice == NULL || mutation->count > CHOICE_LENGTH_MAX ||
+                                 strnlen(mutation->choice, CHOICE_LENGTH_MAX + 1) != mutation->count))
+        return refuse(operation_of(mutation->kind), "valid choice", error);
+    return WALRUS_OK;
+}
+
 enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error)
 {
     const struct operation_type *operation = operation_of(mutation->kind);
@@ -442,9 +450,8 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
         return refuse(operation, "machine", error);
     if (mutation->has_detail && mutation->detail == NULL)
         return refuse(operation, "detail", error);
-    if (mutation->has_choice && (mutation->choice == NULL || mutation->count > CHOICE_LENGTH_MAX ||
-                                 strnlen(mutation->choice, CHOICE_LENGTH_MAX + 1) != mutation->count))
-        return refuse(operation, "valid choice", error);
+    if (mutation_check_choice(mutation, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
     if (mutation->kind == MUTATION_GROUP_SET_RULE) {
         enum walrus_code code = group_rule_check(mutation->id, mutation->sequence, error);
         if (code != WALRUS_OK)

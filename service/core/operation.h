@@ -241,6 +241,9 @@ bool mutation_must_not_wait(const struct mutation *mutation);
 /* True if it appends an entry with the header walrus.not-before, valid or not. */
 bool mutation_has_due_time(const struct mutation *mutation);
 
+/* WALRUS_E_INVALID unless a choice has a character for each entry. mutation_check() includes it. */
+enum walrus_code mutation_check_choice(const struct mutation *mutation, struct walrus_error *error);
+
 /* WALRUS_E_INVALID if the kind is unknown or an argument that it needs is missing. Call this before encoding. */
 enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error);
 

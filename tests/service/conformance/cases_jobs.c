@@ -3,6 +3,7 @@
 
 #include <walrus/walrus_metadata.h>
 
+#include "service/core/backend.h"
 #include "service/jobs/job_redrive.h"
 #include "service/jobs/job_steer.h"
 
@@ -133,6 +134,10 @@ void test_redrive_of_scattered_letters(void **state)
     OK(service_cursor_open(letters, NULL, NULL, &cursor, &error));
     const char *target = service_topic_name(topic);
     FAILS(WALRUS_E_INVALID, service_cursor_redrive_chosen(cursor, UINT64_MAX, "101", target, &moved, &error));
+    /* A client sends the count and the choice separately. */
+    struct mutation too_short = {
+        .kind = MUTATION_REDRIVE, .count = 2, .other_name = target, .has_choice = true, .choice = "0"};
+    FAILS(WALRUS_E_INVALID, service_submit_held(cursor, &too_short, &error));
     OK(service_cursor_redrive_chosen(cursor, 1, "101101", target, &moved, &error));
     assert_int_equal(moved, 3);
     OK(service_cursor_redrive_chosen(cursor, 0, "11", target, &moved, &error));
