@@ -1,12 +1,9 @@
 #include "tools/queue/consume_jobs.h"
 
 #include <stdio.h>
-#include <sys/param.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
-
-#define GATHER_MS 3
 
 bool consume_jobs_have_room(const struct consume *consume)
 {
@@ -137,31 +134,16 @@ enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error
     return settle_done(consume, false, error);
 }
 
-/* Short jobs end faster than a sync. So successes wait for others, until they fill half of the spare slots. */
-static bool gathers_successes(struct consume *consume, unsigned success_count)
-{
-    const struct worker *worker = &consume->worker;
-
-    if (2 * success_count >= worker->slot_count - worker->job_count)
-        return false;
-    if (consume->gathers_until_ms == 0)
-        consume->gathers_until_ms = monotonic_ms() + GATHER_MS;
-    return monotonic_ms() < consume->gathers_until_ms;
-}
-
 enum walrus_code consume_jobs_wait(struct consume *consume, int ms, struct walrus_error *error)
 {
-    unsigned success_count = worker_count_successes(&consume->worker);
+    if (worker_count_successes(&consume->worker) > 0)
+        return settle_done(consume, true, error);
     /*
      * An acknowledgement waits for a sync. So if more jobs may be waiting, they start first and run meanwhile. That is
      * not done with several topics: a success holds back the next job of its key, and a later topic would get the slot.
      */
     bool takes_first = consume->topic_count == 1 && !worker_has_room(&consume->worker);
 
-    if (success_count > 0 && !(takes_first && gathers_successes(consume, success_count))) {
-        consume->gathers_until_ms = 0;
-        return settle_done(consume, true, error);
-    }
-    worker_wait(&consume->worker, success_count > 0 ? MIN(ms, GATHER_MS) : ms);
+    worker_wait(&consume->worker, ms);
     return settle_done(consume, !takes_first, error);
 }

@@ -74,7 +74,6 @@ struct consume {
     struct ack_input input;
     uint64_t due_ns; /* on a log without a daemon: when a delayed entry may be due, on the monotonic clock; 0: never */
     uint64_t asks_for_delayed_ns; /* when to look again whether the delayed jobs are still there; likewise */
-    uint64_t gathers_until_ms;    /* when successes that wait for others are acknowledged; 0: none waits */
     uint64_t taken;
     uint64_t last_ns;                        /* when the last entry came */
     uint64_t ends[WALRUS_BATCH_ENTRIES_MAX]; /* std_out.queued after each entry of the batch at hand */

@@ -20,13 +20,13 @@
 #define NS_PER_MS 1000000U
 #define HOLD_CHECK_NS 250000000U        /* between two questions to the log whether a running job is still ours */
 #define HOLD_CHECK_PER_JOB_NS 10000000U /* the same for each job, if there are many */
-#define SPARE_SLOTS 8U
+#define SPARE_SLOTS_MAX 8U
 #define ARGUMENT_BYTES_MAX 131071U /* the kernel's limit, with pages of 4 KiB */
 
 int worker_open(struct worker *worker)
 {
     /* A single job is settled before the next is taken, so that a kill repeats no other. */
-    unsigned spare_count = worker->job_count > 1 ? SPARE_SLOTS : 0;
+    unsigned spare_count = worker->job_count > 1 ? MIN(worker->job_count, SPARE_SLOTS_MAX) : 0;
 
     worker->slot_count = MIN(worker->job_count + spare_count, WORKER_JOBS_MAX);
     worker->ended_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
