@@ -33,10 +33,12 @@ static struct service_cursor *find_cursor(void *context, uint64_t number)
 static void look_at_fields(struct operation_request *request, const uint8_t *body, size_t length)
 {
     const struct mutation *arguments = &request->arguments;
-    /* The server names a new cursor, and checks the tag of a setting, after it has decoded the request. */
-    MUST(request_is_read(request) || request->number == MUTATION_CURSOR_OPEN ||
-         request->number == MUTATION_GROUP_SET_RULE ||
-         operation_of(request->number)->rights == 0 || mutation_check(arguments, NULL) == WALRUS_OK);
+    /* Decoding finds the fields. The server checks their values afterwards, and that must be safe for any request. */
+    if (!request_is_read(request) && mutation_check(arguments, NULL) == WALRUS_OK && arguments->has_choice) {
+        inside(body, length, arguments->choice, arguments->count + 1);
+    }
+    bool appends = (operation_of(request->number)->fields & (FIELD_ENTRIES | FIELD_BATCH)) != 0;
+    MUST(!appends || arguments->count == 0 || arguments->slices != NULL || arguments->batch != NULL);
     MUST(arguments->session == 0 && arguments->stamp.time_ns == 0 && arguments->stamp.uid == 0);
     MUST((request->results & RESULT_BYTES) == 0 || arguments->count <= REQUEST_READ_BYTES_MAX);
     MUST(arguments->limits.max_bytes <= REQUEST_READ_BYTES_MAX);
