@@ -84,17 +84,17 @@ void space_look_beyond_quota(struct replica *replica)
     space->released_ms = monotonic_ms();
 }
 
-bool ballast_is_borrowed(const struct replica *replica)
+bool node_ballast_is_borrowed(const struct replica *replica)
 {
     return replica->config.order.is_placed && replica->id != 0;
 }
 
 static const char *ballast_path(const struct replica *replica)
 {
-    return ballast_is_borrowed(replica) ? DIRECTORY_BALLAST_PATH : BALLAST_NAME;
+    return node_ballast_is_borrowed(replica) ? DIRECTORY_BALLAST_PATH : BALLAST_NAME;
 }
 
-void ballast_measure(struct replica *replica)
+void node_ballast_measure(struct replica *replica)
 {
     struct stat file;
     pthread_mutex_lock(&ballast_mutex);
@@ -147,7 +147,7 @@ static bool release(struct replica *replica, uint64_t bytes)
     return true;
 }
 
-void ballast_release_ahead(struct replica *replica, uint64_t bytes)
+void node_ballast_release_ahead(struct replica *replica, uint64_t bytes)
 {
     uint64_t size = 0;
     if (bytes == 0 || !release(replica, bytes))
@@ -158,14 +158,14 @@ void ballast_release_ahead(struct replica *replica, uint64_t bytes)
         close(fd);
 }
 
-void ballast_release_up_to(struct replica *replica, uint64_t bytes)
+void node_ballast_release_up_to(struct replica *replica, uint64_t bytes)
 {
-    ballast_release_ahead(replica, less(bytes, space_measure(replica)));
+    node_ballast_release_ahead(replica, less(bytes, space_measure(replica)));
 }
 
 void space_release_little(struct replica *replica)
 {
-    ballast_release_up_to(replica, LITTLE_BYTES);
+    node_ballast_release_up_to(replica, LITTLE_BYTES);
 }
 
 bool space_release_bytes(struct replica *replica, uint64_t bytes)
@@ -200,11 +200,11 @@ bool space_release_ballast(struct replica *replica)
     return is_released;
 }
 
-void ballast_fill(struct replica *replica)
+void node_ballast_fill(struct replica *replica)
 {
     struct space *space = &replica->space;
     uint64_t size = 0;
-    INVARIANT(!ballast_is_borrowed(replica));
+    INVARIANT(!node_ballast_is_borrowed(replica));
     pthread_mutex_lock(&ballast_mutex);
     int fd = open_ballast(replica, BALLAST_NAME, O_CREAT, &size);
     while (fd >= 0 && size < space->ballast_bytes) {
@@ -224,14 +224,14 @@ void ballast_fill(struct replica *replica)
         (void)shorten(replica, BALLAST_NAME, UINT64_MAX);
 }
 
-void ballast_renew(struct replica *replica)
+void node_ballast_renew(struct replica *replica)
 {
     struct stat file = {0};
     bool exists = fstatat(replica->files.shard_fd, BALLAST_NAME, &file, AT_SYMLINK_NOFOLLOW) == 0;
     bool has_blocks = exists && file.st_blocks * S_BLKSIZE >= file.st_size;
-    if (!exists || (has_blocks && !ballast_is_borrowed(replica) && !has_plenty(replica)))
+    if (!exists || (has_blocks && !node_ballast_is_borrowed(replica) && !has_plenty(replica)))
         return;
     (void)shorten(replica, BALLAST_NAME, UINT64_MAX);
-    if (!ballast_is_borrowed(replica) && has_plenty(replica))
-        ballast_fill(replica);
+    if (!node_ballast_is_borrowed(replica) && has_plenty(replica))
+        node_ballast_fill(replica);
 }

@@ -48,20 +48,20 @@ bool space_release_bytes(struct replica *replica, uint64_t bytes);
 void space_release_little(struct replica *replica);
 
 /* The replica of a shard uses the ballast of the node's directory. */
-bool ballast_is_borrowed(const struct replica *replica);
+bool node_ballast_is_borrowed(const struct replica *replica);
 
 /* Other replicas of the node draw on the same file. */
-void ballast_measure(struct replica *replica);
+void node_ballast_measure(struct replica *replica);
 
 /* For writes that come later. btrfs shows the space as free only after a sync. */
-void ballast_release_ahead(struct replica *replica, uint64_t bytes);
+void node_ballast_release_ahead(struct replica *replica, uint64_t bytes);
 
 /* Brings the free space up to `bytes`, as far as the ballast reaches. */
-void ballast_release_up_to(struct replica *replica, uint64_t bytes);
+void node_ballast_release_up_to(struct replica *replica, uint64_t bytes);
 
-void ballast_fill(struct replica *replica);
+void node_ballast_fill(struct replica *replica);
 
 /* A copy of the ballast may be sparse or share its blocks, so a start makes a new one, unless the disk is full. */
-void ballast_renew(struct replica *replica);
+void node_ballast_renew(struct replica *replica);
 
 #endif

@@ -34,7 +34,7 @@ void space_release_segment(struct replica *replica)
 {
     (void)space_measure(replica);
     if (space_lacks_segment(replica) && !spares_provide(replica))
-        ballast_release_up_to(replica, space_segment_need_bytes(&replica->space));
+        node_ballast_release_up_to(replica, space_segment_need_bytes(&replica->space));
 }
 
 /*
@@ -46,7 +46,7 @@ bool space_allows_truncation(struct replica *replica)
     struct space *space = &replica->space;
     uint64_t needed = space->segment_bytes + space_segment_need_bytes(space);
     if (space_measure(replica) + space->held_bytes >= needed)
-        ballast_release_up_to(replica, needed);
+        node_ballast_release_up_to(replica, needed);
     bool has_room = space_measure(replica) >= needed;
     space->delays_truncation = !has_room;
     return has_room;
@@ -68,19 +68,19 @@ void space_init(struct replica *replica)
     space->reserve_bytes = 2 * *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = space->ballast_bytes < BALLAST_MAX ? space->ballast_bytes : BALLAST_MAX;
-    if (ballast_is_borrowed(replica))
+    if (node_ballast_is_borrowed(replica))
         space->ballast_bytes = 0;
-    ballast_renew(replica);
-    ballast_measure(replica);
+    node_ballast_renew(replica);
+    node_ballast_measure(replica);
     spares_prepare_start(replica);
     space_release_little(replica); /* for the files of the start */
 }
 
 void space_end(struct replica *replica)
 {
-    ballast_measure(replica);
-    if (replica->space.held_bytes > 0 && !ballast_is_borrowed(replica) && !replica->space.is_at_quota)
-        ballast_fill(replica);
+    node_ballast_measure(replica);
+    if (replica->space.held_bytes > 0 && !node_ballast_is_borrowed(replica) && !replica->space.is_at_quota)
+        node_ballast_fill(replica);
     space_release_little(replica); /* for the close of the log */
 }
 
@@ -199,14 +199,14 @@ void space_change_ballast(struct replica *replica, enum ballast_action action)
     if (action == BALLAST_RELEASE)
         space_release_segment(replica);
     else if (action == BALLAST_RELEASE_FIRST_PART)
-        ballast_release_ahead(replica, first_part_bytes(&replica->space));
+        node_ballast_release_ahead(replica, first_part_bytes(&replica->space));
     else if (action == BALLAST_CREATE)
-        ballast_fill(replica);
+        node_ballast_fill(replica);
 }
 
 void space_check(struct replica *replica)
 {
-    ballast_measure(replica);
+    node_ballast_measure(replica);
     space_look_beyond_quota(replica);
     space_change_ballast(replica, space_step(replica, space_measure(replica), monotonic_ms()));
 }
