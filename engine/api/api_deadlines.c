@@ -107,10 +107,9 @@ static enum walrus_code move_jobs_of(struct group_cursor *cursor, struct reporte
         code = WALRUS_OK;
     }
     /* The timer repeats the move, perhaps for hours. A replica's caller deals with the failure itself. */
-    if (code != WALRUS_OK && !topic->log->is_replica && !topic->log->timer.has_told_failure) {
-        topic->log->timer.has_told_failure = true;
+    if (code != WALRUS_OK && !topic->log->is_replica && !cursor->has_told_failed_move)
         report.refusal = &own;
-    }
+    cursor->has_told_failed_move = code != WALRUS_OK;
     if (reporter.visit && (report.moved > 0 || report.refusal))
         reporter.visit(&report, reporter.context);
     return error_pass(error, code, &own);
@@ -146,8 +145,6 @@ enum walrus_code walrus_consumers_expire_with(struct walrus_log *log,
         code = move_overdue_jobs(log, (struct reporter){visit, context}, error);
     if (code != WALRUS_OK)
         log_note_overdue(log, 0);
-    else
-        log->timer.has_told_failure = false;
     pthread_mutex_unlock(&log->timer.round_lock);
     return code;
 }

@@ -614,13 +614,9 @@ static enum walrus_code leave_to_worker_locked(struct group_cursor *cursor, cons
     return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "reading '%s' would wait for its cursor to be saved", name);
 }
 
-/*
- * A slot that lags keeps consumed blocks, and a replica may not catch up because its own disk is full. But it needs no
- * sync for a slot, so it can store each step.
- */
-static bool stores_each_step(const struct group_cursor *cursor, const struct checkpoint_step *step)
+bool checkpoint_stores_each_step(const struct group_cursor *cursor)
 {
-    return log_of(cursor)->is_replica && log_moves_overdue_jobs(log_of(cursor)) && !step->nonblock;
+    return log_of(cursor)->is_replica && log_moves_overdue_jobs(log_of(cursor));
 }
 
 /* Whether the step has to wait until the cursor is durable at `place`. */
@@ -630,7 +626,7 @@ static bool must_wait_locked(const struct group_cursor *cursor, const struct che
     uint64_t durable = atomic_load_explicit(&cursor->durable_sequence, memory_order_relaxed);
     if (!atomic_load_explicit(&cursor->exists, memory_order_relaxed) || cursor->reservation.is_stored)
         return true;
-    if (place->sequence > durable && stores_each_step(cursor, step))
+    if (place->sequence > durable && checkpoint_stores_each_step(cursor) && !step->nonblock)
         return true;
     return place->sequence != durable && (step->consistency.mode == WALRUS_STRICTLY_AT_ONCE ||
                                           step->after.sequence - durable > step->consistency.interval_entries);

@@ -33,6 +33,12 @@ struct checkpoint_step {
 };
 
 /*
+ * A slot that lags keeps consumed blocks, and a replica may not catch up because its own disk is full. But it needs no
+ * sync for a slot, so it can store each step.
+ */
+bool checkpoint_stores_each_step(const struct group_cursor *cursor);
+
+/*
  * Does what the consistency asks for before the step. WALRUS_E_WOULD_BLOCK when it would have to wait and may not.
  * *again: the lock was given up to wait for the worker, so that the caller must look anew. Needs the lock.
  */

@@ -349,6 +349,17 @@ static enum walrus_code persist_read_locked(struct group_cursor *cursor, const s
     return code;
 }
 
+/* For a read that finds nothing. No later step may come, because a full disk refuses new entries. */
+static enum walrus_code store_last_step_locked(struct group_cursor *cursor, const struct walrus_consistency *consistency,
+                                               unsigned flags, bool *again, struct walrus_error *error)
+{
+    if (!checkpoint_stores_each_step(cursor) || consistency->mode != WALRUS_AT_LEAST_ONCE || (flags & WALRUS_NONBLOCK))
+        return WALRUS_OK;
+    const struct cursor_place low = group_cursor_low_locked(cursor);
+    const struct checkpoint_step step = {.consistency = *consistency, .before = low, .after = low};
+    return checkpoint_step_locked(cursor, &step, again, error);
+}
+
 static enum walrus_code read_locked(struct walrus_cursor *handle, const struct walrus_read_limits *limits,
                                     const struct walrus_consistency *consistency, unsigned flags,
                                     struct walrus_entries *entries, struct cursor_run *run, bool *again,
@@ -368,7 +379,7 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
         return code;
     if (entries->count == 0 && atomic_load_explicit(&cursor->exists, memory_order_relaxed)) {
         cursor->queue.last_read = (struct walrus_run){0}; /* the reader has come back for more */
-        return WALRUS_OK;
+        return store_last_step_locked(cursor, consistency, flags, again, error);
     }
     if (run->again && !outstanding_cut(&cursor->claims.outstanding, run->first, run->after.sequence))
         code = error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", cursor->topic->name);
@@ -415,6 +426,7 @@ static bool may_lag(const struct group_cursor *cursor, const struct walrus_consi
     uint64_t lag = end - atomic_load_explicit(&cursor->durable_sequence, memory_order_relaxed);
     bool under_way = atomic_load_explicit(&cursor->checkpoint.ahead_state, memory_order_relaxed) == AHEAD_UNDER_WAY;
     return consistency->mode == WALRUS_AT_LEAST_ONCE && !cursor->reservation.is_stored &&
+           !checkpoint_stores_each_step(cursor) &&
            lag <= (under_way ? consistency->interval_entries : consistency->interval_entries / 2);
 }
 

@@ -150,6 +150,8 @@ struct group_cursor {
 
     bool counted; /* by its group, as one of its cursors: guarded by lock */
 
+    bool has_told_failed_move; /* timer.round_lock: its last move of overdue jobs has failed */
+
     struct ack_queue acks;
 
     pthread_mutex_t lock;

@@ -181,7 +181,10 @@ uint64_t overdue_bytes_that_pay(struct group_cursor *cursor)
 {
     const uint64_t now_ns = group_cursor_clock_ns(cursor->topic->log);
     const struct outstanding_range *range = NULL;
+    const uint64_t kept = kept_for_others(cursor);
     uint64_t bytes = 0;
+    if (kept == 0)
+        return 0;
     pthread_mutex_lock(&cursor->lock);
     const uint64_t first = atomic_load(&cursor->durable_sequence);
     uint64_t end = cursor->claims.position.sequence;
@@ -194,7 +197,7 @@ uint64_t overdue_bytes_that_pay(struct group_cursor *cursor)
         bytes += more;
     }
     group_cursor_unlock(cursor);
-    return bytes_of_blocks(cursor->topic, first, min_u64(end, kept_for_others(cursor))) > bytes ? bytes : 0;
+    return bytes_of_blocks(cursor->topic, first, min_u64(end, kept)) > bytes ? bytes : 0;
 }
 
 void overdue_give_up(struct group_cursor *cursor)

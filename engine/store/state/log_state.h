@@ -113,7 +113,6 @@ struct log_timer {
     void *context;
     bool is_stopped;
     pthread_mutex_t round_lock; /* held over a round of moves and their reports; after `call_lock` */
-    bool has_told_failure;      /* round_lock: no round has succeeded since the report of a failed move */
     /* Held over the moves of one cursor, but not over their report, whose reader may wait for a point's capture. */
     pthread_mutex_t move_lock; /* after `round_lock`, and before all other locks */
 };

@@ -70,17 +70,28 @@ void space_note_lack(struct replica *replica)
     (void)space_measure(replica);
 }
 
+static bool quota_refuses(const struct replica *replica, uint64_t bytes)
+{
+    int fd = openat(replica->files.shard_fd, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    bool is_allocated = fd >= 0 && fallocate(fd, 0, 0, (off_t)bytes) == 0;
+    bool refuses = !is_allocated && space_is_lacking(errno);
+    if (fd >= 0)
+        close(fd);
+    return refuses;
+}
+
+bool space_has_room(struct replica *replica, uint64_t bytes)
+{
+    return replica->space.is_at_quota ? !quota_refuses(replica, bytes) : space_measure(replica) >= bytes;
+}
+
 void space_look_beyond_quota(struct replica *replica)
 {
     struct space *space = &replica->space;
     if (!space->is_at_quota || monotonic_ms() < space->released_ms + BALLAST_PAUSE_MS)
         return;
     uint64_t bytes = less(space->ballast_bytes, space->held_bytes) + 2 * space->segment_bytes;
-    int fd = openat(replica->files.shard_fd, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
-    bool is_allocated = fd >= 0 && fallocate(fd, 0, 0, (off_t)bytes) == 0;
-    space->is_at_quota = !is_allocated && space_is_lacking(errno);
-    if (fd >= 0)
-        close(fd);
+    space->is_at_quota = quota_refuses(replica, bytes);
     space->released_ms = monotonic_ms();
 }
 

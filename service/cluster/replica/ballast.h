@@ -27,6 +27,9 @@ void space_note_lack(struct replica *replica);
 /* The free bytes of the disk. */
 uint64_t space_measure(struct replica *replica);
 
+/* At a quota it makes a trial allocation, because statvfs does not show that room. */
+bool space_has_room(struct replica *replica, uint64_t bytes);
+
 /* Only an allocation shows whether a quota has room again. A file system that refuses the trial gets the benefit. */
 void space_look_beyond_quota(struct replica *replica);
 

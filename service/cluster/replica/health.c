@@ -30,7 +30,7 @@ bool health_await_repair(void *context, const struct walrus_error *error, bool w
     uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
     INVARIANT(!waits || !wait_scope_is_loop());
     /* A load that lacks space is tried again, and the log is closed in between. */
-    if (replica_is_loaded(replica) && strstr(error->message, OUTAGE_OF_COPY) == NULL)
+    if (replica_is_loaded(replica) && !error_is_outage(error))
         health_report_damage(replica, error);
     pthread_mutex_lock(&replica->mutex);
     /* After a repair has failed, reads fail at once until the next one is due. */

@@ -45,9 +45,9 @@ bool space_allows_truncation(struct replica *replica)
 {
     struct space *space = &replica->space;
     uint64_t needed = space->segment_bytes + space_segment_need_bytes(space);
-    if (space_measure(replica) + space->held_bytes >= needed)
+    if (!space_has_room(replica, needed) && space_measure(replica) + space->held_bytes >= needed)
         node_ballast_release_up_to(replica, needed);
-    bool has_room = space_measure(replica) >= needed;
+    bool has_room = space_has_room(replica, needed);
     space->delays_truncation = !has_room;
     return has_room;
 }
@@ -196,12 +196,14 @@ enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uin
 
 void space_change_ballast(struct replica *replica, enum ballast_action action)
 {
-    if (action == BALLAST_RELEASE)
+    if (action == BALLAST_RELEASE) {
         space_release_segment(replica);
-    else if (action == BALLAST_RELEASE_FIRST_PART)
+        space_release_little(replica); /* libraft may wait for the small files of a snapshot instead */
+    } else if (action == BALLAST_RELEASE_FIRST_PART) {
         node_ballast_release_ahead(replica, first_part_bytes(&replica->space));
-    else if (action == BALLAST_CREATE)
+    } else if (action == BALLAST_CREATE) {
         node_ballast_fill(replica);
+    }
 }
 
 void space_check(struct replica *replica)

@@ -327,7 +327,7 @@ static int take(int folder_fd, const char *spare, const char *name, uint64_t byt
 int spares_take(struct replica *replica, const char *name, uint64_t bytes)
 {
     int fd = -1;
-    int folder_fd = open_folder(replica);
+    int folder_fd = is_open_segment(name) ? open_folder(replica) : -1;
     if (folder_fd < 0)
         return -1;
     for (size_t i = 0; i < SPARE_COUNT && fd < 0; i++)

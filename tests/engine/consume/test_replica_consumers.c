@@ -502,6 +502,24 @@ static void a_local_failure_is_never_hidden(void **state)
     close_replica(&replica);
 }
 
+/* Otherwise a full replica would keep blocks that were consumed. */
+static void a_replica_stores_each_single_read_and_the_last_one(void **state)
+{
+    struct temp_log *temp = *state;
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .moves_overdue = true};
+    const uint64_t count = 10;
+    open_replica(&replica);
+    append_keyed(replica.topic, 100, count);
+    struct walrus_cursor *handle = replica.handles[2];
+    for (uint64_t read = 0; read <= count; read++) {
+        OK(walrus_cursor_read(handle, &one, 0, &replica.entries, &failure));
+        assert_int_equal(replica.entries.count, read < count);
+        assert_int_equal(atomic_load(&handle->shared->durable_sequence), read);
+    }
+    walrus_entries_free(&replica.entries);
+    close_replica(&replica);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {LOG_TEST(replicas_agree),
@@ -514,6 +532,7 @@ int main(void)
                                        LOG_TEST(an_outage_extends_only_the_timeouts_that_it_endangers),
                                        LOG_TEST(delays_follow_the_stamps),
                                        LOG_TEST(a_clock_that_was_ahead_lengthens_no_stored_delay),
+                                       LOG_TEST(a_replica_stores_each_single_read_and_the_last_one),
                                        LOG_TEST(a_local_failure_is_never_hidden)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -140,8 +140,9 @@ static void a_truncation_takes_from_the_ballast_only_if_that_suffices(void **sta
 static void a_failed_write_gets_a_part_of_the_ballast(void **state)
 {
     (void)state;
-    space_change_ballast(replica, BALLAST_CREATE);
     free_bytes = 1;
+    assert_false(space_release_ballast(replica)); /* this ends the series of releases of an earlier test */
+    space_change_ballast(replica, BALLAST_CREATE);
     assert_true(space_release_ballast(replica));
     assert_in_range(ballast_size(), BALLAST_BYTES - MIB / 2, BALLAST_BYTES - 1);
     const uint64_t size = ballast_size();
@@ -171,6 +172,15 @@ static void a_node_at_a_quota_refuses_appends_until_a_trial_finds_room(void **st
     replica->space.released_ms = 0;
     space_check(replica);
     OK(space_admit(replica, 1, &error));
+}
+
+static void a_truncation_at_a_quota_asks_the_file_system(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    space_note_lack(replica);
+    assert_true(space_allows_truncation(replica));
+    assert_int_equal(ballast_size(), BALLAST_BYTES);
 }
 
 /* Otherwise it would never learn of the trim that makes the room. */
@@ -315,9 +325,20 @@ static void a_used_segment_comes_back_without_its_entries(void **state)
     create_segment(".shard-1/raft/open-1", "entries");
     spares_keep_rest(replica, "open-1", strlen("entries"));
     assert_file(".shard-1/raft/open-1", "entries", SEGMENT_BYTES);
+    assert_int_equal(spares_take(replica, ".probe", 4096), -1);
     assert_int_equal(close(spares_take(replica, "open-2", SEGMENT_BYTES)), 0);
     assert_file(".shard-1/raft/open-2", "", SEGMENT_BYTES);
     assert_int_equal(spares_take(replica, "open-3", SEGMENT_BYTES), -1);
+}
+
+static void a_snapshot_gets_room_although_a_segment_is_ready(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    create_segment(".shard-1/raft/open-1", "");
+    free_bytes = 1;
+    space_change_ballast(replica, BALLAST_RELEASE);
+    assert_in_range(ballast_size(), 0, BALLAST_BYTES - MIB / 2);
 }
 
 /* A write of libraft into a hole would stop the node, and one into a linked file would change a copy of the node. */
@@ -350,6 +371,7 @@ int run_space_tests(void)
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
         SPACE_CASE(a_write_that_fails_at_a_quota_gets_the_whole_ballast),
         SPACE_CASE(a_node_at_a_quota_refuses_appends_until_a_trial_finds_room),
+        SPACE_CASE(a_truncation_at_a_quota_asks_the_file_system),
         SPACE_CASE(a_node_starves_while_it_cannot_replace_entries),
         SPACE_CASE(the_ballast_returns_only_when_nothing_needs_its_space),
         SPACE_CASE(a_node_starves_only_while_the_leader_goes_on_without_it),
@@ -358,6 +380,7 @@ int run_space_tests(void)
         SPACE_CASE(a_start_renews_the_ballast_only_if_raft_has_room_besides),
         SPACE_CASE(only_a_full_disk_keeps_the_space_of_a_segment),
         SPACE_CASE(a_used_segment_comes_back_without_its_entries),
+        SPACE_CASE(a_snapshot_gets_room_although_a_segment_is_ready),
         SPACE_CASE(a_spare_that_was_copied_is_not_used),
     };
     return cmocka_run_group_tests_name("space", tests, NULL, NULL);
