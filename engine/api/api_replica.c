@@ -11,6 +11,7 @@
 #include "base/stamp.h"
 #include "format/metadata.h"
 #include "format/record_header.h"
+#include "io/freed_space.h"
 #include "store/consume/consumer_snapshot.h"
 #include "store/consume/letter_readers.h"
 #include "store/consume/outage.h"
@@ -168,6 +169,11 @@ void walrus_replica_label_dead_letters(struct walrus_log *log)
 void walrus_replica_steer_jobs(struct walrus_log *log)
 {
     atomic_store(&log->replica_steers_jobs, true);
+}
+
+bool walrus_replica_free_bytes(int directory_fd, uint64_t *bytes)
+{
+    return freed_space_measure(directory_fd, bytes) == 0;
 }
 
 void walrus_replica_move_overdue_jobs(struct walrus_log *log)

@@ -1,9 +1,61 @@
 #include "io/freed_space.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <linux/btrfs.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <sys/ioctl.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
 
+#include "base/bytes.h"
 #include "io/io_fd.h"
+
+#define UUID_TEXT_BYTES 37
+
+static void format_uuid(const uint8_t uuid[BTRFS_FSID_SIZE], char text[UUID_TEXT_BYTES])
+{
+    for (size_t i = 0; i < BTRFS_FSID_SIZE; i++) {
+        bool begins_part = i == 4 || i == 6 || i == 8 || i == 10;
+        text += snprintf(text, sizeof("-00"), "%s%02x", begins_part ? "-" : "", uuid[i]);
+    }
+}
+
+/* What btrfs has allocated for data, but not yet booked. It is 0 on other file systems, and without sysfs. */
+static uint64_t unbooked_bytes(int fd)
+{
+    struct statfs system;
+    struct btrfs_ioctl_fs_info_args info = {0};
+    if (fstatfs(fd, &system) < 0 || (uint32_t)system.f_type != BTRFS_SUPER_MAGIC ||
+        ioctl(fd, BTRFS_IOC_FS_INFO, &info) < 0)
+        return 0;
+    char uuid[UUID_TEXT_BYTES];
+    char path[128];
+    char number[32] = "";
+    format_uuid(info.fsid, uuid);
+    (void)snprintf(path, sizeof(path), "/sys/fs/btrfs/%s/allocation/data/bytes_reserved", uuid);
+    int counter_fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (counter_fd < 0)
+        return 0;
+    (void)!read(counter_fd, number, sizeof(number) - 1);
+    close(counter_fd);
+    return strtoull(number, NULL, 10);
+}
+
+/* In this order, space that is booked meanwhile is counted twice, and never missed. */
+int freed_space_measure(int fd, uint64_t *bytes)
+{
+    struct statvfs status;
+    uint64_t unbooked = unbooked_bytes(fd);
+    if (fstatvfs(fd, &status) < 0)
+        return -errno;
+    uint64_t shown = (uint64_t)status.f_bavail * status.f_frsize;
+    *bytes = shown - min_u64(shown, unbooked);
+    return 0;
+}
 
 /* Only a real directory copies on write. Unlike syncfs(2), a commit does not write out the data of other programs. */
 void freed_space_await(struct io *directory)

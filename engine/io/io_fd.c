@@ -20,13 +20,13 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
-#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "io/ballast.h"
+#include "io/freed_space.h"
 #include "io/cache_id.h"
 #include "io/hard_links.h"
 #include "io/overwrite.h"
@@ -436,11 +436,7 @@ static int list_names(int directory_fd, void (*visit)(const char *name, void *co
 
 static int fd_free_bytes(struct io *io, uint64_t *bytes)
 {
-    struct statvfs st;
-    if (fstatvfs(of(io)->directory_fd, &st) < 0)
-        return -errno;
-    *bytes = (uint64_t)st.f_bavail * st.f_frsize;
-    return 0;
+    return freed_space_measure(of(io)->directory_fd, bytes);
 }
 
 static int fd_list(struct io *io, void (*visit)(const char *name, void *context), void *context)

@@ -219,6 +219,12 @@ enum walrus_code walrus_point_merge(const struct walrus_merge *merge, void **man
  */
 enum walrus_code walrus_point_check(struct walrus_log *log, struct walrus_slice manifest, struct walrus_error *error);
 
+/*
+ * The free space of the disk that holds `directory_fd`, for admitting appends. Unlike statvfs(2), it counts the newest
+ * allocations on btrfs too. Returns false if the file system does not tell.
+ */
+bool walrus_replica_free_bytes(int directory_fd, uint64_t *bytes);
+
 /* The position of a scrub. Zero it to begin. It stays valid when the log is opened again. */
 struct walrus_scrub {
     uint64_t topic_id;

@@ -5,8 +5,9 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
+
+#include <walrus/walrus_replica.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
@@ -31,10 +32,8 @@ static uint64_t less(uint64_t a, uint64_t b)
 
 static uint64_t shown_free_bytes(const struct replica *replica)
 {
-    struct statvfs disk;
-    if (fstatvfs(replica->files.data_fd, &disk) != 0)
-        return replica->space.free_bytes;
-    return (uint64_t)disk.f_bavail * disk.f_frsize;
+    uint64_t bytes = 0;
+    return walrus_replica_free_bytes(replica->files.data_fd, &bytes) ? bytes : replica->space.free_bytes;
 }
 
 uint64_t space_measure(struct replica *replica)

@@ -15,6 +15,7 @@ from user import Killed, User, noise, text
 COPIES = {"shared": ["--reflink=auto"], "sparse": ["--reflink=never", "--sparse=always"]}
 LAST_BLOCK_BYTES = 4 * MIB  # retention may keep it
 SLACK_BYTES = 2 * MIB  # for the log's small files, packs, and the file system's own records
+OVERSHOOT_BYTES = 8 * MIB  # for the same, and the Raft log of a node
 NODE_RESERVE_BYTES = 50 * MIB  # a node refuses appends at about this much free space
 
 
@@ -104,6 +105,9 @@ class Trial:
             disk.take_all_but(kept_bytes + self.dice.randint(2, 8) * MIB)
             self.do_chores(15)
             self.append_until_refused()
+            disk.settle()
+            expect(kept_bytes == 0 or disk.kind == "quota" or disk.free_bytes() >= kept_bytes - OVERSHOOT_BYTES,
+                   "the appends have taken the space that must stay free")
             return
         if shape.meanwhile == "closed":
             user.stop()
@@ -193,7 +197,9 @@ class Trial:
         if shape.way_out == "pack_unasked":
             user.stop()
             user.start()
-        if self.frees_at_once() and self.dice.random() < 0.5:
+        # statvfs does not show a quota, so there only an append makes undo give way.
+        needs_append = self.disk.kind == "quota" and shape.undo != "0" and self.leaves_room()
+        if self.frees_at_once() and (self.dice.random() < 0.5 or needs_append):
             self.stage = "appending right after the way out"
             for _ in range(self.due_bytes // 2 // MIB):
                 expect(self.append_mib(), "the append is refused")
