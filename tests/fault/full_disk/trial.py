@@ -15,7 +15,6 @@ from user import Killed, User, noise, text
 COPIES = {"shared": ["--reflink=auto"], "sparse": ["--reflink=never", "--sparse=always"]}
 LAST_BLOCK_BYTES = 4 * MIB  # retention may keep it
 SLACK_BYTES = 2 * MIB  # for the log's small files, packs, and the file system's own records
-OVERSHOOT_BYTES = 8 * MIB  # for the same, and the Raft log of a node
 NODE_RESERVE_BYTES = 50 * MIB  # a node refuses appends at about this much free space
 
 
@@ -106,8 +105,8 @@ class Trial:
             self.do_chores(15)
             self.append_until_refused()
             disk.settle()
-            expect(kept_bytes == 0 or disk.kind == "quota" or disk.free_bytes() >= kept_bytes - OVERSHOOT_BYTES,
-                   "the appends have taken the space that must stay free")
+            expect(disk.kind == "quota" or disk.free_bytes() >= shape.free_mib_min * MIB - SLACK_BYTES,
+                   "the appends have passed free_bytes_min")
             return
         if shape.meanwhile == "closed":
             user.stop()
