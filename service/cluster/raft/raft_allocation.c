@@ -4,11 +4,19 @@
  * The linker option --wrap sends the calls in libraft.a here. These functions are private to libraft, so the build uses
  * this file only with a version that is known to have them.
  */
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/param.h>
+#include <sys/statfs.h>
+#include <unistd.h>
+
 #include <raft.h>
 #include <uv.h>
 
 #include "service/cluster/replica/space.h"
 #include "service/cluster/replica/spares.h"
+
+#define PIECE_BYTES ((size_t)256 << 10)
 
 bool spares_reach_libraft(void)
 {
@@ -32,10 +40,32 @@ static bool lacked_space(int status, const char *message)
     return status == RAFT_NOSPACE || strstr(message, uv_strerror_r(-EDQUOT, quota, sizeof quota)) != NULL;
 }
 
+/*
+ * btrfs frees only whole extents, and each allocation is one. A segment that libraft closes early would keep all of its
+ * space, although its file is short. Returns false without a file.
+ */
+static bool allocate_in_pieces(const char *dir, const char *name, size_t size, int *fd, char *message)
+{
+    struct statfs disk;
+    if (size <= PIECE_BYTES || statfs(dir, &disk) != 0 || (uint32_t)disk.f_type != BTRFS_SUPER_MAGIC ||
+        __real_UvFsAllocateFile(dir, name, PIECE_BYTES, fd, message) != 0)
+        return false;
+    for (size_t at = PIECE_BYTES; at < size; at += PIECE_BYTES) {
+        if (fallocate(*fd, 0, (off_t)at, (off_t)MIN(PIECE_BYTES, size - at)) != 0) {
+            close(*fd);
+            (void)__real_UvFsRemoveFile(dir, name, message);
+            return false;
+        }
+    }
+    return true;
+}
+
 int __wrap_UvFsAllocateFile(const char *dir, const char *name, size_t size, int *fd, char *message)
 {
     struct replica *replica = spares_find_replica(dir);
     if (replica != NULL && (*fd = spares_take(replica, name, size)) >= 0)
+        return 0;
+    if (allocate_in_pieces(dir, name, size, fd, message))
         return 0;
     int status = __real_UvFsAllocateFile(dir, name, size, fd, message);
     if (replica != NULL && lacked_space(status, message))

@@ -6,7 +6,7 @@ full_disk_programs = real_disk_programs + [walrus_shared]
 foreach name, each : {
   'many cursors on ext4': ['ext4', 'through=library', 'filler=greedy', 'way_out=acknowledge', 'topics=300', 'jobs=600'],
   'packing on ext4': ['ext4', 'through=mount', 'filler=log', 'way_out=pack'],
-  'free_bytes_min on btrfs': ['btrfs', 'through=library', 'filler=log', 'way_out=trim', 'free_mib_min=24', 'sync=none'],
+  'free_bytes_min on btrfs': ['btrfs', 'through=mount', 'filler=log', 'way_out=trim', 'free_mib_min=24', 'sync=none', 'io=mmap'],
   'a shared copy on XFS': ['xfs', 'through=mount', 'filler=greedy', 'way_out=consume', 'copy=shared'],
   'a sparse copy on XFS': ['xfs', 'through=library', 'filler=once', 'way_out=trim', 'copy=sparse', 'meanwhile=closed'],
 }
@@ -47,6 +47,7 @@ endforeach
 foreach name, each : have_cluster ? {
   'a node restarts on ext4': ['ext4', '--seed', '1028', 'through=node', 'filler=greedy', 'restarts=3'],
   'a node restarts on btrfs': ['btrfs', '--seed', '303', 'through=node', 'filler=once', 'restarts=3'],
+  'short Raft segments on btrfs': ['btrfs', '--seed', '734110268', 'through=node', 'filler=log', 'way_out=cancel'],
   'a node packs beside a greedy program': ['btrfs', '--seed', '301', 'through=node', 'filler=greedy', 'way_out=pack'],
 } : {}
   if have_raft_allocation

@@ -196,5 +196,8 @@ class NodeMount(Mount):
 
     def start(self, data, delay_ms):
         """Until its first write, a node can read from a copy that lacks the last seconds."""
+        is_copy = self.daemon.process is not None and data != self.daemon.data
         super().start(data, delay_ms)
+        if is_copy and not self.peers:
+            self.daemon.walrus("cluster", "recover", "--yes")
         self.command("group", "resume", "default")
