@@ -79,7 +79,7 @@ def watched(pair, work):
 @contextlib.contextmanager
 def stalled(nodes):
     for node in nodes:
-        node.process.send_signal(signal.SIGSTOP)
+        node.freeze()
     try:
         yield
     finally:

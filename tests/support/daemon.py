@@ -48,6 +48,16 @@ class Daemon:
         self.after_exit()
         expect(code == 0, f"{self} exited with {code}: {self.messages_of_this_run()[-2000:]}")
 
+    def freeze(self):
+        """Sends SIGSTOP, and waits for its effect: the process goes on until one of its threads takes the signal."""
+        self.process.send_signal(signal.SIGSTOP)
+        wait_until(lambda: not self.is_running() or self.is_frozen(), f"{self} stops")
+
+    def is_frozen(self):
+        """A thread that is still in a system call will not return from it to the program."""
+        with open(f"/proc/{self.process.pid}/status") as status:
+            return "State:\tT" in status.read()
+
     def stop_if_running(self):
         if self.is_running():
             self.stop()

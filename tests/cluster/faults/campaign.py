@@ -49,7 +49,7 @@ def kill(cluster):
 
 def suspend(cluster):
     node = victim(cluster)
-    node.process.send_signal(signal.SIGSTOP)
+    node.freeze()
     time.sleep(random.uniform(0, 1.5))
     node.process.send_signal(signal.SIGCONT)
 

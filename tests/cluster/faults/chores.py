@@ -209,7 +209,7 @@ def suspend_all(cluster):
     topic, node = new_topic(cluster, "all"), cluster.leader()
     with opened(node.mount / topic, APPEND) as descriptor:
         for each in cluster.nodes:
-            each.process.send_signal(signal.SIGSTOP)
+            each.freeze()
         cluster.shift_clocks(SHIFT_SECONDS)
         resumed = time.time() + cluster.clock_offset_seconds
         for each in cluster.nodes:

@@ -56,7 +56,7 @@ def await_successor(node):
 
 def suspend_coordinator(cluster):
     node = max(cluster.nodes, key=epoch_of)
-    node.process.send_signal(signal.SIGSTOP)
+    node.freeze()
     await_successor(node)
     node.process.send_signal(signal.SIGCONT)
 

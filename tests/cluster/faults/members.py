@@ -51,7 +51,7 @@ class Overlap(unittest.TestCase):
             wait_until(lambda: 6 in members(follower), "the follower has the join")
             leader.kill()
 
-            follower.process.send_signal(signal.SIGSTOP)
+            follower.freeze()
             for node in others:
                 node.launch(*QUICK)
             for node in others:

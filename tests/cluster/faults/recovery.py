@@ -167,7 +167,7 @@ class Plain(Case):
             self.fill(cluster)
             suspended[0].lead()
             for node in suspended:
-                node.process.send_signal(signal.SIGSTOP)
+                node.freeze()
                 cluster.nodes.remove(node)
             self.assertEqual(recover(two, "--yes")["given_up"], [3, 4])
             for node in suspended:
@@ -508,7 +508,7 @@ class Flag(Case):
             directory = mistaken.status()["directory"]
             lose(cluster, mistaken)
             for node in majority:
-                node.process.send_signal(signal.SIGSTOP)
+                node.freeze()
             mistaken.launch("--recover", directory)
             wait_until(lambda: "founds a new one" in mistaken.messages_of_this_run(), "the node recovers")
             for node in majority:

@@ -167,7 +167,7 @@ class Members(unittest.TestCase):
                 self.assertEqual((reader.read(3), consumer.read(100)), (b"fir", b"first\n"))
                 one.lead()
                 client = Client(one)
-                slow.process.send_signal(signal.SIGSTOP)
+                slow.freeze()
                 try:
                     # For one election timeout, the leader would offer a snapshot and then keep its Raft log.
                     time.sleep(1)

@@ -149,7 +149,7 @@ class Founding(unittest.TestCase):
     def test_a_majority_suffices_beside_an_absent_peer_but_not_a_slow_one(self):
         slow = self.prepare(3)
         slow.start()
-        slow.process.send_signal(signal.SIGSTOP)
+        slow.freeze()
         firsts, seconds = [], []
         for third in (slow, self.prepare(3)):
             seconds.append(self.prepare(2))

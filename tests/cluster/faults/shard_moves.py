@@ -304,7 +304,7 @@ class Placement(unittest.TestCase):
         has_begun = says([new], "this node gets a copy")
         in_background(self.one, "cluster", "drain", old.id, "--no-wait")
         await_step(has_begun, "a copy has begun")
-        new.process.send_signal(signal.SIGSTOP)
+        new.freeze()
         try:
             self.assertEqual(self.one.attempt("cluster", "drain", old.id, "--timeout", "2s").returncode, 124)
             status = await_status(self.one, lambda status: all(s["leader"] for s in status["shards"]), "all are led")

@@ -99,7 +99,7 @@ class AllClocks(unittest.TestCase):
         for topic, client in clients.items():
             client.ask(f"STATE {topic}")
         for node in self.cluster.nodes:
-            node.process.send_signal(signal.SIGSTOP)
+            node.freeze()
         for node in self.cluster.nodes:
             node.set_clock(offset_seconds)
         time.sleep(real_seconds)
@@ -280,7 +280,7 @@ class Outages(unittest.TestCase):
             cluster.found()
             one.walrus("produce", "t", input="x\n")
             for node in others:
-                node.process.send_signal(signal.SIGSTOP)
+                node.freeze()
             self.assertIn('topic="t"', one.http("/metrics", timeout=20)[1])
             wait_until(lambda: one.http("/healthz", timeout=20)[0] == 503, "the node reports the outage")
             self.assertEqual(one.http("/metrics", timeout=20)[0], 200)
@@ -351,7 +351,7 @@ class Looking(unittest.TestCase):
         self.one.lead()
         deposed, writer = Client(self.one), Client(self.two)
         self.assertEqual(deposed.ask("STATE unseen"), "ERR unknown topic unseen")
-        self.one.process.send_signal(signal.SIGSTOP)
+        self.one.freeze()
         with contextlib.ExitStack() as stack:
             stack.callback(self.one.process.send_signal, signal.SIGCONT)
             self.assertEqual(writer.ask("REGISTER unseen"), "OK")

@@ -67,7 +67,7 @@ class Commands(unittest.TestCase):
         with self.surviving(two, survivors):
             try:
                 for node in one, three:
-                    node.process.send_signal(signal.SIGSTOP)
+                    node.freeze()
                 self.assertNotEqual(two.attempt("produce", "probe", input="x\n").returncode, 0)
             finally:
                 for node in one, three:

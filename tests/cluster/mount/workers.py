@@ -40,7 +40,7 @@ class Workers(unittest.TestCase):
 
         threads, before = {}, commit_index(node)
         pool = concurrent.futures.ThreadPoolExecutor(len(descriptors))
-        node.process.send_signal(signal.SIGSTOP)
+        node.freeze()
         try:
             os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
             calls = [pool.submit(work, descriptor) for descriptor in descriptors]

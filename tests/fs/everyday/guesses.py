@@ -177,7 +177,7 @@ class Remote(MountTest):
             return result
 
         fds = [self.enterContext(open(self.mnt / "t")).fileno() for _ in range(3)]
-        self.server.process.send_signal(signal.SIGSTOP)
+        self.server.freeze()
         self.addCleanup(self.server.process.send_signal, signal.SIGCONT)
         wait_until(lambda: "State:\tT" in pathlib.Path(f"/proc/{self.server.process.pid}/status").read_text(),
                    "the server stops")

@@ -113,8 +113,7 @@ class Remote(unittest.TestCase):
 
     @contextlib.contextmanager
     def outage(self):
-        self.server.process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, self.server.process.pid, os.WSTOPPED)
+        self.server.freeze()
         try:
             yield
         finally:

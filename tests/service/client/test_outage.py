@@ -302,8 +302,7 @@ class Dead(EveryCall, Outage):
 
 class Stopped(EveryCall, Outage):
     def go_away(self):
-        self.server.process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, self.server.process.pid, os.WSTOPPED)
+        self.server.freeze()
 
     def come_back(self):
         self.server.process.send_signal(signal.SIGCONT)
@@ -597,7 +596,7 @@ class Shards(Case):
         healthy = next(shard for shard, node in place.items() if node is not place[silent])
         mount = place[healthy].mount  # its calls to the silent shard wait for the write timeout
         self.check_a_pause_fails_no_call(place[silent].process, mount / names[silent], mount / names[healthy])
-        place[silent].process.send_signal(signal.SIGSTOP)
+        place[silent].freeze()
         stuck = Call(self, create, mount / names[silent]).await_block(20)
         self.assertEqual(Call(self, lambda: (mount / names[healthy]).read_text() == "").outcome(), "ok")
         self.assertEqual(Call(self, create, mount / names[healthy]).outcome(), "ok")

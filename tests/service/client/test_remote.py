@@ -262,7 +262,7 @@ except OSError as error:
         (self.server.mount / ".config" / "elsewhere").write_text("unfinished=drop\n")
         (remote.mount / ".config" / "late").write_text("unfinished=drop\n")
         (remote.mount / "other").write_text("The pushes arrive before this is answered.\n")
-        self.server.process.send_signal(signal.SIGSTOP)
+        self.server.freeze()
         for writer in writers.values():
             writer.kill()
             writer.wait(PATIENCE_SECONDS)
@@ -410,8 +410,7 @@ class ThreeNodes(Case):
         """Only the first node runs. At the end, it can write again."""
         first, *others = self.nodes
         for node in others:
-            node.process.send_signal(signal.SIGSTOP)
-            os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
+            node.freeze()
         try:
             yield
         finally:
@@ -554,7 +553,7 @@ class Failover(ThreeNodes):
         worker = self.open(remote.mount / ".consume" / "jobs", os.O_RDWR)
         self.assertEqual(os.read(worker, 100), b"job-1\n")
         writer = self.open(remote.mount / "t", APPEND | os.O_CREAT)
-        first.process.send_signal(signal.SIGSTOP)
+        first.freeze()
         os.write(writer, b"after\n")
         self.assertEqual(second.walrus("consume", "jobs"), "job-2\n")
         os.write(worker, b"ack\n")
@@ -600,7 +599,7 @@ class Failover(ThreeNodes):
                    for path in (remote.mount / "remote", remote.mount / "kept", first.mount / "own")]
         for writer in writers:
             writer.stdout.readline()
-        first.process.send_signal(signal.SIGSTOP)
+        first.freeze()
         for topic, setting in ("remote", "drop"), ("own", "drop"), ("kept", "append"):
             second.walrus("topic", "config", topic, f"unfinished={setting}")
         for writer in writers:

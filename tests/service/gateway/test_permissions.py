@@ -169,7 +169,7 @@ class Cluster(Commands):
             return link.read(struct.unpack("<I", link.read(4))[0])
 
         for node in first, second:
-            node.process.send_signal(signal.SIGSTOP)
+            node.freeze()
             self.addCleanup(node.process.send_signal, signal.SIGCONT)
         third.launch()
         wait_until(lambda: "listening for clients" in third.messages_of_this_run(), "the node listens")

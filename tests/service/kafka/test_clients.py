@@ -412,7 +412,7 @@ class Logins(Case):
 def suspended(nodes):
     with contextlib.ExitStack() as stack:
         for node in nodes:
-            node.process.send_signal(signal.SIGSTOP)
+            node.freeze()
             stack.callback(node.process.send_signal, signal.SIGCONT)
             os.waitpid(node.process.pid, os.WUNTRACED)
         yield

@@ -87,8 +87,7 @@ class Coordinator(Case):
         wire.start("OffsetCommit", **caller, topics=[dict(name="t", partitions=[dict(index=0, offset=6)])])
         for other in self.others(old):
             other.kill()
-        old.process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, old.process.pid, os.WSTOPPED)
+        old.freeze()
         self.cluster.start_all(self.others(old))
         new = self.coordinator(self.others(old))
         second = self.wire(new)
@@ -138,7 +137,7 @@ class Coordinator(Case):
             with contextlib.suppress(confluent_kafka.KafkaException):
                 return consumer.committed([confluent_kafka.TopicPartition("t", 0)], 5)[0].offset == 5
         wait_until(knows_coordinator, "the consumer has found the coordinator")
-        old.process.send_signal(signal.SIGSTOP)
+        old.freeze()
         self.coordinator(self.others(old))
         return consumer, old
 

@@ -65,7 +65,7 @@ class Metadata(unittest.TestCase):
             self.assertEqual(upgrade.returncode, 0, upgrade.stderr)
             self.assertIn("can no longer run a node", upgrade.stderr)
             one.lead()
-            slow.process.send_signal(signal.SIGSTOP)
+            slow.freeze()
             try:
                 two.walrus("produce", "--entry-key", "k", "--header", "a=b", "work", input="keyed\n")
                 fail_a_job(two)
