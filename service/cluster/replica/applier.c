@@ -43,6 +43,7 @@ static void apply(struct applier *applier, const struct task *task)
     heal_after_apply(&applier->healer, code, &error);
     if (code != WALRUS_OK)
         applier->has_missed_entry = true;
+    applier->healer.saver.unsaved_bytes += task->size;
     if (machine->level > level) /* only an image keeps an older version from starting */
         saver_owe(&applier->healer.saver, task->index);
     replica->applied_ms = now_ms;
@@ -165,6 +166,13 @@ static void finish_replay(struct applier *applier)
     }
 }
 
+static bool has_sound_state(struct applier *applier)
+{
+    struct replica *replica = applier->replica;
+    return !applier->has_missed_entry && !replica->keeps_files && !replica->repair_pending &&
+           replica_is_loaded(replica) && replica->service->log != NULL;
+}
+
 void applier_stop(struct applier *applier)
 {
     if (applier == NULL)
@@ -175,6 +183,8 @@ void applier_stop(struct applier *applier)
     if (applier->is_running)
         pthread_join(applier->thread, NULL);
     finish_replay(applier);
+    if (has_sound_state(applier))
+        saver_finish(&applier->healer.saver);
     heal_end(&applier->healer);
     for (struct task *task = applier->tasks, *next = NULL; task != NULL; task = next) {
         next = task->next;

@@ -12,6 +12,7 @@
 #define RETRY_MS 500
 #define LOOK_INTERVAL_MS 1000
 #define PACKS_WAIT_MS 10000
+#define MUCH_BYTES ((uint64_t)1 << 20)
 
 enum walrus_code saver_write(struct replica *replica, const struct image *image, struct walrus_error *error)
 {
@@ -146,17 +147,15 @@ static void look_for_held_blocks(struct saver *saver)
     saver->looked_ms = now_ms;
     look_for_trims(saver);
     look_for_packs(saver, now_ms);
+    if (saver->unsaved_bytes >= MUCH_BYTES && space_lacks_segment(saver->replica))
+        saver_owe(saver, 0);
 }
 
-void saver_work(struct saver *saver)
+static void begin_save(struct saver *saver)
 {
     struct walrus_error error;
-    if (saver->is_running && saver->has_ended)
-        saver_await(saver);
-    look_for_held_blocks(saver);
-    if (!saver->is_owed || saver->is_running || monotonic_ms() < saver->retry_at_ms)
-        return;
     saver->is_owed = false;
+    saver->unsaved_bytes = 0;
     saver->has_ended = false;
     saver->packs_seen_ms = 0;
     saver->peak_bytes = block_bytes_of(saver->replica->service);
@@ -167,4 +166,22 @@ void saver_work(struct saver *saver)
         note_failure(saver->replica, &error);
         fail(saver);
     }
+}
+
+void saver_work(struct saver *saver)
+{
+    if (saver->is_running && saver->has_ended)
+        saver_await(saver);
+    look_for_held_blocks(saver);
+    if (saver->is_owed && !saver->is_running && monotonic_ms() >= saver->retry_at_ms)
+        begin_save(saver);
+}
+
+void saver_finish(struct saver *saver)
+{
+    saver_await(saver);
+    if (saver->unsaved_bytes < MUCH_BYTES)
+        return;
+    begin_save(saver);
+    saver_await(saver);
 }

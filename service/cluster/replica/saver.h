@@ -17,6 +17,7 @@ struct saver {
     bool is_owed;
     uint64_t owed_index;
     uint64_t retry_at_ms;
+    uint64_t unsaved_bytes; /* of the Raft entries that were applied since the last save began */
     uint64_t looked_ms;     /* for blocks that only the stored image holds */
     uint64_t peak_bytes;    /* of the log's blocks, in the looks since the last save */
     uint64_t removals;      /* the machine's, at the last save */
@@ -40,6 +41,12 @@ void saver_work(struct saver *saver);
 
 /* Waits for a save that has begun. */
 void saver_await(struct saver *saver);
+
+/*
+ * For a stop between two Raft entries: stores an image if much has been applied since the last one. A start frees those
+ * entries and writes them again, and on a full disk another program could take their space in between.
+ */
+void saver_finish(struct saver *saver);
 
 /* Writes an image whose entries are durable. The ballast makes room for it if need be. */
 enum walrus_code saver_write(struct replica *replica, const struct image *image, struct walrus_error *error);

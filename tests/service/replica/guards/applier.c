@@ -20,13 +20,14 @@ static struct {
     enum walrus_code write_code; /* of the next write only */
     unsigned write_count;
     bool preserves;
+    uint64_t unsaved_bytes; /* that a new applier begins with */
 } saving;
 
 // NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names for --wrap
 REPLACE(enum walrus_code, heal_begin, struct healer *healer, struct replica *own, struct walrus_error *failure)
 {
     (void)failure;
-    *healer = (struct healer){.replica = own};
+    *healer = (struct healer){.replica = own, .saver = {.replica = own, .unsaved_bytes = saving.unsaved_bytes}};
     return WALRUS_OK;
 }
 
@@ -197,6 +198,24 @@ static void a_replica_ends_its_replay_before_it_stops(void **state)
     }
 }
 
+/* A start frees the entries after its image and writes them again, which a full disk may not allow. */
+static void a_stop_stores_an_image_after_many_bytes(void **state)
+{
+    enum { MANY, FEW, ONE_FAILS, IS_DAMAGED, CASE_COUNT };
+    (void)state;
+    for (unsigned i = MANY; i < CASE_COUNT; i++) {
+        OK(rig_restart());
+        saving.unsaved_bytes = i == FEW ? 0 : MIB - 1;
+        create_applier();
+        saving.unsaved_bytes = 0;
+        queue_append(1);
+        queue_command(i == ONE_FAILS ? (enum command_type)100 : COMMAND_BARRIER, 0);
+        replica->repair_pending = i == IS_DAMAGED;
+        work_through_queue();
+        assert_int_equal(replica->stored_index == rig.index, i == MANY);
+    }
+}
+
 /* ---- the saver ---- */
 
 static void save_now(struct saver *saver)
@@ -264,6 +283,7 @@ int run_applier_tests(void)
         CASE(a_snapshot_gets_its_image),
         CASE(only_a_new_seal_of_its_own_makes_a_leader_rotate),
         CASE(a_replica_ends_its_replay_before_it_stops),
+        CASE(a_stop_stores_an_image_after_many_bytes),
         CASE(a_failed_image_is_stored_later),
         CASE(an_image_that_is_owed_during_a_save_follows_it),
         CASE(the_ballast_makes_room_for_an_image),
