@@ -196,17 +196,12 @@ static uint64_t least_step_bytes(const struct replica *replica)
 /* The steps must grow for a large write, even if another program takes them. But several small writes look the same. */
 bool space_release_ballast(struct replica *replica)
 {
-    static _Thread_local struct {
-        uint64_t bytes;
-        uint64_t last_ms;
-    } series;
-    if (monotonic_ms() >= series.last_ms + SERIES_GAP_MS)
-        series.bytes = 0;
-    uint64_t bytes = MAX(series.bytes / SERIES_DIVISOR, space_measure(replica));
+    struct space *space = &replica->space;
+    uint64_t series_bytes = monotonic_ms() < space->released_ms + SERIES_GAP_MS ? space->series_bytes : 0;
+    uint64_t bytes = MAX(series_bytes / SERIES_DIVISOR, space_measure(replica));
     bytes = MAX(bytes, least_step_bytes(replica));
     bool is_released = space_release_bytes(replica, bytes);
-    series.bytes = is_released ? series.bytes + bytes : 0;
-    series.last_ms = monotonic_ms();
+    space->series_bytes = is_released ? series_bytes + bytes : 0;
     return is_released;
 }
 

@@ -147,7 +147,9 @@ class FullNode(SmallDisk):
         self.assertIn("No space left", node.messages_of_this_run())
         node.kill()
         (node.disk / "other").unlink()
-        node.start()
+        node.launch()
+        node.await_start()
+        node.walrus("cluster", "recover", "--yes")
         self.assertEqual(node.walrus("consume", "jobs"), "job\n")
 
     def test_a_shard_draws_on_the_ballast_of_the_directory(self):

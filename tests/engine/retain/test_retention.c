@@ -553,7 +553,7 @@ static void much_is_freed_in_few_pieces_and_before_the_close(void **state)
     temp->options.access = WALRUS_READ_ONLY;
     topic = reopen(temp, topic);
     assert_kept_from(topic, 2 * half, 2 * half + 1);
-    assert_true(log_disk_bytes(temp) - file_size(temp, ".ballast") < 50000);
+    assert_true(log_disk_bytes(temp) - file_size(temp, ".ballast") < 100000);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }

@@ -201,9 +201,9 @@ static void a_replica_ends_its_replay_before_it_stops(void **state)
 /* A start frees the entries after its image and writes them again, which a full disk may not allow. */
 static void a_stop_stores_an_image_after_many_bytes(void **state)
 {
-    enum { MANY, FEW, ONE_FAILS, IS_DAMAGED, CASE_COUNT };
+    enum { FEW, ONE_FAILS, IS_DAMAGED, MANY, CASE_COUNT };
     (void)state;
-    for (unsigned i = MANY; i < CASE_COUNT; i++) {
+    for (unsigned i = FEW; i < CASE_COUNT; i++) {
         OK(rig_restart());
         saving.unsaved_bytes = i == FEW ? 0 : MIB - 1;
         create_applier();

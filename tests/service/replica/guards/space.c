@@ -140,9 +140,8 @@ static void a_truncation_takes_from_the_ballast_only_if_that_suffices(void **sta
 static void a_failed_write_gets_a_part_of_the_ballast(void **state)
 {
     (void)state;
-    free_bytes = 1;
-    assert_false(space_release_ballast(replica)); /* this ends the series of releases of an earlier test */
     space_change_ballast(replica, BALLAST_CREATE);
+    free_bytes = 1;
     assert_true(space_release_ballast(replica));
     assert_in_range(ballast_size(), BALLAST_BYTES - MIB / 2, BALLAST_BYTES - 1);
     const uint64_t size = ballast_size();
