@@ -4,6 +4,8 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "io/fd_state.h"
+#include "io/own_space.h"
 
 #define PAGE_BYTES UINT64_C(4096)
 /* btrfs frees only whole extents, and each allocation is one. */
@@ -80,6 +82,12 @@ static struct io_file *open_locked(struct ballast *ballast, bool creates)
     return file;
 }
 
+/* Only the files of a real directory are copied on write. */
+static int fd_of(struct io_file *file)
+{
+    return ((struct io_fd_file *)file)->fd;
+}
+
 /* False if nothing was released. */
 static bool shorten_locked(struct ballast *ballast, uint64_t size)
 {
@@ -102,6 +110,8 @@ static void allocate_locked(struct ballast *ballast, struct io_file *file, uint6
 {
     uint64_t piece = piece_bytes(ballast);
     uint64_t step = ballast->io->copies_on_write ? piece : size;
+    if (ballast->io->copies_on_write && ballast->held_bytes == 0)
+        own_space_sign(fd_of(file));
     while (ballast->held_bytes < size) {
         step = min_u64(step, size - ballast->held_bytes);
         int rc = file->ops->allocate(file, ballast->held_bytes, step);
@@ -173,6 +183,16 @@ static void drop_false_space_locked(struct ballast *ballast, struct io_file *fil
         ballast->held_bytes = 0;
 }
 
+/* A copy of the file may be one extent, so that shortening it would free nothing. */
+static void renew_copy_locked(struct ballast *ballast, struct io_file *file)
+{
+    const uint64_t size = ballast->held_bytes;
+    if (size == 0 || own_space_is_signed(fd_of(file)) || file->ops->truncate(file, 0) != 0)
+        return;
+    ballast->held_bytes = 0;
+    allocate_locked(ballast, file, size);
+}
+
 void ballast_adopt(struct ballast *ballast)
 {
     pthread_mutex_lock(&ballast->lock);
@@ -180,6 +200,8 @@ void ballast_adopt(struct ballast *ballast)
     ballast->is_adopted = ballast->is_durable = true;
     if (file) {
         drop_false_space_locked(ballast, file);
+        if (ballast->io->copies_on_write)
+            renew_copy_locked(ballast, file);
         file->ops->close(file);
     }
     pthread_mutex_unlock(&ballast->lock);

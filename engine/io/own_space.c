@@ -6,10 +6,13 @@
 #include <linux/fs.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #define EXTENTS_AT_ONCE 32U
+#define SIGNATURE_NAME "user.walrus.inode"
 
 /* False also if the file system does not tell. */
 static bool shares_blocks(int fd)
@@ -54,4 +57,36 @@ void own_space_take(int fd)
         (void)fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, file.st_size);
     if (shares_blocks(fd))
         (void)fallocate(fd, FALLOC_FL_UNSHARE_RANGE | FALLOC_FL_KEEP_SIZE, 0, file.st_size);
+}
+
+struct signature {
+    uint64_t inode;
+    uint64_t generation;
+};
+
+static struct signature signature_of(int fd)
+{
+    struct stat file = {0};
+    struct signature signature = {0};
+
+    (void)fstat(fd, &file);
+    (void)ioctl(fd, FS_IOC_GETVERSION, &signature.generation);
+    signature.inode = file.st_ino;
+    return signature;
+}
+
+void own_space_sign(int fd)
+{
+    const struct signature signature = signature_of(fd);
+
+    (void)fsetxattr(fd, SIGNATURE_NAME, &signature, sizeof(signature), 0);
+}
+
+bool own_space_is_signed(int fd)
+{
+    const struct signature own = signature_of(fd);
+    struct signature stored;
+
+    return fgetxattr(fd, SIGNATURE_NAME, &stored, sizeof(stored)) == sizeof(stored) &&
+           memcmp(&stored, &own, sizeof(own)) == 0;
 }

@@ -15,4 +15,8 @@ bool own_space_check(int fd);
 /* As io_ops.own_space, for a file that is open for writing. */
 void own_space_take(int fd);
 
+/* Stores the inode's identity in an extended attribute of the file. A copy then has none, or that of another inode. */
+void own_space_sign(int fd);
+bool own_space_is_signed(int fd);
+
 #endif
