@@ -67,24 +67,9 @@ static uint64_t coarse(uint64_t bytes)
     return round_up(bytes, step);
 }
 
-/* A replica's caller makes room and repeats any change, but only the packer knows when a pack needs its space. */
-static struct ballast_shares shares_of_replica(struct walrus_log *log)
+static struct ballast_shares all_shares(struct walrus_log *log)
 {
     struct ballast_shares shares = {0};
-    uint64_t bytes = pack_share(log);
-    if (bytes > 0)
-        shares.bytes[BALLAST_FOR_PACK] = coarse(bytes) + log->room.ballast.io->name_bytes;
-    return shares;
-}
-
-static struct ballast_shares shares_of(void *context)
-{
-    struct walrus_log *log = context;
-    struct ballast_shares shares = {0};
-    if (!atomic_load(&log->room.is_settled))
-        return shares;
-    if (log->is_replica)
-        return shares_of_replica(log);
     uint64_t block_bytes = atomic_load(&log->block_bytes);
     /* The newest block may have been refused, so it only decides how much ballast there is in all. */
     uint64_t grown_bytes = block_bytes + atomic_load(&log->room.growth_bytes);
@@ -111,6 +96,29 @@ static struct ballast_shares shares_of(void *context)
     /* Any use may have to create a file, and can draw on the last share. */
     shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log)) + log->room.ballast.io->name_bytes;
     return shares;
+}
+
+/*
+ * A replica's caller makes room and repeats any change. But only the packer knows when a pack needs its space, and a
+ * repeated overwrite would use the caller's space without ending the copying on write.
+ */
+static struct ballast_shares shares_of_replica(struct walrus_log *log)
+{
+    struct ballast_shares shares = {0};
+    uint64_t bytes = pack_share(log);
+    if (bytes > 0)
+        shares.bytes[BALLAST_FOR_PACK] = coarse(bytes) + log->room.ballast.io->name_bytes;
+    if (log->room.ballast.io->copies_on_write)
+        shares.bytes[BALLAST_FOR_REMOVAL] = all_shares(log).bytes[BALLAST_FOR_REMOVAL];
+    return shares;
+}
+
+static struct ballast_shares shares_of(void *context)
+{
+    struct walrus_log *log = context;
+    if (!atomic_load(&log->room.is_settled))
+        return (struct ballast_shares){0};
+    return log->is_replica ? shares_of_replica(log) : all_shares(log);
 }
 
 /*
