@@ -7,7 +7,7 @@ foreach name, each : {
   'many cursors on ext4': ['ext4', 'through=library', 'filler=greedy', 'way_out=acknowledge', 'topics=300', 'jobs=600'],
   'packing on ext4': ['ext4', 'through=mount', 'filler=log', 'way_out=pack'],
   'free_bytes_min on btrfs': ['btrfs', 'through=mount', 'filler=log', 'way_out=trim', 'free_mib_min=24', 'sync=none', 'io=mmap'],
-  'a copied ballast on btrfs': ['btrfs', 'through=library', 'filler=once', 'way_out=delete', 'copy=sparse', 'restarts=3'],
+  'a copied ballast on btrfs': ['btrfs', '--seed', '90029', 'through=library', 'filler=once', 'copy=sparse', 'meanwhile=closed'],
   'a shared copy on XFS': ['xfs', 'through=mount', 'filler=greedy', 'way_out=consume', 'copy=shared'],
   'a sparse copy on XFS': ['xfs', 'through=library', 'filler=once', 'way_out=trim', 'copy=sparse', 'meanwhile=closed'],
 }
@@ -49,6 +49,7 @@ foreach name, each : have_cluster ? {
   'a node restarts on ext4': ['ext4', '--seed', '1028', 'through=node', 'filler=greedy', 'restarts=3'],
   'a node restarts on btrfs': ['btrfs', '--seed', '303', 'through=node', 'filler=once', 'restarts=3'],
   'short Raft segments on btrfs': ['btrfs', '--seed', '734110268', 'through=node', 'filler=log', 'way_out=cancel'],
+  'a node consumes beside a greedy program': ['btrfs', '--seed', '90060', 'through=node', 'filler=greedy', 'partitions=40'],
   'a node packs beside a greedy program': ['btrfs', '--seed', '301', 'through=node', 'filler=greedy', 'way_out=pack'],
 } : {}
   if have_raft_allocation

@@ -5,7 +5,7 @@ import re
 import shutil
 
 from chores import Chores
-from disk import FULL
+from disk import FILE_SYSTEMS, FULL
 from model import Group
 from shape import MIB
 from support.checks import PATIENCE_SECONDS, Finding, expect, poll
@@ -206,6 +206,8 @@ class Trial:
         if "consumer" in user.groups and self.consumer.repeats_max:
             user.leave(self.bulk.queue(self.consumer))  # it stores its cursor
         self.await_space("the log's files shrink", lambda: stored_bytes - self.stored_bytes())
+        if shape.copy == "sparse" and FILE_SYSTEMS[self.disk.kind] == "btrfs":
+            self.due_bytes -= LAST_BLOCK_BYTES  # in a copy, a small topic can share an extent with a freed block
         self.await_space("statvfs shows the space", lambda: self.disk.left_by_log_bytes() - left_bytes)
         if not self.leaves_room():
             self.give_back()
