@@ -350,11 +350,14 @@ static void queue_all_if_due(struct janitor *janitor)
 
 /* ---- undo ---- */
 
-/* On a full disk, consuming must give space back. Undo then frees as much as it has gained since it had `before`. */
-static uint64_t wanted_by_disk(struct walrus_log *log, uint64_t before)
+/* On a full disk, consuming must give space back. Undo then frees all that it has gained since the disk had room. */
+static uint64_t wanted_by_disk(struct janitor *janitor)
 {
-    uint64_t kept = log_undo_bytes(log);
-    return kept > before && undo_disk_is_tight(log) ? kept - before : 0;
+    uint64_t kept = log_undo_bytes(janitor->log);
+    if (kept > janitor->undo_allowed_bytes && undo_disk_is_tight(janitor->log))
+        return kept - janitor->undo_allowed_bytes;
+    janitor->undo_allowed_bytes = kept;
+    return 0;
 }
 
 /* Looks at what is queued now. A busy log queues topics all the time, so the queue may never be empty. */
@@ -491,10 +494,9 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
     pthread_mutex_lock(&janitor->worker.lock);
     queue_due_locked(janitor, now_ns);
     pthread_mutex_unlock(&janitor->worker.lock);
-    uint64_t kept = log_undo_bytes(janitor->log);
     while (look_at_topics(janitor, now_ns, 0, NO_YIELD))
         ;
-    release_undo(janitor, now_ns, wanted_by_disk(janitor->log, kept), true);
+    release_undo(janitor, now_ns, wanted_by_disk(janitor), true);
     pthread_mutex_unlock(&janitor->round_lock);
 }
 
@@ -542,11 +544,10 @@ static void wait_for_work_locked(struct janitor *janitor)
 /* False: something is to be tried again. */
 static bool work(struct janitor *janitor, uint64_t yield_from_ns)
 {
-    uint64_t kept = log_undo_bytes(janitor->log);
     end_lingering_if_wanted(janitor);
     queue_all_if_due(janitor);
     (void)look_at_topics(janitor, clock_realtime_ns(), 0, yield_from_ns);
-    release_undo(janitor, clock_realtime_ns(), wanted_by_disk(janitor->log, kept), false);
+    release_undo(janitor, clock_realtime_ns(), wanted_by_disk(janitor), false);
     give_back_idle_space(janitor);
     return clear_and_fit(janitor);
 }
@@ -623,6 +624,7 @@ void janitor_start(struct janitor *janitor)
 {
     pthread_mutex_lock(&janitor->worker.lock);
     janitor->started = true;
+    janitor->undo_allowed_bytes = log_undo_bytes(janitor->log);
     if (is_due_locked(janitor) || has_dates_locked(janitor))
         janitor_wake_locked(janitor);
     pthread_mutex_unlock(&janitor->worker.lock);

@@ -15,6 +15,7 @@
 #define REMOVAL_BYTES (32 * KIB)
 #define REMOVAL_BYTES_EACH_NAME 512U /* a head's slot and two records of the catalog */
 #define COPYING_BYTES (512 * KIB)    /* where the small files must first be copied (io/overwrite.h) */
+#define COPYING_SLOTS_FACTOR 8U      /* there, each new page of a file takes a whole extent of the ballast */
 #define CONSUMER_BYTES (64 * KIB)    /* the first queue file, and some more */
 #define MODEST_LOG_BYTES (4 * MIB)   /* a smaller log keeps only the next two */
 #define MODEST_REMOVAL_BYTES (4 * KIB)
@@ -85,10 +86,13 @@ static struct ballast_shares all_shares(struct walrus_log *log)
     if (grown_bytes < MODEST_LOG_BYTES && !expects_jobs(log))
         fixed = MODEST_REMOVAL_BYTES + MODEST_CONSUMER_BYTES;
     uint64_t removal = block_bytes < MODEST_LOG_BYTES ? MODEST_REMOVAL_BYTES : REMOVAL_BYTES;
-    uint64_t consumer = fixed - removal + min_u64(topics * groups * CURSOR_SLOT_BYTES * 2, SLOTS_BYTES_MAX);
+    uint64_t slot_bytes = topics * groups * CURSOR_SLOT_BYTES * 2;
+    uint64_t consumer = fixed - removal + min_u64(slot_bytes, SLOTS_BYTES_MAX);
     removal += (topics + groups - 1) * REMOVAL_BYTES_EACH_NAME;
-    if (is_copied)
+    if (is_copied) {
         removal += COPYING_BYTES + removal + consumer;
+        consumer += min_u64(slot_bytes * COPYING_SLOTS_FACTOR, SLOTS_BYTES_MAX) + COPYING_BYTES / 2;
+    }
     if (expects_jobs(log))
         consumer += jobs_share(log, block_bytes);
     shares.bytes[BALLAST_FOR_REMOVAL] = coarse(removal);
@@ -99,15 +103,13 @@ static struct ballast_shares all_shares(struct walrus_log *log)
 }
 
 /*
- * A replica's caller makes room and repeats any change. But only the packer knows when a pack needs its space, and a
- * repeated overwrite would use the caller's space without ending the copying on write.
+ * A replica's caller makes room and repeats any change. But it does not know when a pack or the control socket needs
+ * space, and a repeated overwrite would use its space without ending the copying on write.
  */
 static struct ballast_shares shares_of_replica(struct walrus_log *log)
 {
     struct ballast_shares shares = {0};
-    uint64_t bytes = pack_share(log);
-    if (bytes > 0)
-        shares.bytes[BALLAST_FOR_PACK] = coarse(bytes) + log->room.ballast.io->name_bytes;
+    shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log)) + log->room.ballast.io->name_bytes;
     if (log->room.ballast.io->copies_on_write)
         shares.bytes[BALLAST_FOR_REMOVAL] = all_shares(log).bytes[BALLAST_FOR_REMOVAL];
     return shares;

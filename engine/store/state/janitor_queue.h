@@ -19,7 +19,8 @@ struct janitor {
     struct walrus_log *log;
     void *(*run)(void *janitor);                /* the body of the thread; NULL: the log has no threads */
     bool (*clear_now)(struct janitor *janitor); /* used instead of the thread if there is none */
-    pthread_mutex_t round_lock; /* held over a round of work, by the thread or by a caller that needs room */
+    pthread_mutex_t round_lock;  /* held over a round of work, by the thread or by a caller that needs room */
+    uint64_t undo_allowed_bytes; /* round_lock: what undo may keep while the disk is full */
     struct worker_thread worker;
     /* its lock */
     bool started;         /* by janitor_start() */

@@ -44,6 +44,8 @@ def choose(seed, file_system, wishes):
         shape.through = "mount"  # this quota can refuse even an overwrite of the Raft log, which stops the node
     if file_system == "quota" and shape.filler == "greedy" and "filler" not in wishes:
         shape.filler = "once"  # it lets the ballast go only as a whole
+    if (file_system, shape.copy, shape.meanwhile, shape.filler) == ("btrfs", "sparse", "closed", "greedy"):
+        shape.meanwhile = "killed"  # the first open of a copy releases the whole ballast for a moment
     if shape.way_out.startswith("pack"):
         shape.compress = "late"  # so that the blocks are still plain when the disk is full
     if shape.way_out not in ("delete", "age", "pack", "pack_unasked"):

@@ -27,6 +27,7 @@ class Trial:
         self.chores = Chores(self.user, shape, dice)
         self.stage = "setting up"
         self.bulk = self.flood = self.consumer = None
+        self.is_far_below_limit = False
         self.due_bytes = 0  # what the way out must free at least
 
     def run(self):
@@ -189,6 +190,8 @@ class Trial:
         user, shape = self.user, self.shape
         self.top_up()
         left_bytes, stored_bytes = self.disk.left_by_log_bytes(), self.stored_bytes()
+        # The file system itself can pass the limit: XFS takes 128 KiB for each write into a shared block.
+        self.is_far_below_limit = self.disk.free_bytes() < shape.free_mib_min * MIB - SLACK_BYTES
         if shape.restarts > 0 and self.dice.random() < 0.3:
             self.kill_during(self.take_way_out)
             user.start()
@@ -218,7 +221,9 @@ class Trial:
         shape = self.shape
         if shape.through == "node":
             return shape.filler == "log" and len(self.flood.entries) > 0
-        return shape.filler == "log" or (shape.filler == "once" and shape.free_mib_min == 0)
+        if shape.filler == "log":
+            return not (self.is_far_below_limit and shape.copy == "shared")
+        return shape.filler == "once" and shape.free_mib_min == 0
 
     def frees_at_once(self):
         in_background = self.shape.through == "node" or self.shape.way_out in ("age", "pack_unasked")
