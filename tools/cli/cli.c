@@ -237,8 +237,8 @@ static const char *default_hint(enum walrus_code code)
         return "that name is a namespace (a directory of topics); `walrus topic ls NAME` lists its topics or "
                "partitions";
     case WALRUS_E_NO_SPACE:
-        return "free disk space, for example with `walrus trim` or `walrus topic rm`, and try again; no acknowledged "
-               "entry is lost";
+        return "free disk space, for example with `walrus trim` or `walrus topic rm`, and try again; if they fail too, "
+               "remove other files or snapshots; no acknowledged entry is lost";
     case WALRUS_E_DAMAGED:
         return "`walrus check` lists the damage; use --skip-damage with cat, tail or consume to read past it";
     case WALRUS_E_VERSION:

@@ -13,7 +13,8 @@
 #include "tools/cli/output.h"
 
 #define RULES_MAX_AGE_NS 1000000000U /* a running worker follows `group config` within this time */
-#define DELAY_SLACK_MS 20U           /* the log has a clock of its own */
+#define LETTER_RETRY_MS 60000U
+#define DELAY_SLACK_MS 20U /* the log has a clock of its own */
 
 void job_source_begin(struct job_source *source, struct service *service)
 {
@@ -201,6 +202,18 @@ enum walrus_code job_source_extend_one(struct job_source *source, uint64_t seque
     struct mutation extend = {.kind = MUTATION_EXTEND, .sequence = sequence, .count = 1, .lease_ms = timeout_ms};
 
     return consumer_submit(source->consumer, &extend, error);
+}
+
+bool job_source_postpone_letter(struct job_source *source, uint64_t sequence, const struct walrus_error *refusal)
+{
+    const struct consumer_rules rules = {.settings = source->rules, .has_delay = true, .delay_ms = LETTER_RETRY_MS};
+    struct walrus_error error;
+
+    if (source->old_daemon || consumer_settle_one(source->consumer, sequence, CONSUMER_SNOOZE, &rules,
+                                                  &(struct consumer_tally){0}, &error) != WALRUS_OK)
+        return false;
+    cli_note(source->cli, "entry %" PRIu64 " stays in its queue, and will come again: %s", sequence, refusal->message);
+    return true;
 }
 
 /* The source applies even the group's backoff itself, so that it knows how long to wait. */

@@ -57,6 +57,9 @@ uint32_t job_source_deliveries(const struct job_source *source, uint64_t sequenc
 /* True if the held entry was taken away, as by a cancel. False if that is not known, or its topic or group is gone. */
 bool job_source_has_lost(const struct job_source *source, uint64_t sequence);
 
+/* For an entry whose move to the dead-letter topic has lacked space: lets it come again later. False if it cannot. */
+bool job_source_postpone_letter(struct job_source *source, uint64_t sequence, const struct walrus_error *refusal);
+
 /* Gives the held entry `timeout_ms` from now. An entry that was lost meanwhile is reported when it is settled. */
 enum walrus_code job_source_extend(struct job_source *source, uint32_t timeout_ms, struct walrus_error *error);
 

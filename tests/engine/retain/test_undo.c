@@ -280,6 +280,28 @@ static void nothing_is_kept_while_room_is_made_on_a_full_disk(void **state)
     temp_log_close(temp);
 }
 
+/* A refused append may be the first to find the blocks consumed, and takes only what it needs. */
+static void a_full_disk_frees_what_undo_has_gained_between_two_rounds(void **state)
+{
+    static const char data[ENTRY_BYTES];
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    memory_disk_knobs(temp->disk)->threads = false;
+    temp_limit_disk(temp, MIB);
+    (void)undo_log(state, 100 * MIB);
+    struct walrus_topic *topic = filled_topic(temp, "consumed", 60), *filler = line_topic(temp, "filler");
+    while (walrus_append(filler, data, sizeof(data), 0, NULL, NULL) == WALRUS_OK)
+        ;
+    consume_to(topic, 60);
+    janitor_free_now(&temp->log->janitor, &(struct janitor_errand){0});
+    assert_true(undo_of(temp).consumed_bytes > 0);
+    look_after_hours(temp, 0);
+    assert_int_equal(undo_of(temp).consumed_bytes, 0);
+    walrus_topic_close(topic);
+    walrus_topic_close(filler);
+    temp_log_close(temp);
+}
+
 static void a_name_restores_the_newest_topic_that_had_entries(void **state)
 {
     static const size_t counts[] = {3, 0, 5, 4, 0}, restored[] = {4, 5, 3, 0, 0};
@@ -451,6 +473,7 @@ int main(void)
         LOG_TEST(a_full_disk_takes_what_undo_keeps),
         LOG_TEST(the_janitor_makes_room_for_an_append_that_cannot_wait),
         LOG_TEST(nothing_is_kept_while_room_is_made_on_a_full_disk),
+        LOG_TEST(a_full_disk_frees_what_undo_has_gained_between_two_rounds),
         LOG_TEST(a_name_restores_the_newest_topic_that_had_entries),
         LOG_TEST(a_quota_takes_only_from_its_own_topic),
         LOG_TEST(an_open_writer_survives_unlinks_and_restores),

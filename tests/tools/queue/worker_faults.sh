@@ -109,4 +109,13 @@ expect 0 prlimit --stack=1048576 "$WALRUS" consume repeated -- echo {} {} {}
 out_is <(echo short short short)
 err_has "entry 0 was moved to 'failed': the job is too long"
 
+# ---- A dead letter that finds no space holds up no other job.
+seq 3 | expect 0 "$WALRUS" produce blocked
+expect 0 "$WALRUS" group create own
+expect 74 env WALRUS_FREE_BYTES_MIN=1000000G "$WALRUS" consume -g own blocked --dead-letter full --exec 'grep -v 1'
+out_is <(seq 2 3)
+err_has "entry 0 stays in its queue"
+expect 0 "$WALRUS" job ls -g own blocked
+grep -q '^ *0 .* delayed' out || fail "listed: $(cat out)"
+
 finish
