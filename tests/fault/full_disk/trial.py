@@ -192,15 +192,17 @@ class Trial:
         left_bytes, stored_bytes = self.disk.left_by_log_bytes(), self.stored_bytes()
         # The file system itself can pass the limit: XFS takes 128 KiB for each write into a shared block.
         self.is_far_below_limit = self.disk.free_bytes() < shape.free_mib_min * MIB - SLACK_BYTES
-        if shape.restarts > 0 and self.dice.random() < 0.3:
+        is_killed = shape.restarts > 0 and self.dice.random() < 0.3
+        if is_killed:
             self.kill_during(self.take_way_out)
             user.start()
         self.take_way_out()
         if shape.way_out == "pack_unasked":
             user.stop()
             user.start()
-        # statvfs does not show a quota, so there only an append makes undo give way.
-        needs_append = self.disk.kind == "quota" and shape.undo != "0" and self.leaves_room()
+        # Undo gives way only to an append if it had the entries at the start, or if statvfs does not show the limit.
+        is_undoable = shape.undo != "0" and (self.consumer is not None or shape.way_out == "delete")
+        needs_append = is_undoable and (is_killed or self.disk.kind == "quota")
         if self.frees_at_once() and (self.dice.random() < 0.5 or needs_append):
             self.stage = "appending right after the way out"
             for _ in range(self.due_bytes // 2 // MIB):
@@ -208,13 +210,17 @@ class Trial:
             return
         if "consumer" in user.groups and self.consumer.repeats_max:
             user.leave(self.bulk.queue(self.consumer))  # it stores its cursor
-        self.await_space("the log's files shrink", lambda: stored_bytes - self.stored_bytes())
-        if shape.copy == "sparse" and FILE_SYSTEMS[self.disk.kind] == "btrfs":
-            self.due_bytes -= LAST_BLOCK_BYTES  # in a copy, a small topic can share an extent with a freed block
-        self.await_space("statvfs shows the space", lambda: self.disk.left_by_log_bytes() - left_bytes)
+        if not needs_append:
+            self.await_shrinking(left_bytes, stored_bytes)
         if not self.leaves_room():
             self.give_back()
         self.await_append()
+
+    def await_shrinking(self, left_bytes, stored_bytes):
+        self.await_space("the log's files shrink", lambda: stored_bytes - self.stored_bytes())
+        if self.shape.copy == "sparse" and FILE_SYSTEMS[self.disk.kind] == "btrfs":
+            self.due_bytes -= LAST_BLOCK_BYTES  # in a copy, a small topic can share an extent with a freed block
+        self.await_space("statvfs shows the space", lambda: self.disk.left_by_log_bytes() - left_bytes)
 
     def leaves_room(self):
         """Whether appends may use what the way out frees."""

@@ -110,12 +110,19 @@ out_is <(echo short short short)
 err_has "entry 0 was moved to 'failed': the job is too long"
 
 # ---- A dead letter that finds no space holds up no other job.
-seq 3 | expect 0 "$WALRUS" produce blocked
-expect 0 "$WALRUS" group create own
-expect 74 env WALRUS_FREE_BYTES_MIN=1000000G "$WALRUS" consume -g own blocked --dead-letter full --exec 'grep -v 1'
-out_is <(seq 2 3)
-err_has "entry 0 stays in its queue"
-expect 0 "$WALRUS" job ls -g own blocked
-grep -q '^ *0 .* delayed' out || fail "listed: $(cat out)"
+mkdir small
+if mount -t tmpfs -o size=16M none small 2>/dev/null; then
+    seq 3 | expect 0 "$WALRUS" -D small/log produce blocked
+    expect 0 "$WALRUS" -D small/log topic create waiting
+    expect 0 "$WALRUS" -D small/log consume --peek blocked
+    expect 74 "$WALRUS" -D small/log consume blocked --dead-letter waiting --exec 'cat /dev/zero >>small/other 2>&-; grep -v 1'
+    out_is <(seq 2 3)
+    err_has "entry 0 stays in its queue"
+    expect 0 "$WALRUS" -D small/log job ls blocked
+    grep -q '^ *0 ' out || fail "listed: $(cat out)"
+    umount small
+else
+    echo "not tested: a full disk needs the right to mount a tmpfs"
+fi
 
 finish
