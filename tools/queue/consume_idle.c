@@ -73,10 +73,7 @@ static enum walrus_code survey_lanes(struct consume *consume, struct consume_top
     return code;
 }
 
-/*
- * The second read fails on a node without a majority, and waits only if the first has not. A turn would wait once more,
- * and then fail in the same way.
- */
+/* The first read fails on a node without a majority. A turn would wait once more, and then fail in the same way. */
 static enum walrus_code look_at_replica(const struct consume *consume, struct consume_lane *lane,
                                         struct walrus_error *error)
 {
@@ -86,17 +83,18 @@ static enum walrus_code look_at_replica(const struct consume *consume, struct co
 
     if (lane->consumer == NULL)
         return WALRUS_OK;
-    uint64_t began_ms = monotonic_ms();
-    bool is_idle =
-        service_cursor_find(lane->topic, consume->group, &report, &own) == WALRUS_OK && shows_nothing_to_do(&report);
-    enum walrus_code code = monotonic_ms() - began_ms < WAIT_SPARE_MS
-                                ? service_topic_info_awaited(lane->topic, &info, &own)
-                                : service_topic_info_current(lane->topic, &info, &own);
+    /* If the last look was long ago, another call has waited for the majority meanwhile. */
+    bool has_waited = lane->quiet_ms != 0 && monotonic_ms() - lane->quiet_ms >= WAIT_SPARE_MS;
+    enum walrus_code code = has_waited ? service_topic_info_current(lane->topic, &info, &own)
+                                       : service_topic_info_awaited(lane->topic, &info, &own);
     if (code == WALRUS_E_TIMED_OUT && !consume->on_cluster) {
         *error = own;
         return code;
     }
-    lane->is_quiet = code == WALRUS_OK && !info.deleted && is_idle;
+    lane->is_quiet = code == WALRUS_OK && !info.deleted &&
+                     service_cursor_find(lane->topic, consume->group, &report, &own) == WALRUS_OK &&
+                     shows_nothing_to_do(&report);
+    lane->quiet_ms = lane->is_quiet ? monotonic_ms() : 0;
     return WALRUS_OK;
 }
 

@@ -302,11 +302,11 @@ enum walrus_code consume_settle(struct consume *consume, struct job_source *sour
 
     while (repeats(consume, code, error))
         code = job_source_settle(source, entry, outcome, why, error);
-    /* The jobs after it must go on, because only they can free space. */
-    if (code != WALRUS_E_NO_SPACE || outcome != CONSUMER_DEAD_LETTER ||
+    /* On a full disk the jobs after it must go on, because only they can free space. */
+    if (code != WALRUS_E_NO_SPACE || error->system_errno != ENOSPC || outcome != CONSUMER_DEAD_LETTER ||
         !job_source_postpone_letter(source, entry->sequence, error))
         return code;
-    if (!consume->follow)
+    if (!consume->follow && consume->status == CLI_OK)
         consume->status = CLI_IO;
     return WALRUS_OK;
 }

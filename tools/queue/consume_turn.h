@@ -23,7 +23,8 @@ struct consume_lane {
     uint64_t missed_checked_ns;
     uint64_t empty_round; /* consume.round when the lane was last found empty */
     uint64_t empty_ns;
-    bool is_quiet; /* the last report showed nothing to do, and it has had no turn since (consume_idle.h) */
+    bool is_quiet;     /* the last report showed nothing to do, and it has had no turn since (consume_idle.h) */
+    uint64_t quiet_ms; /* when the last look at a replica has found it quiet; otherwise 0 */
 };
 
 /* One topic of the command line. */

@@ -36,6 +36,8 @@ static void apply(struct applier *applier, const struct task *task)
     struct walrus_error error;
     uint64_t now_ms = monotonic_ms();
     uint64_t level = machine->level;
+    if (task->index > machine->applied_index)
+        applier->healer.saver.unsaved_bytes += task->size;
     applier->healer.applying_index = task->index;
     replica->state.progress.marks[PROGRESS_APPLIER] = task->index;
     enum walrus_code code = machine_apply(machine, task->index, task->bytes, task->size, now_ms, &error);
@@ -43,7 +45,6 @@ static void apply(struct applier *applier, const struct task *task)
     heal_after_apply(&applier->healer, code, &error);
     if (code != WALRUS_OK)
         applier->has_missed_entry = true;
-    applier->healer.saver.unsaved_bytes += task->size;
     if (machine->level > level) /* only an image keeps an older version from starting */
         saver_owe(&applier->healer.saver, task->index);
     replica->applied_ms = now_ms;

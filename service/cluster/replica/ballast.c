@@ -197,11 +197,12 @@ static uint64_t least_step_bytes(const struct replica *replica)
 bool space_release_ballast(struct replica *replica)
 {
     struct space *space = &replica->space;
-    uint64_t series_bytes = monotonic_ms() < space->released_ms + SERIES_GAP_MS ? space->series_bytes : 0;
+    uint64_t series_bytes = monotonic_ms() < space->series_ms + SERIES_GAP_MS ? space->series_bytes : 0;
     uint64_t bytes = MAX(series_bytes / SERIES_DIVISOR, space_measure(replica));
     bytes = MAX(bytes, least_step_bytes(replica));
     bool is_released = space_release_bytes(replica, bytes);
     space->series_bytes = is_released ? series_bytes + bytes : 0;
+    space->series_ms = monotonic_ms();
     return is_released;
 }
 

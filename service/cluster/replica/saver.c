@@ -63,6 +63,7 @@ static void fail(struct saver *saver)
     image_release(saver->image);
     saver->image = NULL;
     saver->is_owed = true;
+    saver->unsaved_bytes += saver->saving_bytes;
     saver->retry_at_ms = monotonic_ms() + RETRY_MS;
 }
 
@@ -155,6 +156,7 @@ static void begin_save(struct saver *saver)
 {
     struct walrus_error error;
     saver->is_owed = false;
+    saver->saving_bytes = saver->unsaved_bytes;
     saver->unsaved_bytes = 0;
     saver->has_ended = false;
     saver->packs_seen_ms = 0;

@@ -17,7 +17,8 @@ struct saver {
     bool is_owed;
     uint64_t owed_index;
     uint64_t retry_at_ms;
-    uint64_t unsaved_bytes; /* of the Raft entries that were applied since the last save began */
+    uint64_t unsaved_bytes; /* of the applied Raft entries that are in no image */
+    uint64_t saving_bytes;  /* of those that only `image` has */
     uint64_t looked_ms;     /* for blocks that only the stored image holds */
     uint64_t peak_bytes;    /* of the log's blocks, in the looks since the last save */
     uint64_t removals;      /* the machine's, at the last save */

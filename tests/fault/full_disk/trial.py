@@ -189,7 +189,7 @@ class Trial:
     def work_free(self):
         user, shape = self.user, self.shape
         self.top_up()
-        left_bytes, stored_bytes = self.disk.left_by_log_bytes(), self.stored_bytes()
+        left_bytes, stored_bytes = self.left_bytes(), self.stored_bytes()
         # The file system itself can pass the limit: XFS takes 128 KiB for each write into a shared block.
         self.is_far_below_limit = self.disk.free_bytes() < shape.free_mib_min * MIB - SLACK_BYTES
         is_killed = shape.restarts > 0 and self.dice.random() < 0.3
@@ -220,7 +220,7 @@ class Trial:
         self.await_space("the log's files shrink", lambda: stored_bytes - self.stored_bytes())
         if self.shape.copy == "sparse" and FILE_SYSTEMS[self.disk.kind] == "btrfs":
             self.due_bytes -= LAST_BLOCK_BYTES  # in a copy, a small topic can share an extent with a freed block
-        self.await_space("statvfs shows the space", lambda: self.disk.left_by_log_bytes() - left_bytes)
+        self.await_space("statvfs shows the space", lambda: self.left_bytes() - left_bytes)
 
     def leaves_room(self):
         """Whether appends may use what the way out frees."""
@@ -243,6 +243,11 @@ class Trial:
     def stored_bytes(self):
         """Without a node's folders, whose ballast and Raft log could hide that nothing is freed."""
         return sum(size for _, size in self.file_sizes("*"))
+
+    def left_bytes(self):
+        """A node may spend freed space on its ballast and its next Raft segment."""
+        own_bytes = sum(size for name, size in self.file_sizes(".shard-*/**/*") if re.match("ballast|open-|.spare-", name))
+        return self.disk.left_by_log_bytes() + own_bytes
 
     def await_space(self, what, gained_bytes):
         if not poll(lambda: gained_bytes() >= self.due_bytes, PATIENCE_SECONDS):

@@ -201,7 +201,7 @@ static void a_replica_ends_its_replay_before_it_stops(void **state)
 /* A start frees the entries after its image and writes them again, which a full disk may not allow. */
 static void a_stop_stores_an_image_after_many_bytes(void **state)
 {
-    enum { FEW, ONE_FAILS, IS_DAMAGED, MANY, CASE_COUNT };
+    enum { FEW, ONE_FAILS, IS_DAMAGED, KEEPS_FILES, MANY, CASE_COUNT };
     (void)state;
     for (unsigned i = FEW; i < CASE_COUNT; i++) {
         OK(rig_restart());
@@ -211,6 +211,7 @@ static void a_stop_stores_an_image_after_many_bytes(void **state)
         queue_append(1);
         queue_command(i == ONE_FAILS ? (enum command_type)100 : COMMAND_BARRIER, 0);
         replica->repair_pending = i == IS_DAMAGED;
+        replica->keeps_files = i == KEEPS_FILES;
         work_through_queue();
         assert_int_equal(replica->stored_index == rig.index, i == MANY);
     }
@@ -266,6 +267,29 @@ static void an_image_that_is_owed_during_a_save_follows_it(void **state)
     assert_int_equal(replica->stored_index, 20);
 }
 
+static void a_stop_repeats_an_image_that_has_failed(void **state)
+{
+    struct saver saver = {.replica = replica, .unsaved_bytes = MIB};
+    (void)state;
+    saving.write_code = WALRUS_E_NO_SPACE;
+    saver_owe(&saver, 10);
+    save_now(&saver);
+    assert_int_not_equal(replica->stored_index, 10);
+    saver_finish(&saver);
+    assert_int_equal(replica->stored_index, 10);
+}
+
+static void a_full_disk_takes_an_image_after_many_bytes(void **state)
+{
+    (void)state;
+    for (unsigned is_full = 0; is_full < 2; is_full++) {
+        struct saver saver = {.replica = replica, .unsaved_bytes = MIB};
+        replica->space.free_bytes = is_full ? 0 : UINT64_MAX;
+        save_now(&saver);
+        assert_int_equal(saver.unsaved_bytes, is_full ? 0 : MIB);
+    }
+}
+
 static void the_ballast_makes_room_for_an_image(void **state)
 {
     (void)state;
@@ -286,6 +310,8 @@ int run_applier_tests(void)
         CASE(a_stop_stores_an_image_after_many_bytes),
         CASE(a_failed_image_is_stored_later),
         CASE(an_image_that_is_owed_during_a_save_follows_it),
+        CASE(a_stop_repeats_an_image_that_has_failed),
+        CASE(a_full_disk_takes_an_image_after_many_bytes),
         CASE(the_ballast_makes_room_for_an_image),
     };
     return cmocka_run_group_tests_name("applier", tests, NULL, NULL);
