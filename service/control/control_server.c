@@ -105,6 +105,16 @@ static int bind_socket(const struct control_server *server, const struct sockadd
             break;
         status = try_to_bind(server, address);
     }
+    /* At a btrfs quota only the removal of a file needs no space. */
+    if (status == EDQUOT && ballast_bytes(fd) > 0 && unlinkat(server->directory_fd, BALLAST_NAME, 0) == 0) {
+        close(fd);
+        status = try_to_bind(server, address);
+        fd = openat(server->directory_fd, BALLAST_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        if (fd < 0)
+            return status;
+        if (server->owner != geteuid())
+            (void)!fchown(fd, server->owner, server->owners_group);
+    }
     for (off_t size = ballast_bytes(fd); size + BALLAST_REFILL_BYTES <= whole; size += BALLAST_REFILL_BYTES) {
         if (fallocate(fd, 0, size, BALLAST_REFILL_BYTES) != 0)
             break;

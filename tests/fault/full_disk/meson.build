@@ -18,6 +18,9 @@ endforeach
 test('full disks, at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
   args: full_disk_rig + ['--seed', '402', '--fs', 'quota', 'through=library', 'filler=once', 'way_out=delete_group'])
 
+test('full disks, the control socket at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+  args: full_disk_rig + ['--seed', '90077', '--fs', 'quota', 'through=mount', 'filler=log', 'way_out=pack', 'restarts=1'])
+
 known_bugs += {'another program at a btrfs quota takes the ballast': {
   'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
     'meanwhile=killed', 'topics=300', 'groups=12'],
