@@ -246,7 +246,8 @@ class Trial:
 
     def left_bytes(self):
         """A node may spend freed space on its ballast and its next Raft segment."""
-        own_bytes = sum(size for name, size in self.file_sizes(".shard-*/**/*") if re.match("ballast|open-|.spare-", name))
+        sizes = self.file_sizes(".shard-*/**/*")
+        own_bytes = sum(size for name, size in sizes if re.match("ballast|open-|.spare-", name))
         return self.disk.left_by_log_bytes() + own_bytes
 
     def await_space(self, what, gained_bytes):
