@@ -145,6 +145,7 @@ class Node(Daemon):
         self.environment |= {
             "LD_PRELOAD": faketime_library(), "FAKETIME_TIMESTAMP_FILE": str(self.clock), "FAKETIME_NO_CACHE": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_FORCE_MONOTONIC_FIX": "0", "NO_FAKE_STAT": "1"}
+        self.environment["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
         new = self.clock.with_suffix(".new")
         new.write_text(f"{offset_seconds:+}\n")
         new.replace(self.clock)

@@ -131,11 +131,16 @@ static enum walrus_code find_end(struct tail *tail, const struct topic_part *par
 static int look_at(struct tail *tail, const struct topic_part *part)
 {
     struct tail_place *place = &tail->places[part->index];
-    bool is_new = !place->begun || service_topic_id(part->topic) != place->topic_id;
+    const struct topic_mark mark = topic_history_mark(&place->history);
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if ((is_new ? service_topic_info(part->topic, &info, &error) : find_end(tail, part, &info, &error)) != WALRUS_OK)
+    /* Only the info has the id for every kind of handle. */
+    if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
+        return fail(tail, &error);
+    bool is_new = !place->begun || info.id != place->topic_id;
+    bool has_changed = info.next_sequence != mark.sequence || info.appended_ns != mark.time_ns;
+    if (!is_new && has_changed && find_end(tail, part, &info, &error) != WALRUS_OK)
         return fail(tail, &error);
     int status = is_new ? begin_place(tail, part, &info) : CLI_OK;
     if (status != CLI_OK)
