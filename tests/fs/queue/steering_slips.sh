@@ -123,12 +123,13 @@ expect "the JSON" '"key":"k\u2066","start":"in\u202efdp.exe"}
 same "the command's JSON" "$MNT/.jobs/odd" <("$WALRUS" job ls --json odd)
 stop
 
-# ---- A full disk lets the oldest job be cancelled, but has no room to record the others.
+# ---- Without the ballast, a full disk lets the oldest job be cancelled, but has no room to record the others.
 mkdir "$WORK/disk"
 if { has_root && mount -t tmpfs -o size=8m,mode=700 walrus-test "$WORK/disk"; } || leave_out "no small tmpfs"; then
     DATA=$WORK/disk/data WALRUS_DATA_DIR=$WORK/disk/data
     start -o compress=off # packing would free space on a disk that must stay full
     yes $'a:job\na:job\nb:job' | head -n 6000 | "$WALRUS" produce --key-separator : full
+    rm "$DATA/.ballast"
     cat /dev/zero >"$WORK/disk/filler" 2>/dev/null
     expect "a cancel on a full disk" 74 "$(outcome job cancel --key a full)"
     rm "$WORK/disk/filler"
