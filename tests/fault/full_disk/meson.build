@@ -7,7 +7,7 @@ foreach name, each : {
   'many cursors on ext4': ['ext4', 'through=library', 'filler=greedy', 'way_out=acknowledge', 'topics=300', 'jobs=600'],
   'packing on ext4': ['ext4', 'through=mount', 'filler=log', 'way_out=pack'],
   'free_bytes_min on btrfs': ['btrfs', 'through=mount', 'filler=log', 'way_out=trim', 'free_mib_min=24', 'sync=none', 'io=mmap'],
-  'a copied ballast on btrfs': ['btrfs', '--seed', '90029', 'through=library', 'filler=once', 'copy=sparse', 'meanwhile=closed'],
+  'a copied ballast on btrfs': ['btrfs', '--seed', '90034', 'through=library', 'filler=once', 'copy=sparse', 'restarts=3'],
   'a shared copy on XFS': ['xfs', 'through=mount', 'filler=greedy', 'way_out=consume', 'copy=shared'],
   'a sparse copy on XFS': ['xfs', 'through=library', 'filler=once', 'way_out=trim', 'copy=sparse', 'meanwhile=closed'],
 }
