@@ -149,7 +149,7 @@ enum walrus_code service_topic_info(struct service_topic *topic, struct walrus_t
 /* The name under which the handle was opened. The topic may have another one by now. */
 const char *service_topic_name(const struct service_topic *topic);
 
-/* The id that service_topic_info() gives, at no cost. 0 for a handle of a remote service. */
+/* The id that service_topic_info() gives, at no cost. Do not rely on it for a handle on the control socket. */
 uint64_t service_topic_id(const struct service_topic *topic);
 
 enum walrus_code service_topic_configure(struct service_topic *topic, const struct walrus_topic_settings *settings,

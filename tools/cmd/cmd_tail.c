@@ -154,6 +154,7 @@ static int look(struct tail *tail)
 {
     struct walrus_error error = {0};
     int status = CLI_OK;
+    bool has_met_outage = false;
 
     if (topic_set_refresh(&tail->set, &error) != WALRUS_OK)
         return fail(tail, &error);
@@ -163,8 +164,9 @@ static int look(struct tail *tail)
         struct topic_part part = topic_set_part(&tail->set, i);
         if (part.topic != NULL)
             status = look_at(tail, &part);
+        has_met_outage |= part.topic != NULL && !tail->places[i].begun;
     }
-    tail->has_looked = true;
+    tail->has_looked |= !has_met_outage; /* otherwise the next look would take that topic for a new one */
     if (status == CLI_OK && tail->follow && tail->is_deleted)
         return cli_error(tail->cli, CLI_NO_INPUT, "topic '%s' was deleted", tail->topic_name);
     return status;

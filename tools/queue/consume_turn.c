@@ -295,6 +295,12 @@ void consume_count_outcome(struct consume *consume, enum consumer_outcome outcom
         consume_count_entry(consume);
 }
 
+/* Such as topic_bytes_max. The EDQUOT of a file system names a segment, or no place at all. */
+static bool is_limit_of_log(const struct walrus_error *error)
+{
+    return error->system_errno == EDQUOT && error->segment == WALRUS_NOWHERE && error->sequence != WALRUS_NOWHERE;
+}
+
 enum walrus_code consume_settle(struct consume *consume, struct job_source *source, const struct walrus_entry *entry,
                                 enum consumer_outcome outcome, const char *why, struct walrus_error *error)
 {
@@ -303,7 +309,7 @@ enum walrus_code consume_settle(struct consume *consume, struct job_source *sour
     while (repeats(consume, code, error))
         code = job_source_settle(source, entry, outcome, why, error);
     /* On a full disk the jobs after it must go on, because only they can free space. */
-    if (code != WALRUS_E_NO_SPACE || error->system_errno != ENOSPC || outcome != CONSUMER_DEAD_LETTER ||
+    if (code != WALRUS_E_NO_SPACE || is_limit_of_log(error) || outcome != CONSUMER_DEAD_LETTER ||
         !job_source_postpone_letter(source, entry->sequence, error))
         return code;
     if (!consume->follow && consume->status == CLI_OK)

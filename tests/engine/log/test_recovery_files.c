@@ -434,7 +434,7 @@ static void random_files_are_survived(void **state)
             uint8_t *bytes = malloc(size + 1);
             for (size_t j = 0; j < size; j++)
                 bytes[j] = (uint8_t)random_next(&seed);
-            if (round == 2)
+            if (round == 2 && image.sizes[i] >= 64)
                 memcpy(bytes, image.bytes[i], 64); /* the header is good, the rest is not */
             struct outcome outcome;
             image_put(temp, &image);

@@ -212,8 +212,9 @@ static void a_stop_stores_an_image_after_many_bytes(void **state)
         queue_command(i == ONE_FAILS ? (enum command_type)100 : COMMAND_BARRIER, 0);
         replica->repair_pending = i == IS_DAMAGED;
         replica->keeps_files = i == KEEPS_FILES;
+        const uint64_t stored_index = replica->stored_index;
         work_through_queue();
-        assert_int_equal(replica->stored_index == rig.index, i == MANY);
+        assert_int_equal(replica->stored_index, i == MANY ? rig.index : stored_index);
     }
 }
 
