@@ -553,7 +553,8 @@ static void much_is_freed_in_few_pieces_and_before_the_close(void **state)
     temp->options.access = WALRUS_READ_ONLY;
     topic = reopen(temp, topic);
     assert_kept_from(topic, 2 * half, 2 * half + 1);
-    assert_true(log_disk_bytes(temp) - file_size(temp, ".ballast") < 100000);
+    uint64_t ballast_bytes = temp->disk ? file_size(temp, ".ballast") : 0; /* a real directory's sum lacks it */
+    assert_true(log_disk_bytes(temp) - ballast_bytes < 100000);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }

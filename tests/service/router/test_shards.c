@@ -681,6 +681,7 @@ static void test_readers_compare_their_marks_after_a_move(void **state)
         OK(topic_history_info(&same, topic, end, &info, READ_FRESH, &error));
         FAILS_WITH(WALRUS_E_IO, ESTALE, topic_history_info(&other, topic, end, &info, READ_FRESH, &error));
     }
+    service_topic_close(topic);
 }
 
 static void test_handles_survive_moves(void **state)
