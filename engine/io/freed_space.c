@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "io/io_fd.h"
+#include "io/fd_state.h"
 
 #define UUID_TEXT_BYTES 37
 

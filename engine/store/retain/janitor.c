@@ -134,10 +134,7 @@ static bool clear_and_fit(struct janitor *janitor)
     bool all = clear(janitor);
     if (log->room.ballast.io->copies_on_write && atomic_load(&log->room.gains) != gains && is_near_free_bytes_min(log))
         freed_space_await(log->room.ballast.io);
-    uint64_t held_bytes = atomic_load(&log->room.ballast.held_bytes);
     log_fit_ballast(log);
-    if (atomic_load(&log->room.ballast.held_bytes) < held_bytes)
-        log_note_gain(log);
     return all;
 }
 

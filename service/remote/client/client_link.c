@@ -116,6 +116,9 @@ static void end_for_good(struct client *client, const struct walrus_error *error
 {
     tell(client, error->message, "", "");
     tell_outage(client, outage_shard(client), realtime_ns(), error->message);
+    /* This comes first, because a caller whose call has failed asks the router whether it is cut off. */
+    if (client->config.ended != NULL)
+        client->config.ended(client->config.context);
     pthread_mutex_lock(&client->mutex);
     client->end = *error;
     client->face.broken = true;
@@ -123,8 +126,6 @@ static void end_for_good(struct client *client, const struct walrus_error *error
     topics_wake_all_locked(client);
     pthread_mutex_unlock(&client->mutex);
     (void)shutdown(client->face.fd, SHUT_RDWR);
-    if (client->config.ended != NULL)
-        client->config.ended(client->config.context);
 }
 
 static void note_expiry(struct client *client)

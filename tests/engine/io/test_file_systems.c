@@ -66,6 +66,7 @@ static void without_holes_deleting_makes_room(void **state)
     for (unsigned round = 0; round < 3; round++) {
         struct walrus_topic *topic = line_topic(temp, "t");
         assert_true(fill(topic) > DISK_BYTES / ENTRY_BYTES / 2);
+        assert_in_range(fill(topic), 0, 8); /* the ballast had grown for the refused block, and has shrunk again */
         for (unsigned i = 0; i < 20; i++) /* nor does what is refused take any */
             assert_int_equal(fill(topic), 0);
         walrus_topic_close(topic);
