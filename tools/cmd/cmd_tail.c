@@ -17,6 +17,7 @@
 
 /* How far the topic, or one partition, has been printed. It outlives the handles. */
 struct tail_place {
+    bool was_there; /* at the first look, so -n applies to it */
     bool begun; /* what is next is known: the topic's id, and the sequence */
     uint64_t topic_id;
     uint64_t sequence;
@@ -84,8 +85,6 @@ static uint64_t first_to_print(const struct tail *tail, const struct walrus_topi
     uint64_t entries = info->next_sequence - info->first_sequence;
     uint64_t count = tail->printing.count;
 
-    if (tail->has_looked)
-        return info->first_sequence;
     if (tail->from_start)
         return info->first_sequence + MIN(count > 0 ? count - 1 : 0, entries);
     return info->next_sequence - MIN(count, entries);
@@ -103,7 +102,7 @@ static int begin_place(struct tail *tail, const struct topic_part *part, const s
         int refusal = replay_check_empty(tail->cli, part->topic, info);
         if (refusal != CLI_OK)
             return refusal;
-        place->sequence = first_to_print(tail, info);
+        place->sequence = place->was_there ? first_to_print(tail, info) : info->first_sequence;
     }
     place->begun = true;
     place->topic_id = info->id;
@@ -154,7 +153,6 @@ static int look(struct tail *tail)
 {
     struct walrus_error error = {0};
     int status = CLI_OK;
-    bool has_met_outage = false;
 
     if (topic_set_refresh(&tail->set, &error) != WALRUS_OK)
         return fail(tail, &error);
@@ -162,11 +160,11 @@ static int look(struct tail *tail)
         if (topic_set_read(&tail->set, i, &error) != WALRUS_OK)
             return fail(tail, &error);
         struct topic_part part = topic_set_part(&tail->set, i);
+        tail->places[i].was_there |= !tail->has_looked && part.topic != NULL;
         if (part.topic != NULL)
             status = look_at(tail, &part);
-        has_met_outage |= part.topic != NULL && !tail->places[i].begun;
     }
-    tail->has_looked |= !has_met_outage; /* otherwise the next look would take that topic for a new one */
+    tail->has_looked = true;
     if (status == CLI_OK && tail->follow && tail->is_deleted)
         return cli_error(tail->cli, CLI_NO_INPUT, "topic '%s' was deleted", tail->topic_name);
     return status;

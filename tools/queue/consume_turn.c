@@ -295,10 +295,12 @@ void consume_count_outcome(struct consume *consume, enum consumer_outcome outcom
         consume_count_entry(consume);
 }
 
-/* Such as topic_bytes_max. The EDQUOT of a file system names a segment, or no place at all. */
-static bool is_limit_of_log(const struct walrus_error *error)
+/* A limit such as topic_bytes_max has EDQUOT too, but it names a sequence and no segment. */
+static bool is_disk_full(const struct walrus_error *error)
 {
-    return error->system_errno == EDQUOT && error->segment == WALRUS_NOWHERE && error->sequence != WALRUS_NOWHERE;
+    bool is_limit_of_log = error->segment == WALRUS_NOWHERE && error->sequence != WALRUS_NOWHERE;
+
+    return error->system_errno == ENOSPC || (error->system_errno == EDQUOT && !is_limit_of_log);
 }
 
 enum walrus_code consume_settle(struct consume *consume, struct job_source *source, const struct walrus_entry *entry,
@@ -309,7 +311,7 @@ enum walrus_code consume_settle(struct consume *consume, struct job_source *sour
     while (repeats(consume, code, error))
         code = job_source_settle(source, entry, outcome, why, error);
     /* On a full disk the jobs after it must go on, because only they can free space. */
-    if (code != WALRUS_E_NO_SPACE || is_limit_of_log(error) || outcome != CONSUMER_DEAD_LETTER ||
+    if (code != WALRUS_E_NO_SPACE || !is_disk_full(error) || outcome != CONSUMER_DEAD_LETTER ||
         !job_source_postpone_letter(source, entry->sequence, error))
         return code;
     if (!consume->follow && consume->status == CLI_OK)
