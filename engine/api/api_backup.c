@@ -1,6 +1,8 @@
 /* api_backup.c - staging a point in a directory, and restoring one. */
 #include "api/api_backup.h"
 
+#include <walrus/walrus_replica.h>
+
 #include "base/error.h"
 #include "store/backup/merge.h"
 #include "store/backup/transfer.h"
@@ -80,6 +82,13 @@ enum walrus_code walrus_point_merge(const struct walrus_merge *merge, void **man
 
 enum walrus_code walrus_point_restore(const char *directory, struct walrus_slice manifest, struct walrus_error *error)
 {
+    return walrus_replica_restore(directory, manifest, NULL, NULL, error);
+}
+
+enum walrus_code walrus_replica_restore(const char *directory, struct walrus_slice manifest,
+                                        uint64_t (*take)(void *context, uint64_t bytes), void *context,
+                                        struct walrus_error *error)
+{
     struct manifest decoded = {0};
     struct io *io = NULL;
     if (!directory)
@@ -89,9 +98,7 @@ enum walrus_code walrus_point_restore(const char *directory, struct walrus_slice
     if (code == WALRUS_OK)
         code = backup_lock_directory(directory, &io, error);
     if (code == WALRUS_OK)
-        code = rollback_decide(io, manifest, error);
-    if (code == WALRUS_OK)
-        code = rollback_finish(io, error);
+        code = rollback_run(io, manifest, (struct rollback_heir){.take = take, .context = context}, error);
     close_directory(io);
     return code;
 }

@@ -52,6 +52,15 @@ enum walrus_code walrus_open_replica(const struct walrus_options *options, struc
                                      struct walrus_error *error);
 
 /*
+ * Works like walrus_point_restore(). A replica then writes the discarded entries again, but on a nearly full disk
+ * another program could take their space first. So there the call frees that space in small pieces, and after each one
+ * offers `take` all that it has not taken yet. `take` returns how many of those bytes it has allocated. It may be NULL.
+ */
+enum walrus_code walrus_replica_restore(const char *directory, struct walrus_slice manifest,
+                                        uint64_t (*take)(void *context, uint64_t bytes), void *context,
+                                        struct walrus_error *error);
+
+/*
  * Opens a replica for reading, as it would be after walrus_point_restore() with this manifest. No file changes, so the
  * entries after the point stay on the disk. `options->access` is ignored.
  */

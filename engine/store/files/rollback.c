@@ -8,11 +8,16 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
+#include "io/ballast.h"
 #include "store/files/must.h"
 #include "store/files/segment_set.h"
 
 #define SEGMENT_DIGITS 16U          /* at the end of the name of an incoming file */
 #define PREPARED_SEGMENT UINT64_MAX /* in the name of the incoming file that holds a prepared manifest */
+#define PAGE_BYTES 4096U
+#define PIECE_BYTES (UINT64_C(512) << 10)
+#define MARGIN_BYTES (UINT64_C(128) << 10)
+#define NEARLY_FULL_BYTES (UINT64_C(16) << 20)
 
 const char *const rollback_small_files[] = {"catalog", "cursors", "queue.state", HISTORY_NAME, ".notes", NULL};
 
@@ -59,19 +64,75 @@ static int remove_file(struct io *io, const char *name)
     return rc == -ENOENT ? 0 : rc;
 }
 
+static int create_file(struct io *io, const char *name, struct io_file **file)
+{
+    struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, io->name_bytes, 0};
+    int rc;
+    do
+        rc = io->ops->open(io, name, IO_CREATE, file);
+    while (ballast_retry(&draw, io_lacks_room(rc)));
+    return rc;
+}
+
+/*
+ * On btrfs even an overwrite needs space, so a full disk is spared those that change nothing. Elsewhere they also
+ * replace what the page cache shows after a failed sync. NULL stands for zeros.
+ */
+static bool may_skip(const struct io *io, struct io_file *file, uint64_t offset, const uint8_t *bytes, size_t size)
+{
+    static const uint8_t zeros[PAGE_BYTES];
+    uint8_t page[PAGE_BYTES];
+    bool is_equal = io->ballast && io->copies_on_write;
+    for (size_t at = 0; is_equal && at < size; at += PAGE_BYTES) {
+        const size_t count = min_u64(PAGE_BYTES, size - at);
+        is_equal =
+            io_full_read(file, page, count, offset + at) == 0 && memcmp(page, bytes ? bytes + at : zeros, count) == 0;
+    }
+    return is_equal;
+}
+
+static int write_start(struct io *io, struct io_file *file, const void *bytes, size_t size)
+{
+    if (may_skip(io, file, 0, bytes, size))
+        return 0;
+    struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, size, 0};
+    int rc;
+    do
+        rc = io_full_write_bytes(file, bytes, size, 0);
+    while (ballast_retry(&draw, io_lacks_room(rc)));
+    return rc;
+}
+
+static int fill_and_close(struct io *io, struct io_file *file, const void *bytes, size_t size)
+{
+    uint64_t old_size = 0;
+    int rc = file->ops->size(file, &old_size);
+    if (rc == 0 && size > 0)
+        rc = write_start(io, file, bytes, size);
+    if (rc == 0 && old_size > size)
+        rc = file->ops->truncate(file, size);
+    if (rc == 0)
+        rc = file->ops->sync(file);
+    file->ops->close(file);
+    return rc;
+}
+
 static int write_file(struct io *io, const char *name, const void *bytes, size_t size)
 {
     struct io_file *file = NULL;
     int rc = remove_file(io, name);
     if (rc == 0)
-        rc = io->ops->open(io, name, IO_CREATE, &file);
-    if (rc != 0)
-        return rc;
-    rc = size > 0 ? io_full_write_bytes(file, bytes, size, 0) : 0;
-    if (rc == 0)
-        rc = file->ops->sync(file);
-    file->ops->close(file);
-    return rc;
+        rc = create_file(io, name, &file);
+    return rc == 0 ? fill_and_close(io, file, bytes, size) : rc;
+}
+
+/* A new file would need space, and on a full disk another program can take what the removal of the old one frees. */
+static int overwrite_file(struct io *io, const char *name, const void *bytes, size_t size)
+{
+    struct io_file *file = NULL;
+    if (io->ops->open(io, name, 0, &file) != 0)
+        return write_file(io, name, bytes, size);
+    return fill_and_close(io, file, bytes, size);
 }
 
 int rollback_replace_file(struct io *io, const char *name, const char *new_name, struct walrus_slice bytes)
@@ -123,18 +184,43 @@ enum walrus_code rollback_decide_prepared(struct io *io, uint64_t point_id, stru
     return error_set(error, WALRUS_E_NOT_FOUND, 0, "the prepared state was discarded");
 }
 
-static int clear(struct io_file *file, uint64_t from, uint64_t to)
+static void offer(struct rollback_heir *heir)
+{
+    if (heir && heir->untaken_bytes > 0)
+        heir->untaken_bytes -= min_u64(heir->take(heir->context, heir->untaken_bytes), heir->untaken_bytes);
+}
+
+/* Frees the data of a range that is about to go, in pieces that the heir takes at once. A failure only ends that. */
+static void hand_over(struct rollback_heir *heir, struct io_file *file, uint64_t from, uint64_t to)
+{
+    uint64_t data = 0;
+    while (heir && from < to && file->ops->next_data(file, from, &data) == 0 && data < to) {
+        from = min_u64(round_up(data + 1, PIECE_BYTES), to);
+        if (file->ops->punch(file, data, from - data) != 0)
+            return;
+        heir->untaken_bytes += from - data;
+        offer(heir);
+    }
+}
+
+static int clear(struct io *io, struct rollback_heir *heir, struct io_file *file, uint64_t from, uint64_t to)
 {
     uint64_t data = from;
     MUST(FILE_HEADER_BYTES <= from && from <= to);
+    const uint64_t page_end = min_u64(round_up(from, PAGE_BYTES), to);
+    if (may_skip(io, file, from, NULL, page_end - from))
+        from = page_end;
     int rc = from < to ? file->ops->next_data(file, from, &data) : -ENXIO;
-    if (rc == 0 && data < to)
+    if (rc == 0 && data < to) {
+        hand_over(heir, file, data, to);
         rc = file->ops->punch(file, data, to - data);
+        offer(heir); /* btrfs frees an extent only with its unwritten end */
+    }
     return rc == -ENXIO || rc > 0 ? 0 : rc;
 }
 
-static int cut_to_ranges(struct io_file *file, const struct manifest_segment *segment,
-                         const struct manifest_range *ranges, size_t count)
+static int cut_to_ranges(struct io *io, struct rollback_heir *heir, struct io_file *file,
+                         const struct manifest_segment *segment, const struct manifest_range *ranges, size_t count)
 {
     uint64_t size = 0, end = FILE_HEADER_BYTES;
     uint64_t kept_end = count > 0 ? ranges[count - 1].offset + ranges[count - 1].length : 0;
@@ -144,19 +230,22 @@ static int cut_to_ranges(struct io_file *file, const struct manifest_segment *se
         return -ENODATA;
     MUST(kept_end <= segment->size);
     if (rc == 0)
-        rc = io_full_write_bytes(file, segment->header, FILE_HEADER_BYTES, 0);
-    if (rc == 0)
+        rc = write_start(io, file, segment->header, FILE_HEADER_BYTES);
+    if (rc == 0) {
+        hand_over(heir, file, segment->size, size);
         rc = file->ops->truncate(file, segment->size);
+        offer(heir);
+    }
     for (size_t i = 0; rc == 0 && i < count; i++) {
-        rc = clear(file, end, ranges[i].offset);
+        rc = clear(io, heir, file, end, ranges[i].offset);
         end = ranges[i].offset + ranges[i].length;
     }
     if (rc == 0)
-        rc = clear(file, end, segment->size);
+        rc = clear(io, heir, file, end, segment->size);
     return rc == 0 ? file->ops->sync(file) : rc;
 }
 
-static enum walrus_code restore_segment(struct io *io, const struct manifest *manifest,
+static enum walrus_code restore_segment(struct io *io, struct rollback_heir *heir, const struct manifest *manifest,
                                         const struct manifest_segment *segment, struct walrus_error *error)
 {
     char name[SEGMENT_NAME_BYTES], incoming[INCOMING_NAME_BYTES];
@@ -170,9 +259,9 @@ static enum walrus_code restore_segment(struct io *io, const struct manifest *ma
         rc = io->ops->open(io, name, 0, &file);
     /* A point cannot hold a file without blocks, so the log may have removed it. */
     if (rc == -ENOENT && count == 0)
-        rc = io->ops->open(io, name, IO_CREATE, &file);
+        rc = create_file(io, name, &file);
     if (rc == 0) {
-        rc = cut_to_ranges(file, segment, ranges, count);
+        rc = cut_to_ranges(io, heir, file, segment, ranges, count);
         file->ops->close(file);
     }
     if (rc == -ENOENT || rc == -ENODATA)
@@ -183,6 +272,7 @@ static enum walrus_code restore_segment(struct io *io, const struct manifest *ma
 struct sweep {
     const struct manifest *manifest; /* NULL: all segment files stay */
     uint64_t point_id;
+    struct rollback_heir *heir;
     char (*names)[INCOMING_NAME_BYTES];
     size_t count;
     size_t capacity;
@@ -222,6 +312,17 @@ static void note_unwanted(const char *name, void *context)
     (void)snprintf(sweep->names[sweep->count++], INCOMING_NAME_BYTES, "%s", name);
 }
 
+static void hand_over_file(struct io *io, struct rollback_heir *heir, const char *name)
+{
+    struct io_file *file = NULL;
+    if (!heir || io->ops->open(io, name, 0, &file) != 0)
+        return;
+    uint64_t size = 0;
+    if (file->ops->size(file, &size) == 0)
+        hand_over(heir, file, 0, size);
+    file->ops->close(file);
+}
+
 static int remove_unwanted(struct io *io, struct sweep *sweep)
 {
     int rc = io->ops->list(io, note_unwanted, sweep);
@@ -232,8 +333,11 @@ static int remove_unwanted(struct io *io, struct sweep *sweep)
         if (is_prepared_manifest(sweep->names[i]) && (rc = remove_file(io, sweep->names[i])) == 0)
             rc = io->ops->sync_directory(io);
     }
-    for (size_t i = 0; rc == 0 && i < sweep->count; i++)
+    for (size_t i = 0; rc == 0 && i < sweep->count; i++) {
+        hand_over_file(io, sweep->heir, sweep->names[i]);
         rc = remove_file(io, sweep->names[i]);
+        offer(sweep->heir);
+    }
     free(sweep->names);
     return rc;
 }
@@ -247,19 +351,20 @@ static int restore_small_file(struct io *io, const struct manifest *manifest, co
 {
     for (size_t i = 0; i < manifest->file_count; i++) {
         if (strcmp(manifest->files[i].name, name) == 0)
-            return write_file(io, name, manifest->files[i].bytes, manifest->files[i].size);
+            return overwrite_file(io, name, manifest->files[i].bytes, manifest->files[i].size);
     }
     return remove_file(io, name);
 }
 
-static enum walrus_code restore(struct io *io, const struct manifest *manifest, struct walrus_error *error)
+static enum walrus_code restore(struct io *io, struct rollback_heir *heir, const struct manifest *manifest,
+                                struct walrus_error *error)
 {
     /* The process that decided may have died before its decision was durable. */
     int rc = io->ops->sync_directory(io);
     if (rc == 0)
-        rc = remove_unwanted(io, &(struct sweep){.manifest = manifest, .point_id = manifest->point_id});
+        rc = remove_unwanted(io, &(struct sweep){.manifest = manifest, .point_id = manifest->point_id, .heir = heir});
     for (size_t i = 0; rc == 0 && i < manifest->segment_count; i++) {
-        enum walrus_code code = restore_segment(io, manifest, &manifest->segments[i], error);
+        enum walrus_code code = restore_segment(io, heir, manifest, &manifest->segments[i], error);
         if (code != WALRUS_OK)
             return code;
     }
@@ -269,7 +374,7 @@ static enum walrus_code restore(struct io *io, const struct manifest *manifest, 
         rc = restore_small_file(io, manifest, *name);
     /* The catalog may say that there is a journal. The ranges contain all that it held. */
     if (rc == 0)
-        rc = write_file(io, "journal", NULL, 0);
+        rc = overwrite_file(io, "journal", NULL, 0);
     /*
      * An open repeats all these steps as long as it finds ROLLBACK_NAME. So that name goes last, once the rest is
      * durable.
@@ -283,7 +388,7 @@ static enum walrus_code restore(struct io *io, const struct manifest *manifest, 
     return rc < 0 ? error_system(error, rc, "restore the point") : WALRUS_OK;
 }
 
-enum walrus_code rollback_finish(struct io *io, struct walrus_error *error)
+static enum walrus_code finish(struct io *io, struct rollback_heir *heir, struct walrus_error *error)
 {
     uint8_t *bytes = NULL;
     uint64_t size = 0;
@@ -293,8 +398,47 @@ enum walrus_code rollback_finish(struct io *io, struct walrus_error *error)
         return rc == -ENOENT ? WALRUS_OK : error_system(error, rc, "read %s", ROLLBACK_NAME);
     enum walrus_code code = rollback_decode((struct walrus_slice){bytes, size}, &manifest, error);
     if (code == WALRUS_OK)
-        code = restore(io, &manifest, error);
+        code = restore(io, heir, &manifest, error);
     manifest_free(&manifest);
     free(bytes);
+    return code;
+}
+
+enum walrus_code rollback_finish(struct io *io, struct walrus_error *error)
+{
+    return finish(io, NULL, error);
+}
+
+static struct ballast_shares shares_of_rollback(void *context)
+{
+    return *(const struct ballast_shares *)context;
+}
+
+/*
+ * A rollback takes long enough for another program to take whatever is free at its start. So on a nearly full disk that
+ * space first goes into the log's ballast, and each write draws on it. A caller that makes room and repeats the call
+ * loses nothing of what the ballast has gathered. The next open fits the ballast to the log again.
+ */
+enum walrus_code rollback_run(struct io *io, struct walrus_slice manifest, struct rollback_heir heir,
+                              struct walrus_error *error)
+{
+    static const char *const none[] = {NULL};
+    const uint64_t needed_bytes = manifest.length + 2 * (uint64_t)io->name_bytes + MARGIN_BYTES;
+    uint64_t free_bytes = 0;
+    struct ballast_shares shares = {0};
+    const struct ballast_owner owner = {.shares = shares_of_rollback, .context = &shares, .overwritten = none};
+    struct ballast ballast;
+    ballast_init(&ballast, io, &owner);
+    if (io->ops->free_bytes(io, &free_bytes) == 0 && free_bytes < needed_bytes + NEARLY_FULL_BYTES) {
+        ballast_adopt(&ballast);
+        shares.bytes[BALLAST_FOR_REMOVAL] = max_u64(needed_bytes, ballast.held_bytes);
+        ballast_fill(&ballast);
+        io->ballast = &ballast;
+    }
+    enum walrus_code code = rollback_decide(io, manifest, error);
+    if (code == WALRUS_OK)
+        code = finish(io, io->ballast && heir.take ? &heir : NULL, error);
+    io->ballast = NULL;
+    ballast_fini(&ballast);
     return code;
 }

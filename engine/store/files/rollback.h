@@ -58,6 +58,17 @@ uint64_t rollback_point_id(struct io *io, const char *name);
 /* Carries out a stored rollback, if there is one. The caller holds the directory's lock. */
 enum walrus_code rollback_finish(struct io *io, struct walrus_error *error);
 
+/* Gets the space that a rollback frees on a nearly full disk; see walrus_replica_restore(). `take` may be NULL. */
+struct rollback_heir {
+    uint64_t (*take)(void *context, uint64_t bytes);
+    void *context;
+    uint64_t untaken_bytes; /* 0 at first */
+};
+
+/* Decides and finishes, also on a full disk. The caller holds the directory's lock, and no log is open. */
+enum walrus_code rollback_run(struct io *io, struct walrus_slice manifest, struct rollback_heir heir,
+                              struct walrus_error *error);
+
 /* Removes the files that were staged for any other point. Returns 0 or a negated errno. */
 int rollback_remove_incoming(struct io *io, uint64_t kept_point_id);
 

@@ -26,6 +26,8 @@
 #define JOBS_DIVISOR 64U
 #define PACK_DIVISOR 4U
 #define FEW_CURSORS 8U /* the cursor file and the catalog are written so far ahead */
+/* A replica's start creates two files, and another program may take the space for one of them. */
+#define REPLICA_NAMES 3U
 
 /* Others may take all that is freed, so a call gives up after so many tries unless undo has more to give. */
 #define TRIES_MAX 8U
@@ -109,7 +111,8 @@ static struct ballast_shares all_shares(struct walrus_log *log)
 static struct ballast_shares shares_of_replica(struct walrus_log *log)
 {
     struct ballast_shares shares = {0};
-    shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log)) + log->room.ballast.io->name_bytes;
+    shares.bytes[BALLAST_FOR_PACK] =
+        coarse(pack_share(log)) + REPLICA_NAMES * (uint64_t)log->room.ballast.io->name_bytes;
     if (log->room.ballast.io->copies_on_write)
         shares.bytes[BALLAST_FOR_REMOVAL] = all_shares(log).bytes[BALLAST_FOR_REMOVAL];
     return shares;

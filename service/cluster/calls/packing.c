@@ -24,10 +24,11 @@ static enum walrus_code on_step(const struct walrus_slice *argument, struct serv
                                 struct walrus_error *error)
 {
     struct replica *replica = context;
+    struct space_draw draw = {.replica = replica};
     enum walrus_code code;
     do
         code = compress_answer(replica->service, compress_step_here, argument, reply, error);
-    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
+    while (space_retry(&draw, code == WALRUS_E_NO_SPACE));
     if (code == WALRUS_OK)
         await_image(replica);
     return code;

@@ -26,6 +26,9 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
+#define SOCKET_BYTES 65536 /* for the name of the control socket; XFS wants more, and gets it from the log's ballast   \
+                            */
+
 struct replica_parts {
     struct replica replica; /* first, so that the node can stand for it */
     struct invariant_subject subject;
@@ -121,6 +124,7 @@ static enum walrus_code create_service(struct replica_parts *parts, struct walru
                                                  .await_current = current_await,
                                                  .check_stale = current_check_stale,
                                                  .check_space = space_admit,
+                                                 .take_space = node_ballast_take,
                                                  .report_damage = health_await_repair,
                                                  .context = parts,
                                                  .compression = config->compression,
@@ -283,7 +287,7 @@ static enum walrus_code open_once(const struct cluster_config *config, struct pe
     if (own->id == DIRECTORY_SHARD || !config->order.is_placed)
         say(SAY_INFO, "node %" PRIu64 " of cluster %016" PRIx64 " is running; peers reach it at %s%s", config->node_id,
             own->group_id, config->address, config->key != NULL ? " with TLS" : "");
-    space_release_little(own); /* for the control socket */
+    node_ballast_release_up_to(own, SOCKET_BYTES);
     *shard = own;
     return WALRUS_OK;
 }

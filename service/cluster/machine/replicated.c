@@ -344,7 +344,9 @@ static enum walrus_code reopen(struct service *service, struct walrus_slice mani
     }
     if (replica_keeps_files(service))
         return walrus_open_point(&options, manifest, &service->log, error);
-    enum walrus_code code = manifest.length > 0 ? walrus_point_restore(options.data_dir, manifest, error) : WALRUS_OK;
+    enum walrus_code code = WALRUS_OK;
+    if (manifest.length > 0)
+        code = walrus_replica_restore(options.data_dir, manifest, config->take_space, config->context, error);
     return code == WALRUS_OK ? walrus_open_replica(&options, &service->log, error) : code;
 }
 

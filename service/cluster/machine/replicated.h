@@ -18,12 +18,14 @@ struct replicated_config {
     struct outbox *outbox;
     /* Called by service_close() to stop whatever applies mutations and to release its points. May be NULL. */
     void (*stop)(void *context);
-    /* These four may be NULL too. The first waits until the copy is current; false: a barrier command must do that. */
+    /* These five may be NULL too. The first waits until the copy is current; false: a barrier command must do that. */
     bool (*await_current)(void *context);
     /* The copy may be out of date. Decides whether reads may use it. */
     enum walrus_code (*check_stale)(void *context, struct walrus_error *error);
     /* Refuses an append of about so many bytes for lack of space. */
     enum walrus_code (*check_space)(void *context, uint64_t bytes, struct walrus_error *error);
+    /* For walrus_replica_restore(). */
+    uint64_t (*take_space)(void *context, uint64_t bytes);
     /* A read has met damage, or no log. With `waits`, returns true once the read is worth repeating. */
     bool (*report_damage)(void *context, const struct walrus_error *error, bool waits);
     void *context;

@@ -124,10 +124,11 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
 static enum walrus_code begin_witness(struct raft_node *node, struct walrus_error *error)
 {
     struct replica *replica = node->replica;
+    struct space_draw draw = {.replica = replica};
     enum walrus_code code;
     do
         code = witness_create(&node->witness, &replica->files, error);
-    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
+    while (space_retry(&draw, code == WALRUS_E_NO_SPACE));
     if (code != WALRUS_OK || replica->identity.has_witness)
         return code;
     pthread_mutex_lock(&replica->mutex);

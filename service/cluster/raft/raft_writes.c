@@ -37,10 +37,11 @@ static bool lacked_space(const struct raft_io *io)
 
 int raft_writes_init(struct raft_node *node, raft_id id, const char *address)
 {
+    struct space_draw draw = {.replica = node->replica};
     int status;
     do
         status = node->unguarded.init(&node->io, id, address);
-    while (status != 0 && (status == RAFT_NOSPACE || lacked_space(&node->io)) && space_release_ballast(node->replica));
+    while (space_retry(&draw, status != 0 && (status == RAFT_NOSPACE || lacked_space(&node->io))));
     if (status == 0)
         node->io.errmsg[0] = '\0'; /* lacked_space() must not find an old message */
     return status;
@@ -58,12 +59,13 @@ static int store_vote(struct raft_node *node, int (*store)(struct raft_io *, uns
     int status = store(&node->io, number);
     if (status == 0 || !lacked_space(&node->io))
         return raft_writes_stop_on_error(node, status);
+    struct space_draw draw = {.replica = replica};
     bool has_set_full = false; /* if the applier or the saver has set that state, it is theirs to end */
     /* libraft writes its files in turn, and counts failed attempts too. The next start needs two adjacent counts. */
     for (unsigned stored_count = 0; stored_count < VOTE_FILES;) {
         if (status != 0 && (!lacked_space(&node->io) || replica_is_stopping(replica)))
             return raft_writes_stop_on_error(node, status);
-        if (status != 0 && !space_release_ballast(replica)) {
+        if (status != 0 && !space_retry(&draw, true)) {
             has_set_full |= !replica->is_full;
             health_set_full(replica, true);
             outbox_expire(replica->outbox, monotonic_ms());
@@ -72,6 +74,7 @@ static int store_vote(struct raft_node *node, int (*store)(struct raft_io *, uns
         status = store(&node->io, number);
         stored_count = status == 0 ? stored_count + 1 : 0;
     }
+    (void)space_retry(&draw, false);
     if (has_set_full)
         health_set_full(replica, false);
     return 0;

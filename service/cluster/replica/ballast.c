@@ -17,8 +17,7 @@
 #define DIRECTORY_BALLAST_PATH "../.shard-0/" BALLAST_NAME
 #define LITTLE_BYTES (MIB / 2)
 #define XFS_NAME_BYTES (448 * (MIB / 1024)) /* XFS creates a file only if about so much is free */
-#define SERIES_GAP_MS 100
-#define SERIES_DIVISOR 4
+#define STEP_DIVISOR 4
 /* btrfs frees only whole extents, and each allocation is one. */
 #define BALLAST_PIECE_BYTES (MIB / 16)
 
@@ -193,41 +192,75 @@ static uint64_t least_step_bytes(const struct replica *replica)
     return is_xfs ? XFS_NAME_BYTES : BALLAST_PIECE_BYTES;
 }
 
-/* The steps must grow for a large write, even if another program takes them. But several small writes look the same. */
-bool space_release_ballast(struct replica *replica)
+/* Grows the ballast to `end`, as far as the disk has space. Returns its size. */
+static uint64_t lengthen(struct replica *replica, uint64_t end)
 {
-    struct space *space = &replica->space;
-    uint64_t series_bytes = monotonic_ms() < space->series_ms + SERIES_GAP_MS ? space->series_bytes : 0;
-    uint64_t bytes = MAX(series_bytes / SERIES_DIVISOR, space_measure(replica));
-    bytes = MAX(bytes, least_step_bytes(replica));
-    bool is_released = space_release_bytes(replica, bytes);
-    space->series_bytes = is_released ? series_bytes + bytes : 0;
-    space->series_ms = monotonic_ms();
-    return is_released;
-}
-
-void node_ballast_fill(struct replica *replica)
-{
-    struct space *space = &replica->space;
     uint64_t size = 0;
-    INVARIANT(!node_ballast_is_borrowed(replica));
     pthread_mutex_lock(&ballast_mutex);
-    int fd = open_ballast(replica, BALLAST_NAME, O_CREAT, &size);
-    while (fd >= 0 && size < space->ballast_bytes) {
-        uint64_t piece = MIN(BALLAST_PIECE_BYTES, space->ballast_bytes - size);
+    int fd = open_ballast(replica, ballast_path(replica), O_CREAT, &size);
+    while (fd >= 0 && size < end) {
+        uint64_t piece = MIN(BALLAST_PIECE_BYTES, end - size);
         if (fallocate(fd, 0, (off_t)size, (off_t)piece) != 0)
             break;
         size += piece;
     }
     if (fd >= 0)
         close(fd);
-    space->held_bytes = size;
+    replica->space.held_bytes = size;
     pthread_mutex_unlock(&ballast_mutex);
-    if (size >= space->ballast_bytes)
+    return size;
+}
+
+/* The steps must grow for a large write, even if another program takes them. */
+static bool release_step(struct space_draw *draw)
+{
+    struct replica *replica = draw->replica;
+    uint64_t bytes = MAX(draw->bytes / STEP_DIVISOR, space_measure(replica));
+    bytes = MAX(bytes, least_step_bytes(replica));
+    if (draw->bytes == 0) {
+        node_ballast_measure(replica);
+        draw->size_before = replica->space.held_bytes;
+    }
+    if (!space_release_bytes(replica, bytes))
+        return false;
+    draw->bytes += bytes;
+    return true;
+}
+
+bool space_retry(struct space_draw *draw, bool lacks_space)
+{
+    struct replica *replica = draw->replica;
+    const int number = errno;
+    if (lacks_space && release_step(draw))
+        return true;
+    if (!lacks_space && draw->bytes > 0 && !replica->space.is_at_quota)
+        (void)lengthen(replica, draw->size_before);
+    draw->bytes = 0;
+    errno = number;
+    return false;
+}
+
+void node_ballast_fill(struct replica *replica)
+{
+    struct space *space = &replica->space;
+    INVARIANT(!node_ballast_is_borrowed(replica));
+    if (space->held_bytes > space->ballast_bytes)
+        (void)shorten(replica, BALLAST_NAME, space->held_bytes - space->ballast_bytes);
+    if (lengthen(replica, space->ballast_bytes) >= space->ballast_bytes)
         return;
     space->released_ms = monotonic_ms();
     if (has_plenty(replica)) /* it must not take the rest of a quota */
         (void)shorten(replica, BALLAST_NAME, UINT64_MAX);
+}
+
+uint64_t node_ballast_take(void *context, uint64_t bytes)
+{
+    struct replica *replica = context;
+    if (replica->space.is_at_quota || space_measure(replica) >= space_segment_need_bytes(&replica->space) + bytes)
+        return 0;
+    node_ballast_measure(replica);
+    const uint64_t size = replica->space.held_bytes;
+    return less(lengthen(replica, size + bytes / BALLAST_PIECE_BYTES * BALLAST_PIECE_BYTES), size);
 }
 
 void node_ballast_renew(struct replica *replica)

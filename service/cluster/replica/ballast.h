@@ -38,13 +38,21 @@ uint64_t space_segment_need_bytes(const struct space *space);
 /* Whether the disk lacks the room for the Raft log's next segment, as last measured. */
 bool space_lacks_segment(const struct replica *replica);
 
-/*
- * For a write that has failed for lack of space, and is tried again at once. It begins with a small piece, and releases
- * more with further calls in quick succession. Returns false if nothing is left. Thread-safe.
- */
-bool space_release_ballast(struct replica *replica);
+/* One write, over all its tries. Set the first field, and zero the others. */
+struct space_draw {
+    struct replica *replica;
+    uint64_t bytes;       /* released so far */
+    uint64_t size_before; /* of the ballast */
+};
 
-/* The same for a write whose size is known. */
+/*
+ * Usage: `do code = write(); while (space_retry(&draw, code == WALRUS_E_NO_SPACE));`. Each failure releases a larger
+ * piece, until nothing is left. The ballast takes back what the write has left, because XFS wants to see far more free
+ * space than a new file takes. The result false leaves errno as it was. Thread-safe.
+ */
+bool space_retry(struct space_draw *draw, bool lacks_space);
+
+/* For a write of a known size that has failed for lack of space. Returns false if nothing is left. */
 bool space_release_bytes(struct replica *replica, uint64_t bytes);
 
 /* Makes room for a few small writes, as far as the ballast reaches. */
@@ -62,7 +70,11 @@ void node_ballast_release_ahead(struct replica *replica, uint64_t bytes);
 /* Brings the free space up to `bytes`, as far as the ballast reaches. */
 void node_ballast_release_up_to(struct replica *replica, uint64_t bytes);
 
+/* Gives the ballast its proper size, as far as the disk has space. */
 void node_ballast_fill(struct replica *replica);
+
+/* For replicated_config.take_space. On a full disk the ballast grows, even beyond its proper size. */
+uint64_t node_ballast_take(void *context, uint64_t bytes);
 
 /* A copy of the ballast may be sparse or share its blocks, so a start makes a new one, unless the disk is full. */
 void node_ballast_renew(struct replica *replica);

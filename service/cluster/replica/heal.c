@@ -92,10 +92,8 @@ static struct image *fetch_from_any(struct healer *healer, struct fetch_order or
             fresh.least_index = order.state->index;
             code = fetch_image(replica, &fresh, &image, &error);
         }
-        if (code == WALRUS_E_NO_SPACE && !(order.keeps_nothing && replaced_logs_release(replica))) {
-            while (space_release_ballast(replica))
-                continue; /* a copy may need any amount */
-        }
+        if (code == WALRUS_E_NO_SPACE && !(order.keeps_nothing && replaced_logs_release(replica)))
+            (void)space_release_bytes(replica, UINT64_MAX); /* a copy may need any amount */
         if (code == WALRUS_E_VERSION)
             replica_fail(replica, &error);
         else if (code != WALRUS_OK)
@@ -215,11 +213,12 @@ enum load_kind { LOAD_ALL, LOAD_LOG, LOAD_LOG_IN_CHUNK };
 static enum walrus_code load(struct replica *replica, struct image *image, enum load_kind kind,
                              struct walrus_error *error)
 {
+    struct space_draw draw = {.replica = replica};
     enum walrus_code code;
     do
         code = kind == LOAD_ALL ? machine_load(&replica->machine, image, monotonic_ms(), error)
                                 : machine_load_log(&replica->machine, image, error);
-    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
+    while (space_retry(&draw, code == WALRUS_E_NO_SPACE));
     if (code == WALRUS_OK && replica->machine.time_ns > replica->stamp_ns)
         clocks_note_stamp(replica, replica->machine.time_ns);
     return code;
@@ -484,10 +483,11 @@ static enum mend_outcome mend(void *context, const struct walrus_error *error, u
     /* A replacement must reach this index, and one that is staged ends the chunk. */
     INVARIANT(healer->applying_index > replica->machine.applied_index && healer->staged == NULL);
     if (attempt == 0) {
+        healer->draw = (struct space_draw){.replica = replica};
         healer->stuck_since_ms = monotonic_ms();
         healer->fetch_at_ms = healer->stuck_since_ms + (lacks_space ? replica->config.election_timeout_ms : 0);
     }
-    if (lacks_space && space_release_ballast(replica))
+    if (lacks_space && space_retry(&healer->draw, true))
         return MEND_AGAIN;
     (void)replica_note(replica, COPY_STUCK);
     health_set_full(replica, lacks_space);
@@ -520,6 +520,7 @@ void heal_after_apply(struct healer *healer, enum walrus_code code, const struct
 {
     struct replica *replica = healer->replica;
     bool is_reported = replica->state.copy != COPY_SERVING;
+    (void)space_retry(&healer->draw, false);
     /* A chunk that was given up half way must not count as applied. */
     INVARIANT(code != WALRUS_OK || healer->staged == NULL);
     INVARIANT((code == WALRUS_OK) == (replica->machine.applied_index >= healer->applying_index));
@@ -566,11 +567,18 @@ static bool is_doubtful_only_voter(struct replica *replica)
     return replica_in_doubt(replica) || (has_witness && witness_read(&replica->files, &stored) != WITNESS_SOUND);
 }
 
+static bool has_peers(struct replica *replica)
+{
+    struct addresses peers;
+    replica_peer_addresses(replica, false, &peers);
+    return peers.count > 0;
+}
+
 enum walrus_code heal_begin(struct healer *healer, struct replica *replica, struct walrus_error *error)
 {
     struct buffer bytes = {0};
     struct walrus_error own;
-    *healer = (struct healer){.replica = replica, .saver.replica = replica};
+    *healer = (struct healer){.replica = replica, .saver.replica = replica, .draw.replica = replica};
     cross_check_init(&healer->cross_check, replica);
     const bool keeps_files = atomic_exchange(&replica->keeps_files, false) || is_doubtful_only_voter(replica);
     replica->machine.mend = mend;
@@ -591,7 +599,7 @@ enum walrus_code heal_begin(struct healer *healer, struct replica *replica, stru
         healer->own = NULL;
         (void)replica_note(replica, COPY_LOADED);
         report_findings(replica);
-    } else if (is_damage(code)) {
+    } else if (is_damage(code) && (code != WALRUS_E_NO_SPACE || has_peers(replica))) {
         health_lose_state(replica, 0, own.message);
     } else {
         return service_fail(error, code, own.system_errno, "%s", own.message);

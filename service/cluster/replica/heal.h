@@ -15,6 +15,7 @@
 #ifndef WALRUS_REPLICA_HEAL_H
 #define WALRUS_REPLICA_HEAL_H
 
+#include "service/cluster/replica/ballast.h"
 #include "service/cluster/replica/cross_check.h"
 #include "service/cluster/replica/saver.h"
 
@@ -22,9 +23,10 @@ struct healer {
     struct replica *replica;
     struct saver saver;
     struct cross_check cross_check;
-    struct image *own;     /* the stored image, if its entries were found damaged at the start */
-    struct image *staged;  /* a replacement that was fetched within a chunk */
-    bool has_given_up_log; /* the files hold nothing of the node's own, until the next load */
+    struct space_draw draw; /* of the mutation that has last lacked space */
+    struct image *own;      /* the stored image, if its entries were found damaged at the start */
+    struct image *staged;   /* a replacement that was fetched within a chunk */
+    bool has_given_up_log;  /* the files hold nothing of the node's own, until the next load */
     uint64_t applying_index;
     uint64_t stuck_since_ms;
     uint64_t fetch_at_ms;

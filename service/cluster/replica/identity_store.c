@@ -28,10 +28,11 @@ enum walrus_code replica_store_identity(struct replica *replica, struct walrus_e
     identity.in_doubt = replica_in_doubt(replica);
     pthread_mutex_unlock(&replica->mutex);
     check_identity_follows(&identity, &replica->stored_identity);
+    struct space_draw draw = {.replica = replica};
     enum walrus_code code;
     do
         code = node_files_write_identity(&replica->files, &identity, error);
-    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
+    while (space_retry(&draw, code == WALRUS_E_NO_SPACE));
     if (code == WALRUS_OK) {
         pthread_mutex_lock(&replica->mutex);
         replica->stored_identity = identity;

@@ -14,6 +14,7 @@
 
 #include "service/base/crc.h"
 #include "service/cluster/machine/replicated.h"
+#include "service/cluster/replica/ballast.h"
 
 #define IDENTITY_VERSION 1
 #define IDENTITY_VERSION_RECOVERED 2 /* an older node would ignore the recovery, so it must not start */
@@ -65,6 +66,7 @@ enum walrus_code node_files_open(struct node_files *files, const char *data_dir,
     (void)snprintf(name, sizeof name, ".shard-%" PRIu64, shard_id);
     (void)snprintf(files->raft_path, sizeof files->raft_path, "%s/%s/raft", data_dir, name);
     files->shard_fd = -1;
+    files->replica = NULL;
     files->data_fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (files->data_fd < 0)
         return node_files_failed("open", data_dir, error);
@@ -136,29 +138,47 @@ enum walrus_code node_files_set_unchecked(const struct node_files *files, bool i
     return WALRUS_OK;
 }
 
-static enum walrus_code write_file(const struct node_files *files, const char *name, const struct buffer *bytes,
-                                   struct walrus_error *error)
+/* Returns the open file, which is not synced yet, or NULL with errno. */
+static FILE *write_temporary(const struct node_files *files, const char *name, const struct buffer *bytes)
 {
-    char temporary[32];
     uint8_t checksum[CHECKSUM_BYTES];
-    if (bytes->failed)
-        return service_fail_memory(error, "save the node's state");
-    (void)snprintf(temporary, sizeof temporary, "%s.new", name);
     wire_store64(checksum, crc64_sum(0, bytes->bytes, bytes->length));
-    int fd = openat(files->shard_fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = openat(files->shard_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
     FILE *file = fd >= 0 ? fdopen(fd, "w") : NULL;
-    /*
-     * The sync comes before the rename, or a power cut could leave the name on an empty file. The sync of the folder
-     * makes the new name durable before the caller relies on it.
-     */
-    bool written = file != NULL && fwrite(checksum, sizeof checksum, 1, file) == 1 &&
-                   fwrite(bytes->bytes, bytes->length, 1, file) == 1 && fflush(file) == 0 && fsync(fd) == 0 &&
-                   renameat(files->shard_fd, temporary, files->shard_fd, name) == 0 && fsync(files->shard_fd) == 0;
-    enum walrus_code code = written ? WALRUS_OK : node_files_failed("write", name, error);
+    if (file != NULL && fwrite(checksum, sizeof checksum, 1, file) == 1 &&
+        fwrite(bytes->bytes, bytes->length, 1, file) == 1 && fflush(file) == 0)
+        return file;
+    const int number = errno;
     if (file != NULL)
         (void)fclose(file);
     else if (fd >= 0)
         close(fd);
+    errno = number;
+    return NULL;
+}
+
+static enum walrus_code write_file(const struct node_files *files, const char *name, const struct buffer *bytes,
+                                   struct walrus_error *error)
+{
+    char temporary[32];
+    struct space_draw draw = {.replica = files->replica};
+    FILE *file;
+    if (bytes->failed)
+        return service_fail_memory(error, "save the node's state");
+    (void)snprintf(temporary, sizeof temporary, "%s.new", name);
+    /* The draw ends before the syncs, during which another program would take what the write has left. */
+    do
+        file = write_temporary(files, temporary, bytes);
+    while (draw.replica != NULL && space_retry(&draw, file == NULL && space_is_lacking(errno)));
+    /*
+     * The sync comes before the rename, or a power cut could leave the name on an empty file. The sync of the folder
+     * makes the new name durable before the caller relies on it.
+     */
+    bool written = file != NULL && fsync(fileno(file)) == 0 &&
+                   renameat(files->shard_fd, temporary, files->shard_fd, name) == 0 && fsync(files->shard_fd) == 0;
+    enum walrus_code code = written ? WALRUS_OK : node_files_failed("write", name, error);
+    if (file != NULL)
+        (void)fclose(file);
     if (!written)
         (void)unlinkat(files->shard_fd, temporary, 0);
     return code;

@@ -35,10 +35,13 @@ struct identity {
     uint64_t joined_ns; /* the wall clock when the replica got `group_id`; or 0 */
 };
 
+struct replica;
+
 struct node_files {
     int data_fd;  /* the directory of the shard's log */
     int shard_fd; /* locked */
     char raft_path[PATH_MAX];
+    struct replica *replica; /* whose ballast the writes draw on, or NULL */
 };
 
 /* Creates the folders if they are missing. WALRUS_E_BUSY if another process has them. Close them in any case. */

@@ -61,11 +61,9 @@ struct space {
     uint64_t segment_bytes; /* of the Raft log; these three are constant */
     uint64_t reserve_bytes;
     uint64_t ballast_bytes;
-    _Atomic uint64_t held_bytes;   /* of the ballast, which may be the directory's */
-    atomic_bool is_at_quota;       /* a write has lacked space that statvfs shows as free */
-    _Atomic uint64_t released_ms;  /* when the ballast was last needed */
-    _Atomic uint64_t series_bytes; /* released for failed writes in quick succession */
-    _Atomic uint64_t series_ms;    /* of the last of them */
+    _Atomic uint64_t held_bytes;  /* of the ballast, which may be the directory's */
+    atomic_bool is_at_quota;      /* a write has lacked space that statvfs shows as free */
+    _Atomic uint64_t released_ms; /* when the ballast was last needed */
     _Atomic uint64_t free_bytes;
     _Atomic uint64_t own_room_bytes; /* free beyond the reserve */
     _Atomic uint64_t room_bytes;     /* that a majority has too */

@@ -16,10 +16,11 @@
 
 enum walrus_code saver_write(struct replica *replica, const struct image *image, struct walrus_error *error)
 {
+    struct space_draw draw = {.replica = replica};
     enum walrus_code code;
     do
         code = node_files_write_image(&replica->files, &image->bytes, error);
-    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
+    while (space_retry(&draw, code == WALRUS_E_NO_SPACE));
     return code;
 }
 

@@ -72,14 +72,15 @@ void space_init(struct replica *replica)
         space->ballast_bytes = 0;
     node_ballast_renew(replica);
     node_ballast_measure(replica);
+    replica->files.replica = replica;
     spares_prepare_start(replica);
-    space_release_little(replica); /* for the files of the start */
 }
 
 void space_end(struct replica *replica)
 {
     node_ballast_measure(replica);
-    if (replica->space.held_bytes > 0 && !node_ballast_is_borrowed(replica) && !replica->space.is_at_quota)
+    const struct space *space = &replica->space;
+    if (space->held_bytes > 0 && space->held_bytes < space->ballast_bytes && !space->is_at_quota)
         node_ballast_fill(replica);
     space_release_little(replica); /* for the close of the log */
 }
@@ -187,11 +188,12 @@ enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uin
     if (raft_log_waits(replica, now_ms) && free_bytes < space_segment_need_bytes(space) && space->held_bytes > 0)
         return BALLAST_RELEASE;
     /* Not every write can be tried again. Usually the other program has stopped, and leaves this part to them. */
-    if (space->held_bytes >= space->ballast_bytes && free_bytes < first_part_bytes(space))
+    if (space->held_bytes == space->ballast_bytes && free_bytes < first_part_bytes(space))
         return BALLAST_RELEASE_FIRST_PART;
     bool can_spare = space->own_room_bytes > 0 && !replica->is_full && replica_is_loaded(replica) &&
                      replica->fetch_total_bytes == 0 && now_ms >= space->released_ms + BALLAST_PAUSE_MS;
-    return space->held_bytes < space->ballast_bytes && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
+    bool is_proper = space->held_bytes == space->ballast_bytes || node_ballast_is_borrowed(replica);
+    return !is_proper && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
 }
 
 void space_change_ballast(struct replica *replica, enum ballast_action action)

@@ -131,10 +131,11 @@ bool spares_keep(struct replica *replica, const char *name)
 /* Creates a file with `bytes` of space, which it takes from the ballast as it needs them. Returns -1 on failure. */
 static int create_from_ballast(struct replica *replica, int folder_fd, const char *name, uint64_t bytes)
 {
+    struct space_draw draw = {.replica = replica};
     int fd;
     do
         fd = openat(folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    while (fd < 0 && space_is_lacking(errno) && space_release_ballast(replica));
+    while (space_retry(&draw, fd < 0 && space_is_lacking(errno)));
     for (uint64_t size = 0; fd >= 0 && size < bytes;) {
         uint64_t more = MIN(GROWTH_BYTES, bytes - size);
         if (fallocate(fd, 0, (off_t)size, (off_t)more) == 0) {

@@ -50,6 +50,15 @@ struct script {
     uint64_t cuts;
 };
 
+static uint64_t taken_bytes;
+
+static uint64_t take_all(void *context, uint64_t bytes)
+{
+    (void)context;
+    taken_bytes += bytes;
+    return bytes;
+}
+
 static enum walrus_code merge_and_restore(const struct walrus_copy *copy)
 {
     void *manifest = NULL;
@@ -57,7 +66,7 @@ static enum walrus_code merge_and_restore(const struct walrus_copy *copy)
     enum walrus_code code =
         walrus_point_merge(&(struct walrus_merge){.state = copy->manifest, .copy = *copy}, &manifest, &size, NULL);
     if (code == WALRUS_OK)
-        code = walrus_point_restore(copy->destination, (struct walrus_slice){manifest, size}, NULL);
+        code = walrus_replica_restore(copy->destination, (struct walrus_slice){manifest, size}, take_all, NULL, NULL);
     free(manifest);
     return code;
 }
@@ -143,9 +152,11 @@ static void finish(struct script *script)
     memory_disk_destroy(destination);
 }
 
-static void cut_at_each_operation(void **state, enum variant variant)
+static void cut_with_capacity(void **state, enum variant variant, uint64_t capacity_bytes)
 {
     struct script script = prepare(state, variant);
+    memory_disk_knobs(destination)->capacity_bytes = capacity_bytes;
+    taken_bytes = 0;
     memory_disk_knobs(destination)->on_operation = cut_power;
     memory_disk_knobs(destination)->on_operation_context = &script;
     for (; script.before < LATER_BACKUP; script.before++)
@@ -153,6 +164,12 @@ static void cut_at_each_operation(void **state, enum variant variant)
     cut_power(destination, MEMORY_DISK_ANY, &script);
     assert_true(script.cuts > 100);
     finish(&script);
+}
+
+static void cut_at_each_operation(void **state, enum variant variant)
+{
+    cut_with_capacity(state, variant, 0);
+    assert_int_equal(taken_bytes, 0);
 }
 
 static void fail_each_operation(void **state, enum variant variant)
@@ -266,6 +283,12 @@ static void a_power_cut_in_a_merge_that_writes_packs(void **state)
     cut_at_each_operation(state, MERGING);
 }
 
+static void a_power_cut_while_a_rollback_hands_its_space_over(void **state)
+{
+    cut_with_capacity(state, MERGING, 4 << 20);
+    assert_true(taken_bytes > 0);
+}
+
 static void an_error_leaves_one_whole_backup_and_the_next_run_succeeds(void **state)
 {
     fail_each_operation(state, WITHOUT_PACKS);
@@ -288,6 +311,7 @@ int main(void)
         LOG_TEST(a_power_cut_while_packs_replace_blocks),
         LOG_TEST(a_power_cut_in_a_plain_backup),
         LOG_TEST(a_power_cut_in_a_merge_that_writes_packs),
+        LOG_TEST(a_power_cut_while_a_rollback_hands_its_space_over),
         LOG_TEST(an_error_leaves_one_whole_backup_and_the_next_run_succeeds),
         LOG_TEST(an_error_while_packs_replace_blocks),
         LOG_TEST(an_error_in_a_plain_backup),

@@ -50,6 +50,9 @@ endforeach
 
 foreach name, each : have_cluster ? {
   'a node restarts on ext4': ['ext4', '--seed', '1028', 'through=node', 'filler=greedy', 'restarts=3'],
+  'a node restarts on XFS': ['xfs', '--seed', '1029', 'through=node', 'filler=greedy', 'topics=5', 'groups=2', 'restarts=3'],
+  'a node replays on XFS': ['xfs', '--seed', '1035', 'through=node', 'filler=greedy', 'meanwhile=killed', 'copy=shared',
+    'topics=5', 'groups=2', 'restarts=1'],
   'a node restarts on btrfs': ['btrfs', '--seed', '303', 'through=node', 'filler=once', 'restarts=3'],
   'short Raft segments on btrfs': ['btrfs', '--seed', '734110268', 'through=node', 'filler=log', 'way_out=cancel'],
   'a node consumes beside a greedy program': ['btrfs', '--seed', '90060', 'through=node', 'filler=greedy', 'partitions=40'],
@@ -60,12 +63,3 @@ foreach name, each : have_cluster ? {
       suite: ['plain', 'extra'], timeout: 300)
   endif
 endforeach
-
-if have_cluster
-  known_bugs += {'a node that starts beside a greedy program uses its ballast up': {
-    'command': [python.full_path()] + full_disk_rig + ['--fs', 'xfs', '--seed', '1029', '--seeds', '2', 'through=node',
-      'filler=greedy', 'topics=5', 'groups=2', 'restarts=3', 'pauses=0'],
-    'shows': 'FINDING.* (hangs|the daemon has exited)', 'depends': full_disk_programs,
-    'env': {'WALRUS_TEST_PATIENCE': '15'}, 'suite': 'extra', 'timeout': 300,
-  }}
-endif

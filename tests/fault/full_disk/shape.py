@@ -29,8 +29,6 @@ CHOICES = {
     "spread": (0, 0, 30),
     # Further nodes, whose disks have room.
     "peers": (0, 0, 0, 2),
-    # 1: the greedy program pauses while a node starts, as the manual asks.
-    "pauses": (1,),
 }
 
 Shape = dataclasses.make_dataclass("Shape", CHOICES)

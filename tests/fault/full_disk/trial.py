@@ -22,7 +22,7 @@ class Trial:
     def __init__(self, cluster, disk, shape, dice):
         self.disk, self.shape, self.dice = disk, shape, dice
         self.user = User(cluster, shape, disk.folder / "log")
-        if shape.through == "node" and shape.pauses:
+        if shape.through == "node" and FILE_SYSTEMS[disk.kind] == "btrfs":  # as the manual asks for so small a disk
             self.user.during_start = disk.lock
         self.chores = Chores(self.user, shape, dice)
         self.stage = "setting up"

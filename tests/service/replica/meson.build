@@ -13,7 +13,7 @@ if have_cluster
       'machine_save', 'node_files_have_log', 'node_files_read_image', 'node_files_remove_image',
       'replaced_logs_add', 'replaced_logs_release', 'replica_complain', 'replica_set_image', 'replica_store_identity',
       'replica_unload', 'replica_wait',
-      'saver_await', 'saver_work', 'saver_write', 'say', 'space_release_ballast', 'walrus_log_info',
+      'saver_await', 'saver_work', 'saver_write', 'say', 'space_release_bytes', 'space_retry', 'walrus_log_info',
       'walrus_point_preserve', 'walrus_compression_info', 'walrus_compress_due', 'points_hold', 'held_point_release']
     heal_renames += '-D' + name + '=model_' + name
   endforeach

@@ -248,9 +248,15 @@ bool replaced_logs_release(struct replica *own)
     return false;
 }
 
-bool space_release_ballast(struct replica *own)
+bool space_release_bytes(struct replica *own, uint64_t bytes)
 {
-    (void)own;
+    (void)own, (void)bytes;
+    return false;
+}
+
+bool space_retry(struct space_draw *draw, bool lacks_space)
+{
+    (void)draw, (void)lacks_space;
     return false;
 }
 

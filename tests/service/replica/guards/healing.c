@@ -135,6 +135,7 @@ static void a_start_fails_unless_a_peer_can_help(void **state)
     (void)state;
     for (size_t i = 0; i < COUNT_OF(failures); i++) {
         begin_again();
+        set_voters(3);
         planted.load_code = failures[i].code;
         replica->keeps_files = true;
         FAILS(failures[i].is_fatal ? failures[i].code : WALRUS_OK, REAL(heal_begin)(&healer, replica, &error));
@@ -145,6 +146,14 @@ static void a_start_fails_unless_a_peer_can_help(void **state)
         /* The second load would roll the files back, and only then meet the same refusal. */
         assert_int_equal(planted.load_count, failures[i].code == WALRUS_E_PERMISSION ? 1 : 2);
     }
+}
+
+static void an_only_node_does_not_take_a_full_disk_for_damage(void **state)
+{
+    (void)state;
+    set_voters(1);
+    planted.load_code = WALRUS_E_NO_SPACE;
+    FAILS(WALRUS_E_NO_SPACE, REAL(heal_begin)(&healer, replica, &error));
 }
 
 static void an_outvoted_state_is_not_loaded_again(void **state)
@@ -211,6 +220,7 @@ int run_healing_tests(void)
         HEAL_CASE(a_copy_whose_rollback_fails_is_not_served),
         HEAL_CASE(a_copy_that_may_be_the_last_one_is_not_rolled_back),
         HEAL_CASE(a_start_fails_unless_a_peer_can_help),
+        HEAL_CASE(an_only_node_does_not_take_a_full_disk_for_damage),
         HEAL_CASE(an_outvoted_state_is_not_loaded_again),
         HEAL_CASE(a_half_applied_chunk_needs_a_state_that_includes_it),
         HEAL_CASE(a_chunk_or_an_image_of_a_later_version_stops_the_replica),

@@ -141,23 +141,53 @@ static void a_failed_write_gets_a_part_of_the_ballast(void **state)
 {
     (void)state;
     space_change_ballast(replica, BALLAST_CREATE);
+    struct space_draw draw = {.replica = replica};
     free_bytes = 1;
-    assert_true(space_release_ballast(replica));
+    assert_true(space_retry(&draw, true));
     assert_in_range(ballast_size(), BALLAST_BYTES - MIB / 2, BALLAST_BYTES - 1);
     const uint64_t size = ballast_size();
     free_bytes = 2 * MIB;
-    assert_true(space_release_ballast(replica));
+    assert_true(space_retry(&draw, true));
     assert_int_equal(ballast_size(), size - 2 * MIB);
-    while (space_release_ballast(replica))
+    while (space_retry(&draw, true))
         continue;
     assert_false(exists(".shard-1/ballast"));
+}
+
+static void the_ballast_takes_back_what_a_write_has_left(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    space_change_ballast(replica, BALLAST_RELEASE_FIRST_PART);
+    const uint64_t size = ballast_size();
+    struct space_draw draw = {.replica = replica};
+    free_bytes = 1;
+    assert_true(space_retry(&draw, true) && space_retry(&draw, true));
+    assert_true(ballast_size() < size);
+    assert_false(space_retry(&draw, false));
+    assert_int_equal(ballast_size(), size);
+}
+
+static void the_ballast_holds_what_a_rollback_frees_until_there_is_room(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    assert_int_equal(node_ballast_take(replica, MIB), 0);
+    const uint64_t plenty_bytes = free_bytes;
+    free_bytes = MIB;
+    assert_int_equal(node_ballast_take(replica, MIB), MIB);
+    assert_int_equal(space_step(replica, 1, LATE_MS), BALLAST_KEEP);
+    assert_int_equal(ballast_size(), BALLAST_BYTES + MIB);
+    free_bytes = plenty_bytes;
+    space_change_ballast(replica, space_step(replica, free_bytes, UINT64_MAX / 2));
+    assert_int_equal(ballast_size(), BALLAST_BYTES);
 }
 
 static void a_write_that_fails_at_a_quota_gets_the_whole_ballast(void **state)
 {
     (void)state;
     space_change_ballast(replica, BALLAST_CREATE);
-    assert_true(space_release_ballast(replica));
+    assert_true(space_retry(&(struct space_draw){.replica = replica}, true));
     assert_false(exists(".shard-1/ballast"));
 }
 
@@ -277,7 +307,7 @@ static void a_start_renews_the_ballast_only_if_raft_has_room_besides(void **stat
     }
 }
 
-static void a_start_on_a_full_disk_keeps_most_of_the_ballast(void **state)
+static void a_start_on_a_full_disk_keeps_the_ballast(void **state)
 {
     (void)state;
     disk_bytes = 512 * MIB;
@@ -285,7 +315,7 @@ static void a_start_on_a_full_disk_keeps_most_of_the_ballast(void **state)
     replica->config.raft_log_bytes = 2 * MIB;
     free_bytes = 1;
     space_init(replica);
-    assert_int_equal(ballast_size(), BALLAST_BYTES - MIB / 2);
+    assert_int_equal(ballast_size(), BALLAST_BYTES);
 }
 
 static void create_segment(const char *path, const char *entries)
@@ -368,6 +398,8 @@ int run_space_tests(void)
         SPACE_CASE(the_ballast_goes_when_the_raft_log_needs_its_space),
         SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
+        SPACE_CASE(the_ballast_takes_back_what_a_write_has_left),
+        SPACE_CASE(the_ballast_holds_what_a_rollback_frees_until_there_is_room),
         SPACE_CASE(a_write_that_fails_at_a_quota_gets_the_whole_ballast),
         SPACE_CASE(a_node_at_a_quota_refuses_appends_until_a_trial_finds_room),
         SPACE_CASE(a_truncation_at_a_quota_asks_the_file_system),
@@ -375,7 +407,7 @@ int run_space_tests(void)
         SPACE_CASE(the_ballast_returns_only_when_nothing_needs_its_space),
         SPACE_CASE(a_node_starves_only_while_the_leader_goes_on_without_it),
         SPACE_CASE(the_reserve_holds_the_raft_log_and_leaves_most_of_a_small_disk),
-        SPACE_CASE(a_start_on_a_full_disk_keeps_most_of_the_ballast),
+        SPACE_CASE(a_start_on_a_full_disk_keeps_the_ballast),
         SPACE_CASE(a_start_renews_the_ballast_only_if_raft_has_room_besides),
         SPACE_CASE(only_a_full_disk_keeps_the_space_of_a_segment),
         SPACE_CASE(a_used_segment_comes_back_without_its_entries),
