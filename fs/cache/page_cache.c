@@ -124,6 +124,7 @@ static bool read_last_pages(struct request *request, bool may_wait)
 page_cache_handler *page_cache_begin_read(struct request *request)
 {
     const uint64_t end = (uint64_t)request->offset + request->size;
+    transport_note_lock_holder(&request->fs->transport);
     return node_size_begin_read(&request->fs->nodes, request->node_id, end) ? read_last_pages : read_pages;
 }
 

@@ -116,6 +116,7 @@ static void take_name_away(struct fs *fs, const struct node *node)
     }
     (void)node_table_retire(&fs->nodes, node->node_id);
     node_table_find_namespace(&fs->nodes, parent.id, parent_name, &parents);
+    transport_note_lock_holder(&fs->transport); /* any lookup is one */
     if (parents.count > 0 && transport_begin_notice(&fs->transport)) {
         (void)fuse_lowlevel_notify_inval_entry(fs->session, parents.items[0], last, strlen(last));
         transport_end_notice(&fs->transport);

@@ -3,6 +3,7 @@ fs_sources += files(
   'call_filter.c',
   'command_line.c',
   'confinement.c',
+  'connection.c',
   'daemon.c',
   'device_hook.c',
   'guard.c',

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "fs/process/answer.h"
+#include "fs/process/connection.h"
 #include "fs/process/guard.h"
 #include "fs/process/mountpoint.h"
 #include "fs/process/option_values.h"
@@ -214,6 +215,7 @@ static void stand_by(const struct mounter *mounter, const struct fs_options *opt
     struct fuse_session *session = mounter_create_session(options, &no_operations, NULL);
     int code = session != NULL ? mount_now(options, session) : EX_USAGE;
     int device_fd = code == 0 ? fuse_session_fd(session) : -1;
+    int connection = code == 0 ? connection_open(options->mountpoint) : -1;
     bool answered = answer_send(fd, (unsigned char)code, device_fd);
     if (code != 0) {
         return;
@@ -222,6 +224,7 @@ static void stand_by(const struct mounter *mounter, const struct fs_options *opt
     if (!answered) {
         fuse_session_unmount(session);
     } else if (!await_last_order(mounter, options, &order)) {
+        connection_abort(connection);
         if (option_has_fuse_flag(options, "auto_unmount")) {
             see_it_die(options->mountpoint);
         }

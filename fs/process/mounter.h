@@ -6,6 +6,7 @@
  * the daemon can do without that, too. The mounter takes single bytes, and does these two things, once each. In
  * between it gives the daemon's threads their normal priority back (colocation.h) and starts successors (spawn.h), for
  * which the daemon lacks the rights, too. A successor inherits the socket, so one mounter serves a mount for its life.
+ * If the last daemon dies, the mounter ends the mount's connection (connection.h).
  */
 #ifndef WALRUSFS_MOUNTER_H
 #define WALRUSFS_MOUNTER_H

@@ -197,7 +197,8 @@ static ssize_t write_device(int fd, const struct iovec *parts, int part_count)
     struct transport *transport = the_transport;
     struct fuse_out_header *out = parts[0].iov_base;
     if (out->unique == 0) { /* a notification */
-        return (notice_may_wait && ledger_is_on() ? notice_process_write : device_writev)(fd, parts, part_count);
+        bool needs_child = notice_may_wait && (ledger_is_on() || transport->has_lock_holders);
+        return (needs_child ? notice_process_write : device_writev)(fd, parts, part_count);
     }
     struct request *request = request_current();
     if (request != NULL && request->opcode == FUSE_WRITE && request->requester.unique == out->unique &&
@@ -242,7 +243,8 @@ static int start_rings(struct transport *transport)
     int device_fd = fuse_session_fd(transport->host.session);
     /* Before the first request may come: it is answered through here. */
     transport->active = true;
-    int status = uring_group_serve(&transport->group, transport->options->mountpoint, device_fd, transport->payload_bytes);
+    int status =
+        uring_group_serve(&transport->group, transport->options->mountpoint, device_fd, transport->payload_bytes);
     if (status == 0) {
         return 0;
     }
@@ -321,6 +323,12 @@ bool transport_begin_notice(struct transport *transport)
     }
     notice_may_wait = true;
     return true;
+}
+
+void transport_note_lock_holder(struct transport *transport)
+{
+    if (!transport->has_lock_holders)
+        transport->has_lock_holders = true;
 }
 
 void transport_end_notice(struct transport *transport)

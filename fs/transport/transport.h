@@ -51,7 +51,8 @@ struct transport {
 
     /* Called just before a WRITE is answered. May be NULL; set it before the first request. */
     void (*before_write_answer)(struct request *request);
-    atomic_uint notice_count; /* see transport_begin_notice() */
+    atomic_uint notice_count;     /* see transport_begin_notice() */
+    atomic_bool has_lock_holders; /* see transport_note_lock_holder() */
     atomic_bool is_ending;
 
     /* after a restart: what is received before anything is read from the device */
@@ -93,6 +94,12 @@ void transport_interrupt(struct transport *transport);
  */
 bool transport_begin_notice(struct transport *transport);
 void transport_end_notice(struct transport *transport);
+
+/*
+ * Says that the callers of this mount hold such locks. From then on a child sends these notifications, so that a killed
+ * daemon can exit. That takes time, which a mount with only plain readers is spared.
+ */
+void transport_note_lock_holder(struct transport *transport);
 
 /*
  * Saves the connection, which must not use io_uring. Call loop_settle() first, and then answer each parked request with

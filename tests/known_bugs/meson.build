@@ -10,14 +10,6 @@
 known_bug_environment = {}
 if get_option('mount') and get_option('tools') and have_cluster and have_kafka
   known_bug_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
-  if get_option('b_sanitize') == 'none'
-    known_bugs += {'a kill during a page fault hangs a mount without revive': {
-      'command': [python.full_path(), '-B', files('../fs/cache/killed_daemon.py'), held_reply.full_path(),
-        'KilledDaemon.test_another_mount_fails_its_callers'],
-      'shows': 'gave up waiting until the callers get their answers', 'depends': [walrusfs, walrus_tool, held_reply],
-      'env': {'WALRUS_TEST_PATIENCE': '30'}, 'suite': 'extra',
-    }}
-  endif
 endif
 
 foreach name, bug : known_bugs

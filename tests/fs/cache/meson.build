@@ -3,6 +3,6 @@ test('mount shared inode', python, args: ['-B', files('shared_inode.py')], env: 
 
 if get_option('b_sanitize') == 'none'
   test('mount killed during a page fault', python,
-    args: ['-B', files('killed_daemon.py'), held_reply, 'KilledDaemon.test_a_revived_mount_goes_on'], env: fs_environment,
+    args: ['-B', files('killed_daemon.py'), held_reply], env: fs_environment,
     depends: [walrusfs, walrus_tool, held_reply], suite: 'plain', timeout: 180)
 endif
