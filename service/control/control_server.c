@@ -27,6 +27,7 @@
 #define BALLAST_NAME ".ballast"
 #define BALLAST_STEP_BYTES 65536
 #define BALLAST_REFILL_BYTES 32768
+#define BIND_TRIES_MAX 8
 #define LISTEN_BACKLOG 64
 #define STACK_BYTES ((size_t)512 << 10)
 #define FINISH_MS 1000
@@ -91,7 +92,7 @@ static off_t ballast_bytes(int fd)
  * Commands that free space need the socket, and on a full disk its name needs space too. Anybody may shorten the log's
  * ballast. XFS wants to see far more space than it takes, so the rest goes back. Returns 0 or an errno.
  */
-static int bind_socket(const struct control_server *server, const struct sockaddr_un *address)
+static int bind_with_ballast(const struct control_server *server, const struct sockaddr_un *address)
 {
     int status = try_to_bind(server, address);
     if (!lacks_room(status))
@@ -120,6 +121,15 @@ static int bind_socket(const struct control_server *server, const struct sockadd
             break;
     }
     close(fd);
+    return status;
+}
+
+/* The log's threads do not know of that release, and may refill the ballast first. */
+static int bind_socket(const struct control_server *server, const struct sockaddr_un *address)
+{
+    int status = ENOSPC;
+    for (unsigned tries = 0; lacks_room(status) && tries < BIND_TRIES_MAX; tries++)
+        status = bind_with_ballast(server, address);
     return status;
 }
 
