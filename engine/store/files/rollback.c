@@ -126,13 +126,16 @@ static int write_file(struct io *io, const char *name, const void *bytes, size_t
     return rc == 0 ? fill_and_close(io, file, bytes, size) : rc;
 }
 
-/* A new file would need space, and on a full disk another program can take what the removal of the old one frees. */
+/*
+ * A new file would need space, and on a full disk another program can take what the removal of the old one frees. But a
+ * file with a bad block can only be replaced.
+ */
 static int overwrite_file(struct io *io, const char *name, const void *bytes, size_t size)
 {
     struct io_file *file = NULL;
-    if (io->ops->open(io, name, 0, &file) != 0)
-        return write_file(io, name, bytes, size);
-    return fill_and_close(io, file, bytes, size);
+    if (io->ops->open(io, name, 0, &file) == 0 && fill_and_close(io, file, bytes, size) == 0)
+        return 0;
+    return write_file(io, name, bytes, size);
 }
 
 int rollback_replace_file(struct io *io, const char *name, const char *new_name, struct walrus_slice bytes)
@@ -417,7 +420,7 @@ static struct ballast_shares shares_of_rollback(void *context)
 /*
  * A rollback takes long enough for another program to take whatever is free at its start. So on a nearly full disk that
  * space first goes into the log's ballast, and each write draws on it. A caller that makes room and repeats the call
- * loses nothing of what the ballast has gathered. The next open fits the ballast to the log again.
+ * loses nothing of what the ballast has gathered. The open log later fits the ballast to its needs.
  */
 enum walrus_code rollback_run(struct io *io, struct walrus_slice manifest, struct rollback_heir heir,
                               struct walrus_error *error)

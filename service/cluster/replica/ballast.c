@@ -130,13 +130,18 @@ static int open_ballast(const struct replica *replica, const char *path, int fla
     return fd;
 }
 
+static uint64_t size_without(uint64_t size, uint64_t bytes)
+{
+    return less(size, bytes) / BALLAST_PIECE_BYTES * BALLAST_PIECE_BYTES;
+}
+
 /* Frees at least `bytes`, or all that is left. False if that is nothing. A quota can refuse the truncation. */
 static bool shorten(struct replica *replica, const char *path, uint64_t bytes)
 {
     uint64_t size = 0;
     pthread_mutex_lock(&ballast_mutex);
     int fd = open_ballast(replica, path, 0, &size);
-    uint64_t left = less(size, bytes) / BALLAST_PIECE_BYTES * BALLAST_PIECE_BYTES;
+    uint64_t left = size_without(size, bytes);
     bool is_shorter = size > 0 && ftruncate(fd, (off_t)left) == 0;
     replica->space.held_bytes = is_shorter ? left : 0;
     bool is_removed = replica->space.held_bytes == 0 && unlinkat(replica->files.shard_fd, path, 0) == 0;
@@ -217,14 +222,24 @@ static bool release_step(struct space_draw *draw)
     struct replica *replica = draw->replica;
     uint64_t bytes = MAX(draw->bytes / STEP_DIVISOR, space_measure(replica));
     bytes = MAX(bytes, least_step_bytes(replica));
-    if (draw->bytes == 0) {
-        node_ballast_measure(replica);
-        draw->size_before = replica->space.held_bytes;
-    }
+    node_ballast_measure(replica);
+    const uint64_t size = replica->space.held_bytes;
+    if (draw->bytes == 0 || size != draw->size_after)
+        draw->size_before = size;
     if (!space_release_bytes(replica, bytes))
         return false;
     draw->bytes += bytes;
+    draw->size_after = size_without(size, bytes);
     return true;
+}
+
+/* What another thread has released meanwhile may be for a write that cannot be tried again. */
+static void take_back(const struct space_draw *draw)
+{
+    struct replica *replica = draw->replica;
+    node_ballast_measure(replica);
+    if (replica->space.held_bytes == draw->size_after && !replica->space.is_at_quota)
+        (void)lengthen(replica, draw->size_before);
 }
 
 bool space_retry(struct space_draw *draw, bool lacks_space)
@@ -233,8 +248,8 @@ bool space_retry(struct space_draw *draw, bool lacks_space)
     const int number = errno;
     if (lacks_space && release_step(draw))
         return true;
-    if (!lacks_space && draw->bytes > 0 && !replica->space.is_at_quota)
-        (void)lengthen(replica, draw->size_before);
+    if (!lacks_space && draw->bytes > 0)
+        take_back(draw);
     draw->bytes = 0;
     errno = number;
     return false;
@@ -260,7 +275,10 @@ uint64_t node_ballast_take(void *context, uint64_t bytes)
         return 0;
     node_ballast_measure(replica);
     const uint64_t size = replica->space.held_bytes;
-    return less(lengthen(replica, size + bytes / BALLAST_PIECE_BYTES * BALLAST_PIECE_BYTES), size);
+    /* A replay needs no more than that. A catch-up can free any amount. */
+    const uint64_t size_max = BALLAST_MAX_BYTES + 2 * replica->config.raft_log_bytes;
+    replica->space.released_ms = monotonic_ms();
+    return less(lengthen(replica, MIN(size + bytes / BALLAST_PIECE_BYTES * BALLAST_PIECE_BYTES, size_max)), size);
 }
 
 void node_ballast_renew(struct replica *replica)

@@ -11,6 +11,7 @@
 
 #include "service/cluster/replica/replica.h"
 
+#define BALLAST_MAX_BYTES ((uint64_t)64 << 20)
 #define BALLAST_PAUSE_MS 2000 /* after a release, before the node tries to take the space back */
 
 static inline bool space_is_lacking(int error_number)
@@ -42,7 +43,8 @@ bool space_lacks_segment(const struct replica *replica);
 struct space_draw {
     struct replica *replica;
     uint64_t bytes;       /* released so far */
-    uint64_t size_before; /* of the ballast */
+    uint64_t size_before; /* of the ballast, as is the next */
+    uint64_t size_after;
 };
 
 /*
@@ -73,7 +75,7 @@ void node_ballast_release_up_to(struct replica *replica, uint64_t bytes);
 /* Gives the ballast its proper size, as far as the disk has space. */
 void node_ballast_fill(struct replica *replica);
 
-/* For replicated_config.take_space. On a full disk the ballast grows, even beyond its proper size. */
+/* For replicated_config.take_space. On a full disk the ballast grows, for a while even beyond its proper size. */
 uint64_t node_ballast_take(void *context, uint64_t bytes);
 
 /* A copy of the ballast may be sparse or share its blocks, so a start makes a new one, unless the disk is full. */

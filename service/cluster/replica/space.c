@@ -11,7 +11,7 @@
 #include "service/cluster/replica/spares.h"
 
 #define MIB ((uint64_t)1 << 20)
-#define BALLAST_MAX (64 * MIB)
+#define SURPLUS_KEPT_MS 10000 /* a replay has begun by then, unless the cluster has no leader */
 /* A write of the Raft log that takes so long on a full disk is taken to wait for its segment. */
 #define UNSTORED_WAIT_MS 1000
 #define SMALL_DISK_BYTES (1024 * MIB)
@@ -67,7 +67,7 @@ void space_init(struct replica *replica)
     space->segment_bytes = total < SMALL_DISK_BYTES || is_placed ? 4 * MIB : 16 * MIB;
     space->reserve_bytes = 2 * *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = *log_bytes + 2 * space->segment_bytes;
-    space->ballast_bytes = space->ballast_bytes < BALLAST_MAX ? space->ballast_bytes : BALLAST_MAX;
+    space->ballast_bytes = MIN(space->ballast_bytes, BALLAST_MAX_BYTES);
     if (node_ballast_is_borrowed(replica))
         space->ballast_bytes = 0;
     node_ballast_renew(replica);
@@ -192,8 +192,9 @@ enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uin
         return BALLAST_RELEASE_FIRST_PART;
     bool can_spare = space->own_room_bytes > 0 && !replica->is_full && replica_is_loaded(replica) &&
                      replica->fetch_total_bytes == 0 && now_ms >= space->released_ms + BALLAST_PAUSE_MS;
-    bool is_proper = space->held_bytes == space->ballast_bytes || node_ballast_is_borrowed(replica);
-    return !is_proper && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
+    if (space->held_bytes > space->ballast_bytes && !node_ballast_is_borrowed(replica))
+        return can_spare || now_ms >= space->released_ms + SURPLUS_KEPT_MS ? BALLAST_CREATE : BALLAST_KEEP;
+    return space->held_bytes < space->ballast_bytes && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
 }
 
 void space_change_ballast(struct replica *replica, enum ballast_action action)

@@ -168,18 +168,29 @@ static void the_ballast_takes_back_what_a_write_has_left(void **state)
     assert_int_equal(ballast_size(), size);
 }
 
-static void the_ballast_holds_what_a_rollback_frees_until_there_is_room(void **state)
+static void the_ballast_leaves_what_another_thread_has_released(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    struct space_draw draw = {.replica = replica};
+    free_bytes = 1;
+    assert_true(space_retry(&draw, true));
+    node_ballast_release_ahead(replica, MIB);
+    const uint64_t size = ballast_size();
+    assert_false(space_retry(&draw, false));
+    assert_int_equal(ballast_size(), size);
+}
+
+static void the_ballast_holds_what_a_rollback_frees_for_a_while(void **state)
 {
     (void)state;
     space_change_ballast(replica, BALLAST_CREATE);
     assert_int_equal(node_ballast_take(replica, MIB), 0);
-    const uint64_t plenty_bytes = free_bytes;
     free_bytes = MIB;
     assert_int_equal(node_ballast_take(replica, MIB), MIB);
-    assert_int_equal(space_step(replica, 1, LATE_MS), BALLAST_KEEP);
+    assert_int_equal(space_step(replica, 1, replica->space.released_ms + 1), BALLAST_KEEP);
     assert_int_equal(ballast_size(), BALLAST_BYTES + MIB);
-    free_bytes = plenty_bytes;
-    space_change_ballast(replica, space_step(replica, free_bytes, UINT64_MAX / 2));
+    space_change_ballast(replica, space_step(replica, 1, replica->space.released_ms + HOUR_MS));
     assert_int_equal(ballast_size(), BALLAST_BYTES);
 }
 
@@ -399,7 +410,8 @@ int run_space_tests(void)
         SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
         SPACE_CASE(the_ballast_takes_back_what_a_write_has_left),
-        SPACE_CASE(the_ballast_holds_what_a_rollback_frees_until_there_is_room),
+        SPACE_CASE(the_ballast_leaves_what_another_thread_has_released),
+        SPACE_CASE(the_ballast_holds_what_a_rollback_frees_for_a_while),
         SPACE_CASE(a_write_that_fails_at_a_quota_gets_the_whole_ballast),
         SPACE_CASE(a_node_at_a_quota_refuses_appends_until_a_trial_finds_room),
         SPACE_CASE(a_truncation_at_a_quota_asks_the_file_system),
