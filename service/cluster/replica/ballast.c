@@ -244,7 +244,6 @@ static void take_back(const struct space_draw *draw)
 
 bool space_retry(struct space_draw *draw, bool lacks_space)
 {
-    struct replica *replica = draw->replica;
     const int number = errno;
     if (lacks_space && release_step(draw))
         return true;
