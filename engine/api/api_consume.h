@@ -43,6 +43,9 @@ enum walrus_code api_open_dead_letter(struct walrus_topic *source, const char *n
 enum walrus_code api_open_transit(struct walrus_topic *source, const char *name, const char *suffix,
                                   struct walrus_topic **topic, struct walrus_error *error);
 
+/* Completes a walrus_cursor_finish_start() whose outcome nobody has asked for. */
+void api_end_started_finish(struct walrus_cursor *cursor);
+
 /* Call it before a job of the log can be in its last delivery. */
 void api_prepare_timer(struct walrus_log *log);
 

@@ -44,6 +44,7 @@ enum walrus_code walrus_cursor_close(struct walrus_cursor *cursor, struct walrus
         return WALRUS_OK;
     struct walrus_topic *topic = cursor->shared->topic;
     struct walrus_error own;
+    api_end_started_finish(cursor);
     ack_commit_close(cursor);
     enum walrus_code code = topic_note_fault(topic, cursor_close(cursor, &own), &own, error);
     topic_release(topic);

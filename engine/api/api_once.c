@@ -200,6 +200,109 @@ static void end_finishing(struct finishing *finishing)
     free(finishing->metadata);
 }
 
+static enum walrus_code check_finish(struct walrus_log *log, const struct walrus_run *runs, size_t run_count,
+                                     const struct walrus_result *results, size_t result_count, uint64_t *bytes,
+                                     struct walrus_error *error)
+{
+    enum walrus_code code = api_check_runs(runs, run_count, error);
+    if (code == WALRUS_OK && run_count == 0)
+        code = error_set(error, WALRUS_E_INVALID, 0, "results need a job to acknowledge");
+    return code == WALRUS_OK ? api_check_results(log, results, result_count, bytes, error) : code;
+}
+
+/* ---- a call that was only started ---- */
+
+/* It has its own copy of the results' bytes, because any thread's round may read them at any time. */
+struct started_finish {
+    struct walrus_run run;
+    struct finishing finishing; /* its names and `results` are the caller's, and no longer valid */
+    struct job_results call;
+    uint8_t *bytes;
+};
+
+static const void *copy_to(uint8_t **at, const void *data, size_t length)
+{
+    const void *copy = length > 0 ? memcpy(*at, data, length) : data;
+    *at += length;
+    return copy;
+}
+
+static enum walrus_code copy_entries(struct started_finish *started, struct walrus_error *error)
+{
+    struct walrus_batch_entry *entries = started->finishing.entries;
+    struct walrus_slice *metadata = started->finishing.metadata;
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < started->finishing.entry_count; i++)
+        bytes += entries[i].length + metadata[i].length;
+    if (bytes > WALRUS_STARTED_RESULTS_MAX)
+        return error_set(error, WALRUS_E_TOO_LARGE, EFBIG, "the results are too large to be started");
+    uint8_t *at = started->bytes = malloc(bytes + 1);
+    if (!at)
+        return no_memory(error);
+    for (size_t i = 0; i < started->finishing.entry_count; i++) {
+        entries[i].data = copy_to(&at, entries[i].data, entries[i].length);
+        metadata[i].data = copy_to(&at, metadata[i].data, metadata[i].length);
+    }
+    return WALRUS_OK;
+}
+
+static void free_started(struct started_finish *started)
+{
+    end_finishing(&started->finishing);
+    free(started->bytes);
+    free(started);
+}
+
+enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct walrus_run run,
+                                            const struct walrus_result *results, size_t result_count,
+                                            struct walrus_error *error)
+{
+    struct walrus_topic *source = cursor->shared->topic;
+    uint64_t bytes = 0;
+    enum walrus_code code = check_finish(source->log, &run, 1, results, result_count, &bytes, error);
+    if (code != WALRUS_OK)
+        return code;
+    /* A log that is read-only until its first change would have to wait for that, and a replica for a transit topic. */
+    if (source->log->read_only_errno != 0 || source->log->is_replica || atomic_load(&cursor->started_finish))
+        return error_set(error, WALRUS_E_BUSY, 0, "results for '%s' cannot be started now", source->name);
+    struct started_finish *started = malloc(sizeof(*started));
+    if (!started)
+        return no_memory(error);
+    *started = (struct started_finish){.run = run, .finishing = {source, results, result_count}};
+    const struct finishing *finishing = &started->finishing;
+    code = list_entries(&started->finishing, error);
+    if (code == WALRUS_OK)
+        code = copy_entries(started, error);
+    started->call =
+        (struct job_results){cursor, &started->run, 1, finishing->entries, finishing->metadata, finishing->entry_count};
+    if (code == WALRUS_OK && !ack_commit_start_results(&started->call))
+        code = no_memory(error);
+    if (code == WALRUS_OK)
+        atomic_store(&cursor->started_finish, started);
+    else
+        free_started(started);
+    return code;
+}
+
+/* Completes the started call, if there is one. True if it was for these jobs, and `*code` is its outcome. */
+static bool complete_started(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
+                             enum walrus_code *code, struct walrus_error *error)
+{
+    struct started_finish *started = atomic_exchange(&cursor->started_finish, NULL);
+    if (!started)
+        return false;
+    const bool is_same = run_count == 1 && runs->first == started->run.first && runs->end == started->run.end;
+    *code = ack_commit_results(&started->call, error);
+    free_started(started);
+    return is_same;
+}
+
+void api_end_started_finish(struct walrus_cursor *cursor)
+{
+    enum walrus_code code;
+    (void)complete_started(cursor, NULL, 0, &code, NULL);
+}
+
 enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
                                       const struct walrus_result *results, size_t result_count,
                                       struct walrus_error *error)
@@ -208,13 +311,13 @@ enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct
     struct walrus_log *log = finishing.source->log;
     struct room_wanted wanted = {0};
     struct walrus_error own;
-    enum walrus_code code = api_check_runs(runs, run_count, error);
-    if (code == WALRUS_OK && run_count == 0)
-        code = error_set(error, WALRUS_E_INVALID, 0, "results need a job to acknowledge");
-    if (code == WALRUS_OK)
-        code = api_check_results(log, results, result_count, &wanted.bytes, error);
-    if (code == WALRUS_OK)
-        code = log_check_writable(log, error);
+    enum walrus_code code = check_finish(log, runs, run_count, results, result_count, &wanted.bytes, error);
+    if (code != WALRUS_OK)
+        return code;
+    /* Only the way below can make room. */
+    if (complete_started(cursor, runs, run_count, &code, &own) && code != WALRUS_E_NO_SPACE)
+        return topic_note_fault(finishing.source, code, &own, error);
+    code = log_check_writable(log, error);
     if (code != WALRUS_OK)
         return code;
 

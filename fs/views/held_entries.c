@@ -25,6 +25,7 @@
 struct holder {
     struct caller opener;
     struct result_parser *results; /* NULL until the first `emit` */
+    bool has_started_results;      /* for the write that waits in durable_acks */
 };
 
 static const struct caller *opener_of(const struct open_file *file)
@@ -79,9 +80,8 @@ int held_entries_restore(struct open_file *file, const struct handover_record *r
     opener->uid = file->uid;
     opener->gid = (gid_t)handover_number(record, "opener_gid");
     opener->group_count = (int)(length / sizeof(gid_t));
-    opener->umask = handover_number(record, "has_opener_mode") != 0
-                        ? 0777 & ~(mode_t)handover_number(record, "opener_mode")
-                        : 022;
+    opener->umask =
+        handover_number(record, "has_opener_mode") != 0 ? 0777 & ~(mode_t)handover_number(record, "opener_mode") : 022;
     uint64_t due_ms = handover_number(record, "answer_due_ms");
     bool has_sequence = due_ms != 0 || handover_number(record, "has_job_sequence") != 0;
     file->consuming->job_sequence = has_sequence ? handover_number(record, "job_sequence") : WALRUS_NO_JOB;
@@ -109,7 +109,8 @@ void held_entries_close(struct fs *fs, struct open_file *file)
 
 /* The daemon moves entries to the dead-letter topic on behalf of the opener, so only if this user may write it. */
 static enum walrus_code job_rules_read(struct service *service, const char *group, struct service_topic *topic,
-                                const struct caller *caller, struct consumer_rules *rules, struct walrus_error *error)
+                                       const struct caller *caller, struct consumer_rules *rules,
+                                       struct walrus_error *error)
 {
     *rules = (struct consumer_rules){.uid = caller->uid};
     struct walrus_queue_settings *settings = &rules->settings;
@@ -312,7 +313,8 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s", text);
     }
     if (answer->verb == JOB_ACK && results_of(file) != NULL) {
-        return held_results_store(fs, file, opener_of(file), results_of(file), tally, error);
+        const bool has_started = ((const struct holder *)file->state)->has_started_results;
+        return held_results_store(fs, file, has_started ? NULL : opener_of(file), results_of(file), tally, error);
     }
     if (answer->verb == JOB_ACK) {
         return consumer_settle(file->consuming->consumer, CONSUMER_ACKNOWLEDGE, NULL, tally, error);
@@ -420,15 +422,23 @@ static bool is_one_answer(const struct request *request)
     return job_answer_parse(request->data, request->size, &answer) == NULL;
 }
 
-static int take_results(struct request *request, struct open_file *file, bool *has_ended)
+/* NULL without memory. */
+static struct result_parser *make_results(const struct request *request, struct open_file *file)
 {
     struct holder *holder = file->state;
+    if (holder->results == NULL) {
+        holder->results = held_results_create(file, request->fs->options->batch_bytes_max);
+    }
+    return holder->results;
+}
+
+static int take_results(struct request *request, struct open_file *file, bool *has_ended)
+{
     struct consumer *consumer = file->consuming->consumer;
-    if (holder->results == NULL &&
-        (holder->results = held_results_create(file, request->fs->options->batch_bytes_max)) == NULL) {
+    struct result_parser *results = make_results(request, file);
+    if (results == NULL) {
         return ENOMEM;
     }
-    struct result_parser *results = holder->results;
     if (results->batch.failed_errno == ERANGE) {
         return end_cut_results(request, file);
     }
@@ -480,6 +490,7 @@ static int take_input(struct request *request, struct open_file *file)
 static void answer_write_locked(struct request *request, struct open_file *file)
 {
     int status = take_input(request, file);
+    ((struct holder *)file->state)->has_started_results = false;
     kept_file_note_write(&file->kept, request->requester.unique, status);
     open_file_unlock(file);
     if (status == 0) {
@@ -496,20 +507,47 @@ static void complete_write(struct request *request)
     answer_write_locked(request, file);
 }
 
+static bool is_ack(const struct request *request)
+{
+    struct job_answer answer;
+    return job_answer_parse(request->data, request->size, &answer) == NULL && answer.verb == JOB_ACK;
+}
+
+static bool start_results(const struct request *request, struct open_file *file)
+{
+    struct fs *fs = request->fs;
+    struct result_parser *results = results_of(file);
+    if (service_lookups_wait(fs->log)) {
+        return false;
+    }
+    if (results != NULL) {
+        return is_ack(request) && result_parser_is_complete(results) &&
+               held_results_start(fs, file, opener_of(file), results);
+    }
+    results = result_parser_begins(request->data, request->size) ? make_results(request, file) : NULL;
+    return results != NULL && held_results_start_write(request, file, opener_of(file), results);
+}
+
 /*
  * Nothing may use the consumer until complete_write(). The kernel sends one write of a file at a time, and on .work no
  * read takes another job before the answer.
  */
 static bool start_ack_locked(const struct request *request, struct open_file *file)
 {
-    struct job_answer answer;
-    if (!file->kind->is_stream || file->consuming->owes_nack || results_of(file) != NULL ||
-        job_answer_parse(request->data, request->size, &answer) != NULL || answer.verb != JOB_ACK ||
-        !consumer_start_acknowledging(file->consuming->consumer)) {
+    struct holder *holder = file->state;
+    bool has_started = false;
+    if (!file->kind->is_stream || file->consuming->owes_nack) {
         return false;
     }
-    kept_file_note_write(&file->kept, request->requester.unique, EINPROGRESS);
-    return true;
+    if (results_of(file) == NULL && is_ack(request)) {
+        has_started = consumer_start_acknowledging(file->consuming->consumer);
+    } else {
+        has_started = holder->has_started_results = start_results(request, file);
+    }
+    if (has_started) {
+        kept_file_note_write(&file->kept, request->requester.unique, EINPROGRESS);
+    }
+    return has_started;
 }
 
 /* The workers of a group on a topic use one queue. A shard without a majority must not hold up the others. */

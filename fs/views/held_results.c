@@ -7,6 +7,7 @@
 #include "fs/consuming/consuming.h"
 #include "fs/state/access.h"
 #include "fs/state/fs_state.h"
+#include "fs/transport/request.h"
 #include "fs/views/staged_entries.h"
 #include "service/core/handover.h"
 
@@ -53,24 +54,60 @@ static enum walrus_code prepare_topics(struct fs *fs, const struct caller *opene
     return WALRUS_OK;
 }
 
-static enum walrus_code store(struct fs *fs, struct open_file *file, const struct caller *opener,
-                              const struct batch_parser *batch, struct consumer_tally *tally,
-                              struct walrus_error *error)
+/* NULL without memory. */
+static struct walrus_result *list_results(const struct batch_parser *batch)
 {
-    enum walrus_code code = prepare_topics(fs, opener, batch, error);
-    if (code != WALRUS_OK) {
-        return code;
-    }
     struct walrus_result *list = calloc(batch->entry_count + 1, sizeof *list);
-    if (list == NULL) {
-        return service_fail_memory(error, "store results");
-    }
-    for (size_t i = 0; i < batch->entry_count; i++) {
+    for (size_t i = 0; list != NULL && i < batch->entry_count; i++) {
         const struct batch_staged_entry *entry = &batch->entries[i];
         const struct walrus_slice payload = {entry->length > 0 ? batch->data + entry->offset : NULL, entry->length};
         list[i] = (struct walrus_result){batch->topics[entry->topic], payload, batch_parser_metadata(batch, i)};
     }
-    code = consumer_finish(file->consuming->consumer, NULL, list, batch->entry_count, tally, error);
+    return list;
+}
+
+static bool may_append_to_all(struct fs *fs, const struct caller *opener, const struct batch_parser *batch)
+{
+    bool may_append = true;
+    for (size_t i = 0; may_append && i < batch->topic_count; i++) {
+        struct service_topic *topic = NULL;
+        may_append = staged_entries_open_topic(fs, opener, batch->topics[i], false, &topic) == 0 && topic != NULL;
+        service_topic_close(topic);
+    }
+    return may_append;
+}
+
+bool held_results_start(struct fs *fs, struct open_file *file, const struct caller *opener,
+                        const struct result_parser *results)
+{
+    const struct batch_parser *batch = &results->batch;
+    struct walrus_result *list = may_append_to_all(fs, opener, batch) ? list_results(batch) : NULL;
+    bool has_started = list != NULL && consumer_start_finishing(file->consuming->consumer, list, batch->entry_count);
+    free(list);
+    return has_started;
+}
+
+bool held_results_start_write(const struct request *request, struct open_file *file, const struct caller *opener,
+                              struct result_parser *results)
+{
+    const void *data = request->data;
+    size_t length = request->size;
+    struct job_answer answer;
+    bool has_started = length <= WALRUS_STARTED_RESULTS_MAX &&
+                       result_parser_feed(results, &data, &length, &answer) == RESULTS_ANSWER &&
+                       answer.verb == JOB_ACK && length == 0 && held_results_start(request->fs, file, opener, results);
+    result_parser_reset(results);
+    return has_started;
+}
+
+static enum walrus_code store(struct open_file *file, const struct batch_parser *batch, struct consumer_tally *tally,
+                              struct walrus_error *error)
+{
+    struct walrus_result *list = list_results(batch);
+    if (list == NULL) {
+        return service_fail_memory(error, "store results");
+    }
+    enum walrus_code code = consumer_finish(file->consuming->consumer, NULL, list, batch->entry_count, tally, error);
     free(list);
     return code;
 }
@@ -79,7 +116,10 @@ enum walrus_code held_results_store(struct fs *fs, struct open_file *file, const
                                     const struct result_parser *results, struct consumer_tally *tally,
                                     struct walrus_error *error)
 {
-    enum walrus_code code = store(fs, file, opener, &results->batch, tally, error);
+    enum walrus_code code = opener != NULL ? prepare_topics(fs, opener, &results->batch, error) : WALRUS_OK;
+    if (code == WALRUS_OK) {
+        code = store(file, &results->batch, tally, error);
+    }
     if (code != WALRUS_OK) {
         consuming_note(fs, file, error->system_errno, "%s: ack: %s", service_topic_name(file->topic), error->message);
     }

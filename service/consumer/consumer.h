@@ -182,6 +182,9 @@ enum walrus_code consumer_release_unseen(struct consumer *consumer, struct walru
  */
 bool consumer_start_acknowledging(struct consumer *consumer);
 
+/* The same for consumer_finish() with these results and without a run. */
+bool consumer_start_finishing(struct consumer *consumer, const struct walrus_result *results, size_t result_count);
+
 /* Sets the job timeout of all unsettled entries to `timeout_ms` from now (0: none). Lost ones stay unsettled. */
 enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms, struct consumer_tally *tally,
                                  struct walrus_error *error);

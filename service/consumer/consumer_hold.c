@@ -290,6 +290,18 @@ bool consumer_start_acknowledging(struct consumer *consumer)
     return has_started;
 }
 
+bool consumer_start_finishing(struct consumer *consumer, const struct walrus_result *results, size_t result_count)
+{
+    const struct sequence_runs *runs = &consumer->unsettled;
+    assert(consumer->style == CONSUMER_HOLDS);
+    if (runs->count != 1 || consumer->lost_count > 0 || consumer->has_retaken || !lock_if_alone(consumer->shared))
+        return false;
+    const struct walrus_run run = {runs->items[0].first, runs->items[0].first + runs->items[0].count};
+    bool has_started = service_cursor_finish_start(consumer->cursor, run, results, result_count);
+    consumer_unlock(consumer);
+    return has_started;
+}
+
 enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcome outcome,
                                  const struct consumer_rules *rules, struct consumer_tally *tally,
                                  struct walrus_error *error)

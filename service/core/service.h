@@ -592,6 +592,9 @@ enum walrus_code service_cursor_fail(struct service_cursor *cursor, uint64_t seq
 enum walrus_code service_cursor_finish(struct service_cursor *cursor, const struct walrus_run *runs, size_t run_count,
                                        const struct walrus_result *results, size_t result_count,
                                        struct walrus_error *error);
+/* After true, that call must follow with the same arguments. False, with nothing started, if the log is elsewhere. */
+bool service_cursor_finish_start(struct service_cursor *cursor, struct walrus_run run,
+                                 const struct walrus_result *results, size_t result_count);
 enum walrus_code service_cursor_reject_with_detail(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                                    const uint32_t *delay_ms,
                                                    const struct walrus_queue_settings *settings, const char *detail,

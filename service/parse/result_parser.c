@@ -42,6 +42,13 @@ bool result_parser_is_used(const struct result_parser *parser)
            !batch_parser_is_between_lines(batch);
 }
 
+bool result_parser_is_complete(const struct result_parser *parser)
+{
+    const struct batch_parser *batch = &parser->batch;
+    return !parser->is_in_result && parser->word_length == 0 && batch->metadata_length == 0 &&
+           batch->state != BATCH_IN_FAILURE;
+}
+
 static bool is_start_of(const char *word, const char *text, size_t length)
 {
     return length <= strlen(word) && strncasecmp(word, text, length) == 0 && memchr(text, '\0', length) == NULL;

@@ -44,6 +44,9 @@ bool result_parser_begins(const void *data, size_t length);
 /* False while it has had no input since its reset. */
 bool result_parser_is_used(const struct result_parser *parser);
 
+/* Whether an `ack` would be valid now. */
+bool result_parser_is_complete(const struct result_parser *parser);
+
 /* Takes input up to the next event. Call it again while *length > 0. */
 enum result_event result_parser_feed(struct result_parser *parser, const void **data, size_t *length,
                                      struct job_answer *answer);

@@ -189,6 +189,8 @@ static bool finish(struct once_model *model)
     const size_t count = draw_entries(model, numbers, targets);
     for (size_t i = 0; i < count; i++)
         results[i] = (struct walrus_result){names[targets[i]], {&numbers[i], sizeof *numbers}};
+    if (run_count == 1 && random_percent(&model->random, 50))
+        (void)walrus_cursor_finish_start(model->cursor, runs[0], results, count, NULL);
     (void)succeeds(model, walrus_cursor_finish(model->cursor, runs, run_count, results, count, &failure));
     for (size_t i = 0; i < run_count; i++)
         model->jobs[runs[i].first] = ONCE_FINISHED;

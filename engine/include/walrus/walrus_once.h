@@ -67,6 +67,18 @@ enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct
                                       const struct walrus_result *results, size_t result_count,
                                       struct walrus_error *error);
 
+#define WALRUS_STARTED_RESULTS_MAX 65536U /* bytes of payloads and metadata */
+
+/*
+ * For a thread that serves many workers: announces the handle's next walrus_cursor_finish(), and never waits. Start
+ * several, and then make each call with the same job and results; the first call syncs for all. The results are copied.
+ * They can be stored at any time after the start, at the latest when the handle is closed, but only that call says
+ * whether they were. After a failure nothing is started, and walrus_cursor_finish() works as usual.
+ */
+enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct walrus_run run,
+                                            const struct walrus_result *results, size_t result_count,
+                                            struct walrus_error *error);
+
 /* The `framing` of a struct walrus_letter whose payload is a list of results for one topic of another shard. */
 #define WALRUS_LETTER_OF_RESULTS 255
 

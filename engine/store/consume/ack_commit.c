@@ -309,15 +309,36 @@ enum walrus_code ack_commit(struct walrus_cursor *handle, uint64_t first, uint64
     return code;
 }
 
+static void join_with_results_locked(struct queued_ack *ack, struct job_results *results)
+{
+    join_locked(ack, results->handle, 0, 0);
+    ack->results = results;
+    ack->code = WALRUS_OK;
+}
+
+bool ack_commit_start_results(struct job_results *results)
+{
+    struct ack_queue *queue = &results->handle->shared->acks;
+    results->started = malloc(sizeof(*results->started));
+    if (!results->started)
+        return false;
+    pthread_mutex_lock(&queue->lock);
+    join_with_results_locked(results->started, results);
+    pthread_mutex_unlock(&queue->lock);
+    return true;
+}
+
 enum walrus_code ack_commit_results(struct job_results *results, struct walrus_error *error)
 {
     struct group_cursor *cursor = results->handle->shared;
-    struct queued_ack ack = {.code = WALRUS_OK};
+    struct queued_ack own, *ack = results->started ? results->started : &own;
     pthread_mutex_lock(&cursor->acks.lock);
-    join_locked(&ack, results->handle, 0, 0);
-    ack.results = results;
-    (void)await_locked(cursor, &ack, NULL);
+    if (ack == &own)
+        join_with_results_locked(ack, results);
+    (void)await_locked(cursor, ack, NULL);
     pthread_mutex_unlock(&cursor->acks.lock);
+    free(results->started);
+    results->started = NULL;
     return error_pass(error, results->code, &results->error);
 }
 

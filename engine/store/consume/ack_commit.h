@@ -25,6 +25,9 @@ enum walrus_code ack_commit(struct walrus_cursor *handle, uint64_t first, uint64
 /* walrus_cursor_finish() likewise. A round first ends all acknowledgements that have results. */
 enum walrus_code ack_commit_results(struct job_results *results, struct walrus_error *error);
 
+/* Only joins the queue, and the call above must follow. False without memory. */
+bool ack_commit_start_results(struct job_results *results);
+
 /* Before the handle is closed: completes an acknowledgement that was only started, and frees its memory. */
 void ack_commit_close(struct walrus_cursor *handle);
 

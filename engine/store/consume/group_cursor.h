@@ -210,7 +210,8 @@ struct walrus_cursor {
     struct group_cursor *shared;
     bool has_own;
     struct walrus_consistency own;
-    atomic_bool is_searching; /* walrus_cursor_is_searching() */
+    atomic_bool is_searching;                        /* walrus_cursor_is_searching() */
+    _Atomic(struct started_finish *) started_finish; /* walrus_cursor_finish_start() */
     /* lock of the shared cursor's `acks` */
     struct queued_ack *ack_room;  /* for walrus_cursor_acknowledge_start(); NULL until its first call */
     _Atomic bool has_started_ack; /* no call has asked for its outcome yet; also read without the lock */

@@ -20,6 +20,7 @@ struct job_results {
     const struct walrus_batch_entry *entries;
     const struct walrus_slice *metadata;
     size_t entry_count;
+    struct queued_ack *started; /* NULL unless it was only started */
     /* the round's */
     struct job_results *prev, *next;
     enum walrus_code code;

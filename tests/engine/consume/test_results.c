@@ -312,6 +312,57 @@ static void a_bad_result_fails_only_its_worker(void **state)
     (void)run_workers(*state, true);
 }
 
+static enum walrus_code start(struct walrus_cursor *cursor, uint64_t job, const struct walrus_result *results,
+                              size_t count)
+{
+    return walrus_cursor_finish_start(cursor, (struct walrus_run){job, job + 1}, results, count, &failure);
+}
+
+static void the_first_call_completes_all_that_were_started(void **state)
+{
+    char payload[] = "result";
+    struct jobs jobs = open_stage(*state, 3);
+    struct walrus_cursor *other = open_cursor(jobs.topic, &strict);
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    take_expect(other, 2, 0, 1, 2);
+    OK(start(other, 1, &(struct walrus_result){"b", {payload, 6}}, 1));
+    payload[0] = 'x';
+    FAILS(WALRUS_E_BUSY, start(other, 2, two, 1));
+    OK(start(jobs.cursor, 0, two, 1));
+    assert_durable(*state, (struct outcome){3, 0, 0});
+    OK(finish(jobs.cursor, 0, two, 1, &failure));
+    assert_durable(*state, (struct outcome){1, 1, 1});
+    OK(finish(other, 1, &two[1], 1, &failure));
+    assert_durable(*state, (struct outcome){1, 1, 1});
+    close_cursor(other);
+    close_jobs(*state, jobs);
+}
+
+static void a_start_never_stands_for_another_job(void **state)
+{
+    struct jobs jobs = open_stage(*state, 3);
+    struct walrus_cursor *other = open_cursor(jobs.topic, &strict);
+    take_expect(other, 3, 0, 0, 3);
+    OK(start(other, 0, two, 1));
+    OK(finish(other, 1, &two[1], 1, &failure));
+    assert_durable(*state, (struct outcome){1, 1, 1});
+    OK(start(other, 2, two, 2));
+    close_cursor(other);
+    assert_durable(*state, (struct outcome){0, 2, 2});
+    close_jobs(*state, jobs);
+}
+
+static void a_job_that_is_lost_after_the_start_stores_nothing(void **state)
+{
+    struct jobs jobs = open_stage(*state, 1);
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    OK(start(jobs.cursor, 0, two, 2));
+    OK(walrus_cursor_give_back(jobs.cursor, 0, 1, &failure));
+    FAILS(WALRUS_E_RANGE, finish(jobs.cursor, 0, two, 2, &failure));
+    assert_durable(*state, (struct outcome){1, 0, 0});
+    close_jobs(*state, jobs);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -325,6 +376,9 @@ int main(void)
         LOG_TEST(the_queue_file_stays_small),
         LOG_TEST(workers_share_their_syncs),
         LOG_TEST(a_bad_result_fails_only_its_worker),
+        LOG_TEST(the_first_call_completes_all_that_were_started),
+        LOG_TEST(a_start_never_stands_for_another_job),
+        LOG_TEST(a_job_that_is_lost_after_the_start_stores_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A worker's results are stored with its ack, and in no other way. results.sh runs this in the root of a mount."""
+import concurrent.futures
 import contextlib
 import errno
 import json
@@ -25,7 +26,7 @@ class Worker(unittest.TestCase):
     """Each case has a namespace, with the jobs 1 to 3 in the topic `in`."""
 
     def setUp(self):
-        self.name = self._testMethodName
+        self.name = f"{type(self).__name__}.{self._testMethodName}"
         self.jobs, self.out = f"{self.name}/in", f"{self.name}/out"
         os.mkdir(self.name)
         pathlib.Path(self.jobs).write_text("1\n2\n3\n")
@@ -189,6 +190,43 @@ class Results(Worker):
         self.assertEqual(work(f"{self.name}/new"), "")
         found = os.stat(f"{self.name}/new")
         self.assertEqual((found.st_uid, found.st_mode & 0o777), (OTHER_USER, 0o640))
+
+
+class ExistingTopic(Worker):
+    """An ack takes another way if it creates no topic."""
+
+    def setUp(self):
+        super().setUp()
+        pathlib.Path(self.out).touch()
+
+    test_bad_line_forbids_ack = Results.test_bad_line_forbids_ack
+    test_lost_job_stores_nothing = Results.test_lost_job_stores_nothing
+
+    def test_only_a_whole_write_is_stored(self):
+        file = self.take()
+        file.write(self.emit("a") + f"emit {self.out} =4\nack\n".encode())
+        self.expect(b"", [1, 2, 3])
+        self.refused(errno.EINVAL, file, b"ack\n")
+        self.expect(b"", [1, 2, 3])
+        file.write(b"nack\n")
+        self.assertEqual(file.read(100), b"1\n")
+        file.write(self.emit("a") + b"@key\tloose\n")
+        self.refused(errno.EINVAL, file, b"ack\n")
+        self.expect(b"", [1, 2, 3])
+
+    def test_each_of_many_workers_has_one_result(self):
+        def work(_):
+            with open(os.open(f".work/{self.jobs}", os.O_RDWR | os.O_NONBLOCK), "r+b", buffering=0) as file:
+                while job := file.read(100):
+                    for part in [self.emit(int(job)) + b"ack\n"] if int(job) % 2 else [self.emit(int(job)), b"ack\n"]:
+                        file.write(part)
+
+        with open(self.jobs, "a") as file:
+            file.writelines(f"{number}\n" for number in range(4, 501))
+        with concurrent.futures.ThreadPoolExecutor(40) as pool:
+            list(pool.map(work, range(40)))
+        self.assertEqual(sorted(map(int, content(self.out).split())), list(range(1, 501)))
+        self.assertEqual(content(f".jobs/{self.jobs}"), b"")
 
 
 class Unique(Worker):
