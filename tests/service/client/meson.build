@@ -20,7 +20,7 @@ foreach name, classes : {'round trips': ['Counts', 'BusyTopic', 'Spread'], 'read
 endforeach
 
 foreach name, suite : {'Dead': ['programs', 'threads'], 'Behind': ['programs', 'threads'], 'Refused': ['programs', 'threads'], 'Stopped': 'plain', 'Unreachable': 'plain',
-                       'Distant': 'plain', 'Shards': 'plain'}
+                       'Results': ['programs', 'threads'], 'Distant': 'plain', 'Shards': 'plain'}
   test('remote outage ' + name.to_lower(), python, args: [files('test_outage.py'), name], env: client_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: [suite, 'extra', 'outage'], timeout: 300)
 endforeach

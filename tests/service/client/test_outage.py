@@ -6,6 +6,7 @@ No test measures a time. A call answers "at once" if it ends while the server is
 import contextlib
 import ctypes
 import errno
+import json
 import os
 import pathlib
 import re
@@ -23,7 +24,7 @@ import urllib.request
 from sharded import await_status, convert, holders, name_on_each_shard
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.programs import WALRUS, run, run_tests
-from support.remote_mount import RemoteMount, url_of
+from support.remote_mount import RemoteMount, credential, url_of
 from test_remote import APPEND, Case, Served
 
 CREATE = APPEND | os.O_CREAT
@@ -563,6 +564,71 @@ class Refused(Outage):
         remote = self.mount("remote", "remote_timeout=3s")
         self.server.kill()
         self.assert_ends("ETIMEDOUT", create, remote.mount / "t")
+
+
+class Results(Outage):
+    """A worker holds job 1, and has written a result for it."""
+
+    RESULT = b"emit out\tresult\n"
+
+    def take(self, **options):
+        own = self.server.mount
+        (own / "in").write_text("1\n2\n")
+        (own / "in").chmod(0o666)
+        (own / "out").touch(0o644)
+        self.remote = RemoteMount(self.cluster, self.url, **options)
+        self.worker = self.open(self.remote.mount / ".work" / "in", os.O_RDWR)
+        self.assertEqual(os.read(self.worker, 100), b"1\n")
+        os.write(self.worker, self.RESULT)
+
+    def results(self):
+        return (self.server.mount / "out").read_text()
+
+    def expect(self, results, jobs):
+        rows = (self.server.mount / ".jobs" / "in").read_text().splitlines()
+        self.assertEqual((self.results(), [json.loads(row)["sequence"] + 1 for row in rows]), (results, jobs))
+
+    def check_job_is_lost(self):
+        self.assert_fails(errno.ERANGE, os.write, self.worker, b"ack\n")
+        self.expect("", [1, 2])
+        self.assertEqual(os.read(self.worker, 100), b"1\n")
+
+    def test_a_crash_before_the_ack_stores_nothing(self):
+        self.take()
+        self.server.kill()
+        self.server.start()
+        self.check_job_is_lost()
+        os.write(self.worker, self.RESULT + b"ack\n")
+        self.expect("result\n", [2])
+
+    def test_a_crash_before_the_reply_stores_once(self):
+        self.take()
+        self.way.loses_replies = OnceTrue(lambda: self.results() != "")
+        acking = self.pool.submit(os.write, self.worker, b"ack\n")
+        wait_until(self.results, "the result is stored")
+        self.way.loses_replies = True
+        self.server.kill()
+        self.way.cut()
+        self.server.start()
+        self.assertEqual(acking.result(PATIENCE_SECONDS), 4)
+        self.expect("result\n", [2])
+
+    def test_a_client_that_was_cut_off_stores_nothing(self):
+        self.server.stop()
+        self.server.start("--claim-timeout", "2s")
+        self.take()
+        self.remote.freeze()
+        wait_until(lambda: (self.server.mount / ".peek" / "in").read_text() == "1\n2\n", "the job is back")
+        self.remote.process.send_signal(signal.SIGCONT)
+        self.check_job_is_lost()
+
+    def test_a_refused_ack_keeps_the_job_and_its_result(self):
+        self.take(credential_file=credential(self.cluster, "guest", "read,write", "--uid", "4711"))
+        self.assert_fails(errno.EACCES, os.write, self.worker, b"ack\n")
+        self.expect("", [1, 2])
+        (self.server.mount / "out").chmod(0o666)
+        os.write(self.worker, b"ack\n")
+        self.expect("result\n", [2])
 
 
 def write_with_alarms(descriptor):
