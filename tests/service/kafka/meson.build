@@ -30,7 +30,7 @@ test('kafka search by time', executable('test_time_index', 'test_time_index.c', 
   link_args: ['-Wl,--wrap=service_topic_info,--wrap=service_seek_sequence', '-Wl,--wrap=service_read_entries,--wrap=kafka_entry_time'],
   dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
 test('kafka partial failures', executable('test_partial_failures', 'test_partial_failures.c',
-  include_directories: test_includes,
+  include_directories: test_includes, link_with: support,
   link_args: ['-Wl,--wrap=service_submit,--wrap=service_query,--wrap=service_is_sharded',
     '-Wl,--wrap=router_enter,--wrap=router_leave,--wrap=directory_find'],
   dependencies: [service_dep, cmocka]), suite: 'unit')

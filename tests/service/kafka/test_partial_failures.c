@@ -1,25 +1,35 @@
-/* What the Kafka port gets when one commit of a batch is refused, or when one shard does not answer. */
+/* What the Kafka port does when one commit or one batch of several is refused, or when one shard does not answer. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "service/base/clock.h"
 #include "service/core/backend.h"
 #include "service/core/broker.h"
+#include "service/core/local.h"
+#include "service/kafka/server/port.h"
+#include "service/kafka/wire/records.h"
 #include "service/kafka/wire/topic_ids.h"
 #include "service/remote/router/router.h"
+#include "store/log/log.h"
+#include "store/write/unique.h"
+#include "support/memory_disk.h"
 
 #define REFUSED_TOPIC 2
 #define RETRY_MS 2000
+#define RECORDS_MAX 4
 
+static struct service *real_service; /* while it is open, the wrappers pass calls on */
 static unsigned submissions;
 static enum walrus_code lookup_code;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names */
-__typeof__(service_submit) __wrap_service_submit;
-__typeof__(service_query) __wrap_service_query;
+__typeof__(service_submit) __real_service_submit, __wrap_service_submit;
+__typeof__(service_query) __real_service_query, __wrap_service_query;
 __typeof__(service_is_sharded) __wrap_service_is_sharded;
 __typeof__(router_enter) __wrap_router_enter;
 __typeof__(router_leave) __wrap_router_leave;
@@ -27,7 +37,8 @@ __typeof__(directory_find) __wrap_directory_find;
 
 enum walrus_code __wrap_service_submit(struct service *service, struct mutation *mutation, struct walrus_error *error)
 {
-    (void)service;
+    if (real_service != NULL)
+        return __real_service_submit(service, mutation, error);
     submissions++;
     *error = (struct walrus_error){0};
     for (size_t i = 0; i < mutation->count; i++) {
@@ -41,7 +52,8 @@ enum walrus_code __wrap_service_submit(struct service *service, struct mutation 
 enum walrus_code __wrap_service_query(struct service *service, struct query *query, enum read_mode mode,
                                       struct walrus_error *error)
 {
-    (void)service, (void)mode, (void)error;
+    if (real_service != NULL)
+        return __real_service_query(service, query, mode, error);
     *(struct walrus_node *)query->row = (struct walrus_node){.id = 7, .created_ns = 1, .changed_ns = 2};
     return lookup_code;
 }
@@ -49,7 +61,7 @@ enum walrus_code __wrap_service_query(struct service *service, struct query *que
 bool __wrap_service_is_sharded(struct service *service)
 {
     (void)service;
-    return true;
+    return real_service == NULL;
 }
 
 enum walrus_code __wrap_router_enter(struct service *service, uint64_t shard, struct service **entered,
@@ -128,9 +140,110 @@ static void a_guessed_id_is_soon_looked_up_again(void **state)
     topic_id_cache_fini(&cache);
 }
 
+/* A Produce of version 3 for the topic "t". Its batch has a record for each character of `values`. */
+static void put_produce(struct buffer *request, const char *values)
+{
+    uint8_t stored[RECORDS_MAX][3] = {0}; /* a payload follows the length of its metadata */
+    struct walrus_entry entries[RECORDS_MAX];
+    struct kafka_writer out = {.buffer = request, .limit = SIZE_MAX};
+    struct buffer batch = {0};
+    size_t count = 0;
+    for (; count < RECORDS_MAX && values[count] != '\0'; count++) {
+        stored[count][2] = (uint8_t)values[count];
+        entries[count] = (struct walrus_entry){.data = &stored[count][2], .length = 1, .sequence = count};
+    }
+    assert_int_equal(kafka_batch_encode(entries, count, SIZE_MAX, &batch), count);
+    kafka_put_i32(&out, 0); /* the length */
+    kafka_put_i16(&out, KAFKA_PRODUCE);
+    kafka_put_i16(&out, 3);
+    kafka_put_i32(&out, 1);     /* the correlation id */
+    kafka_put_text(&out, NULL); /* the client's id */
+    kafka_put_text(&out, NULL); /* the transactional id */
+    kafka_put_i16(&out, 1);     /* acks */
+    kafka_put_i32(&out, 0);     /* the timeout */
+    kafka_put_array(&out, 1);
+    kafka_put_text(&out, "t");
+    kafka_put_array(&out, 1);
+    kafka_put_i32(&out, 0);
+    kafka_put_bytes(&out, (struct walrus_slice){batch.bytes, batch.length});
+    assert_false(request->failed);
+    kafka_store32(request->bytes, (uint32_t)request->length - 4);
+    buffer_free(&batch);
+}
+
+static void expect_produce(struct kafka_port *port, const char *values, enum kafka_error error, int64_t offset)
+{
+    struct buffer request = {0};
+    uint8_t reply[256];
+    int fds[2];
+    put_produce(&request, values);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
+    assert_int_equal(write(fds[0], request.bytes, request.length), request.length);
+    assert_int_equal(shutdown(fds[0], SHUT_WR), 0);
+    kafka_port_serve(port, fds[1]);
+    close(fds[1]);
+    const ssize_t length = read(fds[0], reply, sizeof reply);
+    close(fds[0]);
+    buffer_free(&request);
+    assert_true(length > 0);
+
+    struct kafka_reader in = {.wire = {.at = reply, .left = (size_t)length}};
+    (void)kafka_get_i64(&in); /* the length and the correlation id */
+    assert_int_equal(kafka_get_array(&in), 1);
+    (void)kafka_get_string(&in);
+    assert_int_equal(kafka_get_array(&in), 1);
+    assert_int_equal(kafka_get_i32(&in), 0);
+    assert_int_equal(kafka_get_i16(&in), error);
+    assert_int_equal(kafka_get_i64(&in), offset);
+    assert_false(in.wire.failed);
+}
+
+static void a_batch_over_the_limit_of_ids_violates_the_policy(void **state)
+{
+    static const struct service_backend backend = {.reads = &local_reads, .applies_inline = true};
+    static const atomic_bool read_only;
+    struct memory_disk *disk = memory_disk_create();
+    const struct walrus_options options = {.data_dir = "memory",
+                                           .sync = {WALRUS_SYNC_EACH, 0},
+                                           .consistency = {WALRUS_STRICTLY_AT_ONCE, 0},
+                                           .create = true,
+                                           .batch_entries_max = WALRUS_BATCH_ENTRIES_MAX,
+                                           .segment_bytes = 65536,
+                                           .block_bytes_max = 8192};
+    struct walrus_log *log = NULL;
+    struct walrus_topic *topic = NULL;
+    struct kafka_port *port = NULL;
+    (void)state;
+    assert_int_equal(log_open_on(memory_disk_open(disk), &options, &log, NULL), WALRUS_OK);
+    assert_int_equal(walrus_topic_open(log, "t", WALRUS_CREATE, NULL, &topic, NULL), WALRUS_OK);
+    assert_int_equal(walrus_topic_set_unique(topic, 3600000, NULL), WALRUS_OK);
+    walrus_topic_close(topic);
+    assert_int_equal(service_create(&backend, NULL, log, 1, &real_service, NULL), WALRUS_OK);
+    const struct kafka_port_config config = {.site = {.service = real_service, .self = {1, 9092, "localhost"}},
+                                             .fd = -1,
+                                             .read_only = &read_only,
+                                             .request_timeout_ms = 30000};
+    assert_int_equal(kafka_port_start(&config, &port, NULL), WALRUS_OK);
+
+    unique_ids_max = 3;
+    expect_produce(port, "ab", KAFKA_E_NONE, 0);
+    expect_produce(port, "cd", KAFKA_E_POLICY_VIOLATION, -1);
+    expect_produce(port, "c", KAFKA_E_NONE, 2); /* the refused batch has left no entry and no id */
+    expect_produce(port, "ad", KAFKA_E_POLICY_VIOLATION, -1);
+    expect_produce(port, "ac", KAFKA_E_NONE, -1); /* repeats need no room */
+    unique_ids_max = WALRUS_UNIQUE_IDS_MAX;
+    expect_produce(port, "d", KAFKA_E_NONE, 3);
+
+    kafka_port_stop(port);
+    assert_int_equal(service_close(real_service, NULL), WALRUS_OK);
+    real_service = NULL;
+    memory_disk_destroy(disk);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(only_a_single_server_finds_the_commit_without_space),
-                                       cmocka_unit_test(a_guessed_id_is_soon_looked_up_again)};
+                                       cmocka_unit_test(a_guessed_id_is_soon_looked_up_again),
+                                       cmocka_unit_test(a_batch_over_the_limit_of_ids_violates_the_policy)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
