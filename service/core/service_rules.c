@@ -73,16 +73,39 @@ enum walrus_code service_topic_set_rules(struct service_topic *topic, const stru
                                                change.flags, error);
 }
 
+static int ignore_row(const void *row, void *context)
+{
+    (void)row, (void)context;
+    return 0;
+}
+
+/*
+ * Fails if the daemon is too old for the tagged settings. Their own query needs a topic, so this sends another query of
+ * the same version, with an id that belongs to no shard. No query shows a cluster's level.
+ */
+static enum walrus_code check_knows_tags(struct service *service, struct walrus_error *error)
+{
+    struct query probe = {QUERY_TOPIC_LOCATE, .start = UINT64_MAX, .visit = ignore_row};
+    struct walrus_error own;
+    if (service_query(service, &probe, READ_STALE, &own) != WALRUS_E_VERSION)
+        return WALRUS_OK;
+    if (error != NULL)
+        *error = own;
+    return WALRUS_E_VERSION;
+}
+
 enum walrus_code service_topic_create(struct service *service, const char *name, unsigned flags,
                                       const struct topic_template *template, struct walrus_error *error)
 {
     struct service_topic *topic = NULL;
     struct topic_change change;
+    const unsigned others = rules_not_default(&topic_rule_table, &template->rules) & ~TOPIC_RULES_AT_CREATION;
+    enum walrus_code code = others >= RULE_BIT(TOPIC_RULE_FIRST_TAGGED) ? check_knows_tags(service, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
     topic_template_to_change(template, TOPIC_RULES_AT_CREATION, &change);
-    enum walrus_code code =
-        service_topic_open_with_extras(service, name, flags | WALRUS_CREATE | WALRUS_EXCLUSIVE, &change.settings,
-                                       change.has_extras ? &change.extras : NULL, &topic, error);
-    unsigned others = rules_not_default(&topic_rule_table, &template->rules) & ~TOPIC_RULES_AT_CREATION;
+    code = service_topic_open_with_extras(service, name, flags | WALRUS_CREATE | WALRUS_EXCLUSIVE, &change.settings,
+                                          change.has_extras ? &change.extras : NULL, &topic, error);
     if (code == WALRUS_OK && others != 0 &&
         (code = service_topic_set_rules(topic, &template->rules, others, error)) != WALRUS_OK && error != NULL) {
         const size_t length = strlen(error->message);

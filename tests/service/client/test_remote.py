@@ -387,6 +387,15 @@ class Released(Replacing):
         self.come_back_with(self.server.data)
         self.check_restore(lambda copy: self.server.walrus("backup", copy))
 
+    def test_an_old_server_creates_no_topic_that_was_to_be_unique(self):
+        self.server.program = self.old
+        self.come_back_with(self.server.data)
+        for command in self.words(), [WALRUS, "-D", self.server.data], [WALRUS, "-D", self.server.mount]:
+            for options in [], ["--partitions", "2"]:
+                with self.assertRaisesRegex(RuntimeError, "older than this program|too old"):
+                    run(*command, "topic", "create", "--unique", "1h", *options, "t")
+                self.assertFalse((self.server.mount / "t").exists())
+
     def test_both_clients_go_on_with_both_servers(self):
         mounts = [RemoteMount(self.cluster, self.url, name=name, program=program).mount
                   for name, program in (("old", self.old), ("new", WALRUS))]
