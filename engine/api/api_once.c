@@ -284,23 +284,45 @@ enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct
     return code;
 }
 
-/* Completes the started call, if there is one. True if it was for these jobs, and `*code` is its outcome. */
-static bool complete_started(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
-                             enum walrus_code *code, struct walrus_error *error)
+static enum walrus_code commit_with_room(struct job_results *call, uint64_t bytes, struct walrus_error *error)
 {
-    struct started_finish *started = atomic_exchange(&cursor->started_finish, NULL);
-    if (!started)
-        return false;
-    const bool is_same = run_count == 1 && runs->first == started->run.first && runs->end == started->run.end;
-    *code = ack_commit_results(&started->call, error);
-    free_started(started);
+    struct room_wanted wanted = {.bytes = bytes};
+    enum walrus_code code;
+    do
+        code = ack_commit_results(call, error);
+    while (api_retry(call->handle->shared->topic->log, &wanted, &code, error));
+    return code;
+}
+
+static bool has_bytes(struct walrus_slice slice, const void *data, size_t length)
+{
+    return slice.length == length && (length == 0 || memcmp(slice.data, data, length) == 0);
+}
+
+/* A caller that has given up after a start may hold the job again, with other results. */
+static bool is_started_call(const struct job_results *call, const struct walrus_run *runs, size_t run_count,
+                            const struct walrus_result *results, size_t result_count)
+{
+    bool is_same = run_count == 1 && runs->first == call->runs->first && runs->end == call->runs->end &&
+                   result_count == call->entry_count;
+    for (size_t i = 0; is_same && i < result_count; i++)
+        is_same =
+            has_bytes(results[i].payload, call->entries[i].data, call->entries[i].length) &&
+            has_bytes(metadata_without_mark(results[i].metadata), call->metadata[i].data, call->metadata[i].length);
     return is_same;
+}
+
+static void end_started(struct started_finish *started)
+{
+    if (!started)
+        return;
+    (void)ack_commit_results(&started->call, NULL);
+    free_started(started);
 }
 
 void api_end_started_finish(struct walrus_cursor *cursor)
 {
-    enum walrus_code code;
-    (void)complete_started(cursor, NULL, 0, &code, NULL);
+    end_started(atomic_exchange(&cursor->started_finish, NULL));
 }
 
 enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
@@ -309,22 +331,26 @@ enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct
 {
     struct finishing finishing = {cursor->shared->topic, results, result_count};
     struct walrus_log *log = finishing.source->log;
-    struct room_wanted wanted = {0};
+    uint64_t bytes = 0;
     struct walrus_error own;
-    enum walrus_code code = check_finish(log, runs, run_count, results, result_count, &wanted.bytes, error);
+    enum walrus_code code = check_finish(log, runs, run_count, results, result_count, &bytes, error);
     if (code != WALRUS_OK)
         return code;
-    /* Only the way below can make room. */
-    if (complete_started(cursor, runs, run_count, &code, &own) && code != WALRUS_E_NO_SPACE)
+    struct started_finish *started = atomic_exchange(&cursor->started_finish, NULL);
+    if (started && is_started_call(&started->call, runs, run_count, results, result_count)) {
+        code = commit_with_room(&started->call, bytes, &own);
+        free_started(started);
         return topic_note_fault(finishing.source, code, &own, error);
+    }
+    end_started(started);
     code = log_check_writable(log, error);
     if (code != WALRUS_OK)
         return code;
 
     code = list_entries(&finishing, &own);
     struct job_results call = {cursor, runs, run_count, finishing.entries, finishing.metadata, finishing.entry_count};
-    for (bool tries = code == WALRUS_OK; tries; tries = api_retry(log, &wanted, &code, &own))
-        code = ack_commit_results(&call, &own);
+    if (code == WALRUS_OK)
+        code = commit_with_room(&call, bytes, &own);
     end_finishing(&finishing);
     return topic_note_fault(finishing.source, code, &own, error);
 }

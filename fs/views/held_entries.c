@@ -40,6 +40,11 @@ static struct result_parser *results_of(const struct open_file *file)
     return results != NULL && result_parser_is_used(results) ? results : NULL;
 }
 
+static bool has_started_results(const struct open_file *file)
+{
+    return ((const struct holder *)file->state)->has_started_results;
+}
+
 int held_entries_open(struct request *request, struct open_file *file)
 {
     struct holder *holder = file->state = calloc(1, sizeof *holder);
@@ -313,8 +318,8 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s", text);
     }
     if (answer->verb == JOB_ACK && results_of(file) != NULL) {
-        const bool has_started = ((const struct holder *)file->state)->has_started_results;
-        return held_results_store(fs, file, has_started ? NULL : opener_of(file), results_of(file), tally, error);
+        const struct caller *opener = has_started_results(file) ? NULL : opener_of(file);
+        return held_results_store(fs, file, opener, results_of(file), tally, error);
     }
     if (answer->verb == JOB_ACK) {
         return consumer_settle(file->consuming->consumer, CONSUMER_ACKNOWLEDGE, NULL, tally, error);
@@ -445,6 +450,12 @@ static int take_results(struct request *request, struct open_file *file, bool *h
     const void *data = request->data;
     size_t length = request->size;
     int status = 0;
+    if (has_started_results(file)) { /* the start has parsed the write */
+        consumer_note_results(consumer, true);
+        length = 0;
+        *has_ended = true;
+        status = take_answer(request, file, &(struct job_answer){.verb = JOB_ACK});
+    }
     while (length > 0 && status == 0) {
         struct job_answer answer;
         if (!consumer_has_unsettled(consumer)) {

@@ -12,6 +12,7 @@
 #include "service/core/handover.h"
 
 #define RECORD "results"
+#define STARTED_TOPICS_MAX 16 /* a start runs in the loop, which all other requests wait for */
 
 struct result_parser *held_results_create(struct open_file *file, uint64_t total_bytes)
 {
@@ -81,7 +82,8 @@ bool held_results_start(struct fs *fs, struct open_file *file, const struct call
                         const struct result_parser *results)
 {
     const struct batch_parser *batch = &results->batch;
-    struct walrus_result *list = may_append_to_all(fs, opener, batch) ? list_results(batch) : NULL;
+    bool is_small = batch->data_length <= WALRUS_STARTED_RESULTS_MAX && batch->topic_count <= STARTED_TOPICS_MAX;
+    struct walrus_result *list = is_small && may_append_to_all(fs, opener, batch) ? list_results(batch) : NULL;
     bool has_started = list != NULL && consumer_start_finishing(file->consuming->consumer, list, batch->entry_count);
     free(list);
     return has_started;
@@ -96,7 +98,9 @@ bool held_results_start_write(const struct request *request, struct open_file *f
     bool has_started = length <= WALRUS_STARTED_RESULTS_MAX &&
                        result_parser_feed(results, &data, &length, &answer) == RESULTS_ANSWER &&
                        answer.verb == JOB_ACK && length == 0 && held_results_start(request->fs, file, opener, results);
-    result_parser_reset(results);
+    if (!has_started) {
+        result_parser_reset(results);
+    }
     return has_started;
 }
 

@@ -22,7 +22,7 @@ void held_results_destroy(struct result_parser *results);
 bool held_results_start(struct fs *fs, struct open_file *file, const struct caller *opener,
                         const struct result_parser *results);
 
-/* The same for one write with all results and the `ack`. It leaves the unused parser unused, so feed it that write. */
+/* The same for one write with all results and the `ack`. The parser must be unused, and stays so after false. */
 bool held_results_start_write(const struct request *request, struct open_file *file, const struct caller *opener,
                               struct result_parser *results);
 

@@ -133,9 +133,11 @@ static int write_file(struct io *io, const char *name, const void *bytes, size_t
 static int overwrite_file(struct io *io, const char *name, const void *bytes, size_t size)
 {
     struct io_file *file = NULL;
-    if (io->ops->open(io, name, 0, &file) == 0 && fill_and_close(io, file, bytes, size) == 0)
-        return 0;
-    return write_file(io, name, bytes, size);
+    int rc = io->ops->open(io, name, 0, &file);
+    if (rc == 0)
+        rc = fill_and_close(io, file, bytes, size);
+    /* With a ballast, the caller can make room and try again. */
+    return rc == 0 || (io->ballast && io_lacks_room(rc)) ? rc : write_file(io, name, bytes, size);
 }
 
 int rollback_replace_file(struct io *io, const char *name, const char *new_name, struct walrus_slice bytes)

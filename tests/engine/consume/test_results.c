@@ -352,6 +352,16 @@ static void a_start_never_stands_for_another_job(void **state)
     close_jobs(*state, jobs);
 }
 
+static void a_start_never_stands_for_other_results(void **state)
+{
+    struct jobs jobs = open_stage(*state, 1);
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    OK(start(jobs.cursor, 0, two, 1));
+    FAILS(WALRUS_E_RANGE, finish(jobs.cursor, 0, &(struct walrus_result){"a", {"others", 6}}, 1, &failure));
+    assert_durable(*state, (struct outcome){0, 1, 0});
+    close_jobs(*state, jobs);
+}
+
 static void a_job_that_is_lost_after_the_start_stores_nothing(void **state)
 {
     struct jobs jobs = open_stage(*state, 1);
@@ -378,6 +388,7 @@ int main(void)
         LOG_TEST(a_bad_result_fails_only_its_worker),
         LOG_TEST(the_first_call_completes_all_that_were_started),
         LOG_TEST(a_start_never_stands_for_another_job),
+        LOG_TEST(a_start_never_stands_for_other_results),
         LOG_TEST(a_job_that_is_lost_after_the_start_stores_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
