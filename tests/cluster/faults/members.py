@@ -9,8 +9,9 @@ from support.nodes import Client, Cluster
 from support.programs import run_tests
 
 
-# The first leader keeps its office for so long without a majority. The nodes that replace it are quick.
-SLOW = ["--election-timeout", "10s"]
+# The first leader keeps its office for so long without a majority, and sends an entry again only after half of that
+# time. The follower must have restarted by then. The nodes that replace the leader are quick.
+SLOW = ["--election-timeout", "24s"]
 QUICK = ["--election-timeout", "400ms"]
 FIVE_VOTERS = dict.fromkeys(range(1, 6), True)
 

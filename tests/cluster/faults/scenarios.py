@@ -247,9 +247,9 @@ class Members(unittest.TestCase):
             for node in others:
                 node.launch()
             deposed.start()
-            topic = deposed.mount / "t"  # missing while the node is stale
-            wait_until(lambda: topic.exists() and "kept" in topic.read_text(), "the node has caught up")
-            self.assertNotIn("uncommitted", topic.read_text())
+            # A stale node that lacks the topic fails the lookup until it has a leader.
+            wait_until(lambda: "kept" in deposed.attempt("cat", "t").stdout, "the node has caught up")
+            self.assertNotIn("uncommitted", (deposed.mount / "t").read_text())
 
     def test_an_entry_larger_than_the_raft_log(self):
         with Cluster(*FLAGS, "--raft-log-bytes", "2M") as cluster:
