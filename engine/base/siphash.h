@@ -12,4 +12,15 @@ struct bits128 {
 
 struct bits128 siphash(struct bits128 key, const void *data, size_t length);
 
+#define SIPHASH_LANES 4U /* so many hashes can be computed at once */
+
+struct siphash_input {
+    struct bits128 key;
+    const uint8_t *bytes;
+    size_t length;
+};
+
+/* The same hashes, but faster if neighbors have similar lengths. */
+void siphash_many(const struct siphash_input *inputs, size_t count, struct bits128 *hashes);
+
 #endif

@@ -13,7 +13,7 @@ static bool is_id_header(const struct walrus_field *field)
            memcmp(field->name.data, WALRUS_ID, field->name.length) == 0;
 }
 
-struct bits128 entry_id(uint64_t log_id, struct walrus_slice payload, struct walrus_slice metadata)
+struct siphash_input entry_id_input(uint64_t log_id, struct walrus_slice payload, struct walrus_slice metadata)
 {
     struct walrus_slice header = {0};
     struct walrus_slice key = {0};
@@ -26,11 +26,17 @@ struct bits128 entry_id(uint64_t log_id, struct walrus_slice payload, struct wal
         is_null |= field.kind == WALRUS_FIELD_NULL;
     }
     if (header.data)
-        return siphash((struct bits128){log_id, OF_HEADER}, header.data, header.length);
+        return (struct siphash_input){{log_id, OF_HEADER}, header.data, header.length};
 
     struct bits128 secret = {log_id, 0};
     if (key.data)
         secret = siphash((struct bits128){log_id, OF_KEY}, key.data, key.length);
     secret.high ^= is_null ? OF_NULL : OF_PAYLOAD;
-    return siphash(secret, payload.data, payload.length);
+    return (struct siphash_input){secret, payload.data, payload.length};
+}
+
+struct bits128 entry_id(uint64_t log_id, struct walrus_slice payload, struct walrus_slice metadata)
+{
+    const struct siphash_input input = entry_id_input(log_id, payload, metadata);
+    return siphash(input.key, input.bytes, input.length);
 }

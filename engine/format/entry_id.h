@@ -8,4 +8,7 @@
 
 struct bits128 entry_id(uint64_t log_id, struct walrus_slice payload, struct walrus_slice metadata);
 
+/* What the id is the hash of, for siphash_many(). */
+struct siphash_input entry_id_input(uint64_t log_id, struct walrus_slice payload, struct walrus_slice metadata);
+
 #endif

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #include "base/bytes.h"
 
@@ -10,6 +11,7 @@ enum { AT_LOW = 0, AT_HIGH = 8, AT_TIME = 16 };
 #define PLACE_BITS 8U
 #define SLOTS_MIN 64U
 #define RING_MIN 4U
+#define HUGE_PAGE_BYTES (UINT64_C(2) << 20)
 
 _Static_assert(CHUNK_IDS < 1U << PLACE_BITS, "a place fits its bits");
 
@@ -152,6 +154,15 @@ static void unindex(struct id_table *table, uint64_t number, size_t index)
     free_slot(table, at);
 }
 
+/* Each search goes to a random slot, and with small pages it first waits for the page tables. */
+static void advise_huge_pages(void *memory, size_t bytes)
+{
+    const size_t skipped = round_up((uintptr_t)memory, HUGE_PAGE_BYTES) - (uintptr_t)memory;
+    if (bytes >= skipped + HUGE_PAGE_BYTES)
+        (void)madvise((uint8_t *)memory + skipped, (bytes - skipped) / HUGE_PAGE_BYTES * HUGE_PAGE_BYTES,
+                      MADV_HUGEPAGE);
+}
+
 static bool resize_index(struct id_table *table, size_t slot_count)
 {
     struct id_slot *old = table->slots;
@@ -159,6 +170,7 @@ static bool resize_index(struct id_table *table, size_t slot_count)
     struct id_slot *slots = calloc(slot_count, sizeof(*slots));
     if (!slots)
         return false;
+    advise_huge_pages(slots, slot_count * sizeof(*slots));
     table->slots = slots;
     table->slot_count = slot_count;
     for (size_t i = 0; i < old_count; i++) {

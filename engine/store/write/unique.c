@@ -89,17 +89,28 @@ static bool expire(struct topic_ids *ids, uint64_t since_ms)
     return true;
 }
 
+/* Hashes the entries from `first` up to `end`, at most SIPHASH_LANES. Their slots load while the next are hashed. */
+static void hash_some(const struct walrus_topic *topic, const struct unique_offer *offer, size_t first, size_t end,
+                      struct bits128 *hashes)
+{
+    struct siphash_input inputs[SIPHASH_LANES] = {0};
+    for (size_t i = first; i < end; i++) {
+        const struct walrus_slice metadata = offer->metadata ? offer->metadata[i] : NO_METADATA;
+        inputs[i - first] = entry_id_input(topic->log->log_id, offer->entries[i], metadata);
+    }
+    siphash_many(inputs, end - first, hashes);
+    for (size_t i = 0; i < end - first; i++)
+        id_table_prefetch(&topic->unique.ids->table, hashes[i]);
+}
+
 /* Adds the entries from `first` on, as many as IDS_AT_ONCE. False without memory. */
 static bool admit_some(struct walrus_topic *topic, struct unique_offer *offer, size_t first, struct id_arrival *arrival)
 {
     struct topic_ids *ids = topic->unique.ids;
     struct bits128 hashes[IDS_AT_ONCE];
     const size_t count = min_u64(IDS_AT_ONCE, offer->count - first);
-    for (size_t i = 0; i < count; i++) {
-        const struct walrus_slice metadata = offer->metadata ? offer->metadata[first + i] : NO_METADATA;
-        hashes[i] = entry_id(topic->log->log_id, offer->entries[first + i], metadata);
-        id_table_prefetch(&ids->table, hashes[i]);
-    }
+    for (size_t i = 0; i < count; i += SIPHASH_LANES)
+        hash_some(topic, offer, first + i, first + min_u64(i + SIPHASH_LANES, count), hashes + i);
     for (size_t i = 0; i < count; i++) {
         const enum id_outcome outcome = id_table_add(&ids->table, hashes[i], arrival);
         if (outcome == ID_NO_MEMORY)

@@ -29,6 +29,26 @@ static void the_hash_is_siphash_1_3(void **state)
     }
 }
 
+static void many_hashes_equal_single_ones(void **state)
+{
+    enum { COUNT = 11, LENGTHS = 70 };
+    uint8_t bytes[COUNT + LENGTHS];
+    struct siphash_input inputs[COUNT];
+    struct bits128 hashes[COUNT];
+    (void)state;
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        bytes[i] = (uint8_t)(i * 37 + 1);
+    for (size_t round = 0; round < (size_t)LENGTHS * LENGTHS; round++) {
+        for (size_t i = 0; i < COUNT; i++)
+            inputs[i] = (struct siphash_input){{round, i}, bytes + i, (round + i * (round / LENGTHS)) % LENGTHS};
+        siphash_many(inputs, COUNT, hashes);
+        for (size_t i = 0; i < COUNT; i++) {
+            const struct bits128 single = siphash(inputs[i].key, inputs[i].bytes, inputs[i].length);
+            assert_memory_equal(&hashes[i], &single, sizeof(single));
+        }
+    }
+}
+
 static void assert_id(const struct walrus_field *field, const char *payload, struct bits128 key, const char *hashed)
 {
     uint8_t bytes[64];
@@ -59,6 +79,7 @@ static void ids_follow_the_format(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(the_hash_is_siphash_1_3),
+                                       cmocka_unit_test(many_hashes_equal_single_ones),
                                        cmocka_unit_test(ids_follow_the_format)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
