@@ -55,6 +55,7 @@ static struct walrus_topic *reopen(struct temp_log *temp, struct walrus_topic *t
 static uint64_t first_after(struct temp_log *temp, struct walrus_topic *topic, int64_t minutes)
 {
     atomic_fetch_add(&passed_ns, minutes * MINUTE_NS);
+    run_janitor(temp); /* a round that began before the step would look at the topic with the old time */
     janitor_note_topic(&temp->log->janitor, topic);
     run_janitor(temp);
     return info_of(topic).first_sequence;
