@@ -215,7 +215,7 @@ static enum walrus_code check_finish(struct walrus_log *log, const struct walrus
 /* It has its own copy of the results' bytes, because any thread's round may read them at any time. */
 struct started_finish {
     struct walrus_run run;
-    struct finishing finishing; /* its names and `results` are the caller's, and no longer valid */
+    struct finishing finishing; /* its `results` are the caller's, and no longer valid */
     struct job_results call;
     uint8_t *bytes;
 };
@@ -231,14 +231,19 @@ static enum walrus_code copy_entries(struct started_finish *started, struct walr
 {
     struct walrus_batch_entry *entries = started->finishing.entries;
     struct walrus_slice *metadata = started->finishing.metadata;
+    struct target *targets = started->finishing.targets;
     uint64_t bytes = 0;
     for (size_t i = 0; i < started->finishing.entry_count; i++)
         bytes += entries[i].length + metadata[i].length;
     if (bytes > WALRUS_STARTED_RESULTS_MAX)
         return error_set(error, WALRUS_E_TOO_LARGE, EFBIG, "the results are too large to be started");
+    for (size_t i = 0; i < started->finishing.target_count; i++)
+        bytes += strlen(targets[i].name) + 1;
     uint8_t *at = started->bytes = malloc(bytes + 1);
     if (!at)
         return no_memory(error);
+    for (size_t i = 0; i < started->finishing.target_count; i++)
+        targets[i].name = copy_to(&at, targets[i].name, strlen(targets[i].name) + 1);
     for (size_t i = 0; i < started->finishing.entry_count; i++) {
         entries[i].data = copy_to(&at, entries[i].data, entries[i].length);
         metadata[i].data = copy_to(&at, metadata[i].data, metadata[i].length);
@@ -300,15 +305,19 @@ static bool has_bytes(struct walrus_slice slice, const void *data, size_t length
 }
 
 /* A caller that has given up after a start may hold the job again, with other results. */
-static bool is_started_call(const struct job_results *call, const struct walrus_run *runs, size_t run_count,
+static bool is_started_call(const struct started_finish *started, const struct walrus_run *runs, size_t run_count,
                             const struct walrus_result *results, size_t result_count)
 {
+    const struct job_results *call = &started->call;
     bool is_same = run_count == 1 && runs->first == call->runs->first && runs->end == call->runs->end &&
                    result_count == call->entry_count;
-    for (size_t i = 0; is_same && i < result_count; i++)
+    for (size_t i = 0; is_same && i < result_count; i++) {
+        const struct target *target = find_target(&started->finishing, &results[i]);
         is_same =
+            target && target->topic == call->entries[i].topic &&
             has_bytes(results[i].payload, call->entries[i].data, call->entries[i].length) &&
             has_bytes(metadata_without_mark(results[i].metadata), call->metadata[i].data, call->metadata[i].length);
+    }
     return is_same;
 }
 
@@ -337,7 +346,7 @@ enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct
     if (code != WALRUS_OK)
         return code;
     struct started_finish *started = atomic_exchange(&cursor->started_finish, NULL);
-    if (started && is_started_call(&started->call, runs, run_count, results, result_count)) {
+    if (started && is_started_call(started, runs, run_count, results, result_count)) {
         code = commit_with_room(&started->call, bytes, &own);
         free_started(started);
         return topic_note_fault(finishing.source, code, &own, error);

@@ -354,11 +354,14 @@ static void a_start_never_stands_for_another_job(void **state)
 
 static void a_start_never_stands_for_other_results(void **state)
 {
-    struct jobs jobs = open_stage(*state, 1);
-    take_expect(jobs.cursor, 1, 0, 0, 1);
-    OK(start(jobs.cursor, 0, two, 1));
-    FAILS(WALRUS_E_RANGE, finish(jobs.cursor, 0, &(struct walrus_result){"a", {"others", 6}}, 1, &failure));
-    assert_durable(*state, (struct outcome){0, 1, 0});
+    const struct walrus_result others[] = {{"a", {"others", 6}}, {"b", two->payload}};
+    struct jobs jobs = open_stage(*state, 2);
+    take_expect(jobs.cursor, 2, 0, 0, 2);
+    for (uint64_t job = 0; job < 2; job++) {
+        OK(start(jobs.cursor, job, two, 1));
+        FAILS(WALRUS_E_RANGE, finish(jobs.cursor, job, &others[job], 1, &failure));
+    }
+    assert_durable(*state, (struct outcome){0, 2, 0});
     close_jobs(*state, jobs);
 }
 
