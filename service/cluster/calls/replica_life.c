@@ -26,8 +26,8 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
-#define SOCKET_BYTES 65536 /* for the name of the control socket; XFS wants more, and gets it from the log's ballast   \
-                            */
+/* For the name of the control socket. XFS wants more, and gets it from the log's ballast. */
+#define SOCKET_BYTES 65536
 
 struct replica_parts {
     struct replica replica; /* first, so that the node can stand for it */
