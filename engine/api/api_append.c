@@ -274,15 +274,14 @@ enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_nu
         return error_set(error, WALRUS_E_INVALID, 0, "the argument 'batch' is NULL");
     struct room_wanted wanted = {.flags = flags};
     const unsigned redriven = log_steers_jobs(topic->log) ? WALRUS_REDRIVEN : 0;
-    enum walrus_code code = api_check_flags(flags, WALRUS_DURABLE | redriven, error);
+    enum walrus_code code = api_check_flags(flags, WALRUS_DURABLE | WALRUS_KEEP_REPEATS | redriven, error);
     if (code == WALRUS_OK)
         code = check_numbered(topic->log, batch, &wanted.bytes, error);
     if (code != WALRUS_OK)
         return code;
     struct walrus_slice *metadata = metadata_with_producer(batch, (flags & WALRUS_REDRIVEN) != 0);
-    const bool is_letter = (flags & WALRUS_REDRIVEN) != 0 ||
-                           (batch->entry_count == 1 && batch->metadata && metadata_is_dead_letter(batch->metadata[0]));
-    flags &= ~WALRUS_REDRIVEN;
+    const bool is_letter = (flags & (WALRUS_REDRIVEN | WALRUS_KEEP_REPEATS)) != 0;
+    flags &= ~(WALRUS_REDRIVEN | WALRUS_KEEP_REPEATS);
     if (!metadata)
         return error_system(error, -ENOMEM, "append to '%s'", topic->name);
     struct producer_turn turn = {batch->producer, (uint32_t)batch->entry_count, is_letter};

@@ -82,6 +82,8 @@ static enum walrus_code append_once(const struct mutation *mutation, struct walr
                                           .entries = mutation->slices,
                                           .metadata = mutation->metadata,
                                           .entry_count = mutation->count};
+    if ((mutation->flags & WALRUS_KEEP_REPEATS) != 0 && is_below_level(mutation, LEVEL_5))
+        return service_fail(mutation->result.error, WALRUS_E_INVALID, EINVAL, "unknown flags");
     enum walrus_code code = walrus_append_once(topic, &batch, mutation->flags, mutation->pending,
                                                mutation->result.receipts, mutation->result.error);
     if (mutation->result.number != NULL)
@@ -252,9 +254,9 @@ __attribute__((noinline)) static enum walrus_code create_topic(struct service *s
     struct walrus_error *error = mutation->result.error;
     struct walrus_topic *topic;
     struct walrus_topic_extras extras;
-    enum walrus_code code =
-        walrus_topic_open_with_extras(service->log, mutation->name, mutation->flags, settings_of(mutation),
-                                      mutation_get_extras(mutation, &extras), &topic, error);
+    const unsigned flags = is_below_level(mutation, LEVEL_5) ? mutation->flags : mutation->flags & ~CREATE_FOR_TAGS;
+    enum walrus_code code = walrus_topic_open_with_extras(service->log, mutation->name, flags, settings_of(mutation),
+                                                          mutation_get_extras(mutation, &extras), &topic, error);
     if (code != WALRUS_OK)
         return code;
     if (mutation->result.topic != NULL)

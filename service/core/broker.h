@@ -72,7 +72,7 @@ struct service_batch {
     const struct walrus_slice *entries;
     const struct walrus_slice *metadata; /* NULL, or an element for each entry */
     size_t count;
-    unsigned flags; /* WALRUS_DURABLE or 0; with a producer also WALRUS_REDRIVEN */
+    unsigned flags; /* WALRUS_DURABLE or 0; with a producer also WALRUS_REDRIVEN and WALRUS_KEEP_REPEATS */
     bool has_producer;
     struct service_producer producer;
 

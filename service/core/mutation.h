@@ -82,6 +82,9 @@ enum mutation_kind {
     MUTATION_KIND_END
 };
 
+/* A flag of MUTATION_TOPIC_CREATE: MUTATION_TOPIC_SET_RULE will follow, so a level without it creates no topic. */
+#define CREATE_FOR_TAGS (1U << 15)
+
 /* An entry of MUTATION_OFFSETS_COMMIT is the offset in so many bytes, little-endian, and then the text. */
 #define COMMIT_OFFSET_BYTES 8U
 

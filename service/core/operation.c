@@ -484,6 +484,8 @@ static struct level_need need_of_settings(const struct mutation *mutation)
     } else if (mutation->kind == MUTATION_TOPIC_SET_RULE) {
         const struct rule *rule = topic_rule_of_tag(mutation->id);
         need = (struct level_need){rule->level, rule->action};
+    } else if (mutation->kind == MUTATION_TOPIC_CREATE && (mutation->flags & CREATE_FOR_TAGS) != 0) {
+        need = (struct level_need){LEVEL_5, "create a topic with these settings"};
     } else if (mutation->kind == MUTATION_CLAIM && mutation->has_queue) {
         need = (struct level_need){LEVEL_5, "claim jobs under a delivery limit"};
     }

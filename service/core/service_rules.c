@@ -81,7 +81,7 @@ static int ignore_row(const void *row, void *context)
 
 /*
  * Fails if the daemon is too old for the tagged settings. Their own query needs a topic, so this sends another query of
- * the same version, with an id that belongs to no shard. No query shows a cluster's level.
+ * the same version, with an id that belongs to no shard.
  */
 static enum walrus_code check_knows_tags(struct service *service, struct walrus_error *error)
 {
@@ -100,11 +100,13 @@ enum walrus_code service_topic_create(struct service *service, const char *name,
     struct service_topic *topic = NULL;
     struct topic_change change;
     const unsigned others = rules_not_default(&topic_rule_table, &template->rules) & ~TOPIC_RULES_AT_CREATION;
-    enum walrus_code code = others >= RULE_BIT(TOPIC_RULE_FIRST_TAGGED) ? check_knows_tags(service, error) : WALRUS_OK;
+    const bool has_tags = others >= RULE_BIT(TOPIC_RULE_FIRST_TAGGED);
+    enum walrus_code code = has_tags ? check_knows_tags(service, error) : WALRUS_OK;
     if (code != WALRUS_OK)
         return code;
     topic_template_to_change(template, TOPIC_RULES_AT_CREATION, &change);
-    code = service_topic_open_with_extras(service, name, flags | WALRUS_CREATE | WALRUS_EXCLUSIVE, &change.settings,
+    flags |= WALRUS_CREATE | WALRUS_EXCLUSIVE | (has_tags ? CREATE_FOR_TAGS : 0);
+    code = service_topic_open_with_extras(service, name, flags, &change.settings,
                                           change.has_extras ? &change.extras : NULL, &topic, error);
     if (code == WALRUS_OK && others != 0 &&
         (code = service_topic_set_rules(topic, &template->rules, others, error)) != WALRUS_OK && error != NULL) {

@@ -79,6 +79,9 @@ enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct
                                             const struct walrus_result *results, size_t result_count,
                                             struct walrus_error *error);
 
+/* A flag of walrus_append_once(), for a dead letter in transit: a unique topic stores the batch even with repeats. */
+#define WALRUS_KEEP_REPEATS (1U << 22)
+
 /* The `framing` of a struct walrus_letter whose payload is a list of results for one topic of another shard. */
 #define WALRUS_LETTER_OF_RESULTS 255
 

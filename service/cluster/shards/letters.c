@@ -213,9 +213,10 @@ static void unpack_results(const struct round *round, const struct walrus_entry 
                                                 .epoch = (uint32_t)(entry->sequence / WINDOW) & NUMBER_MASK};
 }
 
-/* `end` is the target's next sequence before the call. */
+/* `before` is the target's info from before the call. */
 static enum walrus_code append_once(struct round *round, const struct walrus_entry *entry,
-                                    const struct walrus_letter *letter, uint64_t end, struct walrus_error *error)
+                                    const struct walrus_letter *letter, const struct walrus_topic_info *before,
+                                    struct walrus_error *error)
 {
     struct service_batch batch = {
         .topic = round->target.topic,
@@ -235,14 +236,20 @@ static enum walrus_code append_once(struct round *round, const struct walrus_ent
     /* A shard before level 4 would give the job to all groups. It refuses this flag, so the job waits. */
     if (walrus_metadata_is_redriven(letter->metadata))
         batch.flags |= WALRUS_REDRIVEN;
+    /* A shard before level 5 refuses this flag, but it has no unique topic either. */
+    if (before->is_unique && !has_results(letter))
+        batch.flags |= WALRUS_KEEP_REPEATS;
     enum walrus_code code = service_batch_start(&batch, error);
     if (code == WALRUS_OK)
         code = service_batch_complete(&batch, error);
     if (code == WALRUS_E_EXISTS && has_results(letter)) /* a later epoch, which is what a refused number means too */
         code = error->code = SERVICE_E_OUT_OF_ORDER;
-    if (code == WALRUS_OK && batch.receipt.sequence == WALRUS_REPEATED)
+    const bool has_repeats = code == WALRUS_OK && batch.receipt.sequence == WALRUS_REPEATED;
+    if (has_repeats && has_results(letter))
         code = confirm_by_ids(round, &batch, error);
-    else if (code == WALRUS_OK && batch.receipt.sequence < end)
+    else if (has_repeats) /* the target has just become unique, and the letter's number is used up */
+        code = service_fail(error, SERVICE_E_OUT_OF_ORDER, ERANGE, "letter %" PRIu64 " was left out", entry->sequence);
+    else if (code == WALRUS_OK && batch.receipt.sequence < before->next_sequence)
         code = confirm_repeat(round, &batch, entry->sequence, error);
     free(slices);
     if (code == WALRUS_OK)
@@ -278,7 +285,7 @@ static enum walrus_code deliver(struct round *round, const struct walrus_entry *
     if (code != WALRUS_OK || is_there)
         return code;
     /* A target that had forgotten the producer and lacked this letter lacks the later ones too. */
-    code = append_once(round, entry, &letter, info.next_sequence, error);
+    code = append_once(round, entry, &letter, &info, error);
     round->line->sure_sequence = code == WALRUS_OK && entry->time_ns + OLD_NS < realtime_ns() ? entry->sequence + 1 : 0;
     return code;
 }

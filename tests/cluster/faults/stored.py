@@ -272,6 +272,18 @@ class Stored(unittest.TestCase):
                 node.walrus(*words)
             self.assertIn("group.default.delayed 1", (node.mount / ".stat" / "jobs").read_text())
 
+    def test_unique_topics_wait_for_the_upgrade(self):
+        creations = [("topic", "create", "--unique", "1h", *rest) for rest in (["one"], ["--partitions", "2", "two"])]
+        with Cluster(*FLAGS) as cluster:
+            node = unpack(cluster, FIXTURES / "0.2.4.tar.zst")[0]
+            for words in creations:
+                self.assertRaisesRegex(RuntimeError, "level 5; run 'walrus cluster upgrade'", node.walrus, *words)
+                self.assertNotIn(words[-1], node.walrus("topic", "ls").split())
+            node.walrus("cluster", "upgrade")
+            for words in creations:
+                node.walrus(*words)
+                self.assertRegex(node.walrus("topic", "config", words[-1]), "unique.*1h")
+
     def test_stored_configs_wait_for_the_upgrade(self):
         with Cluster(*FLAGS) as cluster:
             open_kafka_ports(prepare(cluster))

@@ -1,6 +1,7 @@
 /* test_unique.c - topics that store no entry twice. tests/crash/once_model.h tries all power cuts. */
 #include <pthread.h>
 
+#include <walrus/walrus_metadata.h>
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_once.h>
@@ -170,6 +171,29 @@ static void dead_letters_and_redrives_are_always_stored(void **state)
     OK(walrus_cursor_close(letters, &failure));
     walrus_topic_close(dead);
     finish(temp, jobs);
+}
+
+/* A program that copies dead letters, as a Kafka client can, is an ordinary producer. */
+static void only_the_flag_lets_a_numbered_batch_keep_repeats(void **state)
+{
+    struct walrus_topic *topic = unique_topic(*state, "dead");
+    const char *const names[] = {"walrus.topic", "walrus.group"};
+    uint8_t bytes[128];
+    struct walrus_slice metadata = {bytes, 0};
+    for (size_t i = 0; i < 2; i++) {
+        const struct walrus_field field = {
+            .kind = WALRUS_FIELD_HEADER, .name = {names[i], strlen(names[i])}, .value = {"jobs", 4}};
+        OK(walrus_metadata_add(bytes, sizeof bytes, &metadata.length, &field, &failure));
+    }
+    append_text(topic, "job");
+    struct walrus_numbered_batch batch = {
+        .producer.id = 1, .entries = &(struct walrus_slice){"job", 3}, .metadata = &metadata, .entry_count = 1};
+    OK(walrus_append_once(topic, &batch, 0, NULL, NULL, &failure));
+    assert_int_equal(info_of(topic).next_sequence, 1);
+    batch.producer.id = 2;
+    OK(walrus_append_once(topic, &batch, WALRUS_KEEP_REPEATS, NULL, NULL, &failure));
+    assert_int_equal(info_of(topic).next_sequence, 2);
+    finish(*state, topic);
 }
 
 #define THREADS 3U
@@ -450,6 +474,7 @@ int main(void)
         UNIQUE_TEST(a_failed_append_takes_its_ids_back),
         UNIQUE_TEST(the_limit_fails_the_append_and_forgets_nothing),
         UNIQUE_TEST(dead_letters_and_redrives_are_always_stored),
+        UNIQUE_TEST(only_the_flag_lets_a_numbered_batch_keep_repeats),
         UNIQUE_TEST(threads_race_with_trims_and_checkpoints),
         UNIQUE_TEST(ids_outlast_a_kill_a_trim_and_new_names),
         UNIQUE_TEST(ids_outlast_a_backup),

@@ -105,6 +105,38 @@ void test_each_letter_arrives_once(void **state)
     race_run((struct race){MISHAP_PAUSE, set_up_letters, forward_all, forward_without_last_trim, judge_letters});
 }
 
+/* ---- the target is unique ---- */
+
+static void set_up_equal_letters(void)
+{
+    is_set_back = false;
+    fail_jobs(near, "aaa");
+    lagging_choose_shard(near, 2);
+    OK(service_topic_create(near->router, "dead", 0, &(struct topic_template){.attributes.mode = 0644}, &error));
+}
+
+static void make_target_unique(struct lagging_node *node)
+{
+    struct service_topic *dead = NULL;
+    OK(service_topic_open(node->router, "dead", 0, NULL, &dead, &error));
+    OK(service_topic_set_rules(dead, &(struct topic_rules){.unique_ms = HOUR_MS}, RULE_BIT(TOPIC_RULE_UNIQUE), &error));
+    append_letters(dead, "a");
+    service_topic_close(dead);
+}
+
+static void judge_equal_letters(void)
+{
+    forward_all(far);
+    assert_string_equal(read_letters(far->router, "dead"), "aaaa");
+    assert_int_equal(letters_backlog(copy_of(far, 1)).count, 0);
+}
+
+void test_a_unique_target_leaves_no_letter_out(void **state)
+{
+    (void)state;
+    race_run((struct race){MISHAP_PAUSE, set_up_equal_letters, forward_all, make_target_unique, judge_equal_letters});
+}
+
 /* ---- the target has forgotten the producer ---- */
 
 static void set_up_old_letters(void)
