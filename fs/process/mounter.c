@@ -229,6 +229,7 @@ static void stand_by(const struct mounter *mounter, const struct fs_options *opt
             see_it_die(options->mountpoint);
         }
     } else if (order == ORDER_UNMOUNT) {
+        connection_abort(connection); /* the sender has closed the device, but a killed daemon's child may not have */
         fuse_session_unmount(session);
         (void)answer_send(fd, 0, -1);
     }

@@ -355,6 +355,7 @@ void transport_save(struct transport *transport, struct handover *state)
     handover_put_text(state, "reason", transport->reason);
     handover_put_number(state, "request_pages", transport->limits.page_count);
     handover_put_number(state, "request_timeout_s", transport->limits.timeout_s);
+    handover_put_number(state, "has_lock_holders", transport->has_lock_holders);
     parked_save(&transport->loop.parked, state);
 }
 
@@ -378,6 +379,7 @@ int transport_resume(struct transport *transport, const struct handover *state)
     (void)fcntl(device_fd, F_SETFL, fcntl(device_fd, F_GETFL) & ~O_NONBLOCK);
     give_reason(transport, reason != NULL ? reason : "", 0);
     transport->limits = restore_limits(saved);
+    transport->has_lock_holders = handover_number(saved, "has_lock_holders") != 0;
     transport->resumed = true;
     transport->replayed = saved;
     int status = mounter_adopt(transport->host.session, device_fd);

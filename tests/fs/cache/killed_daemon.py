@@ -35,7 +35,7 @@ class KilledDaemon(MountTest):
         if any(caller.poll() is None for caller in callers):
             subprocess.run(["umount", "-f", self.mnt], check=False, capture_output=True)
 
-    def kill_during_a_fault(self, *options):
+    def kill_during_a_fault(self, *options, stops_keeper=False):
         """Returns the output of a reader that has a page fault, and of a caller that seeks to the end meanwhile."""
         if os.geteuid() != 0:
             self.skipTest("only root can end a mount that hangs")
@@ -57,13 +57,19 @@ class KilledDaemon(MountTest):
         call("os.lseek(0, 0, os.SEEK_END)")
         os.close(descriptor)
         wait_until(lambda: waits_for_page(self.daemon()), "the daemon waits for the page")
-        os.kill(self.daemon(), signal.SIGKILL)
+        daemon = self.daemon()
+        if stops_keeper:  # the daemon cannot finish that stop, because it waits for the page
+            os.kill(int(subprocess.check_output(["ps", "-o", "ppid=", str(daemon)])), signal.SIGTERM)
+        os.kill(daemon, signal.SIGKILL)
         wait_until(lambda: all(caller.poll() is not None for caller in callers), "the callers get their answers")
         return [caller.stdout.read().decode().strip() for caller in callers]
 
     def test_a_revived_mount_goes_on(self):
         self.assertEqual(self.kill_during_a_fault("-o", "revive"), [WORD[:4], str(len(LINE + "more\n"))])
         self.assertEqual((self.mnt / "t").read_text(), LINE + "more\n")
+
+    def test_a_keeper_that_stops_fails_the_callers(self):
+        self.assertEqual(self.kill_during_a_fault("-o", "revive", stops_keeper=True), ["", ""])
 
     def test_another_mount_fails_its_callers(self):
         self.assertEqual(self.kill_during_a_fault(), ["", ""])
