@@ -211,7 +211,7 @@ static int begin_place(struct tail *tail, struct tail_place *place, const struct
         place->sequence = MAX(place->sequence, MIN(since, info->next_sequence));
     }
     /* A rotation in a followed directory must not print the old topic again. */
-    if (!place->was_there && !part->is_partition && tail->choice.directories.length > 0) {
+    if (!place->was_there && part->index == 0 && tail->choice.directories.length > 0) {
         const uint64_t printed = take_over(tail, place, info);
 
         place->sequence = MAX(place->sequence, MIN(printed, info->next_sequence));

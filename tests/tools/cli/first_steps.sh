@@ -94,7 +94,7 @@ if is_root && unshare --mount true 2>/dev/null; then
 else
     leave_out "a follower that cannot reach the data directory, which needs root"
 fi
-for number in 1 2 3 4 5; do
+for number in 1 2 3 4 5 6; do
     for output in "${outputs[@]}"; do
         holds_in_time grep -qx $number "$output" || fail "tail -f does not show $number in $output"
     done
@@ -106,14 +106,18 @@ for number in 1 2 3 4 5; do
         mv mnt/rotated/a mnt/elsewhere && walrus topic create --partitions 2 ./mnt/rotated/a && echo 5 >>mnt/rotated/a/1
         continue
         ;;
-    5) break ;;
+    5)
+        mv mnt/rotated/a.2 mnt/rotated/b && walrus topic grow --partitions 2 ./mnt/rotated/b && echo 6 >>mnt/rotated/b/0
+        continue
+        ;;
+    6) break ;;
     esac
     echo $((number + 1)) >>mnt/rotated/a
 done
 kill "${followers[@]}"
 wait "${followers[@]}"
 for output in "${outputs[@]}"; do
-    expect "the output in $output" "1 2 3 4 5" "$(xargs <"$output")"
+    expect "the output in $output" "1 2 3 4 5 6" "$(xargs <"$output")"
 done
 
 # ---- inside the mount of an instance
