@@ -77,6 +77,13 @@ static void close_topic(struct service_topic *topic)
     free(topic);
 }
 
+/* A new file cannot carry CREATE_FOR_TAGS, so this sets one such setting to its default. */
+static enum walrus_code check_takes_tags(struct service_topic *topic, struct walrus_error *error)
+{
+    struct mutation probe = {.kind = MUTATION_TOPIC_SET_RULE, .topic = topic, .id = TOPIC_RULE_FIRST_TAGGED};
+    return service_submit(topic->service, &probe, error);
+}
+
 /* The topic starts private, so that nobody appends before it has its framing. */
 static enum walrus_code create_topic(struct service *service, const char *name, unsigned flags,
                                      const struct walrus_topic_settings *settings,
@@ -101,6 +108,12 @@ static enum walrus_code create_topic(struct service *service, const char *name, 
     code = open_topic(service, name, &made, error);
     if (code == WALRUS_OK && settings != NULL)
         code = service_topic_configure_with_extras(made, settings, extras, which, error);
+    if (code == WALRUS_OK && (flags & CREATE_FOR_TAGS) != 0)
+        code = check_takes_tags(made, error);
+    /* Producers must not find a topic that lacks its settings. */
+    struct stat file;
+    if (code == WALRUS_E_VERSION && fstat(fd, &file) == 0 && file.st_size == 0)
+        (void)unlinkat(mounted->root_fd, name, 0);
     if (code == WALRUS_OK && fchmod(fd, settings != NULL ? settings->attributes.mode : 0644) != 0)
         code = mounted_fail(mounted, errno, "set the mode of", name, error);
     close(fd);

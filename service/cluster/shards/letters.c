@@ -213,10 +213,29 @@ static void unpack_results(const struct round *round, const struct walrus_entry 
                                                 .epoch = (uint32_t)(entry->sequence / WINDOW) & NUMBER_MASK};
 }
 
-/* `before` is the target's info from before the call. */
+static enum walrus_code send_batch(struct service_batch *batch, struct walrus_error *error)
+{
+    enum walrus_code code = service_batch_start(batch, error);
+    return code == WALRUS_OK ? service_batch_complete(batch, error) : code;
+}
+
+/* A shard before level 5 refuses WALRUS_KEEP_REPEATS, but it has no unique topic either. */
+static enum walrus_code send_letter(struct service_batch *batch, struct walrus_error *error)
+{
+    batch->flags |= WALRUS_KEEP_REPEATS;
+    enum walrus_code code = send_batch(batch, error);
+    batch->flags &= ~WALRUS_KEEP_REPEATS;
+    if (code == WALRUS_E_INVALID)
+        code = send_batch(batch, error);
+    /* The level and the topic can change between the two calls. The letter must then go again with another number. */
+    if (code == WALRUS_OK && batch->receipt.sequence == WALRUS_REPEATED)
+        code = service_fail(error, SERVICE_E_OUT_OF_ORDER, ERANGE, "a unique topic has left a letter out");
+    return code;
+}
+
+/* `end` is the target's next sequence before the call. */
 static enum walrus_code append_once(struct round *round, const struct walrus_entry *entry,
-                                    const struct walrus_letter *letter, const struct walrus_topic_info *before,
-                                    struct walrus_error *error)
+                                    const struct walrus_letter *letter, uint64_t end, struct walrus_error *error)
 {
     struct service_batch batch = {
         .topic = round->target.topic,
@@ -236,20 +255,12 @@ static enum walrus_code append_once(struct round *round, const struct walrus_ent
     /* A shard before level 4 would give the job to all groups. It refuses this flag, so the job waits. */
     if (walrus_metadata_is_redriven(letter->metadata))
         batch.flags |= WALRUS_REDRIVEN;
-    /* A shard before level 5 refuses this flag, but it has no unique topic either. */
-    if (before->is_unique && !has_results(letter))
-        batch.flags |= WALRUS_KEEP_REPEATS;
-    enum walrus_code code = service_batch_start(&batch, error);
-    if (code == WALRUS_OK)
-        code = service_batch_complete(&batch, error);
+    enum walrus_code code = has_results(letter) ? send_batch(&batch, error) : send_letter(&batch, error);
     if (code == WALRUS_E_EXISTS && has_results(letter)) /* a later epoch, which is what a refused number means too */
         code = error->code = SERVICE_E_OUT_OF_ORDER;
-    const bool has_repeats = code == WALRUS_OK && batch.receipt.sequence == WALRUS_REPEATED;
-    if (has_repeats && has_results(letter))
+    if (code == WALRUS_OK && batch.receipt.sequence == WALRUS_REPEATED)
         code = confirm_by_ids(round, &batch, error);
-    else if (has_repeats) /* the target has just become unique, and the letter's number is used up */
-        code = service_fail(error, SERVICE_E_OUT_OF_ORDER, ERANGE, "letter %" PRIu64 " was left out", entry->sequence);
-    else if (code == WALRUS_OK && batch.receipt.sequence < before->next_sequence)
+    else if (code == WALRUS_OK && batch.receipt.sequence < end)
         code = confirm_repeat(round, &batch, entry->sequence, error);
     free(slices);
     if (code == WALRUS_OK)
@@ -285,7 +296,7 @@ static enum walrus_code deliver(struct round *round, const struct walrus_entry *
     if (code != WALRUS_OK || is_there)
         return code;
     /* A target that had forgotten the producer and lacked this letter lacks the later ones too. */
-    code = append_once(round, entry, &letter, &info, error);
+    code = append_once(round, entry, &letter, info.next_sequence, error);
     round->line->sure_sequence = code == WALRUS_OK && entry->time_ns + OLD_NS < realtime_ns() ? entry->sequence + 1 : 0;
     return code;
 }

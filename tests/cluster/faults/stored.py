@@ -278,6 +278,10 @@ class Stored(unittest.TestCase):
             node = unpack(cluster, FIXTURES / "0.2.4.tar.zst")[0]
             for words in creations:
                 self.assertRaisesRegex(RuntimeError, "level 5; run 'walrus cluster upgrade'", node.walrus, *words)
+                if os.geteuid() == 0:  # without the control socket, the command uses the files of the mount
+                    self.assertRaisesRegex(RuntimeError, "level 5", run, "unshare", "--mount", "sh", "-c",
+                                           'mount -t tmpfs none "$0" && exec "$@"', node.data, node.program, "-D",
+                                           node.mount, *words)
                 self.assertNotIn(words[-1], node.walrus("topic", "ls").split())
             node.walrus("cluster", "upgrade")
             for words in creations:

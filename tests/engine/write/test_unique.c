@@ -1,9 +1,9 @@
 /* test_unique.c - topics that store no entry twice. tests/crash/once_model.h tries all power cuts. */
 #include <pthread.h>
 
-#include <walrus/walrus_metadata.h>
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_jobs.h>
+#include <walrus/walrus_metadata.h>
 #include <walrus/walrus_once.h>
 #include <walrus/walrus_replica.h>
 

@@ -22,6 +22,7 @@
 struct lagging_node *near;
 struct lagging_node *far;
 uint64_t lagging_age_ns;
+uint8_t lagging_level;
 unsigned lagging_old_shard_count;
 struct neighbors lagging_neighbors;
 
@@ -53,6 +54,7 @@ static enum walrus_code apply(struct lagging_copy *copy, struct mutation *mutati
     struct replica *replica = &copy->replica;
     copy->applied_count++;
     replica->machine.mutation_count++;
+    mutation->cluster_level = lagging_level;
     if (mutation->kind == MUTATION_RETIRE)
         return fence_retire(&replica->machine.fence, replica->service->log, mutation);
 
@@ -320,6 +322,7 @@ int lagging_open(void **state)
         shorten(&histories[shard], 0);
     trial.race = NULL;
     lagging_age_ns = 0;
+    lagging_level = LEVEL_NEWEST;
     lagging_old_shard_count = 0;
     lagging_neighbors.roster.count = 0;
     near = open_node(1);

@@ -37,6 +37,9 @@ extern struct lagging_node *far;
 /* Changes are stamped so much earlier than the present. */
 extern uint64_t lagging_age_ns;
 
+/* Copies apply their changes at this level. Let them catch up before it changes. */
+extern uint8_t lagging_level;
+
 /* Unless it is 0, a read of the layout without a barrier finds only so many shards. */
 extern unsigned lagging_old_shard_count;
 

@@ -98,6 +98,7 @@ void test_letters_follow_a_split_and_no_other_partitions(void **state);
 void test_a_redriven_job_creates_no_topic(void **state);
 void test_the_courier_knows_every_kind_of_setback(void **state);
 void test_a_unique_target_leaves_no_letter_out(void **state);
+void test_level_4_refuses_the_flags_of_unique_topics(void **state);
 void test_each_result_arrives_once(void **state);
 void test_results_outlast_a_recovery_of_their_shard(void **state);
 void test_results_that_begin_like_lost_ones_arrive(void **state);

@@ -153,6 +153,7 @@ int main(int count, char **arguments)
         IN_CLUSTER(test_a_redriven_job_creates_no_topic),
         IN_CLUSTER(test_the_courier_knows_every_kind_of_setback),
         cmocka_unit_test(test_a_unique_target_leaves_no_letter_out),
+        cmocka_unit_test(test_level_4_refuses_the_flags_of_unique_topics),
         cmocka_unit_test(test_each_result_arrives_once),
         cmocka_unit_test(test_results_outlast_a_recovery_of_their_shard),
         cmocka_unit_test(test_results_that_begin_like_lost_ones_arrive),
