@@ -293,7 +293,7 @@ class Pair:
         if step.call == "open" and step.arguments[1] == "work" and (first := results[1]) == "ENOTDIR":
             self.accept("late directory")
             self.soon(lambda: repeat(1))
-        if step.kind == "rename" and self.tested.shards and results[0] == "exit 77":
+        if self.tested.shards and results[0] == "exit 77":
             if placement.is_impossible(self, step, results[1]):
                 self.accept("two reasons")
                 results[1] = results[0]

@@ -39,7 +39,13 @@ def shards_of_units(pair):
 
 
 def is_impossible(pair, step, result):
-    """Whether the names of a rename explain its result, whoever asks."""
+    """Whether the names of a rename or of an output explain the result, whoever asks."""
+    if step.call == "command" and "--output" in (words := step.arguments[0]):
+        output = words[words.index("--output") + 1]
+        is_missing = not os.path.lexists(f"{pair.reference.mount}/{output}")
+        return result == "exit 64" and is_missing and "/" in unit_of(pair, output)
+    if step.kind != "rename":
+        return False
     old, new = names_in(step)
     if result == "exit 66":
         return os.path.isdir(f"{pair.reference.mount}/{old}")

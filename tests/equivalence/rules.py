@@ -12,7 +12,7 @@ BITS = {"r": 4, "w": 2, "x": 1}
 # Every difference that the test accepts. The code that accepts one names it through Pair.accept().
 DIFFERENCES = {
     "one shard": "shards.md: a batch across shards fails with EXDEV, as do `topic rename` and `topic restore --as`",
-    "two reasons": "renaming.md: with shards, a rename that is impossible can say so although it is also forbidden",
+    "two reasons": "shards.md: a rename or a new partition that is impossible can say so although it is also forbidden",
     "late letter": "shards.md: a dead letter, redriven job or result for another shard arrives after the call returns",
     "waiting letter": "jobs.md: a dead letter waits while its target is too open, and the job stays acknowledged",
     "open file": "cluster.md: a file that is already open sees a write once its node has applied it",
