@@ -1,5 +1,6 @@
 #include "io/ballast.h"
 
+#include <stdio.h>
 #include <time.h>
 
 #include "base/bytes.h"
@@ -10,6 +11,10 @@
 #define PAGE_BYTES UINT64_C(4096)
 /* btrfs frees only whole extents, and each allocation is one. */
 #define EXTENT_BYTES UINT64_C(32768)
+/* At a quota, btrfs wants to see 32 KiB for a truncation, and about 80 KiB for a new file. */
+#define SMALL_PART_BYTES (4 * EXTENT_BYTES)
+#define MAIN_PART BALLAST_SMALL_PARTS /* it comes last, and has all that the small parts do not hold */
+#define NAME_BYTES 24
 /* A file system needs some blocks beyond those of the data. The margin doubles with each try, up to this often. */
 #define MARGIN_DOUBLINGS_MAX 6U
 #define STEP_DIVISOR 8U
@@ -59,27 +64,63 @@ static uint64_t free_bytes_of(struct io *io)
     return io->ops->free_bytes(io, &bytes) == 0 ? bytes : UINT64_MAX / 2;
 }
 
-/* ---- the file. It is open only during a call, so that its removal does not count as the loss of a log's file ---- */
+/* ---- the parts. Each is open only during a call, so that its removal does not count as a lost file ---- */
 
-static struct io_file *open_locked(struct ballast *ballast, bool creates)
+static unsigned first_part(const struct ballast *ballast)
+{
+    return ballast->io->copies_on_write ? 0 : MAIN_PART;
+}
+
+static const char *name_of(unsigned part, char name[NAME_BYTES])
+{
+    if (part == MAIN_PART)
+        return BALLAST_NAME;
+    (void)snprintf(name, NAME_BYTES, BALLAST_NAME "-%u", part);
+    return name;
+}
+
+static void note_size_locked(struct ballast *ballast, unsigned part, uint64_t size)
+{
+    ballast->held_bytes = ballast->held_bytes - ballast->part_bytes[part] + size;
+    ballast->part_bytes[part] = size;
+}
+
+static int open_locked(struct ballast *ballast, unsigned part, bool creates, struct io_file **file)
 {
     struct io *io = ballast->io;
-    struct io_file *file = NULL;
+    char name[NAME_BYTES];
     uint64_t size = 0;
-    int rc = io->ops->open(io, BALLAST_NAME, 0, &file);
+    int rc = io->ops->open(io, name_of(part, name), 0, file);
     if (rc == -ENOENT) {
-        ballast->held_bytes = 0;
+        note_size_locked(ballast, part, 0);
         if (creates)
-            rc = io->ops->open(io, BALLAST_NAME, IO_CREATE, &file);
+            rc = io->ops->open(io, name_of(part, name), IO_CREATE, file);
     }
     if (rc != 0)
-        return NULL;
-    if (file->ops->size(file, &size) != 0) {
-        file->ops->close(file);
-        return NULL;
+        return rc;
+    rc = (*file)->ops->size(*file, &size);
+    if (rc == 0)
+        note_size_locked(ballast, part, size);
+    else
+        (*file)->ops->close(*file);
+    return rc;
+}
+
+/* NULL if the part is known to be empty, or cannot be opened. */
+static struct io_file *open_held_locked(struct ballast *ballast, unsigned part)
+{
+    struct io_file *file = NULL;
+    return ballast->part_bytes[part] > 0 && open_locked(ballast, part, false, &file) == 0 ? file : NULL;
+}
+
+/* Anybody may have shortened or removed a part. */
+static void measure_locked(struct ballast *ballast)
+{
+    for (unsigned part = first_part(ballast); part <= MAIN_PART; part++) {
+        struct io_file *file = open_held_locked(ballast, part);
+        if (file)
+            file->ops->close(file);
     }
-    ballast->held_bytes = size;
-    return file;
 }
 
 /* Only the files of a real directory are copied on write. */
@@ -88,43 +129,73 @@ static int fd_of(struct io_file *file)
     return ((struct io_fd_file *)file)->fd;
 }
 
-/* False if nothing was released. */
-static bool shorten_locked(struct ballast *ballast, uint64_t size)
+static int truncate_locked(struct ballast *ballast, unsigned part, struct io_file *file, uint64_t size)
 {
-    struct io_file *file = open_locked(ballast, false);
-    if (!file)
-        return false;
-    int rc = size < ballast->held_bytes ? file->ops->truncate(file, size) : -EINVAL;
-    file->ops->close(file);
-    if (io_lacks_room(rc)) { /* at a btrfs quota only the removal of a file needs no space */
-        rc = ballast->io->ops->unlink(ballast->io, BALLAST_NAME);
-        size = 0;
-    }
+    int rc = file->ops->truncate(file, size);
     if (rc == 0)
-        ballast->held_bytes = size;
-    return rc == 0;
+        note_size_locked(ballast, part, size);
+    return rc;
 }
 
-/* Takes ever smaller steps once the disk refuses one. A failed step may have taken a part, which is given back. */
-static void allocate_locked(struct ballast *ballast, struct io_file *file, uint64_t size)
+/* Shortens the last parts until all together hold `size`. */
+static int shorten_locked(struct ballast *ballast, uint64_t size)
+{
+    int rc = 0;
+    for (unsigned part = MAIN_PART + 1; rc == 0 && ballast->held_bytes > size && part-- > 0;) {
+        struct io_file *file = open_held_locked(ballast, part);
+        if (!file)
+            continue;
+        uint64_t others_bytes = ballast->held_bytes - ballast->part_bytes[part];
+        if (ballast->held_bytes > size)
+            rc = truncate_locked(ballast, part, file, size - min_u64(size, others_bytes));
+        file->ops->close(file);
+    }
+    return rc;
+}
+
+static bool remove_locked(struct ballast *ballast, unsigned part)
+{
+    char name[NAME_BYTES];
+    if (ballast->part_bytes[part] == 0 || ballast->io->ops->unlink(ballast->io, name_of(part, name)) != 0)
+        return false;
+    note_size_locked(ballast, part, 0);
+    return true;
+}
+
+/* A small part usually makes room to shorten the main one. Half of them outlast it, so that it is never the last. */
+static void remove_one_locked(struct ballast *ballast)
+{
+    for (unsigned left = BALLAST_SMALL_PARTS; left > 0; left--) {
+        if (left == BALLAST_SMALL_PARTS / 2 && remove_locked(ballast, MAIN_PART))
+            return;
+        if (remove_locked(ballast, left - 1))
+            return;
+    }
+}
+
+/* Takes ever smaller steps once the disk refuses one. A failed step may have taken some space, which is given back. */
+static int allocate_locked(struct ballast *ballast, unsigned part, struct io_file *file, uint64_t size)
 {
     uint64_t piece = piece_bytes(ballast);
     uint64_t step = ballast->io->copies_on_write ? piece : size;
-    if (ballast->io->copies_on_write && ballast->held_bytes == 0)
+    uint64_t held = ballast->part_bytes[part];
+    if (ballast->io->copies_on_write && held == 0)
         own_space_sign(fd_of(file));
-    while (ballast->held_bytes < size) {
-        step = min_u64(step, size - ballast->held_bytes);
-        int rc = file->ops->allocate(file, ballast->held_bytes, step);
+    while (held < size) {
+        step = min_u64(step, size - held);
+        int rc = file->ops->allocate(file, held, step);
         if (rc == 0) {
-            ballast->held_bytes += step;
+            held += step;
+            note_size_locked(ballast, part, held);
             ballast->is_durable = false;
             continue;
         }
-        (void)file->ops->truncate(file, ballast->held_bytes);
+        (void)file->ops->truncate(file, held);
         if (!io_lacks_room(rc) || step <= piece)
-            return;
+            return rc;
         step = round_up(step / STEP_DIVISOR, piece);
     }
+    return 0;
 }
 
 /* The largest size that leaves the owner's spare bytes free. */
@@ -139,11 +210,19 @@ static uint64_t size_allowed_locked(struct ballast *ballast)
 
 static void lengthen_locked(struct ballast *ballast, uint64_t size)
 {
-    struct io_file *file = size > ballast->held_bytes ? open_locked(ballast, true) : NULL;
-    if (!file)
-        return;
-    allocate_locked(ballast, file, size);
-    file->ops->close(file);
+    int rc = 0;
+    for (unsigned part = first_part(ballast); part <= MAIN_PART && !io_lacks_room(rc); part++) {
+        const uint64_t bytes_max = part == MAIN_PART ? UINT64_MAX : SMALL_PART_BYTES;
+        struct io_file *file = NULL;
+        if (ballast->held_bytes >= size || ballast->part_bytes[part] >= bytes_max)
+            continue;
+        rc = open_locked(ballast, part, true, &file);
+        if (rc != 0)
+            continue;
+        uint64_t others_bytes = ballast->held_bytes - ballast->part_bytes[part];
+        rc = allocate_locked(ballast, part, file, min_u64(size - others_bytes, bytes_max));
+        file->ops->close(file);
+    }
 }
 
 /* Stamps are written in order, so the stamped pages are the first ones. */
@@ -170,38 +249,36 @@ static bool holds_its_size(struct io_file *file, uint64_t size)
     return file->ops->allocate(file, 0, size) == 0;
 }
 
-/* Keeps all of the file, or the part that a sparse copy has kept, or nothing. */
-static void drop_false_space_locked(struct ballast *ballast, struct io_file *file)
+/* Keeps all of the file, or what a sparse copy has kept, or nothing. */
+static void drop_false_space_locked(struct ballast *ballast, unsigned part, struct io_file *file)
 {
-    if (ballast->held_bytes == 0 || holds_its_size(file, ballast->held_bytes))
+    uint64_t size = ballast->part_bytes[part];
+    if (size == 0 || holds_its_size(file, size))
         return;
-    uint64_t size = stamped_bytes(file, ballast->held_bytes);
-    if (file->ops->truncate(file, size) != 0)
-        return;
-    ballast->held_bytes = size;
-    if (size > 0 && !holds_its_size(file, size) && file->ops->truncate(file, 0) == 0)
-        ballast->held_bytes = 0;
+    size = stamped_bytes(file, size);
+    if (truncate_locked(ballast, part, file, size) == 0 && size > 0 && !holds_its_size(file, size))
+        (void)truncate_locked(ballast, part, file, 0);
 }
 
 /* A copy of the file may be one extent, so that shortening it would free nothing. */
-static void renew_copy_locked(struct ballast *ballast, struct io_file *file)
+static void renew_copy_locked(struct ballast *ballast, unsigned part, struct io_file *file)
 {
-    const uint64_t size = ballast->held_bytes;
-    if (size == 0 || own_space_is_signed(fd_of(file)) || file->ops->truncate(file, 0) != 0)
-        return;
-    ballast->held_bytes = 0;
-    allocate_locked(ballast, file, size);
+    const uint64_t size = ballast->part_bytes[part];
+    if (size > 0 && !own_space_is_signed(fd_of(file)) && truncate_locked(ballast, part, file, 0) == 0)
+        (void)allocate_locked(ballast, part, file, size);
 }
 
 void ballast_adopt(struct ballast *ballast)
 {
     pthread_mutex_lock(&ballast->lock);
-    struct io_file *file = open_locked(ballast, false);
     ballast->is_adopted = ballast->is_durable = true;
-    if (file) {
-        drop_false_space_locked(ballast, file);
+    for (unsigned part = first_part(ballast); part <= MAIN_PART; part++) {
+        struct io_file *file = NULL;
+        if (open_locked(ballast, part, false, &file) != 0)
+            continue;
+        drop_false_space_locked(ballast, part, file);
         if (ballast->io->copies_on_write)
-            renew_copy_locked(ballast, file);
+            renew_copy_locked(ballast, part, file);
         file->ops->close(file);
     }
     pthread_mutex_unlock(&ballast->lock);
@@ -238,10 +315,13 @@ void ballast_fit(struct ballast *ballast)
         return;
     uint64_t wanted = shares_before(ballast, BALLAST_USES);
     pthread_mutex_lock(&ballast->lock);
-    if (ballast->held_bytes > 0 && wanted > 0) /* this also notices that somebody has shortened or removed the file */
+    if (wanted > 0) {
+        measure_locked(ballast);
         (void)shorten_locked(ballast, wanted);
-    else if (ballast->held_bytes > 0 && ballast->io->ops->unlink(ballast->io, BALLAST_NAME) == 0)
-        ballast->held_bytes = 0;
+    } else {
+        for (unsigned part = first_part(ballast); part <= MAIN_PART; part++)
+            (void)remove_locked(ballast, part);
+    }
     pthread_mutex_unlock(&ballast->lock);
     ballast_fill(ballast);
 }
@@ -264,10 +344,12 @@ void ballast_stamp(struct ballast *ballast)
 {
     uint64_t wanted = shares_before(ballast, BALLAST_FOR_PACK);
     pthread_mutex_lock(&ballast->lock);
-    bool is_due = ballast->held_bytes > 0 && ballast->io->ops->has_own_space;
-    struct io_file *file = is_due ? open_locked(ballast, false) : NULL;
-    if (file) {
-        uint64_t end = min_u64(wanted, ballast->held_bytes);
+    for (unsigned part = first_part(ballast); ballast->io->ops->has_own_space && part <= MAIN_PART; part++) {
+        struct io_file *file = open_held_locked(ballast, part);
+        if (!file)
+            continue;
+        uint64_t end = min_u64(wanted, ballast->part_bytes[part]);
+        wanted -= end;
         stamp(file, stamped_bytes(file, end), end);
         file->ops->close(file);
     }
@@ -280,13 +362,21 @@ int ballast_sync(struct ballast *ballast)
     if (!ballast)
         return 0;
     pthread_mutex_lock(&ballast->lock);
-    struct io_file *file = ballast->is_adopted && !ballast->is_durable ? open_locked(ballast, false) : NULL;
+    const bool is_due = ballast->is_adopted && !ballast->is_durable && ballast->held_bytes > 0;
     ballast->is_durable = true;
     pthread_mutex_unlock(&ballast->lock);
-    if (!file)
+    if (!is_due)
         return 0;
-    int rc = file->ops->sync(file);
-    file->ops->close(file);
+    int rc = 0;
+    for (unsigned part = first_part(ballast); rc == 0 && part <= MAIN_PART; part++) {
+        pthread_mutex_lock(&ballast->lock);
+        struct io_file *file = open_held_locked(ballast, part);
+        pthread_mutex_unlock(&ballast->lock);
+        if (!file)
+            continue;
+        rc = file->ops->sync(file);
+        file->ops->close(file);
+    }
     return rc == 0 ? ballast->io->ops->sync_directory(ballast->io) : rc;
 }
 
@@ -296,14 +386,6 @@ uint64_t ballast_offers(struct ballast *ballast, enum ballast_use use)
 {
     uint64_t held = ballast ? ballast->held_bytes : 0;
     return held > 0 ? held - min_u64(held, shares_before(ballast, use)) : 0;
-}
-
-/* Anybody may have shortened the file. */
-static void measure_locked(struct ballast *ballast)
-{
-    struct io_file *file = ballast->held_bytes > 0 ? open_locked(ballast, false) : NULL;
-    if (file)
-        file->ops->close(file);
 }
 
 static bool release_locked(struct ballast *ballast, const struct ballast_draw *draw)
@@ -321,7 +403,10 @@ static bool release_locked(struct ballast *ballast, const struct ballast_draw *d
     if (draw->tries > 0)
         bytes += (PAGE_BYTES << min_u64(draw->tries, MARGIN_DOUBLINGS_MAX)) - min_u64(bytes, free_bytes);
     bytes = min_u64(round_up(bytes, piece_bytes(ballast)), offered);
-    return shorten_locked(ballast, ballast->held_bytes - bytes);
+    const uint64_t held = ballast->held_bytes;
+    if (io_lacks_room(shorten_locked(ballast, held - bytes)) && ballast->held_bytes == held)
+        remove_one_locked(ballast);
+    return ballast->held_bytes < held;
 }
 
 /* Takes back what the write has left, even of the spare bytes: whatever has filled the disk would not leave them. */

@@ -5,6 +5,9 @@
  * is tried again at once. Whatever has filled the disk may go on writing, so no space is released ahead of its use, and
  * what the write leaves is taken back. Everything that makes the log grow fills the ballast first.
  *
+ * At a btrfs quota even shortening a file can be refused, and only a removal needs no space. So on btrfs the first
+ * bytes of "the file" lie in small files of their own, and a draw that a kill interrupts loses only some of them.
+ *
  * The file has no content, so its loss harms no data. All calls are thread-safe, and accept NULL for the ballast. They
  * take no lock of the store.
  */
@@ -17,6 +20,7 @@
 #include "io/io.h"
 
 #define BALLAST_NAME ".ballast"
+#define BALLAST_SMALL_PARTS 16U /* BALLAST_NAME-0 and so on; control_server.c knows these names too */
 
 /* The most urgent use comes first. A use must leave the shares of the uses before it. */
 enum ballast_use {
@@ -45,6 +49,8 @@ struct ballast {
     _Atomic unsigned draws;      /* that have released space which their writes have yet to take */
     pthread_mutex_t lock;
     pthread_cond_t drawn;
+    uint64_t part_bytes[BALLAST_SMALL_PARTS + 1]; /* lock; their sum is held_bytes */
+
     bool is_adopted; /* lock */
     bool is_durable; /* lock */
 };

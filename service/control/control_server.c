@@ -25,6 +25,7 @@
 
 #define SERVER_RECORD "control"
 #define BALLAST_NAME ".ballast"
+#define BALLAST_SMALL_PARTS 16U /* as in engine/io/ballast.h */
 #define BALLAST_STEP_BYTES 65536
 #define BALLAST_REFILL_BYTES 32768
 #define BIND_TRIES_MAX 8
@@ -88,39 +89,72 @@ static off_t ballast_bytes(int fd)
     return fstat(fd, &st) == 0 && st.st_nlink == 1 ? st.st_size : 0;
 }
 
-/*
- * Commands that free space need the socket, and on a full disk its name needs space too. Anybody may shorten the log's
- * ballast. XFS wants to see far more space than it takes, so the rest goes back. Returns 0 or an errno.
- */
-static int bind_with_ballast(const struct control_server *server, const struct sockaddr_un *address)
+struct ballast_part {
+    char name[24];
+    off_t whole_bytes; /* before the release */
+};
+
+static int open_part(const struct control_server *server, const struct ballast_part *part, int flags)
 {
-    int status = try_to_bind(server, address);
-    if (!lacks_room(status))
-        return status;
-    int fd = openat(server->directory_fd, BALLAST_NAME, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+    return openat(server->directory_fd, part->name, flags | O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0600);
+}
+
+/* `status` and the result are those of the last try to bind. */
+static int bind_with_part(const struct control_server *server, const struct sockaddr_un *address,
+                          struct ballast_part *part, int status)
+{
+    int fd = open_part(server, part, 0);
     if (fd < 0)
         return status;
-    const off_t whole = ballast_bytes(fd);
-    for (off_t size = whole; size > 0 && lacks_room(status); size = ballast_bytes(fd)) {
+    off_t size = part->whole_bytes = ballast_bytes(fd);
+    for (; size > 0 && lacks_room(status); size = ballast_bytes(fd)) {
         if (ftruncate(fd, size > BALLAST_STEP_BYTES ? size - BALLAST_STEP_BYTES : 0) != 0)
             break;
         status = try_to_bind(server, address);
     }
-    /* At a btrfs quota only the removal of a file needs no space. */
-    if (status == EDQUOT && ballast_bytes(fd) > 0 && unlinkat(server->directory_fd, BALLAST_NAME, 0) == 0) {
-        close(fd);
-        status = try_to_bind(server, address);
-        fd = openat(server->directory_fd, BALLAST_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        if (fd < 0)
-            return status;
-        if (server->owner != geteuid())
-            (void)!fchown(fd, server->owner, server->owners_group);
-    }
-    for (off_t size = ballast_bytes(fd); size + BALLAST_REFILL_BYTES <= whole; size += BALLAST_REFILL_BYTES) {
-        if (fallocate(fd, 0, size, BALLAST_REFILL_BYTES) != 0)
-            break;
-    }
     close(fd);
+    /* At a btrfs quota only the removal of a file needs no space. */
+    if (status == EDQUOT && size > 0 && unlinkat(server->directory_fd, part->name, 0) == 0)
+        status = try_to_bind(server, address);
+    return status;
+}
+
+static void refill_part(const struct control_server *server, const struct ballast_part *part)
+{
+    if (part->whole_bytes == 0)
+        return;
+    int fd = open_part(server, part, O_CREAT | O_EXCL);
+    if (fd < 0)
+        fd = open_part(server, part, 0);
+    else if (server->owner != geteuid())
+        (void)!fchown(fd, server->owner, server->owners_group);
+    if (fd < 0)
+        return;
+    struct stat st;
+    off_t size = fstat(fd, &st) == 0 && st.st_nlink == 1 ? st.st_size : part->whole_bytes;
+    while (size + BALLAST_REFILL_BYTES <= part->whole_bytes && fallocate(fd, 0, size, BALLAST_REFILL_BYTES) == 0)
+        size += BALLAST_REFILL_BYTES;
+    close(fd);
+}
+
+/*
+ * Commands that free space need the socket, and on a full disk its name needs space too. Anybody may shorten the log's
+ * ballast. Its small parts, which it has on btrfs, go first. XFS wants to see far more space than it takes, so the rest
+ * goes back. Returns 0 or an errno.
+ */
+static int bind_with_ballast(const struct control_server *server, const struct sockaddr_un *address)
+{
+    struct ballast_part parts[BALLAST_SMALL_PARTS + 1] = {[BALLAST_SMALL_PARTS] = {.name = BALLAST_NAME}};
+    unsigned used = 0;
+    int status = try_to_bind(server, address);
+    for (; used <= BALLAST_SMALL_PARTS && lacks_room(status); used++) {
+        struct ballast_part *part = &parts[used];
+        if (used < BALLAST_SMALL_PARTS)
+            (void)snprintf(part->name, sizeof part->name, BALLAST_NAME "-%u", BALLAST_SMALL_PARTS - 1 - used);
+        status = bind_with_part(server, address, part, status);
+    }
+    while (used > 0)
+        refill_part(server, &parts[--used]);
     return status;
 }
 

@@ -29,7 +29,7 @@ append_rounds() {
 
 # The last block of the busy topic may stay. The ballast holds its space on purpose.
 is_nearly_empty() {
-    [ $(($(used_mib) - empty_mib - $(stat -c %s "$DATA/.ballast") / 1048576)) -lt 8 ]
+    [ $(($(used_mib) - empty_mib - $(cat "$DATA"/.ballast* | wc -c) / 1048576)) -lt 8 ]
 }
 
 empty_mib=$(used_mib) || exit 99

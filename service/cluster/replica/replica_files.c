@@ -21,9 +21,9 @@
 
 /* See "Files" in docs/internals/format.md. Anything else in the data directory is not the shard's. */
 static const char *const log_files[] = {
-    "catalog", "cursors", "queue.state", ".notes",      "acknowledged", "segment-????????????????",
-    "journal", "mark",    ".rollback",   ".incoming-*", ".point",       ".history",
-    ".ballast"};
+    "catalog",  "cursors",   "queue.state", ".notes",      "acknowledged", "segment-????????????????",
+    "journal",  "mark",      ".rollback",   ".incoming-*", ".point",       ".history",
+    ".ballast", ".ballast-*"};
 
 static bool has_file(const char *dir, const char *name)
 {
