@@ -4,6 +4,9 @@ import ctypes
 import errno
 import os
 import pathlib
+import subprocess
+import sys
+import tempfile
 import threading
 import time
 
@@ -19,6 +22,19 @@ BLOCK_BYTES = 4096
 LOOK_SECONDS, BLIND_TRY_SECONDS = 0.001, 0.05
 
 libc = ctypes.CDLL(None)
+
+
+@contextlib.contextmanager
+def folder_in_memory():
+    """The images lie there, so that a sync is cheap."""
+    with tempfile.TemporaryDirectory(prefix="full-disk.") as folder:
+        if subprocess.run(["mount", "-t", "tmpfs", "none", folder]).returncode != 0:
+            print("skipped: cannot mount file systems here")
+            sys.exit(77)
+        try:
+            yield pathlib.Path(folder)
+        finally:
+            subprocess.run(["umount", "--lazy", folder])
 
 
 def make_template(template, kind):
@@ -101,10 +117,22 @@ class Disk(contextlib.ExitStack):
         self.settle()
         self.take_all()
 
+    def write_rest(self):
+        """At a quota, fallocate(2) leaves 48 KiB, which is enough for an overwrite. write(2) leaves too little."""
+        with self.lock:
+            try:
+                while True:
+                    os.pwrite(self.other, bytes(BLOCK_BYTES), os.fstat(self.other).st_size)
+            except OSError as error:
+                if error.errno not in FULL:
+                    raise
+
     def take_news(self):
         """Takes what has become free. A refused call is costly, but btrfs frees some blocks only for such a call."""
         if self.free_bytes() != self.seen_bytes or time.monotonic() > self.tried_at + BLIND_TRY_SECONDS:
             self.take_all()
+            if self.kind == "quota":
+                self.write_rest()
             self.seen_bytes, self.tried_at = self.free_bytes(), time.monotonic()
 
     def start_taking(self, delay_seconds, goes_on):

@@ -21,6 +21,12 @@ test('full disks, at a quota', python, depends: full_disk_programs, suite: ['pla
 test('full disks, the control socket at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
   args: full_disk_rig + ['--seed', '90077', '--fs', 'quota', 'through=mount', 'filler=log', 'way_out=pack', 'restarts=1'])
 
+killed_draw = shared_library('killed_draw', 'killed_draw.c')
+foreach drawer : ['catalog', 'socket']
+  test('full disks, a killed draw for the ' + drawer, python, depends: full_disk_programs, suite: 'plain', timeout: 300,
+    args: [files('killed_draw.py'), meson.project_build_root(), killed_draw, drawer])
+endforeach
+
 known_bugs += {'another program at a btrfs quota takes the ballast': {
   'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
     'meanwhile=killed', 'topics=300', 'groups=12'],

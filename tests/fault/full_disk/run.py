@@ -5,12 +5,10 @@ WALRUS, WALRUSFS and WALRUS_LIBRARY name the programs and libwalrus.so, unless -
 A seed always gives the same shape and makes the same choices, but the timing of kills and of the other program varies.
 """
 import argparse
-import contextlib
 import os
 import pathlib
 import resource
 import signal
-import subprocess
 import sys
 import tempfile
 import time
@@ -20,7 +18,6 @@ sys.dont_write_bytecode = True
 import shape as shapes  # noqa: E402
 
 KINDS = ("ext4", "xfs", "btrfs", "quota")
-PROGRAMS = {"WALRUS": "tools/walrus", "WALRUSFS": "fs/walrusfs", "WALRUS_LIBRARY": "engine/libwalrus.so"}
 
 
 def wish(word):
@@ -47,27 +44,14 @@ def parse_arguments():
 
 arguments = parse_arguments()
 if arguments.build:
-    os.environ |= {name: str(arguments.build.resolve() / path) for name, path in PROGRAMS.items()}
+    os.environ |= {name: str(arguments.build.resolve() / path) for name, path in shapes.PROGRAMS.items()}
 
 # These read the environment.
-from disk import FILE_SYSTEMS, Disk, make_template  # noqa: E402
+from disk import FILE_SYSTEMS, Disk, folder_in_memory, make_template  # noqa: E402
 from support import real_disk  # noqa: E402
 from support.checks import Finding  # noqa: E402
 from support.nodes import Cluster  # noqa: E402
 from trial import Trial  # noqa: E402
-
-
-@contextlib.contextmanager
-def folder_in_memory():
-    """The images lie there, so that a sync is cheap."""
-    with tempfile.TemporaryDirectory(prefix="full-disk.") as folder:
-        if subprocess.run(["mount", "-t", "tmpfs", "none", folder]).returncode != 0:
-            print("skipped: cannot mount file systems here")
-            sys.exit(77)
-        try:
-            yield pathlib.Path(folder)
-        finally:
-            subprocess.run(["umount", "--lazy", folder])
 
 
 def finding_of(template, kind, seed):
