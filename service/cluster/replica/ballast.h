@@ -10,14 +10,10 @@
 #include <errno.h>
 
 #include "service/cluster/replica/replica.h"
+#include "service/cluster/replica/space_draw.h"
 
 #define BALLAST_MAX_BYTES ((uint64_t)64 << 20)
 #define BALLAST_PAUSE_MS 2000 /* after a release, before the node tries to take the space back */
-
-static inline bool space_is_lacking(int error_number)
-{
-    return error_number == ENOSPC || error_number == EDQUOT;
-}
 
 /*
  * Call it when an allocation has failed for lack of space. If statvfs shows plenty, the node has met a quota. The disk
@@ -38,14 +34,6 @@ uint64_t space_segment_need_bytes(const struct space *space);
 
 /* Whether the disk lacks the room for the Raft log's next segment, as last measured. */
 bool space_lacks_segment(const struct replica *replica);
-
-/* One write, over all its tries. Set the first field, and zero the others. */
-struct space_draw {
-    struct replica *replica;
-    uint64_t bytes;       /* released so far */
-    uint64_t size_before; /* of the ballast, as is the next */
-    uint64_t size_after;
-};
 
 /*
  * Usage: `do code = write(); while (space_retry(&draw, code == WALRUS_E_NO_SPACE));`. Each failure releases a larger

@@ -14,7 +14,7 @@
 
 #include "service/base/crc.h"
 #include "service/cluster/machine/replicated.h"
-#include "service/cluster/replica/ballast.h"
+#include "service/cluster/replica/space_draw.h"
 
 #define IDENTITY_VERSION 1
 #define IDENTITY_VERSION_RECOVERED 2 /* an older node would ignore the recovery, so it must not start */
@@ -169,7 +169,7 @@ static enum walrus_code write_file(const struct node_files *files, const char *n
     /* The draw ends before the syncs, during which another program would take what the write has left. */
     do
         file = write_temporary(files, temporary, bytes);
-    while (draw.replica != NULL && space_retry(&draw, file == NULL && space_is_lacking(errno)));
+    while (draw.replica != NULL && files->retry(&draw, file == NULL && space_is_lacking(errno)));
     /*
      * The sync comes before the rename, or a power cut could leave the name on an empty file. The sync of the folder
      * makes the new name durable before the caller relies on it.

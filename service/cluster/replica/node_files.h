@@ -36,12 +36,15 @@ struct identity {
 };
 
 struct replica;
+struct space_draw;
 
 struct node_files {
     int data_fd;  /* the directory of the shard's log */
     int shard_fd; /* locked */
     char raft_path[PATH_MAX];
-    struct replica *replica; /* whose ballast the writes draw on, or NULL */
+    /* Unless `replica` is NULL, the writes draw on its ballast with `retry`, which is space_retry(). */
+    struct replica *replica;
+    bool (*retry)(struct space_draw *draw, bool lacks_space);
 };
 
 /* Creates the folders if they are missing. WALRUS_E_BUSY if another process has them. Close them in any case. */

@@ -73,6 +73,7 @@ void space_init(struct replica *replica)
     node_ballast_renew(replica);
     node_ballast_measure(replica);
     replica->files.replica = replica;
+    replica->files.retry = space_retry;
     spares_prepare_start(replica);
 }
 
