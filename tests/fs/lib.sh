@@ -211,6 +211,7 @@ start_here() {
 # A mount that is busy fails the test and is detached.
 unmount() {
     fusermount3 -u "$MNT" && return
+    fuser -vm "$MNT"
     fail "unmount, called from line ${BASH_LINENO[*]}"
     fusermount3 -u -z -q "$MNT"
     return 1

@@ -120,11 +120,6 @@ class Bench:
             finally:
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
-                process.wait()
-                # A killed program keeps the mount busy until it has exited.
-                with contextlib.suppress(ChildProcessError):
-                    while True:
-                        os.waitpid(-process.pid, 0)
 
     def run(self, script, path):
         with self.started(script, path) as (process, output):

@@ -4,7 +4,6 @@ usage: run.py common|extra|all MOUNT
 """
 import concurrent.futures
 import contextlib
-import ctypes
 import fnmatch
 import functools
 import os
@@ -17,7 +16,6 @@ from support.checks import Finding, expect
 from table import EXTRA_PROGRAMS, OPTIONAL_PROGRAMS, ROWS
 
 FOLLOWERS_AT_ONCE = 16  # they sleep most of the time
-PR_SET_CHILD_SUBREAPER = 36
 
 
 def check_table():
@@ -59,7 +57,6 @@ def check_row(row, places, make_bench):
 def run_table(part, mount, is_distant):
     """Returns True if all is well."""
     is_stated, rows = check_table(), chosen_rows(part)
-    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1))  # so that a row can wait for its orphans
     for name in "one", "two":
         with contextlib.suppress(PermissionError):
             os.mkfifo(mount / name)  # so that .walrus/errors has lines
