@@ -21,13 +21,21 @@ def settle(cluster):
             expect(node.is_running(), f"node {node.id} has exited: {node.messages_of_this_run()[-2000:]}")
             return False
 
+    def check_read(node, line):
+        """False if the node refuses the read, as it does while it catches up without a leader."""
+        warnings = node.messages_of_this_run().count("does not answer")
+        try:
+            seen = line in (node.mount / "probe").read_bytes()
+        except TimeoutError:
+            return False
+        expect(seen or is_or_was_stale(node, warnings), f"node {node.id} does not show an acknowledged write")
+        return True
+
     for node in cluster.nodes:
         line = f"{os.urandom(8).hex()}\n".encode()
         wait_until(lambda: append(node, line), f"node {node.id} takes a write")
     for node in cluster.nodes:
-        warnings = node.messages_of_this_run().count("does not answer")
-        seen = line in (node.mount / "probe").read_bytes()
-        expect(seen or is_or_was_stale(node, warnings), f"node {node.id} does not show an acknowledged write")
+        wait_until(lambda: check_read(node, line), f"node {node.id} answers a read")
 
 
 def is_or_was_stale(node, warnings_before):
