@@ -182,7 +182,8 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
     if (mutation->has_consistency)
         return refuse("choose a group's consistency", mutation->result.error);
     (void)snprintf(path, sizeof path, "%s%s", is_group ? ".consume/@" : "", mutation->name);
-    if (kind == MUTATION_TOPIC_DELETE)
+    const bool is_topic = kind == MUTATION_TOPIC_DELETE || kind == MUTATION_TOPIC_UNLINK;
+    if (is_topic)
         mounted_begin_removal(mounted, mutation->name);
     const char *action = is_group ? "remove the group" : "remove";
     int result;
@@ -190,7 +191,7 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
         action = "create the group";
         result = mkdirat(mounted->root_fd, path, 0777);
     } else {
-        result = unlinkat(mounted->root_fd, path, kind == MUTATION_TOPIC_DELETE ? 0 : AT_REMOVEDIR);
+        result = unlinkat(mounted->root_fd, path, is_topic ? 0 : AT_REMOVEDIR);
     }
     return result == 0 ? WALRUS_OK : mounted_fail(mounted, errno, action, mutation->name, mutation->result.error);
 }
@@ -234,6 +235,7 @@ static enum walrus_code route(struct service *service, struct mutation *mutation
                             mutation->has_settings ? &mutation->settings : NULL, mutation_get_extras(mutation, &extras),
                             mutation->result.topic, mutation->result.error);
     case MUTATION_TOPIC_DELETE:
+    case MUTATION_TOPIC_UNLINK:
     case MUTATION_NAMESPACE_REMOVE:
     case MUTATION_GROUP_CREATE:
     case MUTATION_GROUP_DELETE:
