@@ -37,8 +37,12 @@ def sample(ways, count):
 
 
 def ballast_bytes(node):
-    path = node.data / ".shard-1" / "ballast"
-    return path.stat().st_blocks * 512 if path.exists() and path.stat().st_nlink == 1 else 0
+    """The blocks of a fragmented file include those that list its extents, which do not count."""
+    try:
+        status = (node.data / ".shard-1" / "ballast").stat()
+    except FileNotFoundError:
+        return 0
+    return min(status.st_blocks * 512, status.st_size) if status.st_nlink == 1 else 0
 
 
 class OneCluster(unittest.TestCase):
