@@ -16,6 +16,7 @@
 
 #define TOPIC "kept"
 #define DIGEST_WAIT_MS 30000
+#define REDIAL_MS 1000 /* a router takes a shard for unavailable until it has dialed again */
 #define SLOW_FACTOR 20 /* of an election timeout */
 
 #define AWAIT(condition, ...) DRILL_AWAIT(condition, sim.settings.settle_ms, __VA_ARGS__)
@@ -127,6 +128,8 @@ static void move_only_copies(void)
     take_copy(node);
     restore_copy(node);
     node_start(node);
+    sim_settle();
+    sim_sleep_ms(REDIAL_MS);
     check_entries();
     sim_count("moves of only copies");
 }
