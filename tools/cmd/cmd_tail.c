@@ -21,6 +21,7 @@
 #define SERVED_POLL_MS 50
 #define ALONE_POLL_MS 500
 #define ALONE_SHARE 4
+#define ALONE_PAUSE_MS_MAX 120000U   /* a pager can hold a look up for hours */
 #define LISTING_PAUSE_NS 1000000000U /* between two searches for new topics */
 #define LOST_PLACES 1024U            /* so many topics can be renamed between two looks */
 
@@ -461,8 +462,12 @@ static int follow(struct tail *tail)
         int pause_ms = served_pause_ms(tail);
 
         if (!served) { /* who appends has the log for most of the time, also where it takes long to open */
+            /* A look that has waited out a daemon's outage has kept nobody from the log. */
+            const bool had_log = tail->look.log != NULL && !service_is_remote(tail->look.log);
+
             status = let_go(tail, CLI_OK);
-            pause_ms = ALONE_POLL_MS + (int)((monotonic_ns() - opened_ns) / 1000000u) * ALONE_SHARE;
+            const uint64_t held_ms = had_log ? (monotonic_ns() - opened_ns) / 1000000u : 0;
+            pause_ms = ALONE_POLL_MS + (int)MIN(held_ms * ALONE_SHARE, ALONE_PAUSE_MS_MAX);
         }
         if (status != CLI_OK || !out_idle(&std_out, pause_ms))
             break;

@@ -281,6 +281,27 @@ except OSError as error:
         remote.stop()
 
 
+class Following(Served):
+    def test_a_long_look_that_loses_its_daemon_is_followed_by_no_long_pause(self):
+        clock = self.cluster.root / "clock"
+        clock.write_text("+0d")
+        faked = {"LD_PRELOAD": faketime_library(), "FAKETIME_TIMESTAMP_FILE": str(clock), "FAKETIME_NO_CACHE": "1"}
+        self.walrus("produce", "t", input="first\n")
+        follower = self.enterContext(subprocess.Popen([WALRUS, "-D", self.server.data, "tail", "-f", "t"],
+                                                      stdout=subprocess.PIPE, env=os.environ | faked))
+        self.addCleanup(follower.kill)
+        self.assertEqual(follower.stdout.readline(), b"first\n")
+        # One look gets all of these lines, and the full pipe holds it up.
+        (self.server.mount / ".batch").write_text(f"t\t{'x' * 10_000}\n" * 1000 + "COMMIT\n")
+        follower.stdout.readline()
+        clock.with_suffix(".new").write_text("+1d")
+        clock.with_suffix(".new").rename(clock)
+        self.server.kill()
+        self.server.start()
+        self.walrus("produce", "t", input="last\n")
+        self.assertTrue(self.pool.submit(lambda: b"last\n" in follower.stdout).result(PATIENCE_SECONDS))
+
+
 class Replacing(Served):
     """The server comes back with another directory."""
 
