@@ -263,9 +263,14 @@ static void drop_false_space_locked(struct ballast *ballast, unsigned part, stru
 /* A copy of the file may be one extent, so that shortening it would free nothing. */
 static void renew_copy_locked(struct ballast *ballast, unsigned part, struct io_file *file)
 {
-    const uint64_t size = ballast->part_bytes[part];
-    if (size > 0 && !own_space_is_signed(fd_of(file)) && truncate_locked(ballast, part, file, 0) == 0)
-        (void)allocate_locked(ballast, part, file, size);
+    const uint64_t total = ballast->held_bytes;
+    if (ballast->part_bytes[part] == 0 || own_space_is_signed(fd_of(file)) ||
+        truncate_locked(ballast, part, file, 0) != 0)
+        return;
+    if (part == MAIN_PART) /* a copy from another file system has no small parts yet */
+        lengthen_locked(ballast, total);
+    if (ballast->held_bytes < total)
+        (void)allocate_locked(ballast, part, file, ballast->part_bytes[part] + total - ballast->held_bytes);
 }
 
 void ballast_adopt(struct ballast *ballast)

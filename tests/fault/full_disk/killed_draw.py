@@ -2,7 +2,7 @@
 """At a btrfs quota, the log is killed while it draws on its ballast, and another program takes what that has released.
 
 The log must still delete its topics. The arguments are the build directory, the library of killed_draw.c, and what
-draws: "catalog" or "socket".
+draws: "catalog", "socket", or "copy" for the catalog of a log that comes from another file system.
 """
 import contextlib
 import os
@@ -45,6 +45,15 @@ def draw_for_catalog(user, disk):
         user.front.delete_topic(user.topics.popitem()[0], 0)
 
 
+def draw_in_copy(user, disk):
+    content = b"x" * (ballast_kib(user) << 10)
+    for file in user.data.glob(".ballast*"):
+        file.unlink()
+    (user.data / ".ballast").write_bytes(content)
+    disk.settle()
+    draw_for_catalog(user, disk)
+
+
 def draw_for_socket(user, disk):
     with mock.patch.dict(os.environ, LD_PRELOAD=PRELOAD):
         user.front.spawn(user.data, user.front.options(user.delay_ms))
@@ -54,7 +63,8 @@ def draw_for_socket(user, disk):
 
 
 def check(cluster, disk):
-    through, draw = {"catalog": ("library", draw_for_catalog), "socket": ("mount", draw_for_socket)}[DRAWER]
+    through, draw = {"catalog": ("library", draw_for_catalog), "socket": ("mount", draw_for_socket),
+                     "copy": ("library", draw_in_copy)}[DRAWER]
     wishes = {"through": through, "free_mib_min": 0, "sync": "each", "io": "posix", "undo": "0"}
     user = User(cluster, shapes.choose(1, "quota", wishes), disk.folder / "log")
     user.start()

@@ -22,7 +22,7 @@ test('full disks, the control socket at a quota', python, depends: full_disk_pro
   args: full_disk_rig + ['--seed', '90077', '--fs', 'quota', 'through=mount', 'filler=log', 'way_out=pack', 'restarts=1'])
 
 killed_draw = shared_library('killed_draw', 'killed_draw.c')
-foreach drawer : ['catalog', 'socket']
+foreach drawer : ['catalog', 'socket', 'copy']
   test('full disks, a killed draw for the ' + drawer, python, depends: full_disk_programs, suite: 'plain', timeout: 300,
     args: [files('killed_draw.py'), meson.project_build_root(), killed_draw, drawer])
 endforeach
