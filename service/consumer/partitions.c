@@ -11,6 +11,7 @@
 
 #include "service/consumer/partitions_private.h"
 #include "service/core/broker.h"
+#include "service/core/bare_topic.h"
 
 /* ---- names ---- */
 
@@ -305,28 +306,6 @@ static enum walrus_code impose(const struct partitions *partitions, uint32_t ind
     return code;
 }
 
-/*
- * A mount creates the partitions with their directory. They stay if a producer has been quick, and undo keeps an entry
- * that arrives after this look.
- */
-static void remove_if_empty(const struct partitions *partitions)
-{
-    struct walrus_error ignored;
-
-    for (uint32_t i = 0; i < partitions->count; i++) {
-        struct service_topic *topic = NULL;
-        struct walrus_topic_info info = {0};
-        enum walrus_code code = partitions_open(partitions, i, 0, &topic, &ignored);
-
-        if (code == WALRUS_OK)
-            code = service_topic_info_current(topic, &info, &ignored);
-        service_topic_close(topic);
-        if (info.next_sequence > 0 || (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND))
-            return;
-    }
-    (void)partitions_unlink(partitions->service, partitions->name, NULL, &ignored);
-}
-
 enum walrus_code partitions_create(struct service *service, const char *name, uint32_t count,
                                    const struct walrus_topic_settings *settings, struct walrus_error *error)
 {
@@ -357,9 +336,9 @@ enum walrus_code partitions_create_from(struct service *service, const char *nam
         code = create_partition(&partitions, i, &model, error);
         if (code == WALRUS_E_EXISTS)
             code = impose(&partitions, i, &model, error);
-        /* Otherwise a producer would finish the topic with other settings. */
+        /* Otherwise a producer would finish the topic with other settings. A mount has created all partitions. */
         if (code == WALRUS_E_VERSION && i == 0 && service_namespace_remove(service, name, &own) != WALRUS_OK)
-            remove_if_empty(&partitions);
+            service_note_bare_topic(error);
     }
     return code;
 }

@@ -77,13 +77,6 @@ static void close_topic(struct service_topic *topic)
     free(topic);
 }
 
-/* A new file cannot carry CREATE_FOR_TAGS, so this sets one such setting to its default. */
-static enum walrus_code check_takes_tags(struct service_topic *topic, struct walrus_error *error)
-{
-    struct mutation probe = {.kind = MUTATION_TOPIC_SET_RULE, .topic = topic, .id = TOPIC_RULE_FIRST_TAGGED};
-    return service_submit(topic->service, &probe, error);
-}
-
 /* The topic starts private, so that nobody appends before it has its framing. */
 static enum walrus_code create_topic(struct service *service, const char *name, unsigned flags,
                                      const struct walrus_topic_settings *settings,
@@ -108,12 +101,6 @@ static enum walrus_code create_topic(struct service *service, const char *name, 
     code = open_topic(service, name, &made, error);
     if (code == WALRUS_OK && settings != NULL)
         code = service_topic_configure_with_extras(made, settings, extras, which, error);
-    if (code == WALRUS_OK && (flags & CREATE_FOR_TAGS) != 0)
-        code = check_takes_tags(made, error);
-    /* Producers must not find a topic that lacks its settings. */
-    struct stat file;
-    if (code == WALRUS_E_VERSION && fstat(fd, &file) == 0 && file.st_size == 0)
-        (void)unlinkat(mounted->root_fd, name, 0);
     if (code == WALRUS_OK && fchmod(fd, settings != NULL ? settings->attributes.mode : 0644) != 0)
         code = mounted_fail(mounted, errno, "set the mode of", name, error);
     close(fd);
@@ -182,8 +169,7 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
     if (mutation->has_consistency)
         return refuse("choose a group's consistency", mutation->result.error);
     (void)snprintf(path, sizeof path, "%s%s", is_group ? ".consume/@" : "", mutation->name);
-    const bool is_topic = kind == MUTATION_TOPIC_DELETE || kind == MUTATION_TOPIC_UNLINK;
-    if (is_topic)
+    if (kind == MUTATION_TOPIC_DELETE)
         mounted_begin_removal(mounted, mutation->name);
     const char *action = is_group ? "remove the group" : "remove";
     int result;
@@ -191,7 +177,7 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
         action = "create the group";
         result = mkdirat(mounted->root_fd, path, 0777);
     } else {
-        result = unlinkat(mounted->root_fd, path, is_topic ? 0 : AT_REMOVEDIR);
+        result = unlinkat(mounted->root_fd, path, kind == MUTATION_TOPIC_DELETE ? 0 : AT_REMOVEDIR);
     }
     return result == 0 ? WALRUS_OK : mounted_fail(mounted, errno, action, mutation->name, mutation->result.error);
 }
@@ -235,7 +221,6 @@ static enum walrus_code route(struct service *service, struct mutation *mutation
                             mutation->has_settings ? &mutation->settings : NULL, mutation_get_extras(mutation, &extras),
                             mutation->result.topic, mutation->result.error);
     case MUTATION_TOPIC_DELETE:
-    case MUTATION_TOPIC_UNLINK:
     case MUTATION_NAMESPACE_REMOVE:
     case MUTATION_GROUP_CREATE:
     case MUTATION_GROUP_DELETE:

@@ -279,9 +279,9 @@ class Stored(unittest.TestCase):
             for words in creations:
                 self.assertRaisesRegex(RuntimeError, "level 5; run 'walrus cluster upgrade'", node.walrus, *words)
                 if os.geteuid() == 0:  # without the control socket, the command uses the files of the mount
-                    self.assertRaisesRegex(RuntimeError, "level 5", run, "unshare", "--mount", "sh", "-c",
-                                           'mount -t tmpfs none "$0" && exec "$@"', node.data, node.program, "-D",
-                                           node.mount, *words)
+                    self.assertRaisesRegex(RuntimeError, "level 5.*created without it", run, "unshare", "-m", "sh",
+                                           "-c", 'mount -t tmpfs none "$0" && exec "$@"', node.data, node.program,
+                                           "-D", node.mount, *words[:-1], f"bare-{words[-1]}")
                 self.assertNotIn(words[-1], node.walrus("topic", "ls").split())
             node.walrus("cluster", "upgrade")
             for words in creations:
