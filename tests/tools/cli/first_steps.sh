@@ -107,7 +107,9 @@ for number in 1 2 3 4 5 6; do
         continue
         ;;
     5)
-        mv mnt/rotated/a.2 mnt/rotated/b && walrus topic grow --partitions 2 ./mnt/rotated/b && echo 6 >>mnt/rotated/b/0
+        kill -STOP "${followers[@]}" # they must not see the new name before the split
+        mv mnt/rotated/a.2 mnt/rotated/b && walrus topic grow --partitions 2 ./mnt/rotated/b && echo 6 >>mnt/rotated/b/1
+        kill -CONT "${followers[@]}"
         continue
         ;;
     6) break ;;
