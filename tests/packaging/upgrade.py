@@ -1,4 +1,4 @@
-"""Upgrades the packages of 0.2.3 as upgrading.md says, while programs use them.
+"""Upgrades the packages of 0.2.4 as upgrading.md says, while programs use them.
 
 Each machine has a mount, a cluster node and a remote mount of that cluster, all under their units. The machines upgrade
 in turn, so the first has a new client with old nodes, and the last an old client with new nodes.
@@ -11,7 +11,7 @@ import shutil
 from machines import Shell, kept_tree, run, wait_for
 from steps import TOP, Page, daemon_pid, edit_unit, expect, main_pid, on_all, share_cluster_key, start_node_units, step
 
-COMMIT, VERSION = "0cc4f60a", "0.2.3"
+COMMIT, VERSION = "e0a24877", "0.2.4"
 LOCAL, NODE, REMOTE = "/srv/walrus/orders", "/srv/walrus/main", "/srv/walrus/far"
 MOUNT_UNITS, NODE_UNIT = ("walrusfs@orders", "walrusfs-remote@far"), "walrus-node@main"
 ON_CLUSTER = "WALRUS_DATA_DIR=/var/lib/walrus/main"
@@ -94,7 +94,7 @@ class Users:
 
 
 class Backlog:
-    """Text and unfinished jobs that the released version stores, and on which the new features must work."""
+    """Packed text and paused jobs that the released version stores, and on which the new features must work."""
 
     def __init__(self, machine, place, log):
         self.machine, self.place, self.log = machine, place, log
@@ -105,6 +105,8 @@ class Backlog:
         self.walrus(f"produce --delay 24h {self.queue}", input="tomorrow\n")
         self.walrus(f"produce --key-separator : {self.queue}", input="ann:open\nann:pay\nbob:join\n")
         machine.sh(f"exec 3<>{place}/.work/@{self.queue}/{self.queue}; read -r job <&3; echo nack 24h >&3")
+        self.walrus(f"group pause {self.queue}")
+        self.walrus("compress")
 
     def walrus(self, command, **options):
         return self.machine.sh(f"walrus -D {self.log} {command}", **options)
@@ -120,22 +122,28 @@ class Backlog:
         return self.machine.sh(f"cat {self.place}/.drain/@{self.queue}/{self.queue}").split()
 
     def steer_jobs(self):
-        expect(f"{self.place}: the old jobs", ["later", "delayed", "waiting", "ready"], self.states())
-        self.walrus(f"group pause {self.queue}")
         expect(f"{self.place}: jobs of a paused group", [], self.drain())
         self.walrus(f"group resume {self.queue}")
+        expect(f"{self.place}: the old jobs", ["later", "delayed", "waiting", "ready"], self.states())
         expect(f"{self.place}: jobs after the pause", ["join"], self.drain())
         self.walrus(f"job cancel -g {self.queue} {self.queue} 1")
         expect(f"{self.place}: the job that waited for the cancelled one", ["pay"], self.drain())
 
-    def append_uncompressed(self):
-        self.machine.sh(f"seq 100001 200000 >>{self.place}/{self.text}")
-        refusal = self.machine.sh(f"! walrus -D {self.log} compress")
-        expect(f"{self.place}: '{refusal}' names the remedy", True, "compress --on" in refusal)
-        expect(f"{self.place}: packed bytes after the upgrade", 0, self.text_info()["packed_bytes"])
+    def append_twice(self):
+        self.walrus(f"topic config {self.text} unique=24h")
+        for _ in range(2):
+            self.machine.sh(f"seq 100001 200000 >>{self.place}/{self.text}")
+
+    def rename(self):
+        self.machine.sh(f"cd {self.place}; mv {self.text} {self.text}.1")
+        self.text += ".1"
+
+    def filter(self):
+        self.walrus(f"topic config {self.text} retention=all")
+        self.walrus(f"consume --batch 2000 --output {self.text}-round --exec 'sed -n /000$/p' {self.text}")
 
     def compress(self):
-        self.walrus("compress --on")
+        self.walrus("compress")
         self.check()
 
     def check(self):
@@ -143,6 +151,7 @@ class Backlog:
         info = self.text_info()
         expect(f"{self.place}: the text is packed ({info})", True, 0 < info["disk_bytes"] < info["bytes"] / 4)
         self.machine.sh(f"seq 200000 | cmp - {self.place}/{self.text}")
+        self.machine.sh(f"seq 1000 1000 200000 | cmp - {self.place}/{self.text}-round")
         expect(f"{self.place}: the jobs that are left", ["later"], self.states())
 
 
@@ -168,7 +177,7 @@ def start_released(machines):
     share_cluster_key(machines)
     start_node_units(machines)
     await_no_lag(machines[0])
-    expect("the cluster's level", 3, cluster_status(machines[0])["level"])
+    expect("the cluster's level", 4, cluster_status(machines[0])["level"])
     url = "walrus://" + ",".join(f"{machine.address}:8080" for machine in machines)
     for machine in machines:
         machine.sh("umask 077; walrus credential create far --cluster-key /etc/walrus/cluster.key "
@@ -213,7 +222,7 @@ def try_upgrade(machines):
         upgrade_packages(machine)
         go_on()
         first.succeeds(raise_level)
-        expect("the level while a node is old", 3, cluster_status(first)["level"])
+        expect("the level while a node is old", 4, cluster_status(first)["level"])
         step(f"upgrading.md: node {machine.number}")
         machine.sh(f"systemctl restart {NODE_UNIT}")
         expect("the node runs the new program", True, runs_installed_program(machine, NODE_UNIT))
@@ -221,7 +230,7 @@ def try_upgrade(machines):
         go_on()
 
     step("upgrading.md: the cluster's level")
-    for command in ("compress --on", "group pause workers", "job cancel -g archive jobs-1 0"):
+    for command in ("topic config jobs-1 unique=1h", "topic create --unique 1h once", "topic rename jobs-1 other"):
         refusal = first.sh(f"! {ON_CLUSTER} walrus {command}")
         expect(f"'{refusal}' names the remedy", True, "cluster upgrade" in refusal)
     first.sh(raise_level)
@@ -229,7 +238,7 @@ def try_upgrade(machines):
     go_on()
 
     step("upgrading.md: the new features")
-    for action in (Backlog.steer_jobs, Backlog.append_uncompressed, Backlog.compress):
+    for action in (Backlog.steer_jobs, Backlog.append_twice, Backlog.rename, Backlog.filter, Backlog.compress):
         for backlog in backlogs:
             action(backlog)
     go_on()
