@@ -11,7 +11,6 @@
 
 #include "service/consumer/partitions_private.h"
 #include "service/core/broker.h"
-#include "service/core/bare_topic.h"
 
 /* ---- names ---- */
 
@@ -337,8 +336,12 @@ enum walrus_code partitions_create_from(struct service *service, const char *nam
         if (code == WALRUS_E_EXISTS)
             code = impose(&partitions, i, &model, error);
         /* Otherwise a producer would finish the topic with other settings. A mount has created all partitions. */
-        if (code == WALRUS_E_VERSION && i == 0 && service_namespace_remove(service, name, &own) != WALRUS_OK)
-            service_note_bare_topic(error);
+        if (code == WALRUS_E_VERSION && i == 0 && service_namespace_remove(service, name, &own) == WALRUS_E_NOT_EMPTY) {
+            const size_t length = strlen(error->message);
+
+            (void)snprintf(error->message + length, sizeof error->message - length,
+                           "; the topic was created without its settings, so remove it");
+        }
     }
     return code;
 }

@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "service/base/invariant.h"
-#include "service/core/bare_topic.h"
 
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
@@ -110,8 +109,10 @@ enum walrus_code service_topic_create(struct service *service, const char *name,
     code = service_topic_open_with_extras(service, name, flags, &change.settings,
                                           change.has_extras ? &change.extras : NULL, &topic, error);
     if (code == WALRUS_OK && others != 0 &&
-        (code = service_topic_set_rules(topic, &template->rules, others, error)) != WALRUS_OK)
-        service_note_bare_topic(error);
+        (code = service_topic_set_rules(topic, &template->rules, others, error)) != WALRUS_OK && error != NULL) {
+        const size_t length = strlen(error->message);
+        (void)snprintf(error->message + length, sizeof error->message - length, "; the topic was created without it");
+    }
     service_topic_close(topic);
     return code;
 }
