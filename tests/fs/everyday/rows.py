@@ -161,6 +161,8 @@ class Reads(Row):
 
     def check(self, bench, place):
         path = bench.path(place)
+        if place == STAT:  # a sync in the background would change durable_sequence between two reads
+            subprocess.run(["sync", bench.topic], check=True)
         content = path.read_bytes() if place in (RECORDS, STAT, ERRORS) else lines(0, OLD)
         consumed = bench.consumed()
         got = bench.run(self.script, path)
