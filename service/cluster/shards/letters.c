@@ -14,7 +14,8 @@
 #include "service/base/wire.h"
 #include "service/core/broker.h"
 
-#define WINDOW 5 /* the batches of a producer that a topic remembers */
+#define WINDOW 5          /* the batches of a producer that a topic remembers */
+#define SPARE_LANE WINDOW /* letters use lane 0, and results those below WINDOW */
 #define NUMBER_MASK UINT32_C(0x7fffffff)
 #define READ_BYTES ((size_t)1 << 20)
 #define HOUR_NS (UINT64_C(3600) * 1000 * 1000 * 1000)
@@ -220,17 +221,22 @@ static enum walrus_code send_batch(struct service_batch *batch, struct walrus_er
 }
 
 /* A shard before level 5 refuses WALRUS_KEEP_REPEATS, but it has no unique topic either. */
-static enum walrus_code send_letter(struct service_batch *batch, struct walrus_error *error)
+static enum walrus_code send_letter(const struct round *round, struct service_batch *batch, struct walrus_error *error)
 {
     batch->flags |= WALRUS_KEEP_REPEATS;
     enum walrus_code code = send_batch(batch, error);
     batch->flags &= ~WALRUS_KEEP_REPEATS;
     if (code == WALRUS_E_INVALID)
         code = send_batch(batch, error);
-    /* The level and the topic can change between the two calls. The letter must then go again with another number. */
-    if (code == WALRUS_OK && batch->receipt.sequence == WALRUS_REPEATED)
-        code = service_fail(error, SERVICE_E_OUT_OF_ORDER, ERANGE, "a unique topic has left a letter out");
-    return code;
+    if (code != WALRUS_OK || batch->receipt.sequence != WALRUS_REPEATED)
+        return code;
+    /*
+     * The level and the topic have changed between the two calls, so the target has left the letter out and used up
+     * its number. A spare producer sends it again. The next leader gets the same receipt, and so uses that one too.
+     */
+    batch->flags |= WALRUS_KEEP_REPEATS;
+    batch->producer.id = producer_id(round, SPARE_LANE);
+    return send_batch(batch, error);
 }
 
 /* `end` is the target's next sequence before the call. */
@@ -255,7 +261,7 @@ static enum walrus_code append_once(struct round *round, const struct walrus_ent
     /* A shard before level 4 would give the job to all groups. It refuses this flag, so the job waits. */
     if (walrus_metadata_is_redriven(letter->metadata))
         batch.flags |= WALRUS_REDRIVEN;
-    enum walrus_code code = has_results(letter) ? send_batch(&batch, error) : send_letter(&batch, error);
+    enum walrus_code code = has_results(letter) ? send_batch(&batch, error) : send_letter(round, &batch, error);
     if (code == WALRUS_E_EXISTS && has_results(letter)) /* a later epoch, which is what a refused number means too */
         code = error->code = SERVICE_E_OUT_OF_ORDER;
     if (code == WALRUS_OK && batch.receipt.sequence == WALRUS_REPEATED)

@@ -99,12 +99,14 @@ void test_a_redriven_job_creates_no_topic(void **state);
 void test_the_courier_knows_every_kind_of_setback(void **state);
 void test_a_unique_target_leaves_no_letter_out(void **state);
 void test_level_4_refuses_the_flags_of_unique_topics(void **state);
+void test_letters_arrive_after_their_transit_topic_was_deleted(void **state);
+
+/* races_results.c */
 void test_each_result_arrives_once(void **state);
 void test_results_outlast_a_recovery_of_their_shard(void **state);
 void test_results_that_begin_like_lost_ones_arrive(void **state);
 void test_results_for_a_unique_topic_outlast_a_recovery(void **state);
 void test_results_create_no_topic(void **state);
-void test_letters_arrive_after_their_transit_topic_was_deleted(void **state);
 
 /* races_retention.c */
 void test_partitions_wait_for_every_group(void **state);

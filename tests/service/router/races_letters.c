@@ -1,8 +1,8 @@
-/* Races of two couriers that forward dead letters or results from shard 1 to 2. Each must arrive once, in order. */
+/* Races of two couriers that forward dead letters from shard 1 to 2. Each must arrive once, in order. */
 #include <stdio.h>
 #include <string.h>
 
-#include "races.h"
+#include "races_letters.h"
 #include "service/cluster/shards/directory.h"
 #include "service/cluster/shards/letter_courier.h"
 #include "service/cluster/shards/letters.h"
@@ -11,10 +11,9 @@
 
 #define JOBS "abcdefghijk" /* more than twice what a target remembers of a producer */
 #define ROUNDS_MAX 20
-#define HOUR_MS 3600000U
 #define DAY_NS (UINT64_C(86400) * 1000 * 1000 * 1000)
 
-static bool is_set_back;
+bool is_set_back;
 
 struct leader {
     struct lagging_node *node;
@@ -36,16 +35,20 @@ static void forward(struct service_topic *transit, const struct walrus_topic_inf
     (void)letters_forward(transit, (struct letter_source){was_set_back}, leader->node->router, &leader->line, &ignored);
 }
 
-/* A new leader has applied all that was committed. */
-static void lead(struct lagging_node *node, unsigned rounds)
+static void run_rounds(struct leader *leader, unsigned rounds)
 {
-    struct leader leader = {node};
-    (void)service_barrier(copy_of(node, 1), BARRIER_STRICT, NULL);
-    for (unsigned round = 0; round < rounds && letters_backlog(copy_of(node, 1)).count > 0; round++)
-        letters_walk(copy_of(node, 1), forward, &leader);
+    for (unsigned round = 0; round < rounds && letters_backlog(copy_of(leader->node, 1)).count > 0; round++)
+        letters_walk(copy_of(leader->node, 1), forward, leader);
 }
 
-static void forward_all(struct lagging_node *node)
+/* A new leader has applied all that was committed. */
+void lead(struct lagging_node *node, unsigned rounds)
+{
+    (void)service_barrier(copy_of(node, 1), BARRIER_STRICT, NULL);
+    run_rounds(&(struct leader){node}, rounds);
+}
+
+void forward_all(struct lagging_node *node)
 {
     lead(node, ROUNDS_MAX);
 }
@@ -90,7 +93,7 @@ static void judge_letters(void)
     assert_int_equal(letters_backlog(copy_of(far, 1)).count, 0);
 }
 
-static void forward_without_last_trim(struct lagging_node *node)
+void forward_without_last_trim(struct lagging_node *node)
 {
     lead(node, 2);
     node->copies[1].loses_trims = true;
@@ -140,12 +143,39 @@ static void judge_equal_letters(void)
     assert_int_equal(letters_backlog(copy_of(far, 1)).count, 0);
 }
 
+static void forward_without_trim(struct lagging_node *node)
+{
+    node->copies[1].loses_trims = true;
+    lead(node, 2);
+    node->copies[1].loses_trims = false;
+}
+
+static void forward_and_leave_a_later_letter(struct lagging_node *node)
+{
+    struct leader leader = {node};
+    run_rounds(&leader, ROUNDS_MAX);
+    fail_jobs(node, "b");
+    node->copies[1].loses_trims = true;
+    run_rounds(&leader, 1);
+    node->copies[1].loses_trims = false;
+}
+
+/* The rival's own "a" can come before or after the later letter. */
+static void judge_later_letter(void)
+{
+    forward_all(far);
+    const char *letters = read_letters(far->router, "dead");
+    assert_string_equal(letters, strcmp(letters, "aaaba") == 0 ? "aaaba" : "aaaab");
+}
+
 void test_a_unique_target_leaves_no_letter_out(void **state)
 {
     (void)state;
     race_run((struct race){MISHAP_PAUSE, set_up_equal_letters, forward_all, make_target_unique, judge_equal_letters});
-    race_run((struct race){MISHAP_PAUSE, set_up_equal_letters_at_level_4, forward_all, make_target_unique,
+    race_run((struct race){MISHAP_PAUSE, set_up_equal_letters_at_level_4, forward_without_trim, make_target_unique,
                            judge_equal_letters});
+    race_run((struct race){MISHAP_PAUSE, set_up_equal_letters_at_level_4, forward_and_leave_a_later_letter,
+                           make_target_unique, judge_later_letter});
 }
 
 /* A node of 0.2.4 passes unknown flags on to all replicas, and its own replica refuses them. */
@@ -306,7 +336,7 @@ static uint32_t mode_of(const char *name)
     return found.attributes.mode;
 }
 
-static void create_private_jobs(void)
+void create_private_jobs(void)
 {
     struct service_topic *jobs = NULL;
     OK(service_topic_open(near->router, "jobs", WALRUS_CREATE, NULL, &jobs, &error));
@@ -425,125 +455,6 @@ void test_a_redriven_job_creates_no_topic(void **state)
     letters_walk(copy_of(near, 2), forward, &(struct leader){near});
     assert_false(has_name(near->router, "jobs"));
     assert_int_equal(letters_backlog(copy_of(near, 2)).count, 1);
-}
-
-/* ---- results ---- */
-
-/* Each word of `lists` is the results of one job. */
-static void finish_jobs(struct lagging_node *node, const char *lists)
-{
-    struct service_topic *jobs = NULL;
-    struct service_cursor *cursor = NULL;
-    struct walrus_entries taken = {0};
-    struct walrus_result results[sizeof JOBS];
-    OK(service_topic_open(node->router, "jobs", 0, NULL, &jobs, &error));
-    OK(service_cursor_open(jobs, NULL, NULL, &cursor, &error));
-    for (size_t count = 0; (count = strcspn(lists, " ")) > 0; lists += count + (lists[count] == ' ')) {
-        for (size_t i = 0; i < count; i++)
-            results[i] = (struct walrus_result){"done", {lists + i, 1}};
-        append_letters(jobs, "j");
-        OK(service_cursor_take(cursor, &(struct walrus_read_limits){.max_entries = 1}, 0, 0, &taken, &error));
-        const struct walrus_run run = {taken.items[0].sequence, taken.items[0].sequence + 1};
-        OK(service_cursor_finish(cursor, &run, 1, results, count, &error));
-    }
-    OK(service_cursor_close(cursor, &error));
-    walrus_entries_free(&taken);
-    service_topic_close(jobs);
-}
-
-static void create_stage(uint32_t unique_ms)
-{
-    is_set_back = false;
-    create_private_jobs();
-    OK(service_topic_create(near->router, "done", 0,
-                            &(struct topic_template){.attributes.mode = 0644, .rules.unique_ms = unique_ms}, &error));
-}
-
-#define LISTS "ab ab c def a g hi ab j k lm"
-
-static const char *wanted_results;
-
-static void set_up_results(void)
-{
-    create_stage(0);
-    finish_jobs(near, LISTS);
-    wanted_results = "ababcdefaghiabjklm";
-}
-
-static void set_up_unique_results(void)
-{
-    create_stage(HOUR_MS);
-    finish_jobs(near, LISTS);
-    wanted_results = "abcdefghijklm";
-}
-
-static void judge_results(void)
-{
-    forward_all(far);
-    assert_string_equal(read_letters(far->router, "done"), wanted_results);
-    assert_int_equal(letters_backlog(copy_of(far, 1)).count, 0);
-}
-
-void test_each_result_arrives_once(void **state)
-{
-    (void)state;
-    race_run((struct race){MISHAP_ANY, set_up_results, forward_all, forward_all, judge_results});
-    race_run((struct race){MISHAP_PAUSE, set_up_results, forward_all, forward_without_last_trim, judge_results});
-    race_run((struct race){MISHAP_PAUSE, set_up_unique_results, forward_all, forward_without_last_trim, judge_results});
-}
-
-/* The source forgets the `lost` lists after they have arrived, and gives their numbers to the `later` ones. */
-static void recover_results(uint32_t unique_ms, const char *lost, const char *later, const char *wanted)
-{
-    (void)lagging_open(NULL);
-    create_stage(unique_ms);
-    finish_jobs(near, "a");
-    forward_all(near);
-    finish_jobs(far, lost);
-    forward_all(far);
-
-    lagging_set_back(1);
-    is_set_back = true;
-    finish_jobs(near, later);
-    forward_all(near);
-    assert_string_equal(read_letters(near->router, "done"), wanted);
-    assert_int_equal(letters_backlog(copy_of(near, 1)).count, 0);
-    assert_int_equal(lagging_close(NULL), 0);
-}
-
-void test_results_outlast_a_recovery_of_their_shard(void **state)
-{
-    (void)state;
-    recover_results(0, "XY", "bc d", "aXYbcd");
-    recover_results(0, "X", "bc d", "aXbcd");
-    recover_results(0, "U V W X Y Z", "b c", "aUVWXYZbc");
-    recover_results(0, "bc", "bc d", "abcd"); /* a job that runs again has the same results */
-}
-
-void test_results_that_begin_like_lost_ones_arrive(void **state)
-{
-    (void)state;
-    recover_results(0, "hX", "hb c", "ahXhbc");
-}
-
-/* The target's receipt for the lost list names no entry, because that list had a repeat. */
-void test_results_for_a_unique_topic_outlast_a_recovery(void **state)
-{
-    (void)state;
-    recover_results(HOUR_MS, "aX", "bc da a", "aXbcd");
-}
-
-void test_results_create_no_topic(void **state)
-{
-    (void)state;
-    create_stage(0);
-    finish_jobs(near, "ab");
-    OK(service_topic_delete(near->router, "done", &error));
-    lead(near, 1);
-    assert_false(has_name(near->router, "done"));
-    assert_true(put_letter(near, "done", '0'));
-    forward_all(near);
-    assert_string_equal(read_letters(near->router, "done"), "0ab");
 }
 
 /* ---- the courier's thread ---- */
