@@ -68,6 +68,7 @@ enum walrus_code partitions_unlink(struct service *service, const char *name, bo
 
 /*
  * Restores the plain or partitioned topic of this name that was unlinked last, under `new_name` if that is not NULL.
+ * It prefers one that has had entries, but of several partitioned topics it considers only the last.
  * Partitions that undo no longer keeps come back empty, and `lost` gets their number.
  */
 enum walrus_code partitions_restore(struct service *service, const char *name, const char *new_name, uint32_t *lost,

@@ -139,13 +139,16 @@ enum walrus_code partitions_unlink(struct service *service, const char *name, bo
 /* What undo keeps under one name: for each index, the partition that was unlinked last. */
 struct kept {
     const char *name;
-    uint64_t plain_ns; /* when a plain topic of the name was unlinked last; 0: none is kept */
-    uint32_t count;    /* of the last partitioned topic; 0: none is kept */
+    uint64_t plain_ns;      /* when a plain topic of the name was unlinked last; 0: none is kept */
+    uint64_t used_plain_ns; /* likewise, one that has had entries */
+    uint32_t count;         /* of the last partitioned topic; 0: none is kept */
+    bool is_used;           /* that topic has had entries, or may have lost some */
     struct kept_partition {
         uint64_t id; /* 0: none */
         uint64_t deleted_ns;
         struct walrus_attributes attributes;
         bool is_stand_in;
+        bool has_had_entries;
     } partitions[PARTITIONS_MAX];
 };
 
@@ -157,10 +160,13 @@ static int note_kept(const struct walrus_deleted_topic *topic, void *context)
 
     if (strcmp(topic->name, kept->name) == 0 && topic->deleted_ns > kept->plain_ns)
         kept->plain_ns = topic->deleted_ns;
+    if (strcmp(topic->name, kept->name) == 0 && topic->next_sequence > 0 && topic->deleted_ns > kept->used_plain_ns)
+        kept->used_plain_ns = topic->deleted_ns;
     if (partitions_parse_name(topic->name, &length, &index) && length == strlen(kept->name) &&
         memcmp(topic->name, kept->name, length) == 0 && topic->deleted_ns >= kept->partitions[index].deleted_ns)
-        kept->partitions[index] = (struct kept_partition){topic->id, topic->deleted_ns, topic->attributes,
-                                                          topic->attributes.mode == 0 && topic->next_sequence == 0};
+        kept->partitions[index] =
+            (struct kept_partition){topic->id, topic->deleted_ns, topic->attributes,
+                                    topic->attributes.mode == 0 && topic->next_sequence == 0, topic->next_sequence > 0};
     return 0;
 }
 
@@ -184,13 +190,36 @@ static enum walrus_code read_kept(struct service *service, const char *name, str
     kept->name = name;
     enum walrus_code code = service_deleted_list(service, note_kept, kept, error);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &kept->partitions[0]))
+        if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &kept->partitions[0])) {
             kept->count = i + 1;
+            kept->is_used |= kept->partitions[i].has_had_entries || kept->partitions[i].is_stand_in;
+        }
     }
     /* A plain topic needs no shard but its own. */
     if (code == WALRUS_E_IO && error->system_errno == EREMOTEIO && kept->plain_ns != 0 && kept->count == 0)
         return WALRUS_OK;
     return code;
+}
+
+/*
+ * Chooses between the plain topics and the last partitioned one. An older partitioned topic is never chosen, because
+ * the repeat of an interrupted call could not tell which of the two to continue.
+ */
+static enum walrus_code choose_kind(struct service *service, const struct kept *kept, const char *target,
+                                    bool *is_plain, struct walrus_error *error)
+{
+    *is_plain = kept->count == 0;
+    if (kept->count == 0 || kept->plain_ns == 0)
+        return WALRUS_OK;
+    uint64_t partitioned_ns = kept->partitions[kept->count - 1].deleted_ns;
+    enum walrus_code code = service_lookup(service, target, &(struct walrus_node){0}, error);
+
+    /* After an interruption, the partitions with entries may be those in the directory. */
+    if (kept->is_used || code == WALRUS_OK)
+        *is_plain = kept->used_plain_ns > partitioned_ns;
+    else
+        *is_plain = kept->used_plain_ns != 0 || kept->plain_ns > partitioned_ns;
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 
 /* Continues in a partitioned topic that lacks partitions, because a deletion or a restore was interrupted. */
@@ -248,15 +277,19 @@ static enum walrus_code restore_partitions(const struct kept *kept, const struct
 enum walrus_code partitions_restore(struct service *service, const char *name, const char *new_name, uint32_t *lost,
                                     struct walrus_error *error)
 {
+    const char *target = new_name != NULL ? new_name : name;
     struct partitions partitions = {0};
+    bool is_plain = false;
     struct kept *kept;
     enum walrus_code code = read_kept(service, name, &kept, error);
 
     *lost = 0;
-    if (code == WALRUS_OK && (kept->count == 0 || kept->plain_ns > kept->partitions[kept->count - 1].deleted_ns)) {
+    if (code == WALRUS_OK)
+        code = choose_kind(service, kept, target, &is_plain, error);
+    if (code == WALRUS_OK && is_plain) {
         code = service_topic_restore(service, name, 0, new_name, error);
     } else if (code == WALRUS_OK) {
-        code = restore_directory(service, kept, new_name != NULL ? new_name : name, &partitions, error);
+        code = restore_directory(service, kept, target, &partitions, error);
         if (code == WALRUS_OK)
             code = restore_partitions(kept, &partitions, lost, error);
     }

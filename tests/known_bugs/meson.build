@@ -10,10 +10,6 @@
 known_bug_environment = {}
 if get_option('mount') and get_option('tools') and have_cluster and have_kafka
   known_bug_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
-  known_bugs += {'a restore prefers an empty topic to an older one with partitions': {
-    'command': [bash.full_path(), files('restore_prefers_entries.sh')],
-    'shows': 'the restored entries: wanted', 'depends': [walrusfs, walrus_tool], 'suite': 'extra',
-  }}
 endif
 
 foreach name, bug : known_bugs

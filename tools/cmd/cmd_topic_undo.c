@@ -64,12 +64,19 @@ struct search {
     uint64_t namesakes;
 };
 
+/* Partition 0 stands for its topic. */
+static bool is_namesake(const char *deleted, const char *name)
+{
+    size_t length = strlen(name);
+    return strncmp(deleted, name, length) == 0 && (deleted[length] == '\0' || strcmp(deleted + length, "/0") == 0);
+}
+
 static int search_deleted(const struct walrus_deleted_topic *topic, void *context)
 {
     struct search *search = context;
     if (topic->id == search->id) {
         (void)snprintf(search->name, sizeof search->name, "%s", topic->name);
-    } else if (search->id == 0 && strcmp(topic->name, search->name) == 0) {
+    } else if (search->id == 0 && is_namesake(topic->name, search->name)) {
         search->namesakes++;
     }
     return 0;

@@ -268,6 +268,91 @@ static void test_interrupted_unlink_and_restore(void **state)
     assert_whole("x/old", 6, true);
 }
 
+/* A `count` of 0 means a plain topic. Only `filled` gets an entry, if it is not NULL. */
+static void create_and_unlink(uint32_t count, const char *filled)
+{
+    struct service_topic *topic = NULL;
+
+    if (count == 0)
+        OK(service_topic_open(rig_log, "o", WALRUS_CREATE, &settings, &topic, &error));
+    else
+        OK(partitions_create(rig_log, "o", count, &settings, &error));
+    service_topic_close(topic);
+    if (filled != NULL)
+        append(filled, 1, 1);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+}
+
+/* Restores and deletes a topic, which must be what create_and_unlink() makes of these arguments. */
+static void assert_restores(uint32_t count, const char *filled)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    struct partitions found;
+    uint32_t lost;
+
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_int_equal(lost, 0);
+    OK(partitions_find(rig_log, "o", &found, &error));
+    assert_int_equal(found.is_directory ? found.count : 0, count);
+    for (uint32_t i = 0; i < found.count; i++)
+        assert_int_equal(info_of("o", i, 0).next_sequence,
+                         filled != NULL && strcmp(partitions_name(&found, i, name), filled) == 0);
+    OK(partitions_delete(rig_log, "o", &error));
+}
+
+static void test_a_restore_prefers_a_topic_with_entries(void **state)
+{
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(0, "o");
+    create_and_unlink(4, NULL);
+    create_and_unlink(3, "o/1");
+    create_and_unlink(0, "o");
+    create_and_unlink(2, "o/0");
+    create_and_unlink(0, NULL);
+
+    assert_restores(2, "o/0");
+    assert_restores(0, "o");
+    assert_restores(3, "o/1");
+    assert_restores(0, "o");
+    assert_restores(0, NULL);
+    assert_restores(4, NULL);
+}
+
+static void test_an_interrupted_restore_mixes_no_topics(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(4, "o/2");
+    for (int steps = 0;; steps++) {
+        create_and_unlink(3, "o/0");
+        create_and_unlink(0, NULL);
+        steps_left = steps;
+        if (!ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)))
+            break;
+        assert_restores(3, "o/0");
+    }
+    assert_int_equal(info_of("o", 0, 0).next_sequence, 1);
+    OK(partitions_delete(rig_log, "o", &error));
+    assert_restores(4, "o/2");
+}
+
+static void test_an_interrupted_unlink_gets_its_empty_partition_back(void **state)
+{
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(2, "o/0");
+    create_and_unlink(0, "o");
+    OK(partitions_create(rig_log, "o", 2, &settings, &error));
+    append("o/1", 1, 1);
+    steps_left = 2;
+    assert_true(ends_early(partitions_unlink(rig_log, "o", NULL, &error)));
+    assert_true(!exists("o/0") && exists("o/1"));
+    assert_restores(2, "o/1");
+}
+
 static void test_a_partition_that_undo_cannot_keep(void **state)
 {
     bool restorable = true;
@@ -349,6 +434,9 @@ int main(void)
         RIG_TEST(test_a_grow_keeps_what_was_set_on_purpose),
         RIG_TEST(test_a_writer_completes_the_creation),
         RIG_TEST(test_interrupted_unlink_and_restore),
+        RIG_TEST(test_a_restore_prefers_a_topic_with_entries),
+        RIG_TEST(test_an_interrupted_restore_mixes_no_topics),
+        RIG_TEST(test_an_interrupted_unlink_gets_its_empty_partition_back),
         RIG_TEST(test_a_partition_that_undo_cannot_keep),
         RIG_TEST(test_a_restore_gives_no_more_access),
         RIG_TEST(test_purge_spares_an_ordinary_namespace),
