@@ -99,7 +99,8 @@ def try_examples(machine):
 
 def try_ordinary_user(machine):
     step("README.md: the first example, as an ordinary user")
-    output = machine.sh(f"{AS_NOBODY} --reset-env bash -ec {shlex.quote('cd $(mktemp -d); ' + first_example())}")
+    machine.sh(f"{AS_NOBODY} --reset-env bash -ec {shlex.quote('cd $(mktemp -d); ' + first_example())} >printed")
+    output = machine.sh("cat printed")  # without the worker's notes on standard error
     expect("the example's output", re.findall(r"# prints (.*)", first_example()), output.splitlines())
 
 
