@@ -1,6 +1,6 @@
 if get_option('tools')
   foreach name : ['format', 'trimmed', 'mark', 'gone', 'metadata', 'fixtures']
-    test(name, bash, args: files('test_' + name + '.sh'), depends: walrus_tool, timeout: 120,
+    test(name, bash, args: files('test_' + name + '.sh'), depends: walrus_tool, timeout: 240,
       suite: ['plain'] + (name in ['format', 'fixtures'] ? [] : ['extra']), env: {'WALRUS': walrus_tool.full_path()})
   endforeach
   test('format with damage', bash, args: [files('test_format.sh'), 'damage'], suite: ['plain', 'extra'], depends: walrus_tool,

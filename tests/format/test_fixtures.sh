@@ -43,8 +43,8 @@ for archive in "$here"/fixtures/*.tar.gz; do
     unpack "$archive"
     walrus -D log check >check.txt || fail "$name: check fails: $(cat check.txt)"
     case $name in 0.2.[012]-*) options=() ;; *) options=(--queues) ;; esac
-    # The logs of 0.2.4 have jobs that are due a day after they were written, and their contents were listed before that.
-    if [[ $name != 0.2.4-* ]]; then
+    # From 0.2.4 on, logs have jobs that are due a day after they were written. Their contents were listed before that.
+    if [[ $name == 0.2.[0-3]-* ]]; then
         python3 "$here/fixtures/describe.py" "$WALRUS" log "${options[@]}" >found.txt
     elif [ -e shifted ]; then
         FAKETIME=$(printf %+d $((written + 600 - EPOCHSECONDS))) \
@@ -71,15 +71,21 @@ same "damage in the queue file" <(echo queue.state) \
 walrus -D log check --repair >check.txt || fail "the repair of the queue file fails: $(cat check.txt)"
 
 if [ ! -e shifted ]; then
-    echo "skipped: the packs and jobs of 0.2.4 need faketime"
+    echo "skipped: the packs and jobs of 0.2.4 and later need faketime"
     report
     exit
 fi
-for archive in "$here"/fixtures/0.2.4-*.tar.gz; do
+# To keep this test short, it checks only what is new in the logs of 0.2.5. stored_kafka.py checks the rest.
+for archive in "$here"/fixtures/{0.2.4-*,0.2.5-kafka,0.2.5-kafka-closed}.tar.gz; do
     name=$(basename "$archive" .tar.gz)
     unpack "$archive"
-    for action in check-packs check-steering check-snoozed; do check_jobs 600 $action; done
-    check_jobs $((2 * 86400)) check-woken
+    if [[ $name == 0.2.4-* ]]; then
+        for action in check-packs check-steering check-snoozed; do check_jobs 600 $action; done
+        check_jobs $((2 * 86400)) check-woken
+    else
+        for action in check-ids check-results check-renames; do check_jobs 600 $action; done
+        check_jobs $((2 * 86400)) check-expired
+    fi
     walrus -D log check >check.txt || fail "$name: check fails after its jobs: $(cat check.txt)"
 done
 
