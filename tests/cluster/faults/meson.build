@@ -79,7 +79,7 @@ foreach each : [
 endforeach
 if have_kafka
   test('cluster stored with Kafka', python, args: files('stored_kafka.py'), env: python_environment,
-    depends: node_programs, suite: ['plain', 'slow'], timeout: 400)
+    depends: node_programs, suite: ['plain', 'slow'], timeout: 600)
 endif
 test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: ['programs', 'slow'],
   timeout: 600)

@@ -5,6 +5,8 @@ import json
 import os
 import pathlib
 import shutil
+import signal
+import subprocess
 import sys
 import unittest
 
@@ -55,6 +57,10 @@ def has_level_4_state(archive):
     return has_job_state(archive) and not archive.name.startswith("0.2.3")
 
 
+def has_level_5_state(archive):
+    return has_level_4_state(archive) and not archive.name.startswith("0.2.4")
+
+
 def is_backup(archive):
     return archive.name.endswith("-backup.tar.zst")
 
@@ -96,9 +102,14 @@ def partitions_of(topic):
     return [f"{topic['topic']}/{index}" for index in range(topic.get("partitions") or 0)] or [topic["topic"]]
 
 
+def steady(listed):
+    """Leaves out the topics of abandoned jobs, which a node changes by itself, at a moment that depends on the date."""
+    return [row for row in listed if "-abandoned/" not in row["topic"]]
+
+
 def look(node):
     """What a node shows without changing anything."""
-    listed = [json.loads(line) for line in node.walrus("topic", "ls", "--json").splitlines()]
+    listed = steady(map(json.loads, node.walrus("topic", "ls", "--json").splitlines()))
     names = sorted(name for topic in listed for name in partitions_of(topic))
     client = pathlib.Path(shutil.which(node.program)).parent / "client" / "walrus-cli"
     segments = json.loads(run(*node.enter, client, "--addr", f"127.0.0.1:{node.port}", "state", "shop/orders"))
@@ -123,8 +134,27 @@ def look_at_queues(node):
     return {
         "level": node.status()["level"],
         "queues": sorted(rows(node, "group ordered", "group", "ls", "--json"), key=str),
-        "positions": sorted(rows(node, "group topic cursor lag", "group", "describe", "--json"), key=str),
+        "positions": sorted(steady(rows(node, "group topic cursor lag", "group", "describe", "--json")), key=str),
     }
+
+
+def keep_key(cluster, node, prefix):
+    """Cancels the job of a frozen worker, which keeps the job's key until the cluster ends."""
+    queue = ("-g", f"{prefix}-ordered", f"{prefix}-kept")
+    node.walrus("produce", "--entry-key", "key", queue[-1], input="cancelled\nnext\n")
+    worker = cluster.enter_context(subprocess.Popen(
+        [node.program, "-D", node.data, "consume", *queue, "--exec", "echo; sleep 1h"], stdout=subprocess.PIPE))
+    cluster.callback(worker.kill)
+    expect(worker.stdout.readline(), "the worker has got no job")
+    worker.send_signal(signal.SIGSTOP)
+    node.walrus("job", "cancel", *queue, 0)
+    expect(not node.walrus("consume", *queue, accepted=(0, 1)), "the key is not kept")
+
+
+def check_key_is_free(node, prefix):
+    """The worker of keep_key() has ended with its node."""
+    found = node.walrus("consume", "-g", f"{prefix}-ordered", "--follow", "-n", 1, f"{prefix}-kept")
+    expect(found == "next\n", f"the job after the cancelled one is {found!r}")
 
 
 def describe(cluster, archive):
@@ -141,6 +171,11 @@ def describe(cluster, archive):
     if has_level_4_state(archive):
         job_state(nodes[0], "check-packs", PREFIXES[0])
         job_state(nodes[1], "check-steering", *PREFIXES)
+    if has_level_5_state(archive):
+        job_state(nodes[2], "check-results", *PREFIXES)
+        job_state(nodes[0], "check-renames", *PREFIXES)
+        for prefix in PREFIXES:
+            check_key_is_free(nodes[1], prefix)
     nodes[1].walrus("topic", "restore", "deleted", "--as", "restored")
     return views[0] | {
         "restored": (nodes[2].mount / "restored").read_text().split(),
@@ -164,9 +199,17 @@ def image_indexes(cluster, shard):
             for node in cluster.nodes]
 
 
+def write_level_5_state(cluster, node, prefix):
+    for action in "write-renames", "write-abandoned", "write-results", "write-ids":
+        job_state(node, action, prefix)
+    keep_key(cluster, node, prefix)
+    node.walrus("credential", "revoke", f"{prefix}-retired")
+
+
 def fill(cluster, has_shards):
     one, two, three = prepare(cluster)
     open_kafka_ports(cluster.nodes)
+    cluster.flags += ["--cluster-key", cluster.key()]  # only for revoking; the fixture does not need this key
     for node in cluster.nodes:
         node.start()
     cluster.await_voters()
@@ -178,6 +221,11 @@ def fill(cluster, has_shards):
         node.walrus("produce", "shop/orders", input=lines(f"order-{node.id}", 11))
     if has_shards:
         convert(cluster, 3)
+        # Each replica stores an image every 10 seconds. A common start leaves the longest time without any.
+        for node in cluster.nodes:
+            node.stop()
+        cluster.start_all()
+        await_balanced(cluster)
         for name in name_on_each_shard(two, "spread").values():
             three.walrus("produce", name, input=lines(name, 3))
     one.walrus("topic", "create", "keyed", "--partitions", 4, "--retention", "all")
@@ -196,6 +244,7 @@ def fill(cluster, has_shards):
     for node in cluster.nodes:  # each node packs its own copy, and only an image keeps a pack
         node.walrus("compress", f"{PREFIXES[0]}-history")
     job_state(two, "write-steering", PREFIXES[0])
+    write_level_5_state(cluster, three, PREFIXES[0])
     holders = [os.open(node.mount / ".consume" / "@workers" / "jobs", os.O_RDWR) for node in cluster.nodes]
     for holder in holders:
         os.read(holder, 100)
@@ -209,6 +258,7 @@ def fill(cluster, has_shards):
     kafka_state(one, "write-configs", PREFIXES[1])
     applied = applied_indexes(three)
     job_state(one, "write-steering", PREFIXES[1])
+    write_level_5_state(cluster, two, PREFIXES[1])
     (three.mount / ".batch").write_text("jobs\tlate-job\nshop/orders\tlate-order\nlate\tentry\nCOMMIT\n")
     two.walrus("consume", "-g", "audit", "-n", 5, "jobs")
     one.walrus("backup", cluster.root / "backup")

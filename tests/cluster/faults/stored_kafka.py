@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Checks Kafka's offsets, producers and configs, and jobs that wait, in the logs, clusters and backups of releases.
+"""Checks Kafka's state, jobs that wait, ids and revocations in the logs, clusters and backups of releases.
 
-A log forgets producers after a day, and the jobs are due then, so the nodes' clocks are set to the time of the fixture.
+Producers and ids expire after a day, and the jobs are due then, so the nodes' clocks show the time of the fixture.
 """
 import itertools
 import sys
@@ -9,13 +9,14 @@ import tarfile
 import time
 import unittest
 
-from stored import (FIXTURES, FLAGS, LOG_FIXTURES, PREFIXES, has_job_state, has_level_4_state, job_state, kafka_state,
-                    open_kafka_ports, prepare, require_namespaces, unpack)
+from stored import (FIXTURES, FLAGS, LOG_FIXTURES, PREFIXES, has_job_state, has_level_4_state, has_level_5_state,
+                    is_backup, job_state, kafka_state, open_kafka_ports, prepare, require_namespaces, unpack)
 from support.nodes import Cluster
 from support.programs import faketime_library, run, run_tests
 
-VERSIONS = ("0.2.2", "0.2.3", "0.2.4")
+VERSIONS = ("0.2.2", "0.2.3", "0.2.4", "0.2.5")
 DAY_SECONDS = 86_400
+NO_PERMISSION = 77
 LEVEL_4_CHECKS = FIXTURES.parents[1] / "service" / "kafka_groups" / "by_level.py"
 
 
@@ -30,6 +31,7 @@ def set_clocks(nodes, version, seconds_later):
 def prepare_in_the_past(cluster, version):
     nodes = prepare(cluster)
     open_kafka_ports(nodes)
+    cluster.flags += ["--cluster-key", cluster.key()]
     set_clocks(nodes, version, 600)
     return nodes
 
@@ -39,10 +41,30 @@ def check_configs_and_later_jobs(nodes, archive, version, *prefixes):
     job_state(nodes[0], "check-early", *prefixes)
     if has_level_4_state(archive):
         job_state(nodes[0], "check-snoozed", *prefixes)
+    if has_level_5_state(archive):
+        job_state(nodes[0], "check-ids", *prefixes)
     set_clocks(nodes, version, 2 * DAY_SECONDS)
     job_state(nodes[-1], "check-due", *prefixes)
     if has_level_4_state(archive):
         job_state(nodes[-1], "check-woken", *prefixes)
+    if has_level_5_state(archive):
+        job_state(nodes[-1], "check-expired", *prefixes)
+
+
+def check_revocations(node, *prefixes):
+    """A revocation holds for a name, so it also refuses a credential from a new key."""
+    credential = node.cluster.root / "credential"
+    credential.touch(0o600)
+    for name, code in ("current", 0), *((f"{prefix}-retired", NO_PERMISSION) for prefix in prefixes):
+        credential.write_text(run(node.program, "credential", "create", name, "--cluster-key", node.cluster.key(),
+                                  "--rights", "read"))
+        run(*node.enter, node.program, "-D", f"walrus://127.0.0.1:{node.port}", "--credential", credential,
+            "topic", "ls", accepted=(code,))
+
+
+def unpack_log(node, archive):
+    node.data.mkdir()
+    run("tar", "--no-same-owner", "--strip-components=1", "-xzf", archive, "-C", node.data)
 
 
 def check_upgrade_to_level_4(node):
@@ -60,13 +82,31 @@ class StoredKafka(unittest.TestCase):
             with self.subTest(archive.name), Cluster(*FLAGS) as cluster:
                 del prepare_in_the_past(cluster, version)[1:]
                 node = cluster.nodes[0]
-                node.data.mkdir()
-                run("tar", "--no-same-owner", "--strip-components=1", "-xzf", archive, "-C", node.data)
+                unpack_log(node, archive)
                 node.start()
                 kafka_state(node, "check")
                 if has_job_state(archive):
                     job_state(node, "check", "log")
                     check_configs_and_later_jobs([node], archive, version, "log")
+                if has_level_5_state(archive):
+                    for action in "check-packs", "check-steering", "check-results", "check-renames":
+                        job_state(node, action, "log")
+                    check_revocations(node, "log")
+
+    def test_logs_on_single_servers(self):
+        """A cluster node drops a log's marks of last deliveries. The servers run together, because each waits 10 s."""
+        with Cluster(has_mounts=False) as cluster:
+            servers = {archive: cluster.prepare_single("--cluster-key", cluster.key())
+                       for archive in sorted(LOG_FIXTURES.glob("*-kafka*.tar.gz")) if has_level_5_state(archive)}
+            self.assertTrue(servers)
+            for archive, server in servers.items():
+                unpack_log(server, archive)
+                server.walrus("group", "config", "log-abandoned", "--job-timeout", "1s")  # or it waits ten minutes
+                server.start()
+            for archive, server in servers.items():
+                with self.subTest(archive.name):
+                    check_revocations(server, "log")
+                    job_state(server, "check-abandoned", "log")
 
     def test_clusters(self):
         for version, kind in itertools.product(VERSIONS, ("", "-backup", "-shards", "-shards-backup")):
@@ -77,6 +117,10 @@ class StoredKafka(unittest.TestCase):
                 kafka_state(nodes[2], "check")
                 if has_job_state(archive):
                     check_configs_and_later_jobs(nodes, archive, version, *PREFIXES)
+                if has_level_5_state(archive):
+                    check_revocations(nodes[1], *PREFIXES)
+                    if not is_backup(archive):  # a cluster's backup has no marks of last deliveries
+                        job_state(nodes[1], "check-abandoned", *PREFIXES)
                 if archive.name == "0.2.3.tar.zst":
                     check_upgrade_to_level_4(nodes[0])
 
