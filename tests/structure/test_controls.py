@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks that each change of tests/controls/broken.py still fits the sources: its text stands there once, and the test
-functions that must notice it exist.
+functions that must notice it exist. The texts of tests/simulation/planted.py must fit too.
 
 test_controls.py ROOT           checks the tree
 test_controls.py ROOT --self    spoils each of them in turn, which must be noticed
@@ -27,6 +27,11 @@ def misfits(root, entry):
     return found
 
 
+def planted_misfits(root, bugs):
+    return [f'{name}: its text stands {count} times in {file}' for name, (file, _, text, _) in bugs.items()
+            if (count := (root / 'service/cluster' / file).read_text().count(text)) != 1]
+
+
 def spoilt(entry):
     """The entry with a text that is nowhere, one that is in many places, and a test that is not there."""
     yield {**entry, 'old': entry['old'] + 'no such text'}
@@ -37,13 +42,15 @@ def spoilt(entry):
 def main():
     root = pathlib.Path(sys.argv[1])
     sys.path.insert(0, str(root / 'tests/controls'))
+    sys.path.insert(0, str(root / 'tests/simulation'))
     sys.dont_write_bytecode = True
     from broken import BROKEN
+    from planted import BUGS
     if '--self' in sys.argv[2:]:
         found = [f"{entry['name']}: spoilt, and nobody noticed" for entry in BROKEN
                  for other in spoilt(entry) if not misfits(root, other)]
     else:
-        found = [line for entry in BROKEN for line in misfits(root, entry)]
+        found = [line for entry in BROKEN for line in misfits(root, entry)] + planted_misfits(root, BUGS)
     print('\n'.join(found) or 'ok')
     return 1 if found or not BROKEN else 0
 
