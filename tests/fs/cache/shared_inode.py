@@ -17,6 +17,7 @@ import sys
 import tempfile
 import termios
 import time
+import unittest
 
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.plain_mount import MountTest, run_mount_tests
@@ -25,12 +26,37 @@ ROUNDS = 60 * int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
 APPEND = os.O_WRONLY | os.O_APPEND
 LINE = b"entry\n"
 IN_MODIFY, IN_OPEN = 0x2, 0x20
+FAN_CLASS_CONTENT, FAN_CLASS_PRE_CONTENT, FAN_OPEN_PERM = 0x4, 0x8, 0x10000
+FAN_MARK_ADD, FAN_MARK_REMOVE, FAN_MARK_MOUNT = 0x1, 0x2, 0x10
 LIBC = ctypes.CDLL(None, use_errno=True)
 FORK = multiprocessing.get_context("fork")
 
 
 def path_of(fd):
     return os.readlink(f"/proc/self/fd/{fd}")
+
+
+class OpenGate(contextlib.ExitStack):
+    """Holds an open of the mount between its lookup and its request to the daemon, until the gate is closed."""
+
+    def __init__(self, mount, fanotify_class):
+        super().__init__()
+        self.mount, self.fd = mount, LIBC.fanotify_init(fanotify_class, os.O_RDONLY)
+        if self.fd < 0:
+            raise unittest.SkipTest("fanotify needs root")
+        self.callback(os.close, self.fd)
+
+    def mark(self, action):
+        if LIBC.fanotify_mark(self.fd, action | FAN_MARK_MOUNT, ctypes.c_uint64(FAN_OPEN_PERM), -1, bytes(self.mount)):
+            raise unittest.SkipTest("the kernel has no permission events of fanotify")
+
+    def arm(self):
+        self.mark(FAN_MARK_ADD)
+
+    def await_open(self, opening):
+        """Later opens pass. The event stays unread, because reading it would open the file."""
+        wait_until(lambda: opening.done() or select.select([self.fd], [], [], 0.01)[0], "the open reaches the gate")
+        self.mark(FAN_MARK_REMOVE)
 
 
 class Case(MountTest):
@@ -84,14 +110,25 @@ class Paths(Case):
             self.assertEqual(path_of(fd), str(self.mnt / name))
             self.assertEqual(os.read(fd, 4096), LINE * 102)
 
+    def open_between_other_lookups(self):
+        """Returns the reader's path, or None if this was slower than the second for which the daemon awaits an open."""
+        began = time.monotonic()
+        with (concurrent.futures.ThreadPoolExecutor(1) as thread, OpenGate(self.mnt, FAN_CLASS_CONTENT) as first,
+              OpenGate(self.mnt, FAN_CLASS_PRE_CONTENT) as repeat):
+            first.arm()
+            reader = thread.submit(open, self.topic, "rb")
+            for gate in first, repeat:
+                gate.await_open(reader)
+                with open(self.topic, "ab"):
+                    self.topic.stat()  # this gets another inode than the writer's, unless a reader is awaited there
+                if gate is first:
+                    repeat.arm()  # the kernel asks its class first, so the held open is past it
+                gate.close()
+        with reader.result() as topic:
+            return path_of(topic.fileno()) if time.monotonic() < began + 1 else None
+
     def test_a_reader_gets_its_path_if_others_look_the_name_up_during_its_open(self):
-        self.spawn("sh", "-c", "while echo entry >>mnt/t; do :; done")
-        lost = 0
-        for _ in range(100):
-            with open(self.topic, "rb") as topic:
-                lost += path_of(topic.fileno()) != str(self.topic)
-        self.children[-1].kill()
-        self.assertLess(lost, 5)  # the kernel's own lookups can still overtake each other
+        self.assertEqual(wait_until(self.open_between_other_lookups, "an open is quick enough"), str(self.topic))
 
     def test_absolute_keeps_its_path_through_everything(self):
         fd = self.open(".absolute/t")
