@@ -209,13 +209,17 @@ class ProtocolOfANode(Protocol):
         super().setUpClass()
 
 
-class Timeouts(ServerCase):
-    flags = ("--request-timeout", "300ms", "--idle-timeout", "300ms")
+class IdleTimeout(ServerCase):
+    flags = ("--idle-timeout", "300ms")
 
     def test_idle_client(self):
         client = self.connect()
         self.assertRegex(client.reply(), b"^ERR .*--idle-timeout")
         self.assertIsNone(client.reply())
+
+
+class RequestTimeout(ServerCase):
+    flags = ("--request-timeout", "300ms")
 
     def test_unfinished_request(self):
         client = self.connect()
