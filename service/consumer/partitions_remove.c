@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "service/consumer/partitions.h"
 #include "service/consumer/partitions_private.h"
@@ -139,10 +140,11 @@ enum walrus_code partitions_unlink(struct service *service, const char *name, bo
 /* What undo keeps under one name: for each index, the partition that was unlinked last. */
 struct kept {
     const char *name;
-    uint64_t plain_ns;      /* when a plain topic of the name was unlinked last; 0: none is kept */
-    uint64_t used_plain_ns; /* likewise, one that has had entries */
-    uint32_t count;         /* of the last partitioned topic; 0: none is kept */
-    bool is_used;           /* that topic has had entries, or may have lost some */
+    uint64_t plain_ns;       /* when a plain topic of the name was unlinked last; 0: none is kept */
+    uint64_t used_plain_ns;  /* likewise, one that has had entries */
+    uint64_t partitioned_ns; /* likewise, a partition */
+    uint32_t count;          /* of the last partitioned topic; 0: none is kept */
+    bool is_used;            /* that topic has had entries, or may have lost some */
     struct kept_partition {
         uint64_t id; /* 0: none */
         uint64_t deleted_ns;
@@ -192,6 +194,7 @@ static enum walrus_code read_kept(struct service *service, const char *name, str
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
         if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &kept->partitions[0])) {
             kept->count = i + 1;
+            kept->partitioned_ns = MAX(kept->partitioned_ns, kept->partitions[i].deleted_ns);
             kept->is_used |= kept->partitions[i].has_had_entries || kept->partitions[i].is_stand_in;
         }
     }
@@ -211,14 +214,13 @@ static enum walrus_code choose_kind(struct service *service, const struct kept *
     *is_plain = kept->count == 0;
     if (kept->count == 0 || kept->plain_ns == 0)
         return WALRUS_OK;
-    uint64_t partitioned_ns = kept->partitions[kept->count - 1].deleted_ns;
     enum walrus_code code = service_lookup(service, target, &(struct walrus_node){0}, error);
 
     /* After an interruption, the partitions with entries may be those in the directory. */
     if (kept->is_used || code == WALRUS_OK)
-        *is_plain = kept->used_plain_ns > partitioned_ns;
+        *is_plain = kept->used_plain_ns > kept->partitioned_ns;
     else
-        *is_plain = kept->used_plain_ns != 0 || kept->plain_ns > partitioned_ns;
+        *is_plain = kept->used_plain_ns != 0 || kept->plain_ns > kept->partitioned_ns;
     return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 

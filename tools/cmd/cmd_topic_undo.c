@@ -185,7 +185,8 @@ const struct command cmd_topic_restore = {
            "A deleted topic is kept for the time of the mount option undo (default: 24h), unless undo_bytes is "
            "exceeded or the space is needed. If several had the same name, the most recent one that had entries is "
            "restored. A topic deleted with `walrus topic rm` cannot be restored.\n"
-           "The list shows a partitioned topic as its partitions. The name without a number restores all of them.\n"
+           "The list shows a partitioned topic as its partitions. The name without a number restores all of them. "
+           "Of several partitioned topics only the newest is considered, even if it is empty.\n"
            "--json prints one object, like `topic info --json`.",
     .options = restore_options,
     .run = run,

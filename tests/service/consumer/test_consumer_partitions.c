@@ -326,6 +326,7 @@ static void test_an_interrupted_restore_mixes_no_topics(void **state)
     (void)state;
     keep_for_undo(1U << 30);
     create_and_unlink(4, "o/2");
+    create_and_unlink(0, "o");
     for (int steps = 0;; steps++) {
         create_and_unlink(3, "o/0");
         create_and_unlink(0, NULL);
@@ -336,6 +337,7 @@ static void test_an_interrupted_restore_mixes_no_topics(void **state)
     }
     assert_int_equal(info_of("o", 0, 0).next_sequence, 1);
     OK(partitions_delete(rig_log, "o", &error));
+    assert_restores(0, "o");
     assert_restores(4, "o/2");
 }
 
