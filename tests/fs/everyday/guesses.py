@@ -99,7 +99,6 @@ class ProbingCp(MountTest):
     def start(self):
         super().setUp()
         self.mount()
-        self.log = self.mnt
 
     def probe(self, path):
         call_me("cp")
