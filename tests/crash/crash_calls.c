@@ -345,48 +345,6 @@ static void trim(struct script *script)
         model_topic_trimmed(topic, target);
 }
 
-/* The entries before this one are done with, for every group that has a cursor. */
-static uint64_t consumed(const struct model_topic *topic)
-{
-    uint64_t lowest = UINT64_MAX;
-    for (size_t g = 0; g < MODEL_GROUPS; g++) {
-        uint64_t low = model_cursor_low(&topic->cursors[g]);
-        if (topic->cursors[g].exists && low < lowest)
-            lowest = low;
-    }
-    return lowest == UINT64_MAX ? 0 : lowest;
-}
-
-/* The look that a thread of the log would take by itself. What it frees, every group has passed durably, or it is too
- * old: by age everything is by then, and has to go. */
-static void retain(struct script *script)
-{
-    enum walrus_retention_mode mode = script->visits->options.retention.mode;
-    script_note(script, "retention", "of the log");
-    for (size_t i = 0; i < MODEL_TOPICS; i++) {
-        struct model_topic *topic = &script->model.topics[i];
-        if (topic->exists && mode != WALRUS_RETAIN_ALL)
-            model_topic_trimming(topic, mode == WALRUS_RETAIN_AGE ? topic->count : consumed(topic));
-    }
-    janitor_look(&script->log->janitor, UINT64_MAX);
-    for (size_t i = 0; i < MODEL_TOPICS; i++) {
-        struct model_topic *topic = &script->model.topics[i];
-        struct walrus_topic *handle = NULL;
-        struct walrus_topic_info info;
-        if (!topic->exists || walrus_topic_open(script->log, topic->name, 0, NULL, &handle, NULL) != WALRUS_OK)
-            continue;
-        walrus_topic_info(handle, &info, NULL);
-        walrus_topic_close(handle);
-        if (info.first_sequence > topic->first_high)
-            finding_set(&script->visits->finding, "retention freed up to %llu of %s, consumed up to %llu",
-                        (unsigned long long)info.first_sequence, topic->name, (unsigned long long)topic->first_high);
-        if (mode == WALRUS_RETAIN_AGE && !script->may_fail && info.first_sequence < topic->count)
-            finding_set(&script->visits->finding, "%s has entries from %llu on, all of which are too old", topic->name,
-                        (unsigned long long)info.first_sequence);
-        model_topic_trimmed(topic, info.first_sequence);
-    }
-}
-
 static void sync_something(struct script *script)
 {
     struct walrus_error error = {0};
@@ -592,7 +550,7 @@ void script_call(struct script *script)
                  {3, reopen},
                  {3, power_cut},
                  {3, trim},
-                 {4, retain},
+                 {4, script_retain},
                  {2, script_change_group},
                  {4, script_set_cursor},
                  {8, script_consume},

@@ -150,6 +150,7 @@ void script_run(const struct script_plan *plan, struct crash_visits *visits, uin
     knobs->reorders = plan->reorders;
     knobs->on_operation = explore;
     knobs->on_operation_context = &script;
+    running_script = &script;
     choose_options(&script);
     size_t call_count = random_between(&script.random, 20, 60);
     bool with_fault = random_percent(&script.random, plan->fault_percent);
@@ -173,6 +174,7 @@ void script_run(const struct script_plan *plan, struct crash_visits *visits, uin
     script.may_fail = true;
     if (script.over)
         script_close_log(&script);
+    running_script = NULL;
     *operations += script.operation;
     *calls += script.calls;
     model_fini(&script.model);

@@ -94,4 +94,8 @@ void script_close_cursor(struct script *script);
 /* All of the topic. False: over. */
 bool script_close_cursors(struct script *script, struct model_topic *topic);
 
+/* crash_retention.c. script_retain() is the look that the log's thread would take, at the end of time. */
+extern _Thread_local struct script *running_script;
+void script_retain(struct script *script);
+
 #endif

@@ -1,13 +1,14 @@
 # The simulated disk: every crash state of random scripts, and the same against an engine with one guarantee broken, which must
 # be found. The broken engines are the store's own sources with their switches compiled in (store/files/sabotage.h).
-crash_sources = files('crash_calls.c', 'crash_consume.c', 'crash_jobs.c', 'crash_model.c', 'crash_once.c', 'crash_script.c',
-  'crash_states.c', 'crash_verify.c', 'job_model.c', 'once_model.c')
+crash_sources = files('crash_calls.c', 'crash_consume.c', 'crash_jobs.c', 'crash_model.c', 'crash_once.c', 'crash_retention.c',
+  'crash_script.c', 'crash_states.c', 'crash_verify.c', 'job_model.c', 'once_model.c')
 crash_switches = files('crash_explorer.c', 'cut_break.c')
 # job_model.c lets hours pass.
 job_clock = '-Wl,--wrap=clock_gettime'
+explorer_wraps = [job_clock, '-Wl,--wrap=janitor_free_now']
 
 crash_explorer = executable('crash_explorer', crash_sources, crash_switches, include_directories: test_includes,
-  link_with: support, link_args: job_clock, dependencies: [walrus_dep])
+  link_with: support, link_args: explorer_wraps, dependencies: [walrus_dep])
 test('crash states', crash_explorer, args: ['--states', '30000'],
   env: many_opens, suite: 'plain', timeout: 300)
 # What it once found: a verdict on a batch that rested on a mark which the same recovery cleared; a number of a segment file used twice;
@@ -37,6 +38,9 @@ foreach name, more : {'': ['--states', '2500', '--faults', '30'], ' and metadata
   test('crash states of packs' + name, crash_explorer, args: ['--packs', '--crashes', '1'] + more,
     env: many_opens, suite: 'plain', timeout: 300)
 endforeach
+test('crash states of an append that frees consumed entries', crash_explorer,
+  args: ['--packs', '--crashes', '1', '--faults', '40', '--script', '12011423806757816'],
+  env: many_opens, suite: 'plain', timeout: 60)
 # An open keeps the remains of a pack, after damage or a failed punch. No clean mark may hide them from the next open.
 foreach script : ['3682196756397362787', '6170257911904827544']
   test('crash states of packs, script ' + script, crash_explorer,
@@ -63,7 +67,7 @@ sabotaged_store = static_library('walrus-store-sabotaged', store_switches, c_arg
 sabotaged = {'c_args': '-DWALRUS_SABOTAGE', 'include_directories': test_includes, 'link_whole': sabotaged_store,
   'dependencies': walrus_dep}
 sabotaged_explorer = executable('crash_explorer_sabotaged', crash_switches, objects: crash_explorer.extract_objects(crash_sources),
-  link_with: support, link_args: job_clock, kwargs: sabotaged)
+  link_with: support, link_args: explorer_wraps, kwargs: sabotaged)
 foreach broken : ['sync', 'sync-first', 'dirsync', 'commit-mark', 'sync-order', 'reorder', 'shared-ring', 'shared-sync', 'clean-state-kept',
     'mark-before-sync', 'group', 'taken', 'read-errors']
   test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--break', broken, '--seed', '1'], suite: ['plain', 'slow'], timeout: 60)
