@@ -313,7 +313,8 @@ part_mount() {
     rm -ri mnt/orders 2>/dev/null < <(printf '%s\n' y y n y y y)
     expect "an rm that spares one partition" "0 1 2 3, 1 2 x" "$(cd mnt/orders && echo *), $(cat mnt/orders/* | xargs)"
     expect "rm -r" "0 gone" "$(code_of rm -r mnt/orders) $([ -e mnt/orders ] || echo gone)"
-    touch mnt/orders && rm mnt/orders || fail "cannot leave an empty topic of that name"
+    touch mnt/orders
+    rm mnt/orders || fail "cannot leave an empty topic of that name"
     expect "restore" "orders: restored with 3 entries" "$(walrus topic restore orders 2>note)"
     expect "the note on namesakes" 1 "$(grep -c '2 deleted topics had the name' note)"
     expect "after the restore" "4 1 2" "$(walrus topic info --json orders | jq .partitions) $(walrus consume orders | xargs)"
