@@ -97,12 +97,6 @@ static void pack_sometimes(struct script *script, bool appends_wait)
         script_unexpected(script, &error);
 }
 
-static void reopen(struct script *script)
-{
-    if (script_close_log(script))
-        script_open_log(script);
-}
-
 /* Opens the topic, or makes it when there is none of that name. NULL: over. */
 static struct model_topic *ready_topic(struct script *script, struct model_topic *topic)
 {
@@ -511,6 +505,29 @@ static void power_cut(struct script *script)
         script->model.groups[g] = (struct model_group){script->model.groups[g].name, seen.groups[g], false};
     for (size_t i = 0; i < MODEL_NAMESPACES; i++)
         script->model.namespaces[i].exists = script->model.namespaces[i].durable = seen.namespaces[i];
+}
+
+static bool has_finished_out_of_order(const struct model *model)
+{
+    for (size_t i = 0; i < MODEL_TOPICS; i++) {
+        for (size_t g = 0; g < MODEL_GROUPS; g++) {
+            const struct model_cursor *cursor = &model->topics[i].cursors[g];
+            if (cursor->next - model_cursor_low(cursor) > cursor->taken_count)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* A disk too small for the ballast may repeat jobs that finished out of order. The look after a cut tells which. */
+static void reopen(struct script *script)
+{
+    if (!script_close_log(script))
+        return;
+    if (memory_disk_knobs(script->disk)->capacity_bytes != 0 && has_finished_out_of_order(&script->model))
+        power_cut(script);
+    else
+        script_open_log(script);
 }
 
 static void queue_call(struct script *script)

@@ -37,8 +37,10 @@ static void check_freed(struct script *script, struct model_topic *topic, bool i
     walrus_topic_info(handle, &info, NULL);
     walrus_topic_close(handle);
     if (info.first_sequence > topic->first_high)
-        finding_set(&script->visits->finding, "retention freed up to %llu of %s, consumed up to %llu",
-                    (unsigned long long)info.first_sequence, topic->name, (unsigned long long)topic->first_high);
+        finding_set(&script->visits->finding,
+                    "retention freed up to %llu of %s, consumed up to %llu\n  again: --script %llu",
+                    (unsigned long long)info.first_sequence, topic->name, (unsigned long long)topic->first_high,
+                    (unsigned long long)script->plan->seed);
     if (is_all_old && !script->may_fail && info.first_sequence < topic->count)
         finding_set(&script->visits->finding, "%s has entries from %llu on, all of which are too old", topic->name,
                     (unsigned long long)info.first_sequence);
@@ -58,22 +60,17 @@ void script_retain(struct script *script)
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
 __typeof__(janitor_free_now) __real_janitor_free_now, __wrap_janitor_free_now;
 
-/* It uses the real time, by which nothing is too old. The call around it may be a trim, which keeps its own range. */
+/* It uses the real time, by which nothing is too old. */
 void __wrap_janitor_free_now(struct janitor *janitor, const struct janitor_errand *errand)
 {
     struct script *script = running_script;
-    uint64_t first_highs[MODEL_TOPICS];
     if (script == NULL || script->log != janitor->log) {
         __real_janitor_free_now(janitor, errand);
         return;
     }
-    for (size_t i = 0; i < MODEL_TOPICS; i++)
-        first_highs[i] = script->model.topics[i].first_high;
     allow_freeing(script, false);
     __real_janitor_free_now(janitor, errand);
-    for (size_t i = 0; i < MODEL_TOPICS; i++) {
+    for (size_t i = 0; i < MODEL_TOPICS; i++)
         check_freed(script, &script->model.topics[i], false);
-        model_topic_trimming(&script->model.topics[i], first_highs[i]);
-    }
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

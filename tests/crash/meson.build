@@ -38,8 +38,13 @@ foreach name, more : {'': ['--states', '2500', '--faults', '30'], ' and metadata
   test('crash states of packs' + name, crash_explorer, args: ['--packs', '--crashes', '1'] + more,
     env: many_opens, suite: 'plain', timeout: 300)
 endforeach
-test('crash states of an append that frees consumed entries', crash_explorer,
-  args: ['--packs', '--crashes', '1', '--faults', '40', '--script', '12011423806757816'],
+if not get_option('b_lto') # which bypasses --wrap
+  test('crash states of an append that frees consumed entries', crash_explorer,
+    args: ['--packs', '--crashes', '1', '--faults', '40', '--script', '12011423806757816'],
+    env: many_opens, suite: 'plain', timeout: 60)
+endif
+test('crash states of a work queue that closes without ballast', crash_explorer,
+  args: ['--queue', '--crashes', '1', '--faults', '100', '--script', '1270890898991376803'],
   env: many_opens, suite: 'plain', timeout: 60)
 # An open keeps the remains of a pack, after damage or a failed punch. No clean mark may hide them from the next open.
 foreach script : ['3682196756397362787', '6170257911904827544']
