@@ -185,13 +185,20 @@ static void a_lost_copy_is_told_where_the_log_was_closed(void **state)
     }
 }
 
+/* Two letters can also occur in a time or a checksum, so the search includes the tag and the length of their field. */
+static uint64_t sector_of_name(struct temp_log *temp, const char name[2])
+{
+    const char field[] = {1, 0, 2, 0, name[0], name[1]};
+    return (file_find(temp, "catalog", field, sizeof field) + 4) / SECTOR * SECTOR;
+}
+
 static void lost_names_free_nothing(void **state)
 {
     struct temp_log *temp = *state;
     for (unsigned killed = 0; killed < 2; killed++) {
         make(temp, killed);
         /* Records of groups: behind them others stand. */
-        uint64_t place = file_find(temp, "catalog", "g3", 2) / SECTOR * SECTOR;
+        uint64_t place = sector_of_name(temp, "g3");
         assert_true(place > 0);
         zero(temp, "catalog", place, SECTOR);
         check_log(temp, &checked);
@@ -223,7 +230,7 @@ static void a_gap_of_a_crash_stays_none(void **state)
     make(temp, false);
     char names[] = "abcdefghijklmnopq";
     in_child(temp, create_and_die, names);
-    zero(temp, "catalog", file_find(temp, "catalog", "hh", 2) / SECTOR * SECTOR, SECTOR);
+    zero(temp, "catalog", sector_of_name(temp, "hh"), SECTOR);
     for (unsigned opens = 0; opens < 4; opens++) {
         check_log(temp, &checked);
         assert_int_equal(checked.summary.damaged + checked.summary.missing, 0);
