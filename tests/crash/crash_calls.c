@@ -522,9 +522,10 @@ static bool has_finished_out_of_order(const struct model *model)
 /* A disk too small for the ballast may repeat jobs that finished out of order. The look after a cut tells which. */
 static void reopen(struct script *script)
 {
+    memory_disk_knobs(script->disk)->was_full = false;
     if (!script_close_log(script))
         return;
-    if (memory_disk_knobs(script->disk)->capacity_bytes != 0 && has_finished_out_of_order(&script->model))
+    if (memory_disk_knobs(script->disk)->was_full && has_finished_out_of_order(&script->model))
         power_cut(script);
     else
         script_open_log(script);

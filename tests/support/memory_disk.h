@@ -58,6 +58,7 @@ struct memory_disk_knobs {
     void *on_operation_context;
     /* 0: no limit. Counted in 4 KiB pages, as written or reserved. A test may change it while a log works. */
     _Atomic uint64_t capacity_bytes;
+    _Atomic bool was_full;   /* the disk sets it when the limit refuses an operation */
     bool is_quota;           /* the limit is a quota: EDQUOT, not ENOSPC */
     uint64_t seed;           /* decides the order of a submission and what a failed sync left on the disk */
     bool threads;            /* logs that are opened work in the background too, and the order is no longer the same */

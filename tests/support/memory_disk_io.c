@@ -95,6 +95,12 @@ static uint64_t free_pages_locked(struct memory_disk *disk)
     return used < capacity ? capacity - used : 0;
 }
 
+static int refuse_space(struct memory_disk *disk)
+{
+    disk->knobs.was_full = true;
+    return disk->knobs.is_quota ? -EDQUOT : -ENOSPC;
+}
+
 static struct inode *inode_of(struct memory_file *file)
 {
     return &file->disk->inodes[file->inode];
@@ -252,7 +258,7 @@ static ssize_t write_locked(struct memory_file *file, const struct iovec *iov, i
         size /= 2;
     size_t fitting = fitting_bytes_locked(file, size, offset);
     if (fitting == 0)
-        return size ? -(disk->knobs.is_quota ? EDQUOT : ENOSPC) : 0;
+        return size ? refuse_space(disk) : 0;
     struct change *change = change_for_write(disk, inode, fitting, offset);
     uint8_t *bytes = change->bytes + (change->length - fitting);
     size_t filled = 0;
@@ -404,7 +410,7 @@ static int memory_allocate(struct io_file *base, uint64_t offset, uint64_t lengt
     if (result == 0 && (length == 0 || file->read_only))
         result = length == 0 ? -EINVAL : -EBADF;
     if (result == 0 && memory_image_holes(inode->shown, offset, length) > free_pages_locked(disk))
-        result = -(disk->knobs.is_quota ? EDQUOT : ENOSPC);
+        result = refuse_space(disk);
     if (result == 0) {
         struct change *change = change_create(disk, CHANGE_ALLOCATE, inode->changes, 0);
         change->offset = offset;
