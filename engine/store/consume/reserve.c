@@ -21,7 +21,8 @@ static uint64_t end_of_untouched_locked(const struct group_cursor *cursor)
     uint64_t end = 0;
     if (!range)
         return UINT64_MAX;
-    if (set->held_entries > 0)
+    /* A release, or a return after WALRUS_KEEP, leaves no count of deliveries. */
+    if (set->held_entries > 0 || range->first < cursor->reservation.given_back_end)
         return 0;
     /* A read has cut its own entry off the first range. */
     for (unsigned i = 0; i < 2 && range && range->available && range->deliveries == 0; i++) {

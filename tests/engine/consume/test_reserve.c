@@ -244,15 +244,32 @@ static void a_job_that_was_delivered_is_never_reserved(void **state)
     struct temp_log *temp = *state;
     struct jobs jobs = open_fast(temp, ENTRIES);
     OK(walrus_cursor_cancel(jobs.cursor, &(struct walrus_run){ENTRIES - 1, ENTRIES}, 1, NULL, &failure));
-    take_expect(jobs.cursor, READS + 1, 0, 0, READS + 1);
+    take_expect(jobs.cursor, READS, 0, 0, READS);
     OK(walrus_cursor_release(jobs.cursor, 0, READS, &failure));
-    OK(walrus_cursor_give_back(jobs.cursor, READS, 1, &failure));
     read_up_to(jobs.cursor, 0, READS - 2);
+    assert_int_equal(after_cut(temp), READS - 2);
+    struct walrus_cursor *worker = NULL;
+    OK(walrus_cursor_open(jobs.topic, NULL, NULL, &worker, &failure));
+    take_expect(worker, READS, 0, READS - 2, READS);
+    OK(walrus_cursor_close(worker, &failure));
+    read_up_to(jobs.cursor, READS - 2, READS + 50);
+    assert_int_equal(after_cut(temp), READS + 50);
+    close_jobs(temp, jobs);
+}
+
+static void entries_that_went_back_without_a_delivery_are_never_reserved(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_read_limits limits = {.max_bytes = 1 << 20, .max_entries = ENTRIES / 2};
+    struct walrus_entries entries = {0};
+    struct jobs jobs = open_fast(temp, ENTRIES);
+    OK(walrus_cursor_read(jobs.cursor, &limits, WALRUS_KEEP, &entries, &failure));
+    OK(walrus_cursor_give_back(jobs.cursor, 0, ENTRIES / 2, &failure));
+    walrus_entries_free(&entries);
+    read_up_to(jobs.cursor, 0, READS);
     assert_int_equal(after_cut(temp), READS);
-    take_expect(jobs.cursor, READS, 0, READS - 2, READS);
-    OK(walrus_cursor_give_back(jobs.cursor, READS - 2, READS, &failure));
-    read_up_to(jobs.cursor, READS - 2, READS + 10);
-    assert_int_equal(after_cut(temp), READS + 10);
+    read_up_to(jobs.cursor, READS, ENTRIES - READS);
+    assert_in_range(after_cut(temp), ENTRIES - READS + 2, ENTRIES);
     close_jobs(temp, jobs);
 }
 
@@ -374,6 +391,7 @@ int main(void)
         LOG_TEST(a_job_for_later_is_never_reserved),
         LOG_TEST(the_entries_before_a_steered_job_share_syncs),
         LOG_TEST(a_job_that_was_delivered_is_never_reserved),
+        LOG_TEST(entries_that_went_back_without_a_delivery_are_never_reserved),
         LOG_TEST(an_ordered_group_reserves_nothing),
         LOG_TEST(a_deleted_topic_comes_back_with_the_exact_position),
         LOG_TEST(on_a_full_disk_each_read_syncs),
