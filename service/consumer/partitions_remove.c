@@ -224,6 +224,37 @@ static enum walrus_code choose_kind(struct service *service, const struct kept *
     return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 
+static bool is_newer_than_kept(const struct kept *kept, const struct walrus_node *node)
+{
+    const struct kept_partition creation = {.id = node->id, .deleted_ns = node->created_ns};
+
+    for (uint32_t i = 0; i < kept->count; i++) {
+        if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &creation))
+            return false;
+    }
+    return true;
+}
+
+/* A restored partition keeps its time of creation. So if all are newer than the deletion, none is of the kept topic. */
+static bool is_another_with_gaps(const struct kept *kept, const struct partitions *partitions)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    uint32_t present = 0;
+
+    for (uint32_t i = 0; i < partitions->count; i++) {
+        struct walrus_node node;
+        enum walrus_code code =
+            service_lookup(partitions->service, partitions_name(partitions, i, name), &node, &(struct walrus_error){0});
+
+        if (code == WALRUS_E_NOT_FOUND)
+            continue;
+        if (code != WALRUS_OK || !is_newer_than_kept(kept, &node))
+            return false;
+        present++;
+    }
+    return present > 0 ? present < partitions->count : partitions->count != kept->count;
+}
+
 /* Continues in a partitioned topic that lacks partitions, because a deletion or a restore was interrupted. */
 static enum walrus_code restore_directory(struct service *service, const struct kept *kept, const char *name,
                                           struct partitions *partitions, struct walrus_error *error)
@@ -239,7 +270,13 @@ static enum walrus_code restore_directory(struct service *service, const struct 
     enum walrus_code found = partitions_find(service, name, partitions, code == WALRUS_OK ? error : &own);
     if (code == WALRUS_OK)
         return found;
-    return found == WALRUS_OK && partitions->is_directory ? WALRUS_OK : code;
+    if (found != WALRUS_OK || !partitions->is_directory)
+        return code;
+    if (is_another_with_gaps(kept, partitions))
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST,
+                            "cannot restore '%s': '%s' is another, incomplete topic; choose a new name with --as",
+                            kept->name, name);
+    return WALRUS_OK;
 }
 
 static enum walrus_code restore_partitions(const struct kept *kept, const struct partitions *partitions, uint32_t *lost,
@@ -249,6 +286,7 @@ static enum walrus_code restore_partitions(const struct kept *kept, const struct
     struct service *service = partitions->service;
     char old_name[WALRUS_NAME_MAX + 1];
     char new_name[WALRUS_NAME_MAX + 1];
+    bool has_stand_in[PARTITIONS_MAX] = {0};
     uint32_t missing = 0;
 
     for (uint32_t i = 0; i < partitions->count; i++) {
@@ -262,9 +300,8 @@ static enum walrus_code restore_partitions(const struct kept *kept, const struct
             return code;
         missing++;
         partitions_name(&former, i, old_name);
-        if (partition->is_stand_in)
-            (void)service_topic_purge(service, old_name, partition->id, NULL, error);
-        else if (partition->id != 0)
+        has_stand_in[i] = partition->is_stand_in;
+        if (partition->id != 0 && !partition->is_stand_in)
             code = service_topic_restore(service, old_name, partition->id, new_name, error);
         if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND)
             return code;
@@ -273,7 +310,15 @@ static enum walrus_code restore_partitions(const struct kept *kept, const struct
     if (missing == 0)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot restore '%s': the topic '%s' exists", kept->name,
                             partitions->name);
-    return *lost > 0 ? partitions_create_missing(partitions, error) : WALRUS_OK;
+    enum walrus_code code = *lost > 0 ? partitions_create_missing(partitions, error) : WALRUS_OK;
+
+    /* The stand-ins go last, so that they still hide older partitions from the repeat of an interrupted call. */
+    for (uint32_t i = 0; code == WALRUS_OK && i < partitions->count; i++) {
+        if (has_stand_in[i])
+            (void)service_topic_purge(service, partitions_name(&former, i, old_name), kept->partitions[i].id, NULL,
+                                      &(struct walrus_error){0});
+    }
+    return code;
 }
 
 enum walrus_code partitions_restore(struct service *service, const char *name, const char *new_name, uint32_t *lost,

@@ -355,6 +355,80 @@ static void test_an_interrupted_unlink_gets_its_empty_partition_back(void **stat
     assert_restores(2, "o/1");
 }
 
+static void test_a_restore_fills_no_gaps_of_an_interrupted_deletion(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    for (uint32_t count = 2; count <= 4; count++) {
+        /* An empty directory with the right count is as good as a new one. */
+        for (int gone = 1; gone <= (count == 3 ? 2 : 3); gone++) {
+            create_and_unlink(count, "o/0");
+            create_filled("o", 3);
+            steps_left = 1 + gone;
+            assert_true(ends_early(partitions_delete(rig_log, "o", &error)));
+            assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
+            assert_false(exists("o/0"));
+            OK(partitions_delete(rig_log, "o", &error));
+            assert_restores(count, "o/0");
+        }
+    }
+
+    keep_for_undo(4U << 20);
+    create_filled("o", 3);
+    append("o/0", 6, 1 << 20); /* too large to be kept */
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    create_filled("o", 3);
+    steps_left = 2;
+    assert_true(ends_early(partitions_delete(rig_log, "o", &error)));
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
+    assert_false(exists("o/0"));
+}
+
+static void test_a_restore_fills_no_gaps_of_an_interrupted_creation(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("o", 3);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_create(rig_log, "o", 3, &settings, &error)));
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
+    assert_true(exists("o/0") && !exists("o/1"));
+
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", "old", &lost, &error)));
+    assert_true(exists("old/0"));
+    OK(partitions_restore(rig_log, "o", "old", &lost, &error));
+    assert_whole("old", 3, true);
+}
+
+static void test_an_interrupted_restore_replaces_no_lost_partition_with_an_older_one(void **state)
+{
+    bool interrupted = true;
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(4U << 20);
+    for (int steps = 0; interrupted; steps++) {
+        create_and_unlink(2, "o/0");
+        create_filled("o", 2);
+        append("o/0", 6, 1 << 20);
+        OK(partitions_unlink(rig_log, "o", NULL, &error));
+        steps_left = steps;
+        interrupted = ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error));
+        if (interrupted && !exists("o/0"))
+            OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+        assert_int_equal(info_of("o", 0, 0).next_sequence, 0);
+        assert_int_equal(info_of("o", 1, 0).next_sequence, 2);
+        OK(partitions_delete(rig_log, "o", &error));
+        OK(partitions_purge(rig_log, "o", &(uint64_t){0}, &error));
+    }
+}
+
 static void test_a_partition_that_undo_cannot_keep(void **state)
 {
     bool restorable = true;
@@ -439,6 +513,9 @@ int main(void)
         RIG_TEST(test_a_restore_prefers_a_topic_with_entries),
         RIG_TEST(test_an_interrupted_restore_mixes_no_topics),
         RIG_TEST(test_an_interrupted_unlink_gets_its_empty_partition_back),
+        RIG_TEST(test_a_restore_fills_no_gaps_of_an_interrupted_deletion),
+        RIG_TEST(test_a_restore_fills_no_gaps_of_an_interrupted_creation),
+        RIG_TEST(test_an_interrupted_restore_replaces_no_lost_partition_with_an_older_one),
         RIG_TEST(test_a_partition_that_undo_cannot_keep),
         RIG_TEST(test_a_restore_gives_no_more_access),
         RIG_TEST(test_purge_spares_an_ordinary_namespace),
