@@ -286,8 +286,7 @@ static void read_once(struct run *run, struct grip grip, struct walrus_read_limi
         run->tally.consumed += entries.count;
     }
     if ((flags & WALRUS_RESERVE) && !peek) {
-        uint64_t next = handout.again ? model_low(grip.cursor, entries.items[0].sequence) : grip.cursor->position;
-        uint64_t end = next + grip.cursor->reserving_reads++;
+        uint64_t end = grip.cursor->position + grip.cursor->reserving_reads++;
         grip.cursor->reserved_end = end > grip.cursor->reserved_end ? end : grip.cursor->reserved_end;
     }
     uint64_t low = model_low(grip.cursor, before);

@@ -141,18 +141,6 @@ static int note_position(const struct walrus_cursor_info *info, void *context)
     return 0;
 }
 
-/* The first entry that a power cut must keep. One that came back from an open without a delivery counts as new. */
-static uint64_t first_unreserved(const struct model_cursor *cursor, uint64_t first)
-{
-    uint64_t end = model_low(cursor, first > cursor->reserved_end ? first : cursor->reserved_end);
-    for (size_t i = 0; i < cursor->taken_count && cursor->taken[i].sequence < end; i++) {
-        const struct taken *taken = &cursor->taken[i];
-        if (taken->sequence >= first && (taken->deliveries > 0 || !taken->available))
-            return taken->sequence;
-    }
-    return end;
-}
-
 static void compare_cursors(struct run *run, struct model_topic *topic)
 {
     uint64_t positions[GROUPS];
@@ -173,7 +161,9 @@ static void compare_cursors(struct run *run, struct model_topic *topic)
                    cursor->exists ? "is lost" : "came back");
         if (!cursor->exists)
             continue;
-        uint64_t high = run->ended == ENDS_CUT ? first_unreserved(cursor, first) : model_low(cursor, first);
+        uint64_t high = model_low(cursor, first);
+        if (run->ended == ENDS_CUT && high >= cursor->position && high < cursor->reserved_end)
+            high = cursor->reserved_end;
         cursor->reserving_reads = cursor->reserved_end = 0;
         uint64_t low = run->ended == ENDS_CLOSED ? model_low(cursor, 0) : cursor->durable;
         if (positions[g] < low || positions[g] > high || positions[g] > topic->count)

@@ -157,6 +157,12 @@ static void copy_terms(struct outstanding_range *to, const struct outstanding_ra
     link_holder(to, from->holder);
 }
 
+static void note_holder(struct outstanding *set, const struct holder *holder, uint64_t end)
+{
+    if (holder)
+        set->untouched_first = max_u64(set->untouched_first, end);
+}
+
 /* Puts a range that is in no tree and has no holder into the set. */
 static void hand_over(struct outstanding *set, struct outstanding_range *range, const struct claim_terms *claim)
 {
@@ -169,6 +175,7 @@ static void hand_over(struct outstanding *set, struct outstanding_range *range, 
     range->is_last = claim->is_last;
     range->deliveries = deliveries_changed(range->deliveries, claim->deliveries);
     link_holder(range, claim->holder);
+    note_holder(set, claim->holder, range->end);
     count(set, range, 1);
     insert(set, range);
 }
@@ -328,6 +335,7 @@ void outstanding_clear(struct outstanding *set)
     set->root = set->spare = set->by_key = NULL;
     set->held_entries = set->given_back_entries = set->later_entries = set->range_count = 0;
     set->keyed_entries = set->key_count = set->keyed_end = set->keyed_ranges = set->last_entries = 0;
+    set->untouched_first = set->untouched_end = 0;
     set->delayed_entries = 0; /* by an atomic store, which assigning the struct is not */
 }
 
@@ -343,6 +351,7 @@ bool outstanding_add(struct outstanding *set, const struct outstanding_span *spa
         !before->is_rescheduled && !before->is_last && !claim->is_last) {
         before->end = span->end;
         before->end_offset = span->end_offset;
+        note_holder(set, claim->holder, span->end);
         *(claim->holder ? &set->held_entries : &set->given_back_entries) += span->end - span->first;
         return true;
     }
@@ -425,6 +434,15 @@ void outstanding_set_rescheduled(struct outstanding *set, uint64_t first, uint64
     for (; (range = outstanding_from(set, first)) && range->first < end; first = range->end)
         range->is_rescheduled = is_rescheduled;
     set->has_rescheduled |= is_rescheduled;
+}
+
+void outstanding_note_untouched(struct outstanding *set, uint64_t first, uint64_t end)
+{
+    if (first >= end)
+        return;
+    if (first != set->untouched_end)
+        set->untouched_first = first;
+    set->untouched_end = end;
 }
 
 uint64_t outstanding_delivered(const struct outstanding *set, uint64_t first, uint64_t end)

@@ -55,6 +55,8 @@ struct outstanding {
     uint64_t timed_out_entries; /* taken from their holders by outstanding_expire(); the owner resets it */
     uint64_t last_entries; /* in their last delivery, or orphaned */
     uint64_t orphans_first, orphans_end; /* no range outside of these is orphaned */
+    /* Nobody has held the entries in between: they are outstanding because of a cancel or a new due time. Not stored. */
+    uint64_t untouched_first, untouched_end;
     uint64_t random;
     struct outstanding_range *spare; /* saves an allocation for each take */
 };
@@ -164,6 +166,9 @@ void outstanding_set_deliveries(struct outstanding *set, uint64_t first, uint64_
 
 /* Sets that flag of all that is outstanding in first .. end - 1, and joins no ranges. Cut before. */
 void outstanding_set_rescheduled(struct outstanding *set, uint64_t first, uint64_t end, bool is_rescheduled);
+
+/* Notes that first .. end - 1 have just become outstanding, although no consumer has reached them. */
+void outstanding_note_untouched(struct outstanding *set, uint64_t first, uint64_t end);
 
 /* How many entries in first .. end - 1 are outstanding and were delivered before. */
 uint64_t outstanding_delivered(const struct outstanding *set, uint64_t first, uint64_t end);

@@ -509,8 +509,6 @@ enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequenc
         code = group_cursor_no_memory(cursor->topic, error);
     if (code == WALRUS_OK) {
         struct claim_terms back = {.lease_end_ns = NO_LEASE, .deliveries = counted ? 0 : -1};
-        if (sequence + count > cursor->reservation.given_back_end)
-            cursor->reservation.given_back_end = sequence + count;
         if (is_failure)
             activity_note_failure_locked(cursor, count);
         /* If this fails, a crash leaves the counts one too high. */

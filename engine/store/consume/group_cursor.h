@@ -76,7 +76,6 @@ struct reservation {
     uint64_t end;                     /* reads before it need no sync; 0: the next read needs a checkpoint */
     struct slot_version older, newer; /* the last two writes of the slot that reserved */
     uint64_t scheduled_sequence;      /* an entry that was found to be due later */
-    uint64_t given_back_end;          /* no entry from here on was given back since the open */
     uint64_t min_entries;             /* RESERVE_MIN_ENTRIES, except in tests */
     struct pace pace;
 };

@@ -13,6 +13,7 @@
 /*
  * The slot must not pass a job that was delivered or is not due, because a power cut would lose that job. But a cancel
  * far ahead leaves all entries before it outstanding, and those are as good as new. Returns where they end, or 0.
+ * The stored state does not tell them from released jobs, so after an open each of them takes a sync.
  */
 static uint64_t end_of_untouched_locked(const struct group_cursor *cursor)
 {
@@ -21,17 +22,16 @@ static uint64_t end_of_untouched_locked(const struct group_cursor *cursor)
     uint64_t end = 0;
     if (!range)
         return UINT64_MAX;
-    /* A release, or a return after WALRUS_KEEP, leaves no count of deliveries. */
-    if (set->held_entries > 0 || range->first < cursor->reservation.given_back_end)
+    if (set->held_entries > 0 || range->first < set->untouched_first || range->first >= set->untouched_end)
         return 0;
     /* A read has cut its own entry off the first range. */
-    for (unsigned i = 0; i < 2 && range && range->available && range->deliveries == 0; i++) {
+    for (unsigned i = 0; i < 2 && range && range->available && range_obeys_header(range); i++) {
         if (i > 0 && range->first != end)
             break;
         end = range->end;
         range = outstanding_from(set, end);
     }
-    return end;
+    return min_u64(end, set->untouched_end);
 }
 
 bool reserve_applies_locked(const struct group_cursor *cursor, const struct walrus_read_limits *limits,

@@ -75,9 +75,11 @@ static enum walrus_code reach_locked(struct group_cursor *cursor, struct selecti
         code = checkpoint_locked(cursor, group_cursor_low_locked(cursor), error);
     if (code != WALRUS_OK)
         return code;
-    if (claims_extend(&cursor->claims, end) && claims_drop_gaps(&cursor->claims, &cursor->topic->gaps))
-        return WALRUS_OK;
-    return group_cursor_no_memory(cursor->topic, error);
+    uint64_t unseen = cursor->claims.position.sequence;
+    if (!claims_extend(&cursor->claims, end) || !claims_drop_gaps(&cursor->claims, &cursor->topic->gaps))
+        return group_cursor_no_memory(cursor->topic, error);
+    outstanding_note_untouched(&cursor->claims.outstanding, unseen, end);
+    return WALRUS_OK;
 }
 
 /* ---- cancelling ---- */

@@ -257,6 +257,49 @@ static void a_job_that_was_delivered_is_never_reserved(void **state)
     close_jobs(temp, jobs);
 }
 
+static void released_jobs_are_not_reserved_after_an_open(void **state)
+{
+    struct temp_log *temp = *state;
+    const uint64_t last = ENTRIES - READS;
+    struct jobs jobs = open_fast(temp, ENTRIES);
+    take_expect(jobs.cursor, last + 1, 0, 0, last + 1);
+    OK(walrus_cursor_acknowledge(jobs.cursor, last, 1, &failure));
+    OK(walrus_cursor_release(jobs.cursor, 0, last, &failure));
+    close_jobs(temp, jobs);
+    jobs = open_fast(temp, 0);
+    read_up_to(jobs.cursor, 0, READS);
+    assert_int_equal(after_cut(temp), READS);
+    close_jobs(temp, jobs);
+}
+
+static void a_claimed_job_that_came_back_is_never_reserved(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_cursor *worker = NULL;
+    struct jobs jobs = open_fast(temp, ENTRIES);
+    OK(walrus_cursor_cancel(jobs.cursor, &(struct walrus_run){ENTRIES - 1, ENTRIES}, 1, NULL, &failure));
+    OK(walrus_cursor_open(jobs.topic, NULL, NULL, &worker, &failure));
+    OK(walrus_cursor_claim(worker, READS, 1, 0, &failure));
+    OK(walrus_cursor_close(worker, &failure));
+    read_up_to(jobs.cursor, 0, READS - 2);
+    assert_in_range(after_cut(temp), READS - 2, READS);
+    close_jobs(temp, jobs);
+}
+
+static void a_later_cancel_does_not_make_released_jobs_new(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_fast(temp, ENTRIES);
+    take_expect(jobs.cursor, ENTRIES / 2, 0, 0, ENTRIES / 2);
+    OK(walrus_cursor_release(jobs.cursor, 0, ENTRIES / 2, &failure));
+    OK(walrus_cursor_cancel(jobs.cursor, &(struct walrus_run){ENTRIES - 1, ENTRIES}, 1, NULL, &failure));
+    read_up_to(jobs.cursor, 0, READS);
+    assert_int_equal(after_cut(temp), READS);
+    read_up_to(jobs.cursor, READS, ENTRIES - READS);
+    assert_in_range(after_cut(temp), ENTRIES - READS + 2, ENTRIES);
+    close_jobs(temp, jobs);
+}
+
 static void entries_that_went_back_without_a_delivery_are_never_reserved(void **state)
 {
     struct temp_log *temp = *state;
@@ -391,6 +434,9 @@ int main(void)
         LOG_TEST(a_job_for_later_is_never_reserved),
         LOG_TEST(the_entries_before_a_steered_job_share_syncs),
         LOG_TEST(a_job_that_was_delivered_is_never_reserved),
+        LOG_TEST(released_jobs_are_not_reserved_after_an_open),
+        LOG_TEST(a_claimed_job_that_came_back_is_never_reserved),
+        LOG_TEST(a_later_cancel_does_not_make_released_jobs_new),
         LOG_TEST(entries_that_went_back_without_a_delivery_are_never_reserved),
         LOG_TEST(an_ordered_group_reserves_nothing),
         LOG_TEST(a_deleted_topic_comes_back_with_the_exact_position),
