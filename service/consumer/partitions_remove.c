@@ -239,6 +239,7 @@ static bool is_newer_than_kept(const struct kept *kept, const struct walrus_node
 static bool is_another_with_gaps(const struct kept *kept, const struct partitions *partitions)
 {
     char name[WALRUS_NAME_MAX + 1];
+    bool has_foreign = false;
     uint32_t present = 0;
 
     for (uint32_t i = 0; i < partitions->count; i++) {
@@ -251,8 +252,11 @@ static bool is_another_with_gaps(const struct kept *kept, const struct partition
         if (code != WALRUS_OK || !is_newer_than_kept(kept, &node))
             return false;
         present++;
+        /* The kept topic itself gets new partitions: stand-ins, and empty ones in the place of lost ones. */
+        bool was_lost = i < kept->count && (kept->partitions[i].id == 0 || kept->partitions[i].is_stand_in);
+        has_foreign |= !was_lost && node.attributes.mode != 0;
     }
-    return present > 0 ? present < partitions->count : partitions->count != kept->count;
+    return present < partitions->count && (has_foreign || partitions->count < kept->count);
 }
 
 /* Continues in a partitioned topic that lacks partitions, because a deletion or a restore was interrupted. */

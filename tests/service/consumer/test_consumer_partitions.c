@@ -362,8 +362,8 @@ static void test_a_restore_fills_no_gaps_of_an_interrupted_deletion(void **state
     (void)state;
     keep_for_undo(1U << 30);
     for (uint32_t count = 2; count <= 4; count++) {
-        /* An empty directory with the right count is as good as a new one. */
-        for (int gone = 1; gone <= (count == 3 ? 2 : 3); gone++) {
+        /* An empty directory with room for all partitions is as good as a new one. */
+        for (int gone = 1; gone <= (count <= 3 ? 2 : 3); gone++) {
             create_and_unlink(count, "o/0");
             create_filled("o", 3);
             steps_left = 1 + gone;
@@ -427,6 +427,35 @@ static void test_an_interrupted_restore_replaces_no_lost_partition_with_an_older
         OK(partitions_delete(rig_log, "o", &error));
         OK(partitions_purge(rig_log, "o", &(uint64_t){0}, &error));
     }
+}
+
+static void test_interruptions_with_partitions_that_undo_cannot_keep(void **state)
+{
+    bool interrupted = true;
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(4U << 20);
+    for (int steps = 2; interrupted; steps++) {
+        create_filled("o", 2);
+        append("o/1", 6, 1 << 20);
+        steps_left = steps;
+        interrupted = ends_early(partitions_unlink(rig_log, "o", NULL, &error));
+        OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+        assert_int_equal(info_of("o", 0, 0).next_sequence, 1);
+        assert_true(exists("o/1"));
+        OK(partitions_delete(rig_log, "o", &error));
+    }
+
+    create_filled("o", 2);
+    append("o/0", 6, 1 << 20);
+    append("o/1", 6, 1 << 20);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)));
+    assert_true(exists("o/0") && !exists("o/1"));
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_true(exists("o/1"));
 }
 
 static void test_a_partition_that_undo_cannot_keep(void **state)
@@ -516,6 +545,7 @@ int main(void)
         RIG_TEST(test_a_restore_fills_no_gaps_of_an_interrupted_deletion),
         RIG_TEST(test_a_restore_fills_no_gaps_of_an_interrupted_creation),
         RIG_TEST(test_an_interrupted_restore_replaces_no_lost_partition_with_an_older_one),
+        RIG_TEST(test_interruptions_with_partitions_that_undo_cannot_keep),
         RIG_TEST(test_a_partition_that_undo_cannot_keep),
         RIG_TEST(test_a_restore_gives_no_more_access),
         RIG_TEST(test_purge_spares_an_ordinary_namespace),
