@@ -235,6 +235,13 @@ static bool is_newer_than_kept(const struct kept *kept, const struct walrus_node
     return true;
 }
 
+static bool keeps_any(const struct kept *kept, uint32_t first, uint32_t end)
+{
+    while (first < end && (kept->partitions[first].id == 0 || kept->partitions[first].is_stand_in))
+        first++;
+    return first < end;
+}
+
 /* A restored partition keeps its time of creation. So if all are newer than the deletion, none is of the kept topic. */
 static bool is_another_with_gaps(const struct kept *kept, const struct partitions *partitions)
 {
@@ -252,11 +259,14 @@ static bool is_another_with_gaps(const struct kept *kept, const struct partition
         if (code != WALRUS_OK || !is_newer_than_kept(kept, &node))
             return false;
         present++;
-        /* The kept topic itself gets new partitions: stand-ins, and empty ones in the place of lost ones. */
-        bool was_lost = i < kept->count && (kept->partitions[i].id == 0 || kept->partitions[i].is_stand_in);
-        has_foreign |= !was_lost && node.attributes.mode != 0;
+        has_foreign |= node.attributes.mode != 0; /* an interrupted unlink can leave a stand-in */
     }
-    return present < partitions->count && (has_foreign || partitions->count < kept->count);
+    if (present == partitions->count)
+        return false;
+    /* If undo has lost all partitions, the new ones may come from an interrupted restore. */
+    if (has_foreign && keeps_any(kept, 0, kept->count))
+        return true;
+    return partitions->count < kept->count || keeps_any(kept, kept->count, partitions->count);
 }
 
 /* Continues in a partitioned topic that lacks partitions, because a deletion or a restore was interrupted. */

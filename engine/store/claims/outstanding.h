@@ -55,7 +55,7 @@ struct outstanding {
     uint64_t timed_out_entries; /* taken from their holders by outstanding_expire(); the owner resets it */
     uint64_t last_entries; /* in their last delivery, or orphaned */
     uint64_t orphans_first, orphans_end; /* no range outside of these is orphaned */
-    /* Nobody has held the entries in between: they are outstanding because of a cancel or a new due time. Not stored. */
+    /* Nobody has held these entries: they are outstanding because of a cancel or a new due time. Not stored. */
     uint64_t untouched_first, untouched_end;
     uint64_t random;
     struct outstanding_range *spare; /* saves an allocation for each take */

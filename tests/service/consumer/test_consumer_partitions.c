@@ -355,35 +355,43 @@ static void test_an_interrupted_unlink_gets_its_empty_partition_back(void **stat
     assert_restores(2, "o/1");
 }
 
-static void test_a_restore_fills_no_gaps_of_an_interrupted_deletion(void **state)
+/* Tries a restore when the deletion of a new topic has ended after `gone` of its three partitions. */
+static void assert_gaps_stay(int gone)
 {
     uint32_t lost;
 
+    create_filled("o", 3);
+    steps_left = 1 + gone;
+    assert_true(ends_early(partitions_delete(rig_log, "o", &error)));
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
+    assert_false(exists("o/0"));
+    OK(partitions_delete(rig_log, "o", &error));
+}
+
+static void test_a_restore_fills_no_gaps_of_an_interrupted_deletion(void **state)
+{
     (void)state;
     keep_for_undo(1U << 30);
     for (uint32_t count = 2; count <= 4; count++) {
-        /* An empty directory with room for all partitions is as good as a new one. */
+        /* An empty directory with room for all partitions may be the kept topic's own. */
         for (int gone = 1; gone <= (count <= 3 ? 2 : 3); gone++) {
             create_and_unlink(count, "o/0");
-            create_filled("o", 3);
-            steps_left = 1 + gone;
-            assert_true(ends_early(partitions_delete(rig_log, "o", &error)));
-            assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
-            assert_false(exists("o/0"));
-            OK(partitions_delete(rig_log, "o", &error));
+            assert_gaps_stay(gone);
             assert_restores(count, "o/0");
         }
     }
 
+    create_and_unlink(3, "o/2");
+    create_and_unlink(2, "o/0");
+    assert_gaps_stay(3);
+
     keep_for_undo(4U << 20);
-    create_filled("o", 3);
-    append("o/0", 6, 1 << 20); /* too large to be kept */
-    OK(partitions_unlink(rig_log, "o", NULL, &error));
-    create_filled("o", 3);
-    steps_left = 2;
-    assert_true(ends_early(partitions_delete(rig_log, "o", &error)));
-    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
-    assert_false(exists("o/0"));
+    for (int gone = 1; gone <= 2; gone++) {
+        create_filled("o", 3);
+        append(gone == 1 ? "o/0" : "o/2", 6, 1 << 20); /* too large to be kept */
+        OK(partitions_unlink(rig_log, "o", NULL, &error));
+        assert_gaps_stay(gone);
+    }
 }
 
 static void test_a_restore_fills_no_gaps_of_an_interrupted_creation(void **state)
