@@ -181,7 +181,7 @@ void model_topic_creating(struct model *model, struct model_topic *topic, enum w
     topic->creating = true;
     topic->durable = topic->deleting = false;
     topic->sync = sync;
-    topic->first = topic->first_high = 0;
+    topic->first = topic->first_high = topic->doubtful_first = 0;
     for (size_t g = 0; g < MODEL_GROUPS; g++)
         model_cursor_forget(topic, &topic->cursors[g]);
     topic->modes[0] = mode;
@@ -327,7 +327,7 @@ void model_topic_trimmed(struct model_topic *topic, uint64_t sequence)
         topic->durable = true;
         topic->durable_count = larger(topic->durable_count, sequence);
     }
-    topic->first_high = topic->first;
+    topic->first_high = larger(topic->first, topic->doubtful_first);
     for (size_t g = 0; g < MODEL_GROUPS; g++) {
         struct model_cursor *cursor = &topic->cursors[g];
         size_t gone = 0;

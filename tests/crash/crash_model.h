@@ -87,6 +87,7 @@ struct model_topic {
     /* The first retained entry: to the live log, which a crash may not undo, and as far as one may find it. */
     uint64_t first;
     uint64_t first_high;
+    uint64_t doubtful_first; /* retention failed to free up to here, but a failed sync may have stored that */
 
     /* Permission bits set since the last one known durable: any of them may survive. */
     uint32_t modes[MODEL_MODES];

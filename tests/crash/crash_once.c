@@ -10,6 +10,7 @@ struct once_script {
     struct crash_visits *visits;
     struct once_model model;
     uint64_t operation;
+    pthread_t thread;
 };
 
 /* The probe takes the sequences of lost results, so the second cut shows whether a record still names those. */
@@ -44,6 +45,9 @@ static void explore(struct memory_disk *disk, enum memory_disk_kind kind, void *
     const struct script_plan *plan = script->plan;
     struct crash_visits *visits = script->visits;
     (void)kind;
+    /* The log's worker writes while the script goes on, so the model would not match the disk. */
+    if (!pthread_equal(pthread_self(), script->thread))
+        return;
     script->operation++;
     if ((plan->only_operation != 0 && script->operation != plan->only_operation) || visits->finding.found ||
         visits->states >= plan->states_max)
@@ -61,7 +65,7 @@ static void explore(struct memory_disk *disk, enum memory_disk_kind kind, void *
 
 void script_run_once(const struct script_plan *plan, struct crash_visits *visits, uint64_t *operations, uint64_t *calls)
 {
-    struct once_script script = {.plan = plan, .visits = visits};
+    struct once_script script = {.plan = plan, .visits = visits, .thread = pthread_self()};
     struct memory_disk *disk = memory_disk_create();
     struct memory_disk_knobs *knobs = memory_disk_knobs(disk);
     once_model_begin(&script.model, disk, plan->seed);

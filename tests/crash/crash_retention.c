@@ -52,9 +52,14 @@ void script_retain(struct script *script)
     bool is_all_old = script->visits->options.retention.mode == WALRUS_RETAIN_AGE;
     script_note(script, "retention", "of the log");
     allow_freeing(script, is_all_old);
+    uint64_t faults = memory_disk_fault_hits(script->disk, MEMORY_DISK_SYNC);
     janitor_look(&script->log->janitor, UINT64_MAX);
-    for (size_t i = 0; i < MODEL_TOPICS; i++)
-        check_freed(script, &script->model.topics[i], is_all_old);
+    for (size_t i = 0; i < MODEL_TOPICS; i++) {
+        struct model_topic *topic = &script->model.topics[i];
+        if (memory_disk_fault_hits(script->disk, MEMORY_DISK_SYNC) > faults)
+            topic->doubtful_first = topic->first_high;
+        check_freed(script, topic, is_all_old);
+    }
 }
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */

@@ -46,6 +46,11 @@ endif
 test('crash states of a work queue that closes without ballast', crash_explorer,
   args: ['--queue', '--crashes', '1', '--faults', '100', '--script', '1270890898991376803'],
   env: many_opens, suite: 'plain', timeout: 60)
+test('crash states after a failed sync of retention', crash_explorer,
+  args: ['--packs', '--queue', '--metadata', '--crashes', '1', '--faults', '40', '--script', '2549589441333973269'],
+  env: many_opens, suite: ['plain', 'extra'], timeout: 60)
+test('crash states of results with a torn cursor slot', crash_explorer,
+  args: ['--once', '--script', '1143723227436225717', '--operation', '83'], suite: ['plain', 'extra'], timeout: 60)
 # An open keeps the remains of a pack, after damage or a failed punch. No clean mark may hide them from the next open.
 foreach script : ['3682196756397362787', '6170257911904827544']
   test('crash states of packs, script ' + script, crash_explorer,

@@ -362,12 +362,18 @@ static void recover_jobs(struct once_model *model)
     compare_jobs(model, is_taken);
 }
 
+/* A cut within a sector can leave a cursor slot that differs from a valid one in one bit. */
+static bool reports_damage(const struct walrus_log_info *info)
+{
+    return info->recovered_damages > (strstr(info->recovery_note, "corrected one flipped bit in slot") ? 1 : 0);
+}
+
 void once_model_recover(struct once_model *model, struct memory_disk *disk)
 {
     struct walrus_log_info info;
     if (!open_log(model, disk))
         return;
-    if (succeeds(model, walrus_log_info(model->log, &info, &failure)) && info.recovered_damages > 0)
+    if (succeeds(model, walrus_log_info(model->log, &info, &failure)) && reports_damage(&info))
         differ(model, "the open reports damage: %s", info.recovery_note);
     for (size_t t = 0; t < ONCE_TOPICS; t++)
         recover_topic(model, &model->topics[t], names[t]);
