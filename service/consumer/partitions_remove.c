@@ -247,6 +247,7 @@ static bool is_another_with_gaps(const struct kept *kept, const struct partition
 {
     char name[WALRUS_NAME_MAX + 1];
     bool has_foreign = false;
+    bool would_get_older = false;
     uint32_t present = 0;
 
     for (uint32_t i = 0; i < partitions->count; i++) {
@@ -254,8 +255,10 @@ static bool is_another_with_gaps(const struct kept *kept, const struct partition
         enum walrus_code code =
             service_lookup(partitions->service, partitions_name(partitions, i, name), &node, &(struct walrus_error){0});
 
-        if (code == WALRUS_E_NOT_FOUND)
+        if (code == WALRUS_E_NOT_FOUND) {
+            would_get_older |= i >= kept->count && keeps_any(kept, i, i + 1);
             continue;
+        }
         if (code != WALRUS_OK || !is_newer_than_kept(kept, &node))
             return false;
         present++;
@@ -266,7 +269,7 @@ static bool is_another_with_gaps(const struct kept *kept, const struct partition
     /* If undo has lost all partitions, the new ones may come from an interrupted restore. */
     if (has_foreign && keeps_any(kept, 0, kept->count))
         return true;
-    return partitions->count < kept->count || keeps_any(kept, kept->count, partitions->count);
+    return partitions->count < kept->count || would_get_older;
 }
 
 /* Continues in a partitioned topic that lacks partitions, because a deletion or a restore was interrupted. */
