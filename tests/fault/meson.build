@@ -54,6 +54,8 @@ test('repair of a catalog whose name an unknown file has', corruptions,
   args: ['--seed', '1798262388', '--case', '19524', '--killed-too'], suite: 'unit')
 test('repair of lost parts after one that lost its mark', corruptions,
   args: ['--seed', '20000', '--case', '14840', '--killed-too'], suite: 'unit')
+test('repair of several parts in one gap', corruptions,
+  args: ['--seed', '8061578909048711290', '--case', '11600', '--killed-too'], suite: 'unit')
 foreach number : ['5191', '15280', '30074']
   test('a check meets the parts that an open meets, case ' + number, corruptions,
     args: ['--seed', '77', '--case', number, '--killed-too'], suite: 'unit')

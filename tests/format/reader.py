@@ -561,13 +561,15 @@ class Topic:
             if record.kind == SHARED_MARK and record.mark.parts >= 2:
                 self.log.parts.append(Part(self, record.mark))
 
-    def look_at(self, sequence, batch):
+    def look_at(self, sequence, batch, time):
         """What stands at the place of a part: "there" (whole or damaged) or "missing"."""
         broken = not any(isinstance(step, Record) and step.sequence <= sequence for step in self.steps)
         for step in self.steps:
             if not isinstance(step, Record):
                 broken = broken or step[1] > sequence
             elif step.kind == ENTRY:
+                if step.sequence == sequence < self.horizon and step.is_of_part() and step.time == time:
+                    broken = True  # unless its mark follows
                 if step.sequence >= sequence and not step.flags & IN_BATCH:
                     break
             elif step.sequence > sequence:
@@ -838,7 +840,7 @@ class Log:
             return "durable" if durable else "missing"
         if mark.next_sequence < topic.head:
             return "durable"
-        found = topic.look_at(mark.next_sequence, mark.batch)
+        found = topic.look_at(mark.next_sequence, mark.batch, mark.time)
         return "durable" if found == "there" and durable else found
 
     def find(self, verdict, file, place, topic=None, sequence=None):

@@ -124,17 +124,22 @@ static void enter_block(struct sweep *sweep, const struct found_node *node, size
 /* What is sought, and what was met on the way. */
 struct search {
     uint64_t batch_id;
+    uint64_t time_ns;       /* of all records of the batch */
     uint64_t sequence;      /* of the part's first entry */
     uint64_t next_sequence; /* where the records passed so far end */
     bool broken;            /* something at the part's place, or behind it, is no valid record */
+    bool has_begun;         /* the part's first entry is there and was durable, so its mark was written */
 };
 
 enum found { FOUND_GOES_ON, FOUND_PART, FOUND_BROKEN, FOUND_OTHERS };
 
-/* Something else stands where the part should end. What is broken before it may have been the part. */
+/*
+ * Something else stands where the part should end. What is broken before it may have been the part. A mark that is lost
+ * at the end of a block leaves no gap between records, so only the part's entries show that loss.
+ */
 static enum found others(const struct search *search)
 {
-    return search->broken ? FOUND_BROKEN : FOUND_OTHERS;
+    return search->broken || search->has_begun ? FOUND_BROKEN : FOUND_OTHERS;
 }
 
 static int judge_mark(struct sweep *sweep, const struct search *search, const struct record_header *header,
@@ -167,6 +172,8 @@ static int judge_record(struct sweep *sweep, struct search *search, const struct
     *found = FOUND_GOES_ON;
     if (header->kind != RECORD_ENTRY)
         return sequence > search->sequence ? judge_mark(sweep, search, header, found) : 0;
+    if (sequence == search->sequence && sequence < sweep->node->horizon)
+        search->has_begun = (header->flags & RECORD_IN_SHARED_BATCH) && header->time_ns == search->time_ns;
     if (sequence >= search->sequence && !(header->flags & RECORD_IN_BATCH))
         *found = others(search);
     search->next_sequence = sequence + 1;
@@ -216,6 +223,8 @@ static int look_at(struct sweep *sweep, const struct found_node *node, struct se
             if (!reached && sequence >= search->sequence) {
                 reached = true;
                 start = *sweep;
+                /* The search for an earlier part may have passed the gap that this part lies in, too. */
+                search->broken |= sequence > search->sequence;
             }
             rc = judge_record(sweep, search, &header, found);
             if (rc < 0)
@@ -319,7 +328,8 @@ static enum walrus_code look_for_unmet(struct recovery *recovery, struct walrus_
     for (size_t i = 0; rc == 0 && i < count; i++) {
         struct found_part *part = questions[i];
         struct found_node *node = next_node(recovery, part);
-        struct search search = {.batch_id = part->commit.batch_id, .sequence = part->commit.next_sequence};
+        struct search search = {
+            .batch_id = part->commit.batch_id, .time_ns = part->time_ns, .sequence = part->commit.next_sequence};
         enum found found;
         rc = look_at(&sweep, node, &search, &found);
         if (rc == 0)

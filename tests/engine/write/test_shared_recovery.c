@@ -207,6 +207,71 @@ static void what_was_durable_stays_by_a_proof_elsewhere(void **state)
     temp_log_close(temp);
 }
 
+#define PARTNERS 3
+#define PART_TEXT "t0's part"
+
+/* t0 shares one batch with each other topic. Only its last entry, of *context bytes, says that they were durable. */
+static void share_with_each_and_die(struct temp_log *temp, void *context)
+{
+    struct several several = {0};
+    open_several(temp, &several, PARTNERS + 1);
+    for (size_t i = 1; i <= PARTNERS; i++) {
+        uint8_t data[20];
+        payload_fill(data, sizeof(data), 0);
+        const struct walrus_batch_entry batch[] = {{several.topics[0], PART_TEXT, strlen(PART_TEXT)},
+                                                   {several.topics[i], data, sizeof(data)}};
+        unsigned flags = i == PARTNERS ? WALRUS_DURABLE : 0;
+        REQUIRE(walrus_append_batch_topics(temp->log, batch, 2, flags, NULL, &failure) == WALRUS_OK);
+    }
+    append_keyed(several.topics[0], *(const size_t *)context, 1);
+}
+
+/* The bytes of t0's first records, in which entries and marks alternate. */
+static size_t bytes_of_records(size_t count)
+{
+    return (count + 1) / 2 * record_bytes(strlen(PART_TEXT)) + count / 2 * record_bytes(SHARED_COMMIT_BYTES);
+}
+
+/* Zeroes each run of the records of t0's parts in turn. */
+static void assert_partners_survive(struct temp_log *temp, size_t last_length)
+{
+    static const char file[] = "segment-0000000000000001";
+    static const uint8_t zeros[4096];
+    struct image image;
+    temp->options.block_bytes_max = 4096;
+    in_child(temp, share_with_each_and_die, &last_length);
+    uint64_t first = file_find(temp, file, PART_TEXT, strlen(PART_TEXT)) - RECORD_HEADER_BYTES;
+    image_take(temp, &image);
+    for (size_t from = 0; from < 2 * PARTNERS; from++) {
+        for (size_t to = from + 1; to <= 2 * PARTNERS; to++) {
+            struct several several = {0};
+            size_t skipped = bytes_of_records(from);
+            image_put(temp, &image);
+            file_write(temp, file, zeros, bytes_of_records(to) - skipped, first + skipped);
+            temp_log_open(temp);
+            open_several(temp, &several, PARTNERS + 1);
+            for (size_t i = 1; i <= PARTNERS; i++) {
+                if (info_of(several.topics[i]).next_sequence != 1)
+                    fail_msg("t%zu lost its entry with records %zu to %zu of t0", i, from, to - 1);
+                assert_keyed(several.topics[i], 0, 1);
+            }
+            close_several(&several);
+            temp_log_close(temp);
+        }
+    }
+    image_free(&image);
+}
+
+static void parts_lost_inside_a_block_cost_other_topics_nothing(void **state)
+{
+    assert_partners_survive(*state, 30);
+}
+
+static void parts_lost_at_the_end_of_a_block_cost_other_topics_nothing(void **state)
+{
+    assert_partners_survive(*state, 3800);
+}
+
 /* ---- older files ---- */
 
 /* A segment file of a version that knew no batches over several topics gets none. */
@@ -265,6 +330,8 @@ int main(void)
         LOG_TEST(a_damaged_mark_commits_nothing),
         LOG_TEST(what_was_durable_stays),
         LOG_TEST(what_was_durable_stays_by_a_proof_elsewhere),
+        LOG_TEST(parts_lost_inside_a_block_cost_other_topics_nothing),
+        LOG_TEST(parts_lost_at_the_end_of_a_block_cost_other_topics_nothing),
         LOG_TEST(an_older_segment_takes_no_part),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
