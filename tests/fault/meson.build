@@ -54,6 +54,8 @@ test('repair of a catalog whose name an unknown file has', corruptions,
   args: ['--seed', '1798262388', '--case', '19524', '--killed-too'], suite: 'unit')
 test('repair of lost parts after one that lost its mark', corruptions,
   args: ['--seed', '20000', '--case', '14840', '--killed-too'], suite: 'unit')
+test('repair of a wrong bit in a block that a pack replaces', corruptions,
+  args: ['--seed', '17866745728611391888', '--case', '75', '--packs'], suite: 'unit')
 test('repair of several parts in one gap', corruptions,
   args: ['--seed', '8061578909048711290', '--case', '11600', '--killed-too'], suite: 'unit')
 foreach number : ['5191', '15280', '30074']

@@ -214,8 +214,9 @@ void repair_plan_twin_headers(struct repair *repair)
 
 /* ---- headers with one wrong bit ---- */
 
-static enum walrus_code plan_mended(struct repair *repair, const struct found_node *node,
-                                    const struct found_block *block, struct walrus_error *error)
+/* Without `topic_name`, the step shows the name in the header. */
+static enum walrus_code plan_mended(struct repair *repair, const char *topic_name, const struct found_block *block,
+                                    struct walrus_error *error)
 {
     uint8_t bytes[BLOCK_HEADER_MAX];
     char file[SEGMENT_NAME_BYTES];
@@ -231,7 +232,7 @@ static enum walrus_code plan_mended(struct repair *repair, const struct found_no
         return no_memory(error);
     step->shown.file_offset = block->segment_offset;
     step->shown.file_bytes = block->first_place;
-    repair_set_topic(repair, step, node->record.name);
+    repair_set_topic(repair, step, topic_name ? topic_name : header.name);
     repair_set_bytes(repair, step, block->segment_offset, bytes, block->first_place);
     repair_note(step, "one bit of the header of block %" PRIu64 " was wrong", block->index);
     return WALRUS_OK;
@@ -314,10 +315,15 @@ enum walrus_code repair_plan_blocks(struct repair *repair, struct walrus_error *
     const struct recovery *recovery = &repair->inspection->recovery;
     enum walrus_code code = WALRUS_OK;
     for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
-        for (size_t i = 0; code == WALRUS_OK && i < node->block_count && !node->deleted; i++) {
+        for (size_t i = 0; code == WALRUS_OK && i < node->block_count; i++) {
             if (node->blocks[i].mended)
-                code = plan_mended(repair, node, &node->blocks[i], error);
+                code = plan_mended(repair, node->deleted ? NULL : node->record.name, &node->blocks[i], error);
         }
+    }
+    /* An open reports a wrong bit also in a block that it is about to free. */
+    for (size_t i = 0; code == WALRUS_OK && i < recovery->packs.twin_count; i++) {
+        if (recovery->packs.twins[i].mended)
+            code = plan_mended(repair, NULL, &recovery->packs.twins[i], error);
     }
     for (size_t i = 0; code == WALRUS_OK && i < recovery->mark.block_count; i++)
         code = restore(repair, &recovery->mark.blocks[i], error);
