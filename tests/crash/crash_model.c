@@ -327,7 +327,7 @@ void model_topic_trimmed(struct model_topic *topic, uint64_t sequence)
         topic->durable = true;
         topic->durable_count = larger(topic->durable_count, sequence);
     }
-    topic->first_high = larger(topic->first, topic->doubtful_first);
+    topic->first_high = topic->first;
     for (size_t g = 0; g < MODEL_GROUPS; g++) {
         struct model_cursor *cursor = &topic->cursors[g];
         size_t gone = 0;
@@ -354,6 +354,7 @@ void model_topic_recovered(struct model *model, struct model_topic *topic, bool 
     topic->creating = topic->deleting = false;
     topic->sync = sync;
     topic->first = topic->first_high = first;
+    topic->doubtful_first = 0;
     topic->modes[0] = mode;
     topic->mode_count = 1;
 }

@@ -34,7 +34,7 @@ void expect_from_model(struct expected_log *expected, const struct model *model)
         out->must_exist = topic->exists && !topic->deleting && topic->durable;
         out->entries = topic->entries;
         out->first_low = topic->first;
-        out->first_high = topic->first_high;
+        out->first_high = topic->doubtful_first > topic->first_high ? topic->doubtful_first : topic->first_high;
         out->min_count = topic->durable_count;
         out->max_count = topic->count + topic->doubtful_count + topic->pending_count;
         for (size_t g = 0; g < MODEL_GROUPS; g++) {
