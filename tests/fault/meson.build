@@ -56,6 +56,8 @@ test('repair of lost parts after one that lost its mark', corruptions,
   args: ['--seed', '20000', '--case', '14840', '--killed-too'], suite: 'unit')
 test('repair of a wrong bit in a block that a pack replaces', corruptions,
   args: ['--seed', '17866745728611391888', '--case', '75', '--packs'], suite: 'unit')
+test('repair of a batch before a lost part', corruptions,
+  args: ['--seed', '12447841612383315855', '--case', '38869', '--killed-too'], suite: 'unit')
 test('repair of several parts in one gap', corruptions,
   args: ['--seed', '8061578909048711290', '--case', '11600', '--killed-too'], suite: 'unit')
 foreach number : ['5191', '15280', '30074']

@@ -561,6 +561,11 @@ class Topic:
             if record.kind == SHARED_MARK and record.mark.parts >= 2:
                 self.log.parts.append(Part(self, record.mark))
 
+    def raise_horizon(self, sequence):
+        is_higher = sequence > self.horizon
+        self.horizon = max(self.horizon, sequence)
+        return is_higher
+
     def look_at(self, sequence, batch, time):
         """What stands at the place of a part: "there" (whole or damaged) or "missing"."""
         broken = not any(isinstance(step, Record) and step.sequence <= sequence for step in self.steps)
@@ -790,8 +795,10 @@ class Log:
             for parts in batches.values():
                 if any(part.is_durable() or self.judge_next(part, parts) == "durable" for part in parts):
                     for part in parts:
-                        changed = changed or part.topic.horizon < part.end
-                        part.topic.horizon = max(part.topic.horizon, part.end)
+                        changed |= part.topic.raise_horizon(part.end)
+                        named = self.topics.get(part.mark.next_topic)
+                        if named and self.judge_next(part, parts) == "missing":
+                            changed |= named.raise_horizon(min(part.mark.next_sequence, named.next_sequence))
         for parts in batches.values():
             for part in parts if parts[0].is_durable() else []:
                 self.note_lost_parts(part, parts)

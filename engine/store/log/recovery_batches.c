@@ -353,6 +353,13 @@ static bool was_durable(const struct ring *ring)
     return false;
 }
 
+static bool raise_horizon(struct found_node *node, uint64_t sequence)
+{
+    bool is_higher = sequence > node->horizon;
+    node->horizon = max_u64(node->horizon, sequence);
+    return is_higher;
+}
+
 /* A batch that was durable was so in all its topics, with all that they had before. */
 static void spread_proofs(struct recovery *recovery)
 {
@@ -365,9 +372,10 @@ static void spread_proofs(struct recovery *recovery)
                 continue;
             for (size_t i = 0; i < ring.count; i++) {
                 const struct found_part *part = &ring.parts[i];
-                uint64_t end = part->first_sequence + part->entry_count;
-                changed |= end > part->node->horizon;
-                part->node->horizon = max_u64(part->node->horizon, end);
+                struct found_node *next = part->next == NEXT_MISSING ? next_node(recovery, part) : NULL;
+                changed |= raise_horizon(part->node, part->first_sequence + part->entry_count);
+                if (next && next->is_topic && !next->end.empty)
+                    changed |= raise_horizon(next, min_u64(part->commit.next_sequence, next->end.at.sequence));
             }
         }
     }
