@@ -56,7 +56,8 @@ void script_retain(struct script *script)
     janitor_look(&script->log->janitor, UINT64_MAX);
     for (size_t i = 0; i < MODEL_TOPICS; i++) {
         struct model_topic *topic = &script->model.topics[i];
-        if (memory_disk_fault_hits(script->disk, MEMORY_DISK_SYNC) > faults)
+        if (memory_disk_fault_hits(script->disk, MEMORY_DISK_SYNC) > faults &&
+            topic->first_high > topic->doubtful_first)
             topic->doubtful_first = topic->first_high;
         check_freed(script, topic, is_all_old);
     }
