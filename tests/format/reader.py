@@ -797,7 +797,7 @@ class Log:
                     for part in parts:
                         changed |= part.topic.raise_horizon(part.end)
                         named = self.topics.get(part.mark.next_topic)
-                        if named and self.judge_next(part, parts) == "missing":
+                        if named and self.judge_next(part, parts) in ("missing", "there"):
                             changed |= named.raise_horizon(min(part.mark.next_sequence, named.next_sequence))
         for parts in batches.values():
             for part in parts if parts[0].is_durable() else []:

@@ -360,11 +360,18 @@ static bool raise_horizon(struct found_node *node, uint64_t sequence)
     return is_higher;
 }
 
-/* A batch that was durable was so in all its topics, with all that they had before. */
-static void spread_proofs(struct recovery *recovery)
+/* The topic of the next part, if that part was neither met nor proven. */
+static struct found_node *doubted_node(const struct recovery *recovery, const struct found_part *part)
 {
-    bool changed = true;
-    while (changed) {
+    struct found_node *node = part->next == NEXT_MISSING || part->next == NEXT_THERE ? next_node(recovery, part) : NULL;
+    return node && node->is_topic && !node->end.empty ? node : NULL;
+}
+
+/* A batch that was durable was so in all its topics, with all that they had before. True: a horizon has risen. */
+static bool spread_proofs(struct recovery *recovery)
+{
+    bool has_raised = false;
+    for (bool changed = true; changed; has_raised |= changed) {
         struct ring ring = {0};
         changed = false;
         while (next_ring(recovery, &ring)) {
@@ -372,13 +379,24 @@ static void spread_proofs(struct recovery *recovery)
                 continue;
             for (size_t i = 0; i < ring.count; i++) {
                 const struct found_part *part = &ring.parts[i];
-                struct found_node *next = part->next == NEXT_MISSING ? next_node(recovery, part) : NULL;
+                struct found_node *next = doubted_node(recovery, part);
                 changed |= raise_horizon(part->node, part->first_sequence + part->entry_count);
-                if (next && next->is_topic && !next->end.empty)
+                if (next)
                     changed |= raise_horizon(next, min_u64(part->commit.next_sequence, next->end.at.sequence));
             }
         }
     }
+    return has_raised;
+}
+
+static bool has_doubts_below_horizon(const struct recovery *recovery)
+{
+    for (size_t i = 0; i < recovery->part_count; i++) {
+        const struct found_node *next = doubted_node(recovery, &recovery->parts[i]);
+        if (next && recovery->parts[i].commit.next_sequence < next->horizon)
+            return true;
+    }
+    return false;
 }
 
 static void note_lost_part(struct found_node *node, uint64_t sequence, uint64_t time_ns)
@@ -476,7 +494,8 @@ static enum walrus_code find_durable_batches(struct recovery *recovery, struct w
         code = look_for_unmet(recovery, error);
         if (code != WALRUS_OK)
             return code;
-        spread_proofs(recovery);
+        if (spread_proofs(recovery) && has_doubts_below_horizon(recovery))
+            continue; /* those parts were judged by a lower horizon */
         note_lost_parts(recovery);
         code = recovery_keep_lost_parts(recovery, &has_walked, error);
     }

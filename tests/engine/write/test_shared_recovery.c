@@ -207,6 +207,60 @@ static void what_was_durable_stays_by_a_proof_elsewhere(void **state)
     temp_log_close(temp);
 }
 
+/* t1 shares a batch with t0 and t2, and a later one with t3. Only t3 says that they were durable. */
+static void share_twice_and_die(struct temp_log *temp, void *context)
+{
+    struct several several = {0};
+    struct walrus_topic **topics = several.topics;
+    (void)context;
+    open_several(temp, &several, 4);
+    const struct walrus_batch_entry first[] = {{topics[0], "x", 1}, {topics[1], "old part", 8}, {topics[2], "x", 1}};
+    const struct walrus_batch_entry second[] = {{topics[1], "new part", 8}, {topics[3], "x", 1}};
+    REQUIRE(walrus_append_batch_topics(temp->log, first, 3, 0, NULL, &failure) == WALRUS_OK);
+    REQUIRE(walrus_append(topics[1], "x", 1, 0, NULL, &failure) == WALRUS_OK);
+    REQUIRE(walrus_append_batch_topics(temp->log, second, 2, 0, NULL, &failure) == WALRUS_OK);
+    REQUIRE(walrus_append(topics[1], "x", 1, 0, NULL, &failure) == WALRUS_OK);
+    REQUIRE(walrus_append(topics[3], "x", 1, WALRUS_DURABLE, NULL, &failure) == WALRUS_OK);
+    REQUIRE(walrus_append(topics[3], "says so", 7, 0, NULL, &failure) == WALRUS_OK);
+}
+
+/* t2 is lost, and so is one bit of the mark after `part`. With `loses_end`, t1 also ends before its new part. */
+static void assert_first_batch_stays(struct temp_log *temp, const char *part, bool loses_end)
+{
+    static const char file[] = "segment-0000000000000002"; /* t1's */
+    static const uint8_t zeros[256];
+    temp->options.block_bytes_max = 4096;
+    in_child(temp, share_twice_and_die, NULL);
+    wipe_out(temp, "t2");
+    const uint64_t mark = file_find(temp, file, part, 8) + 8;
+    if (loses_end)
+        file_write(temp, file, zeros, sizeof(zeros), file_find(temp, file, "new part", 8) - RECORD_HEADER_BYTES);
+    struct image image;
+    image_take(temp, &image);
+    for (uint64_t at = mark; at < mark + record_bytes(SHARED_COMMIT_BYTES); at += 4) {
+        image_put(temp, &image);
+        file_flip(temp, file, at, 0);
+        temp_log_open(temp);
+        struct walrus_topic *zero = line_topic(temp, "t0"), *one = line_topic(temp, "t1");
+        assert_int_equal(info_of(zero).next_sequence, 1);
+        assert_int_equal(info_of(one).next_sequence, loses_end ? 3 : 4);
+        walrus_topic_close(zero);
+        walrus_topic_close(one);
+        temp_log_close(temp);
+    }
+    image_free(&image);
+}
+
+static void a_damaged_durable_part_proves_the_batch_before_it(void **state)
+{
+    assert_first_batch_stays(*state, "new part", false);
+}
+
+static void a_lost_durable_part_proves_a_damaged_part_before_it(void **state)
+{
+    assert_first_batch_stays(*state, "old part", true);
+}
+
 #define PARTNERS 3
 #define PART_TEXT "t0's part"
 
@@ -330,6 +384,8 @@ int main(void)
         LOG_TEST(a_damaged_mark_commits_nothing),
         LOG_TEST(what_was_durable_stays),
         LOG_TEST(what_was_durable_stays_by_a_proof_elsewhere),
+        LOG_TEST(a_damaged_durable_part_proves_the_batch_before_it),
+        LOG_TEST(a_lost_durable_part_proves_a_damaged_part_before_it),
         LOG_TEST(parts_lost_inside_a_block_cost_other_topics_nothing),
         LOG_TEST(parts_lost_at_the_end_of_a_block_cost_other_topics_nothing),
         LOG_TEST(an_older_segment_takes_no_part),
