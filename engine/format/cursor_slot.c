@@ -105,6 +105,7 @@ static void look_at_damaged(const uint8_t bytes[CURSOR_SLOT_BYTES], uint64_t log
         struct cursor_record found = {0};
         if (bytes_are_zero(copy, CURSOR_COPY_BYTES))
             continue;
+        content->topic_ids[i] = load_le64(copy + AT_TOPIC_ID);
         if (mend(copy, log_id, slot, &found) &&
             (content->state == CURSOR_SLOT_DAMAGED || found.generation > content->record.generation)) {
             content->state = CURSOR_SLOT_MENDED;

@@ -71,6 +71,7 @@ struct cursor_slot {
     struct cursor_record record;    /* the copy that counts, when one holds */
     struct cursor_record claims[2]; /* when damaged: what the copies seem to say; nothing proves it */
     unsigned claim_count;
+    uint64_t topic_ids[2]; /* when damaged: of each copy, even if the rest of it is too damaged for a claim */
     bool noted; /* damaged: 0xff throughout, by which an engine keeps in mind that cursors were lost */
 };
 

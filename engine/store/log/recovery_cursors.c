@@ -148,6 +148,11 @@ enum walrus_code recovery_keep_lost_cursor(struct recovery *recovery, uint64_t s
         cursor->record.topic_id = claim->topic_id;
         cursor->record.group_id = claim->group_id;
     }
+    for (unsigned i = 0; i < 2; i++) {
+        const struct found_node *named = recovery_find_node(recovery, content->topic_ids[i]);
+        if (named && named != owner && named->is_topic && !named->deleted)
+            clear = false;
+    }
     *owned = owner && clear;
     if (*owned && !add(owner, cursor))
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "recovery: out of memory");
