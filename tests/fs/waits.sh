@@ -25,11 +25,13 @@ threads_of() {
 
 # are_asleep PID...: there was an instant at which no thread of these processes and their children had work.
 # Each thread is asleep in two passes, and has not run between them.
+# walrus-notify sleeps in state D while a caller that waits in write(2) or fsync(2) has the lock of its inode.
 are_asleep() {
     local threads
     threads=$(threads_of "$@")
     # shellcheck disable=SC2086
-    awk '/^State:/ && $2 != "S" && $2 != "Z" { exit 1 }
+    awk '/^Name:/ { asleep = $2 == "walrus-notify" ? "SZD" : "SZ" }
+        /^State:/ && !index(asleep, $2) { exit 1 }
         /^voluntary_ctxt_switches:/ {
             if (FILENAME in switches && switches[FILENAME] != $2) exit 1
             switches[FILENAME] = $2
