@@ -35,6 +35,44 @@ cc -shared -fPIC -O1 -o "$WORK/slow.so" "$WORK/slow.c" || skip "cannot build a l
 export SLOW_DISK=$DATA/.gate # the daemon opens files nowhere else
 export ASAN_OPTIONS=${ASAN_OPTIONS:+$ASAN_OPTIONS:}verify_asan_link_order=0
 
+# With the argument "events", it only checks that one topic's fsync(2) holds up no inotify event of another.
+if [ "${1-}" = events ]; then
+    LD_PRELOAD="$WORK/slow.so" start -o no_uring
+    echo x | tee -a "$MNT/synced" >>"$MNT/watched"
+    python3 -c "
+import ctypes, os, sys
+libc = ctypes.CDLL(None)
+events = libc.inotify_init()
+topics = [open(path, 'rb', buffering=0) for path in sys.argv[1:]]
+for topic in topics:
+    assert libc.inotify_add_watch(events, topic.name.encode(), 2) > 0  # IN_MODIFY
+    topic.readall()
+while os.read(events, 4096):
+    os.write(1, topics[1].readall())" "$MNT/synced" "$MNT/watched" >"$WORK/seen" &
+    watcher=$!
+    append() { printf '%s\t%s\nCOMMIT\n' "$1" "$2" >"$MNT/.batch"; }
+    settled $watcher
+    exec 9>"$SLOW_DISK"
+    flock 9
+    append watched early
+    eventually grep -qx early "$WORK/seen"
+    echo x | dd of="$MNT/synced" oflag=append conv=notrunc,fsync status=none &
+    syncer=$!
+    blocked $syncer
+    append synced x
+    for line in 1 2 3; do # the first events may come before that of the other topic
+        append watched $line
+        holds_in_time grep -qx $line "$WORK/seen" || { fail "the event is held up"; break; }
+    done
+    blocked $syncer
+    flock -u 9
+    wait $syncer
+    kill $watcher
+    wait $watcher
+    stop
+    finish
+fi
+
 for policy in each every:100ms; do
     LD_PRELOAD="$WORK/slow.so" start -o sync=$policy,no_uring
     cd "$MNT" || exit 99
