@@ -3,5 +3,6 @@ fs_sources += files(
   'mount_clone.c',
   'notify_process.c',
   'notify_sandbox.c',
+  'notify_touch.c',
   'output_probe.c',
 )

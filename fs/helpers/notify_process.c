@@ -14,16 +14,17 @@
 #include <limits.h>
 #include <poll.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/helpers/helper.h"
 #include "fs/helpers/mount_clone.h"
 #include "fs/helpers/notify_sandbox.h"
+#include "fs/helpers/notify_touch.h"
 #include "service/base/clock.h"
 
 #define ATTACH_MS 5000
@@ -52,35 +53,13 @@ static struct {
     unsigned owed_answers; /* more than one after a call that was cancelled */
 } child = {.fd = -1, .start_errno = ESRCH, .turn = PTHREAD_MUTEX_INITIALIZER};
 
-static int open_root(int clone_fd, const char *mountpoint)
+static int touch(int clone_fd, const char *mountpoint, const char *path)
 {
-    int fd = clone_fd >= 0 ? mount_clone_open_root(clone_fd) : -1;
-    return fd >= 0 ? fd : open(mountpoint, NOTIFY_OPEN_FLAGS);
-}
-
-/* Never leaves the mount by a symbolic link or by "..", because the daemon that answers lacks CAP_FOWNER. */
-static int touch(int clone_fd, const char *mountpoint, char *path)
-{
-    const struct timespec only_mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
-    int fd = open_root(clone_fd, mountpoint);
-    int status = fd < 0 ? errno : 0;
-    while (status == 0 && path != NULL) {
-        const char *name = strsep(&path, "/");
-        if (strcmp(name, "..") == 0) {
-            status = EINVAL;
-        } else if (path == NULL) {
-            status = utimensat(fd, name, only_mtime, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
-        } else {
-            int parent = fd;
-            fd = openat(parent, name, NOTIFY_OPEN_FLAGS);
-            status = fd < 0 ? errno : 0;
-            close(parent);
-        }
+    int root_fd = clone_fd >= 0 ? mount_clone_open_root(clone_fd) : -1;
+    if (root_fd < 0) {
+        root_fd = open(mountpoint, NOTIFY_OPEN_FLAGS);
     }
-    if (fd >= 0) {
-        close(fd);
-    }
-    return status;
+    return root_fd >= 0 ? notify_touch(root_fd, path) : errno;
 }
 
 static bool receive_order(struct order *order)
@@ -127,7 +106,8 @@ void notify_process_start(const char *mountpoint, enum sandbox_choice sandbox)
 
 bool notify_process_is(pid_t pid)
 {
-    return pid != 0 && pid == child.pid;
+    /* A request names a thread. This sends no signal, and fails unless the thread is the child's. */
+    return pid > 0 && child.pid > 0 && tgkill(child.pid, pid, 0) == 0;
 }
 
 static int send_order(const struct order *order)

@@ -32,7 +32,7 @@ bool notify_process_is(pid_t pid);
 
 /*
  * Raises the event and waits for the outcome. Calls take turns. Returns 0 or an errno: ECANCELED once `stop_fd` is
- * readable, or after about `timeout_ms`. Both may be -1.
+ * readable, or after about `timeout_ms`. Both may be -1. EINPROGRESS: the node is busy, and gets its event later.
  */
 int notify_process_touch(uint64_t node_id, int stop_fd, int timeout_ms);
 

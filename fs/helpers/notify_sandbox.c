@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <linux/capability.h>
+#include <sched.h>
 #include <stddef.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
@@ -17,6 +18,40 @@ static const int always_allowed[] = {SCMP_SYS(close),       SCMP_SYS(exit_group)
                                      SCMP_SYS(munmap),      SCMP_SYS(madvise),      SCMP_SYS(futex),
                                      SCMP_SYS(sigaltstack), SCMP_SYS(rt_sigreturn), SCMP_SYS(rt_sigprocmask),
                                      SCMP_SYS(getpid),      SCMP_SYS(gettid)};
+
+/* What the C library needs to run a thread. The calls with a number in their name are those of 32-bit systems. */
+static const int for_threads[] = {SCMP_SYS(brk),
+                                  SCMP_SYS(mprotect),
+                                  SCMP_SYS(rseq),
+                                  SCMP_SYS(set_robust_list),
+                                  SCMP_SYS(exit),
+                                  SCMP_SYS(sched_getaffinity),
+                                  SCMP_SYS(sched_yield),
+                                  SCMP_SYS(restart_syscall),
+                                  SCMP_SYS(clock_gettime),
+                                  SCMP_SYS(clock_nanosleep),
+                                  SCMP_SYS(mmap2),
+                                  SCMP_SYS(futex_time64),
+                                  SCMP_SYS(clock_gettime64),
+                                  SCMP_SYS(clock_nanosleep_time64)};
+
+#ifdef __s390__
+#define CLONE_FLAGS_ARGUMENT 1
+#else
+#define CLONE_FLAGS_ARGUMENT 0
+#endif
+
+static int allow_threads(scmp_filter_ctx filter)
+{
+    const struct scmp_arg_cmp is_thread =
+        SCMP_CMP(CLONE_FLAGS_ARGUMENT, SCMP_CMP_MASKED_EQ, CLONE_THREAD, CLONE_THREAD);
+    /* A filter cannot see the flags of clone3(). With this error the C library uses clone(). */
+    int status = seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS), SCMP_SYS(clone3), 0);
+    for (size_t i = 0; i < sizeof for_threads / sizeof for_threads[0] && status == 0; i++) {
+        status = seccomp_rule_add(filter, SCMP_ACT_ALLOW, for_threads[i], 0);
+    }
+    return status == 0 ? seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(clone), 1, &is_thread) : status;
+}
 
 static int allow_probing(scmp_filter_ctx filter)
 {
@@ -39,6 +74,9 @@ static int allow_job(scmp_filter_ctx filter, enum job job)
     int status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(openat), 1, &path_only);
     if (status == 0) {
         status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(recvmsg), 1, &on_clone);
+    }
+    if (status == 0) {
+        status = allow_threads(filter);
     }
     return status == 0 ? seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(utimensat), 0) : status;
 }

@@ -14,8 +14,8 @@
 
 /*
  * Sets no_new_privs, and keeps only CAP_FOWNER and the right to search directories. With libseccomp, all system calls
- * fail with EPERM except those that find a file, set its times, or use descriptor 0 or the clone. Returns 0 or the
- * first errno, after taking every step that works.
+ * fail with EPERM except those that find a file, set its times, run a thread, or use descriptor 0 or the clone.
+ * Returns 0 or the first errno, after taking every step that works.
  */
 int notify_sandbox_enter(void);
 

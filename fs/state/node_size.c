@@ -180,7 +180,7 @@ int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd)
     int status = notify_process_touch(node_id, stop_fd, -1);
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
-    if (entry != NULL && notify_process_is(entry->setattr_use.thread)) {
+    if (entry != NULL && status == 0 && notify_process_is(entry->setattr_use.thread)) {
         end_use_locked(table, &entry->setattr_use);
     }
     pthread_mutex_unlock(&table->mutex);

@@ -30,7 +30,13 @@ are_asleep() {
     local threads
     threads=$(threads_of "$@")
     # shellcheck disable=SC2086
-    awk '/^Name:/ { asleep = $2 == "walrus-notify" ? "SZD" : "SZ" }
+    awk 'FNR == 1 {
+            comm = FILENAME
+            sub(/task.*/, "comm", comm)
+            if (!(comm in names)) getline names[comm] <comm
+            asleep = names[comm] == "walrus-notify" ? "SZD" : "SZ"
+            close(comm)
+        }
         /^State:/ && !index(asleep, $2) { exit 1 }
         /^voluntary_ctxt_switches:/ {
             if (FILENAME in switches && switches[FILENAME] != $2) exit 1

@@ -10,10 +10,6 @@
 known_bug_environment = {}
 if get_option('mount') and get_option('tools') and have_cluster and have_kafka
   known_bug_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
-  known_bugs += {'a slow fsync holds up the inotify events of other topics': {
-    'command': [bash.full_path(), files('../fs/state/responsive.sh'), 'events'], 'shows': 'the event is held up',
-    'env': {'WALRUS_TEST_PATIENCE': '20'}, 'suite': 'extra', 'depends': [walrusfs],
-  }}
 endif
 
 foreach name, bug : known_bugs

@@ -1,8 +1,9 @@
 /*
- * A confined notifying process can still set an mtime, and cannot read, create or start anything. The probe
- * can only look at files.
+ * A confined notifying process can still set an mtime, and cannot read, create or start anything but a thread. The
+ * probe can only look at files.
  */
 #include <errno.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -24,6 +25,12 @@ static bool is_refused(long result)
     return result < 0 && errno == EPERM;
 }
 
+static void *check_confined(void *is_confined)
+{
+    *(bool *)is_confined = is_refused(open("/", O_RDONLY));
+    return NULL;
+}
+
 /* 0, or the number of the first check that failed. */
 static int try_confined(const char *directory)
 {
@@ -39,6 +46,12 @@ static int try_confined(const char *directory)
     if (!is_refused(openat(fd, ".", O_RDONLY)) || !is_refused(openat(fd, "new", O_WRONLY | O_CREAT, 0600)) ||
         !is_refused(mkdirat(fd, "new", 0700)) || !is_refused(chmod(directory, 0700))) {
         return 3;
+    }
+    pthread_t thread;
+    bool is_confined = false;
+    if (!is_refused(fork()) || pthread_create(&thread, NULL, check_confined, &is_confined) != 0 ||
+        pthread_join(thread, NULL) != 0 || !is_confined) {
+        return 5;
     }
     return is_refused(socket(AF_UNIX, SOCK_STREAM, 0)) && is_refused(recvmsg(STDIN_FILENO, &(struct msghdr){0}, 0)) &&
                    is_refused(execveat(fd, "missing", arguments, arguments + 1, 0))

@@ -35,43 +35,49 @@ cc -shared -fPIC -O1 -o "$WORK/slow.so" "$WORK/slow.c" || skip "cannot build a l
 export SLOW_DISK=$DATA/.gate # the daemon opens files nowhere else
 export ASAN_OPTIONS=${ASAN_OPTIONS:+$ASAN_OPTIONS:}verify_asan_link_order=0
 
-# With the argument "events", it only checks that one topic's fsync(2) holds up no inotify event of another.
-if [ "${1-}" = events ]; then
-    LD_PRELOAD="$WORK/slow.so" start -o no_uring
-    echo x | tee -a "$MNT/synced" >>"$MNT/watched"
-    python3 -c "
-import ctypes, os, sys
+# fsync(2) holds the lock of its inode, and an inotify event needs that lock. More topics wait than a pool has threads.
+LD_PRELOAD="$WORK/slow.so" start -o no_uring
+synced=(synced{1..40})
+(cd "$MNT" && echo x | tee -a "${synced[@]}" >>watched)
+python3 -c "
+import ctypes, os, struct, sys
 libc = ctypes.CDLL(None)
 events = libc.inotify_init()
-topics = [open(path, 'rb', buffering=0) for path in sys.argv[1:]]
-for topic in topics:
-    assert libc.inotify_add_watch(events, topic.name.encode(), 2) > 0  # IN_MODIFY
+topics = {}
+for name in sys.argv[2:]:
+    topic = open(f'{sys.argv[1]}/{name}', 'rb', buffering=0)
+    topics[libc.inotify_add_watch(events, topic.name.encode(), 2)] = topic  # IN_MODIFY
     topic.readall()
-while os.read(events, 4096):
-    os.write(1, topics[1].readall())" "$MNT/synced" "$MNT/watched" >"$WORK/seen" &
-    watcher=$!
-    append() { printf '%s\t%s\nCOMMIT\n' "$1" "$2" >"$MNT/.batch"; }
-    settled $watcher
-    exec 9>"$SLOW_DISK"
-    flock 9
-    append watched early
-    eventually grep -qx early "$WORK/seen"
-    echo x | dd of="$MNT/synced" oflag=append conv=notrunc,fsync status=none &
-    syncer=$!
-    blocked $syncer
-    append synced x
-    for line in 1 2 3; do # the first events may come before that of the other topic
-        append watched $line
-        holds_in_time grep -qx $line "$WORK/seen" || { fail "the event is held up"; break; }
-    done
-    blocked $syncer
-    flock -u 9
-    wait $syncer
-    kill $watcher
-    wait $watcher
-    stop
-    finish
-fi
+while True:
+    for watch, *_ in struct.iter_unpack('iIII', os.read(events, 4096)):
+        os.write(1, topics[watch].read(4096))" "$MNT" "${synced[@]}" watched >"$WORK/seen" &
+watcher=$!
+trap 'kill $watcher; flock -u 9; cleanup' EXIT
+# append ENTRY TOPIC...: the kernel raises no event for this.
+append() { { printf "%s\t$1\n" "${@:2}"; echo COMMIT; } >"$MNT/.batch"; }
+blocked $watcher
+exec 9>"$SLOW_DISK"
+flock 9
+pids=()
+for name in "${synced[@]}"; do
+    dd of="$MNT/$name" oflag=append conv=notrunc,fsync status=none <<<x &
+    pids+=($!)
+done
+blocked "${pids[@]}" $watcher
+for line in 1 2 3; do # the first event may come before those of the other topics
+    append late "${synced[@]}"
+    append $line watched
+    holds_in_time grep -qx $line "$WORK/seen" || { fail "an fsync holds up the event of another topic"; break; }
+done
+blocked "${pids[@]}"
+flock -u 9
+exec 9>&-
+wait "${pids[@]}"
+eventually prints 120 grep -cx late "$WORK/seen"
+trap cleanup EXIT
+kill $watcher
+wait $watcher
+stop
 
 for policy in each every:100ms; do
     LD_PRELOAD="$WORK/slow.so" start -o sync=$policy,no_uring

@@ -39,7 +39,7 @@ unmount_during_event() {
     watch_topic
     [ ${#AS[@]} != 0 ] || eventually holds_no_file "$helper"
     : >"$WORK/calls" 2>"$WORK/tracer"
-    strace -p "$helper" -e trace=utimensat -e inject=utimensat:delay_enter=600s \
+    strace -f -p "$helper" -e trace=utimensat -e inject=utimensat:delay_enter=600s \
         -o "$WORK/calls" 2>"$WORK/tracer" &
     tracer=$!
     eventually has_attached_or_exited
