@@ -126,25 +126,25 @@ static enum walrus_code read_settings(struct service_topic *topic, struct walrus
     return code;
 }
 
-/* Takes the settings of partition 0. If that is missing, `model` stays as it is. */
-static enum walrus_code read_model(const struct partitions *partitions, struct topic_template *model,
+/* Takes the settings of a partition. If that is missing, `model` stays as it is. */
+static enum walrus_code read_model(const struct partitions *partitions, uint32_t index, struct topic_template *model,
                                    struct walrus_error *error)
 {
     char name[WALRUS_NAME_MAX + 1];
-    struct service_topic *first = NULL;
+    struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     struct walrus_topic_extras extras;
     enum walrus_code code =
-        service_topic_open(partitions->service, partitions_name(partitions, 0, name), 0, NULL, &first, error);
+        service_topic_open(partitions->service, partitions_name(partitions, index, name), 0, NULL, &topic, error);
 
     if (code == WALRUS_OK)
-        code = read_settings(first, &info, &extras, error);
+        code = read_settings(topic, &info, &extras, error);
     if (code == WALRUS_OK) {
         topic_template_from_settings(model, &info.settings, &extras);
         topic_rules_from_info(&model->rules, &info, &extras);
-        code = service_topic_get_tagged_rules(first, &info, &model->rules, error);
+        code = service_topic_get_tagged_rules(topic, &info, &model->rules, error);
     }
-    service_topic_close(first);
+    service_topic_close(topic);
     return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 
@@ -215,7 +215,7 @@ enum walrus_code partitions_open(const struct partitions *partitions, uint32_t i
     struct topic_template model = default_model(partitions);
     code = check_not_kept(partitions, name, error);
     if (code == WALRUS_OK)
-        code = read_model(partitions, &model, error);
+        code = read_model(partitions, 0, &model, error);
     if (code == WALRUS_OK)
         code = create_partition(partitions, index, &model, error);
     if (code != WALRUS_OK && code != WALRUS_E_EXISTS)
@@ -264,7 +264,7 @@ enum walrus_code partitions_create_directory(struct service *service, const char
 static enum walrus_code create_missing(const struct partitions *partitions, struct topic_template model,
                                        uint32_t *created, struct walrus_error *error)
 {
-    enum walrus_code code = read_model(partitions, &model, error);
+    enum walrus_code code = read_model(partitions, 0, &model, error);
 
     *created = 0;
     for (uint32_t i = 0; code == WALRUS_OK && i < partitions->count; i++) {
@@ -273,13 +273,6 @@ static enum walrus_code create_missing(const struct partitions *partitions, stru
         code = code == WALRUS_E_EXISTS ? WALRUS_OK : code;
     }
     return code;
-}
-
-enum walrus_code partitions_create_missing(const struct partitions *partitions, struct walrus_error *error)
-{
-    uint32_t created;
-
-    return create_missing(partitions, default_model(partitions), &created, error);
 }
 
 /* A producer may have come between the directory and a partition, and created it with other settings. */
@@ -303,6 +296,18 @@ static enum walrus_code impose(const struct partitions *partitions, uint32_t ind
         code = service_set_attributes(partitions->service, service_topic_name(topic), &model->attributes, error);
     service_topic_close(topic);
     return code;
+}
+
+enum walrus_code partitions_imitate(const struct partitions *partitions, uint32_t index, uint32_t model_index,
+                                    struct walrus_error *error)
+{
+    struct topic_template model = default_model(partitions);
+    enum walrus_code code =
+        model_index < partitions->count ? read_model(partitions, model_index, &model, error) : WALRUS_OK;
+
+    if (code == WALRUS_OK)
+        code = create_partition(partitions, index, &model, error);
+    return code == WALRUS_E_EXISTS ? impose(partitions, index, &model, error) : code;
 }
 
 enum walrus_code partitions_create(struct service *service, const char *name, uint32_t count,
@@ -376,7 +381,7 @@ static enum walrus_code check_may_finish(const struct partitions *partitions, st
 {
     struct topic_template model = {0};
     struct service_topic *first = NULL;
-    enum walrus_code code = read_model(partitions, &model, error);
+    enum walrus_code code = read_model(partitions, 0, &model, error);
 
     if (code != WALRUS_OK || rules_of_second_step(&model.rules) == 0 || (model.attributes.mode & S_IWUSR) != 0)
         return code;
@@ -418,7 +423,7 @@ static enum walrus_code complete_partition(const struct partitions *partitions, 
 static enum walrus_code complete_settings(const struct partitions *partitions, struct walrus_error *error)
 {
     struct topic_template model = {0};
-    enum walrus_code code = read_model(partitions, &model, error);
+    enum walrus_code code = read_model(partitions, 0, &model, error);
     unsigned which = rules_of_second_step(&model.rules);
 
     for (uint32_t i = 1; code == WALRUS_OK && which != 0 && i < partitions->count; i++)
@@ -447,7 +452,7 @@ enum walrus_code partitions_grow(struct service *service, const char *name, uint
         code = service_partitions_grow(service, name, count, error);
     partitions.count = count;
     if (code == WALRUS_OK)
-        code = partitions_create_missing(&partitions, error);
+        code = create_missing(&partitions, default_model(&partitions), &(uint32_t){0}, error);
     if (code == WALRUS_OK && is_repeated)
         code = complete_settings(&partitions, error);
     return code;

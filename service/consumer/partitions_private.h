@@ -13,7 +13,11 @@ struct partitions;
 enum walrus_code partitions_create_directory(struct service *service, const char *name, uint32_t count,
                                              struct walrus_attributes attributes, struct walrus_error *error);
 
-/* Creates the missing partitions with the settings of partition 0, and changes no other. */
-enum walrus_code partitions_create_missing(const struct partitions *partitions, struct walrus_error *error);
+/*
+ * Gives a partition the settings, owner and mode of another, and creates it if it is missing. With a `model_index`
+ * beyond the count, it gets the defaults.
+ */
+enum walrus_code partitions_imitate(const struct partitions *partitions, uint32_t index, uint32_t model_index,
+                                    struct walrus_error *error);
 
 #endif

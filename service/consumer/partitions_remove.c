@@ -4,7 +4,7 @@
  * Undo keeps topics, but no directory, so the count must follow from the kept partitions. They are unlinked from 0
  * upwards, and undo frees the oldest first, so the highest index stays longest. A partition that undo cannot keep
  * leaves a stand-in: an empty topic without permissions. The stand-in preserves the count, and hides the partition of
- * an older topic of that name.
+ * an older topic of that name. A restore brings it back too, and then gives it the settings of the others.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -208,23 +208,27 @@ static enum walrus_code read_kept(struct service *service, const char *name, str
  * Chooses between the plain topics and the last partitioned one. An older partitioned topic is never chosen, because
  * the repeat of an interrupted call could not tell which of the two to continue.
  */
-static enum walrus_code choose_kind(struct service *service, const struct kept *kept, const char *target,
-                                    bool *is_plain, struct walrus_error *error)
+static bool prefers_plain(const struct kept *kept, bool has_directory)
 {
-    *is_plain = kept->count == 0;
     if (kept->count == 0 || kept->plain_ns == 0)
-        return WALRUS_OK;
-    enum walrus_code code = service_lookup(service, target, &(struct walrus_node){0}, error);
-
+        return kept->count == 0;
     /* After an interruption, the partitions with entries may be those in the directory. */
-    if (kept->is_used || code == WALRUS_OK)
-        *is_plain = kept->used_plain_ns > kept->partitioned_ns;
-    else
-        *is_plain = kept->used_plain_ns != 0 || kept->plain_ns > kept->partitioned_ns;
-    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    if (kept->is_used || has_directory)
+        return kept->used_plain_ns > kept->partitioned_ns;
+    return kept->used_plain_ns != 0 || kept->plain_ns > kept->partitioned_ns;
 }
 
-static bool is_newer_than_kept(const struct kept *kept, const struct walrus_node *node)
+/* A shard gives out its ids in ascending order, so this needs no clock. */
+static bool is_older_than_a_kept_one(const struct kept *kept, const struct walrus_node *node)
+{
+    for (uint32_t i = 0; i < kept->count; i++) {
+        if (node->id < kept->partitions[i].id && node->id / SHARD_IDS == kept->partitions[i].id / SHARD_IDS)
+            return true;
+    }
+    return false;
+}
+
+static bool is_newer_than_the_deletion(const struct kept *kept, const struct walrus_node *node)
 {
     const struct kept_partition creation = {.id = node->id, .deleted_ns = node->created_ns};
 
@@ -232,131 +236,189 @@ static bool is_newer_than_kept(const struct kept *kept, const struct walrus_node
         if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &creation))
             return false;
     }
-    return true;
+    return !is_older_than_a_kept_one(kept, node);
 }
 
-static bool keeps_any(const struct kept *kept, uint32_t first, uint32_t end)
+static bool is_restorable(const struct kept_partition *partition)
 {
-    while (first < end && (kept->partitions[first].id == 0 || kept->partitions[first].is_stand_in))
-        first++;
-    return first < end;
+    return partition->id != 0 && !partition->is_stand_in;
 }
 
-/* A restored partition keeps its time of creation. So if all are newer than the deletion, none is of the kept topic. */
-static bool is_another_with_gaps(const struct kept *kept, const struct partitions *partitions)
+enum presence { MISSING, STAND_IN, PRESENT };
+
+/* The partitioned topic that a restore fills. An interrupted deletion or restore has left a part of it. */
+struct target {
+    struct partitions partitions; /* the count is 0 if there is none */
+    bool has_older_directory;     /* than a kept partition */
+    bool has_older_partition;     /* than the deletion; a restored one keeps its id and its time of creation */
+    enum presence presence[PARTITIONS_MAX];
+};
+
+static uint32_t count_of(const struct target *target, enum presence presence)
 {
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < target->partitions.count; i++)
+        count += target->presence[i] == presence;
+    return count;
+}
+
+static enum walrus_code read_presence(const struct kept *kept, struct target *target, uint32_t index,
+                                      struct walrus_error *error)
+{
+    const struct partitions *partitions = &target->partitions;
     char name[WALRUS_NAME_MAX + 1];
-    bool has_foreign = false;
-    bool would_get_older = false;
-    uint32_t present = 0;
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info;
+    struct walrus_node node;
+    enum walrus_code code = service_lookup(partitions->service, partitions_name(partitions, index, name), &node, error);
 
-    for (uint32_t i = 0; i < partitions->count; i++) {
-        struct walrus_node node;
-        enum walrus_code code =
-            service_lookup(partitions->service, partitions_name(partitions, i, name), &node, &(struct walrus_error){0});
-
-        if (code == WALRUS_E_NOT_FOUND) {
-            would_get_older |= i >= kept->count && keeps_any(kept, i, i + 1);
-            continue;
-        }
-        if (code != WALRUS_OK || !is_newer_than_kept(kept, &node))
-            return false;
-        present++;
-        has_foreign |= node.attributes.mode != 0; /* an interrupted unlink can leave a stand-in */
-    }
-    if (present == partitions->count)
-        return false;
-    /* If undo has lost all partitions, the new ones may come from an interrupted restore. */
-    if (has_foreign && keeps_any(kept, 0, kept->count))
-        return true;
-    return partitions->count < kept->count || would_get_older;
+    if (code != WALRUS_OK)
+        return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    target->presence[index] = PRESENT;
+    target->has_older_partition |= !is_newer_than_the_deletion(kept, &node);
+    if (node.attributes.mode != 0)
+        return WALRUS_OK;
+    code = partitions_open(partitions, index, 0, &topic, error);
+    if (code == WALRUS_OK)
+        code = service_topic_info_current(topic, &info, error);
+    if (code == WALRUS_OK && info.next_sequence == 0)
+        target->presence[index] = STAND_IN;
+    service_topic_close(topic);
+    return code;
 }
 
-/* Continues in a partitioned topic that lacks partitions, because a deletion or a restore was interrupted. */
-static enum walrus_code restore_directory(struct service *service, const struct kept *kept, const char *name,
-                                          struct partitions *partitions, struct walrus_error *error)
+static enum walrus_code read_target(struct service *service, const struct kept *kept, const char *name,
+                                    struct target *target, struct walrus_error *error)
+{
+    struct walrus_node directory;
+    enum walrus_code code = WALRUS_OK;
+
+    *target = (struct target){.partitions = {.service = service, .name = name, .is_directory = true}};
+    /* The restore itself reports a name that is taken, invalid or out of reach. */
+    if (service_lookup(service, name, &directory, NULL) != WALRUS_OK || directory.partitions > PARTITIONS_MAX)
+        return WALRUS_OK;
+    target->partitions.count = directory.partitions;
+    target->has_older_directory = is_older_than_a_kept_one(kept, &directory);
+    for (uint32_t i = 0; code == WALRUS_OK && i < directory.partitions; i++)
+        code = read_presence(kept, target, i, error);
+    return code;
+}
+
+static bool is_another_topic(const struct kept *kept, const struct target *target)
+{
+    bool keeps_any = false;
+    bool would_get_older = false;
+
+    /* Under the kept name, the partitions were unlinked from this directory. Under another, no restore has made it. */
+    if (target->has_older_directory)
+        return strcmp(target->partitions.name, kept->name) != 0;
+    if (target->has_older_partition)
+        return false;
+    for (uint32_t i = 0; i < kept->count; i++)
+        keeps_any |= is_restorable(&kept->partitions[i]);
+    for (uint32_t i = kept->count; i < target->partitions.count; i++)
+        would_get_older |= target->presence[i] == MISSING && is_restorable(&kept->partitions[i]);
+    /* If undo has lost all partitions, the new ones may come from an interrupted restore. */
+    return (keeps_any && count_of(target, PRESENT) > 0) || target->partitions.count < kept->count || would_get_older;
+}
+
+static enum walrus_code restore_directory(const struct kept *kept, struct target *target, struct walrus_error *error)
 {
     struct walrus_attributes attributes = kept->partitions[kept->count - 1].attributes;
-    struct walrus_error own;
 
     for (uint32_t i = 0; i < kept->count && attributes.mode == 0; i++)
         attributes.mode = kept->partitions[i].attributes.mode;
-    enum walrus_code code = partitions_create_directory(service, name, kept->count, attributes, error);
-    if (code != WALRUS_OK && code != WALRUS_E_EXISTS)
-        return code;
-    enum walrus_code found = partitions_find(service, name, partitions, code == WALRUS_OK ? error : &own);
-    if (code == WALRUS_OK)
-        return found;
-    if (found != WALRUS_OK || !partitions->is_directory)
-        return code;
-    if (is_another_with_gaps(kept, partitions))
+    target->partitions.count = kept->count;
+    return partitions_create_directory(target->partitions.service, target->partitions.name, kept->count, attributes,
+                                       error);
+}
+
+static enum walrus_code check_may_continue(const struct kept *kept, const struct target *target,
+                                           struct walrus_error *error)
+{
+    if (count_of(target, MISSING) == 0)
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot restore '%s': the topic '%s' exists", kept->name,
+                            target->partitions.name);
+    if (is_another_topic(kept, target))
         return service_fail(error, WALRUS_E_EXISTS, EEXIST,
                             "cannot restore '%s': '%s' is another, incomplete topic; choose a new name with --as",
-                            kept->name, name);
+                            kept->name, target->partitions.name);
     return WALRUS_OK;
 }
 
-static enum walrus_code restore_partitions(const struct kept *kept, const struct partitions *partitions, uint32_t *lost,
-                                           struct walrus_error *error)
+/* The partition stays missing if undo no longer keeps it. */
+static enum walrus_code restore_partition(const struct kept *kept, struct target *target, uint32_t index,
+                                          struct walrus_error *error)
 {
     const struct partitions former = {.name = kept->name, .is_directory = true};
-    struct service *service = partitions->service;
+    const struct kept_partition *partition = &kept->partitions[index];
     char old_name[WALRUS_NAME_MAX + 1];
     char new_name[WALRUS_NAME_MAX + 1];
-    bool has_stand_in[PARTITIONS_MAX] = {0};
-    uint32_t missing = 0;
 
-    for (uint32_t i = 0; i < partitions->count; i++) {
-        const struct kept_partition *partition = &kept->partitions[i];
-        enum walrus_code code =
-            service_lookup(service, partitions_name(partitions, i, new_name), &(struct walrus_node){0}, error);
+    if (target->presence[index] != MISSING || partition->id == 0)
+        return WALRUS_OK;
+    enum walrus_code code =
+        service_topic_restore(target->partitions.service, partitions_name(&former, index, old_name), partition->id,
+                              partitions_name(&target->partitions, index, new_name), error);
+    if (code == WALRUS_OK)
+        target->presence[index] = partition->is_stand_in ? STAND_IN : PRESENT;
+    /* Another restore may have been faster, or a producer may have replaced a lost partition. */
+    if (code == WALRUS_E_NOT_FOUND || (code == WALRUS_E_EXISTS && partition->is_stand_in))
+        return read_presence(kept, target, index, error);
+    return code;
+}
 
-        if (code == WALRUS_OK)
-            continue;
-        if (code != WALRUS_E_NOT_FOUND)
-            return code;
-        missing++;
-        partitions_name(&former, i, old_name);
-        has_stand_in[i] = partition->is_stand_in;
-        if (partition->id != 0 && !partition->is_stand_in)
-            code = service_topic_restore(service, old_name, partition->id, new_name, error);
-        if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND)
-            return code;
-        *lost += code == WALRUS_E_NOT_FOUND;
+/* The lost partitions come last and one at a time, so an interruption leaves at most one stand-in in the topic. */
+static enum walrus_code restore_partitions(const struct kept *kept, struct target *target, uint32_t *lost,
+                                           struct walrus_error *error)
+{
+    const uint32_t count = target->partitions.count;
+    uint32_t model_index = count;
+    enum walrus_code code = WALRUS_OK;
+
+    for (uint32_t i = 0; code == WALRUS_OK && i < count; i++) {
+        if (is_restorable(&kept->partitions[i]))
+            code = restore_partition(kept, target, i, error);
+        if (target->presence[i] == PRESENT)
+            model_index = MIN(model_index, i);
     }
-    if (missing == 0)
-        return service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot restore '%s': the topic '%s' exists", kept->name,
-                            partitions->name);
-    enum walrus_code code = *lost > 0 ? partitions_create_missing(partitions, error) : WALRUS_OK;
-
-    /* The stand-ins go last, so that they still hide older partitions from the repeat of an interrupted call. */
-    for (uint32_t i = 0; code == WALRUS_OK && i < partitions->count; i++) {
-        if (has_stand_in[i])
-            (void)service_topic_purge(service, partitions_name(&former, i, old_name), kept->partitions[i].id, NULL,
-                                      &(struct walrus_error){0});
+    for (uint32_t i = 0; code == WALRUS_OK && i < count; i++) {
+        *lost += target->presence[i] != PRESENT;
+        code = restore_partition(kept, target, i, error);
+        if (code == WALRUS_OK && target->presence[i] != PRESENT)
+            code = partitions_imitate(&target->partitions, i, model_index, error);
     }
     return code;
+}
+
+static enum walrus_code restore_kept(struct service *service, const struct kept *kept, const char *new_name,
+                                     uint32_t *lost, struct walrus_error *error)
+{
+    struct target target;
+    enum walrus_code code = read_target(service, kept, new_name != NULL ? new_name : kept->name, &target, error);
+    const bool exists = target.partitions.count > 0;
+
+    if (code != WALRUS_OK)
+        return code;
+    /* Only the last step of a restore is left, and undo keeps nothing of that topic any more. */
+    if (count_of(&target, MISSING) == 0 && count_of(&target, STAND_IN) == 1)
+        return restore_partitions(kept, &target, lost, error);
+    if (prefers_plain(kept, exists))
+        return service_topic_restore(service, kept->name, 0, new_name, error);
+    code = exists ? check_may_continue(kept, &target, error) : restore_directory(kept, &target, error);
+    return code == WALRUS_OK ? restore_partitions(kept, &target, lost, error) : code;
 }
 
 enum walrus_code partitions_restore(struct service *service, const char *name, const char *new_name, uint32_t *lost,
                                     struct walrus_error *error)
 {
-    const char *target = new_name != NULL ? new_name : name;
-    struct partitions partitions = {0};
-    bool is_plain = false;
     struct kept *kept;
     enum walrus_code code = read_kept(service, name, &kept, error);
 
     *lost = 0;
     if (code == WALRUS_OK)
-        code = choose_kind(service, kept, target, &is_plain, error);
-    if (code == WALRUS_OK && is_plain) {
-        code = service_topic_restore(service, name, 0, new_name, error);
-    } else if (code == WALRUS_OK) {
-        code = restore_directory(service, kept, target, &partitions, error);
-        if (code == WALRUS_OK)
-            code = restore_partitions(kept, &partitions, lost, error);
-    }
+        code = restore_kept(service, kept, new_name, lost, error);
     free(kept);
     return code;
 }

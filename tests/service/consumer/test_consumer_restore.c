@@ -1,0 +1,365 @@
+/* Unlinking, restoring and purging partitioned topics, with interruptions and beside other topics of the same name. */
+#include <string.h>
+
+#include "service/consumer/partitions_rig.h"
+
+typedef int deleted_visitor(const struct walrus_deleted_topic *topic, void *context);
+
+static deleted_visitor *visitor;
+static uint64_t clock_step_ns; /* the clock was set back by this much before all deletions */
+
+static int visit_with_step(const struct walrus_deleted_topic *topic, void *context)
+{
+    struct walrus_deleted_topic earlier = *topic;
+
+    earlier.deleted_ns -= clock_step_ns;
+    return visitor(&earlier, context);
+}
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
+__typeof__(service_deleted_list) __real_service_deleted_list, __wrap_service_deleted_list;
+
+enum walrus_code __wrap_service_deleted_list(struct service *service, deleted_visitor *visit, void *context,
+                                             struct walrus_error *failure)
+{
+    visitor = visit;
+    return __real_service_deleted_list(service, visit_with_step, context, failure);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static void test_interrupted_unlink_and_restore(void **state)
+{
+    bool interrupted = true;
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("o", 6); /* an older and larger topic of the name must not get in the way */
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    create_filled("o", 3);
+    for (int steps = 2; interrupted; steps++) {
+        steps_left = steps;
+        interrupted = ends_early(partitions_unlink(rig_log, "o", NULL, &error));
+        if (interrupted) {
+            struct partitions found;
+
+            OK(partitions_find(rig_log, "o", &found, &error));
+            assert_int_equal(partitions_open(&found, 0, WALRUS_CREATE, &(struct service_topic *){NULL}, &error),
+                             WALRUS_E_DELETED);
+            OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+            assert_whole("o", 3, true);
+            OK(partitions_unlink(rig_log, "o", NULL, &error));
+        }
+        assert_false(exists("o"));
+        steps_left = steps - 2;
+        if (ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)))
+            OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+        assert_whole("o", 3, true);
+        assert_int_equal(lost, 0);
+    }
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
+    OK(partitions_restore(rig_log, "o", "x/old", &lost, &error));
+    assert_whole("x/old", 6, true);
+}
+
+/* A `count` of 0 means a plain topic. Only `filled` gets an entry, if it is not NULL. */
+static void create_and_unlink(uint32_t count, const char *filled)
+{
+    struct service_topic *topic = NULL;
+
+    if (count == 0)
+        OK(service_topic_open(rig_log, "o", WALRUS_CREATE, &settings, &topic, &error));
+    else
+        OK(partitions_create(rig_log, "o", count, &settings, &error));
+    service_topic_close(topic);
+    if (filled != NULL)
+        append(filled, 1, 1);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+}
+
+/* Restores and deletes a topic, which must be what create_and_unlink() makes of these arguments. */
+static void assert_restores(uint32_t count, const char *filled)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    struct partitions found;
+    uint32_t lost;
+
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_int_equal(lost, 0);
+    OK(partitions_find(rig_log, "o", &found, &error));
+    assert_int_equal(found.is_directory ? found.count : 0, count);
+    for (uint32_t i = 0; i < found.count; i++)
+        assert_int_equal(info_of("o", i, 0).next_sequence,
+                         filled != NULL && strcmp(partitions_name(&found, i, name), filled) == 0);
+    OK(partitions_delete(rig_log, "o", &error));
+}
+
+static void test_a_restore_prefers_a_topic_with_entries(void **state)
+{
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(0, "o");
+    create_and_unlink(4, NULL);
+    create_and_unlink(3, "o/1");
+    create_and_unlink(0, "o");
+    create_and_unlink(2, "o/0");
+    create_and_unlink(0, NULL);
+
+    assert_restores(2, "o/0");
+    assert_restores(0, "o");
+    assert_restores(3, "o/1");
+    assert_restores(0, "o");
+    assert_restores(0, NULL);
+    assert_restores(4, NULL);
+}
+
+static void test_an_interrupted_restore_mixes_no_topics(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(4, "o/2");
+    create_and_unlink(0, "o");
+    for (int steps = 0;; steps++) {
+        create_and_unlink(3, "o/0");
+        create_and_unlink(0, NULL);
+        steps_left = steps;
+        if (!ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)))
+            break;
+        assert_restores(3, "o/0");
+    }
+    assert_int_equal(info_of("o", 0, 0).next_sequence, 1);
+    OK(partitions_delete(rig_log, "o", &error));
+    assert_restores(0, "o");
+    assert_restores(4, "o/2");
+}
+
+static void test_an_interrupted_unlink_gets_its_empty_partition_back(void **state)
+{
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(2, "o/0");
+    create_and_unlink(0, "o");
+    OK(partitions_create(rig_log, "o", 2, &settings, &error));
+    append("o/1", 1, 1);
+    steps_left = 2;
+    assert_true(ends_early(partitions_unlink(rig_log, "o", NULL, &error)));
+    assert_true(!exists("o/0") && exists("o/1"));
+    assert_restores(2, "o/1");
+}
+
+/* Tries a restore when the deletion of a new topic has ended after `gone` of its three partitions. */
+static void assert_gaps_stay(int gone)
+{
+    uint32_t lost;
+
+    create_filled("o", 3);
+    steps_left = 1 + gone;
+    assert_true(ends_early(partitions_delete(rig_log, "o", &error)));
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
+    assert_false(exists("o/0"));
+    OK(partitions_delete(rig_log, "o", &error));
+}
+
+static void test_a_restore_fills_no_gaps_of_an_interrupted_deletion(void **state)
+{
+    (void)state;
+    keep_for_undo(1U << 30);
+    for (uint32_t count = 2; count <= 4; count++) {
+        /* An empty directory with room for all partitions may be the kept topic's own. */
+        for (int gone = 1; gone <= (count <= 3 ? 2 : 3); gone++) {
+            create_and_unlink(count, "o/0");
+            assert_gaps_stay(gone);
+            assert_restores(count, "o/0");
+        }
+    }
+
+    create_and_unlink(3, "o/2");
+    create_and_unlink(2, "o/0");
+    assert_gaps_stay(3);
+
+    keep_for_undo(4U << 20);
+    for (int gone = 1; gone <= 2; gone++) {
+        create_filled("o", 3);
+        append(gone == 1 ? "o/0" : "o/2", 6, 1 << 20); /* too large to be kept */
+        OK(partitions_unlink(rig_log, "o", NULL, &error));
+        assert_gaps_stay(gone);
+    }
+}
+
+static void test_a_restore_fills_no_gaps_of_an_interrupted_creation(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("o", 3);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_create(rig_log, "o", 3, &settings, &error)));
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
+    assert_true(exists("o/0") && !exists("o/1"));
+
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", "old", &lost, &error)));
+    assert_true(exists("old/0"));
+    OK(partitions_restore(rig_log, "o", "old", &lost, &error));
+    assert_whole("old", 3, true);
+}
+
+static void test_an_interrupted_restore_replaces_no_lost_partition_with_an_older_one(void **state)
+{
+    bool interrupted = true;
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(4U << 20);
+    for (int steps = 0; interrupted; steps++) {
+        create_and_unlink(2, "o/0");
+        create_filled("o", 2);
+        append("o/0", 6, 1 << 20);
+        OK(partitions_unlink(rig_log, "o", NULL, &error));
+        steps_left = steps;
+        interrupted = ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error));
+        if (interrupted)
+            OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+        assert_int_equal(info_of("o", 0, 0).next_sequence, 0);
+        assert_int_equal(info_of("o", 1, 0).next_sequence, 2);
+        assert_settings("o", 0);
+        OK(partitions_delete(rig_log, "o", &error));
+        assert_restores(2, "o/0");
+    }
+}
+
+static void test_interruptions_with_partitions_that_undo_cannot_keep(void **state)
+{
+    bool interrupted = true;
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(4U << 20);
+    for (int steps = 2; interrupted; steps++) {
+        create_filled("o", 2);
+        append("o/1", 6, 1 << 20);
+        steps_left = steps;
+        interrupted = ends_early(partitions_unlink(rig_log, "o", NULL, &error));
+        OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+        assert_int_equal(info_of("o", 0, 0).next_sequence, 1);
+        assert_settings("o", 1);
+        OK(partitions_delete(rig_log, "o", &error));
+    }
+
+    create_filled("o", 2);
+    append("o/0", 6, 1 << 20);
+    append("o/1", 6, 1 << 20);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)));
+    assert_true(exists("o/0") && !exists("o/1"));
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_true(exists("o/1"));
+}
+
+static void test_a_partition_that_undo_cannot_keep(void **state)
+{
+    bool restorable = true;
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(4U << 20);
+    create_filled("o", 3);
+    append("o/2", 6, 1 << 20);
+    OK(partitions_unlink(rig_log, "o", &restorable, &error));
+    assert_false(restorable);
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_int_equal(lost, 1);
+    assert_int_equal(info_of("o", 1, 0).next_sequence, 2);
+    assert_int_equal(info_of("o", 2, 0).next_sequence, 0);
+    assert_settings("o", 2);
+}
+
+static void test_a_restore_gives_no_more_access(void **state)
+{
+    struct walrus_node node;
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("o", 2);
+    OK(service_set_attributes(rig_log, "o", &(struct walrus_attributes){.mode = 0700}, &error));
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    OK(service_lookup(rig_log, "o", &node, &error));
+    assert_int_equal(node.attributes.mode, 0700);
+}
+
+static void test_purge_spares_an_ordinary_namespace(void **state)
+{
+    struct service_topic *topic = NULL;
+    uint64_t purged;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("o", 3);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    OK(service_topic_open(rig_log, "n/0", WALRUS_CREATE | WALRUS_CREATE_PARENTS, NULL, &topic, &error));
+    service_topic_close(topic);
+    OK(partitions_unlink(rig_log, "n/0", NULL, &error));
+    assert_int_equal(partitions_purge(rig_log, "n", &purged, &error), WALRUS_E_NOT_FOUND);
+    OK(partitions_purge(rig_log, "o", &purged, &error));
+    assert_int_equal(purged, 3);
+}
+
+static void test_a_step_of_the_clock_stops_no_restore(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("o", 3);
+    clock_step_ns = UINT64_C(3600000000000);
+    steps_left = 2;
+    assert_true(ends_early(partitions_unlink(rig_log, "o", NULL, &error)));
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)));
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    clock_step_ns = 0;
+    assert_whole("o", 3, true);
+}
+
+static void test_a_restore_fills_no_gaps_under_another_name(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    steps_left = 2;
+    assert_true(ends_early(partitions_create(rig_log, "other", 2, &settings, &error)));
+    create_and_unlink(2, "o/1");
+    assert_int_equal(partitions_restore(rig_log, "o", "other", &lost, &error), WALRUS_E_EXISTS);
+    assert_restores(2, "o/1");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        RIG_TEST(test_interrupted_unlink_and_restore),
+        RIG_TEST(test_a_restore_prefers_a_topic_with_entries),
+        RIG_TEST(test_an_interrupted_restore_mixes_no_topics),
+        RIG_TEST(test_an_interrupted_unlink_gets_its_empty_partition_back),
+        RIG_TEST(test_a_restore_fills_no_gaps_of_an_interrupted_deletion),
+        RIG_TEST(test_a_restore_fills_no_gaps_of_an_interrupted_creation),
+        RIG_TEST(test_an_interrupted_restore_replaces_no_lost_partition_with_an_older_one),
+        RIG_TEST(test_interruptions_with_partitions_that_undo_cannot_keep),
+        RIG_TEST(test_a_partition_that_undo_cannot_keep),
+        RIG_TEST(test_a_restore_gives_no_more_access),
+        RIG_TEST(test_purge_spares_an_ordinary_namespace),
+        RIG_TEST(test_a_restore_fills_no_gaps_under_another_name),
+        RIG_TEST(test_a_step_of_the_clock_stops_no_restore),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
