@@ -286,6 +286,16 @@ static void a_claimed_job_that_came_back_is_never_reserved(void **state)
     close_jobs(temp, jobs);
 }
 
+static void a_job_that_was_made_due_is_never_reserved(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_fast(temp, ENTRIES);
+    OK(walrus_cursor_reschedule(jobs.cursor, &(struct walrus_run){0, ENTRIES / 2}, 1, 0, NULL, &failure));
+    read_up_to(jobs.cursor, 0, READS);
+    assert_int_equal(after_cut(temp), READS);
+    close_jobs(temp, jobs);
+}
+
 static void a_later_cancel_does_not_make_released_jobs_new(void **state)
 {
     struct temp_log *temp = *state;
@@ -436,6 +446,7 @@ int main(void)
         LOG_TEST(a_job_that_was_delivered_is_never_reserved),
         LOG_TEST(released_jobs_are_not_reserved_after_an_open),
         LOG_TEST(a_claimed_job_that_came_back_is_never_reserved),
+        LOG_TEST(a_job_that_was_made_due_is_never_reserved),
         LOG_TEST(a_later_cancel_does_not_make_released_jobs_new),
         LOG_TEST(entries_that_went_back_without_a_delivery_are_never_reserved),
         LOG_TEST(an_ordered_group_reserves_nothing),
