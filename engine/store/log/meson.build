@@ -18,6 +18,7 @@ store_sources += files(
   'recovery_packs.c',
   'recovery_parts.c',
   'recovery_run.c',
+  'recovery_search.c',
   'recovery_topic.c',
   'recovery_windows.c',
   'rename.c',

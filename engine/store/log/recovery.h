@@ -350,6 +350,10 @@ enum walrus_code recovery_find_other_parts(struct recovery *recovery, struct wal
 /* Walks the topics again that end before intact records of their part of a durable batch. */
 enum walrus_code recovery_keep_lost_parts(struct recovery *recovery, bool *has_walked, struct walrus_error *error);
 
+/* Sorts `parts` and sets `next` of each. The places of their next parts must lie before the ends of their topics. */
+enum walrus_code recovery_search_parts(struct recovery *recovery, struct found_part **parts, size_t count,
+                                       struct walrus_error *error);
+
 /* Remembers a part that the walk has met. False when out of memory. */
 bool recovery_keep_part(struct recovery *recovery, const struct found_part *part);
 
