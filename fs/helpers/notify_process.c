@@ -68,7 +68,7 @@ static bool receive_order(struct order *order)
     return length > (ssize_t)offsetof(struct order, path) && ((const char *)order)[length - 1] == '\0';
 }
 
-/* The sandbox forbids cloning, so it begins only after the first order. */
+/* The sandbox forbids cloning the mount, so it begins only after the first order. */
 static _Noreturn void serve(const char *mountpoint, enum sandbox_choice sandbox)
 {
     struct order order;
@@ -170,7 +170,7 @@ void notify_process_attach(dev_t device)
     (void)ask_child(&(struct order){.kind = ORDER_ATTACH, .device = device}, -1, ATTACH_MS);
 }
 
-/* It takes no turn, because a touch may wait for long. */
+/* It takes no turn, because the child may be slow to answer a touch. */
 void notify_process_detach(void)
 {
     (void)send_order(&(struct order){.kind = ORDER_DETACH});

@@ -33,10 +33,21 @@ static struct {
     int late_refusal;
 } touches = {.mutex = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER};
 
-/* Never leaves the mount by a symbolic link or by "..", because the daemon that answers lacks CAP_FOWNER. */
-static int set_mtime(int root_fd, const char *path)
+static int set_mtime(int parent, const char *name)
 {
     const struct timespec only_mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
+    return utimensat(parent, name, only_mtime, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
+}
+
+static int look_up(int parent, const char *name)
+{
+    int fd = openat(parent, name, NOTIFY_OPEN_FLAGS);
+    return fd >= 0 ? close(fd) : errno;
+}
+
+/* Never leaves the mount by a symbolic link or by "..", because the daemon that answers lacks CAP_FOWNER. */
+static int call_at(int root_fd, const char *path, int (*call)(int parent, const char *name))
+{
     char names[PATH_MAX];
     char *rest = names;
     int fd = root_fd;
@@ -48,7 +59,7 @@ static int set_mtime(int root_fd, const char *path)
         if (strcmp(name, "..") == 0) {
             status = EINVAL;
         } else if (rest == NULL) {
-            status = utimensat(parent, name, only_mtime, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
+            status = call(parent, name);
         } else {
             fd = openat(parent, name, NOTIFY_OPEN_FLAGS);
             status = fd < 0 ? errno : 0;
@@ -69,19 +80,26 @@ static void run_touch(struct work *work)
     while (touch->is_wanted) {
         touch->is_wanted = false;
         pthread_mutex_unlock(&touches.mutex);
-        status = set_mtime(touch->root_fd, touch->path);
+        status = call_at(touch->root_fd, touch->path, set_mtime);
         pthread_mutex_lock(&touches.mutex);
         if (touch->outcome == NULL && (status == EPERM || status == EACCES)) {
             touches.late_refusal = status;
         }
+        /* Readers may wait until this thread has used its answer. Its next request tells the daemon so (node_size.h).
+         */
+        if (touch->outcome == NULL && status == 0) {
+            pthread_mutex_unlock(&touches.mutex);
+            (void)call_at(touch->root_fd, touch->path, look_up);
+            pthread_mutex_lock(&touches.mutex);
+        }
     }
     LL_DELETE(touches.under_way, touch);
+    close(touch->root_fd);
     if (touch->outcome != NULL) {
         *touch->outcome = status;
         pthread_cond_signal(&touches.ended);
     }
     pthread_mutex_unlock(&touches.mutex);
-    close(touch->root_fd);
     free(touch);
 }
 
@@ -112,7 +130,7 @@ static int touch_locked(int root_fd, const char *path)
     }
     struct touch *touch = touches.has_workers ? malloc(sizeof *touch) : NULL;
     if (touch == NULL) {
-        const int status = set_mtime(root_fd, path);
+        const int status = call_at(root_fd, path, set_mtime);
         close(root_fd);
         return status;
     }

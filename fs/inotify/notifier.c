@@ -113,7 +113,7 @@ static void note_failure(struct notifier *notifier, int status)
 {
     char text[ERROR_TEXT_BYTES];
     if (status == notifier->noted_errno || (status != EPERM && status != EACCES && status != ESRCH)) {
-        return; /* other errors mean that the node or the mount has gone */
+        return; /* other errors mean that the event comes later, or that the node or the mount has gone */
     }
     notifier->noted_errno = status;
     (void)snprintf(text, sizeof text, "inotify watches may miss appends: %s",

@@ -116,7 +116,7 @@ int tail_events_raise(struct fs *fs, const struct node_ids *changed, int stop_fd
     }
     for (size_t i = 0; i < search.count && failure != ECANCELED; i++) {
         int status = wake(fs, &search.waiters[i], stop_fd);
-        failure = status != 0 ? status : failure;
+        failure = status != 0 && status != EINPROGRESS ? status : failure;
     }
     free(search.waiters);
     *must_repeat = search.must_repeat;

@@ -103,3 +103,5 @@ if have_cluster and have_kafka
   test('mount first_steps, 512 connections', python, args: ['-B', files('first_steps.py'), 'Connections'], env: fs_environment,
     depends: [walrusfs, walrus_tool], suite: ['plain', 'slow'], timeout: 600)
 endif
+test('mount notify_touch unit', executable('test_notify_touch', 'test_notify_touch.c', include_directories: test_includes,
+  link_args: '-Wl,--wrap=utimensat', dependencies: [fs_dep, cmocka]), suite: ['unit', 'threads'])
