@@ -10,6 +10,7 @@ service_sources += files(
   'held_terms.c',
   'partitions.c',
   'partitions_remove.c',
+  'partitions_restore.c',
   'sequence_runs.c',
   'topic_users.c',
 )

@@ -1,4 +1,4 @@
-/* partitions.c - finds, opens, creates and grows partitioned topics. partitions_remove.c deletes and restores them. */
+/* partitions.c - finds, opens, creates and grows partitioned topics. partitions_remove.c deletes them. */
 #include <walrus/walrus_metadata.h>
 
 #include "service/consumer/partitions.h"

@@ -1,4 +1,4 @@
-/* partitions_private.h - what partitions.c and partitions_remove.c share. */
+/* partitions_private.h - what partitions.c and partitions_restore.c share. */
 #ifndef WALRUS_SERVICE_PARTITIONS_PRIVATE_H
 #define WALRUS_SERVICE_PARTITIONS_PRIVATE_H
 

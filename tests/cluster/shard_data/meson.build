@@ -22,6 +22,7 @@ foreach each : [
   ['restores.py', 'names of a restored shard', ['Names'], 'plain'],
   ['restores.py', 'restores after losses', ['LostNodes', 'Removal'], 'plain'],
   ['restores.py', 'refused parts and abandoning', ['Parts', 'Abandoning'], 'plain'],
+  ['undo.py', 'undo of partitions', ['Partitions'], 'plain'],
   ['setbacks.py', 'that are set back', ['Restore', 'Recovery'], 'plain'],
 ]
   test('shards ' + each[1], python, args: files(each[0]) + each[2], env: shard_data_environment,

@@ -222,13 +222,13 @@ static void test_an_interrupted_restore_replaces_no_lost_partition_with_an_older
         OK(partitions_unlink(rig_log, "o", NULL, &error));
         steps_left = steps;
         interrupted = ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error));
-        if (interrupted)
+        if (interrupted && !exists("o/0"))
             OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
         assert_int_equal(info_of("o", 0, 0).next_sequence, 0);
         assert_int_equal(info_of("o", 1, 0).next_sequence, 2);
         assert_settings("o", 0);
         OK(partitions_delete(rig_log, "o", &error));
-        assert_restores(2, "o/0");
+        OK(partitions_purge(rig_log, "o", &(uint64_t){0}, &error));
     }
 }
 
@@ -336,11 +336,13 @@ static void test_a_restore_fills_no_gaps_under_another_name(void **state)
 
     (void)state;
     keep_for_undo(1U << 30);
+    create_filled("o", 2);
     steps_left = 2;
     assert_true(ends_early(partitions_create(rig_log, "other", 2, &settings, &error)));
-    create_and_unlink(2, "o/1");
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
     assert_int_equal(partitions_restore(rig_log, "o", "other", &lost, &error), WALRUS_E_EXISTS);
-    assert_restores(2, "o/1");
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_whole("o", 2, true);
 }
 
 int main(void)

@@ -1,0 +1,360 @@
+/* partitions_restore.c - restores or purges what partitions_remove.c has left in undo. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "service/consumer/partitions.h"
+#include "service/consumer/partitions_private.h"
+#include "service/core/backend.h"
+
+/* Each shard of a cluster gives out its own range of ids, and dates a deletion by its own clock. */
+#define SHARD_IDS ((uint64_t)1 << 28)
+#define SHARD_SKEW_NS UINT64_C(2000000000)
+
+/* What undo keeps under one name: for each index, the partition that was unlinked last. */
+struct kept {
+    const char *name;
+    uint64_t plain_ns;       /* when a plain topic of the name was unlinked last; 0: none is kept */
+    uint64_t used_plain_ns;  /* likewise, one that has had entries */
+    uint64_t partitioned_ns; /* likewise, a partition */
+    uint32_t count;          /* of the last partitioned topic; 0: none is kept */
+    bool is_used;            /* that topic has had entries, or may have lost some */
+    struct kept_partition {
+        uint64_t id; /* 0: none */
+        uint64_t deleted_ns;
+        struct walrus_attributes attributes;
+        bool is_stand_in;
+        bool has_had_entries;
+    } partitions[PARTITIONS_MAX];
+};
+
+static int note_kept(const struct walrus_deleted_topic *topic, void *context)
+{
+    struct kept *kept = context;
+    size_t length;
+    uint32_t index;
+
+    if (strcmp(topic->name, kept->name) == 0 && topic->deleted_ns > kept->plain_ns)
+        kept->plain_ns = topic->deleted_ns;
+    if (strcmp(topic->name, kept->name) == 0 && topic->next_sequence > 0 && topic->deleted_ns > kept->used_plain_ns)
+        kept->used_plain_ns = topic->deleted_ns;
+    if (partitions_parse_name(topic->name, &length, &index) && length == strlen(kept->name) &&
+        memcmp(topic->name, kept->name, length) == 0 && topic->deleted_ns >= kept->partitions[index].deleted_ns)
+        kept->partitions[index] =
+            (struct kept_partition){topic->id, topic->deleted_ns, topic->attributes,
+                                    topic->attributes.mode == 0 && topic->next_sequence == 0, topic->next_sequence > 0};
+    return 0;
+}
+
+static bool went_before(const struct kept_partition *partition, const struct kept_partition *first)
+{
+    bool is_same_clock = partition->id / SHARD_IDS == first->id / SHARD_IDS;
+
+    return partition->deleted_ns + (is_same_clock ? 0 : SHARD_SKEW_NS) < first->deleted_ns;
+}
+
+/* The caller frees `*result`, also after a failure. Partitions that went before partition 0 are of an older topic. */
+static enum walrus_code read_kept(struct service *service, const char *name, struct kept **result,
+                                  struct walrus_error *error)
+{
+    struct kept *kept = *result = calloc(1, sizeof *kept);
+
+    if (kept == NULL) {
+        (void)service_fail_memory(error, "list the deleted partitions");
+        return WALRUS_E_NO_MEMORY;
+    }
+    kept->name = name;
+    enum walrus_code code = service_deleted_list(service, note_kept, kept, error);
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &kept->partitions[0])) {
+            kept->count = i + 1;
+            kept->partitioned_ns = MAX(kept->partitioned_ns, kept->partitions[i].deleted_ns);
+            kept->is_used |= kept->partitions[i].has_had_entries || kept->partitions[i].is_stand_in;
+        }
+    }
+    /* A plain topic needs no shard but its own. */
+    if (code == WALRUS_E_IO && error->system_errno == EREMOTEIO && kept->plain_ns != 0 && kept->count == 0)
+        return WALRUS_OK;
+    return code;
+}
+
+/*
+ * Chooses between the plain topics and the last partitioned one. An older partitioned topic is never chosen, because
+ * the repeat of an interrupted call could not tell which of the two to continue.
+ */
+static bool prefers_plain(const struct kept *kept, bool has_directory)
+{
+    if (kept->count == 0 || kept->plain_ns == 0)
+        return kept->count == 0;
+    /* After an interruption, the partitions with entries may be those in the directory. */
+    if (kept->is_used || has_directory)
+        return kept->used_plain_ns > kept->partitioned_ns;
+    return kept->used_plain_ns != 0 || kept->plain_ns > kept->partitioned_ns;
+}
+
+/* A shard gives out its ids in ascending order, so this needs no clock. */
+static bool is_older_than_a_kept_one(const struct kept *kept, const struct walrus_node *node)
+{
+    for (uint32_t i = 0; i < kept->count; i++) {
+        if (node->id < kept->partitions[i].id && node->id / SHARD_IDS == kept->partitions[i].id / SHARD_IDS)
+            return true;
+    }
+    return false;
+}
+
+static bool is_newer_than_the_deletion(const struct kept *kept, const struct walrus_node *node)
+{
+    const struct kept_partition creation = {.id = node->id, .deleted_ns = node->created_ns};
+
+    for (uint32_t i = 0; i < kept->count; i++) {
+        if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &creation))
+            return false;
+    }
+    return !is_older_than_a_kept_one(kept, node);
+}
+
+static bool is_older_than_the_deletion(const struct kept *kept, const struct walrus_node *node)
+{
+    const struct kept_partition creation = {.id = node->id, .deleted_ns = node->created_ns};
+
+    return went_before(&creation, &kept->partitions[kept->count - 1]) || is_older_than_a_kept_one(kept, node);
+}
+
+static bool is_restorable(const struct kept_partition *partition)
+{
+    return partition->id != 0 && !partition->is_stand_in;
+}
+
+enum presence { MISSING, STAND_IN, PRESENT };
+
+/* The partitioned topic that a restore fills. An interrupted deletion or restore has left a part of it. */
+struct target {
+    struct partitions partitions; /* the count is 0 if there is none */
+    struct walrus_node directory;
+    bool has_older_partition; /* than the deletion; a restored one keeps its id and its time of creation */
+    enum presence presence[PARTITIONS_MAX];
+};
+
+static uint32_t count_of(const struct target *target, enum presence presence)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < target->partitions.count; i++)
+        count += target->presence[i] == presence;
+    return count;
+}
+
+static enum walrus_code read_presence(const struct kept *kept, struct target *target, uint32_t index,
+                                      struct walrus_error *error)
+{
+    const struct partitions *partitions = &target->partitions;
+    char name[WALRUS_NAME_MAX + 1];
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info;
+    struct walrus_node node;
+    enum walrus_code code = service_lookup(partitions->service, partitions_name(partitions, index, name), &node, error);
+
+    if (code != WALRUS_OK)
+        return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    target->presence[index] = PRESENT;
+    target->has_older_partition |= !is_newer_than_the_deletion(kept, &node);
+    if (node.attributes.mode != 0)
+        return WALRUS_OK;
+    code = partitions_open(partitions, index, 0, &topic, error);
+    if (code == WALRUS_OK)
+        code = service_topic_info_current(topic, &info, error);
+    if (code == WALRUS_OK && info.next_sequence == 0)
+        target->presence[index] = STAND_IN;
+    service_topic_close(topic);
+    return code;
+}
+
+static enum walrus_code read_target(struct service *service, const struct kept *kept, const char *name,
+                                    struct target *target, struct walrus_error *error)
+{
+    struct walrus_node directory;
+    enum walrus_code code = WALRUS_OK;
+
+    *target = (struct target){.partitions = {.service = service, .name = name, .is_directory = true}};
+    /* The restore itself reports a name that is taken, invalid or out of reach. */
+    if (service_lookup(service, name, &directory, NULL) != WALRUS_OK || directory.partitions > PARTITIONS_MAX)
+        return WALRUS_OK;
+    target->partitions.count = directory.partitions;
+    target->directory = directory;
+    for (uint32_t i = 0; code == WALRUS_OK && i < directory.partitions; i++)
+        code = read_presence(kept, target, i, error);
+    return code;
+}
+
+static bool is_another_topic(const struct kept *kept, const struct target *target)
+{
+    bool keeps_any = false;
+    bool would_get_older = false;
+
+    /* Only a restore can have begun the topic under another name. */
+    if (strcmp(target->partitions.name, kept->name) != 0 && is_older_than_the_deletion(kept, &target->directory))
+        return true;
+    if (target->has_older_partition || is_older_than_a_kept_one(kept, &target->directory))
+        return false;
+    for (uint32_t i = 0; i < kept->count; i++)
+        keeps_any |= is_restorable(&kept->partitions[i]);
+    for (uint32_t i = kept->count; i < target->partitions.count; i++)
+        would_get_older |= target->presence[i] == MISSING && is_restorable(&kept->partitions[i]);
+    /* If undo has lost all partitions, the new ones may come from an interrupted restore. */
+    return (keeps_any && count_of(target, PRESENT) > 0) || target->partitions.count < kept->count || would_get_older;
+}
+
+static enum walrus_code restore_directory(const struct kept *kept, struct target *target, struct walrus_error *error)
+{
+    struct walrus_attributes attributes = kept->partitions[kept->count - 1].attributes;
+
+    for (uint32_t i = 0; i < kept->count && attributes.mode == 0; i++)
+        attributes.mode = kept->partitions[i].attributes.mode;
+    target->partitions.count = kept->count;
+    return partitions_create_directory(target->partitions.service, target->partitions.name, kept->count, attributes,
+                                       error);
+}
+
+static enum walrus_code check_may_continue(const struct kept *kept, const struct target *target,
+                                           struct walrus_error *error)
+{
+    if (count_of(target, MISSING) == 0)
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot restore '%s': the topic '%s' exists", kept->name,
+                            target->partitions.name);
+    if (is_another_topic(kept, target))
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST,
+                            "cannot restore '%s': '%s' is another, incomplete topic; choose a new name with --as",
+                            kept->name, target->partitions.name);
+    return WALRUS_OK;
+}
+
+/* The partition stays missing if undo no longer keeps it. */
+static enum walrus_code restore_partition(const struct kept *kept, struct target *target, uint32_t index,
+                                          struct walrus_error *error)
+{
+    const struct partitions former = {.name = kept->name, .is_directory = true};
+    const struct kept_partition *partition = &kept->partitions[index];
+    char old_name[WALRUS_NAME_MAX + 1];
+    char new_name[WALRUS_NAME_MAX + 1];
+
+    if (target->presence[index] != MISSING || !is_restorable(partition))
+        return WALRUS_OK;
+    enum walrus_code code =
+        service_topic_restore(target->partitions.service, partitions_name(&former, index, old_name), partition->id,
+                              partitions_name(&target->partitions, index, new_name), error);
+    if (code == WALRUS_OK)
+        target->presence[index] = PRESENT;
+    /* Another restore may have been faster. */
+    return code == WALRUS_E_NOT_FOUND ? read_presence(kept, target, index, error) : code;
+}
+
+static void purge_stand_ins(const struct kept *kept, const struct target *target)
+{
+    const struct partitions former = {.name = kept->name, .is_directory = true};
+    char name[WALRUS_NAME_MAX + 1];
+
+    for (uint32_t i = 0; i < target->partitions.count; i++) {
+        if (target->presence[i] == MISSING && kept->partitions[i].is_stand_in)
+            (void)service_topic_purge(target->partitions.service, partitions_name(&former, i, name),
+                                      kept->partitions[i].id, NULL, &(struct walrus_error){0});
+    }
+}
+
+static enum walrus_code restore_partitions(const struct kept *kept, struct target *target, uint32_t *lost,
+                                           struct walrus_error *error)
+{
+    const uint32_t count = target->partitions.count;
+    uint32_t model_index = count;
+    enum walrus_code code = WALRUS_OK;
+
+    for (uint32_t i = 0; code == WALRUS_OK && i < count; i++) {
+        code = restore_partition(kept, target, i, error);
+        if (target->presence[i] == PRESENT)
+            model_index = MIN(model_index, i);
+    }
+    for (uint32_t i = 0; code == WALRUS_OK && i < count; i++) {
+        if (target->presence[i] != PRESENT) {
+            ++*lost;
+            code = partitions_imitate(&target->partitions, i, model_index, error);
+        }
+    }
+    /* The stand-ins go last, so that they still hide older partitions from the repeat of an interrupted call. */
+    if (code == WALRUS_OK)
+        purge_stand_ins(kept, target);
+    return code;
+}
+
+static bool is_on_several_shards(const struct kept *kept)
+{
+    uint64_t lowest = UINT64_MAX;
+    uint64_t highest = 0;
+
+    for (uint32_t i = 0; i < kept->count; i++) {
+        if (is_restorable(&kept->partitions[i])) {
+            lowest = MIN(lowest, kept->partitions[i].id / SHARD_IDS);
+            highest = MAX(highest, kept->partitions[i].id / SHARD_IDS);
+        }
+    }
+    return lowest < highest;
+}
+
+static enum walrus_code restore_kept(struct service *service, const struct kept *kept, const char *new_name,
+                                     uint32_t *lost, struct walrus_error *error)
+{
+    struct target target;
+    enum walrus_code code = read_target(service, kept, new_name != NULL ? new_name : kept->name, &target, error);
+    const bool exists = target.partitions.count > 0;
+
+    if (code != WALRUS_OK)
+        return code;
+    if (prefers_plain(kept, exists))
+        return service_topic_restore(service, kept->name, 0, new_name, error);
+    /* A namespace is on one shard, so the restore would stop halfway. */
+    if (strchr(kept->name, '/') == NULL && strchr(target.partitions.name, '/') != NULL && is_on_several_shards(kept))
+        return service_fail(
+            error, WALRUS_E_INVALID, EXDEV,
+            "cannot restore '%s' into a namespace: its partitions are on several shards; choose a top-level name",
+            kept->name);
+    code = exists ? check_may_continue(kept, &target, error) : restore_directory(kept, &target, error);
+    return code == WALRUS_OK ? restore_partitions(kept, &target, lost, error) : code;
+}
+
+enum walrus_code partitions_restore(struct service *service, const char *name, const char *new_name, uint32_t *lost,
+                                    struct walrus_error *error)
+{
+    struct kept *kept;
+    enum walrus_code code = read_kept(service, name, &kept, error);
+
+    *lost = 0;
+    if (code == WALRUS_OK)
+        code = restore_kept(service, kept, new_name, lost, error);
+    free(kept);
+    return code;
+}
+
+enum walrus_code partitions_purge(struct service *service, const char *name, uint64_t *purged,
+                                  struct walrus_error *error)
+{
+    const struct partitions former = {.name = name, .is_directory = true};
+    char partition[WALRUS_NAME_MAX + 1];
+    struct kept *kept;
+    enum walrus_code code = read_kept(service, name, &kept, error);
+    /* The topics of an ordinary namespace may have numbers for names. */
+    bool has_partitions = code == WALRUS_OK && kept->count > 0 &&
+                          partitions_find(service, name, &(struct partitions){0}, error) != WALRUS_E_NOT_TOPIC;
+
+    *purged = 0;
+    if (code == WALRUS_OK && (kept->plain_ns != 0 || !has_partitions))
+        code = service_topic_purge(service, name, 0, purged, error);
+    for (uint32_t i = 0; code == WALRUS_OK && has_partitions && i < PARTITIONS_MAX; i++) {
+        uint64_t count = 0;
+
+        if (kept->partitions[i].id != 0)
+            code = service_topic_purge(service, partitions_name(&former, i, partition), 0, &count, error);
+        code = code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+        *purged += count;
+    }
+    free(kept);
+    return code;
+}
