@@ -2,9 +2,9 @@
  * partitions_remove.c - deletes or unlinks a partitioned topic as a whole.
  *
  * Undo keeps topics, but no directory, so the count must follow from the kept partitions. They are unlinked from 0
- * upwards, and undo frees the oldest first, so the highest index stays longest. A partition that undo cannot keep
- * leaves a stand-in: an empty topic without permissions. The stand-in preserves the count, and hides the partition of
- * an older topic of that name.
+ * upwards, and undo frees the oldest first, so on one shard the highest index stays longest. A partition that undo
+ * cannot keep leaves a stand-in: an empty topic without permissions. The stand-in preserves the count, and hides the
+ * partition of an older topic of that name.
  */
 #include <errno.h>
 
@@ -26,41 +26,45 @@ static enum walrus_code submit_removal(struct service *service, enum mutation_ki
     return code;
 }
 
+/* 0 if undo is off, or its settings are unknown. */
+static uint64_t undo_bytes_of(struct service *service)
+{
+    struct walrus_undo_info undo;
+
+    if (service_undo_info(service, &undo, &(struct walrus_error){0}) != WALRUS_OK || undo.settings.time_ms == 0)
+        return 0;
+    return undo.settings.bytes;
+}
+
 static void leave_stand_in(struct service *service, const char *name, struct walrus_attributes attributes)
 {
     const struct walrus_topic_settings settings = {.attributes = {.uid = attributes.uid, .gid = attributes.gid}};
     struct service_topic *topic = NULL;
-    struct walrus_undo_info undo;
     struct walrus_error ignored; /* on a full disk nothing can be kept */
     bool kept;
 
-    if (service_undo_info(service, &undo, &ignored) != WALRUS_OK || undo.settings.time_ms == 0 ||
-        undo.settings.bytes == 0 ||
-        service_topic_open(service, name, WALRUS_CREATE | WALRUS_EXCLUSIVE, &settings, &topic, &ignored) != WALRUS_OK)
+    if (service_topic_open(service, name, WALRUS_CREATE | WALRUS_EXCLUSIVE, &settings, &topic, &ignored) != WALRUS_OK)
         return;
     service_topic_close(topic);
     (void)submit_removal(service, MUTATION_TOPIC_UNLINK, name, &kept, &ignored);
 }
 
 /* A cluster would free such a partition seconds after the unlink, when nobody can leave a stand-in for it. */
-static bool exceeds_undo(struct service *service, const char *name)
+static bool exceeds_undo(struct service *service, const char *name, uint64_t undo_bytes)
 {
     struct service_topic *topic = NULL;
     struct walrus_topic_info info;
-    struct walrus_undo_info undo;
     struct walrus_error ignored; /* the unlink decides then */
-    bool exceeds = service_undo_info(service, &undo, &ignored) == WALRUS_OK && undo.settings.bytes != 0 &&
-                   service_topic_open(service, name, 0, NULL, &topic, &ignored) == WALRUS_OK &&
-                   service_topic_info_current(topic, &info, &ignored) == WALRUS_OK &&
-                   info.block_bytes > undo.settings.bytes;
+    bool exceeds = service_topic_open(service, name, 0, NULL, &topic, &ignored) == WALRUS_OK &&
+                   service_topic_info_current(topic, &info, &ignored) == WALRUS_OK && info.block_bytes > undo_bytes;
 
     service_topic_close(topic);
     return exceeds;
 }
 
 /* A restore derives the directory's mode from the partitions, so they take over what the directory forbids. */
-static enum walrus_code unlink_partition(const struct partitions *partitions, const char *name, bool *all_kept,
-                                         struct walrus_error *error)
+static enum walrus_code unlink_partition(const struct partitions *partitions, const char *name, uint64_t undo_bytes,
+                                         bool *all_kept, struct walrus_error *error)
 {
     struct service *service = partitions->service;
     struct walrus_node directory;
@@ -78,30 +82,30 @@ static enum walrus_code unlink_partition(const struct partitions *partitions, co
         node.attributes.mode &= ~hidden;
         code = service_change_attributes(service, name, node.id, &node.attributes, WALRUS_SET_MODE, error);
     }
-    const bool is_too_large = exceeds_undo(service, name);
+    const bool is_too_large = undo_bytes != 0 && exceeds_undo(service, name, undo_bytes);
     if (code == WALRUS_OK)
         code = submit_removal(service, MUTATION_TOPIC_UNLINK, name, &kept, error);
-    if (code == WALRUS_OK && kept && is_too_large) {
-        enum walrus_code purged = service_topic_purge(service, name, node.id, NULL, &(struct walrus_error){0});
-
-        kept = purged != WALRUS_OK && purged != WALRUS_E_NOT_FOUND;
-    }
-    if (code == WALRUS_OK && !kept) {
-        *all_kept = false;
+    if (code != WALRUS_OK || (kept && !is_too_large))
+        return code;
+    *all_kept = false;
+    if (undo_bytes != 0)
         leave_stand_in(service, name, node.attributes);
-    }
+    /* It would push older partitions out. Until now it has kept producers from creating it again. */
+    if (kept)
+        (void)service_topic_purge(service, name, node.id, NULL, &(struct walrus_error){0});
     return code;
 }
 
 static enum walrus_code remove_once(const struct partitions *partitions, bool *all_kept, struct walrus_error *error)
 {
+    const uint64_t undo_bytes = all_kept != NULL ? undo_bytes_of(partitions->service) : 0;
     char name[WALRUS_NAME_MAX + 1];
     bool kept;
 
     for (uint32_t i = 0; i < partitions->count; i++) {
         partitions_name(partitions, i, name);
         enum walrus_code code = all_kept != NULL
-                                    ? unlink_partition(partitions, name, all_kept, error)
+                                    ? unlink_partition(partitions, name, undo_bytes, all_kept, error)
                                     : submit_removal(partitions->service, MUTATION_TOPIC_DELETE, name, &kept, error);
         if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND)
             return code;

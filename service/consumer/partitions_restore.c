@@ -94,10 +94,15 @@ static bool prefers_plain(const struct kept *kept, bool has_directory)
 }
 
 /* A shard gives out its ids in ascending order, so this needs no clock. */
+static bool is_older_id(uint64_t id, uint64_t other)
+{
+    return id < other && id / SHARD_IDS == other / SHARD_IDS;
+}
+
 static bool is_older_than_a_kept_one(const struct kept *kept, const struct walrus_node *node)
 {
     for (uint32_t i = 0; i < kept->count; i++) {
-        if (node->id < kept->partitions[i].id && node->id / SHARD_IDS == kept->partitions[i].id / SHARD_IDS)
+        if (is_older_id(node->id, kept->partitions[i].id))
             return true;
     }
     return false;
@@ -133,6 +138,7 @@ struct target {
     struct partitions partitions; /* the count is 0 if there is none */
     struct walrus_node directory;
     bool has_older_partition; /* than the deletion; a restored one keeps its id and its time of creation */
+    bool has_moved_partition; /* one that is older than the directory */
     enum presence presence[PARTITIONS_MAX];
 };
 
@@ -159,6 +165,8 @@ static enum walrus_code read_presence(const struct kept *kept, struct target *ta
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     target->presence[index] = PRESENT;
     target->has_older_partition |= !is_newer_than_the_deletion(kept, &node);
+    target->has_moved_partition |=
+        is_older_id(node.id, target->directory.id) || node.created_ns < target->directory.created_ns;
     if (node.attributes.mode != 0)
         return WALRUS_OK;
     code = partitions_open(partitions, index, 0, &topic, error);
@@ -193,7 +201,8 @@ static bool is_another_topic(const struct kept *kept, const struct target *targe
     bool would_get_older = false;
 
     /* Only a restore can have begun the topic under another name. */
-    if (strcmp(target->partitions.name, kept->name) != 0 && is_older_than_the_deletion(kept, &target->directory))
+    if (strcmp(target->partitions.name, kept->name) != 0 && !target->has_moved_partition &&
+        is_older_than_the_deletion(kept, &target->directory))
         return true;
     if (target->has_older_partition || is_older_than_a_kept_one(kept, &target->directory))
         return false;

@@ -3,7 +3,7 @@
 import json
 import unittest
 
-from sharded import FLAGS, convert, fill
+from sharded import FLAGS, convert, current_places, fill
 from support.checks import wait_until
 from support.nodes import Cluster
 from support.programs import run, run_tests
@@ -15,7 +15,14 @@ class Partitions(unittest.TestCase):
         cluster.flags += ["--cluster-key", cluster.key()]
         node, *_ = cluster.found()
         convert(cluster, 3)
-        node.walrus("topic", "create", "--partitions", 3, "t")
+
+        def create_on_all_shards():
+            """A shard that is slow to answer gets no partition."""
+            node.attempt("topic", "rm", "t")
+            node.walrus("topic", "create", "--partitions", 3, "t")
+            return len(set(current_places(node).values())) == 3
+
+        wait_until(create_on_all_shards, "each shard has a partition")
         for partition in ("t/0", "t/1"):
             node.walrus("produce", partition, input=f"in {partition}\n")
         fill(node, "t/2", 6_000_000)

@@ -268,6 +268,7 @@ static void test_a_partition_that_undo_cannot_keep(void **state)
 
     (void)state;
     keep_for_undo(4U << 20);
+    create_and_unlink(3, "o/2");
     create_filled("o", 3);
     append("o/2", 6, 1 << 20);
     OK(partitions_unlink(rig_log, "o", &restorable, &error));
@@ -277,6 +278,8 @@ static void test_a_partition_that_undo_cannot_keep(void **state)
     assert_int_equal(info_of("o", 1, 0).next_sequence, 2);
     assert_int_equal(info_of("o", 2, 0).next_sequence, 0);
     assert_settings("o", 2);
+    OK(partitions_delete(rig_log, "o", &error));
+    assert_restores(3, "o/2");
 }
 
 static void test_a_restore_gives_no_more_access(void **state)
@@ -326,8 +329,14 @@ static void test_a_step_of_the_clock_stops_no_restore(void **state)
     steps_left = 2;
     assert_true(ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)));
     OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+
+    clock_step_ns = -clock_step_ns; /* as if it was set back after the deletion */
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", "new", &lost, &error)));
+    OK(partitions_restore(rig_log, "o", "new", &lost, &error));
     clock_step_ns = 0;
-    assert_whole("o", 3, true);
+    assert_whole("new", 3, true);
 }
 
 static void test_a_restore_fills_no_gaps_under_another_name(void **state)
