@@ -119,13 +119,6 @@ static bool is_newer_than_the_deletion(const struct kept *kept, const struct wal
     return !is_older_than_a_kept_one(kept, node);
 }
 
-static bool is_older_than_the_deletion(const struct kept *kept, const struct walrus_node *node)
-{
-    const struct kept_partition creation = {.id = node->id, .deleted_ns = node->created_ns};
-
-    return went_before(&creation, &kept->partitions[kept->count - 1]) || is_older_than_a_kept_one(kept, node);
-}
-
 static bool is_restorable(const struct kept_partition *partition)
 {
     return partition->id != 0 && !partition->is_stand_in;
@@ -138,7 +131,6 @@ struct target {
     struct partitions partitions; /* the count is 0 if there is none */
     struct walrus_node directory;
     bool has_older_partition; /* than the deletion; a restored one keeps its id and its time of creation */
-    bool has_moved_partition; /* one that is older than the directory */
     enum presence presence[PARTITIONS_MAX];
 };
 
@@ -165,8 +157,6 @@ static enum walrus_code read_presence(const struct kept *kept, struct target *ta
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     target->presence[index] = PRESENT;
     target->has_older_partition |= !is_newer_than_the_deletion(kept, &node);
-    target->has_moved_partition |=
-        is_older_id(node.id, target->directory.id) || node.created_ns < target->directory.created_ns;
     if (node.attributes.mode != 0)
         return WALRUS_OK;
     code = partitions_open(partitions, index, 0, &topic, error);
@@ -195,14 +185,25 @@ static enum walrus_code read_target(struct service *service, const struct kept *
     return code;
 }
 
+/* The clock may have been set back, so it does not count if the target has only partitions that undo lacks. */
+static bool is_older_than_the_deletion(const struct kept *kept, const struct target *target)
+{
+    const struct kept_partition creation = {.id = target->directory.id, .deleted_ns = target->directory.created_ns};
+    bool fits = target->partitions.count == kept->count && count_of(target, PRESENT) > 0;
+
+    for (uint32_t i = 0; fits && i < kept->count; i++)
+        fits = target->presence[i] == MISSING || kept->partitions[i].id == 0;
+    return is_older_than_a_kept_one(kept, &target->directory) ||
+           (!fits && went_before(&creation, &kept->partitions[kept->count - 1]));
+}
+
 static bool is_another_topic(const struct kept *kept, const struct target *target)
 {
     bool keeps_any = false;
     bool would_get_older = false;
 
     /* Only a restore can have begun the topic under another name. */
-    if (strcmp(target->partitions.name, kept->name) != 0 && !target->has_moved_partition &&
-        is_older_than_the_deletion(kept, &target->directory))
+    if (strcmp(target->partitions.name, kept->name) != 0 && is_older_than_the_deletion(kept, target))
         return true;
     if (target->has_older_partition || is_older_than_a_kept_one(kept, &target->directory))
         return false;

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A topic whose partitions are on several shards comes back from undo with all of them."""
+import itertools
 import json
 import unittest
 
@@ -15,29 +16,26 @@ class Partitions(unittest.TestCase):
         cluster.flags += ["--cluster-key", cluster.key()]
         node, *_ = cluster.found()
         convert(cluster, 3)
-
-        def create_on_all_shards():
-            """A shard that is slow to answer gets no partition."""
-            node.attempt("topic", "rm", "t")
-            node.walrus("topic", "create", "--partitions", 3, "t")
-            return len(set(current_places(node).values())) == 3
-
-        wait_until(create_on_all_shards, "each shard has a partition")
-        for partition in ("t/0", "t/1"):
-            node.walrus("produce", partition, input=f"in {partition}\n")
-        fill(node, "t/2", 6_000_000)
-        run("rm", "-r", node.mount / "t")
+        for name in (f"t{number}" for number in itertools.count()):  # a shard that answers late gets no partition
+            node.walrus("topic", "create", "--partitions", 3, name)
+            places = current_places(node)
+            if len({places[f"{name}/{index}"] for index in range(3)}) == 3:
+                break
+        for index in (0, 1):
+            node.walrus("produce", f"{name}/{index}", input=f"in {index}\n")
+        fill(node, f"{name}/2", 6_000_000)
+        run("rm", "-r", node.mount / name)
 
         def kept_entries():
             lines = node.walrus("topic", "ls", "--deleted", "--json").splitlines()
             return sum(json.loads(line)["entries"] for line in lines)
 
         wait_until(lambda: kept_entries() == 2, "the large partition is freed")
-        self.assertIn("several shards", node.attempt("topic", "restore", "t", "--as", "space/t").stderr)
+        self.assertIn("several shards", node.attempt("topic", "restore", name, "--as", "space/t").stderr)
         self.assertFalse((node.mount / "space").exists())
-        node.walrus("topic", "restore", "t")
-        self.assertEqual({path.name: path.read_text() for path in (node.mount / "t").iterdir()},
-                         {"0": "in t/0\n", "1": "in t/1\n", "2": ""})
+        node.walrus("topic", "restore", name)
+        self.assertEqual({path.name: path.read_text() for path in (node.mount / name).iterdir()},
+                         {"0": "in 0\n", "1": "in 1\n", "2": ""})
 
 
 if __name__ == "__main__":

@@ -348,7 +348,11 @@ static void test_a_restore_fills_no_gaps_under_another_name(void **state)
     create_filled("o", 2);
     steps_left = 2;
     assert_true(ends_early(partitions_create(rig_log, "other", 2, &settings, &error)));
+    steps_left = 1;
+    assert_true(ends_early(partitions_grow(rig_log, "t", 2, &error)));
+    assert_true(exists("t/0") && !exists("t/1"));
     OK(partitions_unlink(rig_log, "o", NULL, &error));
+    assert_int_equal(partitions_restore(rig_log, "o", "t", &lost, &error), WALRUS_E_EXISTS);
     assert_int_equal(partitions_restore(rig_log, "o", "other", &lost, &error), WALRUS_E_EXISTS);
     OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
     assert_whole("o", 2, true);
