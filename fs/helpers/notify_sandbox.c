@@ -19,7 +19,7 @@ static const int always_allowed[] = {SCMP_SYS(close),       SCMP_SYS(exit_group)
                                      SCMP_SYS(sigaltstack), SCMP_SYS(rt_sigreturn), SCMP_SYS(rt_sigprocmask),
                                      SCMP_SYS(getpid),      SCMP_SYS(gettid)};
 
-/* What the C library needs to run a thread. The calls with a number in their name are those of 32-bit systems. */
+/* What the C library and the sanitizers need to run a thread. The last four calls are for 32-bit systems. */
 static const int for_threads[] = {SCMP_SYS(brk),
                                   SCMP_SYS(mprotect),
                                   SCMP_SYS(rseq),
@@ -30,6 +30,8 @@ static const int for_threads[] = {SCMP_SYS(brk),
                                   SCMP_SYS(restart_syscall),
                                   SCMP_SYS(clock_gettime),
                                   SCMP_SYS(clock_nanosleep),
+                                  SCMP_SYS(nanosleep),
+                                  SCMP_SYS(gettimeofday),
                                   SCMP_SYS(mmap2),
                                   SCMP_SYS(futex_time64),
                                   SCMP_SYS(clock_gettime64),
