@@ -292,6 +292,7 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
     }
     if (question == SIZE_FOR_SETATTR) {
         st->st_size = (off_t)delivery.size;
+        node_size_answer_setattr(&request->fs->nodes, node->node_id, caller_of(request));
     }
     if (open_file_of(request) != NULL) {
         open_file_of(request)->seen_end = answer == SIZE_MUST_BE_DELIVERED ? delivery.size : (uint64_t)st->st_size;

@@ -44,6 +44,8 @@ struct node_entry {
     pid_t last_asker;        /* the thread that last got or changed the size, or 0 */
     bool has_many_askers;    /* more than one has, since the node's last close */
     unsigned end_read_count; /* reads of the cache's last pages that have arrived and are not answered */
+    bool is_setting;         /* a SETATTR has its size and is not answered */
+    unsigned setattr_count;  /* those that are answered; it wraps */
     bool is_writing;         /* a write has begun and is not answered */
     uint64_t write_end;      /* the kernel's size after the last write */
     struct answer_use short_page_use;

@@ -11,7 +11,7 @@
 #define SETATTR_USE_MS 250
 #define WRITE_USE_MS 20
 
-/* How long a read waits for the answer to a write, and a notification for that to a read. */
+/* How long a read waits for the answer to a write, and a notification for that to a read or a SETATTR. */
 #define ANSWER_WAIT_MS 5000
 
 static uint64_t now_ms(const struct node_table *table)
@@ -81,6 +81,19 @@ static void await_uses_locked(struct node_table *table, const struct node_entry 
     }
 }
 
+/* The answer to a SETATTR would undo a later delivery. Its own delivery can take long, and its use begins only then. */
+static void await_setattr_locked(struct node_table *table, const struct node_entry *entry)
+{
+    const unsigned answered_count = entry->setattr_count;
+    if (!entry->is_setting) {
+        return;
+    }
+    const uint64_t end_ms = now_ms(table) + ANSWER_WAIT_MS;
+    while (entry->setattr_count == answered_count && now_ms(table) < end_ms) {
+        wait_ms(&table->answer_used, &table->mutex, SHORT_PAGE_USE_MS);
+    }
+}
+
 static void raise_size_locked(struct node_entry *entry, uint64_t size)
 {
     if (size > entry->told_size) {
@@ -122,7 +135,7 @@ static enum size_answer tell_locked(struct node_table *table, struct node_entry 
     }
     raise_size_locked(entry, size);
     if (question == SIZE_FOR_SETATTR && entry->reader_count > 0) {
-        begin_use_locked(table, entry, &entry->setattr_use, caller, now_ms(table) + SETATTR_USE_MS);
+        entry->is_setting = true;
     }
     return delivers ? SIZE_MUST_BE_DELIVERED : SIZE_ARRIVES;
 }
@@ -139,6 +152,9 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
     }
     if (answer == SIZE_MUST_BE_DELIVERED) {
         *delivery = (struct size_delivery){entry->sure_size, entry->told_size};
+        if (question != SIZE_FOR_SETATTR) {
+            await_setattr_locked(table, entry);
+        }
         await_uses_locked(table, entry, caller);
     } else if (entry != NULL && entry->reader_count > 0) {
         delivery->size = MAX(size, entry->told_size);
@@ -154,6 +170,19 @@ void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t
     if (entry != NULL) {
         entry->sure_size = MAX(entry->sure_size, MIN(size, entry->told_size));
         entry->has_short_page = entry->has_short_page || left_short_page;
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
+void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t caller)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && entry->is_setting) {
+        entry->is_setting = false;
+        entry->setattr_count++;
+        begin_use_locked(table, entry, &entry->setattr_use, caller, now_ms(table) + SETATTR_USE_MS);
+        pthread_cond_broadcast(&table->answer_used);
     }
     pthread_mutex_unlock(&table->mutex);
 }

@@ -52,6 +52,9 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
 /* The kernel now has at least this size. */
 void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size, bool left_short_page);
 
+/* Call just before answering a SETATTR whose size was told. Other deliveries wait for this. */
+void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t caller);
+
 /*
  * Call before the answer to a lookup, which may not wait. It may raise *size. False: the kernel must ignore that size,
  * because it may have a short page.

@@ -125,6 +125,7 @@ static void test_readers_that_call_read_need_a_delivery_only_for_a_seek(void **s
     node_size_note_plain_read(&table, node_id, &uses);
     assert_int_equal(tell(SECOND, 110), SIZE_ARRIVES);
     assert_int_equal(ask(SECOND, 110, SIZE_FOR_SETATTR), SIZE_ARRIVES);
+    node_size_answer_setattr(&table, node_id, SECOND);
     assert_int_equal(ask(SECOND, 110, SIZE_FOR_SEEK), SIZE_MUST_BE_DELIVERED);
     node_table_add_opener(&table, node_id, NODE_READS);
     assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
@@ -169,7 +170,21 @@ static void test_a_delivery_waits_for_the_answers_of_other_threads(void **state)
     expect_delivery_to_wait(FIRST, 120, false);
     expect_delivery_to_wait(SECOND, 130, false);
     assert_int_equal(ask(FIRST, 130, SIZE_FOR_SETATTR), SIZE_MUST_BE_DELIVERED);
+    node_size_answer_setattr(&table, node_id, FIRST);
     expect_delivery_to_wait(SECOND, 140, true);
+}
+
+static void test_a_delivery_waits_for_a_slow_setattr(void **state)
+{
+    (void)state;
+    (void)node_size_use_cache(&table, node_id, &uses);
+    assert_int_equal(ask(FIRST, 110, SIZE_FOR_SETATTR), SIZE_MUST_BE_DELIVERED);
+    step_ms = 1000;
+    assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
+    assert_true(now_ms > 6000);
+    step_ms = 0;
+    node_size_answer_setattr(&table, node_id, FIRST);
+    expect_delivery_to_wait(SECOND, 130, true);
 }
 
 static void test_a_write_drops_a_short_page_first(void **state)
@@ -223,6 +238,7 @@ int main(void)
         WITH_FILE(test_a_reader_of_the_cache_does_not_keep_the_name),
         WITH_FILE(test_a_page_that_ends_before_a_told_size_is_read_again),
         WITH_FILE(test_a_delivery_waits_for_the_answers_of_other_threads),
+        WITH_FILE(test_a_delivery_waits_for_a_slow_setattr),
         WITH_FILE(test_a_write_drops_a_short_page_first),
         WITH_FILE(test_a_read_that_overlaps_an_unfinished_line_fails_once),
         WITH_FILE(test_a_seek_after_an_unfinished_line_lowers_the_size),
