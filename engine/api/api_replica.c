@@ -45,11 +45,12 @@ static enum walrus_code visit_topic(struct walrus_topic *topic, void *context, s
     struct walrus_expiry expiry = {.kind = WALRUS_EXPIRY_TRIM, .topic = topic->name, .topic_id = topic->id};
     pthread_mutex_lock(&topic->lock);
     uint64_t since_ns = topic->undo.since_ns;
+    bool is_too_large = undo_is_too_large_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     bool due;
     if (since_ns != 0) {
         expiry.kind = WALRUS_EXPIRY_PURGE;
-        due = since_ns != UNDO_HELD_NS && since_ns <= walk->unlinked_horizon_ns;
+        due = is_too_large || (since_ns != UNDO_HELD_NS && since_ns <= walk->unlinked_horizon_ns);
     } else {
         expiry.sequence = retention_first_kept(topic, walk->now_ns, walk->horizon_ns);
         due = expiry.sequence > atomic_load(&topic->first.sequence);
@@ -84,8 +85,8 @@ enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
     enum walrus_code code = log_undo_is_on(log) ? topic_table_each(&log->names, account, &clock_ns, error) : WALRUS_OK;
     if (code != WALRUS_OK)
         return code;
-    uint64_t excess = undo_excess_bytes(log, missing_bytes(log, UNDO_HEADROOM_BYTES));
-    uint64_t horizon_ns = max_u64(undo_horizon_by_time(log, now_ns), undo_horizon_by_bytes(log, excess));
+    uint64_t by_bytes_ns = undo_horizon_of_the_rest(log, missing_bytes(log, UNDO_HEADROOM_BYTES));
+    uint64_t horizon_ns = max_u64(undo_horizon_by_time(log, now_ns), by_bytes_ns);
     struct expiry_walk walk = {.now_ns = now_ns, .horizon_ns = horizon_ns, .visit = visit, .context = context};
     walk.unlinked_horizon_ns = max_u64(horizon_ns, undo_horizon_by_count(log));
     return topic_table_each(&log->names, visit_topic, &walk, error);

@@ -90,7 +90,7 @@ static enum walrus_code unlink_partition(const struct partitions *partitions, co
     *all_kept = false;
     if (undo_bytes != 0)
         leave_stand_in(service, name, node.attributes);
-    /* It would push older partitions out. Until now it has kept producers from creating it again. */
+    /* The purge comes last, because the kept partition stops producers from creating it again. */
     if (kept)
         (void)service_topic_purge(service, name, node.id, NULL, &(struct walrus_error){0});
     return code;

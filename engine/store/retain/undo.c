@@ -97,13 +97,23 @@ struct survey {
     size_t count;
     size_t capacity;
     bool counts_topics;
+    bool skips_too_large;
+    uint64_t total; /* of the items */
+    uint64_t skipped_bytes;
 };
+
+bool undo_is_too_large_locked(const struct walrus_topic *topic)
+{
+    return topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS &&
+           topic->undo.bytes > atomic_load(&topic->log->undo.bytes_max);
+}
 
 static bool survey_add(struct survey *survey, uint64_t since_ns, uint64_t amount)
 {
     if (!ARRAY_RESERVE(&survey->items, &survey->capacity, survey->count + 1))
         return false;
     survey->items[survey->count++] = (struct kept){since_ns, amount};
+    survey->total += amount;
     return true;
 }
 
@@ -112,7 +122,9 @@ static enum walrus_code survey_topic(struct walrus_topic *topic, void *context, 
     struct survey *survey = context;
     bool added = true;
     pthread_mutex_lock(&topic->lock);
-    if (topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS)
+    if (survey->skips_too_large && undo_is_too_large_locked(topic))
+        survey->skipped_bytes += topic->undo.bytes;
+    else if (topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS)
         added = survey_add(survey, topic->undo.since_ns, survey->counts_topics ? 1 : topic->undo.bytes);
     for (size_t i = 0; added && !survey->counts_topics && i < topic->undo.block_count; i++)
         added = survey_add(survey, topic->blocks.items[i]->consumed_ns, topic->blocks.items[i]->disk_bytes);
@@ -127,17 +139,24 @@ static int by_time(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+static uint64_t horizon_of(struct survey *survey, uint64_t amount)
+{
+    uint64_t horizon_ns = 0;
+    if (survey->count > 1)
+        qsort(survey->items, survey->count, sizeof(*survey->items), by_time);
+    for (size_t i = 0; i < survey->count && amount > 0; i++) {
+        horizon_ns = survey->items[i].since_ns;
+        amount -= min_u64(amount, survey->items[i].amount);
+    }
+    return horizon_ns;
+}
+
 static uint64_t horizon_that_frees(struct walrus_log *log, uint64_t amount, bool counts_topics)
 {
     struct survey survey = {.counts_topics = counts_topics};
     uint64_t horizon_ns = 0;
-    if (amount > 0 && topic_table_each(&log->names, survey_topic, &survey, NULL) == WALRUS_OK && survey.count > 0) {
-        qsort(survey.items, survey.count, sizeof(*survey.items), by_time);
-        for (size_t i = 0; i < survey.count && amount > 0; i++) {
-            horizon_ns = survey.items[i].since_ns;
-            amount -= min_u64(amount, survey.items[i].amount);
-        }
-    }
+    if (amount > 0 && topic_table_each(&log->names, survey_topic, &survey, NULL) == WALRUS_OK)
+        horizon_ns = horizon_of(&survey, amount);
     free(survey.items);
     return horizon_ns;
 }
@@ -154,9 +173,26 @@ uint64_t undo_horizon_by_count(struct walrus_log *log)
     return count > limit ? horizon_that_frees(log, count - limit + limit / MARGIN_SHARE, true) : 0;
 }
 
-uint64_t undo_excess_bytes(const struct walrus_log *log, uint64_t wanted_bytes)
+static uint64_t excess_of(const struct walrus_log *log, uint64_t kept, uint64_t wanted_bytes)
 {
-    uint64_t kept = log_undo_bytes(log);
     uint64_t excess = max_u64(kept - min_u64(kept, atomic_load(&log->undo.bytes_max)), wanted_bytes);
     return excess > 0 ? min_u64(max_u64(excess, kept / MARGIN_SHARE), kept) : 0;
+}
+
+uint64_t undo_excess_bytes(const struct walrus_log *log, uint64_t wanted_bytes)
+{
+    return excess_of(log, log_undo_bytes(log), wanted_bytes);
+}
+
+uint64_t undo_horizon_of_the_rest(struct walrus_log *log, uint64_t wanted_bytes)
+{
+    struct survey survey = {.skips_too_large = true};
+    uint64_t horizon_ns = 0;
+    if (undo_excess_bytes(log, wanted_bytes) > 0 &&
+        topic_table_each(&log->names, survey_topic, &survey, NULL) == WALRUS_OK) {
+        wanted_bytes -= min_u64(wanted_bytes, survey.skipped_bytes);
+        horizon_ns = horizon_of(&survey, excess_of(log, survey.total, wanted_bytes));
+    }
+    free(survey.items);
+    return horizon_ns;
 }

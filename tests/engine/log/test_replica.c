@@ -237,6 +237,23 @@ static void only_a_replica_writes_to_a_cluster_directory(void **state)
     temp_log_close(temp);
 }
 
+static void a_topic_too_large_for_undo_pushes_nothing_out(void **state)
+{
+    struct temp_log *temp = *state;
+    static const char *const names[] = {"oldest", "older", "large", "newest"};
+    open_replica(temp);
+    set_undo(temp, HOUR_MS, 100000);
+    for (size_t i = 0; i < 4; i++) {
+        walrus_topic_close(filled_topic(temp, names[i], i == 2 ? 120 : 30));
+        assert_true(unlink_topic(temp, names[i]));
+    }
+    expire_after_hours(temp, 0);
+    assert_int_equal(undo_of(temp).deleted_topics, 2);
+    OK(walrus_topic_restore(temp->log, "older", 0, NULL, &failure));
+    OK(walrus_topic_restore(temp->log, "newest", 0, NULL, &failure));
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -246,6 +263,7 @@ int main(void)
         LOG_TEST(a_replica_reports_quotas_but_refuses_nothing),
         LOG_TEST(only_a_replica_writes_to_a_cluster_directory),
         LOG_TEST(a_replica_lists_deleted_topics_over_the_limit),
+        LOG_TEST(a_topic_too_large_for_undo_pushes_nothing_out),
         LOG_TEST(a_point_names_no_block_that_is_wholly_trimmed),
         LOG_TEST(a_replica_frees_no_aged_block_before_its_first_point),
     };
