@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """A topic whose partitions are on several shards comes back from undo with all of them."""
-import itertools
 import json
 import unittest
 
@@ -16,11 +15,13 @@ class Partitions(unittest.TestCase):
         cluster.flags += ["--cluster-key", cluster.key()]
         node, *_ = cluster.found()
         convert(cluster, 3)
-        for name in (f"t{number}" for number in itertools.count()):  # a shard that answers late gets no partition
+        for name in (f"t{number}" for number in range(100)):  # a shard that answers late gets no partition
             node.walrus("topic", "create", "--partitions", 3, name)
             places = current_places(node)
             if len({places[f"{name}/{index}"] for index in range(3)}) == 3:
                 break
+        else:
+            self.fail(f"no topic is on all shards: {places}")
         for index in (0, 1):
             node.walrus("produce", f"{name}/{index}", input=f"in {index}\n")
         fill(node, f"{name}/2", 6_000_000)
