@@ -69,6 +69,11 @@ static bool is_short_of_space(const struct walrus_log *log)
     return free_bytes - min_u64(free_bytes, log->options.free_bytes_min) < SHORT_OF_SPACE_BYTES;
 }
 
+bool pack_round_disk_is_full(const struct walrus_log *log)
+{
+    return free_bytes_of(log) < log->options.block_bytes_max;
+}
+
 /* A pack frees more than it takes, so free_bytes_min does not apply to it. */
 bool pack_round_has_room(struct walrus_log *log, const struct block *block)
 {

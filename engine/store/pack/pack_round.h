@@ -46,6 +46,9 @@ enum walrus_code pack_round_prepare(struct pack_round *round, const struct block
 
 bool pack_round_is_full(const struct pack_round *round);
 
+/* Whether so little is free that packs may need the ballast. */
+bool pack_round_disk_is_full(const struct walrus_log *log);
+
 /* Whether the disk and the ballast have room for a pack of any size that the block can need. */
 bool pack_round_has_room(struct walrus_log *log, const struct block *block);
 

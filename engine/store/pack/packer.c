@@ -17,7 +17,9 @@
 #define TICK_MIN_NS (10 * MS_NS)
 #define TICK_MAX_NS (1000 * MS_NS)
 #define RETRY_TICKS 10U
-#define SLEEP_MAX_NS (60000 * MS_NS) /* with dates ahead: the clock may be set */
+#define SLEEP_MAX_NS (60000 * MS_NS)               /* with dates ahead: the clock may be set */
+#define LARGE_TOPIC_BYTES ((uint64_t)1 << 20)      /* that wait for packing */
+#define OUT_OF_TURN_BYTES_MAX ((uint64_t)64 << 20) /* so that a writer cannot keep the steps from ending */
 #define BACKLOG_BYTES_MAX ((uint64_t)1 << 30)
 
 #define AGAIN_AT_ONCE UINT64_C(0)   /* the round has ended before a block that is due */
@@ -39,6 +41,7 @@ struct look {
     uint64_t end_sequence; /* blocks that begin here or later are left alone */
     uint64_t next_index;   /* the blocks before this one have been dealt with */
     uint64_t again_ns;     /* when the topic needs another look: a time, or one of the AGAIN_ values */
+    bool is_out_of_turn;   /* another look may follow in the same tick */
     bool has_later_block;  /* end_sequence has kept the look from a block that waits */
 };
 
@@ -56,7 +59,8 @@ static uint64_t due_locked(const struct look *look, size_t i)
     }
     /* The times of entries are old while a replica catches up, so the topic must also have stood still for a tick. */
     bool has_grown = topic->visible.sequence != max_u64(topic->packing.seen_sequence, topic->recovered_sequence);
-    topic->packing.seen_sequence = topic->visible.sequence;
+    if (!look->is_out_of_turn)
+        topic->packing.seen_sequence = topic->visible.sequence;
     uint64_t due_ns = last_block_due_ns_locked(topic, delay_ns);
     if (due_ns == 0 || !has_grown)
         return due_ns;
@@ -155,6 +159,47 @@ static enum walrus_code pack_topic(struct pack_round *round, struct look *look, 
     return code;
 }
 
+struct largest {
+    struct walrus_topic *topic; /* with a reference */
+    uint64_t waiting_bytes;
+};
+
+static enum walrus_code keep_largest(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    struct largest *largest = context;
+    (void)error;
+    pthread_mutex_lock(&topic->lock);
+    uint64_t waiting_bytes = topic->packing.waiting_bytes;
+    pthread_mutex_unlock(&topic->lock);
+    if (waiting_bytes < largest->waiting_bytes || atomic_load(&topic->deleted))
+        return WALRUS_OK;
+    if (largest->topic)
+        topic_release(largest->topic);
+    topic_acquire(topic);
+    *largest = (struct largest){topic, waiting_bytes};
+    return WALRUS_OK;
+}
+
+/*
+ * On a full disk, the packs of many small topics could use up the ballast and free little. So the largest topic goes
+ * out of turn. True if the round has a pack of it. The round must end then, or it could pack that block twice.
+ */
+static bool pack_largest_if_full(struct pack_round *round, uint64_t now_ns)
+{
+    struct largest largest = {.waiting_bytes = LARGE_TOPIC_BYTES};
+    struct topic_view view;
+    if (pack_round_disk_is_full(round->log) && pack_round_check_log(round->log, NULL) == WALRUS_OK)
+        (void)topic_table_each(&round->log->names, keep_largest, &largest, NULL);
+    if (!largest.topic)
+        return false;
+    topic_view(largest.topic, &view);
+    struct look look = {
+        .topic = largest.topic, .now_ns = now_ns, .end_sequence = view.end_sequence, .is_out_of_turn = true};
+    (void)pack_topic(round, &look, NULL); /* the topic keeps its turn, which deals with a failure */
+    topic_release(largest.topic);
+    return round->count > 0;
+}
+
 /* ---- rounds for what is due ---- */
 
 static struct walrus_topic *next_topic(struct packer *packer)
@@ -230,12 +275,14 @@ static bool is_far_behind(struct packer *packer)
 static bool go_round(struct packer *packer, uint64_t now_ns, struct pack_pace *pace)
 {
     struct pack_round round = {.log = packer->log, .pace = pace, .is_brief = pace == NULL};
-    bool has_more = false;
     pthread_mutex_lock(&packer->worker.lock);
     packer_queue_due_locked(packer, now_ns);
     size_t count = packer->due_count;
     pthread_mutex_unlock(&packer->worker.lock);
     packer->is_far_behind = count > 0 && is_far_behind(packer);
+    /* Every second round is for the list, so that one busy or failing topic cannot hold up the others. */
+    packer->was_out_of_turn = !packer->was_out_of_turn && count > 1 && pack_largest_if_full(&round, now_ns);
+    bool has_more = packer->was_out_of_turn;
     /* A topic that is noted again goes to the end of the list, so no round meets it twice. */
     for (; count > 0 && !has_more; count--) {
         struct walrus_topic *topic = next_topic(packer);
@@ -325,9 +372,10 @@ static enum walrus_code step_in_topics(struct packer *packer, const struct waiti
                                        struct walrus_packing *packing, struct walrus_error *error)
 {
     struct pack_round round = {.log = packer->log};
-    bool is_done = true;
     lock_ahead_of_thread(packer);
     enum walrus_code code = pack_round_check_log(packer->log, error);
+    bool is_done =
+        topics->count < 2 || packing->done_bytes >= OUT_OF_TURN_BYTES_MAX || !pack_largest_if_full(&round, ALL_IS_DUE);
     for (size_t i = 0; code == WALRUS_OK && is_done && i < topics->count; i++)
         code = step_in_topic(&round, topics->items[i], packing, &is_done, error);
     enum walrus_code finished = pack_round_finish(&round, code == WALRUS_OK ? error : NULL);

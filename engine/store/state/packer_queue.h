@@ -23,6 +23,7 @@ struct packer {
     struct pack_builder *builder; /* round_lock; NULL while there is nothing to pack */
     uint64_t backlog_bytes_max;   /* with more in finished blocks, the thread trades size for speed */
     bool is_far_behind;           /* round_lock; that was so when the round began */
+    bool was_out_of_turn;         /* round_lock; the last round packed only the largest topic */
     struct worker_thread worker;
     /* its lock */
     bool started;

@@ -15,6 +15,12 @@ foreach name, each : {
     suite: 'plain', timeout: 300)
 endforeach
 
+foreach way_out : ['pack', 'pack_unasked']
+  test('full disks, many small topics and ' + way_out, python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+    args: full_disk_rig + ['--seed', '453068429', '--fs', 'btrfs', 'through=library', 'filler=greedy', 'topics=300',
+      'spread=0', 'way_out=' + way_out])
+endforeach
+
 test('full disks, at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
   args: full_disk_rig + ['--seed', '402', '--fs', 'quota', 'through=library', 'filler=once', 'way_out=delete_group'])
 
