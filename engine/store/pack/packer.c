@@ -18,7 +18,7 @@
 #define TICK_MAX_NS (1000 * MS_NS)
 #define RETRY_TICKS 10U
 #define SLEEP_MAX_NS (60000 * MS_NS)               /* with dates ahead: the clock may be set */
-#define LARGE_TOPIC_BYTES ((uint64_t)1 << 20)      /* that wait for packing */
+#define LARGE_TOPIC_BYTES ((uint64_t)1 << 20)      /* in finished blocks that wait */
 #define OUT_OF_TURN_BYTES_MAX ((uint64_t)64 << 20) /* so that a writer cannot keep the steps from ending */
 #define BACKLOG_BYTES_MAX ((uint64_t)1 << 30)
 
@@ -41,7 +41,6 @@ struct look {
     uint64_t end_sequence; /* blocks that begin here or later are left alone */
     uint64_t next_index;   /* the blocks before this one have been dealt with */
     uint64_t again_ns;     /* when the topic needs another look: a time, or one of the AGAIN_ values */
-    bool is_out_of_turn;   /* another look may follow in the same tick */
     bool has_later_block;  /* end_sequence has kept the look from a block that waits */
 };
 
@@ -59,8 +58,7 @@ static uint64_t due_locked(const struct look *look, size_t i)
     }
     /* The times of entries are old while a replica catches up, so the topic must also have stood still for a tick. */
     bool has_grown = topic->visible.sequence != max_u64(topic->packing.seen_sequence, topic->recovered_sequence);
-    if (!look->is_out_of_turn)
-        topic->packing.seen_sequence = topic->visible.sequence;
+    topic->packing.seen_sequence = topic->visible.sequence;
     uint64_t due_ns = last_block_due_ns_locked(topic, delay_ns);
     if (due_ns == 0 || !has_grown)
         return due_ns;
@@ -159,24 +157,37 @@ static enum walrus_code pack_topic(struct pack_round *round, struct look *look, 
     return code;
 }
 
+/* What waits for packing, without the last block. */
+static uint64_t finished_bytes_locked(const struct walrus_topic *topic)
+{
+    if (topic->packing.waiting_bytes == 0 || atomic_load(&topic->deleted))
+        return 0;
+    const struct block *last = topic->blocks.items[topic->blocks.count - 1];
+    return topic->packing.waiting_bytes - (block_waits_for_packing(last) ? last->disk_bytes : 0);
+}
+
 struct largest {
     struct walrus_topic *topic; /* with a reference */
-    uint64_t waiting_bytes;
+    uint64_t finished_bytes;
+    uint64_t end_sequence; /* of its finished blocks */
 };
 
 static enum walrus_code keep_largest(struct walrus_topic *topic, void *context, struct walrus_error *error)
 {
     struct largest *largest = context;
+    struct largest found = {.topic = topic};
     (void)error;
     pthread_mutex_lock(&topic->lock);
-    uint64_t waiting_bytes = topic->packing.waiting_bytes;
+    found.finished_bytes = finished_bytes_locked(topic);
+    if (found.finished_bytes > 0)
+        found.end_sequence = topic->blocks.items[topic->blocks.count - 1]->first_sequence;
     pthread_mutex_unlock(&topic->lock);
-    if (waiting_bytes < largest->waiting_bytes || atomic_load(&topic->deleted))
+    if (found.finished_bytes < largest->finished_bytes)
         return WALRUS_OK;
     if (largest->topic)
         topic_release(largest->topic);
     topic_acquire(topic);
-    *largest = (struct largest){topic, waiting_bytes};
+    *largest = found;
     return WALRUS_OK;
 }
 
@@ -186,16 +197,17 @@ static enum walrus_code keep_largest(struct walrus_topic *topic, void *context, 
  */
 static bool pack_largest_if_full(struct pack_round *round, uint64_t now_ns)
 {
-    struct largest largest = {.waiting_bytes = LARGE_TOPIC_BYTES};
-    struct topic_view view;
-    if (pack_round_disk_is_full(round->log) && pack_round_check_log(round->log, NULL) == WALRUS_OK)
+    struct packer *packer = &round->log->packer;
+    struct largest largest = {.finished_bytes = LARGE_TOPIC_BYTES};
+    if (clock_monotonic_ns() >= packer->out_of_turn_ns && pack_round_disk_is_full(round->log) &&
+        pack_round_check_log(round->log, NULL) == WALRUS_OK)
         (void)topic_table_each(&round->log->names, keep_largest, &largest, NULL);
     if (!largest.topic)
         return false;
-    topic_view(largest.topic, &view);
-    struct look look = {
-        .topic = largest.topic, .now_ns = now_ns, .end_sequence = view.end_sequence, .is_out_of_turn = true};
-    (void)pack_topic(round, &look, NULL); /* the topic keeps its turn, which deals with a failure */
+    struct look look = {.topic = largest.topic, .now_ns = now_ns, .end_sequence = largest.end_sequence};
+    /* A block is encoded before it turns out not to fit. The topic's own turn reports any failure. */
+    if (pack_topic(round, &look, NULL) == WALRUS_E_NO_SPACE)
+        packer->out_of_turn_ns = clock_monotonic_ns() + RETRY_TICKS * tick_ns(packer);
     topic_release(largest.topic);
     return round->count > 0;
 }
@@ -253,10 +265,7 @@ static enum walrus_code add_finished_bytes(struct walrus_topic *topic, void *con
     uint64_t *sum = context;
     (void)error;
     pthread_mutex_lock(&topic->lock);
-    if (topic->packing.waiting_bytes > 0 && !atomic_load(&topic->deleted)) {
-        const struct block *last = topic->blocks.items[topic->blocks.count - 1];
-        *sum += topic->packing.waiting_bytes - (block_waits_for_packing(last) ? last->disk_bytes : 0);
-    }
+    *sum += finished_bytes_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     return WALRUS_OK;
 }

@@ -24,6 +24,7 @@ struct packer {
     uint64_t backlog_bytes_max;   /* with more in finished blocks, the thread trades size for speed */
     bool is_far_behind;           /* round_lock; that was so when the round began */
     bool was_out_of_turn;         /* round_lock; the last round packed only the largest topic */
+    uint64_t out_of_turn_ns;      /* round_lock; after a failure, no pack out of turn before this monotonic time */
     struct worker_thread worker;
     /* its lock */
     bool started;
