@@ -152,6 +152,19 @@ static void check_no_report(struct patient *patient, struct memory_disk *disk)
         run_complain(patient->run, "it left %s", name);
 }
 
+static uint64_t journal_bytes(struct memory_disk *disk)
+{
+    struct io *io = memory_disk_open(disk);
+    struct io_file *file = NULL;
+    uint64_t bytes = 0;
+    if (io->ops->open(io, "journal", IO_READ_ONLY, &file) == 0) {
+        (void)file->ops->size(file, &bytes);
+        file->ops->close(file);
+    }
+    io->ops->destroy(io);
+    return bytes;
+}
+
 static void fill_disk(struct patient *patient)
 {
     for (unsigned pages = 0; pages < FREE_PAGES_MAX && !patient->run->found; pages++) {
@@ -162,7 +175,8 @@ static void fill_disk(struct patient *patient)
         enum walrus_code code = repair(disk, NULL, &error);
         if (code != WALRUS_OK && code != WALRUS_E_NO_SPACE)
             run_complain(patient->run, "%s", error.message);
-        if (code != WALRUS_OK && pages == 0)
+        /* A replayed journal frees space, which can be enough for the first steps. Their report must stay. */
+        if (code != WALRUS_OK && pages == 0 && journal_bytes(disk) == journal_bytes(patient->disk))
             check_no_report(patient, disk);
         memory_disk_knobs(disk)->capacity_bytes = 0;
         check_next_repair(patient, disk);
