@@ -141,28 +141,28 @@ static void find_report(const char *name, void *context)
         snprintf(context, 64, "%s", name);
 }
 
-/* A repair that could change nothing leaves nothing. */
-static void check_no_report(struct patient *patient, struct memory_disk *disk)
+static bool has_report(struct memory_disk *disk)
 {
     struct io *io = memory_disk_open(disk);
     char name[64] = "";
     (void)io->ops->list(io, find_report, name);
     io->ops->destroy(io);
-    if (name[0] != '\0')
-        run_complain(patient->run, "it left %s", name);
+    return name[0] != '\0';
 }
 
-static uint64_t journal_bytes(struct memory_disk *disk)
+/* A repair that could change nothing leaves nothing. The journal goes first, because its replay would make room. */
+static void check_no_report(struct patient *patient)
 {
+    struct memory_disk *disk = memory_disk_clone(patient->disk);
     struct io *io = memory_disk_open(disk);
-    struct io_file *file = NULL;
-    uint64_t bytes = 0;
-    if (io->ops->open(io, "journal", IO_READ_ONLY, &file) == 0) {
-        (void)file->ops->size(file, &bytes);
-        file->ops->close(file);
-    }
+    struct walrus_error error = {0};
+    bool has_journal;
+    (void)journal_replay(io, &(struct journal_damage){0}, &has_journal, &error);
     io->ops->destroy(io);
-    return bytes;
+    memory_disk_knobs(disk)->capacity_bytes = memory_disk_used_bytes(disk);
+    if (repair(disk, NULL, &error) != WALRUS_OK && has_report(disk))
+        run_complain(patient->run, "it left a report");
+    memory_disk_destroy(disk);
 }
 
 static void fill_disk(struct patient *patient)
@@ -175,9 +175,10 @@ static void fill_disk(struct patient *patient)
         enum walrus_code code = repair(disk, NULL, &error);
         if (code != WALRUS_OK && code != WALRUS_E_NO_SPACE)
             run_complain(patient->run, "%s", error.message);
-        /* A replayed journal frees space, which can be enough for the first steps. Their report must stay. */
-        if (code != WALRUS_OK && pages == 0 && journal_bytes(disk) == journal_bytes(patient->disk))
-            check_no_report(patient, disk);
+        if (code != WALRUS_OK && strstr(error.message, "replace catalog") && !has_report(disk))
+            run_complain(patient->run, "it has begun its steps, and left no report");
+        if (pages == 0)
+            check_no_report(patient);
         memory_disk_knobs(disk)->capacity_bytes = 0;
         check_next_repair(patient, disk);
         memory_disk_destroy(disk);
