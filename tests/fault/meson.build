@@ -60,6 +60,8 @@ test('repair of a batch before a lost part', corruptions,
   args: ['--seed', '12447841612383315855', '--case', '38869', '--killed-too'], suite: 'unit')
 test('a damaged cursor whose copies name two topics', corruptions,
   args: ['--seed', '15527297868782425613', '--case', '4338', '--packs'], suite: 'unit')
+test('repair of a part in a topic that lost all blocks', corruptions,
+  args: ['--seed', '47700016', '--case', '16546', '--killed-too'], suite: 'unit')
 test('repair of several parts in one gap', corruptions,
   args: ['--seed', '8061578909048711290', '--case', '11600', '--killed-too'], suite: 'unit')
 foreach number : ['5191', '15280', '30074']
