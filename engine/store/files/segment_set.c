@@ -324,7 +324,7 @@ static int reserve_locked(struct segment_set *set, struct segment *segment, uint
         return 0;
     uint64_t ahead = ahead_bytes_locked(set, segment);
     uint64_t from = max_u64(segment->reserved_end, segment->used_end);
-    int rc = check_spare(set, end + ahead - from, spare_bytes);
+    int rc = check_spare(set, end + ahead - from, max_u64(spare_bytes, ahead > 0 ? set->ahead_spare_bytes : 0));
     if (rc == 0)
         rc = segment->file->ops->allocate(segment->file, from, end + ahead - from);
     if (rc < 0 && ahead > 0) { /* also where a quota, or the largest file there may be, leaves no more than that */

@@ -83,6 +83,7 @@ struct segment_set {
     struct segment_register files;
     uint64_t log_id;
     uint64_t reserve_ahead_bytes; /* at most */
+    uint64_t ahead_spare_bytes;   /* reserving ahead leaves this free, even for a block that has no limit */
     uint64_t idle_ns;             /* a file that gets no block for so long gives that space back */
     uint64_t segment_bytes;
     struct sync_figures *figures; /* of the log */

@@ -311,6 +311,8 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
                      options->journal_bytes > 0 ? &made->journal : NULL);
     if (is_replica) /* the Raft log needs the free space too */
         made->segments.reserve_ahead_bytes = REPLICA_RESERVE_AHEAD_BYTES;
+    else
+        made->segments.ahead_spare_bytes = options->free_bytes_min;
     janitor_init(&made->janitor, made);
     pthread_mutex_init(&made->timer.call_lock, NULL);
     pthread_mutex_init(&made->timer.round_lock, NULL);

@@ -168,6 +168,31 @@ static void the_disk_keeps_what_it_is_to_keep(void **state)
     temp_log_close(temp);
 }
 
+/* Expiry ends a topic with an empty block, which no limit stops. */
+static void an_empty_block_reserves_nothing_beyond_the_limit(void **state)
+{
+    struct temp_log *temp = *state;
+    const uint64_t disk_bytes = 2048 * KIB, spare_bytes = 1000 * KIB;
+    temp_limit_disk(temp, disk_bytes);
+    temp->options.free_bytes_min = spare_bytes;
+    temp->options.block_bytes_max = 16384;
+    temp->options.journal_bytes = 0;
+    temp->options.sync.mode = WALRUS_SYNC_EACH; /* such topics share a segment file */
+    temp_log_open(temp);
+    const struct walrus_topic_settings settings = {.sync = temp->options.sync,
+                                                   .retention = {WALRUS_RETAIN_AGE, 3600000}};
+    struct walrus_topic *topic = line_topic(temp, "t"), *aging = NULL;
+    OK(walrus_topic_open(temp->log, "aging", WALRUS_CREATE, &settings, &aging, &failure));
+    append_keyed(aging, 100, 1);
+    (void)fill(topic, 1000, ENOSPC);
+    run_janitor_at(temp, clock_realtime_ns() + UINT64_C(7200000000000));
+    assert_int_equal(info_of(aging).first_sequence, 1);
+    assert_in_range(log_disk_bytes(temp), 0, disk_bytes - spare_bytes + 16 * KIB);
+    walrus_topic_close(aging);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -177,6 +202,7 @@ int main(void)
         LOG_TEST(consuming_makes_room),
         LOG_TEST(age_makes_room),
         LOG_TEST(the_disk_keeps_what_it_is_to_keep),
+        LOG_TEST(an_empty_block_reserves_nothing_beyond_the_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -98,6 +98,10 @@ class Trial:
             while self.user.append(self.flood, [size] * 4, noise):
                 pass
 
+    def keeps_limit(self):
+        self.disk.settle()
+        return self.disk.free_bytes() >= self.shape.free_mib_min * MIB - SLACK_BYTES
+
     def fill(self):
         user, disk, shape = self.user, self.disk, self.shape
         if shape.filler == "log":
@@ -105,9 +109,9 @@ class Trial:
             disk.take_all_but(kept_bytes + self.dice.randint(2, 8) * MIB)
             self.do_chores(15)
             self.append_until_refused()
-            disk.settle()
-            expect(disk.kind == "quota" or disk.free_bytes() >= shape.free_mib_min * MIB - SLACK_BYTES,
-                   "the appends have passed free_bytes_min")
+            # A pack may go below the limit until its block is freed.
+            seconds = PATIENCE_SECONDS if shape.compress == "at_once" else 0
+            expect(disk.kind == "quota" or poll(self.keeps_limit, seconds), "the appends have passed free_bytes_min")
             return
         if shape.meanwhile == "closed":
             user.stop()
