@@ -338,6 +338,25 @@ static bool needs_operator(void)
     return has_spread || (has_copy && is_disputed);
 }
 
+/*
+ * A node that is behind a peer's image may need a copy, and an outvoted peer gives none. A real recovery leaves one
+ * voter, which needs no copy.
+ */
+static bool all_have_passed_the_images(void)
+{
+    uint64_t least_applied = UINT64_MAX;
+    uint64_t newest_image = 0;
+    FOR_EACH_NODE(node)
+    {
+        const struct replica *replica = drill_replica(node);
+        if (replica->machine.applied_index < least_applied)
+            least_applied = replica->machine.applied_index;
+        if (replica->stored_index > newest_image)
+            newest_image = replica->stored_index;
+    }
+    return least_applied >= newest_image;
+}
+
 /* This stands for a recovery from the node that the operator chooses. It runs as an observation, so nothing interrupts
  * it. */
 static const char *keep_one_state(void)
@@ -365,7 +384,7 @@ static void await_agreement(void)
     has_sound_node = true;
     while (!is_at_rest() || !has_same_input() || (has_spread && !has_chosen)) {
         SIM_CHECK(sim_now_ms() < end_ms, "node %" PRIu64 " goes on with a state that differs", victim->id);
-        if (!has_chosen && is_at_rest() && needs_operator()) {
+        if (!has_chosen && is_at_rest() && needs_operator() && all_have_passed_the_images()) {
             (void)fiber_observe(keep_one_state);
             has_chosen = true;
             end_ms = sim_now_ms() + DIGEST_WAIT_MS;
