@@ -47,6 +47,8 @@ def choose(seed, file_system, wishes):
         shape.meanwhile = "killed"  # the first open of a copy releases the whole ballast for a moment
     if shape.way_out.startswith("pack"):
         shape.compress = "late"  # so that the blocks are still plain when the disk is full
+        if shape.copy == "sparse" and shape.meanwhile == "closed":
+            shape.meanwhile = "killed"  # such a copy has no ballast for packs until it is opened with free space
     if shape.way_out not in ("delete", "age", "pack", "pack_unasked"):
         shape.spread = 0  # the other ways may keep the last block of each partition
     if shape.through != "node":
