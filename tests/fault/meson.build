@@ -62,10 +62,8 @@ test('a damaged cursor whose copies name two topics', corruptions,
   args: ['--seed', '15527297868782425613', '--case', '4338', '--packs'], suite: 'unit')
 test('repair of a part in a topic that lost all blocks', corruptions,
   args: ['--seed', '47700016', '--case', '16546', '--killed-too'], suite: 'unit')
-known_bugs += {'a repair of a truncated segment file and a damaged clean mark drops readable entries of a batch': {
-  'command': [corruptions.full_path(), '--seed', '511041769', '--case', '935', '--killed-too'],
-  'shows': 'could be read before the repair', 'depends': corruptions,
-}}
+test('repair of entries that only a batch in other topics proves', corruptions,
+  args: ['--seed', '511041769', '--case', '935', '--killed-too'], suite: 'unit')
 test('repair of several parts in one gap', corruptions,
   args: ['--seed', '8061578909048711290', '--case', '11600', '--killed-too'], suite: 'unit')
 foreach number : ['5191', '15280', '30074']

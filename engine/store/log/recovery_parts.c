@@ -38,8 +38,14 @@ static enum walrus_code walk_anew(struct recovery *recovery, struct found_node *
 
 /* ---- finding the other parts ---- */
 
-/* Sets node->remains_ns and node->remains_sequence. 0 or a negated errno. */
-static int find_remains(struct recovery *recovery, struct found_node *node)
+/*
+ * Sets node->remains_ns and node->remains_sequence, and lowers *since_ns to the time of the records after the topic's
+ * end. A batch of that time or later may prove that they were durable. 0 or a negated errno.
+ *
+ * An open ignores plain entries here, because any crash can leave some and the longer walk would slow it down. It may
+ * still meet their proof by chance. So a check counts them, or a repair would drop entries that an open has shown.
+ */
+static int find_remains(struct recovery *recovery, struct found_node *node, uint64_t *since_ns)
 {
     const struct topic_end *end = &node->end;
     if (!node->topic || end->from_mark || end->clear_behind)
@@ -50,9 +56,13 @@ static int find_remains(struct recovery *recovery, struct found_node *node)
         uint64_t place = max_u64(node->blocks[i].first_place, i == end->at.block ? end->at.place : 0);
         int rc;
         recovery_scan(recovery, &scan, &node->blocks[i]);
-        while ((rc = block_scan_search(&scan, place, 0, &place, &header)) > 0 && !is_of_part(&header))
+        while ((rc = block_scan_search(&scan, place, 0, &place, &header)) > 0 && !is_of_part(&header)) {
+            if (recovery->read_only && header.kind == RECORD_ENTRY)
+                *since_ns = min_u64(*since_ns, header.time_ns);
             place += record_total_bytes(&header);
+        }
         if (rc > 0) {
+            *since_ns = min_u64(*since_ns, header.time_ns);
             node->remains_ns = header.time_ns;
             node->remains_sequence = node->blocks[i].first_sequence + header.index - (header.kind != RECORD_ENTRY);
         }
@@ -67,11 +77,9 @@ enum walrus_code recovery_find_other_parts(struct recovery *recovery, struct wal
     uint64_t since_ns = UINT64_MAX;
     enum walrus_code code = WALRUS_OK;
     for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
-        int rc = find_remains(recovery, node);
+        int rc = find_remains(recovery, node, &since_ns);
         if (rc < 0)
             return read_failed(node, rc, error);
-        if (node->remains_ns != 0)
-            since_ns = min_u64(since_ns, node->remains_ns);
     }
     for (struct found_node *node = recovery->nodes.first; code == WALRUS_OK && node; node = node->next) {
         /* A block's entries are not newer than the next block. */

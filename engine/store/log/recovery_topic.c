@@ -478,7 +478,10 @@ static void note_horizon(const struct walk *walk)
     uint64_t horizon = max_u64(walk->proven, walk->horizon);
     for (size_t i = 0; i < node->block_count; i++)
         horizon = max_u64(horizon, node->blocks[i].durable_sequence);
-    if (node->gaps.count > 0) /* a topic without blocks has had no walk to learn this */
+    /* A topic without blocks has had no walk to learn the following. */
+    if (node->marked)
+        horizon = max_u64(horizon, node->marked->record.end_sequence);
+    if (node->gaps.count > 0)
         horizon = max_u64(horizon, node->gaps.items[node->gaps.count - 1].next_sequence);
     if (farthest)
         horizon = max_u64(horizon, farthest->record.sequence);
