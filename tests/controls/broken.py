@@ -251,8 +251,8 @@ BROKEN = [
     {
         "name": "a repair overlooks a damaged journal",
         "file": "engine/store/log/journal_replay.c",
-        "old": "rc = take_away(io, damage->what != NULL);",
-        "new": "rc = damage->what ? 0 : take_away(io, false);\n    damage->what = NULL;",
+        "old": "bool awaits_report = damage->what && !pages;",
+        "new": "bool awaits_report = damage->what != NULL;\n    damage->what = NULL;",
         "fuzzer": "journal",
     },
     {

@@ -52,6 +52,31 @@ static enum walrus_code repair(struct memory_disk *disk, struct walrus_repair_su
     return code;
 }
 
+struct file_search {
+    const char *prefix;
+    bool found;
+};
+
+static void find_file(const char *name, void *context)
+{
+    struct file_search *search = context;
+    search->found |= strncmp(name, search->prefix, strlen(search->prefix)) == 0;
+}
+
+static bool has_file(struct memory_disk *disk, const char *prefix)
+{
+    struct io *io = memory_disk_open(disk);
+    struct file_search search = {.prefix = prefix};
+    (void)io->ops->list(io, find_file, &search);
+    io->ops->destroy(io);
+    return search.found;
+}
+
+static bool has_report(struct memory_disk *disk)
+{
+    return has_file(disk, "repair-");
+}
+
 static void check_next_repair(struct patient *patient, struct memory_disk *disk)
 {
     static struct reading after;
@@ -59,7 +84,9 @@ static void check_next_repair(struct patient *patient, struct memory_disk *disk)
     struct walrus_repair_summary summary = {0}, second = {0};
     struct walrus_error error = {0};
     interruptions++;
-    if (repair(disk, &summary, &error) != WALRUS_OK)
+    if (has_file(disk, "journal.damaged") && !has_file(patient->disk, "journal.damaged") && !has_report(disk))
+        run_complain(run, "it has put the journal aside, and left no report");
+    else if (repair(disk, &summary, &error) != WALRUS_OK)
         run_complain(run, "the next repair: %s", error.message);
     else if (summary.after.damaged + summary.after.missing + summary.after.unknown > 0)
         run_complain(run, "the check finds %" PRIu64 " damaged, %" PRIu64 " missing", summary.after.damaged,
@@ -134,21 +161,6 @@ static void cut_everywhere(struct patient *patient)
 }
 
 /* ---- a full disk ---- */
-
-static void find_report(const char *name, void *context)
-{
-    if (strncmp(name, "repair-", 7) == 0)
-        snprintf(context, 64, "%s", name);
-}
-
-static bool has_report(struct memory_disk *disk)
-{
-    struct io *io = memory_disk_open(disk);
-    char name[64] = "";
-    (void)io->ops->list(io, find_report, name);
-    io->ops->destroy(io);
-    return name[0] != '\0';
-}
 
 /* A repair that could change nothing leaves nothing. The journal goes first, because its replay would make room. */
 static void check_no_report(struct patient *patient)

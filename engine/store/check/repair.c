@@ -192,8 +192,11 @@ static enum walrus_code make_missing_journal(struct repair *repair, struct walru
     return rc < 0 ? error_system(error, rc, "create %s", JOURNAL_NAME) : WALRUS_OK;
 }
 
-static enum walrus_code carry_out(struct repair *repair, struct walrus_error *error)
+static enum walrus_code carry_out(struct repair *repair, bool has_damaged_journal, struct walrus_error *error)
 {
+    int rc = has_damaged_journal ? journal_put_aside(repair->io) : 0;
+    if (rc < 0)
+        return error_system(error, rc, "replace %s", JOURNAL_NAME);
     enum walrus_code code = make_missing_journal(repair, error);
     if (code == WALRUS_OK)
         code = repair_soil_mark(repair, error);
@@ -256,7 +259,7 @@ static enum walrus_code go_round(struct repair *repair, bool *again, struct walr
         code = report_steps(repair, error);
     if (code == WALRUS_OK && !repair->dry_run && repair->step_count > 0) {
         repair->changed = true;
-        code = carry_out(repair, error);
+        code = carry_out(repair, damage.what != NULL, error);
         *again = code == WALRUS_OK;
     }
     repair->summary.looked_on = repair->dry_run && (files || twins_only);

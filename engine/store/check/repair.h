@@ -6,7 +6,7 @@
  * repair understands:
  *   1. files get their names, and then room for what the journal has of them; nothing else happens in such a round
  *      (likewise, a plain block first gets back what its twin has, so that no later round gives those entries up)
- *   2. the clean mark says no longer that nothing was written since
+ *   2. a damaged journal is renamed, and the clean mark says no longer that nothing was written since
  *   3. headers, cursors and parts of packs, each a small overwrite of what does not hold
  *   4. the catalogue, replaced as a whole, with what is gone
  *   5. the clean mark goes: until now it was a witness of what was durable

@@ -140,12 +140,13 @@ static bool is_there(struct io *io, const char *name)
 }
 
 /* Damaged, it is all that is left of what it held, for people to look at. */
-static int put_aside(struct io *io)
+int journal_put_aside(struct io *io)
 {
     char name[sizeof(JOURNAL_DAMAGED_NAME) + 4] = JOURNAL_DAMAGED_NAME;
     for (unsigned n = 2; n < 100 && is_there(io, name); n++)
         snprintf(name, sizeof(name), JOURNAL_DAMAGED_NAME "-%u", n);
-    return io->ops->rename(io, JOURNAL_NAME, name);
+    int rc = io->ops->rename(io, JOURNAL_NAME, name);
+    return rc == 0 ? journal_make_empty(io) : rc;
 }
 
 static int make_it_empty(struct io *io)
@@ -159,14 +160,6 @@ static int make_it_empty(struct io *io)
         rc = file->ops->sync(file);
     file->ops->close(file);
     return rc;
-}
-
-static int take_away(struct io *io, bool damaged)
-{
-    if (!damaged)
-        return make_it_empty(io);
-    int rc = put_aside(io);
-    return rc == 0 ? journal_make_empty(io) : rc;
 }
 
 enum walrus_code journal_replay(struct io *io, struct journal_damage *damage, bool *there, struct walrus_error *error)
@@ -185,8 +178,9 @@ enum walrus_code journal_replay_noting(struct io *io, struct journal_damage *dam
     if (rc == 0)
         rc = put_all(io, &contents, pages);
     journal_contents_free(&contents);
-    if (rc == 0 && holds_something && !SABOTAGED(journal_kept))
-        rc = take_away(io, damage->what != NULL);
+    bool awaits_report = damage->what && !pages;
+    if (rc == 0 && holds_something && !awaits_report && !SABOTAGED(journal_kept))
+        rc = damage->what ? journal_put_aside(io) : make_it_empty(io);
     if (rc == -ENOTSUP)
         return error_set(error, WALRUS_E_VERSION, 0,
                          "%s was written by a newer version of walrus; upgrade to use this log", JOURNAL_NAME);

@@ -10,14 +10,17 @@
 #include "store/log/journal_contents.h"
 
 /*
- * Writes all of it, durably, and then empties the journal, durably; a damaged one is put aside, and an empty one takes
- * its place. For who has the log's lock, before he changes anything: what changes later must not be overwritten by
- * another replay. *damage as in journal_contents; *there: there was one.
+ * For a repair. Writes all of the journal durably, and then empties it. A damaged journal stays, so that the repair can
+ * report it before journal_put_aside(). The caller holds the log's lock, and changes nothing until the journal is empty:
+ * another replay would overwrite the change. *damage as in journal_contents; *there: there was one.
  *
  * It fails if any range finds no room, and the journal stays. A repair needs that: it may yet rebuild the header of the
  * block that the range is in.
  */
 enum walrus_code journal_replay(struct io *io, struct journal_damage *damage, bool *there, struct walrus_error *error);
+
+/* Renames a damaged journal, and durably creates an empty one. 0 or a negated errno. */
+int journal_put_aside(struct io *io);
 
 struct replayed_page {
     uint64_t segment_id;
@@ -32,8 +35,8 @@ struct replayed_pages {
 };
 
 /*
- * The same for an open, which leaves out a range that finds no room if it is in no block (block_spans.h). It adds to
- * `pages`. Those that turn out to be in no block belong to one that was freed.
+ * The same for an open, which puts a damaged journal aside at once. It leaves out a range that finds no room if it is
+ * in no block (block_spans.h). It adds to `pages`. Those that turn out to be in no block belong to one that was freed.
  */
 enum walrus_code journal_replay_noting(struct io *io, struct journal_damage *damage, bool *there,
                                        struct replayed_pages *pages, struct walrus_error *error);
