@@ -49,8 +49,7 @@ uint64_t undo_horizon_by_count(struct walrus_log *log);
 /* How much must go so that the byte limit holds and `wanted_bytes` are free. Adds a margin, so that this is rare. */
 uint64_t undo_excess_bytes(const struct walrus_log *log, uint64_t wanted_bytes);
 
-/* A replica keeps even an unlinked topic that alone exceeds the byte limit. It must go first, or all older data would.
- */
+/* A replica keeps even an unlinked topic above the byte limit. It must go first, or all older data would. */
 bool undo_is_too_large_locked(const struct walrus_topic *topic);
 
 /* The horizon that frees undo_excess_bytes() once those topics are gone. */

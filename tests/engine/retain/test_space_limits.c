@@ -133,14 +133,19 @@ static void age_makes_room(void **state)
     temp_log_close(temp);
 }
 
-static void the_disk_keeps_what_it_is_to_keep(void **state)
+static void use_small_disk(struct temp_log *temp, uint64_t disk_bytes, uint64_t spare_bytes)
 {
-    struct temp_log *temp = *state;
-    const uint64_t disk_bytes = 2048 * KIB, spare_bytes = 1000 * KIB;
     temp_limit_disk(temp, disk_bytes);
     temp->options.free_bytes_min = spare_bytes;
     temp->options.block_bytes_max = 16384;
     temp->options.journal_bytes = 0;
+}
+
+static void the_disk_keeps_what_it_is_to_keep(void **state)
+{
+    struct temp_log *temp = *state;
+    const uint64_t disk_bytes = 2048 * KIB, spare_bytes = 1000 * KIB;
+    use_small_disk(temp, disk_bytes, spare_bytes);
     temp->options.retention.mode = WALRUS_RETAIN_CONSUMED;
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t"), *other = line_topic(temp, "other");
@@ -173,10 +178,7 @@ static void an_empty_block_reserves_nothing_beyond_the_limit(void **state)
 {
     struct temp_log *temp = *state;
     const uint64_t disk_bytes = 2048 * KIB, spare_bytes = 1000 * KIB;
-    temp_limit_disk(temp, disk_bytes);
-    temp->options.free_bytes_min = spare_bytes;
-    temp->options.block_bytes_max = 16384;
-    temp->options.journal_bytes = 0;
+    use_small_disk(temp, disk_bytes, spare_bytes);
     temp->options.sync.mode = WALRUS_SYNC_EACH; /* such topics share a segment file */
     temp_log_open(temp);
     const struct walrus_topic_settings settings = {.sync = temp->options.sync,
