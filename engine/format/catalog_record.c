@@ -50,6 +50,7 @@ enum {
     FIELD_NAMESPACE_ID = 42,
     FIELD_NAMED_NS = 43,
     FIELD_COMPRESSION = 44,
+    FIELD_NAMESPACE_NS = 45,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -151,6 +152,10 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u32(p, FIELD_UID, record->uid);
         p = put_u32(p, FIELD_GID, record->gid);
         p = put(p, FIELD_HELD, &record->held, 1);
+        if (record->partitions) {
+            p = put_u32(p, FIELD_PARTITIONS, record->partitions);
+            p = put_u64(p, FIELD_NAMESPACE_NS, record->namespace_ns);
+        }
     }
     if (record->type == CATALOG_TOPIC_RESTORED)
         p = put(p, FIELD_NAME, record->name, strlen(record->name));
@@ -216,6 +221,7 @@ static const struct tagged_member members[] = {
     [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},
     [FIELD_NAMED_NS] = {NUMBER(named_ns)},
     [FIELD_COMPRESSION] = {NUMBER(compression)},
+    [FIELD_NAMESPACE_NS] = {NUMBER(namespace_ns)},
 };
 
 static void take_number(void *member, const uint8_t *value, size_t size)

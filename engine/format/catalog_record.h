@@ -64,7 +64,8 @@ struct catalog_record {
     uint32_t max_deliveries; /* groups; 0: no limit */
     uint32_t backoff_ms;     /* groups; 0: none */
     uint32_t unique_ms;      /* topics; 0: off */
-    uint32_t partitions;     /* namespaces; 0: none */
+    uint32_t partitions;     /* namespaces, and that of an unlinked partition; 0: none */
+    uint64_t namespace_ns;   /* unlinked partitions: when their namespace was created */
     uint64_t namespace_id;   /* restored: not 0 if the record also creates the namespace above `name` */
     uint64_t named_ns;       /* topics: the last rename, or the split into partitions; 0: none is recorded */
     uint8_t drops_unfinished; /* topics: 1 for unfinished=drop */

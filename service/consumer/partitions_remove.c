@@ -1,10 +1,11 @@
 /*
  * partitions_remove.c - deletes or unlinks a partitioned topic as a whole.
  *
- * Undo keeps topics, but no directory, so the count must follow from the kept partitions. They are unlinked from 0
- * upwards, and undo frees the oldest first, so on one shard the highest index stays longest. A partition that undo
- * cannot keep leaves a stand-in: an empty topic without permissions. The stand-in preserves the count, and hides the
- * partition of an older topic of that name.
+ * Undo keeps topics, but no directory. The record of each unlinked partition has the count, unless a daemon before
+ * 0.2.5 wrote it. Then the count must follow from the kept partitions. They are unlinked from 0 upwards, and undo frees
+ * the oldest first, so on one shard the highest index stays longest. A partition that undo cannot keep leaves a
+ * stand-in: an empty topic without permissions. The stand-in preserves the count, and hides the partition of an older
+ * topic of that name.
  */
 #include <errno.h>
 

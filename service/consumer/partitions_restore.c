@@ -18,7 +18,8 @@ struct kept {
     uint64_t plain_ns;       /* when a plain topic of the name was unlinked last; 0: none is kept */
     uint64_t used_plain_ns;  /* likewise, one that has had entries */
     uint64_t partitioned_ns; /* likewise, a partition */
-    uint32_t count;          /* of the last partitioned topic; 0: none is kept */
+    uint32_t count;          /* up to the highest kept index of the last deletion; 0: no partition is kept */
+    uint32_t full_count;     /* of that topic, as far as the records tell */
     bool is_used;            /* that topic has had entries, or may have lost some */
     struct kept_partition {
         uint64_t id; /* 0: none */
@@ -26,11 +27,16 @@ struct kept {
         struct walrus_attributes attributes;
         bool is_stand_in;
         bool has_had_entries;
+        uint64_t named_ns;
+        uint64_t directory_ns;    /* when its directory was created on its shard; 0: not on record */
+        uint32_t directory_count; /* 0: not on record */
     } partitions[PARTITIONS_MAX];
+    bool has_index[PARTITIONS_MAX]; /* also in older topics */
 };
 
 static int note_kept(const struct walrus_deleted_topic *topic, void *context)
 {
+    const struct walrus_deleted_details *details = service_deleted_details(topic);
     struct kept *kept = context;
     size_t length;
     uint32_t index;
@@ -41,9 +47,16 @@ static int note_kept(const struct walrus_deleted_topic *topic, void *context)
         kept->used_plain_ns = topic->deleted_ns;
     if (partitions_parse_name(topic->name, &length, &index) && length == strlen(kept->name) &&
         memcmp(topic->name, kept->name, length) == 0 && topic->deleted_ns >= kept->partitions[index].deleted_ns)
-        kept->partitions[index] =
-            (struct kept_partition){topic->id, topic->deleted_ns, topic->attributes,
-                                    topic->attributes.mode == 0 && topic->next_sequence == 0, topic->next_sequence > 0};
+        kept->partitions[index] = (struct kept_partition){
+            .id = topic->id,
+            .deleted_ns = topic->deleted_ns,
+            .attributes = topic->attributes,
+            .is_stand_in = topic->attributes.mode == 0 && topic->next_sequence == 0,
+            .has_had_entries = topic->next_sequence > 0,
+            .named_ns = details->named_ns,
+            .directory_ns = details->namespace_ns,
+            .directory_count = MIN(details->partitions, PARTITIONS_MAX),
+        };
     return 0;
 }
 
@@ -54,7 +67,34 @@ static bool went_before(const struct kept_partition *partition, const struct kep
     return partition->deleted_ns + (is_same_clock ? 0 : SHARD_SKEW_NS) < first->deleted_ns;
 }
 
-/* The caller frees `*result`, also after a failure. Partitions that went before partition 0 are of an older topic. */
+/*
+ * Where undo lacks a partition of the last topic, it may have that of an older one. Another directory alone does not
+ * prove that, because each shard has its own, and a restore creates a new one. So a partition is of an older topic if
+ * it was also unlinked before the last topic had the name.
+ */
+static void forget_older_topics(struct kept *kept)
+{
+    struct kept_partition last = {0};
+
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        if (kept->partitions[i].deleted_ns >= last.deleted_ns)
+            last = kept->partitions[i];
+    }
+    uint64_t created_ns = last.directory_ns;
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        if (kept->partitions[i].directory_ns == last.directory_ns)
+            created_ns = MIN(created_ns, kept->partitions[i].named_ns);
+    }
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        struct kept_partition *partition = &kept->partitions[i];
+
+        if (partition->directory_ns != last.directory_ns && partition->deleted_ns < created_ns &&
+            went_before(partition, &last))
+            *partition = (struct kept_partition){0};
+    }
+}
+
+/* The caller frees `*result`, also after a failure. Partitions that went before partition 0 do not add to the count. */
 static enum walrus_code read_kept(struct service *service, const char *name, struct kept **result,
                                   struct walrus_error *error)
 {
@@ -66,13 +106,18 @@ static enum walrus_code read_kept(struct service *service, const char *name, str
     }
     kept->name = name;
     enum walrus_code code = service_deleted_list(service, note_kept, kept, error);
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        kept->has_index[i] = kept->partitions[i].id != 0;
+    forget_older_topics(kept);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
         if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &kept->partitions[0])) {
             kept->count = i + 1;
+            kept->full_count = MAX(kept->full_count, MAX(i + 1, kept->partitions[i].directory_count));
             kept->partitioned_ns = MAX(kept->partitioned_ns, kept->partitions[i].deleted_ns);
-            kept->is_used |= kept->partitions[i].has_had_entries || kept->partitions[i].is_stand_in;
         }
     }
+    for (uint32_t i = 0; i < kept->full_count; i++)
+        kept->is_used |= kept->partitions[i].has_had_entries || kept->partitions[i].is_stand_in;
     /* A plain topic needs no shard but its own. */
     if (code == WALRUS_E_IO && error->system_errno == EREMOTEIO && kept->plain_ns != 0 && kept->count == 0)
         return WALRUS_OK;
@@ -131,6 +176,7 @@ struct target {
     struct partitions partitions; /* the count is 0 if there is none */
     struct walrus_node directory;
     bool has_older_partition; /* than the deletion; a restored one keeps its id and its time of creation */
+    bool has_own_partition;   /* one that was created in this directory, or split into it */
     enum presence presence[PARTITIONS_MAX];
 };
 
@@ -157,6 +203,8 @@ static enum walrus_code read_presence(const struct kept *kept, struct target *ta
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     target->presence[index] = PRESENT;
     target->has_older_partition |= !is_newer_than_the_deletion(kept, &node);
+    target->has_own_partition |=
+        is_older_id(target->directory.id, node.id) || target->directory.created_ns == node.created_ns;
     if (node.attributes.mode != 0)
         return WALRUS_OK;
     code = partitions_open(partitions, index, 0, &topic, error);
@@ -189,7 +237,8 @@ static enum walrus_code read_target(struct service *service, const struct kept *
 static bool is_older_than_the_deletion(const struct kept *kept, const struct target *target)
 {
     const struct kept_partition creation = {.id = target->directory.id, .deleted_ns = target->directory.created_ns};
-    bool fits = target->partitions.count == kept->count && count_of(target, PRESENT) > 0;
+    bool fits =
+        target->partitions.count == kept->full_count && count_of(target, PRESENT) > 0 && !target->has_own_partition;
 
     for (uint32_t i = 0; fits && i < kept->count; i++)
         fits = target->presence[i] == MISSING || kept->partitions[i].id == 0;
@@ -200,19 +249,20 @@ static bool is_older_than_the_deletion(const struct kept *kept, const struct tar
 static bool is_another_topic(const struct kept *kept, const struct target *target)
 {
     bool keeps_any = false;
-    bool would_get_older = false;
+    bool fits_an_older_topic = false;
 
     /* Only a restore can have begun the topic under another name. */
     if (strcmp(target->partitions.name, kept->name) != 0 && is_older_than_the_deletion(kept, target))
         return true;
     if (target->has_older_partition || is_older_than_a_kept_one(kept, &target->directory))
         return false;
-    for (uint32_t i = 0; i < kept->count; i++)
+    for (uint32_t i = 0; i < kept->full_count; i++)
         keeps_any |= is_restorable(&kept->partitions[i]);
-    for (uint32_t i = kept->count; i < target->partitions.count; i++)
-        would_get_older |= target->presence[i] == MISSING && is_restorable(&kept->partitions[i]);
+    for (uint32_t i = kept->full_count; i < target->partitions.count; i++)
+        fits_an_older_topic |= target->presence[i] == MISSING && kept->has_index[i];
     /* If undo has lost all partitions, the new ones may come from an interrupted restore. */
-    return (keeps_any && count_of(target, PRESENT) > 0) || target->partitions.count < kept->count || would_get_older;
+    return (keeps_any && count_of(target, PRESENT) > 0) || target->partitions.count < kept->full_count ||
+           fits_an_older_topic;
 }
 
 static enum walrus_code restore_directory(const struct kept *kept, struct target *target, struct walrus_error *error)
@@ -221,9 +271,9 @@ static enum walrus_code restore_directory(const struct kept *kept, struct target
 
     for (uint32_t i = 0; i < kept->count && attributes.mode == 0; i++)
         attributes.mode = kept->partitions[i].attributes.mode;
-    target->partitions.count = kept->count;
-    return partitions_create_directory(target->partitions.service, target->partitions.name, kept->count, attributes,
-                                       error);
+    target->partitions.count = kept->full_count;
+    return partitions_create_directory(target->partitions.service, target->partitions.name, kept->full_count,
+                                       attributes, error);
 }
 
 static enum walrus_code check_may_continue(const struct kept *kept, const struct target *target,
@@ -234,7 +284,8 @@ static enum walrus_code check_may_continue(const struct kept *kept, const struct
                             target->partitions.name);
     if (is_another_topic(kept, target))
         return service_fail(error, WALRUS_E_EXISTS, EEXIST,
-                            "cannot restore '%s': '%s' is another, incomplete topic; choose a new name with --as",
+                            "cannot restore '%s': '%s' is another, incomplete topic; choose a new name with --as, or "
+                            "complete it with `walrus topic grow`",
                             kept->name, target->partitions.name);
     return WALRUS_OK;
 }
@@ -300,7 +351,7 @@ static bool is_on_several_shards(const struct kept *kept)
     uint64_t lowest = UINT64_MAX;
     uint64_t highest = 0;
 
-    for (uint32_t i = 0; i < kept->count; i++) {
+    for (uint32_t i = 0; i < kept->full_count; i++) {
         if (is_restorable(&kept->partitions[i])) {
             lowest = MIN(lowest, kept->partitions[i].id / SHARD_IDS);
             highest = MAX(highest, kept->partitions[i].id / SHARD_IDS);
@@ -360,7 +411,7 @@ enum walrus_code partitions_purge(struct service *service, const char *name, uin
     for (uint32_t i = 0; code == WALRUS_OK && has_partitions && i < PARTITIONS_MAX; i++) {
         uint64_t count = 0;
 
-        if (kept->partitions[i].id != 0)
+        if (kept->has_index[i])
             code = service_topic_purge(service, partitions_name(&former, i, partition), 0, &count, error);
         code = code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
         *purged += count;

@@ -199,10 +199,10 @@ static enum walrus_code get_log_info(struct service *service, struct walrus_log_
     return code;
 }
 
-static int pass_deleted(const struct walrus_deleted_topic *topic, void *context)
+static int pass_deleted(const struct walrus_deleted_details *details, void *context)
 {
     const struct query *query = context;
-    return query->visit(topic, query->context);
+    return query->visit(details, query->context);
 }
 
 static int pass_group(const struct walrus_group_info *group, void *context)
@@ -553,7 +553,7 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
     case QUERY_LIST:
         return list_names(service, query, error);
     case QUERY_DELETED:
-        return walrus_deleted_list(log, pass_deleted, query, error);
+        return walrus_deleted_list_details(log, pass_deleted, query, error);
     case QUERY_TOPIC_OPEN:
         return open_topic(service, query, error);
     case QUERY_TOPIC_LOCATE:

@@ -311,6 +311,12 @@ static const struct row_field deleted_fields[] = {
 TABLE(deleted, 80);
 #undef STRUCT
 
+/* Versions before 0.2.5 send and read only the topic. */
+#define STRUCT struct walrus_deleted_details
+static const struct row_field deleted_details_fields[] = {NUMBER(named_ns), NUMBER(namespace_ns), NUMBER(partitions)};
+TABLE(deleted_details, 104, .base = &row_deleted);
+#undef STRUCT
+
 #define STRUCT struct walrus_queue_settings
 static const struct row_field queue_fields[] = {NUMBER(job_timeout_ms), NUMBER(max_deliveries),
                                                 CHARACTERS(dead_letter)};

@@ -241,6 +241,12 @@ bool service_topic_has_lost_name(struct service_topic *topic);
 
 typedef int service_deleted_visitor(const struct walrus_deleted_topic *topic, void *context);
 
+/* The rest of the row that such a visitor gets. A daemon before 0.2.5 leaves it 0. */
+static inline const struct walrus_deleted_details *service_deleted_details(const struct walrus_deleted_topic *topic)
+{
+    return (const struct walrus_deleted_details *)topic;
+}
+
 enum walrus_code service_undo_configure(struct service *service, const struct walrus_undo_settings *settings,
                                         struct walrus_error *error);
 enum walrus_code service_undo_info(struct service *service, struct walrus_undo_info *info, struct walrus_error *error);

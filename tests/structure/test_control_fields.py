@@ -17,7 +17,7 @@ NESTED = {"sync": "sync.mode", "consistency": "consistency.mode", "retention": "
           "held_worker": "held_worker.pid", "blocks": "blocks.disk_bytes", "space": "space.disk_bytes",
           "unique": "unique.ids"}
 # Fields that are sent by the table of their own type, which the row names as its base.
-BASES = {("service_topic_report", "info")}
+BASES = {("service_topic_report", "info"), ("walrus_deleted_details", "topic")}
 
 
 def fields_of(headers, struct):

@@ -62,6 +62,7 @@ struct search {
     uint64_t id;
     char name[WALRUS_NAME_MAX + 1];
     uint64_t namesakes;
+    uint64_t partitions; /* of such topics */
 };
 
 /* Partition 0 stands for its topic. */
@@ -79,6 +80,16 @@ static int search_deleted(const struct walrus_deleted_topic *topic, void *contex
     } else if (search->id == 0 && is_namesake(topic->name, search->name)) {
         search->namesakes++;
     }
+    return 0;
+}
+
+static int count_partitions(const struct walrus_deleted_topic *topic, void *context)
+{
+    struct search *search = context;
+    size_t length;
+    uint32_t index;
+    search->partitions += partitions_parse_name(topic->name, &length, &index) && length == strlen(search->name) &&
+                          memcmp(topic->name, search->name, length) == 0;
     return 0;
 }
 
@@ -100,6 +111,11 @@ static int restore(struct service *log, void *args)
     }
     if (lost > 0) {
         cli_note(cli, "undo no longer kept %" PRIu32 " of the partitions of '%s', so they are empty", lost,
+                 search.name);
+        (void)service_deleted_list(log, count_partitions, &search, &error);
+    }
+    if (search.partitions > 0) {
+        cli_note(cli, "undo still keeps older partitions of '%s'; `walrus topic ls --deleted -l` lists them",
                  search.name);
     }
     if (search.namesakes > 1) {

@@ -74,6 +74,20 @@ enum walrus_code walrus_deleted_list(struct walrus_log *log,
                                      int (*visit)(const struct walrus_deleted_topic *topic, void *context),
                                      void *context, struct walrus_error *error);
 
+/* What tells the partitions of one deleted topic from those of an earlier topic with the same name. */
+struct walrus_deleted_details {
+    struct walrus_deleted_topic topic;
+    uint64_t named_ns; /* when it was created or renamed; a restore under the same name does not count */
+    /* Both are 0 if the topic was no partition, or a version before 0.2.5 wrote its record. */
+    uint64_t namespace_ns; /* when its namespace was created */
+    uint32_t partitions;   /* how many that namespace had */
+};
+
+/* Like walrus_deleted_list(), with the details. */
+enum walrus_code walrus_deleted_list_details(struct walrus_log *log,
+                                             int (*visit)(const struct walrus_deleted_details *details, void *context),
+                                             void *context, struct walrus_error *error);
+
 /*
  * Restores an unlinked topic, under `new_name` if that is not NULL. Durable on return. If `id` is not 0 it selects the
  * topic, and `name` may be NULL. Otherwise the call takes the most recently unlinked topic called `name`, preferring

@@ -102,7 +102,7 @@ static void show_record(struct inspection *inspection, const struct catalog_reco
         item.topic_id = record->node_id;
         item.topic_name = record->name[0] ? record->name : NULL;
         inspection_note(&item, "%s", kind ? kind : "record of an unknown type");
-        if (kind && record->partitions > 0)
+        if (kind && record->partitions > 0 && record->type != CATALOG_TOPIC_UNLINKED)
             inspection_note(&item, "%s: %" PRIu32 " partitions", kind, record->partitions);
     }
     if (misplaced)

@@ -39,6 +39,8 @@ static void plan_retention(struct repair *repair)
                                                                .mode = node->unlink.parent.mode,
                                                                .uid = node->unlink.parent.uid,
                                                                .gid = node->unlink.parent.gid,
+                                                               .partitions = node->unlink.partitions,
+                                                               .namespace_ns = node->unlink.namespace_ns,
                                                                .held = 1});
         if (!node->is_topic || node->deleted || record->retention_mode == WALRUS_RETAIN_INHERIT ||
             record->retention_mode == WALRUS_RETAIN_ALL)

@@ -320,6 +320,9 @@ static enum walrus_code record_removal(struct walrus_log *log, const struct tabl
     table_record(node, node->topic ? CATALOG_TOPIC_DELETED : CATALOG_NAMESPACE_REMOVED, &record);
     record.time_ns = stamp_time_ns();
     if (keep) {
+        const struct table_node *parent = table_parent(&log->names, node);
+        node->topic->undo.partitions = parent->partitions;
+        node->topic->undo.namespace_ns = parent->partitions != 0 ? parent->created_ns : 0;
         node->topic->undo.deleted_ns = record.time_ns;
         node->topic->undo.parent = names_path_attributes_locked(&log->names, node);
         record = table_unlink_record(node->topic);

@@ -158,6 +158,8 @@ struct found_unlink {
     uint64_t time_ns;
     struct walrus_attributes parent;
     bool held;
+    uint32_t partitions; /* as in struct topic_undo */
+    uint64_t namespace_ns;
 };
 
 /* A topic or namespace, from the catalogue or from the blocks that name it. */

@@ -114,8 +114,12 @@ static bool take_link(struct recovery *recovery, struct found_node *node, const 
     if (record->number < node->unlink.record_number)
         return true;
     if (record->type == CATALOG_TOPIC_UNLINKED) {
-        node->unlink = (struct found_unlink){
-            record->number, record->time_ns, {record->mode & 07777, record->uid, record->gid}, record->held != 0};
+        node->unlink = (struct found_unlink){.record_number = record->number,
+                                             .time_ns = record->time_ns,
+                                             .parent = {record->mode & 07777, record->uid, record->gid},
+                                             .held = record->held != 0,
+                                             .partitions = record->partitions,
+                                             .namespace_ns = record->namespace_ns};
         return true;
     }
     node->unlink = (struct found_unlink){0};

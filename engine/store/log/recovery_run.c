@@ -105,6 +105,8 @@ static void keep_unlinked(struct walrus_topic *topic, const struct found_unlink 
     topic->undo.deleted_ns = unlink->time_ns;
     topic->undo.record_number = unlink->record_number;
     topic->undo.parent = unlink->parent;
+    topic->undo.partitions = unlink->partitions;
+    topic->undo.namespace_ns = unlink->namespace_ns;
     unlinked_add_locked(topic, unlink->held || topic->log->catalog_damaged);
 }
 

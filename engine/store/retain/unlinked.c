@@ -152,7 +152,7 @@ enum walrus_code unlinked_purge(struct walrus_log *log, const struct unlinked_ma
 
 struct listed {
     struct walrus_topic *topic; /* a reference, which keeps the name valid */
-    struct walrus_deleted_topic shown;
+    struct walrus_deleted_details shown;
 };
 
 static struct listed describe_locked(struct walrus_topic *topic)
@@ -160,20 +160,21 @@ static struct listed describe_locked(struct walrus_topic *topic)
     struct topic_view view;
     topic_acquire(topic);
     topic_view(topic, &view);
-    return (struct listed){topic,
-                           {.name = topic->name,
-                            .id = topic->id,
-                            .attributes = topic->attributes,
-                            .deleted_ns = topic->undo.deleted_ns,
-                            .expires_ns = undo_expiry_ns(topic->log, topic->undo.since_ns),
-                            .first_sequence = view.first_sequence,
-                            .next_sequence = view.end_sequence,
-                            .stream_bytes = view.end_offset - view.first_offset,
-                            .block_bytes = topic->undo.bytes}};
+    const struct walrus_deleted_topic shown = {.name = topic->name,
+                                               .id = topic->id,
+                                               .attributes = topic->attributes,
+                                               .deleted_ns = topic->undo.deleted_ns,
+                                               .expires_ns = undo_expiry_ns(topic->log, topic->undo.since_ns),
+                                               .first_sequence = view.first_sequence,
+                                               .next_sequence = view.end_sequence,
+                                               .stream_bytes = view.end_offset - view.first_offset,
+                                               .block_bytes = topic->undo.bytes};
+    const uint64_t named_ns = max_u64(topic->created_ns, topic->named_ns);
+    return (struct listed){topic, {shown, named_ns, topic->undo.namespace_ns, topic->undo.partitions}};
 }
 
 enum walrus_code unlinked_list(struct walrus_log *log,
-                               int (*visit)(const struct walrus_deleted_topic *topic, void *context), void *context,
+                               int (*visit)(const struct walrus_deleted_details *details, void *context), void *context,
                                struct walrus_error *error)
 {
     size_t count = 0;

@@ -78,6 +78,8 @@ struct topic_undo {
     uint64_t deleted_ns;
     uint64_t record_number;          /* of the catalog record that unlinked it; set by recovery only */
     struct walrus_attributes parent; /* for namespaces that a restore has to create */
+    uint32_t partitions;             /* of its namespace; 0: it was no partition */
+    uint64_t namespace_ns;           /* when that partitioned namespace was created */
     bool purging;
     struct walrus_topic *prev, *next;
 };

@@ -53,7 +53,7 @@ void table_move(struct topic_table *table, struct table_node *from, struct table
 
 void table_record(const struct table_node *node, enum catalog_record_type type, struct catalog_record *record);
 
-/* The record that unlinks the topic, from its undo.deleted_ns and undo.parent. */
+/* The record that unlinks the topic, from its `undo`. */
 struct catalog_record table_unlink_record(const struct walrus_topic *topic);
 
 #endif

@@ -335,6 +335,8 @@ struct catalog_record table_unlink_record(const struct walrus_topic *topic)
                                    .mode = topic->undo.parent.mode,
                                    .uid = topic->undo.parent.uid,
                                    .gid = topic->undo.parent.gid,
+                                   .partitions = topic->undo.partitions,
+                                   .namespace_ns = topic->undo.namespace_ns,
                                    .held = topic->undo.since_ns == UNDO_HELD_NS};
 }
 

@@ -38,6 +38,13 @@ class Partitions(unittest.TestCase):
         self.assertEqual({path.name: path.read_text() for path in (node.mount / name).iterdir()},
                          {"0": "in 0\n", "1": "in 1\n", "2": ""})
 
+        # The shards of the highest partitions may free theirs first.
+        run("rm", "-r", node.mount / name)
+        node.walrus("topic", "purge", f"{name}/1", f"{name}/2")
+        self.assertIn("no longer kept 2", node.attempt("topic", "restore", name).stderr)
+        self.assertEqual({path.name: path.read_text() for path in (node.mount / name).iterdir()},
+                         {"0": "in 0\n", "1": "", "2": ""})
+
 
 if __name__ == "__main__":
     run_tests()

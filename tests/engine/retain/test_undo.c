@@ -459,6 +459,38 @@ static void offline_names_follow_unlink_restore_and_rename(void **state)
     assert_string_equal(names, "c f ");
 }
 
+static int copy_details(const struct walrus_deleted_details *details, void *copy)
+{
+    *(struct walrus_deleted_details *)copy = *details;
+    return 0;
+}
+
+static void a_partition_remembers_its_namespace(void **state)
+{
+    struct temp_log *temp = undo_log(state, MIB);
+    struct walrus_node directory, partition;
+    OK(walrus_partitions_create(temp->log, "o", &(struct walrus_attributes){.mode = 0700}, 5, &failure));
+    walrus_topic_close(line_topic(temp, "o/1"));
+    walrus_topic_close(line_topic(temp, "t"));
+    OK(walrus_lookup(temp->log, "o", &directory, &failure));
+    OK(walrus_lookup(temp->log, "o/1", &partition, &failure));
+    assert_true(unlink_topic(temp, "o/1"));
+    OK(walrus_namespace_remove(temp->log, "o", &failure));
+    /* The next open rewrites the catalog, because its records are mostly obsolete. */
+    for (unsigned i = 0; i < 1100; i++)
+        OK(walrus_set_attributes(temp->log, "t", &(struct walrus_attributes){0600, i, 0}, &failure));
+    for (int opens = 0; opens < 3; opens++) {
+        struct walrus_deleted_details details = {0};
+        OK(walrus_deleted_list_details(temp->log, copy_details, &details, &failure));
+        assert_int_equal(details.topic.id, partition.id);
+        assert_int_equal(details.named_ns, partition.created_ns);
+        assert_int_equal(details.namespace_ns, directory.created_ns);
+        assert_int_equal(details.partitions, 5);
+        reopen(temp);
+    }
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -480,6 +512,7 @@ int main(void)
         LOG_TEST(a_lost_restore_record_loses_no_topic),
         LOG_TEST(repair_rebuilds_a_header_with_the_former_name),
         LOG_TEST(offline_names_follow_unlink_restore_and_rename),
+        LOG_TEST(a_partition_remembers_its_namespace),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,13 +7,16 @@ typedef int deleted_visitor(const struct walrus_deleted_topic *topic, void *cont
 
 static deleted_visitor *visitor;
 static uint64_t clock_step_ns; /* the clock was set back by this much before all deletions */
+static bool is_old_daemon;     /* it sends no details */
 
 static int visit_with_step(const struct walrus_deleted_topic *topic, void *context)
 {
-    struct walrus_deleted_topic earlier = *topic;
+    struct walrus_deleted_details shown = *service_deleted_details(topic);
 
-    earlier.deleted_ns -= clock_step_ns;
-    return visitor(&earlier, context);
+    if (is_old_daemon)
+        shown = (struct walrus_deleted_details){.topic = *topic};
+    shown.topic.deleted_ns -= clock_step_ns;
+    return visitor(&shown.topic, context);
 }
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
@@ -304,14 +307,14 @@ static void test_purge_spares_an_ordinary_namespace(void **state)
 
     (void)state;
     keep_for_undo(1U << 30);
-    create_filled("o", 3);
-    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    create_and_unlink(4, NULL);
+    create_and_unlink(3, NULL);
     OK(service_topic_open(rig_log, "n/0", WALRUS_CREATE | WALRUS_CREATE_PARENTS, NULL, &topic, &error));
     service_topic_close(topic);
     OK(partitions_unlink(rig_log, "n/0", NULL, &error));
     assert_int_equal(partitions_purge(rig_log, "n", &purged, &error), WALRUS_E_NOT_FOUND);
     OK(partitions_purge(rig_log, "o", &purged, &error));
-    assert_int_equal(purged, 3);
+    assert_int_equal(purged, 7);
 }
 
 static void test_a_step_of_the_clock_stops_no_restore(void **state)
@@ -358,6 +361,117 @@ static void test_a_restore_fills_no_gaps_under_another_name(void **state)
     assert_whole("o", 2, true);
 }
 
+static int find_last_id(const struct walrus_deleted_topic *topic, void *context)
+{
+    struct walrus_deleted_topic *wanted = context;
+
+    if (strcmp(topic->name, wanted->name) == 0)
+        wanted->id = topic->id;
+    return 0;
+}
+
+/* Frees one partition of the last topic "o", as its shard could. */
+static void lose(uint32_t index)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    struct walrus_deleted_topic wanted = {
+        .name = partitions_name(&(struct partitions){.name = "o", .is_directory = true}, index, name)};
+
+    OK(service_deleted_list(rig_log, find_last_id, &wanted, &error));
+    OK(service_topic_purge(rig_log, name, wanted.id, NULL, &error));
+}
+
+/* `lost_bits` has a bit for each of the three partitions that undo loses. */
+static void restore_a_part(uint32_t older_count, unsigned lost_bits, int steps, const char *name)
+{
+    struct partitions found;
+    uint32_t lost;
+
+    create_filled("o", older_count);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    create_filled("o", 3);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    for (uint32_t i = 0; i < 3; i++) {
+        if (lost_bits & 1U << i)
+            lose(i);
+    }
+    steps_left = steps;
+    if (!ends_early(partitions_restore(rig_log, "o", name, &lost, &error)))
+        assert_int_equal(lost, __builtin_popcount(lost_bits));
+    else if (partitions_restore(rig_log, "o", name, &lost, &error) == WALRUS_E_EXISTS)
+        OK(partitions_grow(rig_log, name, 3, &error)); /* only the empty ones were left to do */
+    OK(partitions_find(rig_log, name, &found, &error));
+    assert_int_equal(found.count, 3);
+    for (uint32_t i = 0; i < 3; i++)
+        assert_int_equal(info_of(name, i, 0).next_sequence, lost_bits & 1U << i ? 0 : i + 1);
+    OK(partitions_delete(rig_log, name, &error));
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_whole("o", older_count, true);
+    OK(partitions_delete(rig_log, "o", &error));
+}
+
+static void test_a_partly_kept_topic_has_its_count_and_only_its_entries(void **state)
+{
+    (void)state;
+    keep_for_undo(1U << 30);
+    for (uint32_t older_count = 2; older_count <= 4; older_count++) {
+        for (unsigned lost_bits = 0; lost_bits < 7; lost_bits++) {
+            for (int steps = 1; steps <= 4; steps++) {
+                restore_a_part(older_count, lost_bits, steps, "o");
+                restore_a_part(older_count, lost_bits, steps, "new");
+            }
+        }
+    }
+}
+
+static void test_a_half_restored_topic_that_is_unlinked_again_comes_back_whole(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("o", 3);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)));
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_whole("o", 3, true);
+}
+
+static void test_a_restore_fills_no_gaps_that_happen_to_fit(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("o", 2);
+    steps_left = 2;
+    assert_true(ends_early(partitions_create(rig_log, "other", 2, &settings, &error)));
+    steps_left = 1;
+    assert_true(ends_early(partitions_grow(rig_log, "t", 2, &error)));
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    lose(0);
+    assert_int_equal(partitions_restore(rig_log, "o", "t", &lost, &error), WALRUS_E_EXISTS);
+    assert_int_equal(partitions_restore(rig_log, "o", "other", &lost, &error), WALRUS_E_EXISTS);
+}
+
+static void test_a_renamed_topic_gets_no_partition_of_its_predecessor(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(3, "o/2");
+    OK(service_topic_rename(rig_log, "t", "o", &error));
+    OK(partitions_grow(rig_log, "o", 3, &error));
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    lose(2);
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_int_equal(lost, 1);
+    assert_int_equal(info_of("o", 2, 0).next_sequence, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -374,7 +488,15 @@ int main(void)
         RIG_TEST(test_purge_spares_an_ordinary_namespace),
         RIG_TEST(test_a_restore_fills_no_gaps_under_another_name),
         RIG_TEST(test_a_step_of_the_clock_stops_no_restore),
+        RIG_TEST(test_a_restore_fills_no_gaps_that_happen_to_fit),
     };
+    const struct CMUnitTest with_details[] = {
+        RIG_TEST(test_a_partly_kept_topic_has_its_count_and_only_its_entries),
+        RIG_TEST(test_a_half_restored_topic_that_is_unlinked_again_comes_back_whole),
+        RIG_TEST(test_a_renamed_topic_gets_no_partition_of_its_predecessor),
+    };
+    int failed = cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(with_details, NULL, NULL);
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    is_old_daemon = true;
+    return failed + cmocka_run_group_tests_name("with an old daemon", tests, NULL, NULL);
 }
