@@ -328,7 +328,7 @@ enum walrus_code recovery_keep_cursor(struct recovery *recovery, const struct fo
                                       struct walrus_error *error);
 
 /* A damaged slot, once all that hold are kept: *owned, if what it seems to say names just one topic and group that are
- * there and have no other slot. */
+ * there and have no other slot. Both copies must name that topic, unless the slot is its head. */
 enum walrus_code recovery_keep_lost_cursor(struct recovery *recovery, uint64_t slot, const struct cursor_slot *content,
                                            struct found_cursor *cursor, bool *owned, struct walrus_error *error);
 

@@ -153,6 +153,9 @@ enum walrus_code recovery_keep_lost_cursor(struct recovery *recovery, uint64_t s
         if (named && named != owner && named->is_topic && !named->deleted)
             clear = false;
     }
+    /* The damage may have changed a topic's id, so both copies must have it. A missing head is proof by itself. */
+    if (cursor->record.group_id != CURSOR_GROUP_RETAINED && content->topic_ids[0] != content->topic_ids[1])
+        clear = false;
     *owned = owner && clear;
     if (*owned && !add(owner, cursor))
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "recovery: out of memory");

@@ -206,6 +206,29 @@ static void a_slot_that_may_be_anybodys_holds_everything(void **state)
     temp_log_close(temp);
 }
 
+static void one_damaged_copy_does_not_prove_the_topic(void **state)
+{
+    struct temp_log *temp = *state;
+    enum { AT_TOPIC = 8 };
+    static const uint8_t zeros[CURSOR_COPY_BYTES];
+    uint8_t id[8];
+    make(temp);
+    damage_position(temp, SLOT_OF_SLOW);
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "other");
+    store_le64(id, info_of(topic).id);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    file_write(temp, "cursors", id, sizeof(id), cursor_slot_place(SLOT_OF_SLOW) + AT_TOPIC);
+    file_write(temp, "cursors", zeros, sizeof(zeros), cursor_slot_place(SLOT_OF_SLOW) + CURSOR_COPY_BYTES);
+    temp_log_open(temp);
+    topic = line_topic(temp, "t");
+    assert_held(temp, topic, 9);
+    assert_int_equal(log_info_of(temp).damaged_cursors, 1);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 /* One copy seems to be of a cursor, the other one of another: it may be either's, and is neither's. */
 static void a_slot_that_may_be_one_of_two_holds_everything(void **state)
 {
@@ -444,6 +467,7 @@ int main(void)
         LOG_TEST(a_handle_that_only_looks_ends_nothing),
         LOG_TEST(a_slot_that_may_be_anybodys_holds_everything),
         LOG_TEST(a_slot_that_may_be_one_of_two_holds_everything),
+        LOG_TEST(one_damaged_copy_does_not_prove_the_topic),
         LOG_TEST(a_lost_cursor_file_holds_everything),
         LOG_TEST(a_loss_that_finds_no_room_is_remembered),
         LOG_TEST(a_loss_that_found_no_room_is_forgotten),
