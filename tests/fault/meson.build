@@ -20,6 +20,8 @@ interrupted = executable('interrupted_repairs', 'interrupted_repairs.c', objects
 test('interrupted repairs', interrupted, args: ['--logs', '60', '--sites', '30'], suite: ['plain', 'slow'], timeout: 300)
 test('interrupted repairs, some', interrupted, args: ['--logs', '8', '--seed', '2', '--sites', '12'], env: many_opens,
   suite: 'unit', timeout: 240)
+test('interrupted repairs, with a damaged journal', interrupted, args: ['--logs', '24', '--seed', '2', '--sites', '4'],
+  suite: 'plain', timeout: 240)
 test('interrupted repairs of packs', interrupted, args: ['--packs', '--logs', '2', '--sites', '6'], env: many_opens,
   suite: 'unit', timeout: 240)
 
