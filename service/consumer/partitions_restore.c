@@ -72,7 +72,7 @@ static bool went_before(const struct kept_partition *partition, const struct kep
  * prove that, because each shard has its own, and a restore creates a new one. So a partition is of an older topic if
  * it was also unlinked before the last topic had the name.
  */
-static void forget_older_topics(struct kept *kept)
+static void select_last_topic(struct kept *kept)
 {
     struct kept_partition last = {0};
 
@@ -80,9 +80,9 @@ static void forget_older_topics(struct kept *kept)
         if (kept->partitions[i].deleted_ns >= last.deleted_ns)
             last = kept->partitions[i];
     }
-    uint64_t created_ns = last.directory_ns;
+    uint64_t created_ns = last.directory_ns != 0 ? last.directory_ns : last.named_ns;
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        if (kept->partitions[i].directory_ns == last.directory_ns)
+        if (kept->partitions[i].id != 0 && kept->partitions[i].directory_ns == last.directory_ns)
             created_ns = MIN(created_ns, kept->partitions[i].named_ns);
     }
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
@@ -91,10 +91,12 @@ static void forget_older_topics(struct kept *kept)
         if (partition->directory_ns != last.directory_ns && partition->deleted_ns < created_ns &&
             went_before(partition, &last))
             *partition = (struct kept_partition){0};
+        else if (last.directory_ns == 0 && created_ns != 0) /* the last one may have been restored alone */
+            kept->full_count = MAX(kept->full_count, partition->directory_count);
     }
 }
 
-/* The caller frees `*result`, also after a failure. Partitions that went before partition 0 do not add to the count. */
+/* The caller frees `*result`, also after a failure. Partitions that went before partition 0 do not add to `count`. */
 static enum walrus_code read_kept(struct service *service, const char *name, struct kept **result,
                                   struct walrus_error *error)
 {
@@ -108,7 +110,7 @@ static enum walrus_code read_kept(struct service *service, const char *name, str
     enum walrus_code code = service_deleted_list(service, note_kept, kept, error);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
         kept->has_index[i] = kept->partitions[i].id != 0;
-    forget_older_topics(kept);
+    select_last_topic(kept);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
         if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &kept->partitions[0])) {
             kept->count = i + 1;

@@ -472,6 +472,24 @@ static void test_a_renamed_topic_gets_no_partition_of_its_predecessor(void **sta
     assert_int_equal(info_of("o", 2, 0).next_sequence, 0);
 }
 
+static void test_a_partition_that_was_restored_alone_finds_its_topic_again(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(4, "o/1");
+    create_and_unlink(3, "o/2");
+    lose(1);
+    OK(partitions_restore(rig_log, "o/0", NULL, &lost, &error));
+    OK(partitions_unlink(rig_log, "o/0", NULL, &error));
+    OK(service_namespace_remove(rig_log, "o", &error));
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_int_equal(info_of("o", 1, 0).next_sequence, 0);
+    assert_int_equal(info_of("o", 2, 0).next_sequence, 1);
+    assert_false(exists("o/3"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -494,6 +512,7 @@ int main(void)
         RIG_TEST(test_a_partly_kept_topic_has_its_count_and_only_its_entries),
         RIG_TEST(test_a_half_restored_topic_that_is_unlinked_again_comes_back_whole),
         RIG_TEST(test_a_renamed_topic_gets_no_partition_of_its_predecessor),
+        RIG_TEST(test_a_partition_that_was_restored_alone_finds_its_topic_again),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(with_details, NULL, NULL);
 
