@@ -5,6 +5,7 @@
 
 #include <linux/fuse.h>
 
+#include "fs/helpers/notify_process.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
@@ -246,7 +247,7 @@ static bool read_byte(struct request *request, const struct node *node, uint64_t
 
 /*
  * The stored byte may land in a cached page, so it must be the right one. If it is freed or damaged, only the answer
- * itself carries the size. A byte at the start of a page makes that page valid, with zeros after it.
+ * itself carries the size.
  */
 static void deliver_size(struct request *request, const struct node *node, const struct size_delivery *delivery)
 {
@@ -256,17 +257,19 @@ static void deliver_size(struct request *request, const struct node *node, const
     if (!read_byte(request, node, last, &byte) || !transport_begin_notice(&fs->transport)) {
         return;
     }
-    drop_end(fs, node->node_id, delivery->sure_size);
+    if (delivery->must_drop) {
+        drop_end(fs, node->node_id, delivery->sure_size);
+    }
     node_size_await_reads(&fs->nodes, node->node_id);
     store_byte(fs, node->node_id, (off_t)last, byte);
     transport_end_notice(&fs->transport);
-    node_size_end_delivery(&fs->nodes, node->node_id, delivery->size, last % (uint64_t)sysconf(_SC_PAGESIZE) == 0);
+    node_size_end_delivery(&fs->nodes, node->node_id, delivery->size);
 }
 
 static enum size_question question_of(const struct request *request)
 {
     if (request->opcode == FUSE_SETATTR) {
-        return SIZE_FOR_SETATTR;
+        return notify_process_is(caller_of(request)) ? SIZE_FOR_TOUCH : SIZE_FOR_SETATTR;
     }
     return open_file_of(request) != NULL ? SIZE_FOR_SEEK : SIZE_FOR_STAT;
 }
@@ -290,7 +293,7 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
     if (answer == SIZE_MUST_BE_DELIVERED) {
         deliver_size(request, node, &delivery);
     }
-    if (question == SIZE_FOR_SETATTR) {
+    if (size_question_sets(question)) {
         st->st_size = (off_t)delivery.size;
         node_size_answer_setattr(&request->fs->nodes, node->node_id, caller_of(request));
     }

@@ -18,6 +18,19 @@ struct answer_use {
     uint64_t until_ms; /* 0: none */
 };
 
+#define NEW_READER_SLOTS 16
+
+/* A reader that has not called read(2). After its open or its fstat(2), it may splice a cached page without a request.
+ */
+struct new_reader {
+    const void *file; /* NULL: the slot is free */
+    pid_t opener;
+    struct answer_use use;
+};
+
+/* How long an answer with a size may take to reach the inode, if its thread gets no CPU. */
+#define SIZE_USE_MS 250
+
 struct node_entry {
     struct node node;
     uint64_t lookup_count;
@@ -37,20 +50,23 @@ struct node_entry {
     bool is_retired;           /* see node_table_retire() */
     uint64_t gone_bytes;       /* what repairs had given up when its readers opened it, or WALRUS_NOWHERE */
 
-    uint64_t told_size;      /* the largest st_size in any answer for the present base_offset */
-    uint64_t sure_size;      /* the kernel's size is at least this */
-    bool is_cached;          /* one of its open files has read through the page cache */
-    bool has_short_page;     /* the cache may have a page that is padded with zeros */
-    pid_t last_asker;        /* the thread that last got or changed the size, or 0 */
-    bool has_many_askers;    /* more than one has, since the node's last close */
-    unsigned end_read_count; /* reads of the cache's last pages that have arrived and are not answered */
-    bool is_setting;         /* a SETATTR has its size and is not answered */
-    unsigned setattr_count;  /* those that are answered; it wraps */
-    bool is_writing;         /* a write has begun and is not answered */
-    uint64_t write_end;      /* the kernel's size after the last write */
+    uint64_t told_size;          /* the largest st_size in any answer for the present base_offset */
+    uint64_t sure_size;          /* the kernel's size is at least this */
+    bool is_cached;              /* one of its open files has read through the page cache */
+    bool has_short_page;         /* the cache may have a page that is padded with zeros */
+    bool has_stored_page;        /* a delivery may have left such a page, or is about to */
+    pid_t last_asker;            /* the thread that last got or changed the size, or 0 */
+    bool has_many_askers;        /* more than one has, since the node's last close */
+    uint64_t contested_until_ms; /* more than one had before that close, and their answers may be on their way */
+    unsigned end_read_count;     /* reads of the cache's last pages that have arrived and are not answered */
+    bool is_setting;             /* a SETATTR has its size and is not answered */
+    unsigned setattr_count;      /* those that are answered; it wraps */
+    bool is_writing;             /* a write has begun and is not answered */
+    uint64_t write_end;          /* the kernel's size after the last write */
     struct answer_use short_page_use;
     struct answer_use setattr_use;
     struct answer_use write_use;
+    struct new_reader *new_readers; /* NEW_READER_SLOTS of the latest, or NULL while the node has no reader */
 
     bool follows_head; /* it is opened without lookups, so it moves to the topic's head whenever it has no reader */
     bool is_removed;   /* see node_table_note_removed() */

@@ -1,6 +1,8 @@
 #include "fs/state/node_size.h"
 
+#include <stdlib.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "fs/state/node_entry.h"
 #include "fs/helpers/notify_process.h"
@@ -8,7 +10,6 @@
 
 /* A thread needs microseconds to use an answer. These times allow for one that gets no CPU. */
 #define SHORT_PAGE_USE_MS 100
-#define SETATTR_USE_MS 250
 #define WRITE_USE_MS 20
 
 /* How long a read waits for the answer to a write, and a notification for that to a read or a SETATTR. */
@@ -34,13 +35,46 @@ static void begin_use_locked(struct node_table *table, const struct node_entry *
     table->used_nodes[(unsigned)caller % NODE_USE_SLOTS] = entry->node.node_id;
 }
 
+static size_t reader_slots(const struct node_entry *entry)
+{
+    return entry != NULL && entry->new_readers != NULL ? NEW_READER_SLOTS : 0;
+}
+
+static void expect_splice_locked(struct node_table *table, struct node_entry *entry, pid_t caller)
+{
+    for (size_t i = 0; i < reader_slots(entry); i++) {
+        struct new_reader *reader = &entry->new_readers[i];
+        if (reader->file != NULL && reader->opener == caller) {
+            begin_use_locked(table, entry, &reader->use, caller, now_ms(table) + SHORT_PAGE_USE_MS);
+        }
+    }
+}
+
+static void forget_reader_locked(struct node_table *table, struct node_entry *entry, const unsigned *uses)
+{
+    for (size_t i = 0; i < reader_slots(entry); i++) {
+        if (entry->new_readers[i].file == uses) {
+            entry->new_readers[i].file = NULL;
+            end_use_locked(table, &entry->new_readers[i].use);
+        }
+    }
+}
+
 static void end_uses_of_locked(struct node_table *table, struct node_entry *entry, pid_t caller)
 {
-    if (entry != NULL && entry->short_page_use.thread == caller) {
+    if (entry == NULL) {
+        return;
+    }
+    if (entry->short_page_use.thread == caller) {
         end_use_locked(table, &entry->short_page_use);
     }
-    if (entry != NULL && entry->setattr_use.thread == caller) {
+    if (entry->setattr_use.thread == caller) {
         end_use_locked(table, &entry->setattr_use);
+    }
+    for (size_t i = 0; i < reader_slots(entry); i++) {
+        if (entry->new_readers[i].opener == caller) {
+            end_use_locked(table, &entry->new_readers[i].use);
+        }
     }
 }
 
@@ -64,19 +98,27 @@ static void note_asker_locked(struct node_table *table, struct node_entry *entry
     entry->last_asker = caller;
 }
 
-/* Until when a thread other than the caller may be using an answer. */
-static uint64_t used_until_ms(const struct node_entry *entry, pid_t caller)
+/* Until when a thread other than the caller may be using an answer. Readers count up to `limit_ms`. */
+static uint64_t used_until_ms(const struct node_entry *entry, pid_t caller, uint64_t limit_ms)
 {
     const uint64_t page_ms = entry->short_page_use.thread != caller ? entry->short_page_use.until_ms : 0;
     const uint64_t setattr_ms = entry->setattr_use.thread != caller ? entry->setattr_use.until_ms : 0;
-    return MAX(page_ms, setattr_ms);
+    uint64_t until_ms = MAX(page_ms, setattr_ms);
+    for (size_t i = 0; entry->has_short_page && i < reader_slots(entry); i++) {
+        const struct answer_use *use = &entry->new_readers[i].use;
+        if (use->thread != caller && use->until_ms <= limit_ms) {
+            until_ms = MAX(until_ms, use->until_ms);
+        }
+    }
+    return until_ms;
 }
 
 /* Answers that are given during the wait do not prolong it. The caller's request keeps the entry in the table. */
 static void await_uses_locked(struct node_table *table, const struct node_entry *entry, pid_t caller)
 {
-    const uint64_t end_ms = used_until_ms(entry, caller);
-    for (uint64_t at_ms = now_ms(table); at_ms < MIN(end_ms, used_until_ms(entry, caller)); at_ms = now_ms(table)) {
+    const uint64_t end_ms = used_until_ms(entry, caller, UINT64_MAX);
+    for (uint64_t at_ms = now_ms(table); at_ms < MIN(end_ms, used_until_ms(entry, caller, end_ms));
+         at_ms = now_ms(table)) {
         wait_ms(&table->answer_used, &table->mutex, end_ms - at_ms);
     }
 }
@@ -103,7 +145,8 @@ static void raise_size_locked(struct node_entry *entry, uint64_t size)
 }
 
 /* `is_by_name`: the question is for stat(2) or for the permissions of an open, so no reader relies on the answer. */
-static bool needs_delivery(const struct node_entry *entry, uint64_t size, bool is_by_name)
+static bool needs_delivery(const struct node_table *table, const struct node_entry *entry, uint64_t size,
+                           bool is_by_name)
 {
     if (entry->reader_count == 0 || MAX(size, entry->told_size) <= entry->sure_size) {
         return false;
@@ -111,7 +154,8 @@ static bool needs_delivery(const struct node_entry *entry, uint64_t size, bool i
     if (entry->is_cached || size < entry->told_size) {
         return true;
     }
-    return !is_by_name && (entry->has_many_askers || entry->node.open_count > 1);
+    return !is_by_name &&
+           (entry->has_many_askers || entry->node.open_count > 1 || now_ms(table) < entry->contested_until_ms);
 }
 
 static enum size_answer tell_locked(struct node_table *table, struct node_entry *entry, uint64_t size,
@@ -126,7 +170,7 @@ static enum size_answer tell_locked(struct node_table *table, struct node_entry 
     const bool must_lower = question == SIZE_FOR_SEEK && entry->write_end > size && !entry->is_cached;
     /* Readers such as tail -f never use the kernel's size, except in a seek. */
     const bool is_used = question == SIZE_FOR_SEEK || entry->is_cached || entry->new_reader_count > 0;
-    const bool delivers = is_used && !must_lower && needs_delivery(entry, size, is_by_name);
+    const bool delivers = is_used && !must_lower && needs_delivery(table, entry, size, is_by_name);
     if (delivers && !may_wait) {
         return SIZE_MUST_WAIT;
     }
@@ -134,10 +178,20 @@ static enum size_answer tell_locked(struct node_table *table, struct node_entry 
         entry->awaits_stat = false;
     }
     raise_size_locked(entry, size);
-    if (question == SIZE_FOR_SETATTR && entry->reader_count > 0) {
+    /* A reader may come before a touch has used its answer. The end of a chmod is unknown, so it would wait in vain. */
+    if (question == SIZE_FOR_TOUCH || (question == SIZE_FOR_SETATTR && entry->reader_count > 0)) {
         entry->is_setting = true;
     }
+    if (size_question_sets(question) && entry->reader_count == 0) {
+        entry->sure_size = MIN(entry->sure_size, size);
+    }
     return delivers ? SIZE_MUST_BE_DELIVERED : SIZE_ARRIVES;
+}
+
+/* Storing the first byte of a page makes that page valid, with zeros after it. */
+static bool leaves_short_page(uint64_t size)
+{
+    return size % (uint64_t)sysconf(_SC_PAGESIZE) == 1;
 }
 
 enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint64_t size, enum size_question question,
@@ -151,25 +205,30 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
         answer = tell_locked(table, entry, size, question, caller, may_wait);
     }
     if (answer == SIZE_MUST_BE_DELIVERED) {
-        *delivery = (struct size_delivery){entry->sure_size, entry->told_size};
-        if (question != SIZE_FOR_SETATTR) {
+        *delivery =
+            (struct size_delivery){entry->sure_size, entry->told_size, entry->is_cached || entry->has_stored_page};
+        entry->has_stored_page |= leaves_short_page(delivery->size);
+        if (!size_question_sets(question)) {
             await_setattr_locked(table, entry);
         }
         await_uses_locked(table, entry, caller);
     } else if (entry != NULL && entry->reader_count > 0) {
         delivery->size = MAX(size, entry->told_size);
     }
+    if (answer != SIZE_MUST_WAIT) {
+        expect_splice_locked(table, entry, caller);
+    }
     pthread_mutex_unlock(&table->mutex);
     return answer;
 }
 
-void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size, bool left_short_page)
+void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         entry->sure_size = MAX(entry->sure_size, MIN(size, entry->told_size));
-        entry->has_short_page = entry->has_short_page || left_short_page;
+        entry->has_short_page = entry->has_short_page || leaves_short_page(size);
     }
     pthread_mutex_unlock(&table->mutex);
 }
@@ -181,7 +240,7 @@ void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t 
     if (entry != NULL && entry->is_setting) {
         entry->is_setting = false;
         entry->setattr_count++;
-        begin_use_locked(table, entry, &entry->setattr_use, caller, now_ms(table) + SETATTR_USE_MS);
+        begin_use_locked(table, entry, &entry->setattr_use, caller, now_ms(table) + SIZE_USE_MS);
         pthread_cond_broadcast(&table->answer_used);
     }
     pthread_mutex_unlock(&table->mutex);
@@ -216,6 +275,40 @@ int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd)
     return status;
 }
 
+/* Takes a free slot, or else that of the reader that was seen longest ago. */
+static void add_reader_locked(struct node_table *table, struct node_entry *entry, const unsigned *uses, pid_t caller)
+{
+    struct new_reader *chosen = &entry->new_readers[0];
+    for (size_t i = 1; i < NEW_READER_SLOTS && chosen->file != NULL; i++) {
+        struct new_reader *reader = &entry->new_readers[i];
+        if (reader->file == NULL || reader->use.until_ms < chosen->use.until_ms) {
+            chosen = reader;
+        }
+    }
+    *chosen = (struct new_reader){.file = uses, .opener = caller};
+    expect_splice_locked(table, entry, caller);
+}
+
+void node_size_add_reader(struct node_table *table, uint64_t node_id, const unsigned *uses, pid_t caller)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && entry->new_readers == NULL) {
+        entry->new_readers = calloc(NEW_READER_SLOTS, sizeof *entry->new_readers);
+    }
+    if (reader_slots(entry) > 0) {
+        add_reader_locked(table, entry, uses, caller);
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
+void node_size_remove_reader(struct node_table *table, uint64_t node_id, const unsigned *uses)
+{
+    pthread_mutex_lock(&table->mutex);
+    forget_reader_locked(table, node_entry_find_locked(table, node_id), uses);
+    pthread_mutex_unlock(&table->mutex);
+}
+
 uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigned *uses)
 {
     pthread_mutex_lock(&table->mutex);
@@ -240,6 +333,7 @@ void node_size_note_plain_read(struct node_table *table, uint64_t node_id, unsig
     if (entry != NULL && (*uses & (NODE_READS | NODE_HAS_READ)) == NODE_READS) {
         entry->new_reader_count--;
         *uses |= NODE_HAS_READ;
+        forget_reader_locked(table, entry, uses);
     }
     pthread_mutex_unlock(&table->mutex);
 }
@@ -333,7 +427,7 @@ static enum write_start begin_write_locked(struct node_table *table, struct node
 {
     note_asker_locked(table, entry, caller);
     end_use_locked(table, &entry->setattr_use); /* a write holds the inode's lock */
-    if (!may_wait && (entry->has_short_page || now_ms(table) < used_until_ms(entry, caller))) {
+    if (!may_wait && (entry->has_short_page || now_ms(table) < used_until_ms(entry, caller, UINT64_MAX))) {
         return WRITE_MUST_WAIT;
     }
     await_uses_locked(table, entry, caller);

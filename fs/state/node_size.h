@@ -17,7 +17,8 @@
  *
  * The kernel does not tell when a thread has used an answer. A short page and the answer to a SETATTR are therefore
  * "in use" until that thread's next request, or for a limited time, and others wait for that. A splice that finds a
- * short page in the cache makes no request, so race 2 remains for it if it loses the CPU at that moment.
+ * short page in the cache makes no request, so others also wait for a thread that has just opened the file or asked for
+ * its size. Race 2 remains for a later splice of that page, if it loses the CPU at that moment.
  *
  * All calls are thread-safe, and ignore a node that the kernel has forgotten.
  */
@@ -30,9 +31,15 @@
 
 enum size_question {
     SIZE_FOR_STAT,
-    SIZE_FOR_SEEK,   /* the caller holds the inode's lock */
-    SIZE_FOR_SETATTR /* likewise */
+    SIZE_FOR_SEEK,    /* the caller holds the inode's lock */
+    SIZE_FOR_SETATTR, /* likewise */
+    SIZE_FOR_TOUCH    /* the SETATTR of node_size_touch() */
 };
+
+static inline bool size_question_sets(enum size_question question)
+{
+    return question == SIZE_FOR_SETATTR || question == SIZE_FOR_TOUCH;
+}
 
 enum size_answer {
     SIZE_ARRIVES,
@@ -43,6 +50,7 @@ enum size_answer {
 struct size_delivery {
     uint64_t sure_size; /* the kernel has at least this, and no short page before it */
     uint64_t size;      /* the largest in any answer */
+    bool must_drop;     /* pages may be cached; a needless invalidation would cause race 1 */
 };
 
 /* Call before an answer gives the kernel this size. It may wait for answers that are in use. */
@@ -50,7 +58,7 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
                                 pid_t caller, bool may_wait, struct size_delivery *delivery);
 
 /* The kernel now has at least this size. */
-void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size, bool left_short_page);
+void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
 
 /* Call just before answering a SETATTR whose size was told. Other deliveries wait for this. */
 void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t caller);
@@ -65,6 +73,10 @@ bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t 
 int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);
 
 /* ---- reads through the page cache ---- */
+
+/* The open and the close of a file that may read that way. The address of its flags identifies it. */
+void node_size_add_reader(struct node_table *table, uint64_t node_id, const unsigned *uses, pid_t caller);
+void node_size_remove_reader(struct node_table *table, uint64_t node_id, const unsigned *uses);
 
 /*
  * Notes such a read, and adds NODE_CACHES to the flags of its open file. Returns the largest size told, up to which the

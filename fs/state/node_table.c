@@ -180,6 +180,7 @@ static void remove_locked(struct node_table *table, struct node_entry *entry)
     ledger_drop(&entry->kept);
     HASH_DEL(table->nodes, entry);
     DL_DELETE(file->entries, entry);
+    free(entry->new_readers);
     free(entry);
     drop_file_if_unused_locked(table, file);
 }
@@ -525,10 +526,15 @@ static void remove_opener_locked(struct node_table *table, struct node_entry *en
         pthread_cond_broadcast(&table->answer_used);
     }
     if (entry->reader_count == 0) {
-        entry->is_cached = entry->has_short_page = false; /* the next open drops the pages */
+        entry->is_cached = entry->has_short_page = entry->has_stored_page = false; /* the next open drops the pages */
+        free(entry->new_readers);
+        entry->new_readers = NULL;
         entry->gone_bytes = WALRUS_NOWHERE;
     }
     if (atomic_fetch_sub(&entry->node.open_count, 1) == 1) {
+        if (entry->has_many_askers || entry->awaits_stat) {
+            entry->contested_until_ms = table->clock_ns() / 1000000 + SIZE_USE_MS;
+        }
         entry->is_retired = entry->has_many_askers = false;
         entry->last_asker = 0;
         move_to_front_locked(entry);

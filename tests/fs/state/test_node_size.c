@@ -8,7 +8,7 @@
 
 #include "fs/state/node_size.h"
 
-enum { FIRST = 1, SECOND = 2 };
+enum { FIRST = 1, SECOND = 2, THIRD = 3 };
 
 static const struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .name = "topic", .size = 100};
 
@@ -83,10 +83,10 @@ static void test_a_size_is_unsure_until_its_delivery_ends(void **state)
     assert_int_equal(tell(FIRST, 110), SIZE_MUST_BE_DELIVERED);
     assert_int_equal(node_size_tell(&table, node_id, 110, SIZE_FOR_STAT, SECOND, false, &delivery), SIZE_MUST_WAIT);
     assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
-    node_size_end_delivery(&table, node_id, 110, false);
+    node_size_end_delivery(&table, node_id, 110);
     assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
     assert_int_equal(delivery.sure_size, 110);
-    node_size_end_delivery(&table, node_id, 120, false);
+    node_size_end_delivery(&table, node_id, 120);
     assert_int_equal(tell(SECOND, 120), SIZE_ARRIVES);
 }
 
@@ -187,6 +187,65 @@ static void test_a_delivery_waits_for_a_slow_setattr(void **state)
     expect_delivery_to_wait(SECOND, 130, true);
 }
 
+/* The third thread finds the first one's page in the cache, so the daemon sees no read. */
+static void test_a_delivery_waits_for_a_reader_that_may_have_the_cached_page(void **state)
+{
+    (void)state;
+    unsigned other_uses = NODE_READS;
+    node_table_add_opener(&table, node_id, other_uses);
+    node_size_add_reader(&table, node_id, &other_uses, THIRD);
+    expect_delivery_to_wait(SECOND, 110, false); /* no page is cached */
+    (void)tell(THIRD, 110);
+    assert_int_equal(end_page(FIRST, 110), SHORT_PAGE_IS_SAFE);
+    expect_delivery_to_wait(FIRST, 120, true);
+    (void)tell(THIRD, 120);
+    node_size_remove_reader(&table, node_id, &other_uses);
+    expect_delivery_to_wait(FIRST, 130, false);
+
+    node_size_add_reader(&table, node_id, &other_uses, THIRD);
+    expect_delivery_to_wait(FIRST, 140, true);
+    node_size_note_plain_read(&table, node_id, &other_uses);
+    (void)tell(THIRD, 140);
+    expect_delivery_to_wait(FIRST, 150, false);
+}
+
+static void test_an_answer_from_before_the_last_close_may_still_overtake(void **state)
+{
+    (void)state;
+    assert_int_equal(tell(SECOND, 100), SIZE_ARRIVES);
+    node_table_remove_opener(&table, node_id, uses);
+    node_table_add_opener(&table, node_id, uses);
+    assert_int_equal(tell(FIRST, 110), SIZE_MUST_BE_DELIVERED);
+    now_ms += 1000;
+    assert_int_equal(tell(FIRST, 120), SIZE_ARRIVES);
+}
+
+static void test_a_delivery_waits_for_a_touch_from_before_the_open(void **state)
+{
+    (void)state;
+    node_table_remove_opener(&table, node_id, uses);
+    assert_int_equal(ask(SECOND, 100, SIZE_FOR_SETATTR), SIZE_ARRIVES);
+    node_size_answer_setattr(&table, node_id, SECOND);
+    node_table_add_opener(&table, node_id, uses);
+    expect_delivery_to_wait(FIRST, 110, false); /* chmod, and then cat */
+
+    node_table_remove_opener(&table, node_id, uses);
+    assert_int_equal(ask(SECOND, 110, SIZE_FOR_TOUCH), SIZE_ARRIVES);
+    node_size_answer_setattr(&table, node_id, SECOND);
+    node_table_add_opener(&table, node_id, uses);
+    expect_delivery_to_wait(FIRST, 120, true);
+}
+
+static void test_a_delivery_drops_pages_only_if_some_may_be_cached(void **state)
+{
+    (void)state;
+    const uint64_t page_start = 1 << 20;
+    assert_int_equal(tell(SECOND, page_start + 1), SIZE_MUST_BE_DELIVERED);
+    assert_false(delivery.must_drop);
+    assert_int_equal(tell(FIRST, page_start + 2), SIZE_MUST_BE_DELIVERED);
+    assert_true(delivery.must_drop);
+}
+
 static void test_a_write_drops_a_short_page_first(void **state)
 {
     (void)state;
@@ -239,6 +298,10 @@ int main(void)
         WITH_FILE(test_a_page_that_ends_before_a_told_size_is_read_again),
         WITH_FILE(test_a_delivery_waits_for_the_answers_of_other_threads),
         WITH_FILE(test_a_delivery_waits_for_a_slow_setattr),
+        WITH_FILE(test_a_delivery_waits_for_a_reader_that_may_have_the_cached_page),
+        WITH_FILE(test_an_answer_from_before_the_last_close_may_still_overtake),
+        WITH_FILE(test_a_delivery_waits_for_a_touch_from_before_the_open),
+        WITH_FILE(test_a_delivery_drops_pages_only_if_some_may_be_cached),
         WITH_FILE(test_a_write_drops_a_short_page_first),
         WITH_FILE(test_a_read_that_overlaps_an_unfinished_line_fails_once),
         WITH_FILE(test_a_seek_after_an_unfinished_line_lowers_the_size),
