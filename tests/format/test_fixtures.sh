@@ -76,7 +76,7 @@ if [ ! -e shifted ]; then
     exit
 fi
 # To keep this test short, it checks only what is new in the logs of 0.2.5. stored_kafka.py checks the rest.
-for archive in "$here"/fixtures/{0.2.4-*,0.2.5-kafka,0.2.5-kafka-closed}.tar.gz; do
+for archive in "$here"/fixtures/{0.2.4-kafka*,0.2.5-kafka,0.2.5-kafka-closed}.tar.gz; do
     name=$(basename "$archive" .tar.gz)
     unpack "$archive"
     if [[ $name == 0.2.4-* ]]; then
@@ -87,6 +87,18 @@ for archive in "$here"/fixtures/{0.2.4-*,0.2.5-kafka,0.2.5-kafka-closed}.tar.gz;
         check_jobs $((2 * 86400)) check-expired
     fi
     walrus -D log check >check.txt || fail "$name: check fails after its jobs: $(cat check.txt)"
+done
+
+for name in 0.2.4-unlinked 0.2.5-unlinked; do
+    unpack "$here/fixtures/$name.tar.gz"
+    FAKETIME=$(printf %+d $((written + 600 - EPOCHSECONDS)))
+    export FAKETIME
+    # Only from 0.2.5 on, the count of partitions survives the loss of the highest one.
+    case $name in 0.2.4-*) lost=0 ;; *) lost=2 ;; esac
+    ./shifted -D log topic purge "orders/$lost"
+    ./shifted -D log topic restore orders >restore.txt 2>&1 || fail "$name: the restore fails: $(cat restore.txt)"
+    same "$name: partitions" <(echo 3) <(walrus -D log topic info --json orders | jq .partitions)
+    same "$name: entries" <(printf 'order-%d\n' 0 1 2 | grep -v $lost) <(walrus -D log cat orders)
 done
 
 report
