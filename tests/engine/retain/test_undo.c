@@ -491,6 +491,28 @@ static void a_partition_remembers_its_namespace(void **state)
     temp_log_close(temp);
 }
 
+static void a_repair_keeps_the_namespace_of_a_partition(void **state)
+{
+    NEEDS_FILES((struct temp_log *)*state, "repair works on a directory");
+    struct temp_log *temp = undo_log(state, MIB);
+    struct walrus_deleted_details details = {0};
+    struct walrus_node directory;
+    OK(walrus_partitions_create(temp->log, "o", &(struct walrus_attributes){.mode = 0700}, 5, &failure));
+    OK(walrus_lookup(temp->log, "o", &directory, &failure));
+    walrus_topic_close(filled_topic(temp, "o/1", 1));
+    assert_true(unlink_topic(temp, "o/1"));
+    OK(walrus_topic_restore(temp->log, "o/1", 0, "restored", &failure));
+    walrus_topic_close(filled_topic(temp, "later", 1));
+    temp_log_close(temp);
+    file_flip(temp, "catalog", file_find(temp, "catalog", "restored", 8), 1);
+    OK(walrus_repair(temp->options.data_dir, NULL, 0, NULL, NULL, NULL, &failure));
+    temp_log_open(temp);
+    OK(walrus_deleted_list_details(temp->log, copy_details, &details, &failure));
+    assert_int_equal(details.namespace_ns, directory.created_ns);
+    assert_int_equal(details.partitions, 5);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -510,6 +532,7 @@ int main(void)
         LOG_TEST(a_quota_takes_only_from_its_own_topic),
         LOG_TEST(an_open_writer_survives_unlinks_and_restores),
         LOG_TEST(a_lost_restore_record_loses_no_topic),
+        LOG_TEST(a_repair_keeps_the_namespace_of_a_partition),
         LOG_TEST(repair_rebuilds_a_header_with_the_former_name),
         LOG_TEST(offline_names_follow_unlink_restore_and_rename),
         LOG_TEST(a_partition_remembers_its_namespace),
