@@ -177,8 +177,10 @@ enum presence { MISSING, STAND_IN, PRESENT };
 struct target {
     struct partitions partitions; /* the count is 0 if there is none */
     struct walrus_node directory;
-    bool has_older_partition; /* than the deletion; a restored one keeps its id and its time of creation */
-    bool has_own_partition;   /* one that was created in this directory, or split into it */
+    bool has_older_partition;    /* than the deletion; a restored one keeps its id and its time of creation */
+    bool has_own_partition;      /* one that was created in this directory, or split into it */
+    bool has_moved_first;        /* partition 0 had another name before, as after a split */
+    bool has_restored_partition; /* one that had its name before this directory existed */
     enum presence presence[PARTITIONS_MAX];
 };
 
@@ -207,6 +209,10 @@ static enum walrus_code read_presence(const struct kept *kept, struct target *ta
     target->has_older_partition |= !is_newer_than_the_deletion(kept, &node);
     target->has_own_partition |=
         is_older_id(target->directory.id, node.id) || target->directory.created_ns == node.created_ns;
+    target->has_moved_first |= index == 0 && node.created_ns < node.changed_ns;
+    target->has_restored_partition |=
+        went_before(&(struct kept_partition){.id = node.id, .deleted_ns = node.changed_ns},
+                    &(struct kept_partition){.id = target->directory.id, .deleted_ns = target->directory.created_ns});
     if (node.attributes.mode != 0)
         return WALRUS_OK;
     code = partitions_open(partitions, index, 0, &topic, error);
@@ -248,6 +254,25 @@ static bool is_older_than_the_deletion(const struct kept *kept, const struct tar
            (!fits && went_before(&creation, &kept->partitions[kept->count - 1]));
 }
 
+/*
+ * Under another name, partition 0 is restored last. Otherwise an interrupted restore would look like a plain topic that
+ * is being split. Older records need the ascending order, because only their highest index gives the count.
+ */
+static bool ends_with_the_first(const struct kept *kept, const struct target *target)
+{
+    return kept->count > 0 && kept->partitions[kept->count - 1].directory_ns != 0 &&
+           strcmp(target->partitions.name, kept->name) != 0;
+}
+
+static uint32_t count_to_restore(const struct kept *kept, const struct target *target)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < target->partitions.count; i++)
+        count += target->presence[i] == MISSING && is_restorable(&kept->partitions[i]);
+    return count;
+}
+
 static bool is_another_topic(const struct kept *kept, const struct target *target)
 {
     bool keeps_any = false;
@@ -255,6 +280,9 @@ static bool is_another_topic(const struct kept *kept, const struct target *targe
 
     /* Only a restore can have begun the topic under another name. */
     if (strcmp(target->partitions.name, kept->name) != 0 && is_older_than_the_deletion(kept, target))
+        return true;
+    if (target->has_moved_first && ends_with_the_first(kept, target) &&
+        (count_to_restore(kept, target) > 0 || is_restorable(&kept->partitions[0])))
         return true;
     if (target->has_older_partition || is_older_than_a_kept_one(kept, &target->directory))
         return false;
@@ -331,7 +359,9 @@ static enum walrus_code restore_partitions(const struct kept *kept, struct targe
     uint32_t model_index = count;
     enum walrus_code code = WALRUS_OK;
 
-    for (uint32_t i = 0; code == WALRUS_OK && i < count; i++) {
+    for (uint32_t step = 0; code == WALRUS_OK && step < count; step++) {
+        const uint32_t i = ends_with_the_first(kept, target) ? (step + 1) % count : step;
+
         code = restore_partition(kept, target, i, error);
         if (target->presence[i] == PRESENT)
             model_index = MIN(model_index, i);
@@ -346,6 +376,21 @@ static enum walrus_code restore_partitions(const struct kept *kept, struct targe
     if (code == WALRUS_OK)
         purge_stand_ins(kept, target);
     return code;
+}
+
+/*
+ * A restore may have been interrupted after its last kept partition. If the name has changed, the gaps stay, because
+ * undo may keep their partitions under another name.
+ */
+static enum walrus_code finish_without_undo(const struct kept *kept, struct target *target, uint32_t *lost,
+                                            struct walrus_error *error)
+{
+    if (target->has_restored_partition && strcmp(target->partitions.name, kept->name) == 0)
+        return restore_partitions(kept, target, lost, error);
+    return service_fail(
+        error, WALRUS_E_NOT_FOUND, ENOENT,
+        "no restorable topic '%s'; if the missing partitions of '%s' are lost, create them with `walrus topic grow`",
+        kept->name, target->partitions.name);
 }
 
 static bool is_on_several_shards(const struct kept *kept)
@@ -371,6 +416,8 @@ static enum walrus_code restore_kept(struct service *service, const struct kept 
 
     if (code != WALRUS_OK)
         return code;
+    if (kept->count == 0 && kept->plain_ns == 0 && count_of(&target, MISSING) > 0)
+        return finish_without_undo(kept, &target, lost, error);
     if (prefers_plain(kept, exists))
         return service_topic_restore(service, kept->name, 0, new_name, error);
     /* A namespace is on one shard, so the restore would stop halfway. */

@@ -206,7 +206,7 @@ static void test_a_restore_fills_no_gaps_of_an_interrupted_creation(void **state
 
     steps_left = 2;
     assert_true(ends_early(partitions_restore(rig_log, "o", "old", &lost, &error)));
-    assert_true(exists("old/0"));
+    assert_true(exists("old/0") != exists("old/1"));
     OK(partitions_restore(rig_log, "o", "old", &lost, &error));
     assert_whole("old", 3, true);
 }
@@ -399,7 +399,7 @@ static void restore_a_part(uint32_t older_count, unsigned lost_bits, int steps, 
     if (!ends_early(partitions_restore(rig_log, "o", name, &lost, &error)))
         assert_int_equal(lost, __builtin_popcount(lost_bits));
     else if (partitions_restore(rig_log, "o", name, &lost, &error) == WALRUS_E_EXISTS)
-        OK(partitions_grow(rig_log, name, 3, &error)); /* only the empty ones were left to do */
+        OK(partitions_grow(rig_log, name, 3, &error)); /* all kept ones are back, so the repeat means the older topic */
     OK(partitions_find(rig_log, name, &found, &error));
     assert_int_equal(found.count, 3);
     for (uint32_t i = 0; i < 3; i++)
@@ -456,6 +456,64 @@ static void test_a_restore_fills_no_gaps_that_happen_to_fit(void **state)
     assert_int_equal(partitions_restore(rig_log, "o", "other", &lost, &error), WALRUS_E_EXISTS);
 }
 
+static void test_a_restore_finishes_when_undo_keeps_nothing_more(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(2, "o/1");
+    lose(0);
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)));
+    assert_true(exists("o/1"));
+    assert_int_equal(partitions_restore(rig_log, "typo", "o", &lost, &error), WALRUS_E_NOT_FOUND);
+    assert_non_null(strstr(error.message, "topic grow"));
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    assert_int_equal(lost, 1);
+    assert_settings("o", 0);
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_NOT_FOUND);
+
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", "new", &lost, &error)));
+    assert_int_equal(partitions_restore(rig_log, "new", NULL, &lost, &error), WALRUS_E_NOT_FOUND);
+}
+
+static void rename_and_begin_to_grow(const char *name, const char *new_name)
+{
+    OK(service_topic_rename(rig_log, name, new_name, &error));
+    steps_left = 1;
+    assert_true(ends_early(partitions_grow(rig_log, new_name, 2, &error)));
+}
+
+static void test_a_restore_fills_no_renamed_and_half_grown_topic(void **state)
+{
+    struct service_topic *topic = NULL;
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    OK(service_topic_open(rig_log, "u", WALRUS_CREATE, NULL, &topic, &error));
+    service_topic_close(topic);
+    create_filled("o", 2);
+    rename_and_begin_to_grow("t", "before");
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    rename_and_begin_to_grow("u", "after");
+    assert_int_equal(partitions_restore(rig_log, "o", "after", &lost, &error), WALRUS_E_EXISTS);
+    lose(0);
+    assert_int_equal(partitions_restore(rig_log, "o", "before", &lost, &error), WALRUS_E_EXISTS);
+    assert_int_equal(partitions_restore(rig_log, "o", "after", &lost, &error), WALRUS_E_EXISTS);
+
+    OK(service_topic_open(rig_log, "u", WALRUS_CREATE, NULL, &topic, &error));
+    service_topic_close(topic);
+    OK(partitions_purge(rig_log, "o", &(uint64_t){0}, &error));
+    create_and_unlink(2, "o/0");
+    lose(1);
+    rename_and_begin_to_grow("u", "last");
+    assert_int_equal(partitions_restore(rig_log, "o", "last", &lost, &error), WALRUS_E_EXISTS);
+}
+
 static void test_a_renamed_topic_gets_no_partition_of_its_predecessor(void **state)
 {
     uint32_t lost;
@@ -507,11 +565,13 @@ int main(void)
         RIG_TEST(test_a_restore_fills_no_gaps_under_another_name),
         RIG_TEST(test_a_step_of_the_clock_stops_no_restore),
         RIG_TEST(test_a_restore_fills_no_gaps_that_happen_to_fit),
+        RIG_TEST(test_a_restore_finishes_when_undo_keeps_nothing_more),
     };
     const struct CMUnitTest with_details[] = {
         RIG_TEST(test_a_partly_kept_topic_has_its_count_and_only_its_entries),
         RIG_TEST(test_a_half_restored_topic_that_is_unlinked_again_comes_back_whole),
         RIG_TEST(test_a_renamed_topic_gets_no_partition_of_its_predecessor),
+        RIG_TEST(test_a_restore_fills_no_renamed_and_half_grown_topic),
         RIG_TEST(test_a_partition_that_was_restored_alone_finds_its_topic_again),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(with_details, NULL, NULL);

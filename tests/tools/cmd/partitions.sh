@@ -320,6 +320,14 @@ part_mount() {
     expect "after the restore" "4 1 2" "$(walrus topic info --json orders | jq .partitions) $(walrus consume orders | xargs)"
     rm -r mnt/orders
     expect "purge" "5 66" "$(walrus topic purge --json orders | jq .purged) $(code_of walrus topic restore orders)"
+
+    for _ in older newer; do
+        walrus topic create --partitions 2 twice >/dev/null
+        rm -r mnt/twice
+    done
+    walrus topic purge --id "$(walrus topic ls --deleted --json | jq -s 'map(.id) | max')"
+    walrus topic restore twice >/dev/null 2>note
+    expect "the notes on lost and older partitions" 2 "$(grep -c 'no longer kept 1\|still keeps older partitions' note)"
 }
 
 WAY=(./walrus -D "$DATA")
