@@ -16,6 +16,8 @@ COPIES = {"shared": ["--reflink=auto"], "sparse": ["--reflink=never", "--sparse=
 LAST_BLOCK_BYTES = 4 * MIB  # retention may keep it
 SLACK_BYTES = 2 * MIB  # for the log's small files, packs, and the file system's own records
 NODE_RESERVE_BYTES = 50 * MIB  # a node refuses appends at about this much free space
+RAFT_SEGMENT_BYTES = 4 * MIB
+CLOSED_RAFT_SEGMENT = r"\d+-\d+$"
 
 
 class Trial:
@@ -29,6 +31,7 @@ class Trial:
         self.bulk = self.flood = self.consumer = None
         self.is_far_below_limit = False
         self.due_bytes = 0  # what the way out must free at least
+        self.old_raft_bytes = 0  # in closed Raft segments, before the way out
 
     def run(self):
         self.set_up()
@@ -193,6 +196,7 @@ class Trial:
     def work_free(self):
         user, shape = self.user, self.shape
         self.top_up()
+        self.old_raft_bytes = self.node_bytes(CLOSED_RAFT_SEGMENT)
         left_bytes, stored_bytes = self.left_bytes(), self.stored_bytes()
         # The file system itself can pass the limit: XFS takes 128 KiB for each write into a shared block.
         self.is_far_below_limit = self.disk.free_bytes() < shape.free_mib_min * MIB - SLACK_BYTES
@@ -215,15 +219,18 @@ class Trial:
         if "consumer" in user.groups and self.consumer.repeats_max:
             user.leave(self.bulk.queue(self.consumer))  # it stores its cursor
         if not needs_append:
-            self.await_shrinking(left_bytes, stored_bytes)
+            self.await_shrinking(left_bytes, stored_bytes, is_killed)
         if not self.leaves_room():
             self.give_back()
         self.await_append()
 
-    def await_shrinking(self, left_bytes, stored_bytes):
+    def await_shrinking(self, left_bytes, stored_bytes, is_killed):
         self.await_space("the log's files shrink", lambda: stored_bytes - self.stored_bytes())
-        if self.shape.copy == "sparse" and FILE_SYSTEMS[self.disk.kind] == "btrfs":
-            self.due_bytes -= LAST_BLOCK_BYTES  # in a copy, a small topic can share an extent with a freed block
+        # btrfs frees only whole extents. In a copy, a small topic can share one with a freed block. A killed node cuts
+        # its topics back to the last snapshot, so a block that has lost its end keeps one.
+        keeps_extent = self.shape.copy == "sparse" or (is_killed and self.shape.through == "node")
+        if keeps_extent and FILE_SYSTEMS[self.disk.kind] == "btrfs":
+            self.due_bytes -= LAST_BLOCK_BYTES
         self.await_space("statvfs shows the space", lambda: self.left_bytes() - left_bytes)
 
     def leaves_room(self):
@@ -248,11 +255,13 @@ class Trial:
         """Without a node's folders, whose ballast and Raft log could hide that nothing is freed."""
         return sum(size for _, size in self.file_sizes("*"))
 
+    def node_bytes(self, pattern):
+        return sum(size for name, size in self.file_sizes(".shard-*/**/*") if re.match(pattern, name))
+
     def left_bytes(self):
-        """A node may spend freed space on its ballast and its next Raft segment."""
-        sizes = self.file_sizes(".shard-*/**/*")
-        own_bytes = sum(size for name, size in sizes if re.match("ballast|open-|.spare-", name))
-        return self.disk.left_by_log_bytes() + own_bytes
+        """A node may spend freed space on its ballast and its next Raft segment. A start closes the present one."""
+        closed_bytes = min(max(self.node_bytes(CLOSED_RAFT_SEGMENT) - self.old_raft_bytes, 0), RAFT_SEGMENT_BYTES)
+        return self.disk.left_by_log_bytes() + self.node_bytes("ballast|open-|.spare-") + closed_bytes
 
     def await_space(self, what, gained_bytes):
         if not poll(lambda: gained_bytes() >= self.due_bytes, PATIENCE_SECONDS):
