@@ -19,7 +19,7 @@ FIXTURES = pathlib.Path(__file__).resolve().parent.parent / "fixtures"
 LOG_FIXTURES = FIXTURES.parents[1] / "format" / "fixtures"
 KAFKA_LEVELS = FIXTURES.parents[1] / "service" / "kafka" / "configs_by_level.py"
 # The deleted topic must stay restorable for as long as the fixture is in use.
-FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s", "--claim-timeout", "1h", "-o", "undo=36500d"]
+FLAGS = ["--write-timeout", "60s", "--claim-timeout", "1h", "-o", "undo=36500d"]
 GROUPS = ("default", "audit", "workers")
 METADATA = ("key", "headers", "producer_time_ns", "null")
 # From 0.2.3 on, a fixture has the state of job_state.py and Kafka's configs twice: in the images, and in the Raft log.
