@@ -129,8 +129,10 @@ if { has_root && mount -t tmpfs -o size=8m,mode=700 walrus-test "$WORK/disk"; } 
     DATA=$WORK/disk/data WALRUS_DATA_DIR=$WORK/disk/data
     start -o compress=off # packing would free space on a disk that must stay full
     yes $'a:job\na:job\nb:job' | head -n 6000 | "$WALRUS" produce --key-separator : full
-    rm "$DATA/.ballast"
+    stop # after appends, background threads still take and free space
+    start -o compress=off
     cat /dev/zero >"$WORK/disk/filler" 2>/dev/null
+    mv "$DATA/.ballast" "$WORK/disk/taken" # a removal would free the space for a new ballast
     expect "a cancel on a full disk" 74 "$(outcome job cancel --key a full)"
     rm "$WORK/disk/filler"
     said "full: cancelled 2 jobs"
