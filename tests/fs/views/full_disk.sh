@@ -85,9 +85,13 @@ size=$(stat -c %s second)
 cmp -s <(head -c "$size" "$WORK/much") second || fail "not a prefix of what was written"
 cmp -s topic "$DATA.wanted" || fail "the other topic changed"
 # A write is all or nothing, and cat's are large: small ones find what is left.
-dd if="$WORK/much" bs=4k status=none >>second 2>"$WORK/message" && fail "dd onto a full disk succeeded"
-used=$(df --output=pcent . | tail -n1 | tr -d ' %')
-[ "$used" -ge 95 ] || fail "df of a full disk: $used %"
+# The ballast can shrink between dd and df, so the two are repeated together.
+# shellcheck disable=SC2317 # called by `eventually`
+small_writes_fill_the_disk() {
+    dd if="$WORK/much" bs=4k status=none >>second 2>"$WORK/message" && fail "dd onto a full disk succeeded"
+    [ "$(df --output=pcent . | tail -n1 | tr -d ' %')" -ge 95 ]
+}
+eventually small_writes_fill_the_disk
 rm second || fail "rm on a full disk"
 echo again >>third || fail "append after rm"
 cd / && stop
