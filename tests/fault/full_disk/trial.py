@@ -6,6 +6,7 @@ import shutil
 
 from chores import Chores
 from disk import FILE_SYSTEMS, FULL
+from extents import unused_in_log
 from model import Group
 from shape import MIB
 from support.checks import PATIENCE_SECONDS, Finding, expect, poll
@@ -32,6 +33,8 @@ class Trial:
         self.is_far_below_limit = False
         self.due_bytes = 0  # what the way out must free at least
         self.old_raft_bytes = 0  # in closed Raft segments, before the way out
+        self.pinning_extents = set()  # see pinned_bytes()
+        self.old_unused = {}  # in all extents, before the way out
 
     def run(self):
         self.set_up()
@@ -69,6 +72,7 @@ class Trial:
         run("cp", "-a", *COPIES[self.shape.copy], original, self.user.data)
         if self.shape.copy == "sparse":
             shutil.rmtree(original)
+            self.pinning_extents = set(self.unused_in_extents())
 
     def set_up_bulk(self):
         """Creates the topic that the way out frees."""
@@ -197,41 +201,42 @@ class Trial:
         user, shape = self.user, self.shape
         self.top_up()
         self.old_raft_bytes = self.node_bytes(CLOSED_RAFT_SEGMENT)
+        self.old_unused = self.unused_in_extents()
         left_bytes, stored_bytes = self.left_bytes(), self.stored_bytes()
         # The file system itself can pass the limit: XFS takes 128 KiB for each write into a shared block.
         self.is_far_below_limit = self.disk.free_bytes() < shape.free_mib_min * MIB - SLACK_BYTES
         is_killed = shape.restarts > 0 and self.dice.random() < 0.3
         if is_killed:
             self.kill_during(self.take_way_out)
-            user.start()
+            self.start_and_note_cuts()
         self.take_way_out()
         if shape.way_out == "pack_unasked":
             user.stop()
-            user.start()
+            self.start_and_note_cuts()
         # Undo gives way only to an append if it had the entries at the start, or if statvfs does not show the limit.
         is_undoable = shape.undo != "0" and (self.consumer is not None or shape.way_out == "delete")
         needs_append = is_undoable and (is_killed or self.disk.kind == "quota")
         if self.frees_at_once() and (self.dice.random() < 0.5 or needs_append):
             self.stage = "appending right after the way out"
-            for _ in range(self.due_bytes // 2 // MIB):
-                expect(self.append_mib(), "the append is refused")
+            for count in range(1, self.due_bytes // 2 // MIB + 1):
+                expect(self.append_mib() or self.pins_room_of(count), "the append is refused")
             return
         if "consumer" in user.groups and self.consumer.repeats_max:
             user.leave(self.bulk.queue(self.consumer))  # it stores its cursor
         if not needs_append:
-            self.await_shrinking(left_bytes, stored_bytes, is_killed)
+            self.await_shrinking(left_bytes, stored_bytes)
         if not self.leaves_room():
             self.give_back()
         self.await_append()
 
-    def await_shrinking(self, left_bytes, stored_bytes, is_killed):
+    def start_and_note_cuts(self):
+        self.user.start()
+        if self.shape.through == "node":
+            self.pinning_extents |= {extent for extent, size in self.unused_in_extents().items() if size > 0}
+
+    def await_shrinking(self, left_bytes, stored_bytes):
         self.await_space("the log's files shrink", lambda: stored_bytes - self.stored_bytes())
-        # btrfs frees only whole extents. In a copy, a small topic can share one with a freed block. A killed node cuts
-        # its topics back to the last snapshot, so a block that has lost its end keeps one.
-        keeps_extent = self.shape.copy == "sparse" or (is_killed and self.shape.through == "node")
-        if keeps_extent and FILE_SYSTEMS[self.disk.kind] == "btrfs":
-            self.due_bytes -= LAST_BLOCK_BYTES
-        self.await_space("statvfs shows the space", lambda: self.left_bytes() - left_bytes)
+        self.await_space("statvfs shows the space", lambda: self.left_bytes() + self.pinned_bytes() - left_bytes)
 
     def leaves_room(self):
         """Whether appends may use what the way out frees."""
@@ -258,6 +263,24 @@ class Trial:
     def node_bytes(self, pattern):
         return sum(size for name, size in self.file_sizes(".shard-*/**/*") if re.match(pattern, name))
 
+    def unused_in_extents(self):
+        if FILE_SYSTEMS[self.disk.kind] != "btrfs":
+            return {}
+        self.disk.settle()
+        return unused_in_log(self.user.data)
+
+    def pinned_bytes(self):
+        """What the way out has given up and btrfs keeps, because it frees only whole extents.
+
+        Two kinds of extent count. cp puts several topics into one. And a starting node cuts off the end of a block,
+        and on a full disk cannot move the rest.
+        """
+        unused = self.unused_in_extents() if self.pinning_extents else {}
+        return sum(max(unused.get(extent, 0) - self.old_unused.get(extent, 0), 0) for extent in self.pinning_extents)
+
+    def pins_room_of(self, append_count):
+        return self.due_bytes - self.pinned_bytes() < 2 * append_count * MIB
+
     def left_bytes(self):
         """A node may spend freed space on its ballast and its next Raft segment. A start closes the present one."""
         closed_bytes = min(max(self.node_bytes(CLOSED_RAFT_SEGMENT) - self.old_raft_bytes, 0), RAFT_SEGMENT_BYTES)
@@ -271,10 +294,11 @@ class Trial:
         return self.user.append(self.flood, [250 << 10] * 4, noise)
 
     def await_append(self):
-        expect(poll(self.append_mib, PATIENCE_SECONDS), "appends do not resume")
+        expect(poll(lambda: self.append_mib() or self.pins_room_of(1), PATIENCE_SECONDS), "appends do not resume")
 
     def give_back(self):
         self.user.before_call = lambda: None
+        self.pinning_extents.clear()
         self.disk.give_back()
 
     def finish(self):
