@@ -24,20 +24,26 @@ static void format_uuid(const uint8_t uuid[BTRFS_FSID_SIZE], char text[UUID_TEXT
     }
 }
 
-/* What btrfs has allocated for data, but not yet booked. It is 0 on other file systems, and without sysfs. */
-static uint64_t unbooked_bytes(int fd)
+/* Opens an entry of this btrfs in sysfs. Returns -1 on other file systems too. */
+static int open_in_sysfs(int fd, const char *name)
 {
     struct statfs system;
     struct btrfs_ioctl_fs_info_args info = {0};
     if (fstatfs(fd, &system) < 0 || (uint32_t)system.f_type != BTRFS_SUPER_MAGIC ||
         ioctl(fd, BTRFS_IOC_FS_INFO, &info) < 0)
-        return 0;
+        return -1;
     char uuid[UUID_TEXT_BYTES];
     char path[128];
-    char number[32] = "";
     format_uuid(info.fsid, uuid);
-    (void)snprintf(path, sizeof(path), "/sys/fs/btrfs/%s/allocation/data/bytes_reserved", uuid);
-    int counter_fd = open(path, O_RDONLY | O_CLOEXEC);
+    (void)snprintf(path, sizeof(path), "/sys/fs/btrfs/%s/%s", uuid, name);
+    return open(path, O_RDONLY | O_CLOEXEC);
+}
+
+/* What btrfs has allocated for data, but not yet booked. It is 0 on other file systems, and without sysfs. */
+static uint64_t unbooked_bytes(int fd)
+{
+    char number[32] = "";
+    int counter_fd = open_in_sysfs(fd, "allocation/data/bytes_reserved");
     if (counter_fd < 0)
         return 0;
     (void)!read(counter_fd, number, sizeof(number) - 1);
@@ -66,4 +72,12 @@ void freed_space_await(struct io *directory)
     int fd = ((struct io_fd *)directory)->directory_fd;
     if (ioctl(fd, BTRFS_IOC_START_SYNC, &transaction) == 0)
         (void)ioctl(fd, BTRFS_IOC_WAIT_SYNC, &transaction);
+}
+
+bool freed_space_has_quotas(struct io *directory)
+{
+    int fd = directory->copies_on_write ? open_in_sysfs(((struct io_fd *)directory)->directory_fd, "qgroups") : -1;
+    if (fd >= 0)
+        close(fd);
+    return fd >= 0;
 }

@@ -13,4 +13,7 @@ int freed_space_measure(int fd, uint64_t *bytes);
 /* Waits until io_ops.free_bytes includes what has been freed so far. `directory` is the io below any overlay. */
 void freed_space_await(struct io *directory);
 
+/* Whether this is btrfs with quotas, which io_ops.free_bytes does not show. `directory` is as above. */
+bool freed_space_has_quotas(struct io *directory);
+
 #endif

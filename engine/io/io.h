@@ -77,6 +77,8 @@ struct io_ops {
     int (*disk_bytes)(struct io_file *file, uint64_t *bytes);
     /* False if the file has holes, or shares blocks with another file. NULL: it is not known. */
     bool (*has_own_space)(struct io_file *file);
+    /* Whether another file uses blocks of the range. It may be NULL unless the file system copies on write. */
+    bool (*is_shared)(struct io_file *file, uint64_t offset, uint64_t length);
     int (*truncate)(struct io_file *file, uint64_t size);
     /* Forgets at least the clean cached pages of the range (length 0: to the end of the file): what is read of it next
      * comes from the disk. */

@@ -363,6 +363,11 @@ static int fd_disk_bytes(struct io_file *file, uint64_t *bytes)
     return 0;
 }
 
+static bool fd_is_shared(struct io_file *file, uint64_t offset, uint64_t length)
+{
+    return own_space_is_shared(fd_of(file), offset, offset + length);
+}
+
 static bool fd_has_own_space(struct io_file *file)
 {
     return own_space_check(fd_of(file));
@@ -675,6 +680,7 @@ const struct io_ops io_fd_ops = {
     .size = fd_size,
     .disk_bytes = fd_disk_bytes,
     .has_own_space = fd_has_own_space,
+    .is_shared = fd_is_shared,
     .truncate = fd_truncate,
     .drop_cache = fd_drop_cache,
     .rename = fd_rename,

@@ -14,8 +14,7 @@
 #define EXTENTS_AT_ONCE 32U
 #define SIGNATURE_NAME "user.walrus.inode"
 
-/* False also if the file system does not tell. */
-static bool shares_blocks(int fd)
+bool own_space_is_shared(int fd, uint64_t from, uint64_t to)
 {
     union {
         struct fiemap map;
@@ -23,8 +22,8 @@ static bool shares_blocks(int fd)
     } request = {.bytes = {0}};
     struct fiemap *map = &request.map;
 
-    for (;;) {
-        map->fm_length = FIEMAP_MAX_OFFSET - map->fm_start;
+    for (map->fm_start = from; map->fm_start < to;) {
+        map->fm_length = to - map->fm_start;
         map->fm_extent_count = EXTENTS_AT_ONCE;
         if (ioctl(fd, FS_IOC_FIEMAP, map) < 0)
             return false;
@@ -37,6 +36,12 @@ static bool shares_blocks(int fd)
         const struct fiemap_extent *last = &map->fm_extents[EXTENTS_AT_ONCE - 1];
         map->fm_start = last->fe_logical + last->fe_length;
     }
+    return false;
+}
+
+static bool shares_blocks(int fd)
+{
+    return own_space_is_shared(fd, 0, FIEMAP_MAX_OFFSET);
 }
 
 bool own_space_check(int fd)

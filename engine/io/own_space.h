@@ -8,6 +8,10 @@
 #define WALRUS_IO_OWN_SPACE_H
 
 #include <stdbool.h>
+#include <stdint.h>
+
+/* Whether another file uses blocks of the range. False also if the file system does not tell. */
+bool own_space_is_shared(int fd, uint64_t from, uint64_t to);
 
 /* As io_ops.has_own_space. */
 bool own_space_check(int fd);

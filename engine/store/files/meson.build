@@ -1,6 +1,7 @@
 store_sources += files(
   'catalog.c',
   'cursor_file.c',
+  'cut_extents.c',
   'file_names.c',
   'filled_holes.c',
   'idle_space.c',

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "io/ballast.h"
+#include "store/files/cut_extents.h"
 #include "store/files/must.h"
 #include "store/files/segment_set.h"
 
@@ -224,10 +225,22 @@ static int clear(struct io *io, struct rollback_heir *heir, struct io_file *file
     return rc == -ENXIO || rc > 0 ? 0 : rc;
 }
 
-static int cut_to_ranges(struct io *io, struct rollback_heir *heir, struct io_file *file,
+/* `cuts` may be NULL. */
+static int clear_behind(struct io *io, struct rollback_heir *heir, struct cut_extents *cuts, struct io_file *file,
+                        const struct manifest_range *range, uint64_t to)
+{
+    uint64_t before = 0, after = 0;
+    const bool is_measured = cuts && file->ops->disk_bytes(file, &before) == 0;
+    int rc = clear(io, heir, file, range->offset + range->length, to);
+    if (is_measured && file->ops->disk_bytes(file, &after) == 0 && after < before)
+        cut_extents_note(cuts, range, before - after);
+    return rc;
+}
+
+static int cut_to_ranges(struct io *io, struct rollback_heir *heir, struct cut_extents *cuts, struct io_file *file,
                          const struct manifest_segment *segment, const struct manifest_range *ranges, size_t count)
 {
-    uint64_t size = 0, end = FILE_HEADER_BYTES;
+    uint64_t size = 0;
     uint64_t kept_end = count > 0 ? ranges[count - 1].offset + ranges[count - 1].length : 0;
     int rc = file->ops->size(file, &size);
     /* The truncation below would extend the file with zeros, and so hide that entries are missing. */
@@ -241,17 +254,16 @@ static int cut_to_ranges(struct io *io, struct rollback_heir *heir, struct io_fi
         rc = file->ops->truncate(file, segment->size);
         offer(heir);
     }
-    for (size_t i = 0; rc == 0 && i < count; i++) {
-        rc = clear(io, heir, file, end, ranges[i].offset);
-        end = ranges[i].offset + ranges[i].length;
-    }
     if (rc == 0)
-        rc = clear(io, heir, file, end, segment->size);
+        rc = clear(io, heir, file, FILE_HEADER_BYTES, count > 0 ? ranges[0].offset : segment->size);
+    for (size_t i = 0; rc == 0 && i < count; i++)
+        rc = clear_behind(io, heir, cuts, file, &ranges[i], i + 1 < count ? ranges[i + 1].offset : segment->size);
     return rc == 0 ? file->ops->sync(file) : rc;
 }
 
-static enum walrus_code restore_segment(struct io *io, struct rollback_heir *heir, const struct manifest *manifest,
-                                        const struct manifest_segment *segment, struct walrus_error *error)
+static enum walrus_code restore_segment(struct io *io, struct rollback_heir *heir, struct cut_extents *cuts,
+                                        const struct manifest *manifest, const struct manifest_segment *segment,
+                                        struct walrus_error *error)
 {
     char name[SEGMENT_NAME_BYTES], incoming[INCOMING_NAME_BYTES];
     struct io_file *file = NULL;
@@ -266,7 +278,7 @@ static enum walrus_code restore_segment(struct io *io, struct rollback_heir *hei
     if (rc == -ENOENT && count == 0)
         rc = create_file(io, name, &file);
     if (rc == 0) {
-        rc = cut_to_ranges(io, heir, file, segment, ranges, count);
+        rc = cut_to_ranges(io, heir, cuts, file, segment, ranges, count);
         file->ops->close(file);
     }
     if (rc == -ENOENT || rc == -ENODATA)
@@ -361,15 +373,15 @@ static int restore_small_file(struct io *io, const struct manifest *manifest, co
     return remove_file(io, name);
 }
 
-static enum walrus_code restore(struct io *io, struct rollback_heir *heir, const struct manifest *manifest,
-                                struct walrus_error *error)
+static enum walrus_code restore(struct io *io, struct rollback_heir *heir, struct cut_extents *cuts,
+                                const struct manifest *manifest, struct walrus_error *error)
 {
     /* The process that decided may have died before its decision was durable. */
     int rc = io->ops->sync_directory(io);
     if (rc == 0)
         rc = remove_unwanted(io, &(struct sweep){.manifest = manifest, .point_id = manifest->point_id, .heir = heir});
     for (size_t i = 0; rc == 0 && i < manifest->segment_count; i++) {
-        enum walrus_code code = restore_segment(io, heir, manifest, &manifest->segments[i], error);
+        enum walrus_code code = restore_segment(io, heir, cuts, manifest, &manifest->segments[i], error);
         if (code != WALRUS_OK)
             return code;
     }
@@ -393,7 +405,8 @@ static enum walrus_code restore(struct io *io, struct rollback_heir *heir, const
     return rc < 0 ? error_system(error, rc, "restore the point") : WALRUS_OK;
 }
 
-static enum walrus_code finish(struct io *io, struct rollback_heir *heir, struct walrus_error *error)
+static enum walrus_code finish(struct io *io, struct rollback_heir *heir, struct cut_extents *cuts,
+                               struct walrus_error *error)
 {
     uint8_t *bytes = NULL;
     uint64_t size = 0;
@@ -403,7 +416,7 @@ static enum walrus_code finish(struct io *io, struct rollback_heir *heir, struct
         return rc == -ENOENT ? WALRUS_OK : error_system(error, rc, "read %s", ROLLBACK_NAME);
     enum walrus_code code = rollback_decode((struct walrus_slice){bytes, size}, &manifest, error);
     if (code == WALRUS_OK)
-        code = restore(io, heir, &manifest, error);
+        code = restore(io, heir, cuts, &manifest, error);
     manifest_free(&manifest);
     free(bytes);
     return code;
@@ -411,7 +424,7 @@ static enum walrus_code finish(struct io *io, struct rollback_heir *heir, struct
 
 enum walrus_code rollback_finish(struct io *io, struct walrus_error *error)
 {
-    return finish(io, NULL, error);
+    return finish(io, NULL, NULL, error);
 }
 
 static struct ballast_shares shares_of_rollback(void *context)
@@ -440,10 +453,13 @@ enum walrus_code rollback_run(struct io *io, struct walrus_slice manifest, struc
         ballast_fill(&ballast);
         io->ballast = &ballast;
     }
+    struct cut_extents cuts = {0};
     enum walrus_code code = rollback_decide(io, manifest, error);
     if (code == WALRUS_OK)
-        code = finish(io, io->ballast && heir.take ? &heir : NULL, error);
+        code = finish(io, io->ballast && heir.take ? &heir : NULL, io->copies_on_write ? &cuts : NULL, error);
     io->ballast = NULL;
     ballast_fini(&ballast);
-    return code;
+    int rc = code == WALRUS_OK ? cut_extents_move(&cuts, io) : 0;
+    free(cuts.ranges);
+    return rc < 0 ? error_system(error, rc, "sync a segment file") : code;
 }

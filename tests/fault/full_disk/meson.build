@@ -45,6 +45,10 @@ foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
 endforeach
 
 if have_cluster
+  foreach case : ['roomy', 'shared', 'quotas', 'tight']
+    test('full disks, cut blocks on btrfs, ' + case, python, args: [files('cut_blocks.py'), meson.project_build_root(), case],
+      depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300)
+  endforeach
   test('full disks, packing on a node', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
     args: full_disk_rig + ['--fs', 'xfs', '--seed', '33', 'through=node', 'filler=once', 'way_out=pack', 'topics=5', 'jobs=20'])
 endif
