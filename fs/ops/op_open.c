@@ -28,6 +28,7 @@
 #include "fs/views/kinds.h"
 #include "fs/cache/page_cache.h"
 #include "fs/views/view.h"
+#include "service/core/partition_guard.h"
 
 static bool wants_read(const struct request *request)
 {
@@ -264,8 +265,13 @@ static int create_or_open(struct request *request, const char *name, const struc
     struct fs *fs = request->fs;
     int flags = request->file_info.flags;
     struct walrus_error error;
-    enum walrus_code code =
-        service_topic_open(fs->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE, settings, topic, &error);
+    enum walrus_code code = partition_guard_creation(fs->log, name, &error);
+    if (code == WALRUS_E_DELETED) {
+        return refusal(request, request->name, error.system_errno, "%s", error.message);
+    }
+    if (code == WALRUS_OK) {
+        code = service_topic_open(fs->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE, settings, topic, &error);
+    }
     bool existed = code == WALRUS_E_EXISTS && (flags & O_EXCL) == 0;
     if (existed) {
         /* It may have been renamed or deleted again meanwhile. */

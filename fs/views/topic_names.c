@@ -20,6 +20,7 @@
 #include "fs/views/kinds.h"
 #include "fs/state/partition_names.h"
 #include "fs/views/view.h"
+#include "service/core/partition_guard.h"
 
 static int check_append_only(const struct request *request, const struct walrus_topic_info *info, const char *name)
 {
@@ -173,6 +174,9 @@ static int make_topic(struct request *request, const struct node *parent, const 
     int status = name_join_new(request->fs, parent, name, joined);
     if (status == 0) {
         status = attributes_for_new(request, parent, false, &settings.attributes);
+    }
+    if (status == 0 && partition_guard_creation(request->fs->log, joined, &error) != WALRUS_OK) {
+        status = fs_errno(request->fs, &error);
     }
     if (status == 0 && service_topic_open(request->fs->log, joined, WALRUS_CREATE | WALRUS_EXCLUSIVE, &settings, &topic,
                                           &error) != WALRUS_OK) {

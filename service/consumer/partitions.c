@@ -11,6 +11,7 @@
 
 #include "service/consumer/partitions_private.h"
 #include "service/core/broker.h"
+#include "service/core/partition_guard.h"
 
 /* ---- names ---- */
 
@@ -172,34 +173,6 @@ static enum walrus_code create_partition(const struct partitions *partitions, ui
     return service_topic_create(partitions->service, partitions_name(partitions, index, name), 0, model, error);
 }
 
-struct namesake {
-    const char *name;
-    bool is_kept;
-};
-
-static int find_namesake(const struct walrus_deleted_topic *topic, void *context)
-{
-    struct namesake *namesake = context;
-
-    namesake->is_kept |= strcmp(topic->name, namesake->name) == 0;
-    return namesake->is_kept;
-}
-
-/* An empty partition in the place of one that undo keeps would hide its entries, and stop its restore. */
-static enum walrus_code check_not_kept(const struct partitions *partitions, const char *name,
-                                       struct walrus_error *error)
-{
-    struct namesake namesake = {.name = name};
-    enum walrus_code code = service_deleted_list(partitions->service, find_namesake, &namesake, error);
-
-    if (namesake.is_kept)
-        return service_fail(error, WALRUS_E_DELETED, ESTALE,
-                            "partition '%s' was deleted; finish with `walrus topic restore`, `rm` or `grow`", name);
-    if (code == WALRUS_E_IO && error->system_errno == EREMOTEIO) /* the partition's own shard has just answered */
-        return WALRUS_OK;
-    return code == WALRUS_E_PERMISSION ? WALRUS_OK : code; /* only administrators see the list */
-}
-
 enum walrus_code partitions_open(const struct partitions *partitions, uint32_t index, unsigned flags,
                                  struct service_topic **topic, struct walrus_error *error)
 {
@@ -213,7 +186,7 @@ enum walrus_code partitions_open(const struct partitions *partitions, uint32_t i
     if (code != WALRUS_E_NOT_FOUND || (flags & WALRUS_CREATE) == 0 || !partitions->is_directory)
         return code;
     struct topic_template model = default_model(partitions);
-    code = check_not_kept(partitions, name, error);
+    code = partition_guard_creation(partitions->service, name, error);
     if (code == WALRUS_OK)
         code = read_model(partitions, 0, &model, error);
     if (code == WALRUS_OK)
@@ -242,7 +215,8 @@ static enum walrus_code check_count(const char *name, uint32_t count, struct wal
 }
 
 enum walrus_code partitions_create_directory(struct service *service, const char *name, uint32_t count,
-                                             struct walrus_attributes attributes, struct walrus_error *error)
+                                             struct walrus_attributes attributes, uint32_t mark,
+                                             struct walrus_error *error)
 {
     char parent[WALRUS_NAME_MAX + 1];
     enum walrus_code code = check_count(name, count, error);
@@ -257,7 +231,25 @@ enum walrus_code partitions_create_directory(struct service *service, const char
             code = service_namespace_create(service, parent, &shared, error);
         code = code == WALRUS_E_EXISTS ? WALRUS_OK : code;
     }
+    attributes.mode |= mark;
     return code == WALRUS_OK ? service_partitions_create(service, name, &attributes, count, error) : code;
+}
+
+static bool is_being_restored(const struct partitions *partitions, struct walrus_node *directory)
+{
+    return service_lookup(partitions->service, partitions->name, directory, NULL) == WALRUS_OK &&
+           (directory->attributes.mode & PARTITIONS_RESTORING) != 0;
+}
+
+void partitions_end_restore(const struct partitions *partitions)
+{
+    struct walrus_node directory;
+
+    if (!is_being_restored(partitions, &directory))
+        return;
+    directory.attributes.mode &= ~PARTITIONS_RESTORING;
+    (void)service_change_attributes(partitions->service, partitions->name, directory.id, &directory.attributes,
+                                    WALRUS_SET_MODE, &(struct walrus_error){0});
 }
 
 /* `created` gets the number of partitions that were missing. */
@@ -326,10 +318,10 @@ enum walrus_code partitions_create_from(struct service *service, const char *nam
     const struct topic_template model = *template;
     struct walrus_error own;
     uint32_t created = 0;
-    enum walrus_code code = partitions_create_directory(service, name, count, model.attributes, error);
+    enum walrus_code code = partitions_create_directory(service, name, count, model.attributes, 0, error);
     if (code == WALRUS_E_EXISTS) {
         if (partitions_find(service, name, &partitions, &own) != WALRUS_OK || !partitions.is_directory ||
-            partitions.count != count)
+            partitions.count != count || is_being_restored(&partitions, &(struct walrus_node){0}))
             return code;
         code = create_missing(&partitions, model, &created, error);
         if (code == WALRUS_OK && created == 0)
@@ -453,6 +445,12 @@ enum walrus_code partitions_grow(struct service *service, const char *name, uint
     partitions.count = count;
     if (code == WALRUS_OK)
         code = create_missing(&partitions, default_model(&partitions), &(uint32_t){0}, error);
+    /* A mount takes the creation of a file for a producer's, but fills the gaps itself when its count is set. */
+    if (code != WALRUS_OK && error->system_errno == ESTALE && is_repeated &&
+        (code = service_partitions_grow(service, name, count, error)) == WALRUS_OK)
+        code = create_missing(&partitions, default_model(&partitions), &(uint32_t){0}, error);
+    if (code == WALRUS_OK)
+        partitions_end_restore(&partitions);
     if (code == WALRUS_OK && is_repeated)
         code = complete_settings(&partitions, error);
     return code;

@@ -37,8 +37,8 @@ bool partitions_parse_name(const char *name, size_t *directory_length, uint32_t 
 
 /*
  * Opens one partition; WALRUS_E_RANGE if there is no such index. A missing partition is WALRUS_E_NOT_FOUND, which a
- * reader treats as empty. With WALRUS_CREATE in `flags` it is created with the settings of partition 0. If undo keeps a
- * topic of its name, a deletion or a restore may be under way, and the result is WALRUS_E_DELETED.
+ * reader treats as empty. With WALRUS_CREATE in `flags` it is created with the settings of partition 0. While a
+ * deletion or a restore may be under way, the result is WALRUS_E_DELETED.
  */
 enum walrus_code partitions_open(const struct partitions *partitions, uint32_t index, unsigned flags,
                                  struct service_topic **topic, struct walrus_error *error);

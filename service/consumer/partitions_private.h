@@ -8,10 +8,14 @@ struct partitions;
 
 /*
  * Creates the directory with its count, and the namespaces above it. `attributes` are those of the partitions: whoever
- * may use them may enter the directory, and only the owner may change it.
+ * may use them may enter the directory, and only the owner may change it. `mark` is 0 or PARTITIONS_RESTORING.
  */
 enum walrus_code partitions_create_directory(struct service *service, const char *name, uint32_t count,
-                                             struct walrus_attributes attributes, struct walrus_error *error);
+                                             struct walrus_attributes attributes, uint32_t mark,
+                                             struct walrus_error *error);
+
+/* Clears PARTITIONS_RESTORING from a complete topic. A failure is ignored, because the bit affects only gaps. */
+void partitions_end_restore(const struct partitions *partitions);
 
 /*
  * Gives a partition the settings, owner and mode of another, and creates it if it is missing. With a `model_index`

@@ -7,6 +7,7 @@
 #include "service/consumer/partitions.h"
 #include "service/consumer/partitions_private.h"
 #include "service/core/backend.h"
+#include "service/core/partition_guard.h"
 
 /* Each shard of a cluster gives out its own range of ids, and dates a deletion by its own clock. */
 #define SHARD_IDS ((uint64_t)1 << 28)
@@ -177,10 +178,10 @@ enum presence { MISSING, STAND_IN, PRESENT };
 struct target {
     struct partitions partitions; /* the count is 0 if there is none */
     struct walrus_node directory;
+    bool is_being_restored;      /* a restore has created the directory, and has not finished */
     bool has_older_partition;    /* than the deletion; a restored one keeps its id and its time of creation */
-    bool has_own_partition;      /* one that was created in this directory, or split into it */
-    bool has_moved_first;        /* partition 0 had another name before, as after a split */
     bool has_restored_partition; /* one that had its name before this directory existed */
+    bool has_taken_place;        /* another partition stands where one that undo keeps belongs */
     enum presence presence[PARTITIONS_MAX];
 };
 
@@ -191,6 +192,17 @@ static uint32_t count_of(const struct target *target, enum presence presence)
     for (uint32_t i = 0; i < target->partitions.count; i++)
         count += target->presence[i] == presence;
     return count;
+}
+
+/* False where the records cannot tell the kept partition from that of an older topic. */
+static bool takes_place(const struct kept *kept, uint32_t index, const struct walrus_node *node)
+{
+    const struct kept_partition *partition = &kept->partitions[index];
+
+    if (index >= kept->count || !is_restorable(partition) || partition->id == node->id)
+        return false;
+    return is_newer_than_the_deletion(kept, node) ||
+           (partition->directory_ns != 0 && partition->directory_ns == kept->partitions[kept->count - 1].directory_ns);
 }
 
 static enum walrus_code read_presence(const struct kept *kept, struct target *target, uint32_t index,
@@ -207,14 +219,13 @@ static enum walrus_code read_presence(const struct kept *kept, struct target *ta
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     target->presence[index] = PRESENT;
     target->has_older_partition |= !is_newer_than_the_deletion(kept, &node);
-    target->has_own_partition |=
-        is_older_id(target->directory.id, node.id) || target->directory.created_ns == node.created_ns;
-    target->has_moved_first |= index == 0 && node.created_ns < node.changed_ns;
     target->has_restored_partition |=
         went_before(&(struct kept_partition){.id = node.id, .deleted_ns = node.changed_ns},
                     &(struct kept_partition){.id = target->directory.id, .deleted_ns = target->directory.created_ns});
-    if (node.attributes.mode != 0)
+    if (node.attributes.mode != 0) {
+        target->has_taken_place |= takes_place(kept, index, &node);
         return WALRUS_OK;
+    }
     code = partitions_open(partitions, index, 0, &topic, error);
     if (code == WALRUS_OK)
         code = service_topic_info_current(topic, &info, error);
@@ -236,6 +247,7 @@ static enum walrus_code read_target(struct service *service, const struct kept *
         return WALRUS_OK;
     target->partitions.count = directory.partitions;
     target->directory = directory;
+    target->is_being_restored = directory.partitions > 0 && (directory.attributes.mode & PARTITIONS_RESTORING) != 0;
     for (uint32_t i = 0; code == WALRUS_OK && i < directory.partitions; i++)
         code = read_presence(kept, target, i, error);
     return code;
@@ -245,32 +257,12 @@ static enum walrus_code read_target(struct service *service, const struct kept *
 static bool is_older_than_the_deletion(const struct kept *kept, const struct target *target)
 {
     const struct kept_partition creation = {.id = target->directory.id, .deleted_ns = target->directory.created_ns};
-    bool fits =
-        target->partitions.count == kept->full_count && count_of(target, PRESENT) > 0 && !target->has_own_partition;
+    bool fits = target->partitions.count == kept->full_count && count_of(target, PRESENT) > 0;
 
     for (uint32_t i = 0; fits && i < kept->count; i++)
         fits = target->presence[i] == MISSING || kept->partitions[i].id == 0;
     return is_older_than_a_kept_one(kept, &target->directory) ||
            (!fits && went_before(&creation, &kept->partitions[kept->count - 1]));
-}
-
-/*
- * Under another name, partition 0 is restored last. Otherwise an interrupted restore would look like a plain topic that
- * is being split. Older records need the ascending order, because only their highest index gives the count.
- */
-static bool ends_with_the_first(const struct kept *kept, const struct target *target)
-{
-    return kept->count > 0 && kept->partitions[kept->count - 1].directory_ns != 0 &&
-           strcmp(target->partitions.name, kept->name) != 0;
-}
-
-static uint32_t count_to_restore(const struct kept *kept, const struct target *target)
-{
-    uint32_t count = 0;
-
-    for (uint32_t i = 0; i < target->partitions.count; i++)
-        count += target->presence[i] == MISSING && is_restorable(&kept->partitions[i]);
-    return count;
 }
 
 static bool is_another_topic(const struct kept *kept, const struct target *target)
@@ -279,10 +271,8 @@ static bool is_another_topic(const struct kept *kept, const struct target *targe
     bool fits_an_older_topic = false;
 
     /* Only a restore can have begun the topic under another name. */
-    if (strcmp(target->partitions.name, kept->name) != 0 && is_older_than_the_deletion(kept, target))
-        return true;
-    if (target->has_moved_first && ends_with_the_first(kept, target) &&
-        (count_to_restore(kept, target) > 0 || is_restorable(&kept->partitions[0])))
+    if (strcmp(target->partitions.name, kept->name) != 0 &&
+        (!target->is_being_restored || is_older_than_the_deletion(kept, target) || target->has_taken_place))
         return true;
     if (target->has_older_partition || is_older_than_a_kept_one(kept, &target->directory))
         return false;
@@ -303,7 +293,7 @@ static enum walrus_code restore_directory(const struct kept *kept, struct target
         attributes.mode = kept->partitions[i].attributes.mode;
     target->partitions.count = kept->full_count;
     return partitions_create_directory(target->partitions.service, target->partitions.name, kept->full_count,
-                                       attributes, error);
+                                       attributes, PARTITIONS_RESTORING, error);
 }
 
 static enum walrus_code check_may_continue(const struct kept *kept, const struct target *target,
@@ -359,9 +349,7 @@ static enum walrus_code restore_partitions(const struct kept *kept, struct targe
     uint32_t model_index = count;
     enum walrus_code code = WALRUS_OK;
 
-    for (uint32_t step = 0; code == WALRUS_OK && step < count; step++) {
-        const uint32_t i = ends_with_the_first(kept, target) ? (step + 1) % count : step;
-
+    for (uint32_t i = 0; code == WALRUS_OK && i < count; i++) {
         code = restore_partition(kept, target, i, error);
         if (target->presence[i] == PRESENT)
             model_index = MIN(model_index, i);
@@ -372,10 +360,17 @@ static enum walrus_code restore_partitions(const struct kept *kept, struct targe
             code = partitions_imitate(&target->partitions, i, model_index, error);
         }
     }
-    /* The stand-ins go last, so that they still hide older partitions from the repeat of an interrupted call. */
-    if (code == WALRUS_OK)
-        purge_stand_ins(kept, target);
-    return code;
+    if (code != WALRUS_OK)
+        return code;
+    /* Until now, the stand-ins had to hide older partitions from the repeat of an interrupted call. */
+    purge_stand_ins(kept, target);
+    partitions_end_restore(&target->partitions);
+    if (target->has_taken_place)
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST,
+                            "restored '%s' in part: a partition was created again; `walrus topic ls --deleted` lists "
+                            "the old one, which you can restore with --as",
+                            kept->name);
+    return WALRUS_OK;
 }
 
 /*
@@ -385,12 +380,12 @@ static enum walrus_code restore_partitions(const struct kept *kept, struct targe
 static enum walrus_code finish_without_undo(const struct kept *kept, struct target *target, uint32_t *lost,
                                             struct walrus_error *error)
 {
-    if (target->has_restored_partition && strcmp(target->partitions.name, kept->name) == 0)
+    if (target->is_being_restored && target->has_restored_partition && strcmp(target->partitions.name, kept->name) == 0)
         return restore_partitions(kept, target, lost, error);
-    return service_fail(
-        error, WALRUS_E_NOT_FOUND, ENOENT,
-        "no restorable topic '%s'; if the missing partitions of '%s' are lost, create them with `walrus topic grow`",
-        kept->name, target->partitions.name);
+    return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT,
+                        "no restorable topic '%s'; if `walrus topic ls --deleted` lists the missing partitions of '%s' "
+                        "under no other name, create them with `walrus topic grow`",
+                        kept->name, target->partitions.name);
 }
 
 static bool is_on_several_shards(const struct kept *kept)
@@ -416,6 +411,8 @@ static enum walrus_code restore_kept(struct service *service, const struct kept 
 
     if (code != WALRUS_OK)
         return code;
+    if (target.is_being_restored && count_of(&target, MISSING) == 0)
+        partitions_end_restore(&target.partitions);
     if (kept->count == 0 && kept->plain_ns == 0 && count_of(&target, MISSING) > 0)
         return finish_without_undo(kept, &target, lost, error);
     if (prefers_plain(kept, exists))

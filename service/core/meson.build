@@ -10,6 +10,7 @@ service_sources += files(
   'local.c',
   'mutation_codec.c',
   'operation.c',
+  'partition_guard.c',
   'points.c',
   'request.c',
   'retention_change.c',

@@ -18,6 +18,7 @@
 #include "service/base/invariant.h"
 #include "service/base/wait_scope.h"
 #include "service/core/local.h"
+#include "service/core/partition_guard.h"
 
 /* ---- submitting -------------------------------------------------------------------------------------------------- */
 
@@ -292,6 +293,9 @@ static enum walrus_code open_topic(struct service *service, const char *name, un
                 *error = own;
             return code;
         }
+        code = partition_guard_creation(service, name, error);
+        if (code != WALRUS_OK)
+            return code;
     }
     struct mutation create = {.kind = MUTATION_TOPIC_CREATE, .name = name, .flags = flags, .result.topic = topic};
     set_settings(&create, settings);
@@ -321,31 +325,9 @@ enum walrus_code service_topic_open_with_extras(struct service *service, const c
     return open_topic(service, name, flags, settings, extras, topic, READ_FRESH, error);
 }
 
-/* A partition goes only with its topic, whose removal submits the mutations itself. */
-static enum walrus_code refuse_partition(struct service *service, const char *name, struct walrus_error *error)
-{
-    const char *slash = name != NULL && walrus_name_is_valid(name) ? strrchr(name, '/') : NULL;
-    char directory[WALRUS_NAME_MAX + 1];
-    struct walrus_node node = {0};
-    struct walrus_error own;
-    if (slash == NULL || slash[1 + strspn(slash + 1, "0123456789")] != '\0')
-        return WALRUS_OK;
-    (void)snprintf(directory, sizeof directory, "%.*s", (int)(slash - name), name);
-    enum walrus_code code = service_lookup(service, directory, &node, &own);
-    if (code == WALRUS_OK && strtoull(slash + 1, NULL, 10) < node.partitions)
-        return service_fail(error, WALRUS_E_INVALID, EPERM,
-                            "cannot remove the single partition '%s'; trim it, or remove the whole topic", name);
-    /* A daemon without lookups has no partitions. */
-    if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE || code == WALRUS_E_VERSION)
-        return WALRUS_OK;
-    if (error != NULL)
-        *error = own;
-    return code;
-}
-
 enum walrus_code service_topic_delete(struct service *service, const char *name, struct walrus_error *error)
 {
-    enum walrus_code code = refuse_partition(service, name, error);
+    enum walrus_code code = partition_guard_removal(service, name, error);
     return code == WALRUS_OK ? submit_named(service, MUTATION_TOPIC_DELETE, name, error) : code;
 }
 
@@ -390,7 +372,7 @@ enum walrus_code service_topic_unlink(struct service *service, const char *name,
 {
     uint64_t kept = 0;
     struct mutation unlink = {.kind = MUTATION_TOPIC_UNLINK, .name = name, .result.number = &kept};
-    enum walrus_code code = refuse_partition(service, name, error);
+    enum walrus_code code = partition_guard_removal(service, name, error);
     if (code == WALRUS_OK)
         code = service_submit(service, &unlink, error);
     if (code == WALRUS_OK && restorable != NULL)

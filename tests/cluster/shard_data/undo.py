@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """A topic whose partitions are on several shards comes back from undo with all of them."""
 import json
+import stat
 import unittest
 
 from sharded import FLAGS, convert, current_places, fill
@@ -44,6 +45,7 @@ class Partitions(unittest.TestCase):
         self.assertIn("no longer kept 2", node.attempt("topic", "restore", name).stderr)
         self.assertEqual({path.name: path.read_text() for path in (node.mount / name).iterdir()},
                          {"0": "in 0\n", "1": "", "2": ""})
+        self.assertFalse((node.mount / name).stat().st_mode & stat.S_ISUID, "the restore has left its mark")
 
 
 if __name__ == "__main__":

@@ -30,6 +30,15 @@ enum walrus_code __wrap_service_deleted_list(struct service *service, deleted_vi
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
+static enum walrus_code open_to_produce(const char *name)
+{
+    struct service_topic *topic = NULL;
+    enum walrus_code code = service_topic_open(rig_log, name, WALRUS_CREATE, NULL, &topic, &error);
+
+    service_topic_close(topic);
+    return code;
+}
+
 static void test_interrupted_unlink_and_restore(void **state)
 {
     bool interrupted = true;
@@ -49,6 +58,7 @@ static void test_interrupted_unlink_and_restore(void **state)
             OK(partitions_find(rig_log, "o", &found, &error));
             assert_int_equal(partitions_open(&found, 0, WALRUS_CREATE, &(struct service_topic *){NULL}, &error),
                              WALRUS_E_DELETED);
+            assert_int_equal(open_to_produce("o/0"), WALRUS_E_DELETED);
             OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
             assert_whole("o", 3, true);
             OK(partitions_unlink(rig_log, "o", NULL, &error));
@@ -548,6 +558,119 @@ static void test_a_partition_that_was_restored_alone_finds_its_topic_again(void 
     assert_false(exists("o/3"));
 }
 
+static uint32_t mode_of(const char *name)
+{
+    struct walrus_node node;
+
+    OK(service_lookup(rig_log, name, &node, &error));
+    return node.attributes.mode;
+}
+
+/* The steps are the directory, each of three partitions, and the directory's mode. */
+static void begin_restore_as_new(int steps)
+{
+    keep_for_undo(1U << 30);
+    create_filled("o", 3);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    steps_left = steps;
+    assert_int_equal(ends_early(partitions_restore(rig_log, "o", "new", &(uint32_t){0}, &error)), steps < 4);
+}
+
+static void test_no_producer_takes_the_place_of_a_kept_partition(void **state)
+{
+    struct partitions found;
+
+    (void)state;
+    for (int steps = 1; steps <= 3; steps++) {
+        begin_restore_as_new(steps);
+        OK(partitions_find(rig_log, "new", &found, &error));
+        assert_int_equal(partitions_open(&found, 2, WALRUS_CREATE, &(struct service_topic *){NULL}, &error),
+                         WALRUS_E_DELETED);
+        assert_int_equal(open_to_produce("new/2"), WALRUS_E_DELETED);
+        assert_int_equal(partitions_create(rig_log, "new", 3, &settings, &error), WALRUS_E_EXISTS);
+        OK(partitions_restore(rig_log, "o", "new", &(uint32_t){0}, &error));
+        assert_whole("new", 3, true);
+        assert_int_equal(mode_of("new"), 0750);
+        OK(partitions_delete(rig_log, "new", &error));
+    }
+}
+
+static void test_a_complete_topic_loses_the_mark_of_its_restore(void **state)
+{
+    (void)state;
+    begin_restore_as_new(4);
+    assert_int_equal(mode_of("new"), 04750);
+    assert_int_equal(partitions_restore(rig_log, "o", "new", &(uint32_t){0}, &error), WALRUS_E_NOT_FOUND);
+    assert_int_equal(mode_of("new"), 0750);
+    OK(partitions_delete(rig_log, "new", &error));
+
+    begin_restore_as_new(2);
+    OK(partitions_grow(rig_log, "new", 3, &error));
+    assert_int_equal(mode_of("new"), 0750);
+}
+
+static void test_a_finished_restore_fills_no_later_gaps(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(2, "o/1");
+    OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
+    steps_left = 1;
+    assert_true(ends_early(partitions_grow(rig_log, "o", 3, &error)));
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_NOT_FOUND);
+    OK(open_to_produce("o/2"));
+    steps_left = 2;
+    assert_true(ends_early(partitions_delete(rig_log, "o", &error)));
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_NOT_FOUND);
+    assert_false(exists("o/0"));
+}
+
+static void test_a_restore_does_not_continue_that_of_another_topic(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("o", 3);
+    create_filled("other", 3);
+    OK(partitions_unlink(rig_log, "o", NULL, &error));
+    OK(partitions_unlink(rig_log, "other", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", "new", &lost, &error)));
+    assert_int_equal(partitions_restore(rig_log, "other", "new", &lost, &error), WALRUS_E_EXISTS);
+    OK(partitions_restore(rig_log, "o", "new", &lost, &error));
+}
+
+static void test_a_restore_reports_a_partition_that_was_created_again(void **state)
+{
+    struct service_topic *topic = NULL;
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(3, "o/1");
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)));
+    OK(service_topic_open(rig_log, "o/1", WALRUS_CREATE | WALRUS_EXCLUSIVE, &settings, &topic, &error));
+    service_topic_close(topic);
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &lost, &error), WALRUS_E_EXISTS);
+    assert_true(exists("o/2"));
+    OK(partitions_restore(rig_log, "o/1", "old", &lost, &error));
+    assert_int_equal(info_of("old", 0, 0).next_sequence, 1);
+}
+
+static void test_an_older_topic_in_undo_stops_no_producer(void **state)
+{
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_and_unlink(2, "o/1");
+    steps_left = 2;
+    assert_true(ends_early(partitions_create(rig_log, "o", 2, &settings, &error)));
+    OK(open_to_produce("o/1"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -566,12 +689,18 @@ int main(void)
         RIG_TEST(test_a_step_of_the_clock_stops_no_restore),
         RIG_TEST(test_a_restore_fills_no_gaps_that_happen_to_fit),
         RIG_TEST(test_a_restore_finishes_when_undo_keeps_nothing_more),
+        RIG_TEST(test_a_restore_fills_no_renamed_and_half_grown_topic),
+        RIG_TEST(test_no_producer_takes_the_place_of_a_kept_partition),
+        RIG_TEST(test_a_complete_topic_loses_the_mark_of_its_restore),
+        RIG_TEST(test_a_finished_restore_fills_no_later_gaps),
+        RIG_TEST(test_a_restore_reports_a_partition_that_was_created_again),
     };
     const struct CMUnitTest with_details[] = {
         RIG_TEST(test_a_partly_kept_topic_has_its_count_and_only_its_entries),
         RIG_TEST(test_a_half_restored_topic_that_is_unlinked_again_comes_back_whole),
         RIG_TEST(test_a_renamed_topic_gets_no_partition_of_its_predecessor),
-        RIG_TEST(test_a_restore_fills_no_renamed_and_half_grown_topic),
+        RIG_TEST(test_a_restore_does_not_continue_that_of_another_topic),
+        RIG_TEST(test_an_older_topic_in_undo_stops_no_producer),
         RIG_TEST(test_a_partition_that_was_restored_alone_finds_its_topic_again),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(with_details, NULL, NULL);

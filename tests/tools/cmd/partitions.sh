@@ -200,6 +200,21 @@ part_alone() {
     expect "counts" "64 64" "$(code_of walrus topic create --partitions 0 x) $(code_of walrus topic create --partitions 1025 x)"
 }
 
+can_kill_restore() { strace -o /dev/null true 2>/dev/null || leave_out "a killed restore needs strace"; }
+
+# Leaves $1/0 restored, and $1-old/1 in undo.
+kill_restore_as() {
+    local request
+    walrus topic create --partitions 2 "$1-old" >/dev/null
+    echo kept >>"mnt/$1-old/1"
+    rm -r "mnt/$1-old"
+    for request in $(seq 50); do
+        code_of strace -o /dev/null -e "inject=/^send:signal=KILL:when=$request" \
+            ./walrus -D "$DATA" topic restore "$1-old" --as "$1" &>/dev/null
+        [ "$(code_of ./walrus -D "$DATA" topic info "$1/0")" != 0 ] || break
+    done
+}
+
 part_other_user() {
     if [ "$(id -u)" -ne 0 ] || ! command -v setpriv >/dev/null; then
         skip "needs root and setpriv, to be somebody else"
@@ -214,6 +229,10 @@ part_other_user() {
     expect "another's topic" "77 77" "$(code_of walrus topic rm shared/roots) $(code_of walrus topic grow --partitions 3 shared/roots)"
     ./walrus topic create -m 666 ./mnt/shared/file
     expect "another's file" 77 "$(code_of walrus topic grow --partitions 3 shared/file)"
+    can_kill_restore || return 0
+    kill_restore_as shared/half
+    refused "not restored yet" walrus produce shared/half/1 <<<early
+    expect "growing ends a restore" "0 0 1" "$(code_of walrus topic grow --partitions 2 shared/half) $(cd mnt/shared/half && echo *)"
 }
 
 part_served() {
@@ -284,6 +303,17 @@ part_growth() {
     expect "notes name the partition" 3 "$(grep -c '^walrus consume: jobs/[0-2]: entry 0 was moved' said)"
 }
 
+producers_spare_a_killed_restore() {
+    kill_restore_as new
+    refused "Stale file handle" dd if=/dev/null of=mnt/new/1 conv=excl
+    refused "Stale file handle" tee -a mnt/new/1 <<<early
+    explained "not restored yet"
+    refused "not restored yet" walrus produce new/1 <<<early
+    expect "the repeated restore" "new: restored with 1 entries" "$(walrus topic restore new-old --as new)"
+    echo late >>mnt/new/1
+    expect "its entries" "kept late" "$(xargs <mnt/new/1)"
+}
+
 part_mount() {
     start -o undo=1h
     walrus topic create plain
@@ -328,6 +358,9 @@ part_mount() {
     walrus topic purge --id "$(walrus topic ls --deleted --json | jq -s 'map(.id) | max')"
     walrus topic restore twice >/dev/null 2>note
     expect "the notes on lost and older partitions" 2 "$(grep -c 'no longer kept 1\|still keeps older partitions' note)"
+    if can_kill_restore; then
+        producers_spare_a_killed_restore
+    fi
 }
 
 WAY=(./walrus -D "$DATA")
