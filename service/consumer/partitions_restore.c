@@ -201,8 +201,9 @@ static bool takes_place(const struct kept *kept, uint32_t index, const struct wa
 
     if (index >= kept->count || !is_restorable(partition) || partition->id == node->id)
         return false;
+    const uint64_t directory_ns = kept->partitions[kept->count - 1].directory_ns; /* each shard has its own */
     return is_newer_than_the_deletion(kept, node) ||
-           (partition->directory_ns != 0 && partition->directory_ns == kept->partitions[kept->count - 1].directory_ns);
+           (directory_ns != 0 && (partition->directory_ns == directory_ns || partition->deleted_ns > directory_ns));
 }
 
 static enum walrus_code read_presence(const struct kept *kept, struct target *target, uint32_t index,
@@ -302,6 +303,12 @@ static enum walrus_code check_may_continue(const struct kept *kept, const struct
     if (count_of(target, MISSING) == 0)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot restore '%s': the topic '%s' exists", kept->name,
                             target->partitions.name);
+    if (is_another_topic(kept, target) && target->is_being_restored)
+        return service_fail(
+            error, WALRUS_E_EXISTS, EEXIST,
+            "cannot restore '%s': '%s' may be the unfinished restore of another topic; repeat that restore, or choose "
+            "a new name with --as; otherwise restore the partitions one by one, then run `walrus topic grow`",
+            kept->name, target->partitions.name);
     if (is_another_topic(kept, target))
         return service_fail(error, WALRUS_E_EXISTS, EEXIST,
                             "cannot restore '%s': '%s' is another, incomplete topic; choose a new name with --as, or "

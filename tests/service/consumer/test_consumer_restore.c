@@ -8,11 +8,14 @@ typedef int deleted_visitor(const struct walrus_deleted_topic *topic, void *cont
 static deleted_visitor *visitor;
 static uint64_t clock_step_ns; /* the clock was set back by this much before all deletions */
 static bool is_old_daemon;     /* it sends no details */
+static bool is_as_on_shards;   /* each partition had its own copy of the directory */
 
 static int visit_with_step(const struct walrus_deleted_topic *topic, void *context)
 {
     struct walrus_deleted_details shown = *service_deleted_details(topic);
 
+    if (is_as_on_shards)
+        shown.namespace_ns += topic->id;
     if (is_old_daemon)
         shown = (struct walrus_deleted_details){.topic = *topic};
     shown.topic.deleted_ns -= clock_step_ns;
@@ -633,6 +636,7 @@ static void test_a_restore_does_not_continue_that_of_another_topic(void **state)
 
     (void)state;
     keep_for_undo(1U << 30);
+    create_and_unlink(3, "o/0");
     create_filled("o", 3);
     create_filled("other", 3);
     OK(partitions_unlink(rig_log, "o", NULL, &error));
@@ -640,7 +644,16 @@ static void test_a_restore_does_not_continue_that_of_another_topic(void **state)
     steps_left = 2;
     assert_true(ends_early(partitions_restore(rig_log, "o", "new", &lost, &error)));
     assert_int_equal(partitions_restore(rig_log, "other", "new", &lost, &error), WALRUS_E_EXISTS);
-    OK(partitions_restore(rig_log, "o", "new", &lost, &error));
+    is_as_on_shards = true;
+    enum walrus_code code = partitions_restore(rig_log, "other", "new", &lost, &error);
+    is_as_on_shards = false;
+    assert_int_equal(code, WALRUS_E_EXISTS);
+    assert_false(exists("new/1"));
+    is_as_on_shards = true;
+    code = partitions_restore(rig_log, "o", "new", &lost, &error);
+    is_as_on_shards = false;
+    OK(code);
+    assert_whole("new", 3, true);
 }
 
 static void test_a_restore_reports_a_partition_that_was_created_again(void **state)
