@@ -4,7 +4,6 @@ import json
 import os
 import pathlib
 import shutil
-import signal
 import sys
 import unittest
 
@@ -32,15 +31,17 @@ def fail_a_job(node):
 
 def truncate_raft_logs(*nodes):
     """Writes until no Raft log of `nodes` holds an entry that exists now."""
-    def snapshot_index(node):
-        return max((int(path.name.split("-")[2]) for path in node.data.glob(".shard-1/raft/snapshot-*")), default=0)
+    def first_index(node):
+        """A snapshot proves nothing, because the leader can keep 64 MiB more for a member that is behind."""
+        segments = node.data.glob(".shard-1/raft/[0-9]*-[0-9]*")
+        return min((int(path.name.split("-")[0]) for path in segments), default=0)
 
     def are_truncated():
         with open(nodes[0].mount / "filler", "a") as filler:
-            print("x" * 20_000, file=filler)
-        return all(snapshot_index(node) > goal for node in nodes)
+            print("x" * 400_000, file=filler)
+        return all(first_index(node) > goal for node in nodes)
 
-    goal = nodes[0].own_status()["commit_index"] + 40  # a log keeps fewer entries behind its snapshot
+    goal = nodes[0].own_status()["commit_index"]
     wait_until(are_truncated, "the Raft logs are truncated")
 
 
@@ -65,18 +66,16 @@ class Metadata(unittest.TestCase):
             self.assertEqual(upgrade.returncode, 0, upgrade.stderr)
             self.assertIn("can no longer run a node", upgrade.stderr)
             one.lead()
-            slow.freeze()
-            try:
-                two.walrus("produce", "--entry-key", "k", "--header", "a=b", "work", input="keyed\n")
-                fail_a_job(two)
-                (one.mount / ".batch").write_text("@key\tleft\nx\t1\n@null\ny\t\nCOMMIT\n")
-                one.walrus("produce", "--key-separator", ":", "large",
-                           input="".join(f"{number:060000}:{number:02000000}\n" for number in range(9)))
-                truncate_raft_logs(one, two)
-            finally:
-                slow.process.send_signal(signal.SIGCONT)
+            slow.stop()  # a frozen node could still find the entries in its connection
+            two.walrus("produce", "--entry-key", "k", "--header", "a=b", "work", input="keyed\n")
+            fail_a_job(two)
+            (one.mount / ".batch").write_text("@key\tleft\nx\t1\n@null\ny\t\nCOMMIT\n")
+            one.walrus("produce", "--key-separator", ":", "large",
+                       input="".join(f"{number:060000}:{number:02000000}\n" for number in range(9)))
+            truncate_raft_logs(one, two)
+            slow.start()
             letter = records(slow, "failed")[1]
-            self.assertIn("catching up from", slow.messages())
+            self.assertIn("catching up from", slow.messages_of_this_run())
             self.assertEqual((letter["key"], {header["key"]: header["value"] for header in letter["headers"]}), ("k", {
                 "a": "b", "walrus.topic": "work", "walrus.group": "default", "walrus.sequence": "1",
                 "walrus.deliveries": "2", "walrus.reason": "max-deliveries",
