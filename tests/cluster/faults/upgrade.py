@@ -18,6 +18,7 @@ from verdict import judge, settle
 
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s", "--raft-log-bytes", "128K", "-o", "undo=0"]
 SEGMENT_ENTRIES = 100
+MISSED_WRITES = 30  # a Raft log keeps 16 entries beyond its bytes
 
 
 def replace(node, program):
@@ -104,8 +105,8 @@ class From022(unittest.TestCase):
             """All its peers run the other version, and it must copy from them."""
             def miss_the_raft_log(_):
                 node.stop()
-                for each, _ in itertools.product(files, range(6)):
-                    insist(peer, "produce", each.topic.replace("open", "bulk"), input=("z" * 30_000 + "\n") * 10)
+                for each, _ in itertools.product(files, range(MISSED_WRITES)):
+                    insist(peer, "produce", each.topic.replace("open", "bulk"), input=("z" * 30_000 + "\n") * 2)
             peer = next(other for other in cluster.nodes if other is not node)
             restart(node, program, miss_the_raft_log)
             wait_until(lambda: "too far behind" in node.messages_of_this_run(), f"node {node.id} copies from a peer")
@@ -178,8 +179,8 @@ class From021(unittest.TestCase):
     def catch_up(self, node, leader):
         """The node misses more than the Raft log holds, so it must copy from a peer."""
         node.stop()
-        for _ in range(6):
-            leader.walrus("produce", "churn", input=("z" * 30_000 + "\n") * 10)
+        for _ in range(MISSED_WRITES):
+            leader.walrus("produce", "churn", input=("z" * 30_000 + "\n") * 2)
         leader.lead()
         node.start()
         settle(node.cluster)
