@@ -147,6 +147,7 @@ def keep_key(cluster, node, prefix):
     cluster.callback(worker.kill)
     expect(worker.stdout.readline(), "the worker has got no job")
     worker.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, worker.pid, os.WSTOPPED)
     node.walrus("job", "cancel", *queue, 0)
     expect(not node.walrus("consume", *queue, accepted=(0, 1)), "the key is not kept")
 

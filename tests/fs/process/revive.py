@@ -232,7 +232,8 @@ class Revive(MountTest):
         doomed, locker = self.blocked("cat", "mnt/.follow/t"), self.blocked("flock", "mnt/t", "true")
         for _ in range(4):
             self.crash()
-        os.kill(self.daemon(), signal.SIGSTOP)
+        os.kill(daemon := self.daemon(), signal.SIGSTOP)
+        wait_until(lambda: "State:\tT" in pathlib.Path(f"/proc/{daemon}/status").read_text(), "the daemon stops")
         doomed.kill()
         self.crash()
         self.assertEqual(doomed.wait(90), -signal.SIGKILL)

@@ -49,6 +49,7 @@ start_slow_job() {
     worker=$!
     until_true test -s pid || fail "the job did not start"
     until_true child_named "$worker" job-feeder || fail "no feeder"
+    until_true child_named "$worker" job-guard || fail "no guard"
     job=$(cat pid) guard=$(child_named "$worker" job-guard) feeder=$(child_named "$worker" job-feeder)
 }
 
@@ -73,9 +74,9 @@ out_is large
 
 # ---- without all three, the job waits
 start_slow_job alone
-kill -STOP "$worker"
-kill -9 "$guard" "$feeder" "$worker"
+kill -9 "$guard" "$worker"
 wait "$worker" 2>/dev/null
+kill -9 "$feeder" # a worker that saw this would end the job
 until_true is_gone "$feeder"
 touch go
 waits_in_read() { [ -s copy ] && grep -q pipe "/proc/$(child_named "$job" cat)/wchan"; }

@@ -156,7 +156,8 @@ wait $worker
 # ---- A guard that was killed is replaced for the next job.
 printf 'first\nhang\n' >>mnt/guarded
 rm -f hanging
-"$WALRUS" consume guarded --exec 'guard=$(pgrep -P $PPID -x job-guard); [ $WALRUS_ENTRY_SEQUENCE = 0 ] || exec sh job
+"$WALRUS" consume guarded --exec '[ $WALRUS_ENTRY_SEQUENCE = 0 ] || exec sh job
+    until guard=$(pgrep -P $PPID -x job-guard); do sleep 0.02; done
     kill -9 $guard; while [ -e /proc/$guard ]; do sleep 0.02; done' &
 worker=$!
 eventually test -s hanging

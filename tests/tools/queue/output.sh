@@ -216,6 +216,7 @@ fresh heir 4
 "$WALRUS" consume --batch 2 --output "$out" --exec 'touch began; exec sleep 600' "$in" &
 killed=$!
 require eventually test -e began
+require eventually pgrep -P $killed -x job-guard >/dev/null
 guard=$(pgrep -P $killed -x job-guard)
 require kill -STOP "$guard"
 kill -9 $killed
