@@ -205,14 +205,14 @@ static void marks_are_taken_while_files_go(void **state)
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, 999, 4000);
-    EVENTUALLY(info_of(topic).first_sequence >= 4000 - 10 - 4);
+    EVENTUALLY(info_of(topic).first_sequence == 3990);
     EVENTUALLY(log_info_of(temp).segment_count <= 4);
     EVENTUALLY(log_info_of(temp).clean_marks > 0); /* by a thread of its own */
     walrus_topic_close(topic);
     temp_log_close(temp);
     temp_log_open(temp);
     topic = line_topic(temp, "t");
-    assert_keyed(topic, info_of(topic).first_sequence, 4000);
+    assert_keyed(topic, 3990, 4000);
     assert_int_equal(log_info_of(temp).recovered_damages, 0);
     walrus_topic_close(topic);
     temp_log_close(temp);

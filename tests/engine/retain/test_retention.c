@@ -281,13 +281,13 @@ static void emptied_files_go(void **state)
     open_with(temp, WALRUS_RETAIN_BYTES, 100000);
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, ENTRY_BYTES, 3000); /* 3 MB in files of 256 KiB */
-    EVENTUALLY(first_of(topic) >= 2895);
+    EVENTUALLY(first_of(topic) == 2898);
     EVENTUALLY(log_info_of(temp).segment_count <= 2);
     EVENTUALLY(log_disk_bytes(temp) < 600000);
     assert_false(file_exists(temp, "segment-0000000000000001"));
     topic = reopen(temp, topic);
     assert_int_equal(log_info_of(temp).recovered_damages, 0);
-    assert_keyed(topic, first_of(topic), 3000);
+    assert_kept_from(topic, 2898, 3000);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
