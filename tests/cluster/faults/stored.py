@@ -74,11 +74,13 @@ def unpack(cluster, archive):
     nodes = cluster.nodes or prepare(cluster)
     run("tar", "--zstd", "--no-same-owner", "-xf", archive, "-C", cluster.root)
     backup = cluster.root / "backup"
+    # A restore leaves out the ids that have expired, so it needs the node's clock.
     if (backup / "backup.json").exists():
         for node, shards in zip(nodes, ("0,2", "1", "3")):
-            run(node.program, "cluster", "restore", backup, "--shards", shards, "--verify", "-D", node.data)
+            run(node.program, "cluster", "restore", backup, "--shards", shards, "--verify", "-D", node.data,
+                env=os.environ | node.environment)
     elif is_backup(archive):
-        run(nodes[0].program, "-D", backup, "backup", "--verify", nodes[0].data)
+        run(nodes[0].program, "-D", backup, "backup", "--verify", nodes[0].data, env=os.environ | nodes[0].environment)
     cluster.start_all()
     if "-shards" in archive.name:
         await_balanced(cluster)
