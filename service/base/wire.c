@@ -68,4 +68,5 @@ void wire_text(struct wire_reader *reader, char *text, size_t size)
     size_t length = reader->failed ? 0 : block.length;
     memcpy(text, block.data, length);
     text[length] = '\0';
+    reader->failed |= strlen(text) != length;
 }

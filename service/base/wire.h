@@ -32,7 +32,7 @@ uint64_t wire_number(struct wire_reader *reader);
 uint64_t wire_varint(struct wire_reader *reader);
 struct walrus_slice wire_block(struct wire_reader *reader);
 
-/* Reads a block as a string. Fails if it does not fit with its NUL. */
+/* Reads a block as a string. Fails if it contains a NUL, or does not fit with one. */
 void wire_text(struct wire_reader *reader, char *text, size_t size);
 
 static inline uint32_t wire_load32(const void *from)
