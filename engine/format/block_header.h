@@ -15,6 +15,7 @@
 #define BLOCK_NAME_MAX 1023u
 #define BLOCK_HEADER_MAX (BLOCK_HEADER_FIXED + 1024u)
 #define BLOCK_BYTES_MAX ((uint64_t)2 << 30)
+#define SEGMENT_BYTES_MAX (UINT64_C(1) << 41) /* the largest that options allow, and the largest block behind it */
 #define PACK_FRAMES_MAX 16384u
 
 /* What the header of a pack says about the plain block that it replaces. All zero in any other header. */

@@ -6,8 +6,7 @@
 #include "base/checksum.h"
 #include "format/block_header.h"
 
-#define SEQUENCE_MAX (UINT64_C(1) << 62)      /* as in block headers */
-#define SEGMENT_BYTES_MAX (UINT64_C(1) << 41) /* the largest that options allow, and the largest block behind it */
+#define SEQUENCE_MAX (UINT64_C(1) << 62) /* as in block headers */
 #define BODY_BYTES_MAX (UINT64_C(1) << 40)
 
 enum {

@@ -964,7 +964,12 @@ class Log:
             while at + RANGE_HEADER <= size:
                 offset, length = struct.unpack_from("<QI", frame, at)
                 at += RANGE_HEADER
-                ranges.setdefault((identity[0], segment), []).append((offset, frame[at:at + length]))
+                if length > size - at:
+                    break
+                if PAGE <= offset <= (1 << 41) - length:
+                    ranges.setdefault((identity[0], segment), []).append((offset, frame[at:at + length]))
+                else:
+                    self.find("damaged", file.name, place)
                 at += length
             place = end = place + -(-size // PAGE) * PAGE
         if end + FRAME_MAX > len(file.data):  # full: it may have begun anew

@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "format/block_header.h"
 #include "format/journal_frame.h"
 #include "format/record_header.h"
 #include "store/files/catalog.h"
@@ -19,22 +20,26 @@ static int add_range(struct journal_contents *contents, const struct kept_range 
     return 0;
 }
 
+static void note_damage(struct journal_contents *contents, const char *what, uint64_t at, bool loses)
+{
+    if (!contents->damage.what || (loses && !contents->damage.loses))
+        contents->damage = (struct journal_damage){what, at, loses};
+}
+
 static int add_frame(struct journal_contents *contents, const struct journal_frame *frame, const uint8_t *bytes)
 {
     struct journal_range range;
     uint32_t at = JOURNAL_FRAME_HEADER_BYTES;
     int rc = 0;
     while (rc == 0 && journal_range_next(frame, bytes, &at, &range)) {
-        rc = add_range(contents, &(struct kept_range){frame->segment_id, range.offset, range.length, bytes + at});
+        if (range.offset < SEGMENT_FIRST_BLOCK || range.offset > SEGMENT_BYTES_MAX - range.length)
+            note_damage(contents, "an entry has an impossible offset, and may be lost",
+                        (uint64_t)(bytes - contents->bytes), true);
+        else
+            rc = add_range(contents, &(struct kept_range){frame->segment_id, range.offset, range.length, bytes + at});
         at += range.length;
     }
     return rc;
-}
-
-static void note_damage(struct journal_contents *contents, const char *what, uint64_t at, bool loses)
-{
-    if (!contents->damage.what || (loses && !contents->damage.loses))
-        contents->damage = (struct journal_damage){what, at, loses};
 }
 
 /* Whether each range is a whole record, whose content has its own checksum. */

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "store/check/inspect.h"
+#include "store/check/repair.h"
 #include "store/log/log.h"
 
 #define TOPICS 4u
@@ -142,6 +143,47 @@ static void a_missing_journal_that_cannot_be_made(void **state)
     assert_int_equal(opened_without, 1);
 }
 
+/* Changes the offset of the journal's first range, and gives its frame a valid checksum. Returns its segment id. */
+static uint64_t misplace_first_range(struct temp_log *temp, uint64_t offset)
+{
+    uint8_t bytes[JOURNAL_FRAME_ALIGNMENT];
+    struct file_header header;
+    struct journal_frame frame;
+    file_read(temp, JOURNAL_NAME, bytes, FILE_HEADER_BYTES, 0);
+    assert_int_equal(file_header_decode(bytes, FILE_JOURNAL, &header), FILE_HEADER_OK);
+    const struct journal_identity journal = {header.log_id, header.file_id};
+    file_read(temp, JOURNAL_NAME, bytes, sizeof(bytes), JOURNAL_FIRST_FRAME);
+    assert_true(journal_frame_decode(bytes, sizeof(bytes), &journal, &frame));
+    store_le64(bytes + JOURNAL_FRAME_HEADER_BYTES, offset);
+    journal_frame_seal(&frame, &journal, bytes);
+    file_write(temp, JOURNAL_NAME, bytes, sizeof(bytes), JOURNAL_FIRST_FRAME);
+    return frame.segment_id;
+}
+
+/* A repair must neither extend a segment file to such an offset, nor overwrite the file's header. */
+static void a_range_with_an_impossible_offset_is_damage(void **state)
+{
+    static const uint64_t offsets[] = {UINT64_C(1) << 56, (UINT64_C(1) << 41) - 8, UINT64_MAX - 7, 0};
+    struct temp_log *temp = *state;
+    for (size_t i = 0; i < sizeof(offsets) / sizeof(*offsets); i++) {
+        temp_log_erase(temp);
+        open_with_journal(temp, 16384);
+        append_rounds(temp, 100, 8);
+        cut_power(temp);
+        char segment[SEGMENT_NAME_BYTES];
+        segment_name(misplace_first_range(temp, offsets[i]), segment);
+        const uint64_t size = file_size(temp, segment);
+
+        struct walrus_repair_summary summary;
+        struct io *io = memory_disk_open(temp->disk);
+        OK(repair_on(io, 0, NULL, NULL, &summary, &failure));
+        io->ops->destroy(io);
+        assert_int_equal(file_size(temp, segment), size);
+        assert_true(file_exists(temp, JOURNAL_DAMAGED_NAME));
+        assert_int_equal(summary.after.entries, TOPICS * 8 - 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -149,6 +191,7 @@ int main(void)
         LOG_TEST(more_segment_files_than_it_keeps_track_of),
         LOG_TEST(a_check_that_cannot_read_never_counts_less),
         LOG_TEST(a_missing_journal_that_cannot_be_made),
+        LOG_TEST(a_range_with_an_impossible_offset_is_damage),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
