@@ -18,6 +18,7 @@ LINE_TOPICS = ('orders', 'tenant/events')
 BATCH_TOPICS = ('ledger', 'audit')
 RING, RINGS_KEPT = 'anon_inode:[io_uring]', 16 + 8  # of batches, and of the transport
 BATCH_ENTRIES = 40  # in each of its topics
+BEHIND_SECONDS = 20  # writers slow down once their topic has not been empty for this long
 
 
 def line_of(writer, number, rng):
@@ -118,11 +119,18 @@ class Writer(Unsure):
         if self.fd is None:
             self.fd = os.open(self.path(self.topic), os.O_WRONLY | os.O_APPEND | (os.O_DSYNC if self.synced else 0))
         count = self.rng.choice((1, 1, 3, 40, 200))
+        # With compression, the disk holds far more entries than the consumers could take at the end.
+        if self.consumers_are_behind():
+            time.sleep(0.01 * count)
         data = b''.join(line_of(self.name_of, self.next.value + i, self.rng) for i in range(count))
         self.attempt(count, lambda: self.write_all(data))
         time.sleep(self.rng.choice((0, 0.001, 0.02)))
         if self.rng.random() < 0.05:
             self.close()
+
+    def consumers_are_behind(self):
+        caught_up = max(c.empty.value for c in self.soak.consumers if c.topic == self.topic)
+        return time.monotonic() - caught_up > BEHIND_SECONDS
 
     def write_all(self, data):
         written = os.write(self.fd, data)
@@ -184,7 +192,7 @@ class Consumer(Client):
     def __init__(self, soak, name, topic):
         super().__init__(soak, name)
         self.topic, self.journal_path = topic, os.path.join(soak.journals, name)
-        self.empty = multiprocessing.Value('d', 0)  # when it last found nothing
+        self.empty = multiprocessing.Value('d', time.monotonic())  # when it last found nothing
         self.cut_bytes = multiprocessing.Value('Q', 0)  # at most so much was on its way when the mount died
 
     def step(self):
