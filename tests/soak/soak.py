@@ -19,6 +19,7 @@ BATCH_TOPICS = ('ledger', 'audit')
 RING, RINGS_KEPT = 'anon_inode:[io_uring]', 16 + 8  # of batches, and of the transport
 BATCH_ENTRIES = 40  # in each of its topics
 BEHIND_SECONDS = 20  # writers slow down once their topic has not been empty for this long
+REFUSAL_SECONDS = 120  # a full disk must refuse a write within this time
 
 
 def line_of(writer, number, rng):
@@ -93,6 +94,13 @@ class Unsure(Client):
     def finished(self):
         return self.soak.writing_ended.is_set()
 
+    def slow_down_if_behind(self, topic, entries):
+        """With compression, the disk holds far more entries than the consumers could take at the end. A disk that is being
+        filled gets the full rate, so that the writers soon use up the space that the log has reserved."""
+        caught_up = max(c.empty.value for c in self.soak.consumers if c.topic == topic)
+        if time.monotonic() - caught_up > BEHIND_SECONDS:
+            self.soak.filling.wait(0.01 * entries)
+
     def attempt(self, count, write):
         """Runs write() for numbers [next, next + count). A full disk is no progress: the same numbers come again."""
         try:
@@ -119,18 +127,12 @@ class Writer(Unsure):
         if self.fd is None:
             self.fd = os.open(self.path(self.topic), os.O_WRONLY | os.O_APPEND | (os.O_DSYNC if self.synced else 0))
         count = self.rng.choice((1, 1, 3, 40, 200))
-        # With compression, the disk holds far more entries than the consumers could take at the end.
-        if self.consumers_are_behind():
-            time.sleep(0.01 * count)
+        self.slow_down_if_behind(self.topic, count)
         data = b''.join(line_of(self.name_of, self.next.value + i, self.rng) for i in range(count))
         self.attempt(count, lambda: self.write_all(data))
         time.sleep(self.rng.choice((0, 0.001, 0.02)))
         if self.rng.random() < 0.05:
             self.close()
-
-    def consumers_are_behind(self):
-        caught_up = max(c.empty.value for c in self.soak.consumers if c.topic == self.topic)
-        return time.monotonic() - caught_up > BEHIND_SECONDS
 
     def write_all(self, data):
         written = os.write(self.fd, data)
@@ -148,6 +150,8 @@ class Batcher(Unsure):
     """One number is one batch: BATCH_ENTRIES lines in each of its topics."""
 
     def step(self):
+        for topic in BATCH_TOPICS:
+            self.slow_down_if_behind(topic, BATCH_ENTRIES)
         staged = b''.join(b'%s\t%s' % (name.rpartition('.')[2].encode(), line_of(name, self.next.value, self.rng))
                           for name in self.names())
         self.fd = os.open(self.path('.batch'), os.O_WRONLY)
@@ -235,7 +239,7 @@ class Soak:
         self.data = os.path.join(self.disk, 'data')
         for directory in (self.disk, self.mnt, self.journals):
             os.mkdir(directory)
-        self.running, self.ended, self.writing_ended = (multiprocessing.Event() for _ in range(3))
+        self.running, self.ended, self.writing_ended, self.filling = (multiprocessing.Event() for _ in range(4))
         self.findings = multiprocessing.SimpleQueue()
         self.refused = multiprocessing.Value('L', 0)
         self.daemon, self.stderr = None, open(os.path.join(self.work, 'stderr'), 'ab')
@@ -340,14 +344,22 @@ class Soak:
             self.memory_kib.append(next(int(l.split()[1]) for l in status if l.startswith('VmRSS')))
 
     def fill_disk(self):
+        """Takes all space, and whatever the log frees, until a write is refused. The filler then stays for a while."""
         self.counts['full disk'] += 1
-        path = os.path.join(self.disk, 'ballast')
-        try:
-            with open(path, 'wb', buffering=0) as ballast:
-                while True:
-                    ballast.write(bytes(1 << 18))
-        except OSError as e:
-            assert e.errno == errno.ENOSPC
+        path = os.path.join(self.disk, 'filler')
+        refused, limit = self.refused.value, time.monotonic() + REFUSAL_SECONDS
+        self.filling.set()
+        with open(path, 'wb', buffering=0) as filler:
+            while self.refused.value == refused and self.findings.empty():
+                if time.monotonic() > limit:
+                    self.problems.append(f'a full disk refused no write in {REFUSAL_SECONDS} s')
+                    break
+                try:
+                    filler.write(bytes(1 << 18))
+                except OSError as e:
+                    assert e.errno == errno.ENOSPC
+                    time.sleep(0.01)
+        self.filling.clear()
         time.sleep(self.rng.uniform(0.5, 3))
         os.unlink(path)
 
@@ -387,6 +399,7 @@ class Soak:
         for client in self.clients:
             client.start()
         self.running.set()
+        self.fill_disk()  # so that even the shortest run has one
         begin = time.monotonic()
         self.troubles(begin + self.duration / 3, False)
         self.troubles(begin + self.duration * 2 / 3, True)
