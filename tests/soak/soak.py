@@ -18,7 +18,8 @@ LINE_TOPICS = ('orders', 'tenant/events')
 BATCH_TOPICS = ('ledger', 'audit')
 RING, RINGS_KEPT = 'anon_inode:[io_uring]', 16 + 8  # of batches, and of the transport
 BATCH_ENTRIES = 40  # in each of its topics
-BEHIND_SECONDS = 20  # writers slow down once their topic has not been empty for this long
+# With compression, the disk holds far more entries than the consumers could take at the end.
+BACKLOG_ENTRIES = 30000  # in one topic; above this its writers slow down, and above twice this no fill begins
 REFUSAL_SECONDS = 120  # a full disk must refuse a write within this time
 
 
@@ -94,12 +95,10 @@ class Unsure(Client):
     def finished(self):
         return self.soak.writing_ended.is_set()
 
-    def slow_down_if_behind(self, topic, entries):
-        """With compression, the disk holds far more entries than the consumers could take at the end. A disk that is being
-        filled gets the full rate, so that the writers soon use up the space that the log has reserved."""
-        caught_up = max(c.empty.value for c in self.soak.consumers if c.topic == topic)
-        if time.monotonic() - caught_up > BEHIND_SECONDS:
-            self.soak.filling.wait(0.01 * entries)
+    def slow_down_if_behind(self):
+        """A disk that is being filled gets the full rate, so that the writers soon use up the space that the log has reserved."""
+        if any(self.soak.backlogs[topic].value > BACKLOG_ENTRIES for topic in self.topics):
+            self.soak.filling.wait(1)
 
     def attempt(self, count, write):
         """Runs write() for numbers [next, next + count). A full disk is no progress: the same numbers come again."""
@@ -116,18 +115,22 @@ class Unsure(Client):
                 self.next.value += count
             raise
         self.next.value += count
+        for topic in self.topics:
+            self.soak.add_to_backlog(topic, count * self.entries_per_number)
 
 
 class Writer(Unsure):
+    entries_per_number = 1
+
     def __init__(self, soak, name, topic, synced):
         super().__init__(soak, name)
-        self.topic, self.synced = topic, synced
+        self.topic, self.topics, self.synced = topic, (topic,), synced
 
     def step(self):
         if self.fd is None:
             self.fd = os.open(self.path(self.topic), os.O_WRONLY | os.O_APPEND | (os.O_DSYNC if self.synced else 0))
         count = self.rng.choice((1, 1, 3, 40, 200))
-        self.slow_down_if_behind(self.topic, count)
+        self.slow_down_if_behind()
         data = b''.join(line_of(self.name_of, self.next.value + i, self.rng) for i in range(count))
         self.attempt(count, lambda: self.write_all(data))
         time.sleep(self.rng.choice((0, 0.001, 0.02)))
@@ -149,9 +152,10 @@ class Writer(Unsure):
 class Batcher(Unsure):
     """One number is one batch: BATCH_ENTRIES lines in each of its topics."""
 
+    topics, entries_per_number = BATCH_TOPICS, BATCH_ENTRIES
+
     def step(self):
-        for topic in BATCH_TOPICS:
-            self.slow_down_if_behind(topic, BATCH_ENTRIES)
+        self.slow_down_if_behind()
         staged = b''.join(b'%s\t%s' % (name.rpartition('.')[2].encode(), line_of(name, self.next.value, self.rng))
                           for name in self.names())
         self.fd = os.open(self.path('.batch'), os.O_WRONLY)
@@ -196,7 +200,7 @@ class Consumer(Client):
     def __init__(self, soak, name, topic):
         super().__init__(soak, name)
         self.topic, self.journal_path = topic, os.path.join(soak.journals, name)
-        self.empty = multiprocessing.Value('d', time.monotonic())  # when it last found nothing
+        self.empty = multiprocessing.Value('d', 0)  # when it last found nothing
         self.cut_bytes = multiprocessing.Value('Q', 0)  # at most so much was on its way when the mount died
 
     def step(self):
@@ -216,8 +220,10 @@ class Consumer(Client):
                     raise
                 if not data:
                     self.empty.value = time.monotonic()
+                    self.soak.backlogs[self.topic].value = 0
                     break
                 *lines, rest = (rest + data).split(b'\n')
+                self.soak.add_to_backlog(self.topic, -len(lines))
                 journal.write(b''.join(line + b'\n' for line in lines))
             while rest:  # paused in the middle of an entry
                 data = os.read(self.fd, size)
@@ -242,9 +248,14 @@ class Soak:
         self.running, self.ended, self.writing_ended, self.filling = (multiprocessing.Event() for _ in range(4))
         self.findings = multiprocessing.SimpleQueue()
         self.refused = multiprocessing.Value('L', 0)
+        self.backlogs = {topic: multiprocessing.Value('q', 0) for topic in LINE_TOPICS + BATCH_TOPICS}  # estimates
         self.daemon, self.stderr = None, open(os.path.join(self.work, 'stderr'), 'ab')
         self.counts = collections.Counter()
         self.problems, self.memory_kib, self.lost = [], [], []
+
+    def add_to_backlog(self, topic, entries):
+        with self.backlogs[topic].get_lock():
+            self.backlogs[topic].value += entries
 
     # ---- the daemon ----
 
@@ -380,7 +391,8 @@ class Soak:
             what = self.rng.choice(('fill', 'look')) if quiet else self.rng.choice(
                 ('kill -9', 'kill -9', 'SIGTERM', 'unmount', 'fill'))
             if what == 'fill':
-                self.fill_disk()
+                if all(backlog.value <= 2 * BACKLOG_ENTRIES for backlog in self.backlogs.values()):
+                    self.fill_disk()
             elif what == 'look':
                 self.pause()
                 self.look(expected)
