@@ -14,7 +14,7 @@ DIFFERENCES = {
     "one shard": "shards.md: a batch across shards fails with EXDEV, as do `topic rename` and `topic restore --as`",
     "two reasons": "shards.md: a rename or a new partition that is impossible can say so although it is also forbidden",
     "late letter": "shards.md: a dead letter, redriven job or result for another shard arrives after the call returns",
-    "waiting letter": "jobs.md: a dead letter waits while its target is too open, and the job stays acknowledged",
+    "waiting letter": "shards.md: a dead letter waits while its target is too open, and the job stays acknowledged",
     "open file": "cluster.md: a file that is already open sees a write once its node has applied it",
     "late directory": "remote.md: in .work, an open topic that grows becomes a directory a moment later",
     "own partitions": "credentials.md: a credential that may not write partition 0 owns the partitions that it adds",

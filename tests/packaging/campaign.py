@@ -240,8 +240,7 @@ def try_cluster_by_hand(machines):
 def try_node_unit(machines):
     step("running.md: servers and nodes")
     place = start_node_units(machines)
-    _, settings, watch = Page("guide-cluster.md").blocks("Three real machines")
-    expect("the unit's settings in guide-cluster.md", RUNNING.blocks("Servers and nodes"), [settings])
+    _, _, watch = Page("guide-cluster.md").blocks("Three real machines")
     machines[0].sh(watch)
     check_cluster(machines, place, "one")
     machines[1].power_off()
@@ -301,10 +300,10 @@ def try_outage(server, client):
 
 
 def try_purge(machine):
-    step(f"running.md: removing the packages from machine {machine.number}")
+    step(f"installing.md: removing the packages from machine {machine.number}")
     kept = "find /var/lib/walrus /etc/walrus -mindepth 1 -maxdepth 1 | sort"
     before = machine.sh(kept)
-    machine.sh(RUNNING.quoted("apt-get purge walrusfs walrus-tools"))
+    machine.sh(INSTALLING.quoted("apt-get purge walrusfs walrus-tools"))
     expect("logs and keys", before, machine.sh(kept))
     expect("daemons", "", machine.sh("grep -sl walrus /proc/[0-9]*/comm || true"))
     expect("mounts", "", machine.sh("findmnt -t fuse.walrusfs || true"))

@@ -88,7 +88,7 @@ def share_cluster_key(machines):
 
 def start_node_units(machines):
     """Returns the mount point of the nodes."""
-    settings, = RUNNING.blocks("Servers and nodes")
+    _, settings, _ = Page("guide-cluster.md").blocks("Three real machines")
     start = RUNNING.quoted("systemctl enable --now walrus-node@main")
     unit = re.search(r"walrus-node@\w+", start)[0]
     place = f"/srv/walrus/{unit.split('@')[1]}"
