@@ -1,7 +1,7 @@
 # The pages whose examples run, and how many commands of each at least say or show what they print.
 example_pages = {
   'README': 7,
-  'docs/backup': 8,
+  'docs/backup': 7,
   'docs/command-line': 6,
   'docs/compression': 3,
   'docs/consuming': 3,
@@ -28,6 +28,7 @@ example_pages = {
   'docs/troubleshooting': 7,
   'docs/tutorial': 22,
   'docs/undo': 4,
+  'docs/upgrading': 1,
 }
 page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
 page_flags = have_cluster and have_kafka and microhttpd.found() ? [] : ['--no-servers']
