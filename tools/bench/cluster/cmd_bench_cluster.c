@@ -211,7 +211,12 @@ static void report_spread(struct cluster_bench *cluster, unsigned nodes, enum sp
         report(cluster, what, ratio, "times the ideal", detail);
         snprintf(what, sizeof(what), "%s: %s", load_names[load], cost_names[cost]);
         snprintf(detail, sizeof(detail), "%u nodes, %.2f times the ideal", nodes, ratio);
-        (void)bars_add(&cluster->bars, what, detail, unit, value, value, value);
+        struct bar *bar = bars_add(&cluster->bars, what, detail, unit, value, value, value);
+        if (bar == NULL)
+            continue;
+        bar->is_ours = true;
+        if (cost != COST_STORED)
+            bar->label = ""; /* the other costs have the same shape, so only the report and the CSV file have them */
     }
 }
 

@@ -54,7 +54,7 @@ int bars_write_csv(const struct cli *cli, const char *path, const struct bars *b
 
 static bool is_ours(const struct bar *bar)
 {
-    return strncmp(bar->name, "walrus", 6) == 0 || strcmp(bar->group, "walrus") == 0;
+    return bar->is_ours || strncmp(bar->name, "walrus", 6) == 0 || strcmp(bar->group, "walrus") == 0;
 }
 
 static const char *value_text(double value, char text[NUMBER_TEXT_MAX])

@@ -5,6 +5,7 @@
 #ifndef WALRUS_BENCH_BARS_H
 #define WALRUS_BENCH_BARS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 
@@ -16,6 +17,7 @@ struct bar {
     char unit[32];
     const char *heading; /* what the picture shows in place of group and unit, or NULL */
     const char *label;   /* likewise for name; "" leaves the bar out of the picture */
+    bool is_ours;        /* has the colour of walrus, whatever its name */
     double value; /* median */
     double low;
     double high;

@@ -74,6 +74,9 @@ static int write_csv(struct scale *scale)
 /* One graph for each axis: cost against size, both logarithmic; a flat line is the aim. */
 static void write_script(const struct scale *scale, FILE *script)
 {
+    /* Lines can coincide, as those of the seeks do. Hollow points of different shapes leave each one visible. */
+    static const unsigned point_types[] = {6, 12, 4, 2, 8, 10, 1};
+
     for (unsigned i = 0; i < scale->point_count; i++) {
         if (!is_first(scale, i))
             continue;
@@ -91,13 +94,15 @@ static void write_script(const struct scale *scale, FILE *script)
             "'%%.0s%%c'\nset format y '%%.0s %%cs'\n");
     for (unsigned axis = 0; axis < SCALE_AXES; axis++) {
         const char *separator = "plot ";
+        unsigned line = 0;
 
         fprintf(script, "set xlabel '%s %s'\n", axis == SCALE_BYTES ? "size of the log in" : "number of",
                 scale_axis_name(axis));
         for (unsigned i = 0; i < scale->point_count; i++) {
             if (scale->points[i].axis != axis || !is_first(scale, i))
                 continue;
-            fprintf(script, "%s$line%u with linespoints title '%s'", separator, i, scale->points[i].operation);
+            fprintf(script, "%s$line%u with linespoints pointtype %u pointsize 1.5 title '%s'", separator, i,
+                    point_types[line++ % (sizeof(point_types) / sizeof(point_types[0]))], scale->points[i].operation);
             separator = ", ";
         }
         fprintf(script, "\n");
