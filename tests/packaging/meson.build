@@ -1,3 +1,5 @@
+test('build options', bash, args: files('options.sh'), suite: ['plain', 'slow'], timeout: 300)
+
 # These compile, so they run alone.
 test('meson wrap', bash, args: files('wrap.sh'), suite: ['plain', 'slow'], is_parallel: false, timeout: 600)
 test('Debian packages', bash, args: files('debian.sh'), suite: ['plain', 'slow'], is_parallel: false, timeout: 600)

@@ -5,5 +5,7 @@ foreach name : ['control', 'control_fuzz', 'control_handover', 'control_message'
   test('service ' + name, executable('test_' + name, 'test_' + name + '.c', link_whole: control_rig,
     include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 endforeach
-test('service released calls', python, args: ['-B', files('test_released_calls.py'), walrus_tool.full_path()],
-  depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 120)
+if get_option('mount') and get_option('tools')
+  test('service released calls', python, args: ['-B', files('test_released_calls.py'), walrus_tool.full_path()],
+    depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 120)
+endif
