@@ -37,6 +37,12 @@ enum walrus_code walrus_undo_info(struct walrus_log *log, struct walrus_undo_inf
 enum walrus_code walrus_topic_unlink(struct walrus_log *log, const char *name, bool *restorable,
                                      struct walrus_error *error)
 {
+    return walrus_partition_unlink(log, name, 0, restorable, error);
+}
+
+enum walrus_code walrus_partition_unlink(struct walrus_log *log, const char *name, uint64_t namespace_ns,
+                                         bool *restorable, struct walrus_error *error)
+{
     enum walrus_code code = api_check_name(name, error);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
@@ -46,7 +52,7 @@ enum walrus_code walrus_topic_unlink(struct walrus_log *log, const char *name, b
     struct walrus_error own;
     bool kept;
     do
-        code = names_unlink_topic(log, name, &kept, &own);
+        code = names_unlink_topic(log, name, namespace_ns, &kept, &own);
     while (api_retry(log, &wanted, &code, &own));
     /* Removing a topic is how a user recovers from a full disk, so it must work there. */
     if (code == WALRUS_E_NO_SPACE && kept && !log->is_replica) {

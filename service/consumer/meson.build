@@ -9,6 +9,7 @@ service_sources += files(
   'guessed_rules.c',
   'held_terms.c',
   'partitions.c',
+  'partitions_kept.c',
   'partitions_remove.c',
   'partitions_restore.c',
   'sequence_runs.c',

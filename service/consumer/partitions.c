@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "service/consumer/partitions_private.h"
+#include "service/core/backend.h"
 #include "service/core/broker.h"
 #include "service/core/partition_guard.h"
 
@@ -215,7 +216,7 @@ static enum walrus_code check_count(const char *name, uint32_t count, struct wal
 }
 
 enum walrus_code partitions_create_directory(struct service *service, const char *name, uint32_t count,
-                                             struct walrus_attributes attributes, uint32_t mark,
+                                             struct walrus_attributes attributes, uint32_t mark, uint64_t created_ns,
                                              struct walrus_error *error)
 {
     char parent[WALRUS_NAME_MAX + 1];
@@ -232,6 +233,16 @@ enum walrus_code partitions_create_directory(struct service *service, const char
         code = code == WALRUS_E_EXISTS ? WALRUS_OK : code;
     }
     attributes.mode |= mark;
+    if (code == WALRUS_OK && created_ns != 0) {
+        struct mutation create = {MUTATION_NAMESPACE_CREATE,  .name = name,         .partitions = count,
+                                  .namespace_ns = created_ns, .has_settings = true, .settings.attributes = attributes};
+
+        create.settings.attributes.mode |= PARTITIONS_DATED;
+        code = service_submit(service, &create, error);
+        if (code != WALRUS_E_VERSION)
+            return code;
+        code = WALRUS_OK;
+    }
     return code == WALRUS_OK ? service_partitions_create(service, name, &attributes, count, error) : code;
 }
 
@@ -247,7 +258,7 @@ void partitions_end_restore(const struct partitions *partitions)
 
     if (!is_being_restored(partitions, &directory))
         return;
-    directory.attributes.mode &= ~PARTITIONS_RESTORING;
+    directory.attributes.mode &= ~(PARTITIONS_RESTORING | PARTITIONS_DATED);
     (void)service_change_attributes(partitions->service, partitions->name, directory.id, &directory.attributes,
                                     WALRUS_SET_MODE, &(struct walrus_error){0});
 }
@@ -318,7 +329,7 @@ enum walrus_code partitions_create_from(struct service *service, const char *nam
     const struct topic_template model = *template;
     struct walrus_error own;
     uint32_t created = 0;
-    enum walrus_code code = partitions_create_directory(service, name, count, model.attributes, 0, error);
+    enum walrus_code code = partitions_create_directory(service, name, count, model.attributes, 0, 0, error);
     if (code == WALRUS_E_EXISTS) {
         if (partitions_find(service, name, &partitions, &own) != WALRUS_OK || !partitions.is_directory ||
             partitions.count != count || is_being_restored(&partitions, &(struct walrus_node){0}))

@@ -8,13 +8,14 @@ struct partitions;
 
 /*
  * Creates the directory with its count, and the namespaces above it. `attributes` are those of the partitions: whoever
- * may use them may enter the directory, and only the owner may change it. `mark` is 0 or PARTITIONS_RESTORING.
+ * may use them may enter the directory, and only the owner may change it. `mark` is 0 or PARTITIONS_RESTORING. Unless
+ * `created_ns` is 0 or the log is too old for that, the directory gets this time and PARTITIONS_DATED.
  */
 enum walrus_code partitions_create_directory(struct service *service, const char *name, uint32_t count,
-                                             struct walrus_attributes attributes, uint32_t mark,
+                                             struct walrus_attributes attributes, uint32_t mark, uint64_t created_ns,
                                              struct walrus_error *error);
 
-/* Clears PARTITIONS_RESTORING from a complete topic. A failure is ignored, because the bit affects only gaps. */
+/* Clears the marks of a restore from a complete topic. A failure is ignored, because they affect only gaps. */
 void partitions_end_restore(const struct partitions *partitions);
 
 /*

@@ -1,28 +1,34 @@
 /*
  * partitions_remove.c - deletes or unlinks a partitioned topic as a whole.
  *
- * Undo keeps topics, but no directory. The record of each unlinked partition has the count, unless a daemon before
- * 0.2.5 wrote it. Then the count must follow from the kept partitions. They are unlinked from 0 upwards, and undo frees
- * the oldest first, so on one shard the highest index stays longest. A partition that undo cannot keep leaves a
- * stand-in: an empty topic without permissions. The stand-in preserves the count, and hides the partition of an older
- * topic of that name.
+ * Undo keeps topics, but no directory. The record of each unlinked partition has the count, and the time at which the
+ * directory was created. That time identifies the topic, so it comes from the directory's home and not from the copy on
+ * the partition's shard. A daemon before 0.2.5 records neither, and a cluster below level 5 no time.
+ *
+ * For such records the count must follow from the kept partitions. They are unlinked from 0 upwards, and undo frees the
+ * oldest first, so on one shard the highest index stays longest. A partition that undo cannot keep leaves a stand-in:
+ * an empty topic without permissions. The stand-in preserves the count, and hides the partition of an older topic of
+ * that name.
  */
 #include <errno.h>
 
 #include "service/consumer/partitions.h"
 #include "service/core/backend.h"
+#include "service/core/broker.h"
 
 #define REMOVE_ROUNDS 3 /* a producer may create a partition again before the directory is gone */
 
-/* Bypasses service_topic_delete() and service_topic_unlink(), which refuse a partition. */
-static enum walrus_code submit_removal(struct service *service, enum mutation_kind kind, const char *name, bool *kept,
-                                       struct walrus_error *error)
+/* Bypasses service_topic_unlink(), which refuses a partition. */
+static enum walrus_code submit_unlink(struct service *service, const char *name, uint64_t directory_ns, bool *kept,
+                                      struct walrus_error *error)
 {
     uint64_t number = 0;
-    struct mutation removal = {
-        .kind = kind, .name = name, .result.number = kind == MUTATION_TOPIC_UNLINK ? &number : NULL};
-    enum walrus_code code = service_submit(service, &removal, error);
+    struct mutation unlink = {
+        .kind = MUTATION_TOPIC_UNLINK, .name = name, .namespace_ns = directory_ns, .result.number = &number};
+    enum walrus_code code = service_submit(service, &unlink, error);
 
+    if (code == WALRUS_E_VERSION && directory_ns != 0)
+        return submit_unlink(service, name, 0, kept, error);
     *kept = number != 0;
     return code;
 }
@@ -37,7 +43,8 @@ static uint64_t undo_bytes_of(struct service *service)
     return undo.settings.bytes;
 }
 
-static void leave_stand_in(struct service *service, const char *name, struct walrus_attributes attributes)
+static void leave_stand_in(struct service *service, const char *name, uint64_t directory_ns,
+                           struct walrus_attributes attributes)
 {
     const struct walrus_topic_settings settings = {.attributes = {.uid = attributes.uid, .gid = attributes.gid}};
     struct service_topic *topic = NULL;
@@ -47,7 +54,7 @@ static void leave_stand_in(struct service *service, const char *name, struct wal
     if (service_topic_open(service, name, WALRUS_CREATE | WALRUS_EXCLUSIVE, &settings, &topic, &ignored) != WALRUS_OK)
         return;
     service_topic_close(topic);
-    (void)submit_removal(service, MUTATION_TOPIC_UNLINK, name, &kept, &ignored);
+    (void)submit_unlink(service, name, directory_ns, &kept, &ignored);
 }
 
 /* A cluster would free such a partition seconds after the unlink, when nobody can leave a stand-in for it. */
@@ -71,7 +78,8 @@ static enum walrus_code unlink_partition(const struct partitions *partitions, co
     struct walrus_node directory;
     struct walrus_node node = {0};
     bool kept = false;
-    enum walrus_code code = service_lookup(service, partitions->name, &directory, error);
+    /* A plain lookup would accept a copy while the home does not answer. */
+    enum walrus_code code = service_lookup_current(service, partitions->name, &directory, error);
 
     if (code == WALRUS_OK)
         code = service_lookup(service, name, &node, error);
@@ -85,12 +93,12 @@ static enum walrus_code unlink_partition(const struct partitions *partitions, co
     }
     const bool is_too_large = undo_bytes != 0 && exceeds_undo(service, name, undo_bytes);
     if (code == WALRUS_OK)
-        code = submit_removal(service, MUTATION_TOPIC_UNLINK, name, &kept, error);
+        code = submit_unlink(service, name, directory.created_ns, &kept, error);
     if (code != WALRUS_OK || (kept && !is_too_large))
         return code;
     *all_kept = false;
     if (undo_bytes != 0)
-        leave_stand_in(service, name, node.attributes);
+        leave_stand_in(service, name, directory.created_ns, node.attributes);
     /* The purge comes last, because the kept partition stops producers from creating it again. */
     if (kept)
         (void)service_topic_purge(service, name, node.id, NULL, &(struct walrus_error){0});
@@ -101,13 +109,12 @@ static enum walrus_code remove_once(const struct partitions *partitions, bool *a
 {
     const uint64_t undo_bytes = all_kept != NULL ? undo_bytes_of(partitions->service) : 0;
     char name[WALRUS_NAME_MAX + 1];
-    bool kept;
 
     for (uint32_t i = 0; i < partitions->count; i++) {
-        partitions_name(partitions, i, name);
-        enum walrus_code code = all_kept != NULL
-                                    ? unlink_partition(partitions, name, undo_bytes, all_kept, error)
-                                    : submit_removal(partitions->service, MUTATION_TOPIC_DELETE, name, &kept, error);
+        /* service_topic_delete() would refuse a partition. */
+        struct mutation deletion = {.kind = MUTATION_TOPIC_DELETE, .name = partitions_name(partitions, i, name)};
+        enum walrus_code code = all_kept != NULL ? unlink_partition(partitions, name, undo_bytes, all_kept, error)
+                                                 : service_submit(partitions->service, &deletion, error);
         if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND)
             return code;
     }

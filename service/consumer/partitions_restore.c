@@ -1,131 +1,15 @@
 /* partitions_restore.c - restores or purges what partitions_remove.c has left in undo. */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "service/consumer/partitions.h"
+#include "service/consumer/partitions_kept.h"
 #include "service/consumer/partitions_private.h"
 #include "service/core/backend.h"
 #include "service/core/partition_guard.h"
-
-/* Each shard of a cluster gives out its own range of ids, and dates a deletion by its own clock. */
-#define SHARD_IDS ((uint64_t)1 << 28)
-#define SHARD_SKEW_NS UINT64_C(2000000000)
-
-/* What undo keeps under one name: for each index, the partition that was unlinked last. */
-struct kept {
-    const char *name;
-    uint64_t plain_ns;       /* when a plain topic of the name was unlinked last; 0: none is kept */
-    uint64_t used_plain_ns;  /* likewise, one that has had entries */
-    uint64_t partitioned_ns; /* likewise, a partition */
-    uint32_t count;          /* up to the highest kept index of the last deletion; 0: no partition is kept */
-    uint32_t full_count;     /* of that topic, as far as the records tell */
-    bool is_used;            /* that topic has had entries, or may have lost some */
-    struct kept_partition {
-        uint64_t id; /* 0: none */
-        uint64_t deleted_ns;
-        struct walrus_attributes attributes;
-        bool is_stand_in;
-        bool has_had_entries;
-        uint64_t named_ns;
-        uint64_t directory_ns;    /* when its directory was created on its shard; 0: not on record */
-        uint32_t directory_count; /* 0: not on record */
-    } partitions[PARTITIONS_MAX];
-    bool has_index[PARTITIONS_MAX]; /* also in older topics */
-};
-
-static int note_kept(const struct walrus_deleted_topic *topic, void *context)
-{
-    const struct walrus_deleted_details *details = service_deleted_details(topic);
-    struct kept *kept = context;
-    size_t length;
-    uint32_t index;
-
-    if (strcmp(topic->name, kept->name) == 0 && topic->deleted_ns > kept->plain_ns)
-        kept->plain_ns = topic->deleted_ns;
-    if (strcmp(topic->name, kept->name) == 0 && topic->next_sequence > 0 && topic->deleted_ns > kept->used_plain_ns)
-        kept->used_plain_ns = topic->deleted_ns;
-    if (partitions_parse_name(topic->name, &length, &index) && length == strlen(kept->name) &&
-        memcmp(topic->name, kept->name, length) == 0 && topic->deleted_ns >= kept->partitions[index].deleted_ns)
-        kept->partitions[index] = (struct kept_partition){
-            .id = topic->id,
-            .deleted_ns = topic->deleted_ns,
-            .attributes = topic->attributes,
-            .is_stand_in = topic->attributes.mode == 0 && topic->next_sequence == 0,
-            .has_had_entries = topic->next_sequence > 0,
-            .named_ns = details->named_ns,
-            .directory_ns = details->namespace_ns,
-            .directory_count = MIN(details->partitions, PARTITIONS_MAX),
-        };
-    return 0;
-}
-
-static bool went_before(const struct kept_partition *partition, const struct kept_partition *first)
-{
-    bool is_same_clock = partition->id / SHARD_IDS == first->id / SHARD_IDS;
-
-    return partition->deleted_ns + (is_same_clock ? 0 : SHARD_SKEW_NS) < first->deleted_ns;
-}
-
-/*
- * Where undo lacks a partition of the last topic, it may have that of an older one. Another directory alone does not
- * prove that, because each shard has its own, and a restore creates a new one. So a partition is of an older topic if
- * it was also unlinked before the last topic had the name.
- */
-static void select_last_topic(struct kept *kept)
-{
-    struct kept_partition last = {0};
-
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        if (kept->partitions[i].deleted_ns >= last.deleted_ns)
-            last = kept->partitions[i];
-    }
-    uint64_t created_ns = last.directory_ns != 0 ? last.directory_ns : last.named_ns;
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        if (kept->partitions[i].id != 0 && kept->partitions[i].directory_ns == last.directory_ns)
-            created_ns = MIN(created_ns, kept->partitions[i].named_ns);
-    }
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        struct kept_partition *partition = &kept->partitions[i];
-
-        if (partition->directory_ns != last.directory_ns && partition->deleted_ns < created_ns &&
-            went_before(partition, &last))
-            *partition = (struct kept_partition){0};
-        else if (last.directory_ns == 0 && created_ns != 0) /* the last one may have been restored alone */
-            kept->full_count = MAX(kept->full_count, partition->directory_count);
-    }
-}
-
-/* The caller frees `*result`, also after a failure. Partitions that went before partition 0 do not add to `count`. */
-static enum walrus_code read_kept(struct service *service, const char *name, struct kept **result,
-                                  struct walrus_error *error)
-{
-    struct kept *kept = *result = calloc(1, sizeof *kept);
-
-    if (kept == NULL) {
-        (void)service_fail_memory(error, "list the deleted partitions");
-        return WALRUS_E_NO_MEMORY;
-    }
-    kept->name = name;
-    enum walrus_code code = service_deleted_list(service, note_kept, kept, error);
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
-        kept->has_index[i] = kept->partitions[i].id != 0;
-    select_last_topic(kept);
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &kept->partitions[0])) {
-            kept->count = i + 1;
-            kept->full_count = MAX(kept->full_count, MAX(i + 1, kept->partitions[i].directory_count));
-            kept->partitioned_ns = MAX(kept->partitioned_ns, kept->partitions[i].deleted_ns);
-        }
-    }
-    for (uint32_t i = 0; i < kept->full_count; i++)
-        kept->is_used |= kept->partitions[i].has_had_entries || kept->partitions[i].is_stand_in;
-    /* A plain topic needs no shard but its own. */
-    if (code == WALRUS_E_IO && error->system_errno == EREMOTEIO && kept->plain_ns != 0 && kept->count == 0)
-        return WALRUS_OK;
-    return code;
-}
 
 /*
  * Chooses between the plain topics and the last partitioned one. An older partitioned topic is never chosen, because
@@ -199,11 +83,8 @@ static bool takes_place(const struct kept *kept, uint32_t index, const struct wa
 {
     const struct kept_partition *partition = &kept->partitions[index];
 
-    if (index >= kept->count || !is_restorable(partition) || partition->id == node->id)
-        return false;
-    const uint64_t directory_ns = kept->partitions[kept->count - 1].directory_ns; /* each shard has its own */
-    return is_newer_than_the_deletion(kept, node) ||
-           (directory_ns != 0 && (partition->directory_ns == directory_ns || partition->deleted_ns > directory_ns));
+    return index < kept->count && is_restorable(partition) && partition->id != node->id &&
+           (partition->directory_ns != 0 || is_newer_than_the_deletion(kept, node));
 }
 
 static enum walrus_code read_presence(const struct kept *kept, struct target *target, uint32_t index,
@@ -236,22 +117,23 @@ static enum walrus_code read_presence(const struct kept *kept, struct target *ta
     return code;
 }
 
-static enum walrus_code read_target(struct service *service, const struct kept *kept, const char *name,
-                                    struct target *target, struct walrus_error *error)
+static void find_target(struct service *service, const char *name, struct target *target)
 {
     struct walrus_node directory;
-    enum walrus_code code = WALRUS_OK;
 
     *target = (struct target){.partitions = {.service = service, .name = name, .is_directory = true}};
     /* The restore itself reports a name that is taken, invalid or out of reach. */
-    if (service_lookup(service, name, &directory, NULL) != WALRUS_OK || directory.partitions > PARTITIONS_MAX)
-        return WALRUS_OK;
+    if (service_lookup(service, name, &directory, NULL) != WALRUS_OK || directory.partitions == 0 ||
+        directory.partitions > PARTITIONS_MAX)
+        return;
     target->partitions.count = directory.partitions;
     target->directory = directory;
-    target->is_being_restored = directory.partitions > 0 && (directory.attributes.mode & PARTITIONS_RESTORING) != 0;
-    for (uint32_t i = 0; code == WALRUS_OK && i < directory.partitions; i++)
-        code = read_presence(kept, target, i, error);
-    return code;
+    target->is_being_restored = (directory.attributes.mode & PARTITIONS_RESTORING) != 0;
+}
+
+static bool is_own_directory(const struct kept *kept, const struct target *target)
+{
+    return kept->directory_ns != 0 && kept->directory_ns == target->directory.created_ns;
 }
 
 /* The clock may have been set back, so it does not count if the target has only partitions that undo lacks. */
@@ -268,12 +150,19 @@ static bool is_older_than_the_deletion(const struct kept *kept, const struct tar
 
 static bool is_another_topic(const struct kept *kept, const struct target *target)
 {
+    const bool is_renamed = strcmp(target->partitions.name, kept->name) != 0;
     bool keeps_any = false;
     bool fits_an_older_topic = false;
 
     /* Only a restore can have begun the topic under another name. */
-    if (strcmp(target->partitions.name, kept->name) != 0 &&
-        (!target->is_being_restored || is_older_than_the_deletion(kept, target) || target->has_taken_place))
+    if (is_renamed && (!target->is_being_restored || target->has_taken_place))
+        return true;
+    if (is_own_directory(kept, target))
+        return false;
+    if (is_dated_restore(&target->directory) || (kept->directory_ns != 0 && !target->is_being_restored))
+        return true;
+    /* The records or the restore are undated. */
+    if (is_renamed && is_older_than_the_deletion(kept, target))
         return true;
     if (target->has_older_partition || is_older_than_a_kept_one(kept, &target->directory))
         return false;
@@ -294,7 +183,7 @@ static enum walrus_code restore_directory(const struct kept *kept, struct target
         attributes.mode = kept->partitions[i].attributes.mode;
     target->partitions.count = kept->full_count;
     return partitions_create_directory(target->partitions.service, target->partitions.name, kept->full_count,
-                                       attributes, PARTITIONS_RESTORING, error);
+                                       attributes, PARTITIONS_RESTORING, kept->directory_ns, error);
 }
 
 static enum walrus_code check_may_continue(const struct kept *kept, const struct target *target,
@@ -349,24 +238,32 @@ static void purge_stand_ins(const struct kept *kept, const struct target *target
     }
 }
 
-static enum walrus_code restore_partitions(const struct kept *kept, struct target *target, uint32_t *lost,
-                                           struct walrus_error *error)
+static enum walrus_code create_lost(const struct target *target, uint32_t *lost, struct walrus_error *error)
 {
     const uint32_t count = target->partitions.count;
-    uint32_t model_index = count;
+    uint32_t model_index = 0;
     enum walrus_code code = WALRUS_OK;
 
-    for (uint32_t i = 0; code == WALRUS_OK && i < count; i++) {
-        code = restore_partition(kept, target, i, error);
-        if (target->presence[i] == PRESENT)
-            model_index = MIN(model_index, i);
-    }
+    while (model_index < count && target->presence[model_index] != PRESENT)
+        model_index++;
     for (uint32_t i = 0; code == WALRUS_OK && i < count; i++) {
         if (target->presence[i] != PRESENT) {
             ++*lost;
             code = partitions_imitate(&target->partitions, i, model_index, error);
         }
     }
+    return code;
+}
+
+static enum walrus_code restore_partitions(const struct kept *kept, struct target *target, uint32_t *lost,
+                                           struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+
+    for (uint32_t i = 0; code == WALRUS_OK && i < target->partitions.count; i++)
+        code = restore_partition(kept, target, i, error);
+    if (code == WALRUS_OK)
+        code = create_lost(target, lost, error);
     if (code != WALRUS_OK)
         return code;
     /* Until now, the stand-ins had to hide older partitions from the repeat of an interrupted call. */
@@ -381,13 +278,31 @@ static enum walrus_code restore_partitions(const struct kept *kept, struct targe
 }
 
 /*
- * A restore may have been interrupted after its last kept partition. If the name has changed, the gaps stay, because
- * undo may keep their partitions under another name.
+ * Finishes a dated restore that was interrupted after its last kept partition. Nothing tells the former name of that
+ * topic any more, so under another name the caller may mean a topic that is not restored.
  */
+static enum walrus_code finish_dated(const struct kept *kept, const struct target *target, uint32_t *lost,
+                                     struct walrus_error *error)
+{
+    enum walrus_code code = create_lost(target, lost, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    partitions_end_restore(&target->partitions);
+    if (strcmp(target->partitions.name, kept->name) == 0)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_EXISTS, EEXIST,
+                        "'%s' exists, and its interrupted restore is now finished; undo no longer kept %" PRIu32
+                        " of its partitions, so they are empty; for another topic, choose a new name with --as",
+                        target->partitions.name, *lost);
+}
+
+/* Likewise for an undated one. If the name has changed, the gaps stay, because undo may keep their partitions. */
 static enum walrus_code finish_without_undo(const struct kept *kept, struct target *target, uint32_t *lost,
                                             struct walrus_error *error)
 {
-    if (target->is_being_restored && target->has_restored_partition && strcmp(target->partitions.name, kept->name) == 0)
+    if (target->is_being_restored && !is_dated_restore(&target->directory) && target->has_restored_partition &&
+        strcmp(target->partitions.name, kept->name) == 0)
         return restore_partitions(kept, target, lost, error);
     return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT,
                         "no restorable topic '%s'; if `walrus topic ls --deleted` lists the missing partitions of '%s' "
@@ -409,40 +324,46 @@ static bool is_on_several_shards(const struct kept *kept)
     return lowest < highest;
 }
 
-static enum walrus_code restore_kept(struct service *service, const struct kept *kept, const char *new_name,
+static enum walrus_code restore_kept(const struct kept *kept, struct target *target, const char *new_name,
                                      uint32_t *lost, struct walrus_error *error)
 {
-    struct target target;
-    enum walrus_code code = read_target(service, kept, new_name != NULL ? new_name : kept->name, &target, error);
-    const bool exists = target.partitions.count > 0;
+    const bool exists = target->partitions.count > 0;
+    enum walrus_code code = WALRUS_OK;
 
+    for (uint32_t i = 0; code == WALRUS_OK && i < target->partitions.count; i++)
+        code = read_presence(kept, target, i, error);
     if (code != WALRUS_OK)
         return code;
-    if (target.is_being_restored && count_of(&target, MISSING) == 0)
-        partitions_end_restore(&target.partitions);
-    if (kept->count == 0 && kept->plain_ns == 0 && count_of(&target, MISSING) > 0)
-        return finish_without_undo(kept, &target, lost, error);
-    if (prefers_plain(kept, exists))
-        return service_topic_restore(service, kept->name, 0, new_name, error);
+    const bool has_gaps = count_of(target, MISSING) > 0;
+    if (target->is_being_restored && !has_gaps)
+        partitions_end_restore(&target->partitions);
+    if (has_gaps && is_dated_restore(&target->directory) && kept->lacks_target)
+        return finish_dated(kept, target, lost, error);
+    if (has_gaps && kept->count == 0 && kept->plain_ns == 0)
+        return finish_without_undo(kept, target, lost, error);
+    if (!is_own_directory(kept, target) && prefers_plain(kept, exists))
+        return service_topic_restore(target->partitions.service, kept->name, 0, new_name, error);
     /* A namespace is on one shard, so the restore would stop halfway. */
-    if (strchr(kept->name, '/') == NULL && strchr(target.partitions.name, '/') != NULL && is_on_several_shards(kept))
+    if (strchr(kept->name, '/') == NULL && strchr(target->partitions.name, '/') != NULL && is_on_several_shards(kept))
         return service_fail(
             error, WALRUS_E_INVALID, EXDEV,
             "cannot restore '%s' into a namespace: its partitions are on several shards; choose a top-level name",
             kept->name);
-    code = exists ? check_may_continue(kept, &target, error) : restore_directory(kept, &target, error);
-    return code == WALRUS_OK ? restore_partitions(kept, &target, lost, error) : code;
+    code = exists ? check_may_continue(kept, target, error) : restore_directory(kept, target, error);
+    return code == WALRUS_OK ? restore_partitions(kept, target, lost, error) : code;
 }
 
 enum walrus_code partitions_restore(struct service *service, const char *name, const char *new_name, uint32_t *lost,
                                     struct walrus_error *error)
 {
+    struct target target;
     struct kept *kept;
-    enum walrus_code code = read_kept(service, name, &kept, error);
 
     *lost = 0;
+    find_target(service, new_name != NULL ? new_name : name, &target);
+    enum walrus_code code = partitions_read_kept(service, name, &target.directory, &kept, error);
     if (code == WALRUS_OK)
-        code = restore_kept(service, kept, new_name, lost, error);
+        code = restore_kept(kept, &target, new_name, lost, error);
     free(kept);
     return code;
 }
@@ -453,7 +374,7 @@ enum walrus_code partitions_purge(struct service *service, const char *name, uin
     const struct partitions former = {.name = name, .is_directory = true};
     char partition[WALRUS_NAME_MAX + 1];
     struct kept *kept;
-    enum walrus_code code = read_kept(service, name, &kept, error);
+    enum walrus_code code = partitions_read_kept(service, name, &(struct walrus_node){0}, &kept, error);
     /* The topics of an ordinary namespace may have numbers for names. */
     bool has_partitions = code == WALRUS_OK && kept->count > 0 &&
                           partitions_find(service, name, &(struct partitions){0}, error) != WALRUS_E_NOT_TOPIC;

@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
@@ -265,10 +266,25 @@ __attribute__((noinline)) static enum walrus_code create_topic(struct service *s
     return WALRUS_OK;
 }
 
+static enum walrus_code create_partitioned(struct walrus_log *log, const struct mutation *mutation)
+{
+    struct walrus_stamp stamp = mutation->stamp;
+    if (stamp.time_ns == 0)
+        stamp = (struct walrus_stamp){.uid = geteuid(), .gid = getegid()};
+    if (mutation->namespace_ns != 0)
+        stamp.time_ns = mutation->namespace_ns;
+    const struct walrus_stamp *before = walrus_stamp_use(&stamp);
+    enum walrus_code code = walrus_partitions_create(log, mutation->name, attributes_of(mutation), mutation->partitions,
+                                                     mutation->result.error);
+    (void)walrus_stamp_use(before);
+    return code;
+}
+
 static enum walrus_code unlink_topic(struct walrus_log *log, const struct mutation *mutation)
 {
     bool restorable = false;
-    enum walrus_code code = walrus_topic_unlink(log, mutation->name, &restorable, mutation->result.error);
+    enum walrus_code code =
+        walrus_partition_unlink(log, mutation->name, mutation->namespace_ns, &restorable, mutation->result.error);
     if (code == WALRUS_OK && mutation->result.number != NULL)
         *mutation->result.number = restorable;
     return code;
@@ -402,8 +418,7 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
         return configure_log(log, mutation);
     case MUTATION_NAMESPACE_CREATE:
         return mutation->partitions == 0 ? walrus_namespace_create(log, mutation->name, attributes_of(mutation), error)
-                                         : walrus_partitions_create(log, mutation->name, attributes_of(mutation),
-                                                                    mutation->partitions, error);
+                                         : create_partitioned(log, mutation);
     case MUTATION_PARTITIONS_GROW:
         return walrus_partitions_grow(log, mutation->name, mutation->partitions, error);
     case MUTATION_TOPIC_SPLIT:

@@ -73,6 +73,7 @@ static const struct number_field numbers[] = {
     NUMBER(has_detail),
     NUMBER(has_choice),
     NUMBER(keeps_keys),
+    NUMBER(namespace_ns),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])

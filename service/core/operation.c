@@ -34,8 +34,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
     CHANGE(LOG_CONFIGURE) = {"configure the log", RIGHT_ADMIN, FIELD_FLAGS | FIELD_DEFAULTS | FIELD_TICKET, 0,
                              FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(NAMESPACE_CREATE) = {"create a namespace", RIGHT_WRITE,
-                                FIELD_NAME | FIELD_SETTINGS | FIELD_PARTITIONS | FIELD_TICKET, 0,
-                                FIELD_SETTINGS | FIELD_PARTITIONS | FIELD_TICKET,
+                                FIELD_NAME | FIELD_SETTINGS | FIELD_PARTITIONS | FIELD_TICKET | FIELD_NAMESPACE_TIME, 0,
+                                FIELD_SETTINGS | FIELD_PARTITIONS | FIELD_TICKET | FIELD_NAMESPACE_TIME,
                                 RULES(CREATE, NEW_NAME, 1, MAY_KEEP_MORE, NAME)},
     CHANGE(NAMESPACE_REMOVE) = {"remove a namespace", RIGHT_ADMIN, FIELD_NAME,
                                 RULES(DELETE, NAME, 1, MAY_KEEP_MORE, NAME)},
@@ -82,8 +82,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
     CHANGE(RELOADED) = {"announce a reloaded log", 0, RULES(ROOT, NONE, 1, MAY_KEEP_MORE, RELOAD)},
     CHANGE(UNDO_CONFIGURE) = {"configure undo", RIGHT_ADMIN, FIELD_UNDO | FIELD_TICKET, 0, FIELD_TICKET,
                               RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
-    CHANGE(TOPIC_UNLINK) = {"unlink a topic", RIGHT_ADMIN, FIELD_NAME, RESULT_NUMBER,
-                            RULES(DELETE, NAME, 1, MAY_KEEP_MORE, NAME)},
+    CHANGE(TOPIC_UNLINK) = {"unlink a topic", RIGHT_ADMIN, FIELD_NAME | FIELD_NAMESPACE_TIME, RESULT_NUMBER,
+                            FIELD_NAMESPACE_TIME, RULES(DELETE, NAME, 1, MAY_KEEP_MORE, NAME)},
     CHANGE(TOPIC_RESTORE) = {"restore a topic", RIGHT_ADMIN, FIELD_NAME | FIELD_OTHER_NAME | FIELD_ID | FIELD_TICKET, 0,
                              FIELD_NAME | FIELD_OTHER_NAME | FIELD_TICKET,
                              RULES(ROOT, NEW_NAME, 1, MAY_KEEP_MORE, MOVE)},
@@ -319,6 +319,9 @@ const struct field_type field_types[FIELD_BITS] = {
     FIELD(NAMES) = {{{PART_NAMES}}},
     FIELD(ENTRIES) = {{{PART_SLICES}}},
     FIELD(BATCH) = {{{PART_BATCH}}},
+    FIELD(NAMESPACE_TIME) = {{{NUMBER(namespace_ns)}},
+                             PRESENT(IF_NONZERO, namespace_ns),
+                             .need = {LEVEL_5, "record which partitions belong together"}},
 };
 
 static inline bool has_field(const struct mutation *arguments, const struct field_type *field)

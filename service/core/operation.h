@@ -53,10 +53,12 @@ enum operation_field {
     FIELD_EXTRAS = 1 << 24, /* retention_bytes, extras_version and annotation */
     FIELD_TICKET = 1 << 25,
     FIELD_METADATA = 1 << 26, /* of the entries that follow */
-    /* Each of these runs to the end of a request, so it has a higher bit than all other fields. */
+    /* Each of these runs to the end of a request, so it has a higher bit than all other fields of its operation. */
     FIELD_NAMES = 1 << 27,
     FIELD_ENTRIES = 1 << 28, /* slices and count */
     FIELD_BATCH = 1 << 29,   /* batch and count */
+    /* Only for operations without those three. */
+    FIELD_NAMESPACE_TIME = 1 << 30,
 };
 
 #define FIELD_BITS 32

@@ -12,6 +12,12 @@
  */
 #define PARTITIONS_RESTORING ((uint32_t)S_ISUID)
 
+/*
+ * Counts only beside PARTITIONS_RESTORING: the restore has given the directory the time that its partitions have on
+ * record. The sticky bit forbids nothing there, because only the owner may write.
+ */
+#define PARTITIONS_DATED ((uint32_t)S_ISVTX)
+
 /* Fails for a partition. It goes only with its topic, whose removal submits the mutations itself. */
 enum walrus_code partition_guard_removal(struct service *service, const char *name, struct walrus_error *error);
 

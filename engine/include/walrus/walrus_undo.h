@@ -57,6 +57,14 @@ enum walrus_code walrus_undo_info(struct walrus_log *log, struct walrus_undo_inf
 enum walrus_code walrus_topic_unlink(struct walrus_log *log, const char *name, bool *restorable,
                                      struct walrus_error *error);
 
+/*
+ * Like walrus_topic_unlink(), for a topic whose partitions are in several logs. Pass the same `namespace_ns` for all of
+ * them, and walrus_deleted_list_details() shows it. With 0, the call is walrus_topic_unlink(): that records when the
+ * partition's namespace was created, except on a replica.
+ */
+enum walrus_code walrus_partition_unlink(struct walrus_log *log, const char *name, uint64_t namespace_ns,
+                                         bool *restorable, struct walrus_error *error);
+
 struct walrus_deleted_topic {
     const char *name; /* the whole name; valid during the call that hands it out */
     uint64_t id;
@@ -79,7 +87,7 @@ struct walrus_deleted_details {
     struct walrus_deleted_topic topic;
     uint64_t named_ns; /* when it was created or renamed; a restore under the same name does not count */
     /* Both are 0 if the topic was no partition, or a version before 0.2.5 wrote its record. */
-    uint64_t namespace_ns; /* when its namespace was created */
+    uint64_t namespace_ns; /* when its namespace was created; see walrus_partition_unlink() */
     uint32_t partitions;   /* how many that namespace had */
 };
 

@@ -309,8 +309,8 @@ struct walrus_attributes names_path_attributes_locked(struct topic_table *table,
 }
 
 /* *begun: a record may be on the disk, whatever the outcome. */
-static enum walrus_code record_removal(struct walrus_log *log, const struct table_node *node, bool keep, bool *begun,
-                                       struct walrus_error *error)
+static enum walrus_code record_removal(struct walrus_log *log, const struct table_node *node, bool keep,
+                                       uint64_t namespace_ns, bool *begun, struct walrus_error *error)
 {
     struct catalog_record record;
     uint64_t ticket;
@@ -322,7 +322,10 @@ static enum walrus_code record_removal(struct walrus_log *log, const struct tabl
     if (keep) {
         const struct table_node *parent = table_parent(&log->names, node);
         node->topic->undo.partitions = parent->partitions;
-        node->topic->undo.namespace_ns = parent->partitions != 0 ? parent->created_ns : 0;
+        /* The namespace of a replica may be a copy, with a time that the other partitions do not share. */
+        if (namespace_ns == 0 && !log->is_replica)
+            namespace_ns = parent->created_ns;
+        node->topic->undo.namespace_ns = parent->partitions != 0 ? namespace_ns : 0;
         node->topic->undo.deleted_ns = record.time_ns;
         node->topic->undo.parent = names_path_attributes_locked(&log->names, node);
         record = table_unlink_record(node->topic);
@@ -345,7 +348,7 @@ static bool undo_has_room_for(struct walrus_topic *topic)
 
 /* Marks the node as leaving, makes its removal durable, takes it out. With `kept`, keeps a topic if undo allows it. */
 static enum walrus_code remove_node(struct walrus_log *log, const char *name, bool is_topic, bool *kept,
-                                    struct walrus_error *error)
+                                    uint64_t namespace_ns, struct walrus_error *error)
 {
     struct table_node *node = NULL;
     enum walrus_code code = begin_removal(log, name, is_topic, &node, error);
@@ -368,7 +371,7 @@ static enum walrus_code remove_node(struct walrus_log *log, const char *name, bo
     if (topic && code == WALRUS_OK)
         cursors_note_stood(topic);
     if (code == WALRUS_OK)
-        code = record_removal(log, node, keep, &begun, error);
+        code = record_removal(log, node, keep, namespace_ns, &begun, error);
     if (topic && !begun)
         topic_stays(topic);
 
@@ -391,13 +394,14 @@ static enum walrus_code remove_node(struct walrus_log *log, const char *name, bo
 
 enum walrus_code names_delete_topic(struct walrus_log *log, const char *name, struct walrus_error *error)
 {
-    return remove_node(log, name, true, NULL, error);
+    return remove_node(log, name, true, NULL, 0, error);
 }
 
-enum walrus_code names_unlink_topic(struct walrus_log *log, const char *name, bool *kept, struct walrus_error *error)
+enum walrus_code names_unlink_topic(struct walrus_log *log, const char *name, uint64_t namespace_ns, bool *kept,
+                                    struct walrus_error *error)
 {
     *kept = false;
-    return remove_node(log, name, true, kept, error);
+    return remove_node(log, name, true, kept, namespace_ns, error);
 }
 
 uint64_t names_rename_time_locked(const struct walrus_topic *topic)
@@ -477,7 +481,7 @@ enum walrus_code names_restore_topic(struct walrus_log *log, const char *name, u
 
 enum walrus_code names_remove_namespace(struct walrus_log *log, const char *name, struct walrus_error *error)
 {
-    return remove_node(log, name, false, NULL, error);
+    return remove_node(log, name, false, NULL, 0, error);
 }
 
 enum walrus_code names_create_namespace(struct walrus_log *log, const char *name,

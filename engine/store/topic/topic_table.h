@@ -55,8 +55,9 @@ enum walrus_code names_rename_topic(struct walrus_log *log, const char *name, co
 enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uint32_t partitions, bool is_dated,
                                    struct walrus_error *error);
 enum walrus_code names_delete_topic(struct walrus_log *log, const char *name, struct walrus_error *error);
-/* *kept: whether the call kept the topic for undo, or tried to. */
-enum walrus_code names_unlink_topic(struct walrus_log *log, const char *name, bool *kept, struct walrus_error *error);
+/* walrus_partition_unlink(). *kept: whether the call kept the topic for undo, or tried to. */
+enum walrus_code names_unlink_topic(struct walrus_log *log, const char *name, uint64_t namespace_ns, bool *kept,
+                                    struct walrus_error *error);
 enum walrus_code names_restore_topic(struct walrus_log *log, const char *name, uint64_t id, const char *new_name,
                                      struct walrus_error *error);
 enum walrus_code names_check_quota(struct walrus_log *log, const char *name, struct walrus_error *error);

@@ -9,6 +9,8 @@
 
 #include <stdio.h>
 
+#include "service/core/partition_guard.h"
+
 #define HINT_SHARD_MASK UINT64_C(0xff)
 
 _Static_assert(SHARDS_MAX <= HINT_SHARD_MASK, "a hint has the shard in its low byte");
@@ -178,6 +180,10 @@ enum walrus_code names_copy_home(struct router *router, const struct home *home,
                               .partitions = home->node.partitions,
                               .has_settings = true,
                               .settings.attributes = home->node.attributes};
+    struct walrus_attributes *wanted = &change.settings.attributes;
+    /* A copy has a time of its own, and so has a home that is built again from a copy. */
+    if ((wanted->mode & PARTITIONS_RESTORING) != 0)
+        wanted->mode &= ~PARTITIONS_DATED;
     enum walrus_code code = shard_ask(
         router, where->shard, &(struct query){QUERY_LOOKUP, .name = home->name, .row = &copy}, BARRIER_NAMES, error);
     if (code == WALRUS_E_NOT_FOUND) {
@@ -190,7 +196,7 @@ enum walrus_code names_copy_home(struct router *router, const struct home *home,
             router, where->shard,
             &(struct mutation){.kind = MUTATION_PARTITIONS_GROW, .name = home->name, .partitions = change.partitions},
             0, error);
-    if (code == WALRUS_OK && memcmp(&copy.attributes, &home->node.attributes, sizeof copy.attributes) != 0) {
+    if (code == WALRUS_OK && memcmp(&copy.attributes, wanted, sizeof copy.attributes) != 0) {
         struct walrus_error ignored; /* the caller may lack the right */
         change.kind = MUTATION_SET_ATTRIBUTES;
         change.flags = WALRUS_SET_MODE | WALRUS_SET_UID | WALRUS_SET_GID;

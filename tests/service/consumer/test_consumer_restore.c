@@ -8,14 +8,11 @@ typedef int deleted_visitor(const struct walrus_deleted_topic *topic, void *cont
 static deleted_visitor *visitor;
 static uint64_t clock_step_ns; /* the clock was set back by this much before all deletions */
 static bool is_old_daemon;     /* it sends no details */
-static bool is_as_on_shards;   /* each partition had its own copy of the directory */
 
 static int visit_with_step(const struct walrus_deleted_topic *topic, void *context)
 {
     struct walrus_deleted_details shown = *service_deleted_details(topic);
 
-    if (is_as_on_shards)
-        shown.namespace_ns += topic->id;
     if (is_old_daemon)
         shown = (struct walrus_deleted_details){.topic = *topic};
     shown.topic.deleted_ns -= clock_step_ns;
@@ -411,8 +408,8 @@ static void restore_a_part(uint32_t older_count, unsigned lost_bits, int steps, 
     steps_left = steps;
     if (!ends_early(partitions_restore(rig_log, "o", name, &lost, &error)))
         assert_int_equal(lost, __builtin_popcount(lost_bits));
-    else if (partitions_restore(rig_log, "o", name, &lost, &error) == WALRUS_E_EXISTS)
-        OK(partitions_grow(rig_log, name, 3, &error)); /* all kept ones are back, so the repeat means the older topic */
+    else if (partitions_restore(rig_log, "o", name, &lost, &error) != WALRUS_OK)
+        assert_non_null(strstr(error.message, "'new' exists, and its interrupted restore is now finished"));
     OK(partitions_find(rig_log, name, &found, &error));
     assert_int_equal(found.count, 3);
     for (uint32_t i = 0; i < 3; i++)
@@ -480,8 +477,10 @@ static void test_a_restore_finishes_when_undo_keeps_nothing_more(void **state)
     steps_left = 2;
     assert_true(ends_early(partitions_restore(rig_log, "o", NULL, &lost, &error)));
     assert_true(exists("o/1"));
-    assert_int_equal(partitions_restore(rig_log, "typo", "o", &lost, &error), WALRUS_E_NOT_FOUND);
-    assert_non_null(strstr(error.message, "topic grow"));
+    if (is_old_daemon) {
+        assert_int_equal(partitions_restore(rig_log, "typo", "o", &lost, &error), WALRUS_E_NOT_FOUND);
+        assert_non_null(strstr(error.message, "topic grow"));
+    }
     OK(partitions_restore(rig_log, "o", NULL, &lost, &error));
     assert_int_equal(lost, 1);
     assert_settings("o", 0);
@@ -491,6 +490,25 @@ static void test_a_restore_finishes_when_undo_keeps_nothing_more(void **state)
     steps_left = 2;
     assert_true(ends_early(partitions_restore(rig_log, "o", "new", &lost, &error)));
     assert_int_equal(partitions_restore(rig_log, "new", NULL, &lost, &error), WALRUS_E_NOT_FOUND);
+}
+
+/* The caller may mean a topic that is still in undo, so the call must not succeed. */
+static void test_finishing_a_restore_under_another_name_is_no_success(void **state)
+{
+    uint32_t lost;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("other", 2);
+    OK(partitions_unlink(rig_log, "other", NULL, &error));
+    create_and_unlink(2, "o/1");
+    lose(0);
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "o", "new", &lost, &error)));
+    assert_int_equal(partitions_restore(rig_log, "other", "new", &lost, &error), WALRUS_E_EXISTS);
+    assert_int_equal(info_of("new", 0, 0).next_sequence, 0);
+    OK(partitions_restore(rig_log, "other", NULL, &lost, &error));
+    assert_whole("other", 2, true);
 }
 
 static void rename_and_begin_to_grow(const char *name, const char *new_name)
@@ -602,7 +620,7 @@ static void test_a_complete_topic_loses_the_mark_of_its_restore(void **state)
 {
     (void)state;
     begin_restore_as_new(4);
-    assert_int_equal(mode_of("new"), 04750);
+    assert_int_equal(mode_of("new"), is_old_daemon ? 04750 : 05750);
     assert_int_equal(partitions_restore(rig_log, "o", "new", &(uint32_t){0}, &error), WALRUS_E_NOT_FOUND);
     assert_int_equal(mode_of("new"), 0750);
     OK(partitions_delete(rig_log, "new", &error));
@@ -644,15 +662,8 @@ static void test_a_restore_does_not_continue_that_of_another_topic(void **state)
     steps_left = 2;
     assert_true(ends_early(partitions_restore(rig_log, "o", "new", &lost, &error)));
     assert_int_equal(partitions_restore(rig_log, "other", "new", &lost, &error), WALRUS_E_EXISTS);
-    is_as_on_shards = true;
-    enum walrus_code code = partitions_restore(rig_log, "other", "new", &lost, &error);
-    is_as_on_shards = false;
-    assert_int_equal(code, WALRUS_E_EXISTS);
     assert_false(exists("new/1"));
-    is_as_on_shards = true;
-    code = partitions_restore(rig_log, "o", "new", &lost, &error);
-    is_as_on_shards = false;
-    OK(code);
+    OK(partitions_restore(rig_log, "o", "new", &lost, &error));
     assert_whole("new", 3, true);
 }
 
@@ -714,6 +725,7 @@ int main(void)
         RIG_TEST(test_a_renamed_topic_gets_no_partition_of_its_predecessor),
         RIG_TEST(test_a_restore_does_not_continue_that_of_another_topic),
         RIG_TEST(test_an_older_topic_in_undo_stops_no_producer),
+        RIG_TEST(test_finishing_a_restore_under_another_name_is_no_success),
         RIG_TEST(test_a_partition_that_was_restored_alone_finds_its_topic_again),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(with_details, NULL, NULL);

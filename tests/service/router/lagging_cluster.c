@@ -22,7 +22,9 @@
 struct lagging_node *near;
 struct lagging_node *far;
 uint64_t lagging_age_ns;
+uint64_t lagging_slow_ns[LAGGING_SHARDS + 1];
 uint8_t lagging_level;
+bool lagging_checks_level;
 unsigned lagging_old_shard_count;
 struct neighbors lagging_neighbors;
 
@@ -84,7 +86,7 @@ static void commit(const struct lagging_copy *copy, struct mutation *mutation)
 {
     const uint64_t shard = copy->replica.id;
     struct history *history = &histories[shard];
-    mutation_resolve(mutation, realtime_ns() - lagging_age_ns);
+    mutation_resolve(mutation, realtime_ns() - lagging_age_ns - lagging_slow_ns[shard]);
     if (shard > FIRST_SHARD && mutation->stamp.first_id < (shard - 1) << SHARD_ID_BITS)
         mutation->stamp.first_id = (shard - 1) << SHARD_ID_BITS;
 
@@ -173,6 +175,10 @@ static enum submit_outcome submit(struct service *own, struct mutation *mutation
     struct lagging_copy *copy = own->own;
     if (mutation_must_not_wait(mutation))
         return SUBMIT_WOULD_WAIT;
+
+    mutation->result.code = mutation_check_level(mutation, lagging_level, mutation->result.error);
+    if (lagging_checks_level && mutation->result.code != WALRUS_OK)
+        return SUBMIT_DONE;
 
     (void)strikes(MISHAP_PAUSE | MISHAP_DEATH);
     if (strikes(MISHAP_TIMEOUT) || copy->is_cut_off || (copy->loses_trims && mutation->kind == MUTATION_TOPIC_TRIM)) {
@@ -322,7 +328,9 @@ int lagging_open(void **state)
         shorten(&histories[shard], 0);
     trial.race = NULL;
     lagging_age_ns = 0;
+    memset(lagging_slow_ns, 0, sizeof lagging_slow_ns);
     lagging_level = LEVEL_NEWEST;
+    lagging_checks_level = false;
     lagging_old_shard_count = 0;
     lagging_neighbors.roster.count = 0;
     near = open_node(1);

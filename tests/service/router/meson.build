@@ -19,7 +19,8 @@ if have_cluster and not get_option('b_lto')
     race_wraps += '-Wl,--wrap=' + name
   endforeach
   test('router races', executable('test_races', 'test_races.c', 'lagging_cluster.c', 'races_backup_parts.c',
-    'races_backups.c', 'races_directory.c', 'races_letters.c', 'races_names.c', 'races_restores.c', 'races_results.c',
-    'races_retention.c', 'races_routing.c', 'races_settings.c', link_with: conformance, link_args: race_wraps,
-    include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 300)
+    'races_backups.c', 'races_directory.c', 'races_letters.c', 'races_names.c', 'races_partitions.c', 'races_restores.c',
+    'races_results.c', 'races_retention.c', 'races_routing.c', 'races_settings.c', link_with: conformance,
+    link_args: race_wraps, include_directories: test_includes,
+    dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 300)
 endif

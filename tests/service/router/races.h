@@ -121,6 +121,17 @@ void test_a_second_recovery_gives_no_id_again(void **state);
 void test_a_restored_shard_refuses_retired_tickets(void **state);
 void test_restored_revocations_outlast_a_timeout(void **state);
 
+/* races_partitions.c */
+void test_a_restore_lacks_no_partition_of_a_slow_shard(void **state);
+void test_a_restore_takes_no_partition_of_an_older_topic(void **state);
+void test_a_restore_takes_the_topic_that_was_deleted_last(void **state);
+void test_a_restore_fills_no_gap_of_a_newer_topic(void **state);
+void test_a_restore_reports_a_taken_place_on_a_slow_shard(void **state);
+void test_no_partition_is_unlinked_without_its_home(void **state);
+void test_the_repeat_of_a_restore_finishes_its_topic(void **state);
+void test_a_topic_that_is_unlinked_in_two_attempts_comes_back_whole(void **state);
+void test_partitions_that_level_4_has_unlinked_come_back(void **state);
+
 /* races_backups.c */
 void test_a_backup_has_one_moment_of_all_shards(void **state);
 void test_a_backup_needs_every_shard(void **state);
