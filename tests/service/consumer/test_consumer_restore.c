@@ -616,6 +616,16 @@ static void test_no_producer_takes_the_place_of_a_kept_partition(void **state)
     }
 }
 
+static void test_a_repeat_continues_its_topic_after_a_newer_one_was_deleted(void **state)
+{
+    (void)state;
+    begin_restore_as_new(2);
+    create_and_unlink(2, "o/1");
+    OK(partitions_restore(rig_log, "o", "new", &(uint32_t){0}, &error));
+    assert_whole("new", 3, true);
+    assert_restores(2, "o/1");
+}
+
 static void test_a_complete_topic_loses_the_mark_of_its_restore(void **state)
 {
     (void)state;
@@ -725,6 +735,7 @@ int main(void)
         RIG_TEST(test_a_renamed_topic_gets_no_partition_of_its_predecessor),
         RIG_TEST(test_a_restore_does_not_continue_that_of_another_topic),
         RIG_TEST(test_an_older_topic_in_undo_stops_no_producer),
+        RIG_TEST(test_a_repeat_continues_its_topic_after_a_newer_one_was_deleted),
         RIG_TEST(test_finishing_a_restore_under_another_name_is_no_success),
         RIG_TEST(test_a_partition_that_was_restored_alone_finds_its_topic_again),
     };

@@ -162,13 +162,29 @@ void test_a_restore_reports_a_taken_place_on_a_slow_shard(void **state)
     assert_string_equal(letters_of("o"), "a-c");
 }
 
+static uint64_t shard_to_hide;
+
+/* NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's name */
+__typeof__(service_undo_info) __real_service_undo_info;
+
+/* An unlink makes this call after it has found the topic, and before the first partition. */
+STAND_IN(enum walrus_code, service_undo_info, struct service *asked, struct walrus_undo_info *info,
+         struct walrus_error *cause)
+{
+    enum walrus_code code = __real_service_undo_info(asked, info, cause);
+    if (shard_to_hide != 0)
+        lagging_hide_shard(far, shard_to_hide);
+    shard_to_hide = 0;
+    return code;
+}
+
 /* A copy of the directory would give the partition another time than the rest of its topic gets later. */
 void test_no_partition_is_unlinked_without_its_home(void **state)
 {
     (void)state;
     set_up(0);
     create("ab", 2);
-    lagging_hide_shard(far, 2);
+    shard_to_hide = 2;
     assert_int_not_equal(partitions_unlink(far->router, "o", NULL, &error), WALRUS_OK);
     lagging_show_shard(far, 2);
     OK(partitions_unlink(far->router, "o", NULL, &error));
