@@ -439,6 +439,11 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
         return code;
     }
     parent->changed_ns = max_u64(parent->changed_ns, record.time_ns);
+    /* The directory may have come back with its old creation time, which did not change the namespace above it. */
+    if (parent->partitions != 0) {
+        struct table_node *above = table_parent(&log->names, parent);
+        above->changed_ns = max_u64(above->changed_ns, record.time_ns);
+    }
     unlinked_remove_locked(topic);
     topic_rename(topic, copy);
     topic->named_ns = max_u64(topic->named_ns, record.named_ns);

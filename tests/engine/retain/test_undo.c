@@ -491,6 +491,20 @@ static void a_partition_remembers_its_namespace(void **state)
     temp_log_close(temp);
 }
 
+static void a_restored_partition_changes_the_namespace_above_its_topic(void **state)
+{
+    struct temp_log *temp = undo_log(state, MIB);
+    struct walrus_node before, after;
+    OK(walrus_partitions_create(temp->log, "o", NULL, 2, &failure));
+    walrus_topic_close(line_topic(temp, "o/1"));
+    assert_true(unlink_topic(temp, "o/1"));
+    OK(walrus_lookup(temp->log, "", &before, &failure));
+    OK(walrus_topic_restore(temp->log, "o/1", 0, NULL, &failure));
+    OK(walrus_lookup(temp->log, "", &after, &failure));
+    assert_true(after.changed_ns > before.changed_ns);
+    temp_log_close(temp);
+}
+
 static void a_repair_keeps_the_namespace_of_a_partition(void **state)
 {
     NEEDS_FILES((struct temp_log *)*state, "repair works on a directory");
@@ -536,6 +550,7 @@ int main(void)
         LOG_TEST(repair_rebuilds_a_header_with_the_former_name),
         LOG_TEST(offline_names_follow_unlink_restore_and_rename),
         LOG_TEST(a_partition_remembers_its_namespace),
+        LOG_TEST(a_restored_partition_changes_the_namespace_above_its_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
