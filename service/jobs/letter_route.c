@@ -67,6 +67,16 @@ static enum walrus_code find_first_letter(const struct letter_routes *routes, ui
     return code;
 }
 
+/* Such a restore keeps the directory's time, and renames all partitions. A split renames only the first. */
+static bool is_restored_under_another_name(struct service *log, const char *directory)
+{
+    const struct partitions partitions = {.name = directory, .is_directory = true};
+    char name[WALRUS_NAME_MAX + 1];
+    struct walrus_node second;
+    return service_lookup(log, partitions_name(&partitions, 1, name), &second, NULL) == WALRUS_OK &&
+           second.changed_ns > second.created_ns;
+}
+
 /* When a topic was last renamed, or else created. After a split, only its directory has that time. */
 static enum walrus_code find_rename_time(struct service *log, const char *name, const struct walrus_node *node,
                                          uint64_t *time_ns, struct walrus_error *error)
@@ -81,7 +91,7 @@ static enum walrus_code find_rename_time(struct service *log, const char *name, 
     (void)snprintf(directory, sizeof directory, "%.*s", (int)length, name);
     enum walrus_code code = service_lookup(log, directory, &above, error);
     if (code == WALRUS_OK && above.partitions > 0 && above.created_ns >= node->created_ns &&
-        above.created_ns < node->changed_ns)
+        above.created_ns < node->changed_ns && !is_restored_under_another_name(log, directory))
         *time_ns = above.created_ns;
     return code;
 }

@@ -126,6 +126,13 @@ rm "$MNT/removed" && touch "$MNT/removed"
 "$WALRUS" topic restore --as found removed >/dev/null
 expect "after a restore" 66 "$(redrive --all undone)"
 said "'removed' may have been renamed to 'found'"
+echo lost >>"$MNT/halved"
+fail_jobs halved unsplit
+"$WALRUS" topic grow --partitions 2 halved 2>/dev/null
+rm -r "$MNT/halved" && touch "$MNT/halved"
+"$WALRUS" topic restore --as saved halved >/dev/null
+expect "after a split and a restore" 66 "$(redrive --all unsplit)"
+said "'halved' may have been renamed to 'saved/0'"
 
 # ---- A message counts one delivery.
 "$WALRUS" group create once --max-deliveries 1 --dead-letter tired
