@@ -110,13 +110,17 @@ static enum walrus_code check_rights(const struct credential *credential, unsign
     const struct operation_type *operation = operation_of(number);
     if ((operation->rights & credential->rights) == 0)
         return lacks_right(credential, operation->name, error);
+    const bool is_full_admin = (credential->rights & RIGHT_ADMIN) != 0 && !is_limited(credential);
+    /* The time identifies a deleted topic, and one in the future would freeze the time of the namespace above. */
+    if (number == MUTATION_NAMESPACE_CREATE && arguments->namespace_ns != 0 && !is_full_admin)
+        return lacks_right(credential, "restore a topic", error);
     /*
      * A log remembers the highest epoch and refuses all lower ones, so a made-up one would block every Kafka group. A
      * real one comes from announcing a broker, which needs these rights.
      */
     const bool names_epoch =
         (number == MUTATION_OFFSETS_COMMIT || number == MUTATION_FENCE) && arguments->sequence != 0;
-    if (names_epoch && ((credential->rights & RIGHT_ADMIN) == 0 || is_limited(credential)))
+    if (names_epoch && !is_full_admin)
         return lacks_right(credential, "act as the coordinator of Kafka groups", error);
     return WALRUS_OK;
 }

@@ -75,6 +75,20 @@ static void a_user_creates_parents_only_where_it_may(void **state)
     assert_int_equal(node.attributes.mode & 0777, 0755);
 }
 
+static void only_a_restorer_chooses_the_time_of_a_directory(void **state)
+{
+    const struct credential writer = {.name = "writer", .rights = RIGHT_WRITE, .uid = CREDENTIAL_NO_ID};
+    const struct credential admin = {.name = "admin", .rights = RIGHT_ANY, .uid = CREDENTIAL_NO_ID};
+    struct mutation create = {MUTATION_NAMESPACE_CREATE, .name = "new", .partitions = 2};
+    (void)state;
+    give_to_owner("", 0777);
+    OK(access_check(server.service, &writer, create.kind, &create, &server.error));
+    create.namespace_ns = UINT64_MAX;
+    assert_int_equal(access_check(server.service, &writer, create.kind, &create, &server.error), WALRUS_E_PERMISSION);
+    assert_int_equal(access_check(server.service, &user, create.kind, &create, &server.error), WALRUS_E_PERMISSION);
+    OK(access_check(server.service, &admin, create.kind, &create, &server.error));
+}
+
 static void a_named_request_needs_its_right(void **state)
 {
     static const struct {
@@ -121,6 +135,7 @@ int run_access_tests(void)
         SERVER_TEST(a_user_owns_what_it_creates),
         SERVER_TEST(a_partition_belongs_to_the_owner_of_its_topic),
         SERVER_TEST(a_user_creates_parents_only_where_it_may),
+        SERVER_TEST(only_a_restorer_chooses_the_time_of_a_directory),
         cmocka_unit_test(a_named_request_needs_its_right),
         cmocka_unit_test(no_client_reaches_the_names_of_the_directory),
     };
