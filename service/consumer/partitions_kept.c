@@ -35,14 +35,16 @@ static int note_kept(const struct walrus_deleted_topic *topic, void *context)
     struct kept *kept = records->kept;
     size_t length;
     uint32_t index;
+    const bool is_partition = partitions_parse_name(topic->name, &length, &index);
 
-    kept->lacks_target &= details->namespace_ns != records->target_ns;
+    kept->has_target |= details->namespace_ns == records->target_ns;
+    kept->lacks_target &=
+        !is_partition || !may_have_lost_time(details->partitions, topic->deleted_ns, records->target_ns);
     if (strcmp(topic->name, kept->name) == 0 && topic->deleted_ns > kept->plain_ns)
         kept->plain_ns = topic->deleted_ns;
     if (strcmp(topic->name, kept->name) == 0 && topic->next_sequence > 0 && topic->deleted_ns > kept->used_plain_ns)
         kept->used_plain_ns = topic->deleted_ns;
-    if (!partitions_parse_name(topic->name, &length, &index) || length != strlen(kept->name) ||
-        memcmp(topic->name, kept->name, length) != 0)
+    if (!is_partition || length != strlen(kept->name) || memcmp(topic->name, kept->name, length) != 0)
         return 0;
     records->lacks_memory =
         !array_reserve(&records->items, &records->capacity, records->count + 1, sizeof *records->items);
@@ -196,7 +198,7 @@ enum walrus_code partitions_read_kept(struct service *service, const char *name,
     enum walrus_code code = service_deleted_list(service, note_kept, &records, error);
     if (records.lacks_memory)
         code = service_fail_memory(error, "list the deleted partitions");
-    kept->lacks_target &= code == WALRUS_OK;
+    kept->lacks_target &= code == WALRUS_OK && !kept->has_target;
     const struct kept_partition *last = choose_topic(&records);
     kept->directory_ns = last != NULL ? last->directory_ns : 0;
     take_topic(kept, &records);

@@ -31,7 +31,8 @@ struct kept {
     uint32_t count;          /* up to its highest kept index; 0: no partition is kept */
     uint32_t full_count;     /* as far as the records tell */
     bool is_used;            /* it has had entries, or may have lost some */
-    bool lacks_target;       /* undo has no partition with the time of the target's directory, under any name */
+    bool has_target;         /* undo has a partition with the time of the target's directory, under any name */
+    bool lacks_target;       /* it has none, and none that may have lost that time */
     struct kept_partition partitions[PARTITIONS_MAX];
     bool has_index[PARTITIONS_MAX]; /* also in other topics */
 };
@@ -45,6 +46,12 @@ static inline bool went_before(const struct kept_partition *partition, const str
     bool is_same_clock = partition->id / SHARD_IDS == first->id / SHARD_IDS;
 
     return partition->deleted_ns + (is_same_clock ? 0 : SHARD_SKEW_NS) < first->deleted_ns;
+}
+
+/* A version before 0.2.5 erases the count and the time of a record, so the record may have had `directory_ns`. */
+static inline bool may_have_lost_time(uint32_t directory_count, uint64_t deleted_ns, uint64_t directory_ns)
+{
+    return directory_count == 0 && deleted_ns > directory_ns;
 }
 
 static inline bool is_dated_restore(const struct walrus_node *directory)

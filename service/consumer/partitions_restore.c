@@ -151,6 +151,7 @@ static bool is_older_than_the_deletion(const struct kept *kept, const struct tar
 static bool is_another_topic(const struct kept *kept, const struct target *target)
 {
     const bool is_renamed = strcmp(target->partitions.name, kept->name) != 0;
+    const struct kept_partition *last = &kept->partitions[kept->count - 1];
     bool keeps_any = false;
     bool fits_an_older_topic = false;
 
@@ -159,7 +160,11 @@ static bool is_another_topic(const struct kept *kept, const struct target *targe
         return true;
     if (is_own_directory(kept, target))
         return false;
-    if (is_dated_restore(&target->directory) || (kept->directory_ns != 0 && !target->is_being_restored))
+    if (kept->directory_ns != 0 && !target->is_being_restored)
+        return true;
+    if (is_dated_restore(&target->directory) &&
+        (kept->has_target ||
+         !may_have_lost_time(last->directory_count, last->deleted_ns, target->directory.created_ns)))
         return true;
     /* The records or the restore are undated. */
     if (is_renamed && is_older_than_the_deletion(kept, target))

@@ -626,6 +626,49 @@ static void test_a_repeat_continues_its_topic_after_a_newer_one_was_deleted(void
     assert_restores(2, "o/1");
 }
 
+/* An older version has opened the log since the interruption, or holds it now. */
+static void test_a_repeat_finds_partitions_that_have_lost_their_details(void **state)
+{
+    uint32_t lost = 0;
+
+    (void)state;
+    begin_restore_as_new(2);
+    is_old_daemon = true;
+    const enum walrus_code of_wrong_name = partitions_restore(rig_log, "new", NULL, &lost, &error);
+    const enum walrus_code code = partitions_restore(rig_log, "o", "new", &lost, &error);
+    is_old_daemon = false;
+    assert_int_equal(of_wrong_name, WALRUS_E_NOT_FOUND);
+    OK(code);
+    assert_whole("new", 3, true);
+
+    OK(partitions_unlink(rig_log, "new", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "new", NULL, &lost, &error)));
+    is_old_daemon = true;
+    (void)partitions_restore(rig_log, "new", NULL, &lost, &error);
+    is_old_daemon = false;
+    assert_whole("new", 3, true);
+}
+
+/* The topics of an ordinary namespace have records like those of an older version. */
+static void test_records_without_details_do_not_continue_another_restore(void **state)
+{
+    struct service_topic *topic = NULL;
+
+    (void)state;
+    keep_for_undo(1U << 30);
+    create_filled("other", 2);
+    OK(service_topic_open(rig_log, "o/1", WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, &topic, &error));
+    service_topic_close(topic);
+    OK(service_topic_unlink(rig_log, "o/1", NULL, &error));
+    OK(service_namespace_remove(rig_log, "o", &error));
+    OK(partitions_unlink(rig_log, "other", NULL, &error));
+    steps_left = 2;
+    assert_true(ends_early(partitions_restore(rig_log, "other", "o", &(uint32_t){0}, &error)));
+    assert_int_equal(partitions_restore(rig_log, "o", NULL, &(uint32_t){0}, &error), WALRUS_E_EXISTS);
+    assert_false(exists("o/1"));
+}
+
 static void test_a_complete_topic_loses_the_mark_of_its_restore(void **state)
 {
     (void)state;
@@ -737,6 +780,8 @@ int main(void)
         RIG_TEST(test_an_older_topic_in_undo_stops_no_producer),
         RIG_TEST(test_a_repeat_continues_its_topic_after_a_newer_one_was_deleted),
         RIG_TEST(test_finishing_a_restore_under_another_name_is_no_success),
+        RIG_TEST(test_a_repeat_finds_partitions_that_have_lost_their_details),
+        RIG_TEST(test_records_without_details_do_not_continue_another_restore),
         RIG_TEST(test_a_partition_that_was_restored_alone_finds_its_topic_again),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(with_details, NULL, NULL);
