@@ -325,9 +325,16 @@ static ssize_t read_donor(struct io_file *base, void *buffer, size_t size, uint6
     return merge->source_code == WALRUS_OK ? (ssize_t)size : -EIO;
 }
 
+/* The source does not tell where its holes are. */
+static int next_donor_data(struct io_file *base, uint64_t offset, uint64_t *data)
+{
+    *data = offset;
+    return offset < ((struct donor_file *)base)->size ? 0 : -ENXIO;
+}
+
 static struct io_file *donor_file(struct merge *merge, uint64_t segment)
 {
-    static const struct io_ops ops = {.read = read_donor};
+    static const struct io_ops ops = {.read = read_donor, .next_data = next_donor_data};
     size_t count = 0;
     if (merge->donor_file.merge && merge->donor_file.segment == segment)
         return &merge->donor_file.file;

@@ -97,6 +97,34 @@ struct expected_record block_scan_behind(const struct block_scan *scan, uint64_t
     return behind;
 }
 
+/* Steps over what the window holds from *place on. False: it is not all zero. */
+static bool held_is_zero(const struct block_scan *scan, uint64_t *place)
+{
+    const uint8_t *bytes = NULL;
+    size_t held = scan_window_held(scan->window, scan->file, scan->segment_offset + *place, &bytes);
+    held = (size_t)min_u64(held, scan->bytes - *place);
+    *place += held;
+    return bytes_are_zero(bytes, held);
+}
+
+/* Moves *place, where no header stands, to the next place where one may. Holes and the file's end are not read. */
+static int step_to_plausible(const struct block_scan *scan, uint64_t *place)
+{
+    uint64_t zeros_end = *place;
+    uint64_t data = 0;
+    const bool is_zero = held_is_zero(scan, &zeros_end);
+    *place = next_plausible(scan, *place);
+    if (!is_zero || zeros_end >= scan->bytes)
+        return 0;
+    int rc = scan->file->ops->next_data(scan->file, scan->segment_offset + zeros_end, &data);
+    if (rc < 0 && rc != -ENXIO)
+        return rc;
+    /* A header may begin with zeros. */
+    const uint64_t next = rc < 0 ? scan->bytes : (data - scan->segment_offset) / RECORD_ALIGNMENT * RECORD_ALIGNMENT;
+    *place = max_u64(*place, next - (RECORD_HEADER_BYTES - RECORD_ALIGNMENT));
+    return 0;
+}
+
 int block_scan_search(struct block_scan *scan, uint64_t place, uint32_t least_index, uint64_t *found,
                       struct record_header *header)
 {
@@ -107,7 +135,9 @@ int block_scan_search(struct block_scan *scan, uint64_t place, uint32_t least_in
         if (rc < 0)
             return rc;
         if (!record_header_plausible(bytes)) {
-            place = next_plausible(scan, place);
+            rc = step_to_plausible(scan, &place);
+            if (rc < 0)
+                return rc;
             continue;
         }
         /* A header can look valid inside a payload only if somebody knew the block's salt; the whole record must hold.
@@ -130,16 +160,6 @@ int block_scan_search(struct block_scan *scan, uint64_t place, uint32_t least_in
         place += RECORD_ALIGNMENT;
     }
     return 0;
-}
-
-/* Steps over what the window holds from *place on. False: it is not all zero. */
-static bool held_is_zero(const struct block_scan *scan, uint64_t *place)
-{
-    const uint8_t *bytes = NULL;
-    size_t held = scan_window_held(scan->window, scan->file, scan->segment_offset + *place, &bytes);
-    held = (size_t)min_u64(held, scan->bytes - *place);
-    *place += held;
-    return bytes_are_zero(bytes, held);
 }
 
 int block_scan_is_zero(struct block_scan *scan, uint64_t place)
@@ -227,4 +247,23 @@ int block_scan_find_index(const struct block *block, uint32_t index, uint64_t *p
         *place = at;
     free(window.bytes);
     return rc > 0 ? 0 : rc < 0 ? rc : -ENOENT;
+}
+
+int block_scan_may_be_whole(const struct block *block, uint64_t place, uint64_t record_bytes)
+{
+    struct io_file *file = block_file(block);
+    uint8_t last;
+    int rc = io_full_read(file, &last, 1, block->segment_offset + place + record_bytes - 1);
+    if (rc != -ENODATA)
+        return 1;
+    /* The bytes that the file lacks may have been zeros. */
+    struct scan_window window = {0};
+    struct block_scan scan;
+    struct record_header header;
+    block_scan_init(&scan, file, block->segment_offset, block->bytes, block->seed, &window);
+    rc = block_scan_header(&scan, place, &header);
+    if (rc > 0)
+        rc = block_scan_payload(&scan, place, &header);
+    free(window.bytes);
+    return rc;
 }

@@ -84,4 +84,8 @@ int block_scan_may_be_lost(struct block_scan *scan, uint64_t place, uint64_t pay
 /* The place of the entry with this index in a block of an open topic. 0, -ENOENT, or a negated errno. */
 int block_scan_find_index(const struct block *block, uint32_t index, uint64_t *place);
 
+/* Call it before allocating memory for a large record. 0: the record ends beyond the file and is invalid; 1: it may be
+ * valid; below 0: negated errno. */
+int block_scan_may_be_whole(const struct block *block, uint64_t place, uint64_t record_bytes);
+
 #endif

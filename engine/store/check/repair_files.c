@@ -25,6 +25,7 @@
 
 #define BETWEEN REPAIR_BETWEEN_PREFIX
 #define FIRST_BLOCKS 64u         /* so many places are looked at for a block that says whose the file is */
+#define FIRST_BLOCKS_END (SEGMENT_FIRST_BLOCK + (uint64_t)FIRST_BLOCKS * BLOCK_ALIGNMENT)
 #define CONTENT_BYTES (1u << 20) /* so much of a file is looked at to tell what it is */
 
 struct listed {
@@ -106,13 +107,10 @@ static uint64_t log_id_by_blocks(struct repair *repair, const char *name)
     if (!segment_name_parse(name, &id) ||
         !repair_could(repair, repair->io->ops->open(repair->io, name, IO_READ_ONLY, &file), name))
         return 0;
-    for (uint64_t i = 0, at = SEGMENT_FIRST_BLOCK; log_id == 0 && i < FIRST_BLOCKS; i++, at += BLOCK_ALIGNMENT) {
-        int found = which_log_block_at(file, at, &block);
-        if (!repair_could(repair, found, name))
-            break;
-        if (found)
-            log_id = block.log_id;
-    }
+    uint64_t at = SEGMENT_FIRST_BLOCK;
+    int found = which_log_next_block(file, &at, FIRST_BLOCKS_END, &block);
+    if (repair_could(repair, found, name) && found)
+        log_id = block.log_id;
     file->ops->close(file);
     return log_id;
 }
@@ -230,16 +228,13 @@ static void name_of(const struct file_header *header, char name[SEGMENT_NAME_BYT
 /* *number: of a segment file, as its blocks say it: `id` if one of them does; 0: none says anything. 0 or negated
  * errno.
  */
-static int number_by_blocks(struct io_file *file, uint64_t size, uint64_t places, uint64_t log_id, uint64_t id,
-                            uint64_t *number)
+static int number_by_blocks(struct io_file *file, uint64_t end, uint64_t log_id, uint64_t id, uint64_t *number)
 {
     int rc = 0;
     *number = 0;
     struct block_header block;
-    for (uint64_t i = 0, at = SEGMENT_FIRST_BLOCK; rc >= 0 && i < places && at < size;
-         i++, at += BLOCK_ALIGNMENT) {
-        rc = which_log_block_at(file, at, &block);
-        if (rc > 0 && block.log_id == log_id) {
+    for (uint64_t at = SEGMENT_FIRST_BLOCK; (rc = which_log_next_block(file, &at, end, &block)) > 0;) {
+        if (block.log_id == log_id) {
             *number = block.segment_id;
             if (*number == id)
                 break;
@@ -279,7 +274,7 @@ static bool content_of(struct repair *repair, const char *name, uint64_t log_id,
     if (!repair_could(repair, repair->io->ops->open(repair->io, name, IO_READ_ONLY, &file), name))
         return false;
     bool known = repair_could(repair, file->ops->size(file, &size), name) &&
-                 repair_could(repair, number_by_blocks(file, size, FIRST_BLOCKS, log_id, id, &number), name);
+                 repair_could(repair, number_by_blocks(file, FIRST_BLOCKS_END, log_id, id, &number), name);
     size = max_u64(min_u64(size, CONTENT_BYTES), MARK_BODY_PLACE);
     bool is_cursors = strcmp(name, CURSOR_FILE_NAME) == 0;
     uint8_t *bytes = number == 0 || is_cursors ? malloc(size) : NULL;
@@ -441,7 +436,7 @@ static bool is_unknown(struct repair *repair, const char *name, const struct cla
     if (!repair_could(repair, repair->io->ops->open(repair->io, name, IO_READ_ONLY, &file), name))
         return false;
     bool read = repair_could(repair, file->ops->size(file, &size), name) &&
-                repair_could(repair, number_by_blocks(file, size, UINT64_MAX, log_id, id, &number), name);
+                repair_could(repair, number_by_blocks(file, size, log_id, id, &number), name);
     file->ops->close(file);
     return read && number != id;
 }

@@ -22,7 +22,7 @@ int which_log_header(struct io *io, const char *name, struct file_header *header
     return rc;
 }
 
-int which_log_block_at(struct io_file *file, uint64_t at, struct block_header *header)
+static int block_at(struct io_file *file, uint64_t at, struct block_header *header)
 {
     uint8_t page[BLOCK_ALIGNMENT];
     int rc = io_read_padded(file, page, sizeof(page), at);
@@ -33,21 +33,34 @@ int which_log_block_at(struct io_file *file, uint64_t at, struct block_header *h
     return pack_trailer_decode(page, header) && header->segment_offset + header->block_bytes == at + sizeof(page);
 }
 
+int which_log_next_block(struct io_file *file, uint64_t *at, uint64_t end, struct block_header *header)
+{
+    int rc = 0;
+    while (rc == 0 && *at < end) {
+        uint64_t data = 0;
+        rc = file->ops->next_data(file, *at, &data);
+        if (rc < 0 || data >= end)
+            break;
+        *at = data / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT;
+        rc = block_at(file, *at, header);
+        *at += BLOCK_ALIGNMENT;
+    }
+    return rc == -ENXIO ? 0 : rc;
+}
+
 int which_log_has_packs(struct io *io, const char *name, uint64_t log_id)
 {
     struct io_file *file = NULL;
     struct block_header header;
-    uint64_t size = 0, id = 0;
+    uint64_t at = SEGMENT_FIRST_BLOCK;
+    uint64_t id = 0;
     int rc = io->ops->open(io, name, IO_READ_ONLY, &file);
     if (rc < 0)
         return rc;
     (void)segment_name_parse(name, &id);
-    rc = file->ops->size(file, &size);
-    for (uint64_t at = SEGMENT_FIRST_BLOCK; rc == 0 && at < size; at += BLOCK_ALIGNMENT) {
-        rc = which_log_block_at(file, at, &header);
-        if (rc > 0 && (header.log_id != log_id || header.segment_id != id))
-            rc = 0;
-    }
+    do
+        rc = which_log_next_block(file, &at, UINT64_MAX, &header);
+    while (rc > 0 && (header.log_id != log_id || header.segment_id != id));
     file->ops->close(file);
     return rc > 0 ? block_header_is_pack(&header) : rc;
 }

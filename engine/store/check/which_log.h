@@ -15,8 +15,11 @@
 /* What the file's header says, whatever kind it is of; *known: whether it has one. Or a negated errno. */
 int which_log_header(struct io *io, const char *name, struct file_header *header, bool *known);
 
-/* Whether the page at `at` begins a block or ends a pack, by a header that names that place: 1, 0 or a negated errno. */
-int which_log_block_at(struct io_file *file, uint64_t at, struct block_header *header);
+/*
+ * Finds the next page from *at to `end` that begins a block or ends a pack, by a header that names that place, and
+ * moves *at past that page. Holes are not read. Returns 1, 0 if there is none, or a negated errno.
+ */
+int which_log_next_block(struct io_file *file, uint64_t *at, uint64_t end, struct block_header *header);
 
 /* Whether a segment file has packs, judged by its first block of this log: 1, 0 or a negated errno. */
 int which_log_has_packs(struct io *io, const char *name, uint64_t log_id);

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
+#include "store/block/block_scan.h"
 #include "store/block/pack_view.h"
 #include "store/read/block_walk.h"
 #include "store/state/log_state.h"
@@ -356,7 +357,11 @@ static enum walrus_code read_chunk(struct reading *reading, struct walrus_error 
             wanted = pack_view_clip(block->pack, place, wanted);
         size_t size = (size_t)min_u64(max_u64(wanted, at_least), left_in_block(&reading->at));
         size_t buffer_offset = reading->entries->buffer_used;
-        if (size < RECORD_HEADER_BYTES || size < at_least) {
+        bool fits = size >= RECORD_HEADER_BYTES && size >= at_least;
+        int rc = fits && at_least > CHUNK_MAX ? block_scan_may_be_whole(block, place, at_least) : fits;
+        if (rc < 0)
+            return read_failed(reading->topic, block, place, reading->sequence, rc, error);
+        if (rc == 0) {
             reading->full = reading->entries->count > 0;
             return reading->full
                        ? WALRUS_OK
@@ -364,8 +369,8 @@ static enum walrus_code read_chunk(struct reading *reading, struct walrus_error 
         }
         if (!entries_reserve(reading->entries, size))
             return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", reading->topic->name);
-        int rc = io_read_padded(block_file(block), reading->entries->buffer + buffer_offset, size,
-                                block->segment_offset + place);
+        rc = io_read_padded(block_file(block), reading->entries->buffer + buffer_offset, size,
+                            block->segment_offset + place);
         if (rc < 0)
             return read_failed(reading->topic, block, place, reading->sequence, rc, error);
         enum walrus_code code = parse_chunk(reading, buffer_offset, size, &at_least, error);
