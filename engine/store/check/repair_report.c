@@ -62,6 +62,29 @@ static enum walrus_code begin(struct repair *repair, struct walrus_error *error)
     return write_head(report, error);
 }
 
+/* Copies [from, end) of the file to the end of the report's bytes. Holes stay holes. */
+static int copy_data(const struct repair_report *report, struct io_file *file, uint64_t from, uint64_t end)
+{
+    uint8_t *buffer = malloc(COPY_BYTES);
+    uint64_t at = from;
+    int rc = buffer ? 0 : -ENOMEM;
+    while (rc == 0 && at < end) {
+        uint64_t data = 0;
+        rc = file->ops->next_data(file, at, &data);
+        if (rc < 0 || data >= end)
+            break;
+        const size_t part = (size_t)min_u64(end - data, COPY_BYTES);
+        rc = io_read_padded(file, buffer, part, data);
+        if (rc == 0)
+            rc = io_full_write_bytes(report->bytes, buffer, part, report->bytes_end + data - from);
+        at = data + part;
+    }
+    free(buffer);
+    if (rc < 0 && rc != -ENXIO)
+        return rc;
+    return at < end ? report->bytes->ops->truncate(report->bytes, report->bytes_end + end - from) : 0;
+}
+
 /* Copies what is dropped; what lies behind the end of the file is not there to be kept. */
 static enum walrus_code keep_bytes(struct repair *repair, const struct repair_step *step, uint64_t *kept,
                                    struct walrus_error *error)
@@ -73,19 +96,12 @@ static enum walrus_code keep_bytes(struct repair *repair, const struct repair_st
     int rc = repair->io->ops->open(repair->io, step->file, IO_READ_ONLY, &file);
     if (rc == -ENOENT)
         return WALRUS_OK;
-    uint8_t *buffer = rc == 0 ? malloc(COPY_BYTES) : NULL;
     if (rc == 0)
-        rc = buffer ? file->ops->size(file, &size) : -ENOMEM;
-    uint64_t at = step->shown.file_offset, end = min_u64(at + step->shown.file_bytes, size);
-    while (rc == 0 && at < end) {
-        size_t part = (size_t)min_u64(end - at, COPY_BYTES);
-        rc = io_read_padded(file, buffer, part, at);
-        if (rc == 0)
-            rc = io_full_write_bytes(report->bytes, buffer, part, report->bytes_end + *kept);
-        at += part;
-        *kept += part;
+        rc = file->ops->size(file, &size);
+    if (rc == 0 && step->shown.file_offset < size) {
+        *kept = min_u64(step->shown.file_bytes, size - step->shown.file_offset);
+        rc = copy_data(report, file, step->shown.file_offset, step->shown.file_offset + *kept);
     }
-    free(buffer);
     if (file)
         file->ops->close(file);
     return rc < 0 ? error_system(error, rc, "save the dropped bytes of %s", step->file) : WALRUS_OK;
