@@ -456,6 +456,8 @@ static enum walrus_code find_in_segment(struct recovery *recovery, const struct 
         /* Somebody's reads may have come from the cache before the crash: durable before they are seen again. */
         sync_point_note_write(&segment->sync);
     }
+    /* An open makes all of this durable, so the next mark has nothing to write back there. */
+    segment->written_back = segment->used_end;
     /* One that is not on record, and holds nothing, is what a failure left: perhaps its name never became durable, and
      * a later sync of the directory would not say so. */
     segment->closed = segment->closed || (!opened->on_record && segment->live_blocks == 0);
