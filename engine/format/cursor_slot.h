@@ -93,6 +93,14 @@ static inline bool cursor_witness_misses(const struct cursor_witness *witness, u
     return witness->slots > 0 && file_bytes < cursor_slot_place(witness->slots);
 }
 
+/* The number of slots to judge in such a file. One slot after its end stands for all that were cut off, so that the
+ * witness's count never decides how much memory, time or space that takes. */
+static inline uint64_t cursor_slots_to_judge(const struct cursor_witness *witness, uint64_t file_bytes)
+{
+    const uint64_t slots = cursor_slots_in(file_bytes);
+    return witness->slots > slots ? slots + 1 : slots;
+}
+
 /* Adds slots to the witness as far as they were written: `count` of them, which follow those that it has. False: a
  * blank one ends them. */
 bool cursor_witness_add(struct cursor_witness *witness, const uint8_t *slots, size_t count);

@@ -27,7 +27,7 @@ enum walrus_code inspection_read_file(struct inspection *inspection, const char 
     rc = file->ops->size(file, size);
     if (rc == 0 && *size > META_BYTES_MAX)
         rc = -EFBIG;
-    uint64_t padded = round_up(max_u64(*size, bytes_least), CURSOR_SLOT_BYTES);
+    uint64_t padded = round_up(max_u64(*size, bytes_least), CURSOR_SLOT_BYTES) + CURSOR_SLOT_BYTES;
     *bytes = rc == 0 ? malloc(padded) : NULL;
     if (rc == 0)
         rc = *bytes ? io_read_padded(file, *bytes, padded, 0) : -ENOMEM;
@@ -353,7 +353,8 @@ bool inspection_cursors_changed(const struct inspection *inspection, const uint8
     struct cursor_witness now = {0};
     if (!mark->clean)
         return cursor_witness_misses(&mark->cursors, size);
-    (void)cursor_witness_add(&now, bytes + CURSOR_FILE_FIRST_SLOT, (size_t)mark->cursors.slots);
+    (void)cursor_witness_add(&now, bytes + CURSOR_FILE_FIRST_SLOT,
+                             (size_t)min_u64(mark->cursors.slots, cursor_slots_in(size)));
     return now.slots != mark->cursors.slots || now.crc != mark->cursors.crc;
 }
 
@@ -361,17 +362,17 @@ enum walrus_code inspect_cursors(struct inspection *inspection, struct walrus_er
 {
     uint8_t *bytes;
     uint64_t size;
-    uint64_t least = cursor_slot_place(inspection->recovery.mark.state.cursors.slots);
-    bool was_there = inspection->recovery.cursors_on_record || least > CURSOR_FILE_FIRST_SLOT;
-    enum walrus_code code = inspection_read_file(inspection, CURSOR_FILE_NAME, least, &bytes, &size, error);
+    const struct mark_state *mark = &inspection->recovery.mark.state;
+    bool was_there = inspection->recovery.cursors_on_record || mark->cursors.slots > 0;
+    enum walrus_code code =
+        inspection_read_file(inspection, CURSOR_FILE_NAME, CURSOR_FILE_FIRST_SLOT, &bytes, &size, error);
     if (code == WALRUS_OK && !bytes && was_there)
         inspection_show_missing(inspection, CURSOR_FILE_NAME, WALRUS_NOWHERE);
     if (code != WALRUS_OK || !bytes)
         return code;
     inspect_cursor_header(inspection, bytes);
-    const struct mark_state *mark = &inspection->recovery.mark.state;
     bool changed = inspection_cursors_changed(inspection, bytes, size);
-    uint64_t slot_count = max_u64(cursor_slots_in(size), mark->cursors.slots); /* it may have been cut off */
+    uint64_t slot_count = cursor_slots_to_judge(&mark->cursors, size);
     /* Whose a damaged slot may be is told by whose the others are: those come first. */
     for (unsigned round = 0; round < 2; round++) {
         for (uint64_t slot = 0; code == WALRUS_OK && slot < slot_count; slot++) {

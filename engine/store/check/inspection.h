@@ -85,8 +85,8 @@ __attribute__((format(printf, 2, 3))) void inspection_note(struct walrus_item *i
 /* Shows every record, and gathers what recovery gathers from it. Sets the log's id. */
 enum walrus_code inspect_catalog(struct inspection *inspection, struct walrus_error *error);
 
-/* Whether the cursor file's slots are no longer as the log was closed with. `bytes`: the file, with zeros where it was
- * cut off. */
+/* Whether the cursor file's slots are no longer as the log was closed with. `bytes`: the file, as
+ * inspection_read_file() gives it. */
 bool inspection_cursors_changed(const struct inspection *inspection, const uint8_t *bytes, uint64_t size);
 
 /* Shows every cursor, and keeps each one's position with its topic. The topics must be known. */
@@ -103,8 +103,8 @@ enum walrus_code inspection_load_witness(struct inspection *inspection, struct w
  */
 enum walrus_code inspect_mark(struct inspection *inspection, struct walrus_error *error);
 
-/* Reads a small file whole, with zeros up to `bytes_least`, and to the end of a cursor's slot. *bytes is the caller's;
- * NULL and WALRUS_OK when there is no such file. *size: the file's. */
+/* Reads a small file whole, with zeros up to `bytes_least`, and to the end of the next cursor slot. *bytes is the
+ * caller's; NULL and WALRUS_OK when there is no such file. *size: the file's. */
 enum walrus_code inspection_read_file(struct inspection *inspection, const char *name, uint64_t bytes_least,
                                       uint8_t **bytes, uint64_t *size, struct walrus_error *error);
 

@@ -472,18 +472,18 @@ enum walrus_code repair_plan_cursors(struct repair *repair, struct walrus_error 
     uint8_t *bytes;
     uint64_t size;
     struct file_header header;
-    uint64_t least = cursor_slot_place(recovery->mark.state.cursors.slots);
-    enum walrus_code code = inspection_read_file(repair->inspection, CURSOR_FILE_NAME, least, &bytes, &size, error);
+    const struct cursor_witness *witness = &recovery->mark.state.cursors;
+    enum walrus_code code =
+        inspection_read_file(repair->inspection, CURSOR_FILE_NAME, CURSOR_FILE_FIRST_SLOT, &bytes, &size, error);
     if (code != WALRUS_OK)
         return code;
     if (!bytes) {
-        if (recovery->cursors_on_record || least > CURSOR_FILE_FIRST_SLOT || repair->names_lost ||
-            has_lost_head(recovery))
+        if (recovery->cursors_on_record || witness->slots > 0 || repair->names_lost || has_lost_head(recovery))
             plan_cursor_header(repair, true);
         plan_lost_heads(repair, 1); /* behind the noted loss; now, since the clean mark may know them, and goes */
         return WALRUS_OK;
     }
-    uint64_t slot_count = max_u64(cursor_slots_in(size), recovery->mark.state.cursors.slots), used_end = 0;
+    uint64_t slot_count = cursor_slots_to_judge(witness, size), used_end = 0;
     bool noted = has_note(bytes, slot_count), changed = inspection_cursors_changed(repair->inspection, bytes, size);
     bool holds = file_header_decode(bytes, FILE_CURSORS, &header) == FILE_HEADER_OK && header.log_id == log_id;
     if (!holds && (recovery->cursors_on_record || !bytes_are_zero(bytes, FILE_HEADER_BYTES)))
@@ -492,7 +492,7 @@ enum walrus_code repair_plan_cursors(struct repair *repair, struct walrus_error 
         struct cursor_slot content;
         const struct found_node *node = NULL;
         cursor_slot_decode(bytes + cursor_slot_place(slot), log_id, slot, &content);
-        cursor_witness_judge(&recovery->mark.state.cursors, changed, slot, &content);
+        cursor_witness_judge(witness, changed, slot, &content);
         if (recovery_is_of_lost_group(recovery, &content.record)) {
             plan_unowned(repair, slot, noted);
             noted = true;

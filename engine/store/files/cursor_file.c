@@ -231,7 +231,7 @@ enum walrus_code cursor_file_load(struct cursor_file *file, const struct mark_st
         return error_set(error, WALRUS_E_DAMAGED, 0, "%s is damaged: its size of %" PRIu64 " bytes is impossible",
                          CURSOR_FILE_NAME, size);
     enum walrus_code code = check_version(file, error);
-    slot_count = max_u64(slot_count, mark->cursors.slots);
+    slot_count = cursor_slots_to_judge(&mark->cursors, size);
     file->changed = cursor_witness_misses(&mark->cursors, size);
     if (code == WALRUS_OK && mark->clean) {
         struct cursor_witness now;

@@ -214,6 +214,17 @@ static enum walrus_code visit(uint64_t slot, const struct cursor_slot *content, 
     return code;
 }
 
+/* Once the file grows, its new blank slots would look lost if the mark still counted them. */
+static void lower_marked_slots(struct recovery *recovery, uint64_t slots)
+{
+    struct mark_state *mark = &recovery->mark.state;
+    if (mark->cursors.slots <= slots)
+        return;
+    const struct mark_state in_use = {.mark_id = mark->mark_id, .cursors.slots = slots};
+    (void)clean_mark_set_state(recovery->log->io, recovery->log->log_id, &in_use);
+    mark->cursors = in_use.cursors;
+}
+
 enum walrus_code recovery_load_cursors(struct recovery *recovery, struct walrus_error *error)
 {
     struct walrus_log *log = recovery->log;
@@ -228,16 +239,13 @@ enum walrus_code recovery_load_cursors(struct recovery *recovery, struct walrus_
                       "%s: changed since the log was closed; entries may be delivered again",
                       CURSOR_FILE_NAME);
     bool was_there = recovery->cursors_on_record || mark->cursors.slots > 0;
+    if (code == WALRUS_OK)
+        lower_marked_slots(recovery, log->cursors.slot_count);
     if (code != WALRUS_OK || !was_there || log->cursors.file)
         return code;
     recovery_note(recovery, &log->findings.damages,
                   "the cursor file is missing: groups restart at the first entry, consumed entries are no longer "
                   "freed, and trimmed entries may reappear");
-    /* Of the new file's slots the mark knows nothing. */
-    struct mark_state in_use = {.mark_id = mark->mark_id};
-    if (mark->cursors.slots > 0)
-        (void)clean_mark_set_state(log->io, log->log_id, &in_use);
-    mark->cursors = in_use.cursors;
     return cursor_file_note_loss(&log->cursors, error);
 }
 
