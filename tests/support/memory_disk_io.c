@@ -447,9 +447,6 @@ static int memory_truncate(struct io_file *base, uint64_t size)
     struct inode *inode = inode_of(file);
     if (result == 0 && file->read_only)
         result = -EBADF;
-    /* An image has a pointer for each page, even in a hole, so a much larger file would take minutes to use. */
-    if (result == 0 && size > UINT64_C(8) << 30)
-        result = -EFBIG;
     if (result == 0) {
         struct change *change = change_create(file->disk, CHANGE_TRUNCATE, inode->changes, 0);
         change->offset = size;

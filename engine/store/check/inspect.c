@@ -283,18 +283,22 @@ enum walrus_code inspection_read_journal(struct inspection *inspection, struct w
     if (rc == -ENOTSUP)
         return error_set(error, WALRUS_E_VERSION, 0,
                          "%s was written by a newer version of walrus; upgrade to use this log", JOURNAL_NAME);
-    if (rc < 0)
-        return error_system(error, rc, "read %s", JOURNAL_NAME);
-    if (journal->damage.what) {
-        struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
-                                   .verdict = WALRUS_VERDICT_DAMAGED,
-                                   .file = JOURNAL_NAME,
-                                   .file_offset = journal->damage.at,
-                                   .segment = WALRUS_NOWHERE};
-        inspection_note(&item, "%s", journal->damage.what);
-        inspection_show(inspection, &item);
-    }
-    return WALRUS_OK;
+    return rc < 0 ? error_system(error, rc, "read %s", JOURNAL_NAME) : WALRUS_OK;
+}
+
+/* Call it when the segment files are open, because their sizes may show damage in the journal. */
+static void show_journal_damage(struct inspection *inspection)
+{
+    const struct journal_damage *damage = &inspection->recovery.journal.damage;
+    if (!damage->what)
+        return;
+    struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
+                               .verdict = WALRUS_VERDICT_DAMAGED,
+                               .file = JOURNAL_NAME,
+                               .file_offset = damage->at,
+                               .segment = WALRUS_NOWHERE};
+    inspection_note(&item, "%s", damage->what);
+    inspection_show(inspection, &item);
 }
 
 bool inspection_misses_journal(const struct inspection *inspection)
@@ -311,6 +315,7 @@ enum walrus_code inspection_gather(struct inspection *inspection, struct walrus_
     /* The blocks before the cursors: a topic may be known by its blocks only. */
     if (code == WALRUS_OK)
         code = recovery_find_blocks(&inspection->recovery, error);
+    show_journal_damage(inspection);
     /* Of a live log the mark may be newer than what was read. */
     if (code == WALRUS_OK && !inspection->unlocked)
         code = inspection_load_witness(inspection, error);

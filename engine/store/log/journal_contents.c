@@ -26,17 +26,32 @@ static void note_damage(struct journal_contents *contents, const char *what, uin
         contents->damage = (struct journal_damage){what, at, loses};
 }
 
+/* Files are visited in any order, so the first such frame is chosen here. */
+static void note_misplaced(struct journal_contents *contents, uint64_t frame_at)
+{
+    static const char what[] = "an entry lies outside its segment file, and may be lost";
+    if (contents->damage.what == what)
+        contents->damage.at = min_u64(contents->damage.at, frame_at);
+    else
+        note_damage(contents, what, frame_at, true);
+}
+
 static int add_frame(struct journal_contents *contents, const struct journal_frame *frame, const uint8_t *bytes)
 {
     struct journal_range range;
     uint32_t at = JOURNAL_FRAME_HEADER_BYTES;
+    const uint64_t frame_at = (uint64_t)(bytes - contents->bytes);
     int rc = 0;
-    while (rc == 0 && journal_range_next(frame, bytes, &at, &range)) {
+    while (rc == 0 && at < frame->bytes) {
+        if (!journal_range_next(frame, bytes, &at, &range)) {
+            note_damage(contents, "an entry is longer than its frame, and may be lost", frame_at, true);
+            break;
+        }
         if (range.offset < SEGMENT_FIRST_BLOCK || range.offset > SEGMENT_BYTES_MAX - range.length)
-            note_damage(contents, "an entry has an impossible offset, and may be lost",
-                        (uint64_t)(bytes - contents->bytes), true);
+            note_damage(contents, "an entry has an impossible offset, and may be lost", frame_at, true);
         else
-            rc = add_range(contents, &(struct kept_range){frame->segment_id, range.offset, range.length, bytes + at});
+            rc = add_range(contents,
+                           &(struct kept_range){frame->segment_id, range.offset, range.length, bytes + at, frame_at});
         at += range.length;
     }
     return rc;
@@ -195,11 +210,14 @@ bool journal_contents_are_of(const struct journal_contents *contents, uint64_t s
            (decoded.log_id == contents->log_id && decoded.file_id == segment_id);
 }
 
-int kept_range_applies(const struct kept_range *range, struct io_file *file, uint64_t file_size)
+int kept_range_applies(struct journal_contents *contents, const struct kept_range *range, struct io_file *file,
+                       uint64_t file_size)
 {
     uint8_t before[RECORD_HEADER_BYTES];
-    if (range->length > file_size || range->offset > file_size - range->length)
-        return 0; /* damage, for others to find */
+    if (range->length > file_size || range->offset > file_size - range->length) {
+        note_misplaced(contents, range->frame_at);
+        return 0;
+    }
     int rc = io_read_padded(file, before, sizeof(before), range->offset);
     return rc < 0 ? rc : !record_is_blotted(before);
 }

@@ -20,6 +20,7 @@ struct kept_range {
     uint64_t offset;
     uint32_t length;
     const uint8_t *bytes;
+    uint64_t frame_at; /* in the journal */
 };
 
 /* What is wrong with a journal: the first thing that took entries with it, or else the first. */
@@ -49,7 +50,11 @@ void journal_contents_free(struct journal_contents *contents);
 bool journal_contents_are_of(const struct journal_contents *contents, uint64_t segment_id,
                              const uint8_t header[FILE_HEADER_BYTES]);
 
-/* 1: the bytes belong into the file; 0: it was cut off, or there is a blot; below 0: negated errno. */
-int kept_range_applies(const struct kept_range *range, struct io_file *file, uint64_t file_size);
+/*
+ * 1: the bytes belong into the file; 0: there is a blot, or the file is too short; below 0: negated errno. A file that
+ * is too short is noted in contents->damage, because a block is durable before the journal takes any of its records.
+ */
+int kept_range_applies(struct journal_contents *contents, const struct kept_range *range, struct io_file *file,
+                       uint64_t file_size);
 
 #endif

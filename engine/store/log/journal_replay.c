@@ -27,7 +27,7 @@ struct home {
 
 struct replay {
     struct io *io;
-    const struct journal_contents *contents;
+    struct journal_contents *contents;
     struct home *homes;
     size_t home_count;
     struct replayed_pages *pages; /* NULL: for a repair */
@@ -90,7 +90,7 @@ static int put_range(struct replay *replay, const struct kept_range *range)
     int rc = find_home(replay, range->segment_id, &home);
     if (rc < 0 || !home->file)
         return rc;
-    rc = kept_range_applies(range, home->file, home->size);
+    rc = kept_range_applies(replay->contents, range, home->file, home->size);
     if (rc <= 0)
         return rc;
     if (replay->pages && (rc = note_zero_pages(replay->pages, home->file, range)) < 0)
@@ -112,7 +112,7 @@ static int put_range(struct replay *replay, const struct kept_range *range)
     return rc;
 }
 
-static int put_all(struct io *io, const struct journal_contents *contents, struct replayed_pages *pages)
+static int put_all(struct io *io, struct journal_contents *contents, struct replayed_pages *pages)
 {
     struct replay replay = {.io = io, .contents = contents, .pages = pages};
     int rc = 0;
@@ -174,9 +174,9 @@ enum walrus_code journal_replay_noting(struct io *io, struct journal_damage *dam
     int rc = journal_contents_read(io, &contents);
     bool holds_something = contents.byte_count > 0;
     *there = contents.there;
-    *damage = contents.damage;
     if (rc == 0)
         rc = put_all(io, &contents, pages);
+    *damage = contents.damage;
     journal_contents_free(&contents);
     bool awaits_report = damage->what && !pages;
     if (rc == 0 && holds_something && !awaits_report && !SABOTAGED(journal_kept))
@@ -237,7 +237,7 @@ static void overlaid_close(struct io_file *file)
     free(overlaid);
 }
 
-int journal_overlay(const struct journal_contents *contents, uint64_t segment_id, struct io_file **file)
+int journal_overlay(struct journal_contents *contents, uint64_t segment_id, struct io_file **file)
 {
     static const struct io_ops ops = {
         .read = overlaid_read, .next_data = overlaid_next_data, .size = overlaid_size, .close = overlaid_close};
@@ -257,7 +257,7 @@ int journal_overlay(const struct journal_contents *contents, uint64_t segment_id
     for (size_t i = 0; rc >= 0 && i < contents->range_count; i++) {
         if (contents->ranges[i].segment_id != segment_id)
             continue;
-        rc = kept_range_applies(&contents->ranges[i], *file, size);
+        rc = kept_range_applies(contents, &contents->ranges[i], *file, size);
         if (rc > 0)
             made->ranges[made->range_count++] = &contents->ranges[i];
     }

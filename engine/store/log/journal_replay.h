@@ -42,7 +42,7 @@ enum walrus_code journal_replay_noting(struct io *io, struct journal_damage *dam
                                        struct replayed_pages *pages, struct walrus_error *error);
 
 /* Has the file of this segment read as if that had been done. *file is replaced by one that closes it, too; on failure
- * (a negated errno) it is as it was. The contents must live as long. */
-int journal_overlay(const struct journal_contents *contents, uint64_t segment_id, struct io_file **file);
+ * (a negated errno) it is as it was. The contents must live as long, and may get damage noted. */
+int journal_overlay(struct journal_contents *contents, uint64_t segment_id, struct io_file **file);
 
 #endif

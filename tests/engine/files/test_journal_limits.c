@@ -7,9 +7,11 @@
 #include "base/bytes.h"
 #include "store/check/inspect.h"
 #include "store/check/repair.h"
+#include "store/log/clean_mark.h"
 #include "store/log/log.h"
 
 #define TOPICS 4u
+#define FIRST_SEGMENT "segment-0000000000000001"
 
 static const char *const names[TOPICS] = {"a", "b", "c", "d"};
 
@@ -160,10 +162,21 @@ static uint64_t misplace_first_range(struct temp_log *temp, uint64_t offset)
     return frame.segment_id;
 }
 
+static uint64_t entries_after_repair(struct temp_log *temp)
+{
+    struct walrus_repair_summary summary;
+    struct io *io = memory_disk_open(temp->disk);
+    OK(repair_on(io, 0, NULL, NULL, &summary, &failure));
+    io->ops->destroy(io);
+    assert_int_equal(summary.after.damaged + summary.after.missing, 0);
+    return summary.after.entries;
+}
+
 /* A repair must neither extend a segment file to such an offset, nor overwrite the file's header. */
 static void a_range_with_an_impossible_offset_is_damage(void **state)
 {
-    static const uint64_t offsets[] = {UINT64_C(1) << 56, (UINT64_C(1) << 41) - 8, UINT64_MAX - 7, 0};
+    static const uint64_t offsets[] = {UINT64_C(1) << 20, UINT64_C(1) << 32,       UINT64_C(1) << 40, 0,
+                                       UINT64_C(1) << 56, (UINT64_C(1) << 41) - 8, UINT64_MAX - 7};
     struct temp_log *temp = *state;
     for (size_t i = 0; i < sizeof(offsets) / sizeof(*offsets); i++) {
         temp_log_erase(temp);
@@ -174,14 +187,71 @@ static void a_range_with_an_impossible_offset_is_damage(void **state)
         segment_name(misplace_first_range(temp, offsets[i]), segment);
         const uint64_t size = file_size(temp, segment);
 
-        struct walrus_repair_summary summary;
-        struct io *io = memory_disk_open(temp->disk);
-        OK(repair_on(io, 0, NULL, NULL, &summary, &failure));
-        io->ops->destroy(io);
+        const uint64_t entries = entries_after_repair(temp);
         assert_int_equal(file_size(temp, segment), size);
         assert_true(file_exists(temp, JOURNAL_DAMAGED_NAME));
-        assert_int_equal(summary.after.entries, TOPICS * 8 - 1);
+        assert_int_equal(entries, TOPICS * 8 - 1);
     }
+}
+
+/* Repairs a copy of the disk whose file was cut to `size`, or removed for 0, and then extended to `extended`. */
+static uint64_t entries_after_cut(struct temp_log *temp, uint64_t size, uint64_t extended)
+{
+    struct memory_disk *whole = temp->disk;
+    temp->disk = memory_disk_clone(whole);
+    file_truncate(temp, FIRST_SEGMENT, size);
+    if (extended > 0)
+        file_truncate(temp, FIRST_SEGMENT, extended);
+    else if (size == 0)
+        file_remove(temp, FIRST_SEGMENT);
+    const uint64_t entries = entries_after_repair(temp);
+    memory_disk_destroy(temp->disk);
+    temp->disk = whole;
+    return entries;
+}
+
+/* Wherever a file was cut off, a repair keeps as many entries as it would with room for every range. */
+static void a_repair_makes_room_for_each_entry_that_it_can_find(void **state)
+{
+    enum { NO_MARK, OLD_MARK, WRONG_BITS, CASES };
+    struct temp_log *temp = *state;
+    temp->options.block_bytes_max = 8192;
+    for (unsigned i = 0; i < CASES; i++) {
+        temp_log_erase(temp);
+        open_with_journal(temp, 512U << 10);
+        append_rounds(temp, 200, 25);
+        if (i == OLD_MARK)
+            OK(clean_mark_write(temp->log, false, &failure));
+        append_rounds(temp, 200, 35);
+        cut_power(temp);
+        const uint64_t size = file_size(temp, FIRST_SEGMENT);
+        for (uint64_t at = SEGMENT_FIRST_BLOCK; i == WRONG_BITS && at < size; at += BLOCK_ALIGNMENT) {
+            char magic[4];
+            file_read(temp, FIRST_SEGMENT, magic, sizeof(magic), at);
+            if (memcmp(magic, "WBLK", 4) == 0)
+                file_flip(temp, FIRST_SEGMENT, at + 17, 4); /* in the block's size */
+        }
+        for (uint64_t cut = 0; cut < size; cut += 2048)
+            assert_int_equal(entries_after_cut(temp, cut, 0), entries_after_cut(temp, cut, size));
+    }
+}
+
+/* Appends go on in the last block, and a sync of the journal does not make a new size of the segment file durable. */
+static void appends_to_a_lengthened_file_are_durable(void **state)
+{
+    struct temp_log *temp = *state;
+    open_with_journal(temp, 16384);
+    append_rounds(temp, 100, 8);
+    cut_power(temp);
+    const uint64_t size = file_size(temp, FIRST_SEGMENT);
+    const uint64_t block_bytes = (size - SEGMENT_FIRST_BLOCK) / TOPICS;
+    file_truncate(temp, FIRST_SEGMENT, size - block_bytes + 1024); /* in the last entries of the last block */
+    assert_int_equal(entries_after_repair(temp), TOPICS * 8);
+    assert_int_equal(file_size(temp, FIRST_SEGMENT), size);
+    temp_log_open(temp);
+    append_rounds(temp, 100, 8);
+    cut_power(temp);
+    expect_entries(temp, 16);
 }
 
 int main(void)
@@ -192,6 +262,8 @@ int main(void)
         LOG_TEST(a_check_that_cannot_read_never_counts_less),
         LOG_TEST(a_missing_journal_that_cannot_be_made),
         LOG_TEST(a_range_with_an_impossible_offset_is_damage),
+        LOG_TEST(a_repair_makes_room_for_each_entry_that_it_can_find),
+        LOG_TEST(appends_to_a_lengthened_file_are_durable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
