@@ -85,7 +85,8 @@ endforeach
 # One test body, every backend (temp_log.h): 'batch on memory', suite on-memory.
 backends = ['fd', 'fd-no-uring', 'mmap', 'memory']
 # The fixed list runs each body on the simulated disk, and these also on real files.
-fixed_on_fd = ['append_read', 'batch', 'clean_mark_files', 'cursor', 'packs', 'replica', 'space', 'trim', 'undo', 'unique']
+fixed_on_fd = ['append_read', 'batch', 'clean_mark_files', 'cursor', 'false_sizes', 'packs', 'replica', 'space',
+  'trim', 'undo', 'unique']
 programs = {}
 foreach name, entry : on_backends
   source = entry[0]

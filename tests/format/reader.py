@@ -636,7 +636,7 @@ class CleanMark:
 
     def __init__(self, log, file):
         self.log, self.file, self.data = log, file, file.data.ljust(self.BODY, b"\0")
-        self.holds, self.clean = False, False  # until judged
+        self.holds, self.clean, self.slots = False, False, 0  # until judged
         self.topics, self.segments = [], {}  # (place, fields, blocks); id: fields
 
     def broken(self, place, verdict="damaged"):
@@ -652,7 +652,8 @@ class CleanMark:
         self.holds = True
         if not self.file.valid or self.file.log_id != self.log.log_id:
             self.broken(0)
-        state_holds = self.summed(self.STATE, self.STATE + 64)
+        clean, of, slots = struct.unpack_from("<4xIQQ", self.data, self.STATE)
+        state_holds = self.summed(self.STATE, self.STATE + 64) and slots <= 1 << 26
         if not state_holds:
             self.broken(self.STATE, "torn")  # what a crash may leave
         if not self.summed(self.SUMMARY, self.SUMMARY + 96):
@@ -673,10 +674,15 @@ class CleanMark:
             self.broken(self.BODY)
         if self.holds and not self.is_consistent(topics, segments):
             self.broken(self.BODY)
-        if self.holds:
-            clean, of = struct.unpack_from("<4xIQ", self.data, self.STATE)
-            self.clean = state_holds and clean == 1 and of == mark_id
+        if self.holds and state_holds and of == mark_id:
+            self.clean, self.slots = clean == 1, slots
         return None
+
+    def find_lost_slots(self, cursors):
+        """The first slot beyond the file stands for all that are cut off."""
+        for place in range(PAGE, min(PAGE + self.slots * 128, max(len(cursors.data), PAGE) + 128), 128):
+            if not any(cursors.data[place:place + 128]):
+                self.log.find("damaged", cursors.name, place)
 
     def bear_witness(self):
         """Every entry below the end of a topic was durable."""
@@ -748,20 +754,26 @@ class Log:
         self.read_catalog(catalog)
         self.segments = 0
         self.headers = set()  # (segment, place) of every block header
-        self.journaled = self.read_journal()
+        self.journal_faults = []  # (whether entries may be lost, place)
+        self.journaled, self.outside = self.read_journal(), []  # the places of frames with a range beyond its file
         for name in sorted(os.listdir(directory)):
             if re.fullmatch("segment-[0-9a-f]{16}", name):
                 self.read_segment(name)
+        self.judge_journal()
         for topic in self.topics.values():
             in_catalog = topic.id in self.names
             topic.name = self.names[topic.id] if in_catalog else max(topic.blocks, key=lambda block: block.index).name
+        cursors = None
         if os.path.exists(os.path.join(directory, "cursors")):
-            self.read_cursors(File(directory, "cursors", b"walrusCU"))
+            cursors = File(directory, "cursors", b"walrusCU")
+            self.read_cursors(cursors)
         mark = None
         if os.path.exists(os.path.join(directory, "mark")):
             mark = CleanMark(self, File(directory, "mark", b"walrusMK"))
             mark.judge()
             mark.bear_witness()
+            if cursors:
+                mark.find_lost_slots(cursors)
         closed = mark is not None and mark.holds and mark.clean
         if "journal" in self.made and not closed and not os.path.exists(os.path.join(directory, "journal")):
             self.find("damaged", "journal", 0)
@@ -961,32 +973,35 @@ class Log:
             if last and number != last + 1:
                 left_out.append(end)
             last, at = number, FRAME_HEADER
-            while at + RANGE_HEADER <= size:
-                offset, length = struct.unpack_from("<QI", frame, at)
+            while at < size:
+                offset, length = struct.unpack("<QI", frame[at:at + 12].ljust(12, b"\0"))
                 at += RANGE_HEADER
-                if length > size - at:
-                    break
-                if PAGE <= offset <= (1 << 41) - length:
-                    ranges.setdefault((identity[0], segment), []).append((offset, frame[at:at + length]))
+                if length <= size - at and PAGE <= offset <= (1 << 41) - length:
+                    ranges.setdefault((identity[0], segment), []).append((place, offset, frame[at:at + length]))
                 else:
-                    self.find("damaged", file.name, place)
+                    self.journal_faults.append((True, place))
                 at += length
             place = end = place + -(-size // PAGE) * PAGE
         if end + FRAME_MAX > len(file.data):  # full: it may have begun anew
             left_out = [place for place in left_out if place >= PAGE + FRAME_MAX]
-        for place in left_out[:1]:
-            self.find("damaged", file.name, place)
+        self.journal_faults += [(True, place) for place in left_out]
         return ranges
+
+    def judge_journal(self):
+        """A journal has at most one finding."""
+        losses = [place for loses, place in self.journal_faults if loses] + sorted(self.outside)
+        for place in (losses or [place for _, place in self.journal_faults])[:1]:
+            self.find("damaged", "journal", place)
 
     def journal_identity(self, file):
         """Log id and journal id, or None where nothing in the journal counts."""
         if file.valid:
             if len(file.data) < file.stated_bytes:
-                self.find("damaged", file.name, len(file.data))
+                self.journal_faults.append((True, len(file.data)))
             return file.stated
         if not any(file.data[PAGE:]):
             return None  # what a crash may leave
-        self.find("damaged", file.name, 0)
+        self.journal_faults.append((False, 0))
         for place in range(PAGE, len(file.data) - FRAME_HEADER + 1, PAGE):
             stored, size, _, _, journal = struct.unpack_from("<IIQQQ", file.data, place)
             if FRAME_HEADER <= size <= FRAME_MAX and stored == crc(
@@ -997,8 +1012,10 @@ class Log:
     def put_journaled(self, file):
         """What the journal holds of a segment file comes into its places."""
         data = bytearray(file.data)
-        for offset, content in self.journaled.get(file.stated or (self.log_id, file.id), []):
-            if offset + len(content) <= len(data) and data[offset:offset + len(BLOT)] != BLOT:
+        for place, offset, content in self.journaled.get(file.stated or (self.log_id, file.id), []):
+            if offset + len(content) > len(data):
+                self.outside.append(place)
+            elif data[offset:offset + len(BLOT)] != BLOT:
                 data[offset:offset + len(content)] = content
         file.data = bytes(data)
 

@@ -60,4 +60,48 @@ truncate -s 20480 planted/journal
 compare short planted one/0 one/4
 found damaged journal 20480
 
+# change_range FRAME FIELD VALUE: sets the offset or the length of the first range in the frame at that place, and
+# gives the frame a valid checksum.
+change_range() {
+    PYTHONPATH=$work/.reader python3 -c 'import struct, sys
+from checksum import crc
+place, field, value = int(sys.argv[1]), sys.argv[2], int(sys.argv[3]) % 2**64
+with open("planted/journal", "r+b") as file:
+    data = bytearray(file.read())
+    form, at = {"offset": ("<Q", 32), "length": ("<I", 40)}[field]
+    struct.pack_into(form, data, place + at, value)
+    end = place + struct.unpack_from("<I", data, place + 4)[0]
+    struct.pack_into("<I", data, place, crc(data[24:40], data[place + 4:end]))
+    file.seek(0)
+    file.write(data)' "$@"
+}
+
+# A range where no record can be: in the header, beyond the file, or beyond any file. The other ranges count.
+segment=segment-0000000000000001
+size=$(stat -c %s "cut/$segment")
+for offset in 4088 $((size - 8)) $((1 << 40)) -8; do
+    plant cut
+    change_range 8192 offset "$offset"
+    compare "offset $offset" planted one/0 one/4
+    found damaged journal 8192
+    walrus -D planted check --repair >repaired || true
+    [[ -s planted/journal.damaged ]] || fail "offset $offset: the damaged journal is not kept"
+    [[ $(stat -c %s "planted/$segment") == "$size" ]] || fail "offset $offset: the repair extends the segment file"
+done
+
+# A range that is longer than its frame takes the rest of that frame with it.
+plant cut
+change_range 8192 length 100000
+compare "long range" planted one/0 one/4
+found damaged journal 8192
+
+# A journal has one finding, however many faults it has.
+plant cut
+zero planted/journal $((8192 + 40)) 20
+change_range 4096 offset $((1 << 40))
+change_range 16384 offset 0
+change_range 20480 offset 0
+compare "several faults" planted one/0 one/4
+found damaged journal 16384
+
 report

@@ -1,3 +1,6 @@
+on_backends += {
+  'false_sizes': [files('test_false_sizes.c'), ['unit']],
+}
 on_memory += {
   'check_places': files('test_check_places.c'),
   'repair': files('test_repair.c'),
