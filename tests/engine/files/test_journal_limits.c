@@ -194,6 +194,13 @@ static void a_range_with_an_impossible_offset_is_damage(void **state)
     }
 }
 
+static bool is_block_at(const struct temp_log *temp, uint64_t offset)
+{
+    char magic[4];
+    file_read(temp, FIRST_SEGMENT, magic, sizeof(magic), offset);
+    return memcmp(magic, "WBLK", 4) == 0;
+}
+
 /* Repairs a copy of the disk whose file was cut to `size`, or removed for 0, and then extended to `extended`. */
 static uint64_t entries_after_cut(struct temp_log *temp, uint64_t size, uint64_t extended)
 {
@@ -226,9 +233,7 @@ static void a_repair_makes_room_for_each_entry_that_it_can_find(void **state)
         cut_power(temp);
         const uint64_t size = file_size(temp, FIRST_SEGMENT);
         for (uint64_t at = SEGMENT_FIRST_BLOCK; i == WRONG_BITS && at < size; at += BLOCK_ALIGNMENT) {
-            char magic[4];
-            file_read(temp, FIRST_SEGMENT, magic, sizeof(magic), at);
-            if (memcmp(magic, "WBLK", 4) == 0)
+            if (is_block_at(temp, at))
                 file_flip(temp, FIRST_SEGMENT, at + 17, 4); /* in the block's size */
         }
         for (uint64_t cut = 0; cut < size; cut += 2048)
@@ -240,18 +245,19 @@ static void a_repair_makes_room_for_each_entry_that_it_can_find(void **state)
 static void appends_to_a_lengthened_file_are_durable(void **state)
 {
     struct temp_log *temp = *state;
-    open_with_journal(temp, 16384);
-    append_rounds(temp, 100, 8);
+    open_with_journal(temp, 1U << 20);
+    append_rounds(temp, 100, 35);
     cut_power(temp);
-    const uint64_t size = file_size(temp, FIRST_SEGMENT);
-    const uint64_t block_bytes = (size - SEGMENT_FIRST_BLOCK) / TOPICS;
-    file_truncate(temp, FIRST_SEGMENT, size - block_bytes + 1024); /* in the last entries of the last block */
-    assert_int_equal(entries_after_repair(temp), TOPICS * 8);
-    assert_int_equal(file_size(temp, FIRST_SEGMENT), size);
-    temp_log_open(temp);
-    append_rounds(temp, 100, 8);
+    uint64_t last_block = file_size(temp, FIRST_SEGMENT);
+    do
+        last_block -= BLOCK_ALIGNMENT;
+    while (!is_block_at(temp, last_block));
+    file_truncate(temp, FIRST_SEGMENT, last_block + 512);
+    assert_int_equal(entries_after_repair(temp), TOPICS * 35);
+    open_with_journal(temp, 60U << 10); /* so small that the first sync uses it */
+    append_rounds(temp, 5000, 1);
     cut_power(temp);
-    expect_entries(temp, 16);
+    expect_entries(temp, 36);
 }
 
 int main(void)
