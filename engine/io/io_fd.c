@@ -292,9 +292,13 @@ static int fd_unreserve(struct io_file *file, uint64_t offset, uint64_t length)
 static int fd_next_data(struct io_file *file, uint64_t offset, uint64_t *data)
 {
     off_t at = lseek(fd_of(file), (off_t)offset, SEEK_DATA);
-    if (at < 0 && errno == EINVAL) {
-        *data = offset;
-        return 0;
+    if (at < 0 && errno == EINVAL) { /* without SEEK_DATA, the whole file counts as data */
+        struct stat st;
+        if (fstat(fd_of(file), &st) < 0)
+            return -errno;
+        if (offset >= (uint64_t)st.st_size)
+            return -ENXIO;
+        at = (off_t)offset;
     }
     if (at < 0)
         return -errno;

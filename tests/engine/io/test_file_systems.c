@@ -1,6 +1,6 @@
 /*
- * test_file_systems.c - what some file systems do not allow: files as large as a segment, and to reserve space or punch
- * holes. Here the process's limit and a filter of system calls say so.
+ * test_file_systems.c - what some file systems do not allow: files as large as a segment, and to reserve space, punch
+ * holes or find them. Here the process's limit and a filter of system calls say so.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -9,6 +9,7 @@
 #include <sys/syscall.h>
 
 #include "io/io.h"
+#include "store/check/which_log.h"
 #include "support/deny_syscall.h"
 #include "temp_log.h"
 
@@ -136,10 +137,41 @@ static void without_fallocate_a_small_append_writes_little(void **state)
     }
 }
 
+/* The filter stays, so this runs in a child. */
+static void search_without_seek_data(const char *dir)
+{
+    static const char name[] = "segment-0000000000000001";
+    struct io *io = NULL;
+    struct io_file *file = NULL;
+    uint64_t data = 0;
+    REQUIRE(io_fd_open(dir, NULL, true, false, &io) == 0 && io->ops->open(io, name, IO_CREATE, &file) == 0);
+    REQUIRE(file->ops->truncate(file, DISK_BYTES) == 0);
+    if (deny_syscall(SYS_lseek, EINVAL) < 0)
+        _exit(77);
+    REQUIRE(file->ops->next_data(file, DISK_BYTES - 1, &data) == 0 && data == DISK_BYTES - 1);
+    REQUIRE(file->ops->next_data(file, DISK_BYTES, &data) == -ENXIO);
+    REQUIRE(which_log_has_packs(io, name, 1) == 0);
+    _exit(0);
+}
+
+static void without_seek_data_a_search_ends_with_the_file(void **state)
+{
+    const struct temp_log *temp = *state;
+    int status = 0;
+    const pid_t child = fork();
+    if (child == 0)
+        search_without_seek_data(temp->dir);
+    assert_int_equal(waitpid(child, &status, 0), child);
+    if (WIFEXITED(status) && WEXITSTATUS(status) == 77)
+        SKIP("no seccomp filter");
+    assert_int_equal(status, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(files_grow_as_far_as_they_may),
+        LOG_TEST(without_seek_data_a_search_ends_with_the_file),
         LOG_TEST(without_holes_deleting_makes_room),
         LOG_TEST(without_fallocate_space_is_reserved_by_writing),
         LOG_TEST(without_fallocate_a_small_append_writes_little),
