@@ -72,7 +72,7 @@ static bool is_short(struct repair *repair, const struct journal_contents *conte
     return (repair_could(repair, rc, name) || found->is_missing) && has_range_beyond(contents, found);
 }
 
-/* The file gets whole blocks, because the journal does not make a file's size durable when appends go on in one. */
+/* The file gets whole blocks, because appends cannot use the journal while a block ends beyond its file. */
 static void plan_room(struct repair *repair, const struct recovery *recovery, const struct short_file *file)
 {
     char name[SEGMENT_NAME_BYTES];

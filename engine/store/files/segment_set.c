@@ -105,6 +105,12 @@ void segment_set_use_journal(struct segment_set *set, struct segment *segment)
     segment->sync.home = home;
 }
 
+void segment_bypass_journal(struct segment *segment)
+{
+    journal_home_destroy(segment->sync.home);
+    segment->sync.home = NULL;
+}
+
 /* -ENOSPC where `bytes` more would leave less than `spare_bytes` of the file system free. */
 static int check_spare(const struct segment_set *set, uint64_t bytes, uint64_t spare_bytes)
 {

@@ -124,6 +124,9 @@ struct segment *segment_set_adopt(struct segment_set *set, uint64_t id, struct i
 /* The file's header says that the journal may hold what it lacks after a crash: small writes to it may go there. */
 void segment_set_use_journal(struct segment_set *set, struct segment *segment);
 
+/* Reverses that, so that each sync is a sync of the file. Call it before the first append. */
+void segment_bypass_journal(struct segment *segment);
+
 /*
  * Space for a block of `bytes` (a multiple of BLOCK_ALIGNMENT), reserved on disk and zero. Counts as live. Where
  * the file would have to grow, the file system must keep `spare_bytes` free: WALRUS_E_NO_SPACE else. Without

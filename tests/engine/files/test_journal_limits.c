@@ -54,12 +54,16 @@ static void open_with_journal(struct temp_log *temp, uint64_t journal_bytes)
     temp_log_open(temp);
 }
 
-static void cut_power(struct temp_log *temp)
+static void replace_disk(struct temp_log *temp, struct memory_disk *left)
 {
-    struct memory_disk *left = memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_LOSES_ALL);
     temp_log_close(temp);
     memory_disk_destroy(temp->disk);
     temp->disk = left;
+}
+
+static void cut_power(struct temp_log *temp)
+{
+    replace_disk(temp, memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_LOSES_ALL));
     assert_true(file_size(temp, JOURNAL_NAME) > 0);
 }
 
@@ -241,23 +245,95 @@ static void a_repair_makes_room_for_each_entry_that_it_can_find(void **state)
     }
 }
 
+static void cut_into_last_block(struct temp_log *temp, uint64_t kept_bytes)
+{
+    uint64_t last_block = file_size(temp, FIRST_SEGMENT);
+    do
+        last_block -= BLOCK_ALIGNMENT;
+    while (!is_block_at(temp, last_block));
+    file_truncate(temp, FIRST_SEGMENT, last_block + kept_bytes);
+}
+
 /* Appends go on in the last block, and a sync of the journal does not make a new size of the segment file durable. */
+static void expect_durable_appends(struct temp_log *temp)
+{
+    uint64_t ends[TOPICS];
+    open_with_journal(temp, 60U << 10); /* so small that the first sync uses it */
+    append_rounds(temp, 5000, 1);
+    for (unsigned i = 0; i < TOPICS; i++) {
+        struct walrus_topic *topic = line_topic(temp, names[i]);
+        ends[i] = info_of(topic).next_sequence;
+        walrus_topic_close(topic);
+    }
+    replace_disk(temp, memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_LOSES_ALL));
+    temp_log_open(temp);
+    for (unsigned i = 0; i < TOPICS; i++) {
+        struct walrus_topic *topic = line_topic(temp, names[i]);
+        assert_int_equal(info_of(topic).next_sequence, ends[i]);
+        assert_keyed(topic, 0, ends[i]);
+        walrus_topic_close(topic);
+    }
+    assert_int_equal(log_info_of(temp).recovered_damages, 0);
+    temp_log_close(temp);
+}
+
 static void appends_to_a_lengthened_file_are_durable(void **state)
 {
     struct temp_log *temp = *state;
     open_with_journal(temp, 1U << 20);
     append_rounds(temp, 100, 35);
     cut_power(temp);
-    uint64_t last_block = file_size(temp, FIRST_SEGMENT);
-    do
-        last_block -= BLOCK_ALIGNMENT;
-    while (!is_block_at(temp, last_block));
-    file_truncate(temp, FIRST_SEGMENT, last_block + 512);
+    cut_into_last_block(temp, 512);
     assert_int_equal(entries_after_repair(temp), TOPICS * 35);
-    open_with_journal(temp, 60U << 10); /* so small that the first sync uses it */
-    append_rounds(temp, 5000, 1);
-    cut_power(temp);
-    expect_entries(temp, 36);
+    assert_int_equal(file_size(temp, FIRST_SEGMENT) % BLOCK_ALIGNMENT, 0);
+    expect_durable_appends(temp);
+}
+
+/* No mark shows the truncation: there is none, or a later close has recorded the short size. */
+static void appends_to_a_truncated_file_are_durable(void **state)
+{
+    struct temp_log *temp = *state;
+    for (unsigned closes = 0; closes < 2; closes++) {
+        temp_log_erase(temp);
+        open_with_journal(temp, 1U << 20);
+        append_rounds(temp, 100, 35);
+        temp_log_close(temp);
+        file_remove(temp, MARK_NAME);
+        cut_into_last_block(temp, BLOCK_ALIGNMENT);
+        if (closes > 0) {
+            temp_log_open(temp);
+            temp_log_close(temp);
+        }
+        expect_durable_appends(temp);
+    }
+}
+
+/* A power cut can keep the header of a new block and lose the reservation that made the file long enough. */
+static void appends_to_a_block_that_lost_its_reservation_are_durable(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_pending pending;
+    uint8_t data[4000];
+    temp->options.block_bytes_max = 16384;
+    open_with_journal(temp, 1U << 20);
+    append_rounds(temp, 100, 35);
+    struct walrus_topic *topic = line_topic(temp, names[0]);
+    struct memory_disk *before_sync = NULL;
+    for (const uint64_t size = file_size(temp, FIRST_SEGMENT); file_size(temp, FIRST_SEGMENT) == size;) {
+        payload_fill(data, sizeof(data), info_of(topic).next_sequence);
+        OK(walrus_append_start(topic, &(struct walrus_slice){data, sizeof(data)}, 1, 0, &pending, NULL, &failure));
+        if (file_size(temp, FIRST_SEGMENT) > size)
+            before_sync = memory_disk_clone(temp->disk);
+        OK(walrus_append_complete(topic, &pending, &failure));
+    }
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    for (uint64_t seed = 1; seed <= 200; seed++) {
+        memory_disk_destroy(temp->disk);
+        temp->disk = memory_disk_crash_as(before_sync, seed, MEMORY_CRASH_WRITES);
+        expect_durable_appends(temp);
+    }
+    memory_disk_destroy(before_sync);
 }
 
 int main(void)
@@ -270,6 +346,8 @@ int main(void)
         LOG_TEST(a_range_with_an_impossible_offset_is_damage),
         LOG_TEST(a_repair_makes_room_for_each_entry_that_it_can_find),
         LOG_TEST(appends_to_a_lengthened_file_are_durable),
+        LOG_TEST(appends_to_a_truncated_file_are_durable),
+        LOG_TEST(appends_to_a_block_that_lost_its_reservation_are_durable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
