@@ -327,4 +327,5 @@ class Trial:
             files[re.sub("[0-9][0-9a-f]*", "N", name)] += size
         files = [f"{name} {size >> 10}K" for name, size in sorted(files.items())]
         return [f"free: {self.disk.free_bytes() >> 10} KiB", f"files: {', '.join(files)}",
-                *(f"call: {call}" for call in self.user.history), *(f"said: {line}" for line in messages)]
+                *(f"call: {call}" for call in self.user.history), *(f"said: {line}" for line in messages),
+                *(f"stack, {count} times: {stack}" for stack, count in collections.Counter(self.user.stacks).items())]

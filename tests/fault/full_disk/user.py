@@ -3,6 +3,7 @@ import collections
 import contextlib
 import errno
 import functools
+import pathlib
 import threading
 import time
 from random import Random
@@ -16,6 +17,7 @@ from support.checks import PATIENCE_SECONDS, Finding
 from support.daemon import Daemon
 
 LATE_MS = 3600 * 1000
+STACK_SAMPLES, STACK_PAUSE_SECONDS = 5, 0.01  # several samples tell a loop from a wait
 
 
 class Killed(Exception):
@@ -36,6 +38,14 @@ def text():
                     % (dice.randrange(4), dice.randrange(300)) for _ in range(40000))
 
 
+def kernel_stacks(pid):
+    """One line for each thread."""
+    for task in pathlib.Path(f"/proc/{pid}/task").glob("*"):
+        with contextlib.suppress(OSError):
+            frames = (line.split()[1].partition("+")[0] for line in (task / "stack").read_text().splitlines())
+            yield f"{(task / 'comm').read_text().strip()} ({task.name}): {' '.join(frames) or 'running'}"
+
+
 def front_of(cluster, shape):
     if shape.through == "library":
         return Library(Daemon(cluster, "library", has_mount=False), shape)
@@ -51,6 +61,7 @@ class User:
         self.history = collections.deque(maxlen=12)
         self.killer = self.called_at = None
         self.is_killed = self.has_hung = False
+        self.stacks = []  # of the log's threads when a call has hung
         self.interrupted = None  # a change that must be repeated after a kill
         self.before_call = lambda: None
         self.during_start = contextlib.nullcontext()
@@ -68,6 +79,9 @@ class User:
         """No signal frees a caller whose request the daemon has taken, but the daemon's death does."""
         while not self.ending.wait(1):
             if (called_at := self.called_at) and time.monotonic() > called_at + PATIENCE_SECONDS:
+                for _ in range(STACK_SAMPLES):
+                    self.stacks += kernel_stacks(self.front.daemon.process.pid)
+                    time.sleep(STACK_PAUSE_SECONDS)
                 self.has_hung = True
                 self.front.daemon.process.kill()
 
