@@ -150,6 +150,14 @@ class Disk(contextlib.ExitStack):
         if self.taker:
             self.taker.join()
 
+    def remove_other(self):
+        """The operator stops the other program, and removes its file. That works without a change of the quota."""
+        self.stop_taking()
+        (self.folder / "other").unlink()
+        folder = os.open(self.folder, os.O_RDONLY)
+        os.dup2(folder, self.other, inheritable=False)  # closes the file, and leaves a descriptor for settle()
+        os.close(folder)
+
     def give_back(self):
         """The operator stops the other program, and empties its file."""
         self.stop_taking()

@@ -33,6 +33,11 @@ foreach drawer : ['catalog', 'socket', 'copy']
     args: [files('killed_draw.py'), meson.project_build_root(), killed_draw, drawer])
 endforeach
 
+foreach through : ['library', 'mount']
+  test('full disks, a used-up ballast through the ' + through, python, depends: full_disk_programs, suite: ['plain', 'extra'],
+    timeout: 300, args: [files('used_up.py'), meson.project_build_root(), through])
+endforeach
+
 known_bugs += {'another program at a btrfs quota takes the ballast': {
   'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
     'meanwhile=killed', 'topics=300', 'groups=12'],
