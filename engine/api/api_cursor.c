@@ -355,7 +355,8 @@ static enum walrus_code give_back_once(struct walrus_cursor *cursor, const struc
     }
     enum walrus_code code = give_back(cursor, jobs->first, jobs->end - jobs->first, terms, error);
     if (code == WALRUS_E_NO_SPACE)
-        return error_set(error, WALRUS_E_IO, ENOSPC, "cannot give jobs back, because the disk is full");
+        return error_set(error, WALRUS_E_IO, ENOSPC,
+                         "cannot give jobs back, because the disk is full or a quota is reached");
     return code;
 }
 

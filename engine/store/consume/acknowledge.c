@@ -383,7 +383,8 @@ enum walrus_code cursor_allow_unsaved(const struct group_cursor *cursor, struct 
     if (!group_is_ordered(cursor->group) || cursor->topic->log->is_replica)
         return WALRUS_OK;
     return error_set(error, WALRUS_E_NO_SPACE, ENOSPC,
-                     "the disk is full, so the ordered group '%s' can acknowledge only its oldest job of '%s'",
+                     "the disk is full or a quota is reached, so the ordered group '%s' can acknowledge only its "
+                     "oldest job of '%s'",
                      cursor->group->name, cursor->topic->name);
 }
 

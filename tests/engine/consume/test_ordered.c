@@ -188,6 +188,7 @@ static void a_full_disk_fails_the_acknowledgements_that_need_a_record(void **sta
     for (uint64_t count = 1; count <= 2; count++) {
         memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
         FAILS(WALRUS_E_NO_SPACE, walrus_cursor_acknowledge(jobs.cursor, 1, count, &failure));
+        assert_non_null(strstr(failure.message, "quota"));
         take_none(jobs.cursor);
     }
     acknowledge(jobs.cursor, 2, 1);
