@@ -13,6 +13,7 @@
 #define EXTENT_BYTES UINT64_C(32768)
 /* At a quota, btrfs wants to see 32 KiB for a truncation, and about 80 KiB for a new file. */
 #define SMALL_PART_BYTES (4 * EXTENT_BYTES)
+#define RETRY_BYTES SMALL_PART_BYTES  /* less is not worth the retry of a write */
 #define MAIN_PART BALLAST_SMALL_PARTS /* it comes last, and has all that the small parts do not hold */
 #define NAME_BYTES 24
 /* A file system needs some blocks beyond those of the data. The margin doubles with each try, up to this often. */
@@ -329,6 +330,25 @@ void ballast_fit(struct ballast *ballast)
     }
     pthread_mutex_unlock(&ballast->lock);
     ballast_fill(ballast);
+}
+
+/* As a draw does, it may use the spare bytes. */
+bool ballast_finds_space(struct ballast *ballast, uint64_t held_bytes)
+{
+    if (!ballast)
+        return true;
+    const uint64_t wanted = shares_before(ballast, BALLAST_USES);
+    const uint64_t useless = max_u64(min_u64(held_bytes, wanted), shares_before(ballast, BALLAST_FOR_CONSUMER));
+    bool has_space = false;
+    pthread_mutex_lock(&ballast->lock);
+    await_draws_locked(ballast);
+    if (ballast->is_adopted && ballast->draws == 0) {
+        lengthen_locked(ballast, useless + RETRY_BYTES);
+        has_space = ballast->held_bytes >= useless + RETRY_BYTES;
+        (void)shorten_locked(ballast, wanted);
+    }
+    pthread_mutex_unlock(&ballast->lock);
+    return has_space;
 }
 
 static void stamp(struct io_file *file, uint64_t from, uint64_t end)

@@ -68,6 +68,12 @@ void ballast_fill(struct ballast *ballast);
 /* The same, and gives back what the file holds beyond that sum. */
 void ballast_fit(struct ballast *ballast);
 
+/*
+ * Whether a consumer's write that failed when the file held `held_bytes` is worth another try. The file tries to grow
+ * well beyond that size, because the free space says nothing of a quota. It keeps what it gets, up to its shares.
+ */
+bool ballast_finds_space(struct ballast *ballast, uint64_t held_bytes);
+
 /* For a close: writes a byte into each page of the shares before that of packs, so that a sparse copy keeps them. */
 void ballast_stamp(struct ballast *ballast);
 

@@ -118,8 +118,8 @@ struct walrus_commit {
  * the topic, costs a second sync. A crash may keep some cursors of an unfinished call. If a topic is named twice, the
  * last commit counts. `*keeps_more` (may be NULL) says whether a cursor was created or moved back.
  *
- * On a full disk the cursors still move durably. A text, or an offset outside the topic, is then stored by a later
- * commit or the close, once there is space. Until then, the next open may find an earlier text or none. A
+ * On a full disk the cursors still move durably. A text, or an offset outside the topic, then stays in memory. The log
+ * stores it within seconds once there is space. Until then, the next open may find an earlier text or none. A
  * commit that would replace a stored offset outside the topic, at the same position, is left out. The other cursors
  * move, and the call fails with WALRUS_E_NO_SPACE.
  *

@@ -190,8 +190,9 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
  * (at-least-once). If that fails, the handle still holds the entries. Concurrent calls of a group share their syncs.
  *
  * On a full disk they use space that the log has set aside. If that runs out, an acknowledgement out of order succeeds,
- * and becomes durable with a later one or at close, if there is space then. Otherwise its job can come again after the
- * next open. In an ordered group, such an acknowledgement fails with WALRUS_E_NO_SPACE instead.
+ * but stays in memory. The log stores it within seconds once there is space again, as it does delivery counts and
+ * delays. Until then, its job can come again after a crash or a close. In an ordered group, such an acknowledgement
+ * fails with WALRUS_E_NO_SPACE instead.
  */
 enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                            struct walrus_error *error);

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/probes.h"
 #include "base/stamp.h"
+#include "store/consume/unsaved.h"
 #include "store/state/log_state.h"
 #include "store/topic/retention_notes.h"
 #include "store/files/must.h"
@@ -245,6 +246,8 @@ enum walrus_code checkpoint_save_missed_locked(struct group_cursor *cursor, stru
     bool is_full = code == WALRUS_E_NO_SPACE && !atomic_load(&log_of(cursor)->syncs.any_failed);
     if (code != WALRUS_OK && !is_full)
         return error_prefix(error, code, "save how many entries of '%s' were missed", cursor->topic->name);
+    if (is_full)
+        unsaved_note_cursor_locked(cursor);
     cursor->queue.totals_changed |= is_full;
     cursor->queue.saved_missed = record.totals.missed;
     return WALRUS_OK;

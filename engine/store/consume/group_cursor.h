@@ -102,6 +102,7 @@ struct cursor_queue {
     uint64_t unsaved, unsaved_first, unsaved_end;
     /* If not empty, the runs that hold all of them. Among many delayed entries, that span is too long to list. */
     struct queue_records unsaved_runs;
+    atomic_bool awaits_space; /* the janitor is to store this state (unsaved.h); read without the lock */
     char *letter_target;     /* the dead-letter topic of the latest last delivery (overdue.h); NULL: there was none */
     atomic_bool has_orphans; /* it may have orphaned jobs; read without the lock */
 };

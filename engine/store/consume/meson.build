@@ -28,4 +28,6 @@ store_sources += files(
   'reserve.c',
   'results.c',
   'schedule.c',
+  'unsaved.c',
+  'unsaved_retry.c',
 )

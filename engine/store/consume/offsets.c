@@ -13,6 +13,7 @@
 #include "store/consume/leases.h"
 #include "store/consume/offset_notes.h"
 #include "store/consume/queue_state.h"
+#include "store/consume/unsaved.h"
 #include "store/read/seek.h"
 #include "store/state/log_state.h"
 #include "store/topic/topic_table.h"
@@ -234,7 +235,7 @@ static enum walrus_code cancel_unsafe_moves(struct committing *committing, struc
 /*
  * The notes that the commit needs are durable before any cursor moves. Otherwise a crash could keep a new position
  * without its text or offset. But on a full disk the cursors must move, because that may free entries. Their notes stay
- * in memory until a later sync finds space.
+ * in memory until a later sync or the janitor finds space.
  */
 static enum walrus_code sync_notes(struct committing *committing, struct walrus_error *error)
 {
@@ -246,7 +247,9 @@ static enum walrus_code sync_notes(struct committing *committing, struct walrus_
     committing->sync_code = code;
     if (code == WALRUS_OK)
         return WALRUS_OK;
-    if (code != WALRUS_E_NO_SPACE && committing->needs_notes)
+    if (code == WALRUS_E_NO_SPACE)
+        unsaved_note(committing->log);
+    else if (committing->needs_notes)
         return error_pass(error, code, &committing->sync_error);
     return cancel_unsafe_moves(committing, error);
 }

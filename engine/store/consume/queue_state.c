@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/unsaved.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
 
@@ -58,9 +59,12 @@ static enum walrus_code store(struct group_cursor *cursor, struct queue_records 
                         cursor->topic->name);
 }
 
-enum walrus_code queue_state_unless_full(const struct group_cursor *cursor, enum walrus_code code)
+enum walrus_code queue_state_unless_full(struct group_cursor *cursor, enum walrus_code code)
 {
-    return code == WALRUS_E_NO_SPACE && !atomic_load(&cursor->topic->log->syncs.any_failed) ? WALRUS_OK : code;
+    if (code != WALRUS_E_NO_SPACE || atomic_load(&cursor->topic->log->syncs.any_failed))
+        return code;
+    unsaved_note_cursor_locked(cursor);
+    return WALRUS_OK;
 }
 
 /*
@@ -241,7 +245,7 @@ void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first,
     if (log->read_only_errno != 0 || atomic_load(&cursor->group->deleted))
         return;
     claims_list_deliveries(&cursor->claims, first, end, 0, group_cursor_claims_clock(cursor), &records);
-    (void)store(cursor, &records, false, NULL);
+    (void)queue_state_unless_full(cursor, store(cursor, &records, false, NULL));
 }
 
 enum walrus_code queue_state_save_records_locked(struct group_cursor *cursor, struct queue_records *records, bool sync,
@@ -374,11 +378,7 @@ static enum walrus_code end_restating(struct piece_writer *writer, enum walrus_c
     if (code == WALRUS_OK)
         code = store(cursor, &writer->records, false, error);
     queue_records_free(&writer->records);
-    if (code == WALRUS_OK)
-        code = queue_state_sync(cursor, error);
-    if (code == WALRUS_OK)
-        forget_unsaved(&cursor->queue);
-    return code;
+    return code == WALRUS_OK ? queue_state_sync(cursor, error) : code;
 }
 
 static enum walrus_code save_claims(struct group_cursor *cursor, struct walrus_error *error)
@@ -388,7 +388,10 @@ static enum walrus_code save_claims(struct group_cursor *cursor, struct walrus_e
     enum walrus_code code = begin_restating(cursor, &writer, error);
     if (code == WALRUS_OK)
         code = write_part(&writer, all, error);
-    return queue_state_unless_full(cursor, end_restating(&writer, code, error));
+    code = end_restating(&writer, code, error);
+    if (code == WALRUS_OK)
+        forget_unsaved(&cursor->queue);
+    return queue_state_unless_full(cursor, code);
 }
 
 enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct walrus_error *error)
@@ -440,10 +443,30 @@ enum walrus_code queue_state_save_finished_locked(struct group_cursor *cursor, s
     code = end_restating(&writer, code, error);
     if (code != WALRUS_OK)
         return code;
+    forget_unsaved(queue);
     queue->finished = (struct walrus_run){0};
     if (is_read_noted)
         queue_state_note_done_locked(cursor, read.first, read.end);
     return WALRUS_OK;
+}
+
+enum walrus_code queue_state_save_again_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    checkpoint_await_locked(cursor);
+    if (!is_live(cursor))
+        return WALRUS_OK;
+    /* A new epoch rewrites the slot, which must not take a reader back from its reservation. */
+    enum walrus_code code = checkpoint_write_back_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = queue_state_save_finished_locked(cursor, error);
+    if (code != WALRUS_OK)
+        return code;
+    const struct stored_part all = {.first = atomic_load(&cursor->durable_sequence), .end = UINT64_MAX};
+    struct piece_writer writer;
+    code = begin_restating(cursor, &writer, error);
+    if (code == WALRUS_OK)
+        code = write_kind(&writer, QUEUE_DELIVERIES, all, error);
+    return end_restating(&writer, code, error);
 }
 
 /* ---- new epochs ---- */
@@ -473,6 +496,8 @@ static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place
     cursor->queue.finished = (struct walrus_run){0, full ? UINT64_MAX : 0};
     cursor->queue.saved_missed = full ? 0 : totals.missed;
     cursor->queue.unloaded_end = 0;
+    if (full)
+        unsaved_note_cursor_locked(cursor);
     return WALRUS_OK;
 }
 
@@ -532,6 +557,6 @@ uint64_t queue_state_take_missed_locked(struct group_cursor *cursor)
         cursor->queue.saved_missed = 0;
     /* If this is lost, a consumer is told a second time. */
     if (missed > 0 && cursor->checkpoint.stream && cursor->topic->log->read_only_errno == 0)
-        (void)store(cursor, &none, false, NULL);
+        (void)queue_state_unless_full(cursor, store(cursor, &none, false, NULL));
     return missed;
 }

@@ -5,8 +5,8 @@
  * first and the slot is written second. Moving a cursor back therefore drops its old records atomically.
  *
  * Consumers must be able to drain a full disk. The queue file keeps space for that, but a state of any size cannot fit
- * into it. If there is no space for a record, the call succeeds, the state stays
- * in memory, and a later call tries again. A crash meanwhile repeats entries and loses none. In an ordered group the
+ * into it. If there is no space for a record, the call succeeds, the state stays in memory, and a later call or the
+ * janitor tries again (unsaved.h). A crash meanwhile repeats entries and loses none. In an ordered group the
  * acknowledgement then fails: see cursor_allow_unsaved().
  *
  * All calls need the cursor's lock. Those that write also need queue_state_ready_locked() or checkpoint_await_locked()
@@ -61,10 +61,10 @@ enum walrus_code queue_state_save_records_locked(struct group_cursor *cursor, st
                                                  struct walrus_error *error);
 
 /*
- * WALRUS_OK if `code` only says that the disk is full, because consumers must go on in order to free space. A later
- * call writes the records. After a failed sync no later call can, so that stays a failure.
+ * WALRUS_OK if `code` only says that the disk is full, because consumers must go on in order to free space. The
+ * janitor is then asked to store the state later. After a failed sync it cannot, so that stays a failure.
  */
-enum walrus_code queue_state_unless_full(const struct group_cursor *cursor, enum walrus_code code);
+enum walrus_code queue_state_unless_full(struct group_cursor *cursor, enum walrus_code code);
 
 /* For closing a handle: saves the noted acknowledgements and the number of missed entries. */
 enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, struct walrus_error *error);
@@ -74,6 +74,9 @@ enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct
 
 /* For a backup: saves the finished jobs that only memory knows of. It waits by itself, and may give up the lock. */
 enum walrus_code queue_state_save_finished_locked(struct group_cursor *cursor, struct walrus_error *error);
+
+/* For the janitor: the same, and then the counts, delays and totals. Fails on a full disk. */
+enum walrus_code queue_state_save_again_locked(struct group_cursor *cursor, struct walrus_error *error);
 
 /* Makes the cursor durable exactly as it is in memory, in a new epoch. */
 enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct walrus_error *error);

@@ -13,6 +13,7 @@
 #include "store/files/idle_space.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/overdue.h"
+#include "store/consume/unsaved_retry.h"
 #include "store/retain/head.h"
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
@@ -504,7 +505,7 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
 
 static uint64_t wake_time_locked(const struct janitor *janitor)
 {
-    return min_u64(janitor->idle_at_ns, janitor->timer_at_ns);
+    return min_u64(min_u64(janitor->idle_at_ns, janitor->timer_at_ns), janitor->unsaved_at_ns);
 }
 
 static bool is_due_locked(const struct janitor *janitor)
@@ -593,6 +594,7 @@ static void *run(void *argument)
             break;
         pthread_mutex_unlock(&janitor->worker.lock);
         store_cursors_if_due(janitor);
+        unsaved_store_if_due(janitor->log, clock_monotonic_ns());
         bool all = overdue_run_timer(janitor->log);
         /* A timer that has failed is due again at once, and may need the space that the round frees. */
         all = go_round(janitor, all ? clock_monotonic_ns() + TURN_NS : NO_YIELD, &freed_much) && all;
@@ -615,7 +617,7 @@ void janitor_init(struct janitor *janitor, struct walrus_log *log)
 {
     *janitor = (struct janitor){
         .log = log, .run = log->io->no_threads ? NULL : run, .clear_now = clear, .blocks_end = &janitor->blocks};
-    janitor->idle_at_ns = janitor->timer_at_ns = UINT64_MAX;
+    janitor->idle_at_ns = janitor->timer_at_ns = janitor->unsaved_at_ns = UINT64_MAX;
     pthread_mutex_init(&janitor->round_lock, NULL);
     worker_thread_init(&janitor->worker, "walrus-janitor");
 }

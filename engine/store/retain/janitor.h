@@ -7,7 +7,8 @@
  * since a block leaves its topic only after something durable says that it counts no more.
  *
  * It also gives back the space that idle segment files have reserved (files/idle_space.h).
- * And it moves overdue jobs to their dead-letter topics (consume/overdue.h).
+ * It moves overdue jobs to their dead-letter topics (consume/overdue.h).
+ * And it stores the state of consumers that a full disk has left in memory (consume/unsaved.h).
  *
  * After a round that freed much, the thread rests for a moment if the disk has plenty of room.
  *

@@ -83,6 +83,17 @@ void janitor_note_overdue(struct janitor *janitor, uint64_t from_ns)
     pthread_mutex_unlock(&janitor->worker.lock);
 }
 
+void janitor_note_unsaved(struct janitor *janitor, uint64_t wait_ns, uint64_t ballast_bytes)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->unsaved_ballast_bytes = ballast_bytes;
+    if (janitor->unsaved_at_ns == UINT64_MAX) {
+        janitor->unsaved_at_ns = clock_monotonic_ns() + wait_ns;
+        janitor_wake_locked(janitor);
+    }
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
 void janitor_note_topic(struct janitor *janitor, struct walrus_topic *topic)
 {
     pthread_mutex_lock(&janitor->worker.lock);

@@ -40,6 +40,9 @@ struct janitor {
     uint64_t earliest_ns; /* at or before the earliest date */
     uint64_t slept_ns;    /* the clock when the thread last went to sleep with dates ahead */
     uint64_t idle_at_ns;  /* monotonic: when to look for idle files (files/idle_space.h); UINT64_MAX: never */
+
+    uint64_t unsaved_at_ns;         /* likewise: when to store what found no space (consume/unsaved.h) */
+    uint64_t unsaved_ballast_bytes; /* what the ballast held at the last such failure */
 };
 
 /* Takes over a block that nobody else knows any more. Takes no lock but its own. */
@@ -54,6 +57,8 @@ void janitor_note_topic(struct janitor *janitor, struct walrus_topic *topic);
 void janitor_note_all(struct janitor *janitor);
 /* Jobs are overdue from that time of the monotonic clock on. */
 void janitor_note_overdue(struct janitor *janitor, uint64_t from_ns);
+/* A write has found no space with that much ballast. It is to be repeated in `wait_ns`, unless a date is set. */
+void janitor_note_unsaved(struct janitor *janitor, uint64_t wait_ns, uint64_t ballast_bytes);
 /* Nobody refers to the topic any more. */
 void janitor_forget_topic(struct janitor *janitor, struct walrus_topic *topic);
 

@@ -30,6 +30,7 @@ on_memory += {
   'replica_consumers': files('test_replica_consumers.c'),
   'reserve': files('test_reserve.c'),
   'results': files('test_results.c'),
+  'unsaved': files('test_unsaved.c'),
 }
 on_files += {
   'container': [files('test_container.c'), ['unit']],
