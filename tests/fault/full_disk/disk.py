@@ -12,6 +12,7 @@ import time
 
 from shape import MIB
 from support import real_disk
+from support.checks import wait_until
 from support.programs import run
 
 # "quota" is a btrfs subvolume with a limit. Its file system has room.
@@ -127,12 +128,15 @@ class Disk(contextlib.ExitStack):
                 if error.errno not in FULL:
                     raise
 
+    def take_rest(self):
+        self.take_all()
+        if self.kind == "quota":
+            self.write_rest()
+
     def take_news(self):
         """Takes what has become free. A refused call is costly, but btrfs frees some blocks only for such a call."""
         if self.free_bytes() != self.seen_bytes or time.monotonic() > self.tried_at + BLIND_TRY_SECONDS:
-            self.take_all()
-            if self.kind == "quota":
-                self.write_rest()
+            self.take_rest()
             self.seen_bytes, self.tried_at = self.free_bytes(), time.monotonic()
 
     def start_taking(self, delay_seconds, goes_on):
@@ -151,12 +155,17 @@ class Disk(contextlib.ExitStack):
             self.taker.join()
 
     def remove_other(self):
-        """The operator stops the other program, and removes its file. That works without a change of the quota."""
+        """The operator stops the other program, and removes its file at a quota. That needs no higher limit."""
         self.stop_taking()
         (self.folder / "other").unlink()
         folder = os.open(self.folder, os.O_RDONLY)
         os.dup2(folder, self.other, inheritable=False)  # closes the file, and leaves a descriptor for settle()
         os.close(folder)
+
+        def has_space():
+            self.settle()
+            return self.free_bytes() > QUOTA_BYTES // 2
+        wait_until(has_space, "btrfs has freed the other program's file")
 
     def give_back(self):
         """The operator stops the other program, and empties its file."""

@@ -2,10 +2,12 @@
 """At a btrfs quota, a program that keeps writing uses the ballast up. The log must survive that.
 
 It must refuse a consumer with EDQUOT, keep all entries, and go on without a restart once that program's file is gone.
+It must then store by itself the acknowledgements that found no space.
 The arguments are the build directory, and "library" or "mount".
 """
 import contextlib
 import errno
+import json
 import os
 import pathlib
 import sys
@@ -21,7 +23,7 @@ os.environ |= {name: str(BUILD / path) for name, path in shapes.PROGRAMS.items()
 from disk import Disk, folder_in_memory, make_template  # noqa: E402
 from model import Group  # noqa: E402
 from support import real_disk  # noqa: E402
-from support.checks import Finding, expect  # noqa: E402
+from support.checks import Finding, expect, wait_until  # noqa: E402
 from support.nodes import Cluster  # noqa: E402
 from support.programs import WALRUS, run  # noqa: E402
 from user import User  # noqa: E402
@@ -32,6 +34,15 @@ ENTRIES = 5000  # far more than the ballast lasts for
 
 def ballast_bytes(user):
     return sum(file.stat().st_size for file in user.data.glob(".ballast*"))
+
+
+def stored_jobs(user, queue):
+    """The unfinished jobs that a kill would leave. A copy that meets a write may be invalid, and then has none."""
+    with tempfile.TemporaryDirectory() as copy:
+        run("cp", "-r", "--sparse=always", f"{user.data}/.", copy, accepted=(0, 1))
+        lines = run(WALRUS, "-D", copy, "job", "ls", "--json", "-g", queue.group.name, queue.topic.name,
+                    accepted=range(128))
+    return {json.loads(line)["sequence"] for line in lines.splitlines()}
 
 
 def consume_until_refused(user, queue):
@@ -56,20 +67,22 @@ def check(cluster, disk):
 
     disk.start_taking(0, goes_on=True)
     disk.fill()
-    user.before_call = disk.take_news
+    user.before_call = disk.take_rest  # before each call, however fast the log is
     consume_until_refused(user, reading)
-    for job in jobs[1::2]:  # out of order, so they may stay in memory until the close
+    for job in jobs[1::2]:  # out of order, so they stay in memory
         user.acknowledge(working, job)
     for topic in user.topics.values():
         topic.compare(*user.call("read", topic.name))
 
     user.before_call = lambda: None
     disk.remove_other()
+    wait_until(lambda: stored_jobs(user, working) == set(jobs[::2]), "the idle log has stored its acknowledgements")
     user.consume(reading)
     user.trim(reading.topic, 1)
     expect(user.append(user.create_topic("new", "all"), [100]), "appends do not resume")
     expect(ballast_bytes(user) >= whole_bytes, "the ballast is not refilled")
-    user.stop()
+    user.kill_in(0)
+    user.await_kill()
     user.start()
     user.stop()
     run(WALRUS, "-D", user.data, "check")
