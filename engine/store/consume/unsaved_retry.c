@@ -23,10 +23,13 @@ static bool store_all(struct walrus_log *log)
     for (size_t i = 0; i < list.count; i++) {
         struct group_cursor *cursor = list.items[i];
         pthread_mutex_lock(&cursor->lock);
-        bool is_stored = queue_state_save_again_locked(cursor, NULL) == WALRUS_OK;
-        atomic_store(&cursor->queue.awaits_space, !is_stored);
+        /* Cleared first, because saving can give up the lock to a call that finds no space again. */
+        atomic_store(&cursor->queue.awaits_space, false);
+        if (queue_state_save_again_locked(cursor, NULL) != WALRUS_OK) {
+            atomic_store(&cursor->queue.awaits_space, true);
+            has_all = false;
+        }
         group_cursor_unlock(cursor);
-        has_all = has_all && is_stored;
     }
     cursor_list_free(&list);
     return notes_sync(&log->notes, NULL) == WALRUS_OK && has_all;
