@@ -12,8 +12,7 @@ static _Atomic uint64_t present_epoch = 1;
 enum verdict {
     MARK_IS_KEPT,
     MARK_IS_LOST,
-    MARK_IS_AFTER_FORK, /* lost too, but it is known where the two histories part */
-    MARK_IS_UNDECIDED   /* nothing can have been skipped yet, and the next call compares again */
+    MARK_IS_UNDECIDED /* the log may still get the mark's entry, so the next call compares again */
 };
 
 void topic_history_announce_change(void)
@@ -34,6 +33,16 @@ static bool may_lag(const struct service *service)
 }
 
 /* ---- comparing a mark with the log ---- */
+
+static bool reaches(struct topic_mark mark, struct walrus_position end)
+{
+    return mark.sequence >= end.sequence && mark.offset >= end.offset;
+}
+
+static bool is_same(struct topic_mark one, struct topic_mark other)
+{
+    return one.sequence == other.sequence && one.time_ns == other.time_ns;
+}
 
 /* Finds the first retained entry of this time or later, or the end. The times of a topic never go back. */
 static enum walrus_code seek(struct service_topic *topic, uint64_t time_ns, struct walrus_position *position,
@@ -64,9 +73,9 @@ static enum walrus_code judge_by_next(struct service_topic *topic, const struct 
     *verdict = MARK_IS_UNDECIDED;
     /* If a repair has given up the last entries, the topic still ends after them. */
     if (code == WALRUS_OK && next.count == 0 && info->next_sequence < mark->sequence && !may_lag(topic->service))
-        *verdict = MARK_IS_AFTER_FORK;
+        *verdict = MARK_IS_LOST;
     else if (code == WALRUS_OK && next.count > 0 && next.items[0].time_ns > mark->time_ns)
-        *verdict = next.items[0].sequence < mark->sequence ? MARK_IS_AFTER_FORK : MARK_IS_KEPT;
+        *verdict = next.items[0].sequence < mark->sequence ? MARK_IS_LOST : MARK_IS_KEPT;
     else if (code == WALRUS_E_DAMAGED) /* a seek stops before damage, which the reader meets by itself */
         *verdict = MARK_IS_KEPT;
     walrus_entries_free(&next);
@@ -75,19 +84,20 @@ static enum walrus_code judge_by_next(struct service_topic *topic, const struct 
 
 static enum walrus_code compare(struct service_topic *topic, const struct topic_mark *mark,
                                 const struct walrus_topic_info *info, enum read_mode mode, enum verdict *verdict,
-                                struct walrus_position *fork, struct walrus_error *error)
+                                struct walrus_error *error)
 {
+    struct walrus_position found = {0};
     *verdict = MARK_IS_KEPT;
     if (mark->sequence == 0 || (info->next_sequence == mark->sequence && info->appended_ns == mark->time_ns))
         return WALRUS_OK;
 
-    enum walrus_code code = seek(topic, mark->time_ns, fork, mode, error);
-    if (code == WALRUS_OK && fork->sequence >= mark->sequence)
+    enum walrus_code code = seek(topic, mark->time_ns, &found, mode, error);
+    if (code == WALRUS_OK && found.sequence >= mark->sequence)
         return judge_by_first(topic, mark, mode, verdict, error);
     if (code == WALRUS_OK)
-        code = seek(topic, mark->time_ns + 1, fork, mode, error);
-    if (code == WALRUS_OK && fork->sequence < mark->sequence)
-        return judge_by_next(topic, mark, info, *fork, verdict, error);
+        code = seek(topic, mark->time_ns + 1, &found, mode, error);
+    if (code == WALRUS_OK && found.sequence < mark->sequence)
+        return judge_by_next(topic, mark, info, found, verdict, error);
     return code;
 }
 
@@ -95,17 +105,45 @@ static enum walrus_code compare(struct service_topic *topic, const struct topic_
 
 struct snapshot {
     struct topic_mark mark;
+    struct topic_mark anchor;
     struct walrus_position reach;
     uint64_t epoch;
     bool is_lost;
 };
+
+/*
+ * Compares the mark, and the anchor if the log lacks the mark. After a loss, `safe` is the furthest position from which
+ * a reader is sure to skip nothing. A seek cannot find that position: if the clock is behind, new entries look older
+ * than the lost ones.
+ */
+static enum walrus_code judge(struct service_topic *topic, const struct snapshot *seen,
+                              const struct walrus_topic_info *info, enum read_mode mode, enum verdict *verdict,
+                              struct topic_mark *safe, struct walrus_error *error)
+{
+    enum walrus_code code = compare(topic, &seen->mark, info, mode, verdict, error);
+    enum verdict of_anchor = *verdict;
+    if (code == WALRUS_OK && *verdict != MARK_IS_KEPT && !is_same(seen->anchor, seen->mark))
+        code = compare(topic, &seen->anchor, info, mode, &of_anchor, error);
+    if (of_anchor == MARK_IS_LOST)
+        *verdict = MARK_IS_LOST;
+    *safe = seen->anchor;
+    if (code != WALRUS_OK || *verdict != MARK_IS_LOST || of_anchor == MARK_IS_KEPT)
+        return code;
+
+    struct walrus_position first = {0};
+    code = seek(topic, 0, &first, mode, error);
+    *safe = (struct topic_mark){.sequence = first.sequence, .offset = first.offset};
+    return code;
+}
 
 static struct snapshot come_to(struct topic_history *history, struct walrus_position position)
 {
     pthread_mutex_lock(&history->mutex);
     history->reach.sequence = MAX(history->reach.sequence, position.sequence);
     history->reach.offset = MAX(history->reach.offset, position.offset);
-    const struct snapshot snapshot = {history->mark, history->reach, history->epoch, history->is_lost};
+    if (!reaches(history->anchor, history->reach))
+        history->anchor = history->mark;
+    const struct snapshot snapshot = {history->mark, history->anchor, history->reach, history->epoch, history->is_lost};
     pthread_mutex_unlock(&history->mutex);
     return snapshot;
 }
@@ -122,8 +160,11 @@ static struct topic_mark mark_of(const struct walrus_topic_info *info)
 
 void topic_history_begin(struct topic_history *history, const struct walrus_topic_info *info)
 {
-    *history = (struct topic_history){
-        .has_begun = true, .mutex = PTHREAD_MUTEX_INITIALIZER, .mark = mark_of(info), .epoch = present_epoch};
+    *history = (struct topic_history){.has_begun = true,
+                                      .mutex = PTHREAD_MUTEX_INITIALIZER,
+                                      .mark = mark_of(info),
+                                      .anchor = mark_of(info),
+                                      .epoch = present_epoch};
 }
 
 void topic_history_doubt(struct topic_history *history)
@@ -150,20 +191,20 @@ struct topic_mark topic_history_mark(struct topic_history *history)
  * longer the judged one.
  */
 static bool apply(struct topic_history *history, const struct snapshot *judged, uint64_t epoch, enum verdict verdict,
-                  struct walrus_position fork, const struct walrus_topic_info *info)
+                  struct topic_mark safe, const struct walrus_topic_info *info)
 {
     pthread_mutex_lock(&history->mutex);
-    const bool is_judged =
-        history->mark.sequence == judged->mark.sequence && history->mark.time_ns == judged->mark.time_ns;
-    const bool has_passed_fork = history->reach.sequence > fork.sequence || history->reach.offset > fork.offset;
+    const bool is_judged = is_same(history->mark, judged->mark);
     const bool counts = epoch == present_epoch && (is_judged || (verdict == MARK_IS_KEPT && history->epoch == epoch));
-    if (counts && (verdict == MARK_IS_LOST || (verdict == MARK_IS_AFTER_FORK && has_passed_fork)))
+    if (counts && verdict == MARK_IS_LOST && !reaches(safe, history->reach))
         history->is_lost = true;
     const bool goes_on = counts && !history->is_lost;
     if (goes_on && verdict != MARK_IS_UNDECIDED) {
         history->epoch = epoch;
-        if (verdict == MARK_IS_AFTER_FORK || info->next_sequence > history->mark.sequence)
+        if (verdict == MARK_IS_LOST || info->next_sequence > history->mark.sequence)
             history->mark = mark_of(info);
+        if (verdict == MARK_IS_LOST && !is_same(safe, history->anchor))
+            history->anchor = history->mark;
     }
     pthread_mutex_unlock(&history->mutex);
     return goes_on;
@@ -193,24 +234,19 @@ enum walrus_code topic_history_info(struct topic_history *history, struct servic
             return code;
 
         enum verdict verdict = MARK_IS_KEPT;
-        struct walrus_position fork = {0};
+        struct topic_mark safe = {0};
         if (seen.epoch != epoch || is_in_other_process(topic->service))
-            code = compare(topic, &seen.mark, info, mode, &verdict, &fork, error);
+            code = judge(topic, &seen, info, mode, &verdict, &safe, error);
         if (code == WALRUS_E_DELETED) /* every read reports that by itself */
             verdict = MARK_IS_UNDECIDED;
         else if (code != WALRUS_OK)
             return code;
-        if (apply(history, &seen, epoch, verdict, fork, info))
+        if (apply(history, &seen, epoch, verdict, safe, info))
             return WALRUS_OK;
     }
 }
 
 /* ---- reading ---- */
-
-static bool reaches(struct topic_mark mark, struct walrus_position end)
-{
-    return mark.sequence >= end.sequence && mark.offset >= end.offset;
-}
 
 /* A read can get further than the last info. The mark must follow, or a log that ends in between would pass. */
 static enum walrus_code move_mark(struct topic_history *history, struct service_topic *topic,
@@ -307,6 +343,11 @@ void topic_history_save(struct topic_history *history, struct handover *state)
     handover_put_number(state, "mark_is_lost", now.is_lost);
     handover_put_number(state, "reach_sequence", now.reach.sequence);
     handover_put_number(state, "reach_offset", now.reach.offset);
+    if (is_same(now.anchor, now.mark)) /* the usual case; a mount that can be revived saves this after each read */
+        return;
+    handover_put_number(state, "anchor_sequence", now.anchor.sequence);
+    handover_put_number(state, "anchor_offset", now.anchor.offset);
+    handover_put_number(state, "anchor_time", now.anchor.time_ns);
 }
 
 void topic_history_restore(struct topic_history *history, const struct handover_record *record)
@@ -315,6 +356,11 @@ void topic_history_restore(struct topic_history *history, const struct handover_
         return;
     history->mark = (struct topic_mark){handover_number(record, "mark_sequence"),
                                         handover_number(record, "mark_offset"), handover_number(record, "mark_time")};
+    history->anchor =
+        (struct topic_mark){handover_number(record, "anchor_sequence"), handover_number(record, "anchor_offset"),
+                            handover_number(record, "anchor_time")};
+    if (history->anchor.time_ns == 0)
+        history->anchor = history->mark;
     history->reach.sequence = handover_number(record, "reach_sequence");
     history->reach.offset = handover_number(record, "reach_offset");
     history->is_lost = handover_number(record, "mark_is_lost") != 0;

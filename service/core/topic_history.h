@@ -5,8 +5,10 @@
  * the new entries before that position. So it also keeps a *mark*: the end of the topic as it last saw it, with the
  * time of the last entry. That time has nanoseconds, so a log that has this entry at this place has the same history.
  *
- * A reader that has not come to the first lost entry has nothing to skip, so it goes on in the new history. For that,
- * each call names the reader's position, by its sequence or its offset. The other field may be 0.
+ * A reader that has not come to the first lost entry has nothing to skip. To prove that, it keeps an *anchor*: an
+ * earlier mark that it has not passed yet. The reader goes on in the new history if the log still has the anchor, or if
+ * no retained entry is before the reader. So each call names the reader's position, by its sequence or its offset. The
+ * other field may be 0.
  *
  * Comparing the mark with the log costs a few queries. It is done only after a back end has announced that some log may
  * have changed, or if the log belongs to another process, which announces nothing.
@@ -34,6 +36,7 @@ struct topic_history {
     bool has_begun;
     pthread_mutex_t mutex; /* guards the rest, and is never held during a query */
     struct topic_mark mark;
+    struct topic_mark anchor;     /* moves to the mark when `reach` passes it */
     struct walrus_position reach; /* the highest sequence and the highest offset that the reader has come to */
     uint64_t epoch;               /* the count of announcements at which the log last had the mark; 0: unknown */
     bool is_lost;
@@ -50,7 +53,7 @@ void topic_history_doubt(struct topic_history *history);
 
 /*
  * service_topic_info_with(), which also moves the mark to the present end. WALRUS_E_IO with ESTALE once the log has
- * lost an entry before `at`, or before an earlier position. Every later call then fails too.
+ * lost entries, unless they are known to be after `at` and every earlier position. Every later call then fails too.
  */
 enum walrus_code topic_history_info(struct topic_history *history, struct service_topic *topic,
                                     struct walrus_position at, struct walrus_topic_info *info, enum read_mode mode,

@@ -53,15 +53,14 @@ enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *his
         found = service_seek_time(topic, lost.time_ns + 1, &newer, error);
     if (found != WALRUS_OK)
         return found;
-    if (newer.sequence >= lost.sequence) /* the clock has gone back too, or the new entries were freed */
+    /* The clock has gone back too, the new entries were freed, or the reader may be before the lost entries. */
+    if (newer.sequence >= lost.sequence || newer.sequence >= *sequence)
         return topic_history_info(history, topic, newer, &info, READ_FRESH, error);
-    if (newer.sequence < *sequence) {
-        cli_note(cli,
-                 "topic '%s' no longer has entries that were already read; continuing at sequence %" PRIu64
-                 " instead of %" PRIu64,
-                 service_topic_name(topic), newer.sequence, *sequence);
-        *sequence = newer.sequence;
-    }
+    cli_note(cli,
+             "topic '%s' no longer has entries that were already read; continuing at sequence %" PRIu64
+             " instead of %" PRIu64,
+             service_topic_name(topic), newer.sequence, *sequence);
+    *sequence = newer.sequence;
     topic_history_begin(history, &info);
     topic_history_doubt(history);
     return WALRUS_OK;

@@ -258,15 +258,21 @@ class Daemons(Case):
         self.assert_stale(readers)
 
 
-class Clocks(Case):
-    def test_new_entries_that_seem_older(self):
+class ClockCase(Case):
+    def back_up_at(self, offset_seconds, topics):
+        """restore() appends with the true time."""
         self.begin()
         self.server = self.cluster.prepare(None)
-        self.server.set_clock(0)
+        self.server.set_clock(offset_seconds)
         self.server.start()
         self.remote = RemoteMount(self.cluster, url_of(self.server.port))
-        self.append("old", dict.fromkeys(NEW_COUNTS, 1))
+        self.append("old", dict.fromkeys(topics, 1))
         self.server.walrus("backup", self.copy)
+
+
+class Clocks(ClockCase):
+    def test_new_entries_that_seem_older(self):
+        self.back_up_at(0, NEW_COUNTS)
         self.server.set_clock(3600)
         readers = self.open_readers(self.remote.mount, NEW_COUNTS)
         tail = self.command("tail", "-f", "more")
@@ -276,6 +282,61 @@ class Clocks(Case):
         self.restore(NEW_COUNTS)
         self.assert_stale(readers)
         tail.await_error("gone back to an earlier state")
+
+    def test_files_among_the_lost_entries_fail_and_those_before_them_go_on(self):
+        self.back_up_at(0, ["t"])
+        self.server.set_clock(3600)
+        among = self.open_readers(self.remote.mount, ["t"])
+        before = self.open(self.remote.mount / "t")
+        for reader in before, *among.values():
+            read_to_end(reader)
+        self.append("bad", {"t": 20})
+        wait_until(lambda: "bad" in run("cat", self.remote.mount / "t"), "the mount has the entries")
+        for reader in among.values():
+            self.assertTrue(os.read(reader, len(numbered("bad", 1))))
+        os.lseek(before, 0, os.SEEK_END)  # so that the file has seen the lost entries
+        os.lseek(before, len(numbered("old", 1)), os.SEEK_SET)
+        run(WALRUS, "restart", self.remote.mount)
+        self.restore({"t": 5})
+        self.assert_stale(among)
+        self.assertEqual(read_to_end(before), numbered("new", 5))
+
+    def test_a_command_among_the_lost_entries_fails(self):
+        self.back_up_at(0, ["t"])
+        self.server.set_clock(3600)
+        self.append("bad", {"t": 50_000})
+        peek = subprocess.Popen([WALRUS, "-D", url_of(self.server.port), "--credential", credential(self.cluster),
+                                 "consume", "--peek", "--json", "t"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                                text=True)
+        self.cluster.callback(peek.kill)
+        peek.stdout.readline()
+        self.restore({"t": 40_000}, keeps_sessions=True)
+        self.assertIn("gone back to an earlier state", peek.communicate()[1])
+        self.assertNotEqual(peek.returncode, 0)
+
+
+class KnownBugs(ClockCase):
+    def test_tail_goes_back_to_the_first_new_entry_or_fails(self):
+        self.back_up_at(0, ["t"])
+        self.server.set_clock(3600)
+        tail = self.command("tail", "-f", "t")
+        self.append("bad", {"t": LOST})
+        tail.await_text(numbered("bad", LOST))
+        self.restore({"t": 1})
+        self.append("last", {"t": 1})
+        wait_until(lambda: tail.process.poll() or "last" in tail.output.read_text(), "tail fails or goes on")
+        self.assertTrue(tail.process.poll() or "new" in tail.output.read_text(), "tail has skipped a new entry")
+
+    def test_lost_and_new_entries_of_the_same_time(self):
+        self.back_up_at(3600, ["t"])
+        self.server.stop()
+        run(WALRUS, "-D", self.server.data, "produce", "t", input=numbered("bad", LOST))
+        self.server.start()
+        readers = self.open_readers(self.remote.mount, ["t"])
+        for reader in readers.values():
+            read_to_end(reader)
+        self.restore({"t": 5})
+        self.assert_stale(readers)
 
 
 class Clusters(Case):

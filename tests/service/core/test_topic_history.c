@@ -1,4 +1,5 @@
 /* test_topic_history.c - a reader's mark, against a made-up remote log whose entries have one byte each. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,10 +12,12 @@
 #include "service/core/topic_history.h"
 
 #define ENTRIES_MAX 16
+#define TICK 10
 
 static struct {
     uint64_t times[ENTRIES_MAX];
     uint64_t clock;
+    uint64_t first; /* earlier entries were freed */
     uint64_t end;
     uint64_t pushed_end; /* what an info shows */
     uint64_t restore_to; /* after the next read of bytes; 0: never */
@@ -24,7 +27,7 @@ static struct {
 static void append(unsigned count)
 {
     for (; count > 0; count--)
-        made_up.times[made_up.end++] = ++made_up.clock;
+        made_up.times[made_up.end++] = made_up.clock += TICK;
     made_up.pushed_end = made_up.end;
 }
 
@@ -33,6 +36,14 @@ static void restore(uint64_t end, unsigned new_count)
     made_up.end = end;
     append(new_count);
     topic_history_announce_change();
+}
+
+/* The first `early_count` new entries are older than every lost one, and the others are newer. */
+static void restore_with_clock_behind(uint64_t end, unsigned early_count, unsigned late_count)
+{
+    for (made_up.end = end; early_count > 0; early_count--)
+        made_up.times[made_up.end++] = made_up.times[end - 1] + 1;
+    restore(made_up.end, late_count);
 }
 
 static void read_bytes(const struct query *query)
@@ -47,7 +58,7 @@ static void read_bytes(const struct query *query)
 
 static void seek_time(const struct query *query)
 {
-    uint64_t at = 0;
+    uint64_t at = made_up.first;
     while (at < made_up.end && made_up.times[at] < query->start)
         at++;
     *query->position = (struct walrus_position){.sequence = at, .offset = at};
@@ -103,6 +114,26 @@ static size_t read_from(uint64_t offset)
                                                sizeof bytes, &got, false, READ_FRESH, NULL),
                      WALRUS_OK);
     return got;
+}
+
+static void read_one(uint64_t offset)
+{
+    size_t got = 0;
+    assert_int_equal(topic_history_read_stream(&history, &topic, &(struct walrus_position){0}, offset, bytes, 1, &got,
+                                               false, READ_FRESH, NULL),
+                     WALRUS_OK);
+    assert_int_equal(got, 1);
+}
+
+static bool is_stale_at(uint64_t offset)
+{
+    struct walrus_error error = {0};
+    size_t got = 0;
+    if (topic_history_read_stream(&history, &topic, &(struct walrus_position){0}, offset, bytes, sizeof bytes, &got,
+                                  false, READ_FRESH, &error) == WALRUS_OK)
+        return false;
+    assert_int_equal(error.system_errno, ESTALE);
+    return true;
 }
 
 static int begin_with_two_entries(void **state)
@@ -174,6 +205,85 @@ static void a_copy_that_is_behind_has_lost_nothing_yet(void **state)
     assert_int_equal(ask_info(), WALRUS_E_IO);
 }
 
+static void a_reader_among_the_lost_entries_fails_if_the_clock_is_behind(void **state)
+{
+    (void)state;
+    append(4);
+    read_one(2);
+    restore_with_clock_behind(2, 2, 1);
+    assert_true(is_stale_at(3));
+}
+
+/* The reader has read `reach` of 6 entries, and has seen the topic end after each of them, or only after 2 and 6. */
+static void check_restore(uint64_t reach, bool has_seen_each, uint64_t fork, unsigned early_count, unsigned late_count)
+{
+    begin_with_two_entries(NULL);
+    append(has_seen_each ? 0 : 4);
+    for (uint64_t at = 0; at < reach; at++) {
+        append(at == made_up.end);
+        read_one(at);
+    }
+    append((unsigned)(6 - made_up.end));
+    assert_int_equal(ask_info(), WALRUS_OK);
+    restore_with_clock_behind(fork, early_count, late_count);
+
+    const bool is_stale = is_stale_at(reach);
+    const bool must_go_on = reach == 0 || (reach <= fork && fork >= 2 && (has_seen_each || reach <= 2 || fork == 6));
+    if (is_stale ? must_go_on : reach > fork)
+        fail_msg("the reader at %d %s after a fork at %d with %u early and %u late entries", (int)reach,
+                 is_stale ? "fails" : "goes on", (int)fork, early_count, late_count);
+}
+
+static void no_clock_lets_a_reader_skip_entries(void **state)
+{
+    (void)state;
+    for (uint64_t reach = 0; reach <= 6; reach++)
+        for (uint64_t fork = 1; fork <= 6; fork++)
+            for (unsigned early_count = 0; early_count <= 6; early_count++)
+                for (unsigned late_count = 0; late_count <= 2; late_count++) {
+                    check_restore(reach, false, fork, early_count, late_count);
+                    check_restore(reach, true, fork, early_count, late_count);
+                }
+}
+
+static void a_reader_at_the_first_retained_entry_goes_on(void **state)
+{
+    (void)state;
+    append(4);
+    read_one(2);
+    restore_with_clock_behind(4, 1, 0);
+    made_up.first = 3;
+    assert_int_equal(read_from(3), 2);
+}
+
+static void a_trim_past_the_anchor_is_no_loss(void **state)
+{
+    (void)state;
+    assert_int_equal(read_from(0), 2);
+    append(4);
+    assert_int_equal(ask_info(), WALRUS_OK);
+    backend.is_remote = false;
+    restore(5, 0);
+    made_up.first = 3;
+    assert_int_equal(ask_info(), WALRUS_OK);
+    made_up.end = made_up.pushed_end = 6;
+    assert_int_equal(read_from(3), 3);
+}
+
+static void a_copy_that_may_be_behind_is_judged_by_the_anchor(void **state)
+{
+    (void)state;
+    backend.is_remote = false;
+    append(1);
+    assert_int_equal(read_from(0), 3);
+    append(3);
+    assert_int_equal(ask_info(), WALRUS_OK);
+    restore(4, 0);
+    assert_int_equal(ask_info(), WALRUS_OK);
+    restore_with_clock_behind(2, 2, 0);
+    assert_true(is_stale_at(3));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,6 +292,11 @@ int main(void)
         cmocka_unit_test_setup(a_read_is_repeated_if_a_restore_follows_at_once, begin_with_two_entries),
         cmocka_unit_test_setup(a_reader_before_the_fork_goes_on_in_the_new_history, begin_with_two_entries),
         cmocka_unit_test_setup(a_copy_that_is_behind_has_lost_nothing_yet, begin_with_two_entries),
+        cmocka_unit_test_setup(a_reader_among_the_lost_entries_fails_if_the_clock_is_behind, begin_with_two_entries),
+        cmocka_unit_test(no_clock_lets_a_reader_skip_entries),
+        cmocka_unit_test_setup(a_reader_at_the_first_retained_entry_goes_on, begin_with_two_entries),
+        cmocka_unit_test_setup(a_trim_past_the_anchor_is_no_loss, begin_with_two_entries),
+        cmocka_unit_test_setup(a_copy_that_may_be_behind_is_judged_by_the_anchor, begin_with_two_entries),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
