@@ -105,6 +105,27 @@ static void while_it_is_closed(void **state)
     temp_log_close(temp);
 }
 
+/* Readers tell a restored log from the original by these times. An age limit would start the slow clock earlier. */
+static void each_open_gives_a_new_time(void **state)
+{
+    struct temp_log *temp = *state;
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_ALL, 0};
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    append_keyed(topic, ENTRY_BYTES, 1);
+    uint64_t steps_ns[4];
+    for (int i = 0; i < 4; i++) {
+        topic = reopen(temp, topic, -DAY_NS);
+        uint64_t before_ns = info_of(topic).appended_ns;
+        append_keyed(topic, ENTRY_BYTES, 1);
+        steps_ns[i] = info_of(topic).appended_ns - before_ns;
+        assert_in_range(steps_ns[i], 1, 1000000);
+    }
+    assert_false(steps_ns[0] == steps_ns[1] && steps_ns[2] == steps_ns[3]);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 /* The janitor finds out by itself, also when it waits for a date that is far away now. */
 static void nobody_has_to_look(void **state)
 {
@@ -164,6 +185,7 @@ int main(void)
         LOG_TEST(on_a_replica),
         LOG_TEST(while_it_is_closed),
         LOG_TEST(nobody_has_to_look),
+        LOG_TEST(each_open_gives_a_new_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
