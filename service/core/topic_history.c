@@ -181,6 +181,16 @@ bool topic_history_is_lost(struct topic_history *history)
     return history->has_begun && snapshot_of(history).is_lost;
 }
 
+bool topic_history_is_undecided(struct topic_history *history)
+{
+    if (!history->has_begun)
+        return false;
+    pthread_mutex_lock(&history->mutex);
+    const bool is_undecided = history->is_undecided;
+    pthread_mutex_unlock(&history->mutex);
+    return is_undecided;
+}
+
 struct topic_mark topic_history_mark(struct topic_history *history)
 {
     return history->has_begun ? snapshot_of(history).mark : (struct topic_mark){0};
@@ -199,6 +209,8 @@ static bool apply(struct topic_history *history, const struct snapshot *judged, 
     if (counts && verdict == MARK_IS_LOST && !reaches(safe, history->reach))
         history->is_lost = true;
     const bool goes_on = counts && !history->is_lost;
+    if (goes_on)
+        history->is_undecided = verdict == MARK_IS_UNDECIDED;
     if (goes_on && verdict != MARK_IS_UNDECIDED) {
         history->epoch = epoch;
         if (verdict == MARK_IS_LOST || info->next_sequence > history->mark.sequence)

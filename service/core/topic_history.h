@@ -40,6 +40,7 @@ struct topic_history {
     struct walrus_position reach; /* the highest sequence and the highest offset that the reader has come to */
     uint64_t epoch;               /* the count of announcements at which the log last had the mark; 0: unknown */
     bool is_lost;
+    bool is_undecided;
 };
 
 /* For back ends. Call it before an open handle can answer from a log that may lack entries of the previous one. */
@@ -73,6 +74,9 @@ enum walrus_code topic_history_read_stream(struct topic_history *history, struct
                                            size_t *got, bool cached, enum read_mode mode, struct walrus_error *error);
 
 bool topic_history_is_lost(struct topic_history *history);
+
+/* Whether the last comparison has found a log that lacks the mark, but may only be behind. */
+bool topic_history_is_undecided(struct topic_history *history);
 
 /* After a loss, it is what the log lacks. */
 struct topic_mark topic_history_mark(struct topic_history *history);

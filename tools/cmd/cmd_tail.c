@@ -37,6 +37,7 @@ struct tail_place {
     uint64_t created_ns;
     uint64_t sequence;
     struct topic_history history;
+    struct trail trail;
 };
 
 struct tail_topic {
@@ -140,15 +141,16 @@ static void print_heading(struct tail *tail, const struct tail_topic *topic)
     tail->has_heading = true;
 }
 
-static int show(struct tail *tail, const struct topic_part *part, uint64_t *sequence,
+static int show(struct tail *tail, const struct topic_part *part, struct tail_place *place,
                 const struct walrus_topic_info *info)
 {
-    tail->replay.position = (struct walrus_position){.sequence = *sequence};
+    tail->replay.position = (struct walrus_position){.sequence = place->sequence};
+    tail->replay.trail = tail->follow ? &place->trail : NULL;
     tail->replay.topic = part->topic;
     tail->replay.follows = tail->follow ? tail->look.log : NULL;
     tail->replay.printer = topic_part_printer(part, tail->cli, tail->printing.format, info->settings.framing);
     int status = replay_print(&tail->replay, info->next_sequence, UINT64_MAX);
-    *sequence = tail->replay.position.sequence;
+    place->sequence = tail->replay.position.sequence;
     out_flush(&std_out);
     return status;
 }
@@ -220,6 +222,7 @@ static int begin_place(struct tail *tail, struct tail_place *place, const struct
     place->begun = true;
     place->topic_id = info->id;
     topic_history_begin(&place->history, info);
+    trail_free(&place->trail);
     return CLI_OK;
 }
 
@@ -231,10 +234,23 @@ static enum walrus_code find_end(struct tail *tail, struct tail_place *place, co
         enum walrus_code code = topic_history_info(&place->history, part->topic, at, info, READ_FRESH, error);
         if (code == WALRUS_OK)
             return code;
-        code = replay_go_back(tail->cli, &place->history, part->topic, &place->sequence, code, error);
+        code = replay_go_back(tail->cli, &place->history, &place->trail, part->topic, &place->sequence, code, error);
         if (code != WALRUS_OK)
             return code;
     }
+}
+
+static bool ends_at_mark(struct tail_place *place, const struct walrus_topic_info *info)
+{
+    const struct topic_mark mark = topic_history_mark(&place->history);
+
+    return info->next_sequence == mark.sequence && info->appended_ns == mark.time_ns;
+}
+
+static void confirm_trail(const struct tail *tail, struct tail_place *place, const struct walrus_topic_info *info)
+{
+    if (tail->follow && ends_at_mark(place, info))
+        trail_confirm(&place->trail, topic_history_mark(&place->history), place->sequence);
 }
 
 /* One look at the open topic or partition: what was appended since the last one. */
@@ -242,7 +258,6 @@ static int look_at(struct tail *tail, struct tail_topic *topic, const struct top
 {
     struct tail_place *place = &topic->places[part->index];
     struct walrus_position since = {0};
-    const struct topic_mark mark = topic_history_mark(&place->history);
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
@@ -250,8 +265,7 @@ static int look_at(struct tail *tail, struct tail_topic *topic, const struct top
     if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
         return fail(tail, &error);
     bool is_new = !place->begun || info.id != place->topic_id;
-    bool has_changed = info.next_sequence != mark.sequence || info.appended_ns != mark.time_ns;
-    if (!is_new && has_changed && find_end(tail, place, part, &info, &error) != WALRUS_OK)
+    if (!is_new && !ends_at_mark(place, &info) && find_end(tail, place, part, &info, &error) != WALRUS_OK)
         return fail(tail, &error);
     if (!place->begun && tail->has_since && service_seek_time(part->topic, tail->since_ns, &since, &error) != WALRUS_OK)
         return fail(tail, &error);
@@ -259,10 +273,16 @@ static int look_at(struct tail *tail, struct tail_topic *topic, const struct top
     if (status != CLI_OK)
         return status;
     place->created_ns = info.created_ns;
-    if (place->sequence < info.next_sequence)
+    confirm_trail(tail, place, &info);
+    const bool has_entries = place->sequence < info.next_sequence;
+    if (has_entries)
         print_heading(tail, topic);
-    status = show(tail, part, &place->sequence, &info);
+    status = show(tail, part, place, &info);
     topic->is_deleted |= info.deleted;
+    /* Usually the next look confirms the entries. But the first ones can be old, and without a daemon it comes late. */
+    if (status == CLI_OK && tail->follow && has_entries && (is_new || !look_is_served(&tail->look)) &&
+        service_topic_info(part->topic, &info, NULL) == WALRUS_OK)
+        confirm_trail(tail, place, &info);
     return status;
 }
 
@@ -309,6 +329,8 @@ static void drop_topic(struct tail *tail, struct tail_topic *topic)
         tail->headed = NULL;
     lose_place(tail, &topic->places[0]);
     topic_set_close(&topic->set);
+    for (uint32_t i = 0; i < topic->place_count; i++)
+        trail_free(&topic->places[i].trail);
     HASH_DEL(tail->topics, topic);
     free(topic);
 }

@@ -253,6 +253,15 @@ static int list_topics(struct consume *consume)
     return CLI_OK;
 }
 
+static void free_topics(struct consume *consume)
+{
+    for (unsigned i = 0; consume->peek && i < consume->topic_count; i++)
+        for (uint32_t lane = 0; lane < PARTITIONS_MAX; lane++)
+            if (consume->topics[i].lanes[lane].trail.steps.bytes != NULL)
+                trail_free(&consume->topics[i].lanes[lane].trail);
+    free(consume->topics);
+}
+
 static int open_worker(struct consume *consume)
 {
     struct worker *worker = &consume->worker;
@@ -294,7 +303,7 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     if (status == CLI_OK)
         status = consume_log(consume);
     worker_close(&consume->worker);
-    free(consume->topics);
+    free_topics(consume);
     return status;
 }
 

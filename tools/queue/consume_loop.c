@@ -251,6 +251,7 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
             service_topic_info(consume->lane->topic, &info, &error) != WALRUS_OK)
             return fail(consume, &error);
         topic_history_begin(&consume->lane->history, &info);
+        trail_free(&consume->lane->trail);
     } else {
         uint64_t sequence = consume->lane->place.position.sequence;
 

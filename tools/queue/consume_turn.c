@@ -124,10 +124,14 @@ static enum walrus_code peek(struct consume *consume, const struct walrus_read_l
         enum walrus_code code =
             topic_history_read(&lane->history, lane->topic, read.before.position, read_peek, &read, error);
 
+        if (code == WALRUS_OK)
+            trail_add(&lane->trail, &consume->entries);
+        if (code == WALRUS_OK && !topic_history_is_undecided(&lane->history))
+            trail_confirm(&lane->trail, topic_history_mark(&lane->history), lane->place.position.sequence);
         if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DAMAGED)
             return code;
         lane->place = read.before;
-        code = replay_go_back(consume->cli, &lane->history, lane->topic, &sequence, code, error);
+        code = replay_go_back(consume->cli, &lane->history, &lane->trail, lane->topic, &sequence, code, error);
         if (code != WALRUS_OK)
             return code;
         lane->place = (struct consumer_peek){.position = {.sequence = sequence}};

@@ -9,6 +9,7 @@
 #include "tools/queue/output_topic.h"
 #include "tools/queue/worker.h"
 #include "tools/report/look.h"
+#include "tools/report/trail.h"
 
 #define CONSUME_ALONE_POLL_MS 200 /* between two looks at a log that no daemon serves */
 
@@ -21,6 +22,7 @@ struct consume_lane {
     bool has_position;
     uint64_t topic_id;            /* of the topic that was opened last */
     struct topic_history history; /* of `place` */
+    struct trail trail;
     struct batch_search search;
     uint64_t missed_checked_ns;
     uint64_t empty_round; /* consume.round when the lane was last found empty */

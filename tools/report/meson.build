@@ -7,6 +7,7 @@ tool_sources += files(
   'snapshot.c',
   'top_rows.c',
   'topics.c',
+  'trail.c',
 )
 if curses.found()
   tool_sources += files('top_queue.c', 'top_screen.c', 'top_terminal.c')

@@ -39,28 +39,31 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct service_topic *
     return WALRUS_OK;
 }
 
-enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *history, struct service_topic *topic,
-                                uint64_t *sequence, enum walrus_code code, struct walrus_error *error)
+enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *history, struct trail *trail,
+                                struct service_topic *topic, uint64_t *sequence, enum walrus_code code,
+                                struct walrus_error *error)
 {
-    const struct topic_mark lost = topic_history_mark(history);
     struct walrus_topic_info info;
     struct walrus_position newer;
+    uint64_t safe = 0;
 
     if (!topic_history_is_lost(history))
         return code;
-    enum walrus_code found = service_topic_info(topic, &info, error);
-    if (found == WALRUS_OK)
-        found = service_seek_time(topic, lost.time_ns + 1, &newer, error);
-    if (found != WALRUS_OK)
-        return found;
-    /* The clock has gone back too, the new entries were freed, or the reader may be before the lost entries. */
-    if (newer.sequence >= lost.sequence || newer.sequence >= *sequence)
-        return topic_history_info(history, topic, newer, &info, READ_FRESH, error);
-    cli_note(cli,
-             "topic '%s' no longer has entries that were already read; continuing at sequence %" PRIu64
-             " instead of %" PRIu64,
-             service_topic_name(topic), newer.sequence, *sequence);
-    *sequence = newer.sequence;
+    code = service_topic_info(topic, &info, error);
+    if (code == WALRUS_OK)
+        code = service_seek_time(topic, topic_history_mark(history).time_ns + 1, &newer, error);
+    if (code == WALRUS_OK)
+        code = trail_go_back(trail, topic, &info, &safe, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (safe < *sequence) {
+        cli_note(cli,
+                 "topic '%s' no longer has entries that were already read; continuing at sequence %" PRIu64
+                 " instead of %" PRIu64 "%s",
+                 service_topic_name(topic), safe, *sequence,
+                 safe < newer.sequence ? ", which may be before the first new entry" : "");
+        *sequence = safe;
+    }
     topic_history_begin(history, &info);
     topic_history_doubt(history);
     return WALRUS_OK;
@@ -86,6 +89,8 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count)
                 break;
             for (size_t i = 0; i < replay->entries.count; i++)
                 print_entry(&std_out, &replay->printer, &replay->entries.items[i]);
+            if (replay->trail != NULL)
+                trail_add(replay->trail, &replay->entries);
             count -= replay->entries.count;
             replay->printed += replay->entries.count;
         }

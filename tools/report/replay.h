@@ -4,6 +4,7 @@
 
 #include "service/core/topic_history.h"
 #include "tools/cli/format.h"
+#include "tools/report/trail.h"
 
 /* Zero-initialise, set the first part; ended by replay_free(). */
 struct replay {
@@ -14,6 +15,7 @@ struct replay {
     struct walrus_position position;  /* of what is printed next; the sequence will do */
     const struct service *follows;    /* set: that its daemon ends is no failure, nor is an outage of its cluster */
     uint64_t outage_ns;               /* the monotonic time at which it last met one */
+    struct trail *trail;              /* gets the printed entries, unless it is NULL */
 
     uint64_t printed; /* entries so far */
     struct walrus_entries entries;
@@ -45,10 +47,11 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct service_topic *
 
 /*
  * For a follower, after a call of topic_history.h has failed with `code`. If the log has gone back to an earlier state,
- * tells the user, moves *sequence back to the first new entry, and begins the history again. Otherwise, or if that
- * entry cannot be found, returns a failure.
+ * moves *sequence back so far that no new entry is before it, tells the user, and begins the history again. Otherwise
+ * returns `code`.
  */
-enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *history, struct service_topic *topic,
-                                uint64_t *sequence, enum walrus_code code, struct walrus_error *error);
+enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *history, struct trail *trail,
+                                struct service_topic *topic, uint64_t *sequence, enum walrus_code code,
+                                struct walrus_error *error);
 
 #endif

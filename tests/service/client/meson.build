@@ -14,13 +14,9 @@ foreach name, suite : {'Server': ['programs', 'threads'], 'Daemons': ['programs'
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 400)
 endforeach
 
-foreach name, bug : {
-  'tail goes back too little if the clock is behind': ['test_tail_goes_back_to_the_first_new_entry_or_fails', 'tail has skipped a new entry'],
-  'a reader takes new entries for lost ones of the same time': ['test_lost_and_new_entries_of_the_same_time', 'new.* != .ESTALE'],
-}
-  known_bugs += {name: {'command': [python.full_path(), files('test_history.py'), 'KnownBugs.' + bug[0]], 'shows': bug[1],
-    'env': client_environment, 'depends': [walrusfs, walrus_tool] + node_libraries, 'suite': 'extra'}}
-endforeach
+known_bugs += {'readers miss a restore of a cluster whose clocks were set back': {
+  'command': [python.full_path(), files('test_history.py'), 'KnownBugs'], 'shows': 'new.* != .ESTALE',
+  'env': client_environment, 'depends': [walrusfs, walrus_tool] + node_libraries, 'suite': 'extra'}}
 
 foreach name, classes : {'round trips': ['Counts', 'BusyTopic', 'Spread'], 'reading ahead': ['Listings', 'Modes', 'Reads', 'Jobs']}
   test('remote ' + name, python, args: [files('test_slow_link.py'), classes], env: client_environment,

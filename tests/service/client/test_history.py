@@ -164,7 +164,9 @@ class Server(Case):
         self.server.walrus("compress", "--off")  # so that the entry can be found in the segment
         self.append("old", {"t": 1})
         self.server.walrus("produce", "t", input="damaged entry\n")
-        follower = self.open(self.remote.mount / ".follow" / "t", os.O_NONBLOCK)
+        follower, idle = (self.open(self.remote.mount / ".follow" / "t", os.O_NONBLOCK) for _ in range(2))
+        tail = self.command("tail", "-f", "t")
+        tail.await_text("damaged entry")
         self.server.stop()
         with open(next(self.server.data.rglob("segment-*1")), "r+b") as segment:
             os.pwrite(segment.fileno(), b"D", segment.read().index(b"damaged entry"))
@@ -172,7 +174,9 @@ class Server(Case):
         self.server.start()
         self.assertEqual(read_to_end(follower), "")
         self.append("new", {"t": 1})
-        self.assert_goes_on({"the follower": follower}, "new")
+        self.assert_goes_on({"the follower": follower, "the idle follower": idle}, "new")
+        tail.await_text("new")
+        self.assertNotIn(NOTE, tail.messages.read_text())
 
     def test_a_restart_that_loses_nothing_disturbs_nobody(self):
         self.begin_server()
@@ -259,10 +263,10 @@ class Daemons(Case):
 
 
 class ClockCase(Case):
-    def back_up_at(self, offset_seconds, topics):
+    def back_up_at(self, offset_seconds, topics, node_id=None):
         """restore() appends with the true time."""
-        self.begin()
-        self.server = self.cluster.prepare(None)
+        self.begin(*FLAGS if node_id else ())
+        self.server = self.cluster.prepare(node_id)
         self.server.set_clock(offset_seconds)
         self.server.start()
         self.remote = RemoteMount(self.cluster, url_of(self.server.port))
@@ -281,7 +285,7 @@ class Clocks(ClockCase):
         tail.await_text(numbered("bad", LOST))
         self.restore(NEW_COUNTS)
         self.assert_stale(readers)
-        tail.await_error("gone back to an earlier state")
+        tail.await_text(numbered("new", 5))
 
     def test_files_among_the_lost_entries_fail_and_those_before_them_go_on(self):
         self.back_up_at(0, ["t"])
@@ -301,7 +305,7 @@ class Clocks(ClockCase):
         self.assert_stale(among)
         self.assertEqual(read_to_end(before), numbered("new", 5))
 
-    def test_a_command_among_the_lost_entries_fails(self):
+    def test_a_command_among_the_lost_entries_goes_back(self):
         self.back_up_at(0, ["t"])
         self.server.set_clock(3600)
         self.append("bad", {"t": 50_000})
@@ -311,23 +315,37 @@ class Clocks(ClockCase):
         self.cluster.callback(peek.kill)
         peek.stdout.readline()
         self.restore({"t": 40_000}, keeps_sessions=True)
-        self.assertIn("gone back to an earlier state", peek.communicate()[1])
-        self.assertNotEqual(peek.returncode, 0)
+        output, messages = peek.communicate()
+        self.assertIn(NOTE, messages)
+        self.assertEqual(output.count("new"), 40_000)
 
-
-class KnownBugs(ClockCase):
-    def test_tail_goes_back_to_the_first_new_entry_or_fails(self):
+    def test_commands_go_back_to_the_first_new_entry(self):
         self.back_up_at(0, ["t"])
         self.server.set_clock(3600)
-        tail = self.command("tail", "-f", "t")
+        commands = [self.command("tail", "-f", "t"), self.command("consume", "--peek", "--follow", "t")]
+        for prefix in "bad", "worse":
+            self.append(prefix, {"t": LOST})
+            for program in commands:
+                program.await_text(numbered(prefix, LOST))
+        self.restore({"t": 1}, keeps_sessions=True)
+        self.append("last", {"t": 1})
+        for program in commands:
+            program.await_text("last")
+            self.assertEqual(program.output.read_text().split(numbered("worse", LOST))[1],
+                             numbered("new", 1) + numbered("last", 1))
+
+    def test_a_tail_that_began_among_the_lost_entries_starts_again(self):
+        self.back_up_at(0, ["t"])
+        self.server.set_clock(3600)
         self.append("bad", {"t": LOST})
-        tail.await_text(numbered("bad", LOST))
+        tail = self.command("tail", "-f", "-n", 1, "t")
+        tail.await_text("bad")
         self.restore({"t": 1})
         self.append("last", {"t": 1})
-        wait_until(lambda: tail.process.poll() or "last" in tail.output.read_text(), "tail fails or goes on")
-        self.assertTrue(tail.process.poll() or "new" in tail.output.read_text(), "tail has skipped a new entry")
+        tail.await_text(numbered("old", 1) + numbered("new", 1) + numbered("last", 1))
+        tail.await_error("may be before the first new entry")
 
-    def test_lost_and_new_entries_of_the_same_time(self):
+    def test_entries_are_lost_while_the_clock_is_behind(self):
         self.back_up_at(3600, ["t"])
         self.server.stop()
         run(WALRUS, "-D", self.server.data, "produce", "t", input=numbered("bad", LOST))
@@ -336,6 +354,21 @@ class KnownBugs(ClockCase):
         for reader in readers.values():
             read_to_end(reader)
         self.restore({"t": 5})
+        self.assert_stale(readers)
+
+
+class KnownBugs(ClockCase):
+    def test_a_cluster_loses_entries_while_its_clocks_are_behind(self):
+        self.back_up_at(3600, ["t"], node_id=1)
+        self.server.stop()
+        self.server.set_clock(0)
+        self.server.start()
+        readers = self.open_readers(self.remote.mount, ["t"])
+        self.append("bad", {"t": LOST})
+        self.read_lost(readers)
+        self.restore({})
+        self.append("new", {"t": 5})
+        wait_until(lambda: "new" in run("cat", self.remote.mount / "t"), "the mount has the entries")
         self.assert_stale(readers)
 
 

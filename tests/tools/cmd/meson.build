@@ -59,3 +59,4 @@ if get_option('mount') and have_cluster
   test('tools metadata on a cluster', python, args: ['-B', files('metadata_cluster.py')], env: manual_environment,
     depends: mounting_programs, suite: ['programs', 'slow'], timeout: 200)
 endif
+test('tools trail', executable('test_trail', 'test_trail.c', dependencies: [tool_dep, cmocka]), suite: 'unit')
