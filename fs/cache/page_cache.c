@@ -1,6 +1,7 @@
 #include "fs/cache/page_cache.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include <linux/fuse.h>
@@ -9,6 +10,7 @@
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
+#include "fs/state/open_files.h"
 #include "fs/state/partition_names.h"
 #include "fs/state/refusal.h"
 #include "fs/state/replay.h"
@@ -50,6 +52,7 @@ static int use_cache(struct request *request, uint64_t *told_size)
     struct open_file *file = open_file_of(request);
     int status = fs_lock(request->fs, &file->mutex);
     if (status == 0) {
+        file->cache_reader = caller_of(request);
         *told_size = node_size_use_cache(&request->fs->nodes, request->node_id, &file->uses);
         pthread_mutex_unlock(&file->mutex);
     }
@@ -186,6 +189,17 @@ static void drop_end(struct fs *fs, uint64_t node_id, uint64_t size)
     (void)fuse_lowlevel_notify_inval_inode(fs->session, node_id, size > 0 ? (off_t)size - 1 : 0, 0);
 }
 
+/* A splice may still hold a dropped page. `page_count` is from node_size_count_short_pages(). */
+static void await_splices(struct request *request, uint64_t node_id, uint64_t page_count)
+{
+    struct node_ids threads = {0};
+    if (page_count > 0) {
+        open_files_find_readers(request->fs, node_id, &threads);
+        node_size_await_splices(&request->fs->nodes, node_id, page_count, &threads, caller_of(request));
+        free(threads.items);
+    }
+}
+
 bool page_cache_watches_writes(const struct fs *fs)
 {
     return node_size_watches_writes(&fs->nodes);
@@ -203,6 +217,10 @@ bool page_cache_write(struct request *request, bool may_wait)
             drop_end(fs, request->node_id, sure_size);
             transport_end_notice(&fs->transport);
         }
+    }
+    /* Only now, because no new short page is answered once the write has begun. */
+    if (start == WRITE_MAY_START && may_wait) {
+        await_splices(request, request->node_id, node_size_count_short_pages(&fs->nodes, request->node_id));
     }
     return start == WRITE_MAY_START && open_file_of(request)->kind->write(request, may_wait);
 }
@@ -257,8 +275,11 @@ static void deliver_size(struct request *request, const struct node *node, const
     if (!read_byte(request, node, last, &byte) || !transport_begin_notice(&fs->transport)) {
         return;
     }
+    node_size_begin_delivery(&fs->nodes, node->node_id);
     if (delivery->must_drop) {
+        const uint64_t page_count = node_size_count_short_pages(&fs->nodes, node->node_id);
         drop_end(fs, node->node_id, delivery->sure_size);
+        await_splices(request, node->node_id, page_count);
     }
     node_size_await_reads(&fs->nodes, node->node_id);
     store_byte(fs, node->node_id, (off_t)last, byte);

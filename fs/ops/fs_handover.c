@@ -109,6 +109,8 @@ void fs_save_file(struct open_file *file, bool is_lost, struct handover *state)
     }
     if ((file->uses & NODE_READS) != 0) {
         topic_history_save(&file->history, state);
+        handover_put_number(state, "opener", (uint64_t)file->opener);
+        handover_put_number(state, "cache_reader", (uint64_t)file->cache_reader);
     }
     handover_put_number(state, "base_offset", file->base_offset);
     /* Plus one, so that a missing field means WALRUS_NOWHERE. */
@@ -235,6 +237,8 @@ static int restore_file(struct fs *fs, const struct handover_record *record)
         bool reads = !writes || handover_number(record, "reads") != 0; /* version 0.2.3 does not pass it */
         open_files_set_node(fs, file, handover_number(record, "node_id"),
                             (writes ? NODE_WRITES : 0) | (reads ? NODE_READS : 0));
+        file->opener = (pid_t)handover_number(record, "opener");
+        file->cache_reader = (pid_t)handover_number(record, "cache_reader");
     }
     return status;
 }

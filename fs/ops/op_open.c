@@ -82,7 +82,8 @@ static void describe_to_kernel(struct request *request, struct open_file *file, 
     if (has_size) {
         file->base_offset = node->base_offset; /* only now, because it stays once the node is open */
         if (reads) {
-            node_size_add_reader(&request->fs->nodes, node->node_id, &file->uses, fuse_req_ctx(request->req)->pid);
+            file->opener = fuse_req_ctx(request->req)->pid;
+            node_size_add_reader(&request->fs->nodes, node->node_id, &file->uses, file->opener);
         }
     } else if (reads) {
         page_cache_hide_end(request->fs, node->node_id);

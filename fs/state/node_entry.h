@@ -55,6 +55,9 @@ struct node_entry {
     bool is_cached;              /* one of its open files has read through the page cache */
     bool has_short_page;         /* the cache may have a page that is padded with zeros */
     bool has_stored_page;        /* a delivery may have left such a page, or is about to */
+    uint64_t short_page_count;   /* how many such pages the kernel has got */
+    uint64_t released_count;     /* so many of the first of them are dropped, and no splice holds them */
+    bool is_delivering;          /* a delivery is between its drop and its store */
     pid_t last_asker;            /* the thread that last got or changed the size, or 0 */
     bool has_many_askers;        /* more than one has, since the node's last close */
     uint64_t contested_until_ms; /* more than one had before that close, and their answers may be on their way */
@@ -62,6 +65,7 @@ struct node_entry {
     bool is_setting;             /* a SETATTR has its size and is not answered */
     unsigned setattr_count;      /* those that are answered; it wraps */
     bool is_writing;             /* a write has begun and is not answered */
+    bool has_writer_run;         /* the thread of the last write is known to have used the answer */
     uint64_t write_end;          /* the kernel's size after the last write */
     struct answer_use short_page_use;
     struct answer_use setattr_use;

@@ -8,11 +8,11 @@
 #include "fs/helpers/notify_process.h"
 #include "service/base/clock.h"
 
-/* A thread needs microseconds to use an answer. These times allow for one that gets no CPU. */
+/* A thread needs microseconds to use an answer. These times allow for one that has to wait for a CPU. */
 #define SHORT_PAGE_USE_MS 100
 #define WRITE_USE_MS 20
 
-/* How long a read waits for the answer to a write, and a notification for that to a read or a SETATTR. */
+/* The limit of each wait for the answer to another request, and for a thread that gets no CPU. */
 #define ANSWER_WAIT_MS 5000
 
 static uint64_t now_ms(const struct node_table *table)
@@ -222,6 +222,19 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
     return answer;
 }
 
+void node_size_begin_delivery(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    while (entry != NULL && entry->is_delivering) {
+        pthread_cond_wait(&table->answer_used, &table->mutex);
+    }
+    if (entry != NULL) {
+        entry->is_delivering = true;
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
 void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
 {
     pthread_mutex_lock(&table->mutex);
@@ -229,6 +242,9 @@ void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t
     if (entry != NULL) {
         entry->sure_size = MAX(entry->sure_size, MIN(size, entry->told_size));
         entry->has_short_page = entry->has_short_page || leaves_short_page(size);
+        entry->short_page_count += leaves_short_page(size);
+        entry->is_delivering = false;
+        pthread_cond_broadcast(&table->answer_used);
     }
     pthread_mutex_unlock(&table->mutex);
 }
@@ -371,6 +387,51 @@ void node_size_await_reads(struct node_table *table, uint64_t node_id)
     pthread_mutex_unlock(&table->mutex);
 }
 
+uint64_t node_size_count_short_pages(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    const struct node_entry *entry = node_entry_find_locked(table, node_id);
+    const bool may_be_held = entry != NULL && entry->short_page_count > entry->released_count;
+    const uint64_t page_count = may_be_held ? entry->short_page_count : 0;
+    pthread_mutex_unlock(&table->mutex);
+    return page_count;
+}
+
+void node_size_await_splices(struct node_table *table, uint64_t node_id, uint64_t page_count,
+                             const struct node_ids *threads, pid_t caller)
+{
+    const uint64_t end_ms = monotonic_ms() + ANSWER_WAIT_MS;
+    for (size_t i = 0; i < threads->count; i++) {
+        if ((pid_t)threads->items[i] != caller) {
+            (void)table->await_progress((pid_t)threads->items[i], end_ms);
+        }
+    }
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL) {
+        entry->released_count = MAX(entry->released_count, page_count);
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
+/*
+ * False if the last write was over already. Unlocks the table meanwhile. Newer kernels drop the page before they raise
+ * the size, so a blocked writer may be waiting for this very read, and then overlaps the next attempt too.
+ */
+static bool await_writer_locked(struct node_table *table, struct node_entry *entry)
+{
+    const struct answer_use write_use = entry->write_use;
+    pthread_mutex_unlock(&table->mutex);
+    const enum progress progress = table->await_progress(write_use.thread, monotonic_ms() + ANSWER_WAIT_MS);
+    pthread_mutex_lock(&table->mutex);
+    if (progress == PROGRESS_BLOCKED) {
+        entry->write_use.until_ms = now_ms(table) + WRITE_USE_MS;
+    } else if (!entry->is_writing && entry->write_use.until_ms == write_use.until_ms) {
+        entry->has_writer_run = true;
+    }
+    return progress != PROGRESS_NOT_NEEDED;
+}
+
 /*
  * A short answer makes the kernel lower its size, but only if no write has changed that size since the read began.
  * Otherwise the zeros stay visible. So a read that may have overlapped a write fails, and the next write waits for the
@@ -388,14 +449,16 @@ static enum short_page pass_write_locked(struct node_table *table, struct node_e
         return now_ms(table) < end_ms ? SHORT_PAGE_IS_OLD : SHORT_PAGE_MUST_FAIL;
     }
     const uint64_t used_ms = entry->write_use.until_ms;
-    if (entry->write_use.thread == caller || used_ms <= arrived_ms) {
+    if (entry->write_use.thread == caller || (used_ms <= arrived_ms && entry->has_writer_run)) {
         return SHORT_PAGE_IS_SAFE;
     }
     begin_use_locked(table, entry, &entry->short_page_use, caller, MAX(used_ms, now_ms(table)) + SHORT_PAGE_USE_MS);
     for (uint64_t at_ms = now_ms(table); at_ms < used_ms; at_ms = now_ms(table)) {
         wait_ms(&table->answer_used, &table->mutex, used_ms - at_ms);
     }
-    return SHORT_PAGE_MUST_FAIL;
+    const bool may_overlap = await_writer_locked(table, entry) || used_ms > arrived_ms;
+    begin_use_locked(table, entry, &entry->short_page_use, caller, now_ms(table) + SHORT_PAGE_USE_MS);
+    return may_overlap ? SHORT_PAGE_MUST_FAIL : SHORT_PAGE_IS_OLD;
 }
 
 enum short_page node_size_end_page(struct node_table *table, uint64_t node_id, uint64_t end, pid_t caller,
@@ -411,6 +474,7 @@ enum short_page node_size_end_page(struct node_table *table, uint64_t node_id, u
     }
     if (entry != NULL && verdict == SHORT_PAGE_IS_SAFE) {
         entry->has_short_page = true;
+        entry->short_page_count++;
         begin_use_locked(table, entry, &entry->short_page_use, caller, now_ms(table) + SHORT_PAGE_USE_MS);
     }
     pthread_mutex_unlock(&table->mutex);
@@ -436,6 +500,7 @@ static enum write_start begin_write_locked(struct node_table *table, struct node
         return WRITE_MUST_DROP;
     }
     entry->is_writing = true;
+    entry->has_writer_run = false;
     entry->write_end = end;
     entry->write_use.thread = caller;
     return WRITE_MAY_START;

@@ -18,7 +18,12 @@
  * The kernel does not tell when a thread has used an answer. A short page and the answer to a SETATTR are therefore
  * "in use" until that thread's next request, or for a limited time, and others wait for that. A splice that finds a
  * short page in the cache makes no request, so others also wait for a thread that has just opened the file or asked for
- * its size. Race 2 remains for a later splice of that page, if it loses the CPU at that moment.
+ * its size.
+ *
+ * No time is long enough for a thread that gets no CPU. A splice takes a page and then looks at the size, and a drop
+ * does not take the page away from it. So between the drop and the new size, the daemon waits until /proc shows that
+ * each reader of the node sleeps or has run. A read waits in the same way for the writer of an unfinished line. Race 2
+ * remains for a thread that the daemon does not know or cannot see, or that gets no CPU for 5 s.
  *
  * All calls are thread-safe, and ignore a node that the kernel has forgotten.
  */
@@ -57,7 +62,11 @@ struct size_delivery {
 enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint64_t size, enum size_question question,
                                 pid_t caller, bool may_wait, struct size_delivery *delivery);
 
-/* The kernel now has at least this size. */
+/*
+ * A node has one delivery at a time, because a store can leave a short page that another delivery has to drop. After
+ * the delivery, the kernel has at least `size`.
+ */
+void node_size_begin_delivery(struct node_table *table, uint64_t node_id);
 void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
 
 /* Call just before answering a SETATTR whose size was told. Other deliveries wait for this. */
@@ -95,6 +104,13 @@ void node_size_note_plain_read(struct node_table *table, uint64_t node_id, unsig
 bool node_size_begin_read(struct node_table *table, uint64_t node_id, uint64_t end);
 void node_size_end_read(struct node_table *table, uint64_t node_id);
 void node_size_await_reads(struct node_table *table, uint64_t node_id);
+
+/* How many short pages the kernel has got, or 0 if no splice can hold any of them. */
+uint64_t node_size_count_short_pages(struct node_table *table, uint64_t node_id);
+
+/* Call once that many short pages are dropped. Waits until these threads, except the caller, cannot hold one. */
+void node_size_await_splices(struct node_table *table, uint64_t node_id, uint64_t page_count,
+                             const struct node_ids *threads, pid_t caller);
 
 enum short_page {
     SHORT_PAGE_IS_SAFE,

@@ -187,7 +187,8 @@ static void remove_locked(struct node_table *table, struct node_entry *entry)
 
 int node_table_init(struct node_table *table)
 {
-    *table = (struct node_table){.next_node_id = NODE_ROOT_ID + 1, .clock_ns = monotonic_ns};
+    *table = (struct node_table){
+        .next_node_id = NODE_ROOT_ID + 1, .clock_ns = monotonic_ns, .await_progress = requester_await_progress};
     pthread_mutex_init(&table->mutex, NULL);
     pthread_cond_init(&table->answer_used, NULL);
     const struct node_place root = {.id = NODE_ROOT_ID, .kind = WALRUS_NODE_NAMESPACE, .name = ""};
@@ -527,6 +528,7 @@ static void remove_opener_locked(struct node_table *table, struct node_entry *en
     }
     if (entry->reader_count == 0) {
         entry->is_cached = entry->has_short_page = entry->has_stored_page = false; /* the next open drops the pages */
+        entry->released_count = entry->short_page_count;
         free(entry->new_readers);
         entry->new_readers = NULL;
         entry->gone_bytes = WALRUS_NOWHERE;

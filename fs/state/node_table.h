@@ -37,6 +37,7 @@
 #include <walrus/walrus.h>
 
 #include "fs/state/node.h"
+#include "fs/transport/requester.h"
 
 #define NODE_ROOT_ID ((uint64_t)1) /* node id and engine's id of the root */
 
@@ -95,6 +96,7 @@ struct node_table {
     atomic_uint mixed_count;    /* nodes that have both readers and writers */
     struct ledger_block *kept_ids;
     uint64_t (*clock_ns)(void); /* constant; a test may put its own here */
+    enum progress (*await_progress)(pid_t thread_id, uint64_t end_ms); /* likewise */
 };
 
 /* 0 or ENOMEM. The root of VIEW_TOPICS is in the table for good. */

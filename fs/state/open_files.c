@@ -187,3 +187,27 @@ bool open_files_topic_info(struct fs *fs, uint64_t topic_id, struct walrus_topic
 {
     return file_table_any(&fs->files, describe_topic, &(struct topic_search){topic_id, info});
 }
+
+struct reader_search {
+    uint64_t node_id;
+    struct node_ids *threads;
+};
+
+static bool add_readers(struct open_file *file, void *context)
+{
+    const struct reader_search *search = context;
+    const pid_t opener = file->opener;
+    const pid_t cache_reader = file->cache_reader;
+    if (opener != 0 && file->node_id == search->node_id) {
+        (void)node_ids_add(search->threads, (uint64_t)opener);
+    }
+    if (cache_reader != 0 && cache_reader != opener && file->node_id == search->node_id) {
+        (void)node_ids_add(search->threads, (uint64_t)cache_reader);
+    }
+    return false;
+}
+
+void open_files_find_readers(struct fs *fs, uint64_t node_id, struct node_ids *threads)
+{
+    (void)file_table_any(&fs->files, add_readers, &(struct reader_search){node_id, threads});
+}

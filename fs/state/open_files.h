@@ -39,6 +39,9 @@ size_t open_files_count(struct fs *fs);
 /* Describes a deleted topic that lives on in an open file. False if no file has it open. */
 bool open_files_topic_info(struct fs *fs, uint64_t topic_id, struct walrus_topic_info *info);
 
+/* Adds the threads that are known to use a reading file of the node. A thread may be added more than once. */
+void open_files_find_readers(struct fs *fs, uint64_t node_id, struct node_ids *threads);
+
 /*
  * As open_file_lock() on the request's file, for a request that leaves no trace if it fails. If its caller gives up
  * meanwhile, this answers it. So after false, the handler returns `may_wait`.

@@ -16,6 +16,7 @@
 #define START_TIME_FIELD 22U
 #define FLAG_EXITING 4U      /* the kernel's PF_EXITING */
 #define FLAG_SIGNALED 0x400U /* PF_SIGNALED, which the other threads of a process also get at its exit(3) */
+#define ENOUGH_CPU_NS 100000U
 #define BIT(signal) ((uint64_t)1 << ((signal)-1))
 #define ENDING_SIGNALS                                                                                                 \
     (BIT(SIGHUP) | BIT(SIGINT) | BIT(SIGQUIT) | BIT(SIGABRT) | BIT(SIGKILL) | BIT(SIGALRM) | BIT(SIGTERM))
@@ -55,6 +56,8 @@ bool requester_read_state(pid_t thread_id, struct requester_state *state)
     while (fgets(line, sizeof line, status) != NULL) {
         if (strncmp(line, "State:\tD", 8) == 0) {
             state->is_uninterruptible = true;
+        } else if (strncmp(line, "State:\tR", 8) == 0) {
+            state->is_runnable = true;
         } else if (strncmp(line, "State:\tZ", 8) == 0) {
             state->has_exited = true;
         } else if (strncmp(line, "Tgid:", 5) == 0) {
@@ -70,6 +73,42 @@ bool requester_read_state(pid_t thread_id, struct requester_state *state)
     (void)fclose(status);
     state->must_end = (pending & ~blocked & ENDING_SIGNALS) != 0;
     return true;
+}
+
+/* The CPU time of a runnable thread. 0 for any other thread, and if /proc does not show the time. */
+static uint64_t runnable_time_ns(pid_t thread_id, struct requester_state *state)
+{
+    char line[128];
+    *state = (struct requester_state){0};
+    if (!requester_read_state(thread_id, state) || !state->is_runnable) {
+        return 0;
+    }
+    (void)snprintf(line, sizeof line, "/proc/%d/schedstat", (int)thread_id);
+    FILE *file = fopen(line, "re");
+    if (file == NULL) {
+        return 0;
+    }
+    line[fread(line, 1, sizeof line - 1, file)] = '\0';
+    (void)fclose(file);
+    return strtoull(line, NULL, 10);
+}
+
+/* The kernel adds to the time only at a tick or a switch, so the first increase may be for time before this call. */
+enum progress requester_await_progress(pid_t thread_id, uint64_t end_ms)
+{
+    struct requester_state state;
+    const uint64_t first_ns = runnable_time_ns(thread_id, &state);
+    uint64_t base_ns = first_ns;
+    uint64_t time_ns = first_ns;
+    while (time_ns != 0 && time_ns - base_ns < ENOUGH_CPU_NS && monotonic_ms() < end_ms) {
+        sleep_ms(1);
+        time_ns = runnable_time_ns(thread_id, &state);
+        base_ns = base_ns == first_ns ? time_ns : base_ns;
+    }
+    if (state.is_uninterruptible) {
+        return PROGRESS_BLOCKED;
+    }
+    return first_ns != 0 ? PROGRESS_AWAITED : PROGRESS_NOT_NEEDED;
 }
 
 /* False if /proc does not show the thread. */

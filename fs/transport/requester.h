@@ -30,6 +30,7 @@ struct requester_state {
     bool must_end;           /* it has a signal that requester_interruption() counts */
     bool has_memory;         /* false from early in its exit on */
     bool is_uninterruptible; /* it sleeps, as it does for a lock in the kernel */
+    bool is_runnable;        /* it has a CPU, or waits for one */
 };
 
 /*
@@ -50,6 +51,18 @@ void requester_offer_way(bool (*gives_way)(void *context, uint64_t silent_ms), v
 
 /* False if /proc does not show the thread. */
 bool requester_read_state(pid_t thread_id, struct requester_state *state);
+
+enum progress {
+    PROGRESS_NOT_NEEDED, /* the thread was asleep or stopped, or /proc does not show it */
+    PROGRESS_AWAITED,    /* it had a CPU, or waited for one */
+    PROGRESS_BLOCKED     /* it now sleeps uninterruptibly, perhaps in the same system call */
+};
+
+/*
+ * Waits until the thread is past the few instructions that it is executing now: it sleeps, is stopped, or has had CPU
+ * time. Gives up when monotonic_ms() reaches `end_ms`.
+ */
+enum progress requester_await_progress(pid_t thread_id, uint64_t end_ms);
 
 /* True if the thread may have been started after this time of CLOCK_BOOTTIME. */
 bool requester_started_after(pid_t thread_id, uint64_t boot_ns);

@@ -5,8 +5,10 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <pthread.h>
 
 #include "fs/state/node_size.h"
+#include "service/base/clock.h"
 
 enum { FIRST = 1, SECOND = 2, THIRD = 3 };
 
@@ -18,11 +20,20 @@ static unsigned uses;
 static struct size_delivery delivery;
 static uint64_t now_ms;
 static uint64_t step_ms; /* by which each look at the clock advances it */
+static enum progress progress;
+static unsigned awaited_threads; /* a bit for each */
 
 static uint64_t test_clock(void)
 {
     now_ms += step_ms;
     return now_ms * 1000000;
+}
+
+static enum progress test_await_progress(pid_t thread, uint64_t end_ms)
+{
+    (void)end_ms;
+    awaited_threads |= 1U << thread;
+    return progress;
 }
 
 static enum size_answer ask(pid_t thread, uint64_t size, enum size_question question)
@@ -53,6 +64,9 @@ static int open_file(void **state)
     (void)state;
     assert_int_equal(node_table_init(&table), 0);
     table.clock_ns = test_clock;
+    table.await_progress = test_await_progress;
+    progress = PROGRESS_NOT_NEEDED;
+    awaited_threads = 0;
     now_ms = 1000;
     step_ms = 0;
     node_id = node_table_look_up(&table, &place, FIRST)->node_id;
@@ -275,6 +289,90 @@ static void test_a_read_that_overlaps_an_unfinished_line_fails_once(void **state
     assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
 }
 
+static void end_unfinished_line_long_ago(void)
+{
+    assert_int_equal(begin_write(SECOND, 110, false), WRITE_MAY_START);
+    node_size_end_write(&table, node_id);
+    now_ms += 1000;
+}
+
+static void test_a_read_fails_once_if_the_writer_still_waited_for_a_cpu(void **state)
+{
+    (void)state;
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    end_unfinished_line_long_ago();
+    progress = PROGRESS_AWAITED;
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_MUST_FAIL);
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
+    assert_int_equal(begin_write(FIRST, 110, true), WRITE_MUST_DROP);
+    end_unfinished_line_long_ago();
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_MUST_FAIL);
+}
+
+/* The writer may be waiting for the page of the first attempt, and raise the size during the second. */
+static void test_a_read_fails_twice_if_the_writer_is_blocked(void **state)
+{
+    (void)state;
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    end_unfinished_line_long_ago();
+    progress = PROGRESS_BLOCKED;
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_MUST_FAIL);
+    progress = PROGRESS_NOT_NEEDED;
+    step_ms = 5;
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_MUST_FAIL);
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
+}
+
+static void test_a_read_does_not_fail_if_the_writer_sleeps(void **state)
+{
+    (void)state;
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    end_unfinished_line_long_ago();
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_OLD);
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
+}
+
+static void test_a_short_page_may_be_held_until_the_readers_have_run(void **state)
+{
+    (void)state;
+    uint64_t readers[] = {FIRST, SECOND, THIRD};
+    const struct node_ids threads = {.items = readers, .count = 3};
+    assert_int_equal(node_size_count_short_pages(&table, node_id), 0);
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
+    const uint64_t dropped_count = node_size_count_short_pages(&table, node_id);
+    assert_int_equal(end_page(FIRST, 110), SHORT_PAGE_IS_SAFE); /* after the drop */
+    node_size_await_splices(&table, node_id, dropped_count, &threads, SECOND);
+    assert_int_equal(awaited_threads, 1U << FIRST | 1U << THIRD);
+    assert_int_equal(node_size_count_short_pages(&table, node_id), 2);
+    node_size_await_splices(&table, node_id, 2, &threads, SECOND);
+    assert_int_equal(node_size_count_short_pages(&table, node_id), 0);
+
+    assert_int_equal(end_page(FIRST, 110), SHORT_PAGE_IS_SAFE);
+    node_table_remove_opener(&table, node_id, uses);
+    assert_int_equal(node_size_count_short_pages(&table, node_id), 0);
+}
+
+static void *count_pages_in_a_delivery(void *page_count)
+{
+    node_size_begin_delivery(&table, node_id);
+    *(uint64_t *)page_count = node_size_count_short_pages(&table, node_id);
+    node_size_end_delivery(&table, node_id, 0);
+    return NULL;
+}
+
+static void test_a_delivery_sees_the_short_page_that_an_earlier_one_stores(void **state)
+{
+    (void)state;
+    pthread_t later;
+    uint64_t page_count = 0;
+    node_size_begin_delivery(&table, node_id);
+    assert_int_equal(pthread_create(&later, NULL, count_pages_in_a_delivery, &page_count), 0);
+    sleep_ms(20);
+    node_size_end_delivery(&table, node_id, (1 << 20) + 1);
+    assert_int_equal(pthread_join(later, NULL), 0);
+    assert_int_equal(page_count, 1);
+}
+
 static void test_a_seek_after_an_unfinished_line_lowers_the_size(void **state)
 {
     (void)state;
@@ -304,6 +402,11 @@ int main(void)
         WITH_FILE(test_a_delivery_drops_pages_only_if_some_may_be_cached),
         WITH_FILE(test_a_write_drops_a_short_page_first),
         WITH_FILE(test_a_read_that_overlaps_an_unfinished_line_fails_once),
+        WITH_FILE(test_a_read_fails_once_if_the_writer_still_waited_for_a_cpu),
+        WITH_FILE(test_a_read_fails_twice_if_the_writer_is_blocked),
+        WITH_FILE(test_a_read_does_not_fail_if_the_writer_sleeps),
+        WITH_FILE(test_a_short_page_may_be_held_until_the_readers_have_run),
+        WITH_FILE(test_a_delivery_sees_the_short_page_that_an_earlier_one_stores),
         WITH_FILE(test_a_seek_after_an_unfinished_line_lowers_the_size),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
