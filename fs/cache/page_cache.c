@@ -136,6 +136,7 @@ page_cache_handler *page_cache_begin_read(struct request *request)
 void page_cache_note_plain_read(struct request *request)
 {
     struct open_file *file = open_file_of(request);
+    file->opener = 0; /* a busy grep must not hold up appends */
     if (pthread_mutex_trylock(&file->mutex) == 0) {
         node_size_note_plain_read(&request->fs->nodes, request->node_id, &file->uses);
         pthread_mutex_unlock(&file->mutex);

@@ -33,27 +33,6 @@ struct notifier {
     struct node_ids changed; /* topic ids, some perhaps repeated; guarded by the mutex */
 };
 
-static int compare_ids(const void *first, const void *second)
-{
-    uint64_t a = *(const uint64_t *)first;
-    uint64_t b = *(const uint64_t *)second;
-    return (a > b) - (a < b);
-}
-
-static void remove_repeats(struct node_ids *ids)
-{
-    size_t kept = 0;
-    if (ids->count > 1) {
-        qsort(ids->items, ids->count, sizeof *ids->items, compare_ids);
-    }
-    for (size_t i = 0; i < ids->count; i++) {
-        if (kept == 0 || ids->items[i] != ids->items[kept - 1]) {
-            ids->items[kept++] = ids->items[i];
-        }
-    }
-    ids->count = kept;
-}
-
 void notifier_note(struct notifier *notifier, uint64_t topic_id)
 {
     _Atomic uint64_t *slot = &notifier->recent[topic_id % RECENT_SLOTS];
@@ -64,7 +43,7 @@ void notifier_note(struct notifier *notifier, uint64_t topic_id)
     bool first = notifier->changed.count == 0;
     /* Topics that share a slot are added again and again. This bounds the list while the thread is held up. */
     if (notifier->changed.count == notifier->changed.capacity && notifier->changed.count >= RECENT_SLOTS) {
-        remove_repeats(&notifier->changed);
+        node_ids_remove_repeats(&notifier->changed);
         (void)node_ids_reserve(&notifier->changed, 2 * notifier->changed.count);
     }
     if (node_ids_add(&notifier->changed, topic_id)) {
@@ -85,7 +64,7 @@ static struct node_ids take_changed(struct notifier *notifier)
         atomic_store_explicit(&notifier->recent[changed.items[i] % RECENT_SLOTS], 0, memory_order_relaxed);
     }
     pthread_mutex_unlock(&notifier->mutex);
-    remove_repeats(&changed);
+    node_ids_remove_repeats(&changed);
     return changed;
 }
 

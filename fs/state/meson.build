@@ -9,6 +9,7 @@ fs_sources += files(
   'file_table.c',
   'fs_state.c',
   'last_known.c',
+  'node_ids.c',
   'node_name.c',
   'node_records.c',
   'node_size.c',

@@ -22,8 +22,9 @@
  *
  * No time is long enough for a thread that gets no CPU. A splice takes a page and then looks at the size, and a drop
  * does not take the page away from it. So between the drop and the new size, the daemon waits until /proc shows that
- * each reader of the node sleeps or has run. A read waits in the same way for the writer of an unfinished line. Race 2
- * remains for a thread that the daemon does not know or cannot see, or that gets no CPU for 5 s.
+ * each thread that may splice the node sleeps or has run. A read waits in the same way for the writer of an unfinished
+ * line. Race 2 remains for a thread that the daemon does not know or cannot see, or that gets no CPU for 5 s. It also
+ * remains for a file that has called read(2) and finds its pages cached, because it looks like any plain reader.
  *
  * All calls are thread-safe, and ignore a node that the kernel has forgotten.
  */

@@ -589,28 +589,6 @@ bool node_table_retire(struct node_table *table, uint64_t node_id)
     return retires;
 }
 
-bool node_ids_reserve(struct node_ids *ids, size_t capacity)
-{
-    if (capacity > ids->capacity) {
-        uint64_t *items = realloc(ids->items, capacity * sizeof *items);
-        if (items == NULL) {
-            return false;
-        }
-        ids->items = items;
-        ids->capacity = capacity;
-    }
-    return true;
-}
-
-bool node_ids_add(struct node_ids *ids, uint64_t id)
-{
-    if (ids->count == ids->capacity && !node_ids_reserve(ids, 2 * ids->capacity + 16)) {
-        return false;
-    }
-    ids->items[ids->count++] = id;
-    return true;
-}
-
 static struct node_file *find_file_locked(struct node_table *table, unsigned view, uint64_t id)
 {
     const struct file_key key = {.view = view, .id = id};

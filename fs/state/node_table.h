@@ -37,6 +37,7 @@
 #include <walrus/walrus.h>
 
 #include "fs/state/node.h"
+#include "fs/state/node_ids.h"
 #include "fs/transport/requester.h"
 
 #define NODE_ROOT_ID ((uint64_t)1) /* node id and engine's id of the root */
@@ -72,17 +73,6 @@ struct node_names {
     char name[WALRUS_NAME_MAX + 1];
     char group[WALRUS_NAME_MAX + 1]; /* "": none */
 };
-
-/* A list of ids. Zero-initialize; free `items`. */
-struct node_ids {
-    uint64_t *items;
-    size_t count;
-    size_t capacity;
-};
-
-/* Both return false without memory. */
-bool node_ids_reserve(struct node_ids *ids, size_t capacity);
-bool node_ids_add(struct node_ids *ids, uint64_t id);
 
 #define NODE_USE_SLOTS 256u
 

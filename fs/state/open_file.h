@@ -98,7 +98,7 @@ struct open_file {
     _Atomic uint32_t asked_size;
     _Atomic pid_t reader;      /* who opened it to read, until a first read has it remembered in fs->uses; else 0 */
     /* The threads that may splice the file, or 0. They are set after node_id. */
-    _Atomic pid_t opener;
+    _Atomic pid_t opener;          /* until the first read that bypasses the page cache */
     _Atomic pid_t cache_reader;    /* the last one that read through the page cache */
     struct replay *_Atomic replay; /* owned; NULL until open_file_replay() */
 

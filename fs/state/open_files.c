@@ -201,7 +201,7 @@ static bool add_readers(struct open_file *file, void *context)
     if (opener != 0 && file->node_id == search->node_id) {
         (void)node_ids_add(search->threads, (uint64_t)opener);
     }
-    if (cache_reader != 0 && cache_reader != opener && file->node_id == search->node_id) {
+    if (cache_reader != 0 && file->node_id == search->node_id) {
         (void)node_ids_add(search->threads, (uint64_t)cache_reader);
     }
     return false;
@@ -210,4 +210,5 @@ static bool add_readers(struct open_file *file, void *context)
 void open_files_find_readers(struct fs *fs, uint64_t node_id, struct node_ids *threads)
 {
     (void)file_table_any(&fs->files, add_readers, &(struct reader_search){node_id, threads});
+    node_ids_remove_repeats(threads);
 }

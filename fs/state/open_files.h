@@ -39,7 +39,7 @@ size_t open_files_count(struct fs *fs);
 /* Describes a deleted topic that lives on in an open file. False if no file has it open. */
 bool open_files_topic_info(struct fs *fs, uint64_t topic_id, struct walrus_topic_info *info);
 
-/* Adds the threads that are known to use a reading file of the node. A thread may be added more than once. */
+/* Fills an empty list with the threads that may splice a file of the node, each once. */
 void open_files_find_readers(struct fs *fs, uint64_t node_id, struct node_ids *threads);
 
 /*

@@ -4,6 +4,7 @@
 The tests of StarvedSplice need a kernel that preempts itself, such as one that was booted with preempt=full.
 """
 import contextlib
+import ctypes
 import errno
 import fcntl
 import mmap
@@ -22,6 +23,8 @@ from support.plain_mount import MountTest, run_mount_tests
 LINE = b"entry\n"
 APPEND = os.O_WRONLY | os.O_APPEND
 HOLD_SECONDS = 0.8  # the kernel interrupts a real-time thread after 0.95 s
+IN_OPEN, IN_CLOSE_NOWRITE = 0x20, 0x10
+EVENT_BYTES = 16
 FORK = multiprocessing.get_context("fork")
 CPUS = sorted(os.sched_getaffinity(0))
 
@@ -176,7 +179,7 @@ class StarvedSplice(Case):
 
 
 class CachedPage(Case):
-    """A splice that finds the last page in the cache sends no request, so any starved reader may hold that page."""
+    """A splice that finds the last page in the cache sends no request, so a starved opener may hold that page."""
 
     def setUp(self):
         super().setUp()
@@ -185,16 +188,16 @@ class CachedPage(Case):
         self.other_reader = self.start(self.keep_counting)[1]
         self.holder = self.start_holder(lambda _: None)[1]
 
-    def keep_counting(self, fd, channel):
-        channel.send(os.read(fd, 1))  # Go's HTTP server also reads before it splices
+    def keep_counting(self, *_):
         for count in range(1 << 62):
             self.count[:] = count.to_bytes(8, "little")
 
     def expect_a_wait(self, grow):
         self.assertEqual(self.splice(self.reader), LINE)
-        for channel in self.other_reader, self.holder:
-            channel.send(None)
-            self.receive(channel)
+        self.other_reader.send(None)
+        await_step(lambda: any(self.count[:]), "the other reader counts")
+        self.holder.send(None)
+        self.receive(self.holder)
         before = self.count[:]
         grow()
         self.assertNotEqual(self.count[:], before, "the size rose before the other reader had run")
@@ -206,6 +209,33 @@ class CachedPage(Case):
     def test_an_append_on_the_same_inode_waits(self):
         writer = self.open(APPEND)
         self.expect_a_wait(lambda: os.write(writer, LINE))
+
+
+class Costs(Case):
+    """Each look at a runnable thread is a wait. These threads sleep, so that the number of looks is certain."""
+
+    def count_looks(self, step):
+        """How often the daemon looks at a child that has called step(descriptor), when a spliced topic grows."""
+        reader = self.open()
+        child, channel = self.start(lambda fd, channel: (step(fd), channel.send(None), channel.recv()))
+        channel.send(None)
+        self.receive(channel)
+        await_step(lambda: state_of(child) == "S", "the child sleeps")
+        libc = ctypes.CDLL(None)
+        status = self.enterContext(open(f"/proc/{child}/status", "rb"))  # keeps the inode for the watch
+        events = self.enterContext(open(libc.inotify_init1(os.O_NONBLOCK), "rb", buffering=0))
+        self.assertGreater(libc.inotify_add_watch(events.fileno(), status.name.encode(), IN_OPEN | IN_CLOSE_NOWRITE), 0)
+        self.assertEqual(self.splice(reader), LINE)
+        self.append_elsewhere()
+        os.fstat(reader)
+        return len(events.read() or b"") // (2 * EVENT_BYTES)
+
+    def test_a_reader_that_only_calls_read_is_left_alone(self):
+        self.assertEqual(self.count_looks(lambda fd: os.read(fd, 1)), 0)
+
+    def test_a_thread_with_many_files_counts_once(self):
+        looks = self.count_looks(lambda _: [os.open(self.topic, os.O_RDONLY) for _ in range(20)])
+        self.assertIn(looks, (1, 2))  # the daemon's own inotify event may deliver a size too
 
 
 class OtherThreads(Case):
