@@ -191,12 +191,12 @@ static void drop_end(struct fs *fs, uint64_t node_id, uint64_t size)
 }
 
 /* A splice may still hold a dropped page. `page_count` is from node_size_count_short_pages(). */
-static void await_splices(struct request *request, uint64_t node_id, uint64_t page_count)
+static void await_splices(struct request *request, uint64_t node_id, uint64_t page_count, uint64_t began_ms)
 {
     struct node_ids threads = {0};
     if (page_count > 0) {
         open_files_find_readers(request->fs, node_id, &threads);
-        node_size_await_splices(&request->fs->nodes, node_id, page_count, &threads, caller_of(request));
+        node_size_await_splices(&request->fs->nodes, node_id, page_count, &threads, caller_of(request), began_ms);
         free(threads.items);
     }
 }
@@ -221,7 +221,8 @@ bool page_cache_write(struct request *request, bool may_wait)
     }
     /* Only now, because no new short page is answered once the write has begun. */
     if (start == WRITE_MAY_START && may_wait) {
-        await_splices(request, request->node_id, node_size_count_short_pages(&fs->nodes, request->node_id));
+        await_splices(request, request->node_id, node_size_count_short_pages(&fs->nodes, request->node_id),
+                      monotonic_ms());
     }
     return start == WRITE_MAY_START && open_file_of(request)->kind->write(request, may_wait);
 }
@@ -276,11 +277,12 @@ static void deliver_size(struct request *request, const struct node *node, const
     if (!read_byte(request, node, last, &byte) || !transport_begin_notice(&fs->transport)) {
         return;
     }
+    const uint64_t began_ms = monotonic_ms();
     node_size_begin_delivery(&fs->nodes, node->node_id);
     if (delivery->must_drop) {
         const uint64_t page_count = node_size_count_short_pages(&fs->nodes, node->node_id);
         drop_end(fs, node->node_id, delivery->sure_size);
-        await_splices(request, node->node_id, page_count);
+        await_splices(request, node->node_id, page_count, began_ms);
     }
     node_size_await_reads(&fs->nodes, node->node_id);
     store_byte(fs, node->node_id, (off_t)last, byte);

@@ -15,6 +15,7 @@ struct work {
 };
 
 #define WORKERS_THREADS_MAX 32
+#define WORKERS_STUCK_MS 100 /* work that has waited so long should call workers_relieve() */
 
 struct workers {
     pthread_mutex_t mutex;

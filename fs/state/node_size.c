@@ -6,6 +6,7 @@
 
 #include "fs/state/node_entry.h"
 #include "fs/helpers/notify_process.h"
+#include "fs/process/workers.h"
 #include "service/base/clock.h"
 
 /* A thread needs microseconds to use an answer. These times allow for one that has to wait for a CPU. */
@@ -222,14 +223,26 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
     return answer;
 }
 
+/* A delivery can take seconds, and requests for other topics need this thread's pool. */
+static void await_delivery_locked(struct node_table *table, const struct node_entry *entry)
+{
+    const uint64_t stuck_ms = monotonic_ms() + WORKERS_STUCK_MS;
+    while (entry->is_delivering) {
+        wait_ms(&table->answer_used, &table->mutex, WORKERS_STUCK_MS);
+        if (monotonic_ms() >= stuck_ms) {
+            pthread_mutex_unlock(&table->mutex);
+            (void)workers_relieve();
+            pthread_mutex_lock(&table->mutex);
+        }
+    }
+}
+
 void node_size_begin_delivery(struct node_table *table, uint64_t node_id)
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
-    while (entry != NULL && entry->is_delivering) {
-        pthread_cond_wait(&table->answer_used, &table->mutex);
-    }
     if (entry != NULL) {
+        await_delivery_locked(table, entry);
         entry->is_delivering = true;
     }
     pthread_mutex_unlock(&table->mutex);
@@ -398,9 +411,9 @@ uint64_t node_size_count_short_pages(struct node_table *table, uint64_t node_id)
 }
 
 void node_size_await_splices(struct node_table *table, uint64_t node_id, uint64_t page_count,
-                             const struct node_ids *threads, pid_t caller)
+                             const struct node_ids *threads, pid_t caller, uint64_t began_ms)
 {
-    const uint64_t end_ms = monotonic_ms() + ANSWER_WAIT_MS;
+    const uint64_t end_ms = began_ms + ANSWER_WAIT_MS;
     for (size_t i = 0; i < threads->count; i++) {
         if ((pid_t)threads->items[i] != caller) {
             (void)table->await_progress((pid_t)threads->items[i], end_ms);

@@ -109,9 +109,12 @@ void node_size_await_reads(struct node_table *table, uint64_t node_id);
 /* How many short pages the kernel has got, or 0 if no splice can hold any of them. */
 uint64_t node_size_count_short_pages(struct node_table *table, uint64_t node_id);
 
-/* Call once that many short pages are dropped. Waits until these threads, except the caller, cannot hold one. */
+/*
+ * Call once that many short pages are dropped. Waits until these threads, except the caller, cannot hold one. The time
+ * limit counts from `began_ms`, so that the waits of queued deliveries do not add up.
+ */
 void node_size_await_splices(struct node_table *table, uint64_t node_id, uint64_t page_count,
-                             const struct node_ids *threads, pid_t caller);
+                             const struct node_ids *threads, pid_t caller, uint64_t began_ms);
 
 enum short_page {
     SHORT_PAGE_IS_SAFE,

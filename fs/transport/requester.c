@@ -100,7 +100,11 @@ enum progress requester_await_progress(pid_t thread_id, uint64_t end_ms)
     const uint64_t first_ns = runnable_time_ns(thread_id, &state);
     uint64_t base_ns = first_ns;
     uint64_t time_ns = first_ns;
+    const uint64_t stuck_ms = monotonic_ms() + WORKERS_STUCK_MS;
     while (time_ns != 0 && time_ns - base_ns < ENOUGH_CPU_NS && monotonic_ms() < end_ms) {
+        if (monotonic_ms() >= stuck_ms) {
+            (void)workers_relieve();
+        }
         sleep_ms(1);
         time_ns = runnable_time_ns(thread_id, &state);
         base_ns = base_ns == first_ns ? time_ns : base_ns;

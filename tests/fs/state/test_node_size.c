@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <pthread.h>
 
+#include "fs/process/workers.h"
 #include "fs/state/node_size.h"
 #include "service/base/clock.h"
 
@@ -341,10 +342,10 @@ static void test_a_short_page_may_be_held_until_the_readers_have_run(void **stat
     assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
     const uint64_t dropped_count = node_size_count_short_pages(&table, node_id);
     assert_int_equal(end_page(FIRST, 110), SHORT_PAGE_IS_SAFE); /* after the drop */
-    node_size_await_splices(&table, node_id, dropped_count, &threads, SECOND);
+    node_size_await_splices(&table, node_id, dropped_count, &threads, SECOND, now_ms);
     assert_int_equal(awaited_threads, 1U << FIRST | 1U << THIRD);
     assert_int_equal(node_size_count_short_pages(&table, node_id), 2);
-    node_size_await_splices(&table, node_id, 2, &threads, SECOND);
+    node_size_await_splices(&table, node_id, 2, &threads, SECOND, now_ms);
     assert_int_equal(node_size_count_short_pages(&table, node_id), 0);
 
     assert_int_equal(end_page(FIRST, 110), SHORT_PAGE_IS_SAFE);
@@ -371,6 +372,40 @@ static void test_a_delivery_sees_the_short_page_that_an_earlier_one_stores(void 
     node_size_end_delivery(&table, node_id, (1 << 20) + 1);
     assert_int_equal(pthread_join(later, NULL), 0);
     assert_int_equal(page_count, 1);
+}
+
+static atomic_bool has_other_work_run;
+
+static void deliver(struct work *work)
+{
+    (void)work;
+    node_size_begin_delivery(&table, node_id);
+    node_size_end_delivery(&table, node_id, 0);
+}
+
+static void do_other_work(struct work *work)
+{
+    (void)work;
+    has_other_work_run = true;
+}
+
+static void test_a_waiting_delivery_does_not_hold_up_other_work(void **state)
+{
+    (void)state;
+    struct workers pool;
+    struct work waiting = {.run = deliver};
+    struct work other = {.run = do_other_work};
+    assert_int_equal(workers_start(&pool, 1), 0);
+    node_size_begin_delivery(&table, node_id);
+    workers_submit(&pool, &waiting);
+    workers_submit(&pool, &other);
+    for (const uint64_t end_ms = monotonic_ms() + 20000; !has_other_work_run && monotonic_ms() < end_ms;) {
+        sleep_ms(1);
+    }
+    const bool has_run = has_other_work_run;
+    node_size_end_delivery(&table, node_id, 0);
+    workers_stop(&pool);
+    assert_true(has_run);
 }
 
 static void test_a_seek_after_an_unfinished_line_lowers_the_size(void **state)
@@ -407,6 +442,7 @@ int main(void)
         WITH_FILE(test_a_read_does_not_fail_if_the_writer_sleeps),
         WITH_FILE(test_a_short_page_may_be_held_until_the_readers_have_run),
         WITH_FILE(test_a_delivery_sees_the_short_page_that_an_earlier_one_stores),
+        WITH_FILE(test_a_waiting_delivery_does_not_hold_up_other_work),
         WITH_FILE(test_a_seek_after_an_unfinished_line_lowers_the_size),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
