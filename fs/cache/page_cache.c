@@ -278,7 +278,7 @@ static void deliver_size(struct request *request, const struct node *node, const
         return;
     }
     const uint64_t began_ms = monotonic_ms();
-    node_size_begin_delivery(&fs->nodes, node->node_id);
+    node_size_begin_delivery(&fs->nodes, node->node_id, delivery->size);
     if (delivery->must_drop) {
         const uint64_t page_count = node_size_count_short_pages(&fs->nodes, node->node_id);
         drop_end(fs, node->node_id, delivery->sure_size);

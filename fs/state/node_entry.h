@@ -58,6 +58,7 @@ struct node_entry {
     uint64_t short_page_count;   /* how many such pages the kernel has got */
     uint64_t released_count;     /* so many of the first of them are dropped, and no splice holds them */
     bool is_delivering;          /* a delivery is between its drop and its store */
+    bool is_padding;             /* that store can leave a short page, so no write may begin */
     pid_t last_asker;            /* the thread that last got or changed the size, or 0 */
     bool has_many_askers;        /* more than one has, since the node's last close */
     uint64_t contested_until_ms; /* more than one had before that close, and their answers may be on their way */

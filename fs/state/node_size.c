@@ -237,13 +237,47 @@ static void await_delivery_locked(struct node_table *table, const struct node_en
     }
 }
 
-void node_size_begin_delivery(struct node_table *table, uint64_t node_id)
+/*
+ * False if the last write was over already. Unlocks the table meanwhile. Newer kernels drop the page before they raise
+ * the size, so a blocked writer may be waiting for this very read, and then overlaps the next attempt too.
+ */
+static bool await_writer_locked(struct node_table *table, struct node_entry *entry)
+{
+    const struct answer_use write_use = entry->write_use;
+    pthread_mutex_unlock(&table->mutex);
+    const enum progress progress = table->await_progress(write_use.thread, monotonic_ms() + ANSWER_WAIT_MS);
+    pthread_mutex_lock(&table->mutex);
+    if (progress == PROGRESS_BLOCKED) {
+        entry->write_use.until_ms = now_ms(table) + WRITE_USE_MS;
+    } else if (!entry->is_writing && entry->write_use.until_ms == write_use.until_ms) {
+        entry->has_writer_run = true;
+    }
+    return progress != PROGRESS_NOT_NEEDED;
+}
+
+/* Once the kernel has added the write to its size, the store of an older size no longer pads the page. */
+static void await_write_locked(struct node_table *table, struct node_entry *entry)
+{
+    const uint64_t end_ms = now_ms(table) + ANSWER_WAIT_MS;
+    while ((entry->is_writing || now_ms(table) < entry->write_use.until_ms) && now_ms(table) < end_ms) {
+        wait_ms(&table->answer_used, &table->mutex, WRITE_USE_MS);
+    }
+    if (!entry->has_writer_run) {
+        (void)await_writer_locked(table, entry);
+    }
+}
+
+void node_size_begin_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         await_delivery_locked(table, entry);
         entry->is_delivering = true;
+        entry->is_padding = leaves_short_page(size);
+        if (entry->is_padding && size < entry->write_end) {
+            await_write_locked(table, entry);
+        }
     }
     pthread_mutex_unlock(&table->mutex);
 }
@@ -256,7 +290,7 @@ void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t
         entry->sure_size = MAX(entry->sure_size, MIN(size, entry->told_size));
         entry->has_short_page = entry->has_short_page || leaves_short_page(size);
         entry->short_page_count += leaves_short_page(size);
-        entry->is_delivering = false;
+        entry->is_delivering = entry->is_padding = false;
         pthread_cond_broadcast(&table->answer_used);
     }
     pthread_mutex_unlock(&table->mutex);
@@ -428,24 +462,6 @@ void node_size_await_splices(struct node_table *table, uint64_t node_id, uint64_
 }
 
 /*
- * False if the last write was over already. Unlocks the table meanwhile. Newer kernels drop the page before they raise
- * the size, so a blocked writer may be waiting for this very read, and then overlaps the next attempt too.
- */
-static bool await_writer_locked(struct node_table *table, struct node_entry *entry)
-{
-    const struct answer_use write_use = entry->write_use;
-    pthread_mutex_unlock(&table->mutex);
-    const enum progress progress = table->await_progress(write_use.thread, monotonic_ms() + ANSWER_WAIT_MS);
-    pthread_mutex_lock(&table->mutex);
-    if (progress == PROGRESS_BLOCKED) {
-        entry->write_use.until_ms = now_ms(table) + WRITE_USE_MS;
-    } else if (!entry->is_writing && entry->write_use.until_ms == write_use.until_ms) {
-        entry->has_writer_run = true;
-    }
-    return progress != PROGRESS_NOT_NEEDED;
-}
-
-/*
  * A short answer makes the kernel lower its size, but only if no write has changed that size since the read began.
  * Otherwise the zeros stay visible. So a read that may have overlapped a write fails, and the next write waits for the
  * kernel's second attempt.
@@ -504,10 +520,14 @@ static enum write_start begin_write_locked(struct node_table *table, struct node
 {
     note_asker_locked(table, entry, caller);
     end_use_locked(table, &entry->setattr_use); /* a write holds the inode's lock */
-    if (!may_wait && (entry->has_short_page || now_ms(table) < used_until_ms(entry, caller, UINT64_MAX))) {
+    if (!may_wait &&
+        (entry->has_short_page || entry->is_padding || now_ms(table) < used_until_ms(entry, caller, UINT64_MAX))) {
         return WRITE_MUST_WAIT;
     }
     await_uses_locked(table, entry, caller);
+    if (entry->is_padding) {
+        await_delivery_locked(table, entry);
+    }
     if (entry->has_short_page) {
         entry->has_short_page = false;
         return WRITE_MUST_DROP;

@@ -64,10 +64,10 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
                                 pid_t caller, bool may_wait, struct size_delivery *delivery);
 
 /*
- * A node has one delivery at a time, because a store can leave a short page that another delivery has to drop. After
- * the delivery, the kernel has at least `size`.
+ * A node has one delivery at a time, because a store can leave a short page that another delivery has to drop. Such a
+ * store also takes turns with writes. After the delivery, the kernel has at least `size`.
  */
-void node_size_begin_delivery(struct node_table *table, uint64_t node_id);
+void node_size_begin_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
 void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
 
 /* Call just before answering a SETATTR whose size was told. Other deliveries wait for this. */

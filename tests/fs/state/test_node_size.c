@@ -13,6 +13,8 @@
 
 enum { FIRST = 1, SECOND = 2, THIRD = 3 };
 
+#define PADDED_SIZE ((1 << 20) + 1) /* the last byte is the first of its page */
+
 static const struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .name = "topic", .size = 100};
 
 static struct node_table table;
@@ -355,7 +357,7 @@ static void test_a_short_page_may_be_held_until_the_readers_have_run(void **stat
 
 static void *count_pages_in_a_delivery(void *page_count)
 {
-    node_size_begin_delivery(&table, node_id);
+    node_size_begin_delivery(&table, node_id, 0);
     *(uint64_t *)page_count = node_size_count_short_pages(&table, node_id);
     node_size_end_delivery(&table, node_id, 0);
     return NULL;
@@ -366,12 +368,65 @@ static void test_a_delivery_sees_the_short_page_that_an_earlier_one_stores(void 
     (void)state;
     pthread_t later;
     uint64_t page_count = 0;
-    node_size_begin_delivery(&table, node_id);
+    node_size_begin_delivery(&table, node_id, PADDED_SIZE);
     assert_int_equal(pthread_create(&later, NULL, count_pages_in_a_delivery, &page_count), 0);
     sleep_ms(20);
-    node_size_end_delivery(&table, node_id, (1 << 20) + 1);
+    node_size_end_delivery(&table, node_id, PADDED_SIZE);
     assert_int_equal(pthread_join(later, NULL), 0);
     assert_int_equal(page_count, 1);
+}
+
+static void *begin_write_past_padding(void *start)
+{
+    *(enum write_start *)start = begin_write(SECOND, PADDED_SIZE + 10, true);
+    return NULL;
+}
+
+static void test_a_write_waits_for_a_store_that_pads_a_page(void **state)
+{
+    (void)state;
+    pthread_t writer;
+    enum write_start start = WRITE_MAY_START;
+    node_size_begin_delivery(&table, node_id, PADDED_SIZE);
+    assert_int_equal(begin_write(SECOND, PADDED_SIZE + 10, false), WRITE_MUST_WAIT);
+    assert_int_equal(pthread_create(&writer, NULL, begin_write_past_padding, &start), 0);
+    sleep_ms(20);
+    node_size_end_delivery(&table, node_id, PADDED_SIZE);
+    assert_int_equal(pthread_join(writer, NULL), 0);
+    assert_int_equal(start, WRITE_MUST_DROP);
+}
+
+static void *end_write_later(void *has_ended)
+{
+    sleep_ms(20);
+    *(atomic_bool *)has_ended = true;
+    node_size_end_write(&table, node_id);
+    return NULL;
+}
+
+static void test_a_store_that_pads_a_page_waits_for_a_write_and_its_thread(void **state)
+{
+    (void)state;
+    pthread_t writer;
+    atomic_bool has_ended = false;
+    assert_int_equal(begin_write(SECOND, PADDED_SIZE + 10, false), WRITE_MAY_START);
+    table.clock_ns = monotonic_ns;
+    assert_int_equal(pthread_create(&writer, NULL, end_write_later, &has_ended), 0);
+    node_size_begin_delivery(&table, node_id, PADDED_SIZE);
+    const bool has_waited = has_ended;
+    assert_int_equal(pthread_join(writer, NULL), 0);
+    assert_true(has_waited);
+    assert_int_equal(awaited_threads, 1U << SECOND);
+}
+
+static void test_other_stores_and_writes_do_not_wait_for_each_other(void **state)
+{
+    (void)state;
+    node_size_begin_delivery(&table, node_id, 110);
+    assert_int_equal(begin_write(SECOND, 130, false), WRITE_MAY_START);
+    node_size_end_delivery(&table, node_id, 110);
+    node_size_begin_delivery(&table, node_id, 120);
+    assert_int_equal(awaited_threads, 0);
 }
 
 static atomic_bool has_other_work_run;
@@ -379,7 +434,7 @@ static atomic_bool has_other_work_run;
 static void deliver(struct work *work)
 {
     (void)work;
-    node_size_begin_delivery(&table, node_id);
+    node_size_begin_delivery(&table, node_id, 0);
     node_size_end_delivery(&table, node_id, 0);
 }
 
@@ -396,7 +451,7 @@ static void test_a_waiting_delivery_does_not_hold_up_other_work(void **state)
     struct work waiting = {.run = deliver};
     struct work other = {.run = do_other_work};
     assert_int_equal(workers_start(&pool, 1), 0);
-    node_size_begin_delivery(&table, node_id);
+    node_size_begin_delivery(&table, node_id, 0);
     workers_submit(&pool, &waiting);
     workers_submit(&pool, &other);
     for (const uint64_t end_ms = monotonic_ms() + 20000; !has_other_work_run && monotonic_ms() < end_ms;) {
@@ -442,6 +497,9 @@ int main(void)
         WITH_FILE(test_a_read_does_not_fail_if_the_writer_sleeps),
         WITH_FILE(test_a_short_page_may_be_held_until_the_readers_have_run),
         WITH_FILE(test_a_delivery_sees_the_short_page_that_an_earlier_one_stores),
+        WITH_FILE(test_a_write_waits_for_a_store_that_pads_a_page),
+        WITH_FILE(test_a_store_that_pads_a_page_waits_for_a_write_and_its_thread),
+        WITH_FILE(test_other_stores_and_writes_do_not_wait_for_each_other),
         WITH_FILE(test_a_waiting_delivery_does_not_hold_up_other_work),
         WITH_FILE(test_a_seek_after_an_unfinished_line_lowers_the_size),
     };
