@@ -1,5 +1,5 @@
 test('cluster raft files', executable('test_raft_files', 'test_raft_files.c', dependencies: [service_dep, cmocka]), suite: 'unit')
-foreach name, more : {'guards': [], 'snapshots': [], 'slowness': [], 'truncations': 'scripted_pool.c',
+foreach name, more : {'guards': [], 'snapshots': [], 'slowness': [], 'stalls': [], 'truncations': 'scripted_pool.c',
   'interleavings': 'scripted_pool.c', 'full_disk': 'scripted_pool.c'}
   test('cluster raft ' + name, executable('test_raft_' + name, 'test_raft_' + name + '.c', 'scripted_node.c', more,
     link_args: ['-Wl,--wrap=applier_save', '-Wl,--wrap=applier_backlog_bytes'], dependencies: [service_dep, cmocka]), suite: 'unit')

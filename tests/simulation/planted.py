@@ -112,7 +112,7 @@ BUGS = {
     "leases-never-end": ("monitor/upkeep.c", "lost-consumers", "if (end_ns <= time_ns)", "if (false)"),
     "retention-by-own-clock": ("monitor/upkeep.c", "wrong-clocks", "clocks_agreed_ns(upkeep->replica, now)",
                                "(uint64_t)now.wall_ns"),
-    "outage-mark-below-level-5": ("raft/leader.c", "situations", "&& level >= LEVEL_5 &&", "&& level > 0 &&"),
+    "outage-mark-below-level-5": ("raft/leader.c", "situations", "&& level >= LEVEL_5;", "&& level > 0;"),
     "idle-time-counts-as-outage": ("raft/leader.c", "situations", "resumed_ms + WALRUS_OUTAGE_GRACE_MS",
                                    "resumed_ms + 2 * WALRUS_OUTAGE_GRACE_MS"),
     "leader-ignores-its-backlog": ("raft/leader.c", "situations", "LEADER_SETTLING || has_backlog",

@@ -131,7 +131,8 @@ static int apply_at_once(struct raft_node *node, struct raft_apply *request, con
 bool leader_ends_outage(const struct leadership *leadership, uint64_t level, uint64_t now_ms)
 {
     /* After the grace, an answer that had waited would have come. */
-    return !leadership->has_proposed && level >= LEVEL_5 && now_ms < leadership->resumed_ms + WALRUS_OUTAGE_GRACE_MS;
+    bool is_first = !leadership->has_proposed && now_ms < leadership->resumed_ms + WALRUS_OUTAGE_GRACE_MS;
+    return (is_first || commit_stalls_owe_time(&leadership->stalls, now_ms)) && level >= LEVEL_5;
 }
 
 bool leader_awaits_level(const struct leadership *leadership, uint64_t level, bool has_backlog, uint64_t now_ms)
@@ -160,19 +161,24 @@ static bool propose(struct raft_node *node, const struct buffer *chunk)
     uint64_t stamp_ns = clocks_next_stamp(node->replica);
     if (stamp_ns == 0)
         return false; /* the node was suspended just now */
+
+    /* Read after the stamp, so that it includes every pause that the stamp includes. */
+    const uint64_t now_ms = monotonic_ms();
     struct raft_apply *request = malloc(sizeof *request);
     struct raft_buffer buffer = {.base = raft_malloc(chunk->length), .len = chunk->length};
     int status = RAFT_NOMEM;
     if (request != NULL && buffer.base != NULL) {
         memcpy(buffer.base, chunk->bytes, chunk->length);
         chunk_stamp(buffer.base, node->raft.id, stamp_ns);
-        if (leader_ends_outage(&node->leadership, node->replica->machine.level, monotonic_ms()))
+        if (leader_ends_outage(&node->leadership, node->replica->machine.level, now_ms))
             chunk_mark_resuming(buffer.base);
         status = apply_at_once(node, request, &buffer);
     }
-    node->leadership.has_proposed |= status == 0;
-    if (status == 0)
+    if (status == 0) {
+        node->leadership.has_proposed = true;
+        commit_stalls_note_chunk(&node->leadership.stalls, now_ms);
         return true;
+    }
     if (request == NULL || status == RAFT_NOTLEADER || status == RAFT_NOSPACE)
         raft_free(buffer.base);
     if (status == RAFT_NOSPACE)
@@ -197,8 +203,14 @@ static void propose_all(struct raft_node *node, uint64_t now_ms)
     /* The state machine would skip the chunk. */
     if (raft_last_index(&node->raft) < replica_state_index(node->replica))
         return;
-    if (leadership->resumed_ms == 0)
+    if (leadership->resumed_ms == 0) {
         leadership->resumed_ms = now_ms;
+        commit_stalls_begin(&leadership->stalls, now_ms);
+    }
+    const uint64_t commit_index = raft_commit_index(&node->raft);
+    const bool awaits_commit = commit_index < raft_last_index(&node->raft) || leadership->holds_chunk;
+    commit_stalls_watch(&leadership->stalls, awaits_commit ? commit_index + 1 : 0,
+                        node->replica->state.progress.marks[PROGRESS_APPLIER], now_ms);
     while (take_chunk(node)) {
         leadership->holds_chunk = !propose(node, &leadership->chunk);
         if (leadership->holds_chunk)

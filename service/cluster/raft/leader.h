@@ -10,7 +10,7 @@
 /* Called in every turn of the loop, on any node. Returns in how many ms it needs the next turn, or UINT64_MAX. */
 uint64_t leader_work(struct raft_node *node, uint64_t now_ms);
 
-/* Whether the next chunk ends a time without a leader, and may say so. This node has applied `level`. */
+/* Whether the next chunk ends a stall or a time without a leader, and may say so. This node has applied `level`. */
 bool leader_ends_outage(const struct leadership *leadership, uint64_t level, uint64_t now_ms);
 
 /*

@@ -1,6 +1,7 @@
 if have_cluster
   service_sources += files(
     'admin.c',
+    'commit_stalls.c',
     'enroll.c',
     'laggards.c',
     'leader.c',

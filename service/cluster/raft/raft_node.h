@@ -3,6 +3,7 @@
 #define WALRUS_RAFT_RAFT_NODE_H
 
 #include "service/cluster/replica/applier.h"
+#include "service/cluster/raft/commit_stalls.h"
 #include "service/cluster/raft/raft_members.h"
 #include "service/cluster/raft/raft_transport.h"
 #include "service/cluster/replica/witness.h"
@@ -114,6 +115,7 @@ struct leadership {
     uint64_t laggards[MEMBERS_MAX]; /* members that catch up from a snapshot of this term; 0: a free place */
     uint64_t successor;             /* 0 outside LEADER_DRAINING */
     uint64_t drain_until_ms;
+    struct commit_stalls stalls; /* from `resumed_ms` on */
     struct raft_transfer transfer;
     struct raft_change change;
     struct buffer chunk;

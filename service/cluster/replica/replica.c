@@ -18,7 +18,6 @@
 #define COMPLAINT_INTERVAL_MS 30000
 #define AT_LOG_ID 16 /* in a manifest; see docs/internals/format-point.md */
 #define QUIET_FACTOR 50
-#define QUIET_MS_MAX 2000
 
 void replica_check_locked(const struct replica *replica)
 {

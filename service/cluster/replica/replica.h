@@ -262,6 +262,9 @@ uint64_t replica_leader(struct replica *replica, uint64_t *term, char address[AD
 /* Waits for a change of the view, or for `ms`. False once the replica is stopping. */
 bool replica_wait(struct replica *replica, uint64_t ms);
 
+/* The longest time to which replica_pace_ms() extends a wait. */
+#define QUIET_MS_MAX 2000
+
 /*
  * How long a thread that looks for work every `ms` should wait. A node has many replicas, so those that are sound and
  * idle look less often. The end of such a time wakes replica_wait().

@@ -8,3 +8,5 @@ test('cluster workers', python, args: files('workers.py'), env: python_environme
   depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)
 test('cluster commands of jobs', python, args: files('commands.py'), env: python_environment,
   depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)
+test('cluster jobs in a stall', python, args: files('stalls.py'), env: python_environment,
+  depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)

@@ -6,10 +6,11 @@
 
 #define START_MS UINT64_C(100000)
 
-static void judge_mark(const struct leadership *leadership, uint64_t level)
+static void judge_mark(struct leadership *leadership, uint64_t level)
 {
     const uint64_t idle_ms = sim_below(2) == 0 ? 0 : around(WALRUS_OUTAGE_GRACE_MS);
     const bool is_late = idle_ms >= WALRUS_OUTAGE_GRACE_MS;
+    commit_stalls_begin(&leadership->stalls, START_MS + idle_ms); /* nothing has stalled */
     const bool marks = leader_ends_outage(leadership, level, START_MS + idle_ms);
     RULE(!marks || level >= LEVEL_5, "a node of an older level gets no chunk that it cannot decode");
     RULE(!marks || !leadership->has_proposed, "only the first chunk of a term ends an outage");
@@ -31,10 +32,10 @@ static void judge_wait(const struct leadership *leadership, uint64_t level)
 
 void situations_of_outages(void)
 {
-    const struct leadership leadership = {.state = sim_below(2) == 0 ? LEADER_SETTLING : LEADER_READY,
-                                          .since_ms = START_MS,
-                                          .resumed_ms = START_MS,
-                                          .has_proposed = seldom()};
+    struct leadership leadership = {.state = sim_below(2) == 0 ? LEADER_SETTLING : LEADER_READY,
+                                    .since_ms = START_MS,
+                                    .resumed_ms = START_MS,
+                                    .has_proposed = seldom()};
     const uint64_t level = around(LEVEL_5);
     judge_mark(&leadership, level);
     judge_wait(&leadership, level);
