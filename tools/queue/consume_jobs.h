@@ -24,7 +24,8 @@ enum walrus_code consume_jobs_wait(struct consume *consume, int ms, struct walru
 
 /*
  * Call it after an outage while jobs run. The lane needs a new cursor, because the cluster may have closed its old one,
- * or may still apply a take that has timed out. The old one is closed when its last job is settled.
+ * or may still apply a take that has timed out. The old one releases what such a take gets, and is closed when its last
+ * job is settled.
  */
 void consume_jobs_retire_cursor(struct consume *consume);
 

@@ -340,6 +340,8 @@ static enum walrus_code take_turn(struct consume *consume, struct walrus_error *
 
     if (code == WALRUS_OK)
         consume->in_outage = false;
+    else if (error_is_outage(error) && consume->worker.busy_count > 0)
+        consume_jobs_retire_cursor(consume); /* also if the worker now stops, because its jobs may run for long */
     if (code == WALRUS_OK && monotonic_ns() - lane->missed_checked_ns >= MISSED_CHECK_NS)
         note_missed(consume);
     if (code == WALRUS_OK && (lane->consumer == NULL || consume->entries.count == 0)) {

@@ -73,6 +73,8 @@ struct consume {
     struct consume_lane *lane;                     /* likewise */
     struct consumer *retired[WORKER_JOBS_MAX + 1]; /* cursors that no lane has any more, but a job still uses */
     unsigned retired_count;
+    uint64_t checks_retired_ms; /* when to look for their late takes again */
+
     uint64_t round; /* goes up with each batch, each job that ends, and each wait */
     int status;     /* the exit code, if an entry has made the command stop */
     struct walrus_entries entries;
