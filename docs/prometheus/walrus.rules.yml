@@ -192,4 +192,4 @@ groups:
         expr: min without (instance) (walrus_shard_transit_seconds) > 300
         labels: {severity: warning}
         annotations:
-          summary: "Dead letters are waiting on shard {{ $labels.shard }}. The messages of its leader say why."
+          summary: "Dead letters or results are waiting on shard {{ $labels.shard }}. The messages of its leader say why."

@@ -37,7 +37,7 @@ static const struct {
     {"walrus_shard_catch_up_bytes", "Bytes that this replica has yet to copy from a peer."},
     {"walrus_shard_damages_total", "Damage that this replica has found in its files."},
     {"walrus_shard_repairs_total", "Damage that this replica has healed."},
-    {"walrus_shard_transit_letters", "Dead letters that wait on this shard to be forwarded to another."},
+    {"walrus_shard_transit_letters", "Dead letters and results that wait on this shard to be forwarded to another."},
     {"walrus_shard_transit_seconds", "How long the oldest of them has waited."},
 };
 

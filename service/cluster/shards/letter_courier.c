@@ -24,7 +24,7 @@ struct line {
     uint64_t pause_ms;  /* after the last failure, or 0 */
     uint64_t retry_at_ms;
     bool is_listed;
-    bool has_complained;
+    const char *complained_of; /* what the last complaint has called the letters; NULL: there is none */
 };
 
 struct courier {
@@ -58,10 +58,10 @@ static struct line *find_line(struct courier *courier, uint64_t topic_id)
 static void put_off(struct courier *courier, struct line *line, uint64_t waiting, const struct walrus_error *error)
 {
     uint64_t now_ms = monotonic_ms();
-    line->has_complained = line->pause_ms != 0 && may_work(courier);
-    if (line->has_complained)
-        replica_complain(courier->replica,
-                         "cannot forward dead letters to '%s' (%" PRIu64 " waiting, none is lost): %s",
+    const char *noun = line->state.has_results ? "results" : "dead letters";
+    line->complained_of = line->pause_ms != 0 && may_work(courier) ? noun : NULL;
+    if (line->complained_of != NULL)
+        replica_complain(courier->replica, "cannot forward %s to '%s' (%" PRIu64 " waiting, none is lost): %s", noun,
                          line->state.target, waiting, error->message);
     line->pause_ms = line->pause_ms == 0 ? PAUSE_MIN_MS : 2 * line->pause_ms;
     line->pause_ms = line->pause_ms < PAUSE_MAX_MS ? line->pause_ms : PAUSE_MAX_MS;
@@ -112,9 +112,9 @@ static void serve_line(struct service_topic *transit, const struct walrus_topic_
         put_off(courier, line, waiting, &error);
         return;
     }
-    if (line->has_complained)
-        say(SAY_INFO, "dead letters reach '%s' again", line->state.target);
-    line->has_complained = false;
+    if (line->complained_of != NULL)
+        say(SAY_INFO, "%s reach '%s' again", line->complained_of, line->state.target);
+    line->complained_of = NULL;
     line->pause_ms = 0;
     courier->has_forwarded = true;
 }
@@ -170,7 +170,7 @@ void courier_send(struct cluster_node *node, struct replica *replica, struct cou
     if (replica_start_thread(&made->thread, "walrus-letters", run, made, &error) == WALRUS_OK) {
         *courier = made;
     } else {
-        replica_complain(replica, "cannot forward dead letters: %s", error.message);
+        replica_complain(replica, "cannot forward dead letters: %s; results for other shards wait too", error.message);
         free(made);
     }
 }

@@ -283,6 +283,7 @@ static enum walrus_code deliver(struct round *round, const struct walrus_entry *
     if (!walrus_letter_read(entry, &letter))
         return service_fail(error, WALRUS_E_VERSION, EPROTO, "letter %" PRIu64 " has an unknown form", entry->sequence);
     memcpy(round->line->target, letter.target, sizeof letter.target);
+    round->line->has_results = has_results(&letter);
     enum walrus_code code = open_target(round->router, &letter, target, error);
     if (code == WALRUS_OK)
         code = service_topic_info_current(target->topic, &info, error);

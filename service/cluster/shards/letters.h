@@ -16,6 +16,7 @@ struct letter_line {
     uint64_t sure_sequence; /* nobody else has sent this letter or a later one, as far as is known; 0: in doubt */
     uint64_t generation;    /* of the producer; it grows after either shard was restored or recovered */
     char target[WALRUS_NAME_MAX + 1]; /* of the last attempt, for messages */
+    bool has_results;                 /* likewise: that letter was a job's results */
 };
 
 /* The shard of a transit topic. */

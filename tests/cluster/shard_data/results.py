@@ -121,6 +121,8 @@ class OneCopy(Results):
         go.touch()
         self.assertEqual(worker.process.wait(), 0, worker.messages())
         wait_until(lambda: f"to '{self.target}' (100 waiting, none is lost)" in source.messages(), "the node says so")
+        self.assertIn(f"cannot forward results to '{self.target}'", source.messages())
+        self.assertNotIn("dead letters", source.messages())
         source.kill()
         source.start()
         target.start()
