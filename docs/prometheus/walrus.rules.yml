@@ -41,13 +41,13 @@ groups:
         annotations:
           summary: "An entry of {{ $labels.topic }} has waited more than an hour for group {{ $labels.group }}."
 
-      # With shards, the group's cursors may all be on other nodes.
+      # With shards, the group's cursors may all be on other nodes, or have been there.
       - alert: WalrusGroupUnused
         expr: >-
           walrus_unused_group_lag_entries > 0 unless (
             walrus_unused_group_lag_entries
             and ignoring (group) count without (shard) (walrus_shard_copies)
-            and ignoring (instance) count without (instance, topic) (walrus_group_cursor))
+            and ignoring (instance) count without (instance, topic) (walrus_group_cursor or walrus_shard_used_group))
         for: 1h
         labels: {severity: warning}
         annotations:

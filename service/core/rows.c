@@ -189,6 +189,7 @@ static const struct row_field group_fields[] = {
     FLAG(consistency_inherited),
     NUMBER(created_ns),
     FLAG(is_temporary),
+    FLAG(was_used),
 };
 TABLE(group, 40);
 #undef STRUCT

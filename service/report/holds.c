@@ -4,8 +4,6 @@
 #include <search.h>
 #include <stdio.h>
 
-#include <walrus/walrus_shard.h>
-
 #include "service/base/array.h"
 #include "service/consumer/partitions.h"
 #include "service/core/backend.h"
@@ -271,29 +269,24 @@ static void read_family(struct holds *holds, const struct family *family)
 
 /* ---- unused groups ---- */
 
-/*
- * Only the engine knows that a group without a cursor has had one, which ends its hold. If this process has no engine,
- * every group without a cursor counts as unused.
- */
+/* A daemon before 0.2.5 calls no group used. So the reports must also show that the group has no cursor. */
 static bool is_unused(const struct holds *holds, const struct walrus_group_info *group)
 {
-    struct service *service = holds->service;
-
-    if (group->id == 0 || group->is_temporary || find_user(holds, group->name) != NULL)
-        return false;
-    bool unused = !holds->has_gap;
-    points_use_log(service->points);
-    if (service->log != NULL)
-        unused = walrus_group_is_unused(service->log, group->id);
-    points_leave_log(service->points);
-    return unused;
+    points_use_log(holds->service->points);
+    bool has_engine = holds->service->log != NULL;
+    points_leave_log(holds->service->points);
+    return !group->was_used && (has_engine || !holds->has_gap);
 }
 
 static int read_group(const struct walrus_group_info *group, void *context)
 {
     const struct holds *holds = context;
-    if (is_unused(holds, group))
+    if (group->id == 0 || group->is_temporary || find_user(holds, group->name) != NULL)
+        return 0;
+    if (holds->held.entries > 0 && is_unused(holds, group))
         holds->reader->unused_group(group->name, holds->held, holds->reader->context);
+    if (holds->is_sharded && group->was_used && holds->reader->used_group != NULL)
+        holds->reader->used_group(group->name, holds->reader->context);
     return 0;
 }
 
@@ -310,7 +303,7 @@ bool holds_read(struct holds *holds, struct service *service, enum read_mode mod
     holds->reader = reader;
     for (size_t i = 0; i < holds->family_count; i++)
         read_family(holds, &holds->families[i]);
-    if (holds->held.entries > 0)
+    if (holds->held.entries > 0 || holds->is_sharded)
         (void)service_group_list_with(service, read_group, holds, mode, &ignored);
     *totals = holds->totals;
     return !holds->lacks_memory;

@@ -33,6 +33,8 @@ struct hold_reader {
      * partition that has a block to free.
      */
     void (*shard_partition)(const char *partition, const char *parent, uint64_t cursors, void *context);
+    /* Only with shards, for each group that was used and has no cursor in the reports. May be NULL. */
+    void (*used_group)(const char *group, void *context);
     void *context;
 };
 

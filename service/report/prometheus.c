@@ -26,6 +26,7 @@ struct page {
     struct buffer of_cursors[FIGURES_MAX];
     struct buffer of_unused_groups[FIGURES_MAX];
     struct buffer of_shard_partitions;
+    struct buffer of_used_groups;
 
     struct holds *holds;
 };
@@ -197,11 +198,25 @@ static void add_shard_partition(const char *partition, const char *parent, uint6
     buffer_free(&labels);
 }
 
+static void add_used_group(const char *group, void *context)
+{
+    struct page *page = context;
+    const struct figure figure = {.metric = "walrus_shard_used_group",
+                                  .help = "1 for a group that has been used, but has no cursor on these shards.",
+                                  .number = 1};
+    struct buffer labels = {0};
+    add_label(&labels, "{group", group);
+    buffer_append(&labels, "}", 1);
+    add_to_lines(&page->of_used_groups, &figure, &labels);
+    buffer_free(&labels);
+}
+
 static enum walrus_code add_holds(struct page *page, struct buffer *text)
 {
     const struct hold_reader reader = {.missing_cursor = add_missing_cursor,
                                        .unused_group = add_unused_group,
                                        .shard_partition = add_shard_partition,
+                                       .used_group = add_used_group,
                                        .context = page};
     struct hold_totals totals;
     struct figures figures;
@@ -334,5 +349,6 @@ enum walrus_code prometheus_add_all(struct buffer *text, struct service *service
     move_lines(page.of_cursors, text);
     move_lines(page.of_unused_groups, text);
     move_text(&page.of_shard_partitions, text);
+    move_text(&page.of_used_groups, text);
     return code == WALRUS_OK && text->failed ? service_fail_memory(error, "format the metrics") : code;
 }

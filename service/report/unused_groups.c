@@ -10,7 +10,7 @@ static int add_group(const struct walrus_group_info *info, void *context)
 {
     struct unused_groups *groups = context;
 
-    if (info->id == 0 || info->is_temporary)
+    if (info->id == 0 || info->is_temporary || info->was_used)
         return 0;
     if (!ARRAY_RESERVE(&groups->items, &groups->capacity, groups->count + 1))
         return 1;

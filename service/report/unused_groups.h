@@ -14,7 +14,7 @@ struct unused_groups {
     size_t capacity;
 };
 
-/* Lists the groups that somebody has created. After a failure it has none, or only some. */
+/* Lists the groups that somebody has created, except those known as used. After a failure it has none, or only some. */
 void unused_groups_begin(struct unused_groups *groups, struct service *log);
 
 /* Call it for every topic. */

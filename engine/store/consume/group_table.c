@@ -670,6 +670,9 @@ enum walrus_code groups_list(struct walrus_log *log, int (*visit)(const struct w
         struct walrus_group_info info;
         describe(log, group, &info);
         info.name = group->name;
+        pthread_mutex_lock(&log_groups(log)->use_lock);
+        info.was_used = !group_is_unused_locked(group);
+        pthread_mutex_unlock(&log_groups(log)->use_lock);
         on = on && visit(&info, context) == 0;
         group_release(group);
     }

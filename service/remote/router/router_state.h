@@ -204,6 +204,7 @@ uint64_t units_shard_of(const struct unit_list *list, const char *name);
 
 /* A set of names, which starts as NULL and borrows them. End it with units_forget(). */
 enum walrus_code units_see(void **seen, const char *name, bool *is_new, struct walrus_error *error);
+bool units_have_seen(void *seen, const char *name);
 void units_forget(void *seen);
 
 /* Copies the first component of a valid name. True if the name has further ones. */

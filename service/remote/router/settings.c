@@ -56,18 +56,37 @@ enum walrus_code settings_ask_group(struct router *router, const struct query *q
     return code;
 }
 
+/* Only the shards on which a group has had a cursor know that. The tree `used` points into the answers. */
+static enum walrus_code find_used(const struct gathering *shards, void **used, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; i < shards->count; i++) {
+        for (struct wire_reader from = rows_of(&shards->answers[i]); code == WALRUS_OK && from.left > 0;) {
+            struct walrus_group_info group;
+            bool is_new = false;
+            row_get(&from, &row_group, &group);
+            if (group.was_used)
+                code = units_see(used, group.name, &is_new, error);
+        }
+    }
+    return code;
+}
+
 enum walrus_code settings_list_groups(struct router *router, const struct query *list, enum barrier_reason reason,
                                       struct walrus_error *error)
 {
     struct gathering directory = {router, list, reason, .wanted[DIRECTORY_SHARD] = true};
     struct gathering shards = {router, list, reason, .is_hasty = true};
     void *seen = NULL;
+    void *used = NULL;
     bool has_ended = false;
     enum walrus_code code = gather_all(&shards, error);
     if (code == WALRUS_OK)
         code = gather(&directory, error);
     if (code == WALRUS_OK)
         code = gather_failure(&directory, WALRUS_OK, error);
+    if (code == WALRUS_OK)
+        code = find_used(&shards, &used, error);
     for (size_t i = 0; code == WALRUS_OK && i <= shards.count; i++) {
         struct wire_reader from = rows_of(i == 0 ? directory.answers : &shards.answers[i - 1]);
         while (code == WALRUS_OK && !has_ended && from.left > 0) {
@@ -75,11 +94,13 @@ enum walrus_code settings_list_groups(struct router *router, const struct query 
             bool is_new = false;
             row_get(&from, &row_group, &group);
             give_id(&group, group.name, i > 0);
+            group.was_used |= units_have_seen(used, group.name);
             code = units_see(&seen, group.name, &is_new, error);
             has_ended = is_new && list->visit(&group, list->context) != 0;
         }
     }
     units_forget(seen);
+    units_forget(used);
     gather_free(&directory);
     gather_free(&shards);
     return code;

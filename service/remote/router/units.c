@@ -51,6 +51,11 @@ enum walrus_code units_see(void **seen, const char *name, bool *is_new, struct w
     return first != NULL ? WALRUS_OK : service_fail_memory(error, "list");
 }
 
+bool units_have_seen(void *seen, const char *name)
+{
+    return tfind(name, &seen, compare_names) != NULL;
+}
+
 static void free_nothing(void *name)
 {
     (void)name;

@@ -30,6 +30,28 @@ static int count_group(const struct walrus_group_info *group, void *context)
     return 0;
 }
 
+static int note_use(const struct walrus_group_info *group, void *was_used)
+{
+    if (strcmp(group->name, "former") == 0)
+        *(bool *)was_used = group->was_used;
+    return 0;
+}
+
+static void expect_use_to_outlast_the_cursor(void)
+{
+    bool was_used = true;
+    OK(service_group_create(service, "former", NULL, &error));
+    OK(service_group_list(service, note_use, &was_used, &error));
+    assert_false(was_used);
+    struct service_cursor *cursor = open_cursor(topic, "former");
+    OK(service_cursor_set(cursor, 0, &error));
+    OK(service_cursor_close(cursor, &error));
+    OK(service_cursor_delete(topic, "former", &error));
+    OK(service_group_list(service, note_use, &was_used, &error));
+    assert_true(was_used);
+    OK(service_group_delete(service, "former", &error));
+}
+
 void test_groups(void **state)
 {
     const struct walrus_consistency loose = {WALRUS_AT_LEAST_ONCE, 7};
@@ -56,6 +78,7 @@ void test_groups(void **state)
     OK(service_cursor_close(cursor, &error));
     OK(service_cursors_forget_damaged(service, &forgotten, &error));
     assert_int_equal(forgotten, 0);
+    expect_use_to_outlast_the_cursor();
 }
 
 void test_group_rules(void **state)

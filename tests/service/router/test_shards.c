@@ -545,6 +545,32 @@ static void test_holds_need_no_other_node(void **state)
     buffer_free(&page);
 }
 
+/* Only the shard of the cursor knows that the group has had one. */
+static void test_a_group_without_its_last_cursor_is_not_unused(void **state)
+{
+    struct buffer page = {0};
+    struct service_cursor *cursor = NULL;
+    (void)state;
+    create_orders();
+    OK(service_group_create(service, "former", NULL, &error));
+    OK(service_group_create(service, "idle", NULL, &error));
+    struct service_topic *read = open_topic("orders/1", 0);
+    append_letters(read, "xy");
+    OK(service_cursor_open(read, "former", NULL, &cursor, &error));
+    OK(service_cursor_set(cursor, 0, &error));
+    OK(service_cursor_close(cursor, &error));
+    OK(service_cursor_delete(read, "former", &error));
+    service_topic_close(read);
+
+    OK(prometheus_add_all(&page, service, &(struct prometheus_options){.mode = READ_FRESH}, &error));
+    buffer_append(&page, "", 1);
+    assert_non_null(strstr(page.chars, "walrus_unused_group_lag_entries{group=\"idle\"} 2\n"));
+    assert_null(strstr(page.chars, "walrus_unused_group_lag_entries{group=\"former\"}"));
+    assert_non_null(strstr(page.chars, "walrus_shard_used_group{group=\"former\"} 1\n"));
+    assert_null(strstr(page.chars, "walrus_shard_used_group{group=\"idle\"}"));
+    buffer_free(&page);
+}
+
 /* ---- moves ---- */
 
 /* Takes a job, lets the exchange of a switch time out, and expects the job to be held as before. */
@@ -914,6 +940,7 @@ int main(void)
         SHARDED(test_an_unavailable_shard),
         SHARDED(test_metrics_need_no_other_node),
         SHARDED(test_holds_need_no_other_node),
+        SHARDED(test_a_group_without_its_last_cursor_is_not_unused),
         SHARDED(test_a_new_copy_catches_up_in_the_switch),
         SHARDED(test_readers_compare_their_marks_after_a_move),
         SHARDED(test_handles_survive_moves),

@@ -45,7 +45,7 @@ walrus consume -g left orders/1 >/dev/null
 expect_series "a used group" unused_group_lag_entries ""
 expect_series "a new cursor" "missing_cursor_lag_entries " 2
 walrus topic rm plain/1
-expect "a group that has lost its last cursor" "" "$(of_mount unused_group_lag_entries)"
+expect_series "a group that has lost its last cursor" unused_group_lag_entries ""
 
 # 30 groups lack a cursor in 39 partitions each, which is more than the page names.
 walrus topic rm orders
