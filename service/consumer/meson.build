@@ -8,6 +8,7 @@ service_sources += files(
   'cursor_move.c',
   'guessed_rules.c',
   'held_terms.c',
+  'late_take.c',
   'partitions.c',
   'partitions_kept.c',
   'partitions_remove.c',

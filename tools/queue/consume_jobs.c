@@ -4,13 +4,13 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
+#include "service/consumer/late_take.h"
 
 #define PREDECESSOR_WAIT_MS 60000U /* longer than a server keeps the jobs of a silent client */
 #define PREDECESSOR_POLL_MS 5
@@ -189,48 +189,13 @@ static void close_retired(struct consume *consume)
     }
 }
 
-/* The first job of the cursor that ends after `sequence`. Without one, an empty run at the highest sequence. */
-static struct walrus_run find_next_job(const struct worker *worker, const struct consumer *consumer, uint64_t sequence)
-{
-    struct walrus_run next = {UINT64_MAX, UINT64_MAX};
-
-    for (const struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
-        if (slot->state == SLOT_FREE || slot->origin.consumer != consumer)
-            continue;
-        const struct walrus_run job = job_run_of(&slot->entries);
-        if (job.end > sequence && job.first < next.first)
-            next = job;
-    }
-    return next;
-}
-
-/* Releases the entries that the cursor holds, but that belong to no job. A failure leaves them to the next call. */
-static void release_late_take(const struct worker *worker, struct consumer *consumer)
-{
-    struct walrus_run held = {0};
-    struct walrus_error error;
-
-    while (service_cursor_find_run(consumer_cursor(consumer), WALRUS_RUN_HELD, held.end, &held, &error) == WALRUS_OK &&
-           held.end != UINT64_MAX) {
-        while (held.first < held.end) {
-            const struct walrus_run job = find_next_job(worker, consumer, held.first);
-            const struct walrus_run late = {held.first, MIN(job.first, held.end)};
-
-            if (late.first < late.end && consumer_settle_run(consumer, late, CONSUMER_RELEASE, NULL,
-                                                             &(struct consumer_tally){0}, &error) != WALRUS_OK)
-                return;
-            held.first = job.end;
-        }
-    }
-}
-
 /* Nothing tells when the cluster applies a take that has timed out, so the check repeats until the cursor is closed. */
 static void release_late_takes(struct consume *consume)
 {
     if (consume->retired_count == 0 || monotonic_ms() < consume->checks_retired_ms)
         return;
     for (unsigned i = 0; i < consume->retired_count; i++)
-        release_late_take(&consume->worker, consume->retired[i]);
+        (void)consumer_release_late_takes(consume->retired[i], &(struct walrus_error){0});
     consume->checks_retired_ms = monotonic_ms() + LATE_TAKE_CHECK_MS;
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "service/base/clock.h"
+#include "service/consumer/late_take.h"
 #include "service/consumer/sequence_runs.h"
 #include "service/core/handover.h"
 #include "service/core/mutation.h"
@@ -114,6 +115,30 @@ static void a_failed_settle_can_be_repeated(void **state)
     assert_int_equal(settle(consumer, CONSUMER_ACKNOWLEDGE).lost, 0);
     assert_int_equal(rig_report().queue.in_flight, 3);
     OK(consumer_close(other, NULL));
+    OK(consumer_close(consumer, NULL));
+}
+
+static void only_the_entries_of_late_takes_are_released(void **state)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    (void)state;
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    /* The consumer does not learn of the odd entries. */
+    for (uint64_t sequence = 0; sequence < 4; sequence += 2) {
+        assert_int_equal(rig_take(consumer), sequence);
+        OK(service_cursor_take(consumer_cursor(consumer), &one, 0, 0, &rig_entries, NULL));
+    }
+    rig_failing_sequence = 2;
+    assert_int_equal(consumer_settle_run(consumer, (struct walrus_run){2, 3}, CONSUMER_ACKNOWLEDGE, NULL,
+                                         &(struct consumer_tally){0}, NULL),
+                     WALRUS_E_IO);
+
+    OK(consumer_release_late_takes(consumer, NULL));
+    assert_int_equal(rig_report().queue.in_flight, 2);
+    for (uint64_t sequence = 1; sequence < 4; sequence += 2) {
+        assert_int_equal(rig_take(consumer), sequence);
+        assert_int_equal(deliveries_of(consumer, sequence), 1);
+    }
     OK(consumer_close(consumer, NULL));
 }
 
@@ -571,6 +596,7 @@ int main(void)
         RIG_TEST(each_outcome_has_its_effect),
         RIG_TEST(lost_entries_are_counted_and_the_others_settled),
         RIG_TEST(a_failed_settle_can_be_repeated),
+        RIG_TEST(only_the_entries_of_late_takes_are_released),
         RIG_TEST(a_forbidden_limit_leaves_the_entry_in_the_queue),
         RIG_TEST(extending_moves_the_deadline),
         RIG_TEST(results_need_all_of_their_entries),
