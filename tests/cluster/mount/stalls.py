@@ -43,7 +43,7 @@ class Stalls(unittest.TestCase):
 
     def take_late(self, *options):
         """A worker's take of job 3 times out, and the cluster applies it afterwards."""
-        cluster = self.enterContext(Cluster("--election-timeout", "20s", "--write-timeout", "2s"))
+        cluster = self.enterContext(Cluster("--election-timeout", "20s", "--write-timeout", "5s"))
         self.root, nodes = cluster.root, cluster.found()
         leader = cluster.leader()
         leader.walrus("produce", "jobs", input="1\n2\n3\n")
