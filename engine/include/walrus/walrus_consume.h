@@ -26,7 +26,8 @@ struct walrus_group_info {
     struct walrus_consistency consistency;
     bool consistency_inherited; /* from the log */
     bool is_temporary;          /* see walrus_offsets_commit(); this was padding before version 0.2.2 */
-    bool was_used; /* only in a list: it is no new group that holds back retention; padding before version 0.2.5 */
+    /* Set only by walrus_group_list(): false if the group holds back retention because it has never had a cursor. */
+    bool was_used; /* this was padding before version 0.2.5 */
     uint64_t created_ns;
 };
 
