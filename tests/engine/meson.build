@@ -57,13 +57,21 @@ sweeps = {'faults': faults}
 
 # The engine's allocations fail, those of the test do not (allocation_faults.h).
 real_allocations = ['-Dmalloc=real_malloc', '-Dcalloc=real_calloc', '-Drealloc=real_realloc', '-Dstrdup=real_strdup']
+allocation_wraps = ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc', '-Wl,--wrap=strdup']
 only_the_engine = static_library('test-allocations', 'sweeps/allocation_faults.c', fault_sources, support_sources, 'sweeps/file_work.c',
   include_directories: [test_includes, include_directories('../../engine/include')], pic: false, build_by_default: false,
   c_args: real_allocations)
 sweeps += {'allocations': executable('test_allocations', 'sweeps/test_allocations.c', c_args: real_allocations,
   link_whole: only_the_engine, include_directories: test_includes,
-  link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc', '-Wl,--wrap=strdup'],
+  link_args: allocation_wraps,
   dependencies: [walrus_dep, cmocka])}
+
+foreach name, source : {'failing_calls': 'consume/test_failing_calls.c', 'failing_batches': 'write/test_failing_batches.c',
+    'cursor_edges': 'consume/test_cursor_edges.c', 'failing_saves': 'consume/test_failing_saves.c'}
+  test(name + ' on memory', executable('test_' + name, source, c_args: real_allocations, link_whole: only_the_engine,
+    link_with: temp_log, include_directories: test_includes, link_args: allocation_wraps, dependencies: [walrus_dep, cmocka]),
+    env: many_opens + {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 120)
+endforeach
 
 # The engine's system calls, and what comes back from its io_uring (syscall_faults.h).
 syscall_wraps = []
