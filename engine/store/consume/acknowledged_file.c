@@ -56,6 +56,10 @@ enum walrus_code acknowledged_file_load(struct walrus_log *log, struct walrus_er
         size = 0; /* then it says nothing */
     /* Durably, since groups may be set back from now on. */
     rc = io->ops->unlink(io, ACKNOWLEDGED_NAME);
+    if (rc == -ENOENT) { /* the open failed before it could find that there is no file */
+        free(bytes);
+        return WALRUS_OK;
+    }
     if (rc == 0)
         rc = io->ops->sync_directory(io);
     if (rc == 0 && size >= FILE_HEADER_BYTES &&
