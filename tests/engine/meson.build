@@ -73,6 +73,15 @@ foreach name, source : {'failing_calls': 'consume/test_failing_calls.c', 'failin
     env: many_opens + {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 120)
 endforeach
 
+# Opens of a small log, in which each allocation fails once (log/troubled_opens.h).
+foreach name : ['journal', 'marks', 'names', 'twins']
+  test('recovery of ' + name, executable('test_recovery_' + name, 'log/test_recovery_' + name + '.c',
+    link_whole: only_the_engine, link_with: temp_log, include_directories: test_includes,
+    link_args: allocation_wraps,
+    dependencies: [walrus_dep, cmocka]), env: many_opens + {'WALRUS_TEST_BACKEND': 'memory'},
+    suite: ['unit', 'on-memory'], timeout: 120)
+endforeach
+
 # The engine's system calls, and what comes back from its io_uring (syscall_faults.h).
 syscall_wraps = []
 foreach name : ['pread64', 'pwrite64', 'pwritev64', 'pwritev64v2', 'fdatasync', 'fsync', 'fallocate64', 'ftruncate64', 'fstat64',
