@@ -93,11 +93,21 @@ static inline bool cursor_witness_misses(const struct cursor_witness *witness, u
     return witness->slots > 0 && file_bytes < cursor_slot_place(witness->slots);
 }
 
-/* The number of slots to judge in such a file. One slot after its end stands for all that were cut off, so that the
- * witness's count never decides how much memory, time or space that takes. */
+/* Up to this count, a witness is believed without a file that has the slots. */
+#define CURSOR_SLOTS_BELIEVED 4096u
+
+static inline uint64_t cursor_slots_believed(const struct cursor_witness *witness)
+{
+    return witness->slots < CURSOR_SLOTS_BELIEVED ? witness->slots : CURSOR_SLOTS_BELIEVED;
+}
+
+/* The number of slots to judge in such a file. One further slot stands for all that are neither in the file nor
+ * believed, so that a wrong count cannot take much memory, time or space. */
 static inline uint64_t cursor_slots_to_judge(const struct cursor_witness *witness, uint64_t file_bytes)
 {
-    const uint64_t slots = cursor_slots_in(file_bytes);
+    const uint64_t in_file = cursor_slots_in(file_bytes);
+    const uint64_t believed = cursor_slots_believed(witness);
+    const uint64_t slots = in_file > believed ? in_file : believed;
     return witness->slots > slots ? slots + 1 : slots;
 }
 

@@ -679,8 +679,8 @@ class CleanMark:
         return None
 
     def find_lost_slots(self, cursors):
-        """The first slot beyond the file stands for all that are cut off."""
-        for place in range(PAGE, min(PAGE + self.slots * 128, max(len(cursors.data), PAGE) + 128), 128):
+        """Of the slots beyond both the file and the first 4096, the first stands for all."""
+        for place in range(PAGE, min(PAGE + self.slots * 128, max(len(cursors.data), PAGE + 4096 * 128) + 128), 128):
             if not any(cursors.data[place:place + 128]):
                 self.log.find("damaged", cursors.name, place)
 

@@ -364,8 +364,8 @@ enum walrus_code inspect_cursors(struct inspection *inspection, struct walrus_er
     uint64_t size;
     const struct mark_state *mark = &inspection->recovery.mark.state;
     bool was_there = inspection->recovery.cursors_on_record || mark->cursors.slots > 0;
-    enum walrus_code code =
-        inspection_read_file(inspection, CURSOR_FILE_NAME, CURSOR_FILE_FIRST_SLOT, &bytes, &size, error);
+    uint64_t least = cursor_slot_place(cursor_slots_believed(&mark->cursors));
+    enum walrus_code code = inspection_read_file(inspection, CURSOR_FILE_NAME, least, &bytes, &size, error);
     if (code == WALRUS_OK && !bytes && was_there)
         inspection_show_missing(inspection, CURSOR_FILE_NAME, WALRUS_NOWHERE);
     if (code != WALRUS_OK || !bytes)

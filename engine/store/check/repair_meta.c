@@ -473,8 +473,8 @@ enum walrus_code repair_plan_cursors(struct repair *repair, struct walrus_error 
     uint64_t size;
     struct file_header header;
     const struct cursor_witness *witness = &recovery->mark.state.cursors;
-    enum walrus_code code =
-        inspection_read_file(repair->inspection, CURSOR_FILE_NAME, CURSOR_FILE_FIRST_SLOT, &bytes, &size, error);
+    uint64_t least = cursor_slot_place(cursor_slots_believed(witness));
+    enum walrus_code code = inspection_read_file(repair->inspection, CURSOR_FILE_NAME, least, &bytes, &size, error);
     if (code != WALRUS_OK)
         return code;
     if (!bytes) {

@@ -84,41 +84,45 @@ static void claim_slots(struct temp_log *temp, uint64_t slots, bool is_clean)
     file_write(temp, MARK_NAME, bytes, sizeof(bytes), MARK_STATE_PLACE);
 }
 
-static void slots_beyond_the_cursor_file_are_one_loss(void **state)
+/* The file has one slot. The smaller counts come first, so that a fault fails the test before it takes 8 GiB. */
+static const struct slot_claim {
+    uint64_t slots, losses;
+} slot_claims[] = {{100, 99}, {5000, CURSOR_SLOTS_BELIEVED}, {CURSOR_SLOTS_MAX, CURSOR_SLOTS_BELIEVED}};
+
+static void slots_beyond_the_cursor_file_are_bounded_losses(void **state)
 {
-    /* The small count comes first, so that a fault fails the test before it takes 8 GiB. */
-    static const uint64_t counts[] = {100, CURSOR_SLOTS_MAX};
     struct temp_log *temp = *state;
-    for (unsigned i = 0; i < 4; i++) {
+    for (unsigned i = 0; i < 6; i++) {
+        const struct slot_claim claim = slot_claims[i / 2];
         temp_log_erase(temp);
         make_small_log(temp);
-        claim_slots(temp, counts[i / 2], i % 2);
-        assert_int_equal(count_damage(temp), 1);
+        claim_slots(temp, claim.slots, i % 2);
+        assert_int_equal(count_damage(temp), claim.losses);
         assert_int_equal(repair(temp).after.entries, 3);
         assert_true(file_size(temp, CURSOR_FILE_NAME) < SMALL_BYTES);
         temp_log_open(temp);
-        assert_int_equal(log_info_of(temp).damaged_cursors, 1);
+        assert_in_range(log_info_of(temp).damaged_cursors, 1, claim.losses);
         temp_log_close(temp);
     }
 }
 
-static void expect_one_loss(struct temp_log *temp, void *context)
+static void expect_losses(struct temp_log *temp, void *context)
 {
-    (void)context;
+    const struct slot_claim *claim = context;
     struct walrus_log_info info;
-    REQUIRE(walrus_log_info(temp->log, &info, NULL) == WALRUS_OK && info.damaged_cursors == 1);
+    REQUIRE(walrus_log_info(temp->log, &info, NULL) == WALRUS_OK && info.damaged_cursors == claim->losses);
 }
 
-static void an_open_records_that_loss_once(void **state)
+static void an_open_records_those_losses_once(void **state)
 {
-    static const uint64_t counts[] = {100, CURSOR_SLOTS_MAX};
     struct temp_log *temp = *state;
-    for (unsigned i = 0; i < 4; i++) {
+    for (unsigned i = 0; i < 6; i++) {
+        struct slot_claim claim = slot_claims[i / 2];
         temp_log_erase(temp);
         make_small_log(temp);
-        claim_slots(temp, counts[i / 2], i % 2);
-        in_child(temp, expect_one_loss, NULL);
-        in_child(temp, expect_one_loss, NULL); /* after a kill, with the same mark */
+        claim_slots(temp, claim.slots, i % 2);
+        in_child(temp, expect_losses, &claim);
+        in_child(temp, expect_losses, &claim); /* after a kill, with the same mark */
         assert_true(file_size(temp, CURSOR_FILE_NAME) < SMALL_BYTES);
     }
 }
@@ -339,8 +343,8 @@ static void a_far_block_of_a_missing_file_takes_no_space(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(slots_beyond_the_cursor_file_are_one_loss),
-        LOG_TEST(an_open_records_that_loss_once),
+        LOG_TEST(slots_beyond_the_cursor_file_are_bounded_losses),
+        LOG_TEST(an_open_records_those_losses_once),
         LOG_TEST(a_far_used_end_does_not_slow_the_next_mark),
         LOG_TEST(a_read_allocates_nothing_for_bytes_beyond_the_file),
         LOG_TEST(a_search_for_records_reads_no_holes),
