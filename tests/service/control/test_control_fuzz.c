@@ -176,7 +176,8 @@ static void put_any_operation(struct buffer *body, struct random_source *seed)
     static const char *const field_shapes[32] = {
         "h",   "k", "t",          "t",        "n",        "f",        "n",        "n",       "f",
         "nn",  "l", "l",          "s",        "s",        "fft",      "l",        "f",       "f",
-        "nff", "", "ft", "t", "", "t", [24] = "nnt", [25] = "n", [26] = "m", [27] = "t", [28] = "e", [29] = "E"};
+        "nff", "", "ft", "t", "", "t", [24] = "nnt", [25] = "n", [26] = "m", [27] = "t", [28] = "e", [29] = "E",
+        [30] = "n"};
     uint64_t number = random_below(seed, READ_OPERATION(QUERY_KIND_END) + OPERATIONS_END - READ_OPERATIONS_END + 1);
     if (number >= READ_OPERATION(QUERY_KIND_END)) {
         number += READ_OPERATIONS_END - READ_OPERATION(QUERY_KIND_END);
