@@ -71,7 +71,7 @@ cp older.mark planted/mark
 compare "stale clean mark" planted a b
 found damaged mark "$second_topic"
 
-# --- the cursor file lost slots that the mark counts: one finding for all that are cut off
+# --- the cursor file lost slots that the mark counts: one finding for each
 mark
 for group in one two three; do
     walrus -D planted group create "$group" >/dev/null
@@ -80,6 +80,7 @@ done
 truncate -s $((4096 + 128)) planted/cursors
 compare "cursors cut off" planted
 found damaged cursors $((4096 + 128))
+found damaged cursors $((4096 + 256))
 
 drop_mark=1
 # --- the log lost what the mark knows: the last entry of b, with what would prove that it was there

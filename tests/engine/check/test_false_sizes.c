@@ -101,7 +101,7 @@ static void slots_beyond_the_cursor_file_are_bounded_losses(void **state)
         assert_int_equal(repair(temp).after.entries, 3);
         assert_true(file_size(temp, CURSOR_FILE_NAME) < SMALL_BYTES);
         temp_log_open(temp);
-        assert_in_range(log_info_of(temp).damaged_cursors, 1, claim.losses);
+        assert_int_equal(log_info_of(temp).damaged_cursors, 1);
         temp_log_close(temp);
     }
 }
