@@ -12,6 +12,17 @@
 #include "base/checksum.h"
 #include "format/pack_sections.h"
 
+/* zstd is not built with MemorySanitizer, which therefore does not see what zstd writes. */
+#ifdef __has_feature
+#if __has_feature(memory_sanitizer)
+#include <sanitizer/msan_interface.h>
+#define NOTE_WRITTEN(bytes, size) __msan_unpoison((bytes), (size))
+#endif
+#endif
+#ifndef NOTE_WRITTEN
+#define NOTE_WRITTEN(bytes, size) ((void)0)
+#endif
+
 /* The first stored byte. */
 enum { METHOD_BYTES = 1, METHOD_RECORDS = 2 };
 
@@ -89,8 +100,10 @@ static int store_section(struct frame_coder *coder, const uint8_t *data, uint32_
     if (size == 0)
         return 0;
     size_t result = ZSTD_compressCCtx(coder->compressor, to, size - 1, data, size, level);
-    if (!ZSTD_isError(result))
+    if (!ZSTD_isError(result)) {
+        NOTE_WRITTEN(to, result);
         return (int)result;
+    }
     if (ZSTD_getErrorCode(result) == ZSTD_error_memory_allocation)
         return -ENOMEM;
     memcpy(to, data, size);
@@ -168,9 +181,12 @@ static bool load_section(struct frame_coder *coder, const uint8_t *stored, size_
         memcpy(to, stored, size);
         return true;
     }
-    return stored_bytes < size && stored_bytes >= sizeof(uint32_t) && load_le32(stored) == ZSTD_MAGICNUMBER &&
-           ZSTD_findFrameCompressedSize(stored, stored_bytes) == stored_bytes &&
-           ZSTD_decompressDCtx(coder->decompressor, to, size, stored, stored_bytes) == size;
+    if (stored_bytes >= size || stored_bytes < sizeof(uint32_t) || load_le32(stored) != ZSTD_MAGICNUMBER ||
+        ZSTD_findFrameCompressedSize(stored, stored_bytes) != stored_bytes ||
+        ZSTD_decompressDCtx(coder->decompressor, to, size, stored, stored_bytes) != size)
+        return false;
+    NOTE_WRITTEN(to, size);
+    return true;
 }
 
 static bool load_records(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
