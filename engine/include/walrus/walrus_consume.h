@@ -97,7 +97,8 @@ enum walrus_cursor_flags {
 /*
  * Reads the next entries and, without WALRUS_PEEK, moves the cursor past them as durably as the consistency demands.
  * At the end of the topic it succeeds with no entries. If the cursor cannot be made durable, the call returns no
- * entries and the cursor stays. WALRUS_E_DAMAGED if the next entry is damaged; see walrus_cursor_skip_damage().
+ * entries and the cursor stays. If it was the sync that failed, the entries may still count as consumed after a power
+ * cut. WALRUS_E_DAMAGED if the next entry is damaged; see walrus_cursor_skip_damage().
  *
  * The entries count as processed when any handle of the group reads again. So at-least-once holds for one reader at a
  * time. Concurrent consumers that must lose nothing in a crash use walrus_cursor_take().
