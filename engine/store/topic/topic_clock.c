@@ -2,15 +2,21 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/stamp.h"
+#include "store/state/log_state.h"
 #include "store/topic/topic.h"
 
 #define SPREAD_NS 999983 /* a prime, so that a coarse clock yields every remainder too */
 
+static uint64_t newest_time_locked(const struct walrus_topic *topic)
+{
+    if (topic->blocks.count == 0)
+        return topic->visible.time_ns;
+    return max_u64(topic->visible.time_ns, topic->blocks.items[topic->blocks.count - 1]->created_ns);
+}
+
 uint64_t topic_now_locked(struct walrus_topic *topic, uint64_t clock_ns)
 {
-    uint64_t newest_ns = topic->visible.time_ns;
-    if (topic->blocks.count > 0)
-        newest_ns = max_u64(newest_ns, topic->blocks.items[topic->blocks.count - 1]->created_ns);
+    uint64_t newest_ns = newest_time_locked(topic);
     uint64_t since_ns = atomic_load(&topic->slow_since_ns);
     if (since_ns == 0 && clock_ns >= newest_ns)
         return clock_ns;
@@ -34,9 +40,29 @@ static uint64_t first_time_behind(const struct topic_writer *writer, uint64_t cl
     return writer->append_ns + min_u64(step_ns, UINT64_MAX - writer->append_ns);
 }
 
+/*
+ * The same for a replica, which may use only the stamp and what all replicas have stored. That excludes append_ns: it
+ * counts refused appends, and an open forgets those. The result leaves the same remainder as half of the stamp. So it
+ * depends on the stamp, and a series of appends advances at half the stamps' pace at most, which lets them catch up.
+ */
+static uint64_t replica_time_behind(struct walrus_topic *topic, uint64_t stamp_ns)
+{
+    pthread_mutex_lock(&topic->lock);
+    uint64_t newest_ns = newest_time_locked(topic);
+    pthread_mutex_unlock(&topic->lock);
+    if (stamp_ns >= newest_ns)
+        return stamp_ns;
+    uint64_t step_ns = (stamp_ns / 2 % SPREAD_NS + SPREAD_NS - newest_ns % SPREAD_NS) % SPREAD_NS;
+    return newest_ns + min_u64(step_ns, UINT64_MAX - newest_ns);
+}
+
 uint64_t topic_tick(struct walrus_topic *topic)
 {
     uint64_t now_ns = stamp_time_ns();
+    if (now_ns < topic->writer.append_ns && topic->log->is_replica && log_moves_overdue_jobs(topic->log)) {
+        topic->writer.append_ns = replica_time_behind(topic, now_ns);
+        return topic->writer.append_ns;
+    }
     bool behind =
         now_ns < topic->writer.append_ns || atomic_load_explicit(&topic->slow_since_ns, memory_order_relaxed) != 0;
     if (behind && !stamp_has_time()) {

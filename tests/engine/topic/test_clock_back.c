@@ -150,16 +150,23 @@ static int trim_expired(const struct walrus_expiry *expiry, void *topic)
     return 0;
 }
 
+static void open_replica(struct temp_log *temp, bool has_level_5)
+{
+    if (temp->disk)
+        OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
+    else
+        OK(walrus_open_replica(&temp->options, &temp->log, &failure));
+    if (has_level_5)
+        walrus_replica_move_overdue_jobs(temp->log);
+}
+
 /* One entry every ten minutes, with a life of an hour: none goes early, and none stays much over two hours. */
 static void on_a_replica(void **state)
 {
     struct temp_log *temp = *state;
     atomic_store(&set_ns, 0);
     temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
-    if (temp->disk)
-        OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
-    else
-        OK(walrus_open_replica(&temp->options, &temp->log, &failure));
+    open_replica(temp, true);
     struct walrus_topic *topic = line_topic(temp, "t");
     for (uint64_t count = 1; count <= 130; count++) {
         /* The clocks go back twice, and then forward a part of the way. */
@@ -178,6 +185,108 @@ static void on_a_replica(void **state)
     temp_log_close(temp);
 }
 
+#define AHEAD_NS (UINT64_C(400000) * 60 * MINUTE_NS)
+#define BEHIND_NS (AHEAD_NS - DAY_NS)
+
+static struct walrus_topic *topic_at(struct temp_log *temp, const char *name, uint64_t stamp_ns)
+{
+    const struct walrus_stamp stamp = {.time_ns = stamp_ns};
+    (void)walrus_stamp_use(&stamp);
+    struct walrus_topic *topic = line_topic(temp, name);
+    (void)walrus_stamp_use(NULL);
+    return topic;
+}
+
+/* Returns the entry's time. */
+static uint64_t append_at(struct walrus_topic *topic, uint64_t stamp_ns)
+{
+    const struct walrus_stamp stamp = {.time_ns = stamp_ns};
+    (void)walrus_stamp_use(&stamp);
+    append_keyed(topic, ENTRY_BYTES, 1);
+    (void)walrus_stamp_use(NULL);
+    return info_of(topic).appended_ns;
+}
+
+/* Each topic stands for one history of a log that was copied at AHEAD_NS. */
+static void histories_of_a_replica_differ(void **state)
+{
+    struct temp_log *temp = *state;
+    open_replica(temp, false);
+    struct walrus_topic *old = topic_at(temp, "old", AHEAD_NS);
+    assert_int_equal(append_at(old, BEHIND_NS), AHEAD_NS); /* as in 0.2.4 */
+    walrus_topic_close(old);
+
+    walrus_replica_move_overdue_jobs(temp->log);
+    struct walrus_topic *lost = topic_at(temp, "lost", AHEAD_NS), *restored = topic_at(temp, "restored", AHEAD_NS);
+    uint64_t lost_ns = append_at(lost, BEHIND_NS), restored_ns = append_at(restored, BEHIND_NS + MINUTE_NS);
+    assert_in_range(lost_ns, AHEAD_NS, AHEAD_NS + 1000000);
+    assert_in_range(restored_ns, AHEAD_NS, AHEAD_NS + 1000000);
+    assert_int_not_equal(lost_ns, restored_ns);
+    walrus_topic_close(lost);
+    walrus_topic_close(restored);
+    temp_log_close(temp);
+}
+
+static void stamps_catch_up_with_a_busy_replica(void **state)
+{
+    struct temp_log *temp = *state;
+    open_replica(temp, true);
+    struct walrus_topic *topic = topic_at(temp, "t", AHEAD_NS);
+    uint64_t stamp_ns = AHEAD_NS - 5000000, time_ns = append_at(topic, stamp_ns);
+    assert_int_equal(append_at(topic, stamp_ns), time_ns);
+    while (time_ns > stamp_ns + 20000) {
+        stamp_ns += 20000;
+        time_ns += 10000;
+        assert_int_equal(append_at(topic, stamp_ns), time_ns);
+    }
+    assert_int_equal(append_at(topic, stamp_ns + 20000), stamp_ns + 20000);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+/* An append that is refused after it has got its time. */
+static void refuse_at(struct walrus_topic *topic, uint64_t stamp_ns)
+{
+    const struct walrus_stamp stamp = {.time_ns = stamp_ns};
+    (void)walrus_stamp_use(&stamp);
+    pthread_mutex_lock(&topic->append_lock);
+    (void)topic_tick(topic);
+    pthread_mutex_unlock(&topic->append_lock);
+    (void)walrus_stamp_use(NULL);
+}
+
+/* Returns the time of an append that is behind. With `reopens`, the replica restarts just before it. */
+static uint64_t time_after_a_step(struct temp_log *temp, const char *name, bool trims, bool reopens)
+{
+    struct walrus_topic *topic = topic_at(temp, name, BEHIND_NS - DAY_NS);
+    append_at(topic, AHEAD_NS);
+    refuse_at(topic, AHEAD_NS + MINUTE_NS);
+    if (trims) {
+        OK(walrus_topic_trim(topic, 1, &failure));
+        run_janitor(temp);
+    }
+    if (reopens) {
+        walrus_topic_close(topic);
+        temp_log_close(temp);
+        open_replica(temp, true);
+        topic = line_topic(temp, name);
+    }
+    uint64_t time_ns = append_at(topic, BEHIND_NS);
+    walrus_topic_close(topic);
+    return time_ns;
+}
+
+static void a_restart_changes_no_time(void **state)
+{
+    struct temp_log *temp = *state;
+    open_replica(temp, true);
+    uint64_t running_ns = time_after_a_step(temp, "running", false, false);
+    assert_int_equal(time_after_a_step(temp, "restarted", false, true), running_ns);
+    running_ns = time_after_a_step(temp, "empty", true, false);
+    assert_int_equal(time_after_a_step(temp, "empty-restarted", true, true), running_ns);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -186,6 +295,9 @@ int main(void)
         LOG_TEST(while_it_is_closed),
         LOG_TEST(nobody_has_to_look),
         LOG_TEST(each_open_gives_a_new_time),
+        LOG_TEST(histories_of_a_replica_differ),
+        LOG_TEST(stamps_catch_up_with_a_busy_replica),
+        LOG_TEST(a_restart_changes_no_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

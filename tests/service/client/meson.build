@@ -14,10 +14,6 @@ foreach name, suite : {'Server': ['programs', 'threads'], 'Daemons': ['programs'
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 400)
 endforeach
 
-known_bugs += {'readers miss a restore of a cluster whose clocks were set back': {
-  'command': [python.full_path(), files('test_history.py'), 'KnownBugs'], 'shows': 'new.* != .ESTALE',
-  'env': client_environment, 'depends': [walrusfs, walrus_tool] + node_libraries, 'suite': 'extra'}}
-
 foreach name, classes : {'round trips': ['Counts', 'BusyTopic', 'Spread'], 'reading ahead': ['Listings', 'Modes', 'Reads', 'Jobs']}
   test('remote ' + name, python, args: [files('test_slow_link.py'), classes], env: client_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: ['programs', 'threads', 'extra'], timeout: 200)

@@ -356,8 +356,6 @@ class Clocks(ClockCase):
         self.restore({"t": 5})
         self.assert_stale(readers)
 
-
-class KnownBugs(ClockCase):
     def test_a_cluster_loses_entries_while_its_clocks_are_behind(self):
         self.back_up_at(3600, ["t"], node_id=1)
         self.server.stop()
