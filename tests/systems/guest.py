@@ -32,9 +32,14 @@ BOOT_MODULES = ("virtio_pci", "virtio_blk", "virtio_console", "9pnet_virtio", "9
                 "fuse", "loop")
 DISK_BYTES = 16 << 30
 TIMED_OUT, BROKEN = 124, 125
+BOOTS_MAX = 3
 
 
 class Timeout(Failure):
+    pass
+
+
+class FailedBoot(Failure):
     pass
 
 
@@ -63,7 +68,7 @@ def write_initramfs(path, kernel, release, job):
 
 
 def job_script(options, end_mark):
-    """The script of the guest's first process. It sends the command's output, and then the mark and the exit code.
+    """The script of the guest's first process. It sends an empty line, the command's output, the mark and the exit code.
 
     The port can be opened only once, so the command writes to a pipe, which it can open again as /dev/stdout.
     The mark is needed because a process that the command leaves behind keeps that pipe open.
@@ -74,7 +79,7 @@ def job_script(options, end_mark):
              *(f"{key}={value}" for key, value in guest_environment(options).items()), *options.command]
     return "\n".join(["set -e", "export PATH=/usr/sbin:/usr/bin:/sbin:/bin", *mounts,
                       "exec </dev/null > >(exec cat >/dev/vport*p1) 2>&1", "set +e", "chmod 666 /dev/fd/1",
-                      shlex.join(words), f'echo "{end_mark}$?"', "sleep infinity", ""])
+                      "echo", shlex.join(words), f'echo "{end_mark}$?"', "sleep infinity", ""])
 
 
 def accelerator():
@@ -105,6 +110,8 @@ def qemu_command(options, kernel, release, work):
 def relay(qemu, end_mark, timeout):
     """Copies the guest's output, line by line, until the mark. Returns the command's exit code."""
     until, pending = time.monotonic() + timeout, b""
+    if select.select([qemu.stdout], [], [], timeout)[0] and not qemu.stdout.read(1):
+        raise FailedBoot("the guest stopped before the command began")
     try:
         while select.select([qemu.stdout], [], [], max(0, until - time.monotonic()))[0] and time.monotonic() < until:
             if not (piece := qemu.stdout.read(65536)):
@@ -152,6 +159,16 @@ def run_guest(options):
                 qemu.kill()
 
 
+def run_with_new_boots(options):
+    """Under emulation, a kernel occasionally panics while it patches its own code at boot."""
+    for _ in range(BOOTS_MAX - 1):
+        try:
+            return run_guest(options)
+        except FailedBoot as failure:
+            print(f"guest.py: {failure}; booting again", file=sys.stderr)
+    return run_guest(options)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--path", type=pathlib.Path, action="append", default=[], metavar="DIRECTORY",
@@ -173,7 +190,7 @@ def main():
         parser.error("the command is missing")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     try:
-        return run_guest(options)
+        return run_with_new_boots(options)
     except Failure as failure:
         print(f"guest.py: {failure}", file=sys.stderr)
         return TIMED_OUT if isinstance(failure, Timeout) else BROKEN
