@@ -287,6 +287,26 @@ static void a_restart_changes_no_time(void **state)
     temp_log_close(temp);
 }
 
+/* The janitor puts an empty block after expired entries, at another moment on each replica. */
+static void an_empty_block_changes_no_time(void **state)
+{
+    struct temp_log *temp = *state;
+    atomic_store(&set_ns, 0);
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    open_replica(temp, true);
+    struct walrus_topic *topic = topic_at(temp, "t", BEHIND_NS);
+    append_at(topic, AHEAD_NS);
+    refuse_at(topic, AHEAD_NS + MINUTE_NS);
+    first_after(temp, topic, 0);
+    pthread_mutex_lock(&topic->lock);
+    size_t block_count = topic->blocks.count;
+    pthread_mutex_unlock(&topic->lock);
+    assert_int_equal(block_count, 2);
+    assert_in_range(append_at(topic, BEHIND_NS), AHEAD_NS, AHEAD_NS + 1000000);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -298,6 +318,7 @@ int main(void)
         LOG_TEST(histories_of_a_replica_differ),
         LOG_TEST(stamps_catch_up_with_a_busy_replica),
         LOG_TEST(a_restart_changes_no_time),
+        LOG_TEST(an_empty_block_changes_no_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
