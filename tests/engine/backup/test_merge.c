@@ -36,6 +36,7 @@ static void open_replica(struct replica *replica)
 {
     OK(walrus_open_replica(&replica->options, &replica->log, &failure));
     pack_only_on_demand(replica->log);
+    walrus_replica_move_overdue_jobs(replica->log);
 }
 
 static void begin_replica(struct temp_log *temp, struct replica *replica, const char *name, uint64_t block_bytes)
@@ -74,7 +75,8 @@ static void apply(struct replica *replica, uint64_t seed, uint64_t step, bool ma
 {
     static uint8_t payload[ENTRY_MAX];
     uint64_t random = seed + step * 7919;
-    const struct walrus_stamp stamp = {.time_ns = first_time_ns + 1000 * step, .first_id = 2};
+    /* The clocks are set back now and then, so an entry's time often depends on the one before it. */
+    const struct walrus_stamp stamp = {.time_ns = first_time_ns + 1000 * (step % 200), .first_id = 2};
     struct walrus_topic *topics[TOPICS];
     struct walrus_slice slices[BATCH_MAX];
     struct walrus_batch_entry shared[BATCH_MAX];
@@ -312,6 +314,57 @@ static void a_merge_follows_renames(void **state)
     end(&pair);
 }
 
+/* Appends to the first topic, and returns the entry's time. */
+static uint64_t append_at(struct replica *replica, uint64_t stamp_ns, bool empties)
+{
+    const struct walrus_stamp stamp = {.time_ns = stamp_ns, .first_id = 2};
+    (void)walrus_stamp_use(&stamp);
+    struct walrus_topic *topic = topic_of(replica, 0);
+    OK(walrus_append(topic, "entry", 5, 0, NULL, &failure));
+    const struct walrus_topic_info info = info_of(topic);
+    if (empties)
+        OK(walrus_topic_trim(topic, info.next_sequence, &failure));
+    walrus_topic_close(topic);
+    (void)walrus_stamp_use(NULL);
+    return info.appended_ns;
+}
+
+static void assert_equal_times_behind(struct pair *pair)
+{
+    assert_int_equal(append_at(&pair->node, first_time_ns + 1, false),
+                     append_at(&pair->donor, first_time_ns + 1, false));
+}
+
+static void an_empty_topic_keeps_its_time(void **state)
+{
+    const uint64_t second_ns = 1000000000;
+    struct pair pair;
+    begin(state, &pair);
+    append_at(&pair.donor, first_time_ns, false);
+    append_at(&pair.donor, first_time_ns + second_ns, true);
+    OK(merge(&pair, false)); /* the node has no block */
+    assert_equal_times_behind(&pair);
+
+    append_at(&pair.donor, first_time_ns + 2 * second_ns, true);
+    OK(merge(&pair, false)); /* it lacks the last entry */
+    OK(merge(&pair, false)); /* it has only the empty block */
+    assert_equal_times_behind(&pair);
+
+    append_at(&pair.donor, first_time_ns + 3 * second_ns, true);
+    append_at(&pair.node, first_time_ns + 3 * second_ns, true);
+    OK(merge(&pair, true)); /* it has the entry */
+    assert_equal_times_behind(&pair);
+
+    append_at(&pair.donor, first_time_ns + 4 * second_ns, true);
+    OK(merge(&pair, false));
+    struct pair next = {.donor = pair.node};
+    begin_replica(*state, &next.node, "new", 4096);
+    OK(merge(&next, false)); /* the donor has only the empty block */
+    assert_int_equal(append_at(&next.node, first_time_ns + 1, false), append_at(&pair.donor, first_time_ns + 1, false));
+    OK(walrus_close(next.node.log, &failure));
+    end(&pair);
+}
+
 static void a_scrub_finds_damage_and_a_merge_refuses_to_copy_it(void **state)
 {
     struct pair pair;
@@ -330,11 +383,9 @@ static void a_scrub_finds_damage_and_a_merge_refuses_to_copy_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(a_merged_replica_equals_its_donor),
-        LOG_TEST(a_merged_replica_equals_its_donor_with_packs),
-        LOG_TEST(a_merge_copies_only_what_is_missing),
-        LOG_TEST(a_merge_follows_renames),
-        LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
+        LOG_TEST(a_merged_replica_equals_its_donor),   LOG_TEST(a_merged_replica_equals_its_donor_with_packs),
+        LOG_TEST(a_merge_copies_only_what_is_missing), LOG_TEST(a_merge_follows_renames),
+        LOG_TEST(an_empty_topic_keeps_its_time),       LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
     };
     first_time_ns = clock_realtime_ns();
     return cmocka_run_group_tests(tests, NULL, NULL);
