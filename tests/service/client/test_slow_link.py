@@ -405,9 +405,12 @@ class Reads(Slow):
         kept = b"kept\n" * 4000
         (self.own / "t").write_bytes(kept)
         self.server.walrus("backup", self.cluster.root / "copy")
+        # A reader goes on after the restore only if it has seen an end of the topic that the backup has.
+        reader = self.open(self.remote.mount / "t", os.O_RDONLY)
         os.write(self.open(self.own / "t", APPEND), b"lost\n" * 4000)
         (self.own / "gone").write_bytes(b"lost\n" * 8000)
-        reader, start = self.start_reading(self.remote.mount / "t")
+        self.assertEqual(os.fstat(reader).st_size, 2 * len(kept))
+        start = b"".join(os.read(reader, 4096) for _ in range(3))
         other, _ = self.start_reading(self.remote.mount / "gone")
         for name in "t", "gone":
             run(WALRUS, "-D", self.cluster.root / "copy", "produce", name, input="next\n" * 8000)
