@@ -6,8 +6,8 @@ a --share directory. TMPDIR is /scratch, on an empty ext4 disk. The guest has /d
 other network. It inherits PATH and the WALRUS* variables. Standard input is empty, and standard error joins standard
 output.
 
-The exit code is 124 after the timeout, and 125 if the guest could not run the command. The first use of a kernel
-downloads it, which needs root.
+The exit code is 124 after the timeout, and 125 if the guest could not run the command. A guest that stops before
+the command begins is booted again, up to twice. The first use of a kernel downloads it, which needs root.
 """
 import argparse
 import lzma
@@ -68,18 +68,18 @@ def write_initramfs(path, kernel, release, job):
 
 
 def job_script(options, end_mark):
-    """The script of the guest's first process. It sends an empty line, the command's output, the mark and the exit code.
+    """The guest's first process. It sends an empty line, the command's output, the mark and the exit code.
 
-    The port can be opened only once, so the command writes to a pipe, which it can open again as /dev/stdout.
-    The mark is needed because a process that the command leaves behind keeps that pipe open.
+    The port can be open only once at a time, so the command writes to a pipe, which it can open again as
+    /dev/stdout. The mark is needed because a process that the command leaves behind keeps that pipe open.
     """
     mounts = [f"mount --mkdir -t 9p -o trans=virtio,version=9p2000.L share{number} {shlex.quote(str(path))}"
               for number, path in enumerate(options.share)]
     words = ["env", "-i", f"--chdir={'/' if options.root else os.getcwd()}",
              *(f"{key}={value}" for key, value in guest_environment(options).items()), *options.command]
-    return "\n".join(["set -e", "export PATH=/usr/sbin:/usr/bin:/sbin:/bin", *mounts,
+    return "\n".join(["set -e", "export PATH=/usr/sbin:/usr/bin:/sbin:/bin", *mounts, "echo >/dev/vport*p1",
                       "exec </dev/null > >(exec cat >/dev/vport*p1) 2>&1", "set +e", "chmod 666 /dev/fd/1",
-                      "echo", shlex.join(words), f'echo "{end_mark}$?"', "sleep infinity", ""])
+                      shlex.join(words), f'echo "{end_mark}$?"', "sleep infinity", ""])
 
 
 def accelerator():
