@@ -405,7 +405,7 @@ class Reads(Slow):
         kept = b"kept\n" * 4000
         (self.own / "t").write_bytes(kept)
         self.server.walrus("backup", self.cluster.root / "copy")
-        # A reader goes on after the restore only if it has seen an end of the topic that the backup has.
+        # A reader goes on only if it has seen the topic end between its position and the first lost entry.
         reader = self.open(self.remote.mount / "t", os.O_RDONLY)
         os.write(self.open(self.own / "t", APPEND), b"lost\n" * 4000)
         (self.own / "gone").write_bytes(b"lost\n" * 8000)
