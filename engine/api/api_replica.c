@@ -177,9 +177,9 @@ bool walrus_replica_free_bytes(int directory_fd, uint64_t *bytes)
     return freed_space_measure(directory_fd, bytes) == 0;
 }
 
-void walrus_replica_move_overdue_jobs(struct walrus_log *log)
+void walrus_replica_enable_level_5(struct walrus_log *log)
 {
-    atomic_store(&log->replica_moves_overdue_jobs, true);
+    atomic_store(&log->replica_has_level_5, true);
 }
 
 void walrus_replica_schedule_jobs(struct walrus_log *log)

@@ -87,13 +87,15 @@ void walrus_replica_schedule_jobs(struct walrus_log *log);
 void walrus_replica_steer_jobs(struct walrus_log *log);
 
 /*
- * Makes walrus_consumers_expire() move overdue jobs on a replica, as on other logs, and allows WALRUS_BEFORE_LAST.
- * A topic that is restored under another name then counts as renamed, which a redrive needs to know. An at-least-once
- * cursor is stored with each call, up to where that call began. An append whose stamp is behind the topic's newest time
- * adds up to 1 ms to that time, so that a restored log does not repeat the times of lost entries. Version 0.2.4
- * differs, so all replicas must call this at the same change, and again after each open.
+ * Makes a replica follow the rules of cluster level 5. Version 0.2.4 differs, so all replicas must call this at the
+ * same change, and again after each open.
+ *
+ * walrus_consumers_expire() then moves overdue jobs, as on other logs, and WALRUS_BEFORE_LAST is allowed. A topic that
+ * is restored under another name counts as renamed, which a redrive needs to know. An at-least-once cursor is stored
+ * with each call, up to where that call began. An append whose stamp is behind the topic's newest time adds up to 1 ms
+ * to that time, so that a restored log does not repeat the times of lost entries.
  */
-void walrus_replica_move_overdue_jobs(struct walrus_log *log);
+void walrus_replica_enable_level_5(struct walrus_log *log);
 
 /* The namespace in which dead letters wait for another log. */
 #define WALRUS_TRANSIT_NAMESPACE "walrus-transit-5d1c7e40"

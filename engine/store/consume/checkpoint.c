@@ -619,7 +619,7 @@ static enum walrus_code leave_to_worker_locked(struct group_cursor *cursor, cons
 
 bool checkpoint_stores_each_step(const struct group_cursor *cursor)
 {
-    return log_of(cursor)->is_replica && log_moves_overdue_jobs(log_of(cursor));
+    return log_of(cursor)->is_replica && log_has_level_5(log_of(cursor));
 }
 
 /* Whether the step has to wait until the cursor is durable at `place`. */

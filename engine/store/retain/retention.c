@@ -87,7 +87,7 @@ static enum walrus_code end_with_empty_block(struct walrus_topic *topic, struct 
     const struct block last = {.index = topic->blocks.items[topic->blocks.count - 1]->index};
     bool quiet = topic->writer.next_sequence == topic->visible.sequence && retention_has_filled_tail_locked(topic);
     /* A replica's next entry may go on from the block's time, so that must not come from a refused append. */
-    if (quiet && topic->log->is_replica && log_moves_overdue_jobs(topic->log))
+    if (quiet && topic->log->is_replica && log_has_level_5(topic->log))
         topic->writer.append_ns = newest_ns_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     enum walrus_code code = WALRUS_OK;

@@ -145,7 +145,7 @@ struct walrus_log {
     atomic_bool replica_forwards_dead_letters;
     atomic_bool replica_schedules_jobs;
     atomic_bool replica_steers_jobs;
-    atomic_bool replica_moves_overdue_jobs;
+    atomic_bool replica_has_level_5;
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;
@@ -237,10 +237,10 @@ static inline bool log_steers_jobs(const struct walrus_log *log)
     return !log->is_replica || atomic_load(&log->replica_steers_jobs);
 }
 
-/* See walrus_replica_move_overdue_jobs(). */
-static inline bool log_moves_overdue_jobs(const struct walrus_log *log)
+/* See walrus_replica_enable_level_5(). */
+static inline bool log_has_level_5(const struct walrus_log *log)
 {
-    return !log->is_replica || atomic_load(&log->replica_moves_overdue_jobs);
+    return !log->is_replica || atomic_load(&log->replica_has_level_5);
 }
 
 /* Some cursor has jobs that are overdue from that time on. On a replica, only a stamped call may move them. */

@@ -448,7 +448,7 @@ void machine_apply_level(struct machine *machine)
     if (machine->level >= LEVEL_4)
         walrus_replica_steer_jobs(machine->service->log);
     if (machine->level >= LEVEL_5)
-        walrus_replica_move_overdue_jobs(machine->service->log);
+        walrus_replica_enable_level_5(machine->service->log);
 }
 
 static enum walrus_code command_fence(struct step *step, const uint8_t *body, size_t size)

@@ -36,7 +36,7 @@ static void open_replica(struct replica *replica)
 {
     OK(walrus_open_replica(&replica->options, &replica->log, &failure));
     pack_only_on_demand(replica->log);
-    walrus_replica_move_overdue_jobs(replica->log);
+    walrus_replica_enable_level_5(replica->log);
 }
 
 static void begin_replica(struct temp_log *temp, struct replica *replica, const char *name, uint64_t block_bytes)

@@ -22,7 +22,7 @@ struct replica {
     uint64_t last_first[HANDLES], last_count[HANDLES]; /* what each handle got last */
     struct walrus_entries entries;
     bool schedules; /* its entries have keys and due times */
-    bool moves_overdue;
+    bool has_level_5;
 };
 
 /* Everything that a caller sees of one call. */
@@ -45,8 +45,8 @@ static void open_replica(struct replica *replica)
     OK(walrus_topic_open(replica->log, "jobs", WALRUS_CREATE, NULL, &replica->topic, &failure));
     for (size_t i = 0; i < HANDLES; i++)
         open_handle(replica, i);
-    if (replica->moves_overdue)
-        walrus_replica_move_overdue_jobs(replica->log);
+    if (replica->has_level_5)
+        walrus_replica_enable_level_5(replica->log);
     if (replica->schedules) {
         walrus_replica_schedule_jobs(replica->log);
         replica->handles[0]->shared->schedule.runs_max = 60;
@@ -119,9 +119,9 @@ static struct result apply(struct replica *replica, uint64_t random)
 {
     struct walrus_queue_settings settings = {.job_timeout_ms = 20, .max_deliveries = 3, "dead"};
     size_t index = random_next(&random) % HANDLES;
-    if (replica->moves_overdue && index == 0)
+    if (replica->has_level_5 && index == 0)
         settings = (struct walrus_queue_settings){.job_timeout_ms = 20, .max_deliveries = 1, "dead/refused"};
-    else if (replica->moves_overdue && index == 1)
+    else if (replica->has_level_5 && index == 1)
         settings = (struct walrus_queue_settings){.job_timeout_ms = 20, .max_deliveries = 2, "a name of 3 words"};
     struct walrus_cursor *handle = replica->handles[index];
     struct walrus_read_limits limits = {.max_bytes = random_next(&random) % 12000};
@@ -198,7 +198,7 @@ static void assert_same_state(struct replica replicas[2])
     free(bytes[1]);
 }
 
-static void compare_replicas(struct temp_log *temp, bool schedules, bool moves_overdue)
+static void compare_replicas(struct temp_log *temp, bool schedules, bool has_level_5)
 {
     struct replica replicas[2];
     struct walrus_stamp stamp = {.time_ns = 1000 * MS};
@@ -206,7 +206,7 @@ static void compare_replicas(struct temp_log *temp, bool schedules, bool moves_o
     walrus_stamp_use(&stamp);
     for (size_t i = 0; i < 2; i++) {
         replicas[i] = (struct replica){.options = temp->options, .disk = memory_disk_create(), .schedules = schedules};
-        replicas[i].moves_overdue = moves_overdue;
+        replicas[i].has_level_5 = has_level_5;
         replicas[i].options.block_bytes_max = i == 0 ? 1u << 20 : 4096;
         open_replica(&replicas[i]);
         struct walrus_topic *dead = NULL; /* so that the name below it is refused from the start */
@@ -217,11 +217,11 @@ static void compare_replicas(struct temp_log *temp, bool schedules, bool moves_o
         uint64_t call = random_next(&random);
         uint64_t previous_ns = stamp.time_ns;
         stamp.time_ns += random_next(&random) % (2 * MS);
-        for (size_t i = 0; moves_overdue && step % 5 == 0 && i < 2; i++)
+        for (size_t i = 0; has_level_5 && step % 5 == 0 && i < 2; i++)
             OK(walrus_replica_note_outage(replicas[i].log, previous_ns, stamp.time_ns, &failure));
         struct result results[2] = {apply(&replicas[0], call), apply(&replicas[1], call)};
         assert_memory_equal(&results[0], &results[1], sizeof(results[0]));
-        for (size_t i = 0; moves_overdue && step % 8 == 0 && i < 2; i++)
+        for (size_t i = 0; has_level_5 && step % 8 == 0 && i < 2; i++)
             OK(walrus_consumers_expire(replicas[i].log, &failure));
         if (random_next(&random) % 4 == 0)
             look(&replicas[1], stamp.time_ns + 100 * MS);
@@ -265,7 +265,7 @@ static void only_a_stamp_at_the_newest_level_moves_an_overdue_job(void **state)
     FAILS(WALRUS_E_INVALID, walrus_cursor_take_jobs(replica.handles[0], &one, WALRUS_BEFORE_LAST, &once,
                                                     &replica.entries, NULL, &failure));
     take_job(replica.handles[0], &once, 0, 1);
-    replica.moves_overdue = true;
+    replica.has_level_5 = true;
     restore_from_snapshot(&replica);
     take_job(replica.handles[0], &once, 1, 1);
     restore_from_snapshot(&replica);
@@ -289,7 +289,7 @@ static void a_replica_moves_the_job_of_a_closed_handle_after_ten_minutes(void **
 {
     static const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "dead"};
     struct temp_log *temp = *state;
-    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .moves_overdue = true};
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .has_level_5 = true};
     struct walrus_stamp stamp = {.time_ns = 1000 * MS};
     walrus_stamp_use(&stamp);
     open_replica(&replica);
@@ -319,7 +319,7 @@ static void overdue_jobs_arrive_in_the_order_of_their_topics(void **state)
 {
     static const struct walrus_queue_settings once = {.job_timeout_ms = 5, .max_deliveries = 1, .dead_letter = "dead"};
     struct temp_log *temp = *state;
-    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .moves_overdue = true};
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .has_level_5 = true};
     struct walrus_stamp stamp = {.time_ns = 1000 * MS};
     struct walrus_topic *topics[3];
     struct walrus_cursor *handles[2];
@@ -384,7 +384,7 @@ static uint64_t deadline_after_outage(struct replica *replica, uint32_t timeout_
 static void an_outage_extends_only_the_timeouts_that_it_endangers(void **state)
 {
     struct temp_log *temp = *state;
-    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .moves_overdue = true};
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .has_level_5 = true};
     struct walrus_stamp stamp = {.time_ns = 1000 * MS};
     struct jobs plain = open_jobs(temp, 0);
     FAILS(WALRUS_E_INVALID, walrus_replica_note_outage(temp->log, 1, 2, &failure));
@@ -506,7 +506,7 @@ static void a_local_failure_is_never_hidden(void **state)
 static void a_replica_stores_each_single_read_and_the_last_one(void **state)
 {
     struct temp_log *temp = *state;
-    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .moves_overdue = true};
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create(), .has_level_5 = true};
     const uint64_t count = 10;
     open_replica(&replica);
     append_keyed(replica.topic, 100, count);

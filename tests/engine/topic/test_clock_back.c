@@ -157,7 +157,7 @@ static void open_replica(struct temp_log *temp, bool has_level_5)
     else
         OK(walrus_open_replica(&temp->options, &temp->log, &failure));
     if (has_level_5)
-        walrus_replica_move_overdue_jobs(temp->log);
+        walrus_replica_enable_level_5(temp->log);
 }
 
 /* One entry every ten minutes, with a life of an hour: none goes early, and none stays much over two hours. */
@@ -216,7 +216,7 @@ static void histories_of_a_replica_differ(void **state)
     assert_int_equal(append_at(old, BEHIND_NS), AHEAD_NS); /* as in 0.2.4 */
     walrus_topic_close(old);
 
-    walrus_replica_move_overdue_jobs(temp->log);
+    walrus_replica_enable_level_5(temp->log);
     struct walrus_topic *lost = topic_at(temp, "lost", AHEAD_NS), *restored = topic_at(temp, "restored", AHEAD_NS);
     uint64_t lost_ns = append_at(lost, BEHIND_NS), restored_ns = append_at(restored, BEHIND_NS + MINUTE_NS);
     assert_in_range(lost_ns, AHEAD_NS, AHEAD_NS + 1000000);

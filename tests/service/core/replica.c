@@ -50,7 +50,7 @@ static void open_log(struct replica *replica)
     walrus_replica_label_dead_letters(log);
     walrus_replica_schedule_jobs(log);
     walrus_replica_steer_jobs(log);
-    walrus_replica_move_overdue_jobs(log);
+    walrus_replica_enable_level_5(log);
     OK(service_create(&backend, NULL, log, 0, &replica->service, NULL));
 }
 

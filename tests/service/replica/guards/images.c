@@ -8,7 +8,7 @@
 
 /* ---- what the level and the fence turn on in the log ---- */
 
-enum feature { PRIVATE = 1, LABELS = 2, SCHEDULES = 4, STEERS = 8, FORWARDS = 16, MOVES_OVERDUE = 32 };
+enum feature { PRIVATE = 1, LABELS = 2, SCHEDULES = 4, STEERS = 8, FORWARDS = 16, RULES_OF_5 = 32 };
 
 static unsigned features;
 static _Thread_local uint64_t time_of_log_ns;
@@ -25,7 +25,7 @@ NOTE_FEATURE(walrus_replica_keep_dead_letters_private, PRIVATE)
 NOTE_FEATURE(walrus_replica_label_dead_letters, LABELS)
 NOTE_FEATURE(walrus_replica_schedule_jobs, SCHEDULES)
 NOTE_FEATURE(walrus_replica_steer_jobs, STEERS)
-NOTE_FEATURE(walrus_replica_move_overdue_jobs, MOVES_OVERDUE)
+NOTE_FEATURE(walrus_replica_enable_level_5, RULES_OF_5)
 NOTE_FEATURE(walrus_replica_forward_dead_letters, FORWARDS)
 
 REPLACE(void, walrus_replica_set_time, struct walrus_log *log, uint64_t now_ns)
@@ -60,7 +60,7 @@ static void a_log_behaves_as_its_level_says_also_after_a_restart(void **state)
 {
     const unsigned of_level_2 = PRIVATE | LABELS;
     const unsigned of_level_4 = of_level_2 | SCHEDULES | STEERS;
-    const unsigned of_level[] = {0, 0, of_level_2, of_level_2 | SCHEDULES, of_level_4, of_level_4 | MOVES_OVERDUE};
+    const unsigned of_level[] = {0, 0, of_level_2, of_level_2 | SCHEDULES, of_level_4, of_level_4 | RULES_OF_5};
     (void)state;
     features = 0;
     rig_found(LEVEL_1);
