@@ -48,18 +48,12 @@ static size_t keep_by_age_locked(const struct walrus_topic *topic, size_t keep, 
     return keep;
 }
 
-/* Time of the topic's newest entry. */
-static uint64_t newest_ns_locked(const struct walrus_topic *topic)
-{
-    return max_u64(topic->visible.time_ns, topic->blocks.items[topic->blocks.count - 1]->created_ns);
-}
-
 /* When there is something to do, for the sake of time, in a topic that has entries. */
 static uint64_t due_by_age_locked(const struct walrus_topic *topic, uint64_t limit_ms)
 {
     if (topic->blocks.count > 1)
         return earliest_ns(topic, 0, limit_ms);
-    return end_of_life_ns(newest_ns_locked(topic), limit_ms);
+    return end_of_life_ns(topic_newest_ns_locked(topic), limit_ms);
 }
 
 /* When the oldest retained entry of a block may have outlived the limit by more than its grace. */
@@ -88,7 +82,7 @@ static enum walrus_code end_with_empty_block(struct walrus_topic *topic, struct 
     bool quiet = topic->writer.next_sequence == topic->visible.sequence && retention_has_filled_tail_locked(topic);
     /* A replica's next entry may go on from the block's time, so that must not come from a refused append. */
     if (quiet && topic->log->is_replica && log_has_level_5(topic->log))
-        topic->writer.append_ns = newest_ns_locked(topic);
+        topic->writer.append_ns = topic_newest_ns_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     enum walrus_code code = WALRUS_OK;
     if (quiet) {
@@ -117,7 +111,7 @@ static enum walrus_code age_tail(struct walrus_topic *topic, uint64_t now_ns, st
     pthread_mutex_lock(&topic->lock);
     struct walrus_retention retention = retention_in_force_locked(topic);
     bool has_expired = expires_by_age_locked(topic, retention) && retention_has_filled_tail_locked(topic) &&
-                       end_of_life_ns(newest_ns_locked(topic), retention.limit) < now_ns;
+                       end_of_life_ns(topic_newest_ns_locked(topic), retention.limit) < now_ns;
     pthread_mutex_unlock(&topic->lock);
     if (!has_expired || atomic_load(&topic->refuses))
         return WALRUS_OK;

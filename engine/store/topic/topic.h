@@ -62,6 +62,9 @@ enum walrus_code topic_configure_unique(struct walrus_topic *topic, uint32_t tim
 
 /* ---- time (topic_clock.c) ---- */
 
+/* The time of the topic's newest entry, even if that was trimmed, or else of the topic's creation. */
+uint64_t topic_newest_ns_locked(const struct walrus_topic *topic);
+
 /* The time of an append that begins now. Needs append_lock, and not the lock. */
 uint64_t topic_tick(struct walrus_topic *topic);
 

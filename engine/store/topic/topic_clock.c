@@ -7,7 +7,7 @@
 
 #define SPREAD_NS 999983 /* a prime, so that a coarse clock yields every remainder too */
 
-static uint64_t newest_time_locked(const struct walrus_topic *topic)
+uint64_t topic_newest_ns_locked(const struct walrus_topic *topic)
 {
     if (topic->blocks.count == 0)
         return topic->visible.time_ns;
@@ -16,7 +16,7 @@ static uint64_t newest_time_locked(const struct walrus_topic *topic)
 
 uint64_t topic_now_locked(struct walrus_topic *topic, uint64_t clock_ns)
 {
-    uint64_t newest_ns = newest_time_locked(topic);
+    uint64_t newest_ns = topic_newest_ns_locked(topic);
     uint64_t since_ns = atomic_load(&topic->slow_since_ns);
     if (since_ns == 0 && clock_ns >= newest_ns)
         return clock_ns;
@@ -48,7 +48,7 @@ static uint64_t first_time_behind(const struct topic_writer *writer, uint64_t cl
 static uint64_t replica_time_behind(struct walrus_topic *topic, uint64_t stamp_ns)
 {
     pthread_mutex_lock(&topic->lock);
-    uint64_t newest_ns = newest_time_locked(topic);
+    uint64_t newest_ns = topic_newest_ns_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     if (stamp_ns >= newest_ns)
         return stamp_ns;
