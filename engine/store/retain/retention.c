@@ -81,7 +81,8 @@ static enum walrus_code end_with_empty_block(struct walrus_topic *topic, struct 
     const struct block last = {.index = topic->blocks.items[topic->blocks.count - 1]->index};
     bool quiet = topic->writer.next_sequence == topic->visible.sequence && retention_has_filled_tail_locked(topic);
     /* A replica's next entry may go on from the block's time, so that must not come from a refused append. */
-    if (quiet && topic->log->is_replica && log_has_level_5(topic->log))
+    const uint64_t append_ns = topic->writer.append_ns;
+    if (quiet && topic->log->is_replica)
         topic->writer.append_ns = topic_newest_ns_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     enum walrus_code code = WALRUS_OK;
@@ -101,6 +102,7 @@ static enum walrus_code end_with_empty_block(struct walrus_topic *topic, struct 
             }
         }
     }
+    topic->writer.append_ns = append_ns; /* before level 5, the next entry goes on from this time */
     pthread_mutex_unlock(&topic->append_lock);
     return code;
 }

@@ -288,12 +288,11 @@ static void a_restart_changes_no_time(void **state)
 }
 
 /* The janitor puts an empty block after expired entries, at another moment on each replica. */
-static void an_empty_block_changes_no_time(void **state)
+static struct walrus_topic *expire_after_a_refusal(struct temp_log *temp, bool has_level_5)
 {
-    struct temp_log *temp = *state;
     atomic_store(&set_ns, 0);
     temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
-    open_replica(temp, true);
+    open_replica(temp, has_level_5);
     struct walrus_topic *topic = topic_at(temp, "t", BEHIND_NS);
     append_at(topic, AHEAD_NS);
     refuse_at(topic, AHEAD_NS + MINUTE_NS);
@@ -302,6 +301,32 @@ static void an_empty_block_changes_no_time(void **state)
     size_t block_count = topic->blocks.count;
     pthread_mutex_unlock(&topic->lock);
     assert_int_equal(block_count, 2);
+    return topic;
+}
+
+static void an_empty_block_changes_no_time(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = expire_after_a_refusal(temp, true);
+    assert_in_range(append_at(topic, BEHIND_NS), AHEAD_NS, AHEAD_NS + 1000000);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void an_empty_block_changes_no_time_at_level_4(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = expire_after_a_refusal(temp, false);
+    assert_int_equal(append_at(topic, BEHIND_NS), AHEAD_NS + MINUTE_NS); /* as in 0.2.4 */
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void an_empty_block_changes_no_time_after_level_4(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *topic = expire_after_a_refusal(temp, false);
+    walrus_replica_enable_level_5(temp->log);
     assert_in_range(append_at(topic, BEHIND_NS), AHEAD_NS, AHEAD_NS + 1000000);
     walrus_topic_close(topic);
     temp_log_close(temp);
@@ -319,6 +344,8 @@ int main(void)
         LOG_TEST(stamps_catch_up_with_a_busy_replica),
         LOG_TEST(a_restart_changes_no_time),
         LOG_TEST(an_empty_block_changes_no_time),
+        LOG_TEST(an_empty_block_changes_no_time_at_level_4),
+        LOG_TEST(an_empty_block_changes_no_time_after_level_4),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
