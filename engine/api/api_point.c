@@ -23,6 +23,7 @@
 #include "store/files/rollback.h"
 #include "store/log/log.h"
 #include "store/pack/packer.h"
+#include "store/retain/head.h"
 #include "store/write/derived.h"
 
 #define CAPTURE_ATTEMPTS 20
@@ -172,6 +173,14 @@ static int add_small_file(struct capture *capture, const char *name)
     return rc < 0 ? rc : 0;
 }
 
+static void add_trimmed_times(const struct walrus_point *point, const struct manifest_file *cursors)
+{
+    for (size_t i = 0; i < point->held_count; i++) {
+        if (!point->held[i].block)
+            head_add_trimmed_time(point->held[i].topic, (uint8_t *)cursors->bytes, cursors->size);
+    }
+}
+
 static int add_consumer_files(struct capture *capture)
 {
     struct queue_file *queue = &log_groups(capture->log)->queue;
@@ -191,6 +200,10 @@ static int add_small_files(struct capture *capture)
             rc = add_consumer_files(capture);
         else if (strcmp(*name, QUEUE_FILE_NAME) != 0)
             rc = add_small_file(capture, *name);
+    }
+    for (size_t i = 0; capture->log->is_replica && i < capture->manifest.file_count; i++) {
+        if (strcmp(capture->manifest.files[i].name, CURSOR_FILE_NAME) == 0)
+            add_trimmed_times(capture->point, &capture->manifest.files[i]);
     }
     return rc;
 }

@@ -14,6 +14,7 @@ enum {
     AT_SEQUENCE = 32,
     AT_OFFSET = 40,
     AT_TIME_NS = 48,
+    AT_TRIMMED_NS = 56,
 };
 
 /* No slot is written so often. */
@@ -44,6 +45,7 @@ void cursor_copy_encode(const struct cursor_record *record, uint64_t log_id, uin
     store_le64(bytes + AT_SEQUENCE, record->sequence);
     store_le64(bytes + AT_OFFSET, record->offset);
     store_le64(bytes + AT_TIME_NS, record->time_ns);
+    store_le64(bytes + AT_TRIMMED_NS, record->trimmed_ns);
     store_le32(bytes + AT_CRC, checksum(bytes, log_id, slot));
 }
 
@@ -51,6 +53,7 @@ void cursor_slot_encode(const struct cursor_record *record, uint64_t log_id, uin
                         uint8_t bytes[CURSOR_SLOT_BYTES])
 {
     struct cursor_record copy = *record;
+    copy.trimmed_ns = 0; /* see is_plausible() and is_unfinished() */
     for (unsigned i = 0; i < 2; i++, copy.generation--)
         cursor_copy_encode(&copy, log_id, slot, bytes + copy.generation % 2 * CURSOR_COPY_BYTES);
 }
@@ -68,6 +71,7 @@ bool cursor_copy_decode(const uint8_t bytes[CURSOR_COPY_BYTES], uint64_t log_id,
     record->sequence = load_le64(bytes + AT_SEQUENCE);
     record->offset = load_le64(bytes + AT_OFFSET);
     record->time_ns = load_le64(bytes + AT_TIME_NS);
+    record->trimmed_ns = load_le64(bytes + AT_TRIMMED_NS);
     return true;
 }
 
@@ -92,7 +96,7 @@ static bool is_plausible(const uint8_t copy[CURSOR_COPY_BYTES], unsigned index, 
     claim->group_id = load_le64(copy + AT_GROUP_ID);
     claim->generation = load_le64(copy + AT_GENERATION);
     return claim->topic_id != 0 && claim->generation % 2 == index && claim->generation < GENERATION_MAX &&
-           load_le64(copy + AT_TIME_NS + 8) == 0;
+           load_le64(copy + AT_TRIMMED_NS) == 0;
 }
 
 static void look_at_damaged(const uint8_t bytes[CURSOR_SLOT_BYTES], uint64_t log_id, uint64_t slot,
@@ -120,7 +124,7 @@ static void look_at_damaged(const uint8_t bytes[CURSOR_SLOT_BYTES], uint64_t log
 /*
  * Whether neither copy holds because a power cut took a part of the slot's first write. It went to both copies, and
  * what is gone lies before or behind some word: one copy is blank, and the other begins or ends with zeros, where the
- * checksum or the time was. What is reserved is zero in any copy, and not where 0xff notes a loss.
+ * checksum or the time was. The last word is zero in a first write, and not where 0xff notes a loss.
  */
 static bool is_unfinished(const uint8_t bytes[CURSOR_SLOT_BYTES])
 {
@@ -128,7 +132,7 @@ static bool is_unfinished(const uint8_t bytes[CURSOR_SLOT_BYTES])
     bool begun = bytes_are_zero(second, CURSOR_COPY_BYTES) && load_le64(first + AT_TIME_NS) == 0;
     bool ended = bytes_are_zero(first, CURSOR_COPY_BYTES) && load_le64(second + AT_CRC) == 0;
     const uint8_t *copy = begun ? first : second;
-    return (begun || ended) && load_le32(copy + AT_CRC + 4) == 0 && load_le64(copy + AT_TIME_NS + 8) == 0 &&
+    return (begun || ended) && load_le32(copy + AT_CRC + 4) == 0 && load_le64(copy + AT_TRIMMED_NS) == 0 &&
            load_le64(copy + AT_GENERATION) <= FIRST_GENERATION_MAX &&
            load_le64(copy + AT_TOPIC_ID) <= FIRST_TOPIC_ID_MAX;
 }

@@ -143,10 +143,6 @@ static enum walrus_code plan_topic(struct merge *merge, const struct merge_topic
         plan.hole.model = block;
         block = next;
     }
-    if (code == WALRUS_OK && !merge->request->keeps_nothing && merge_topic_is_trimmed_out(topic)) {
-        plan.hole.time_ns = merge_trimmed_time(merge, topic, false);
-        code = merge_report(merge);
-    }
     bool is_complete = plan.hole.from >= topic->next_sequence && (plan.last ? !plan.needs_proof : plan.hole.from == 0);
     return code != WALRUS_OK || is_complete ? code : add_hole(merge, &plan, topic->next_sequence, UINT64_MAX);
 }
@@ -155,8 +151,7 @@ static bool needs_donor(const struct merge *merge)
 {
     const struct merge_hole *holes = merge->holes.items;
     for (size_t i = 0; i < merge->holes.count; i++) {
-        bool lacks_time = holes[i].time_ns == 0 && merge_topic_is_trimmed_out(holes[i].topic);
-        if (holes[i].from < holes[i].until || !holes[i].model || lacks_time)
+        if (holes[i].from < holes[i].until || !holes[i].model)
             return true;
     }
     return false;

@@ -382,11 +382,11 @@ static void count_progress(struct merge *merge, double bytes)
 
 /*
  * The time of an empty block at the end of a topic. No later entry can be older than its block, so a block that the
- * donor began after the topic's next entry must not count.
+ * donor began after the wanted state must not count.
  */
-static uint64_t time_before(struct merge *merge, struct merge_blocks donated, const struct merge_hole *hole)
+static uint64_t time_before(struct merge_blocks donated, const struct merge_hole *hole)
 {
-    uint64_t time_ns = hole->time_ns != 0 ? hole->time_ns : merge_trimmed_time(merge, hole->topic, true);
+    uint64_t time_ns = max_u64(hole->time_ns, hole->topic->trimmed_ns);
     for (size_t i = 0; i < donated.count; i++) {
         if (donated.items[i].first_sequence < hole->until)
             time_ns = max_u64(time_ns, donated.items[i].created_ns);
@@ -426,12 +426,8 @@ static enum walrus_code fill_hole(struct filler *filler, const struct merge_hole
     /* A topic that has lost all its blocks needs none, because the record of the repair says where it ends. */
     if (!model)
         return gaps_at(&hole->topic->gaps, hole->until) ? WALRUS_OK : donor_lacks(filler, NULL, sequence);
-    if (!filler->has_block) {
-        uint64_t time_ns = time_before(merge, blocks, hole);
-        code = merge->source_code != WALRUS_OK ? merge->source_code : merge_report(merge);
-        if (code == WALRUS_OK)
-            code = begin_block(filler, model->framing, hole->until, offset, time_ns);
-    }
+    if (!filler->has_block)
+        code = begin_block(filler, model->framing, hole->until, offset, time_before(blocks, hole));
     return code == WALRUS_OK ? end_block(filler, true) : code;
 }
 

@@ -78,6 +78,7 @@ static void read_heads(struct merge *merge, const struct manifest_file *file)
         if (topic && head->sequence > topic->first_sequence) {
             topic->first_sequence = head->sequence;
             topic->first_offset = head->offset;
+            topic->trimmed_ns = head->trimmed_ns;
         }
     }
 }
@@ -397,33 +398,6 @@ void merge_walk(struct merge *merge, struct io_file *file, const struct merge_bl
                     &merge->window);
     walk->scan.delimiter_bytes = block->framing != WALRUS_FRAMING_WRITE;
     entry_walk_begin(walk, block->first_place);
-}
-
-/* 0 if the block lacks the topic's last entry. */
-static uint64_t last_entry_time(struct merge *merge, const struct merge_block *block, const struct merge_topic *topic,
-                                bool of_donor)
-{
-    struct entry_walk walk;
-    struct record_header header;
-    uint64_t place = 0;
-    struct io_file *file = of_donor ? NULL : merge_own_file(merge, block->segment);
-    if (!of_donor && !file)
-        return 0;
-    merge_walk(merge, file, block, topic, topic->next_sequence - 1, topic->next_sequence, &walk);
-    return entry_walk_next(&walk, &header, &place) > 0 ? header.time_ns : 0;
-}
-
-uint64_t merge_trimmed_time(struct merge *merge, const struct merge_topic *topic, bool of_donor)
-{
-    const struct merge_blocks blocks = merge_blocks_of(of_donor ? &merge->donated : &merge->own, topic->id);
-    if (!blocks.items || !merge_topic_is_trimmed_out(topic))
-        return 0;
-    const struct merge_block *before = NULL, *block = merge_next_block(blocks, NULL);
-    for (; block && block->first_sequence < topic->next_sequence; block = merge_next_block(blocks, block))
-        before = block;
-    uint64_t time_ns = before ? last_entry_time(merge, before, topic, of_donor) : 0;
-    /* A block at the end has that time too, or else that of the next entry, which then gets the same time again. */
-    return time_ns == 0 && block && block->first_sequence == topic->next_sequence ? block->created_ns : time_ns;
 }
 
 enum walrus_code merge_add_range(struct merge *merge, const struct merge_block *block)

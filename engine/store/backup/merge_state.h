@@ -72,15 +72,11 @@ struct merge_topic {
     uint64_t id;
     uint64_t first_sequence;
     uint64_t first_offset;
+    uint64_t trimmed_ns; /* the time of the entry before the first, or 0 */
     uint64_t next_sequence;
     struct gap_list gaps;
     char *name;
 };
-
-static inline bool merge_topic_is_trimmed_out(const struct merge_topic *topic)
-{
-    return topic->next_sequence > 0 && topic->first_sequence == topic->next_sequence;
-}
 
 /* Entries that must come from the donor. A hole without entries becomes an empty block. */
 struct merge_hole {
@@ -148,12 +144,6 @@ struct merge_block *merge_next_block(struct merge_blocks blocks, const struct me
 /* Begins a walk through the entries from `from` up to `until`. `file` is NULL for a block of the donor. */
 void merge_walk(struct merge *merge, struct io_file *file, const struct merge_block *block,
                 const struct merge_topic *topic, uint64_t from, uint64_t until, struct entry_walk *walk);
-
-/*
- * The time of the last entry of a topic that was trimmed to its end, from the directory's blocks or from the
- * donor's. 0 if they do not tell. A replica whose stamps are behind goes on from that time.
- */
-uint64_t merge_trimmed_time(struct merge *merge, const struct merge_topic *topic, bool of_donor);
 
 /* Adds a block to the result. The segment must be added separately. */
 enum walrus_code merge_add_range(struct merge *merge, const struct merge_block *block);

@@ -261,11 +261,22 @@ static void settle_framing(struct walrus_topic *topic, uint8_t in_catalog)
     topic->writer.tail = NULL;
 }
 
+/* The walk meets no entry if it begins in an empty last block. No earlier entry is newer than that block. */
+static uint64_t last_entry_ns(const struct found_node *node)
+{
+    const struct topic_end *end = &node->end;
+    uint64_t time_ns = end->last_ns;
+    if (time_ns == node->topic->created_ns && !end->empty && end->at.sequence > 0 && end->at.block < node->block_count)
+        time_ns = max_u64(time_ns, node->blocks[end->at.block].created_ns);
+    const struct found_cursor *head = recovery_cursor_of(node, CURSOR_GROUP_RETAINED);
+    return head ? max_u64(time_ns, head->record.trimmed_ns) : time_ns;
+}
+
 static enum walrus_code attach_blocks(struct recovery *recovery, struct found_node *node, struct walrus_error *error)
 {
     struct walrus_topic *topic = node->topic;
     const struct topic_end *end = &node->end;
-    topic->visible.time_ns = topic->writer.append_ns = end->last_ns;
+    topic->visible.time_ns = topic->writer.append_ns = last_entry_ns(node);
     for (size_t i = 0; i < node->block_count + node->aside_count; i++) {
         const struct found_block *block = &node->blocks[i];
         topic->writer.next_block_index = max_u64(topic->writer.next_block_index, block->index + 1);

@@ -178,6 +178,29 @@ void head_move_up(struct walrus_log *log, struct head_move *moves, size_t move_c
     take_effect(moves, move_count);
 }
 
+void head_add_trimmed_time(struct walrus_topic *topic, uint8_t *cursors, uint64_t size)
+{
+    pthread_mutex_lock(&topic->lock);
+    const uint64_t end = topic->visible.sequence, newest_ns = topic_newest_ns_locked(topic);
+    const bool is_trimmed_out = end > 0 && topic->first.sequence == end;
+    pthread_mutex_unlock(&topic->lock);
+    /* A head that has moved keeps its slot, so this needs no trim_lock. */
+    if (!is_trimmed_out || !topic->head.has_slot || cursor_slot_place(topic->head.slot + 1) > size)
+        return;
+
+    const uint64_t log_id = topic->log->log_id, slot = topic->head.slot;
+    uint8_t *bytes = cursors + cursor_slot_place(slot);
+    struct cursor_slot content;
+    cursor_slot_decode(bytes, log_id, slot, &content);
+    struct cursor_record *head = &content.record;
+    if (content.state != CURSOR_SLOT_VALID || head->topic_id != topic->id || head->sequence != end)
+        return;
+    /* The older copy stays without the time, so that every version can still tell the owner of a damaged slot. */
+    cursor_slot_encode(head, log_id, slot, bytes);
+    head->trimmed_ns = newest_ns;
+    cursor_copy_encode(head, log_id, slot, bytes + head->generation % 2 * CURSOR_COPY_BYTES);
+}
+
 enum walrus_code topic_trim(struct walrus_topic *topic, uint64_t sequence, bool is_trim, struct walrus_error *error)
 {
     struct topic_view view;

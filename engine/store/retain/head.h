@@ -38,6 +38,12 @@ struct head_move {
  */
 void head_move_up(struct walrus_log *log, struct head_move *moves, size_t move_count);
 
+/*
+ * If the topic was trimmed to its end, adds its newest time to its head in a copy of the cursor file. A replica whose
+ * stamps are behind goes on from that time, and trimmed entries are neither scrubbed nor merged.
+ */
+void head_add_trimmed_time(struct walrus_topic *topic, uint8_t *cursors, uint64_t size);
+
 /* walrus_topic_trim(), or without `is_trim` walrus_topic_expire() */
 enum walrus_code topic_trim(struct walrus_topic *topic, uint64_t sequence, bool is_trim, struct walrus_error *error);
 

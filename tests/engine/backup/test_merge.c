@@ -4,8 +4,11 @@
  * The two replicas have different block sizes. Both get the same stamped calls, also after each merge.
  */
 #include <glob.h>
+#include <walrus/walrus_broker.h>
 #include <walrus/walrus_replica.h>
+#include <walrus/walrus_undo.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "packed.h"
 
@@ -14,6 +17,10 @@
 #define ROUNDS_WITH_PACKS 30
 #define BATCH_MAX 12
 #define ENTRY_MAX 20000
+#define LEVEL_5_STEP 230 /* soon after the stamps are first set back */
+#define QUEUES 5
+#define JOBS 100
+#define SECOND_NS UINT64_C(1000000000)
 
 static const char *const names[TOPICS] = {"a", "b", "c"};
 static uint64_t first_time_ns; /* the present, because old blocks would be packed in the background */
@@ -23,12 +30,15 @@ struct replica {
     struct walrus_options options;
     struct walrus_log *log;
     bool packs;
+    bool starts_at_level_4; /* apply() raises the level */
 };
 
 struct pair {
     struct replica donor, node;
     uint64_t seed;
     uint64_t copied_bytes;
+    struct walrus_point_source source;
+    uint64_t read_count;        /* from the donor, in the last merge */
     struct walrus_point *image; /* of the node, or NULL; it keeps plain blocks beside their packs */
 };
 
@@ -36,7 +46,8 @@ static void open_replica(struct replica *replica)
 {
     OK(walrus_open_replica(&replica->options, &replica->log, &failure));
     pack_only_on_demand(replica->log);
-    walrus_replica_enable_level_5(replica->log);
+    if (!replica->starts_at_level_4)
+        walrus_replica_enable_level_5(replica->log);
 }
 
 static void begin_replica(struct temp_log *temp, struct replica *replica, const char *name, uint64_t block_bytes)
@@ -49,11 +60,17 @@ static void begin_replica(struct temp_log *temp, struct replica *replica, const 
     open_replica(replica);
 }
 
-static void begin(void **state, struct pair *pair)
+static void begin_at_level(void **state, struct pair *pair, unsigned level)
 {
     *pair = (struct pair){.seed = random_seed("merge")};
+    pair->donor.starts_at_level_4 = pair->node.starts_at_level_4 = level == 4;
     begin_replica(*state, &pair->donor, "donor", 4096);
     begin_replica(*state, &pair->node, "node", 16384);
+}
+
+static void begin(void **state, struct pair *pair)
+{
+    begin_at_level(state, pair, 5);
 }
 
 static void end(struct pair *pair)
@@ -62,12 +79,42 @@ static void end(struct pair *pair)
     OK(walrus_close(pair->node.log, &failure));
 }
 
+static bool exists(struct replica *replica, const char *name)
+{
+    struct walrus_node node;
+    return walrus_lookup(replica->log, name, &node, NULL) == WALRUS_OK;
+}
+
 static struct walrus_topic *topic_of(struct replica *replica, size_t index)
 {
     struct walrus_topic *topic = NULL;
     const struct walrus_topic_settings settings = {.attributes = {.mode = 0644}, .framing = WALRUS_FRAMING_WRITE};
-    OK(walrus_topic_open(replica->log, names[index], WALRUS_CREATE, &settings, &topic, &failure));
+    const char *name = index == 2 && exists(replica, "c/0") ? "c/0" : names[index];
+    if (!exists(replica, name))
+        (void)walrus_topic_restore(replica->log, name, 0, NULL, NULL);
+    OK(walrus_topic_open(replica->log, name, WALRUS_CREATE, &settings, &topic, &failure));
     return topic;
+}
+
+static void unlink_topic(struct replica *replica, const char *name)
+{
+    bool is_restorable = false;
+    OK(walrus_undo_configure(replica->log, &(struct walrus_undo_settings){3600000, 1 << 30}, &failure));
+    OK(walrus_topic_unlink(replica->log, name, &is_restorable, &failure));
+    assert_true(is_restorable);
+}
+
+static void change_names(struct replica *replica, uint64_t choice)
+{
+    if (choice == 0) {
+        unlink_topic(replica, "a"); /* topic_of() restores it, which may be after a merge */
+    } else if (choice == 1) {
+        unlink_topic(replica, "a");
+        OK(walrus_topic_rename(replica->log, "b", "a", &failure));
+        OK(walrus_topic_restore(replica->log, "a", 0, "b", &failure));
+    } else if (choice == 2 && !exists(replica, "c/0")) {
+        OK(walrus_topic_split(replica->log, "c", 2, &failure));
+    }
 }
 
 /* The call follows from the seed and the step. */
@@ -80,6 +127,8 @@ static void apply(struct replica *replica, uint64_t seed, uint64_t step, bool ma
     struct walrus_topic *topics[TOPICS];
     struct walrus_slice slices[BATCH_MAX];
     struct walrus_batch_entry shared[BATCH_MAX];
+    if (step >= LEVEL_5_STEP)
+        walrus_replica_enable_level_5(replica->log);
     (void)walrus_stamp_use(&stamp);
     for (size_t i = 0; i < TOPICS; i++)
         topics[i] = topic_of(replica, i);
@@ -106,6 +155,8 @@ static void apply(struct replica *replica, uint64_t seed, uint64_t step, bool ma
         OK(walrus_append_batch(topic, slices, kind < 7 ? count : 1, 0, NULL, &failure));
     for (size_t i = 0; i < TOPICS; i++)
         walrus_topic_close(topics[i]);
+    if (may_trim && step >= LEVEL_5_STEP)
+        change_names(replica, random_next(&random) % 16);
     (void)walrus_stamp_use(NULL);
 }
 
@@ -123,6 +174,7 @@ static void assert_equal_topics(struct walrus_topic *wanted, struct walrus_topic
     struct walrus_topic_info info = info_of(wanted);
     assert_int_equal(info_of(got).first_sequence, info.first_sequence);
     assert_int_equal(info_of(got).next_sequence, info.next_sequence);
+    assert_int_equal(info_of(got).appended_ns, info.appended_ns);
     OK(walrus_seek_sequence(wanted, info.first_sequence, &places[0], &failure));
     OK(walrus_seek_sequence(got, info.first_sequence, &places[1], &failure));
     for (uint64_t sequence = info.first_sequence; sequence < info.next_sequence; sequence++) {
@@ -172,6 +224,22 @@ static bool distrusts_all(void *context, uint64_t segment)
     return true;
 }
 
+static enum walrus_code read_counted(void *context, uint64_t segment, uint64_t offset, void *buffer, size_t size,
+                                     struct walrus_error *error)
+{
+    struct pair *pair = context;
+    pair->read_count++;
+    return pair->source.read(pair->source.context, segment, offset, buffer, size, error);
+}
+
+static void restart_at(struct replica *replica, struct walrus_slice manifest)
+{
+    OK(walrus_close(replica->log, &failure));
+    OK(walrus_point_restore(replica->directory, manifest, &failure));
+    open_replica(replica);
+    OK(walrus_point_check(replica->log, manifest, &failure));
+}
+
 /* A repair keeps the node's state. Otherwise the node gets the donor's. */
 static enum walrus_code merge(struct pair *pair, bool repairs)
 {
@@ -186,9 +254,11 @@ static enum walrus_code merge(struct pair *pair, bool repairs)
                                             .progress = note_progress,
                                             .context = pair},
                                    .distrusts = repairs ? distrusts_all : NULL};
-    OK(walrus_point_source_open(pair->donor.directory, NULL, &request.copy.source, &failure));
+    OK(walrus_point_source_open(pair->donor.directory, NULL, &pair->source, &failure));
+    request.copy.source = (struct walrus_point_source){.read = read_counted, .context = pair};
+    pair->read_count = 0;
     enum walrus_code code = walrus_point_merge(&request, &manifest, &size, &failure);
-    walrus_point_source_close(&request.copy.source);
+    walrus_point_source_close(&pair->source);
     if (code == WALRUS_OK)
         walrus_point_preserve(pair->node.log);
     walrus_point_release(donated);
@@ -197,11 +267,7 @@ static enum walrus_code merge(struct pair *pair, bool repairs)
     pair->image = NULL;
     if (code != WALRUS_OK)
         return code;
-    const struct walrus_slice merged = {manifest, size};
-    OK(walrus_close(pair->node.log, &failure));
-    OK(walrus_point_restore(pair->node.directory, merged, &failure));
-    open_replica(&pair->node);
-    OK(walrus_point_check(pair->node.log, merged, &failure));
+    restart_at(&pair->node, (struct walrus_slice){manifest, size});
     free(manifest);
     return code;
 }
@@ -237,7 +303,7 @@ static void pack_by_chance(struct replica *replica, uint64_t *random)
 static void merge_at_random(void **state, bool packs)
 {
     struct pair pair;
-    begin(state, &pair);
+    begin_at_level(state, &pair, 4);
     pair.donor.packs = pair.node.packs = packs;
     if (packs)
         turn_compression_on(pair.donor.log);
@@ -337,31 +403,172 @@ static void assert_equal_times_behind(struct pair *pair)
 
 static void an_empty_topic_keeps_its_time(void **state)
 {
-    const uint64_t second_ns = 1000000000;
     struct pair pair;
     begin(state, &pair);
     append_at(&pair.donor, first_time_ns, false);
-    append_at(&pair.donor, first_time_ns + second_ns, true);
+    append_at(&pair.donor, first_time_ns + SECOND_NS, true);
     OK(merge(&pair, false)); /* the node has no block */
     assert_equal_times_behind(&pair);
 
-    append_at(&pair.donor, first_time_ns + 2 * second_ns, true);
+    append_at(&pair.donor, first_time_ns + 2 * SECOND_NS, true);
     OK(merge(&pair, false)); /* it lacks the last entry */
     OK(merge(&pair, false)); /* it has only the empty block */
     assert_equal_times_behind(&pair);
 
-    append_at(&pair.donor, first_time_ns + 3 * second_ns, true);
-    append_at(&pair.node, first_time_ns + 3 * second_ns, true);
+    append_at(&pair.donor, first_time_ns + 3 * SECOND_NS, true);
+    append_at(&pair.node, first_time_ns + 3 * SECOND_NS, true);
     OK(merge(&pair, true)); /* it has the entry */
     assert_equal_times_behind(&pair);
 
-    append_at(&pair.donor, first_time_ns + 4 * second_ns, true);
+    append_at(&pair.donor, first_time_ns + 4 * SECOND_NS, true);
     OK(merge(&pair, false));
     struct pair next = {.donor = pair.node};
     begin_replica(*state, &next.node, "new", 4096);
     OK(merge(&next, false)); /* the donor has only the empty block */
     assert_int_equal(append_at(&next.node, first_time_ns + 1, false), append_at(&pair.donor, first_time_ns + 1, false));
     OK(walrus_close(next.node.log, &failure));
+    end(&pair);
+}
+
+/* Damages the record header of each entry of append_at() that has this time. */
+static void damage_entry_at(const struct replica *replica, uint64_t time_ns)
+{
+    static uint8_t bytes[256 << 10];
+    uint8_t wanted[] = "........entry";
+    char pattern[320];
+    glob_t found;
+    unsigned count = 0;
+    store_le64(wanted, time_ns);
+    (void)snprintf(pattern, sizeof pattern, "%s/segment-*", replica->directory);
+    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        int fd = open(found.gl_pathv[i], O_RDWR | O_CLOEXEC);
+        if (fd < 0)
+            continue;
+        ssize_t size = pread(fd, bytes, sizeof bytes, 0);
+        const uint8_t *place = size > 0 ? memmem(bytes, (size_t)size, wanted, sizeof wanted - 1) : NULL;
+        count += place && pwrite(fd, "damaged!", 8, place - bytes) == 8;
+        close(fd);
+    }
+    globfree(&found);
+    assert_int_not_equal(count, 0);
+}
+
+/* The scrub skips trimmed entries, so a donor can have this damage for a long time. */
+static void a_catch_up_needs_no_trimmed_entry(void **state)
+{
+    struct pair pair;
+    begin(state, &pair);
+    append_at(&pair.donor, first_time_ns, false);
+    uint64_t last_ns = append_at(&pair.donor, first_time_ns + SECOND_NS, true);
+    damage_entry_at(&pair.donor, last_ns);
+    assert_int_equal(count_findings(&pair.donor), 0);
+    OK(merge(&pair, false));
+    assert_equal_times_behind(&pair);
+    end(&pair);
+}
+
+static void a_repair_needs_no_trimmed_entry(void **state)
+{
+    struct pair pair;
+    begin(state, &pair);
+    append_at(&pair.donor, first_time_ns, false);
+    OK(merge(&pair, false));
+    for (uint64_t i = 1; i <= 2; i++) {
+        append_at(&pair.donor, first_time_ns + i * SECOND_NS, true);
+        append_at(&pair.node, first_time_ns + i * SECOND_NS, true);
+    }
+    damage_entry_at(&pair.donor, first_time_ns + 2 * SECOND_NS);
+    damage_entry_at(&pair.node, first_time_ns + 2 * SECOND_NS);
+    OK(merge(&pair, true));
+    assert_equal_times_behind(&pair);
+    end(&pair);
+}
+
+static void a_restart_needs_no_trimmed_entry(void **state)
+{
+    struct pair pair;
+    struct walrus_point *point = NULL;
+    begin(state, &pair);
+    for (uint64_t i = 0; i <= 1; i++) {
+        append_at(&pair.donor, first_time_ns + i * SECOND_NS, true);
+        append_at(&pair.node, first_time_ns + i * SECOND_NS, true);
+    }
+    OK(walrus_point_create(pair.node.log, &point, &failure));
+    const struct walrus_slice manifest = walrus_point_manifest(point);
+    void *copy = malloc(manifest.length);
+    if (!copy)
+        abort();
+    memcpy(copy, manifest.data, manifest.length);
+    walrus_point_preserve(pair.node.log);
+    walrus_point_release(point);
+    damage_entry_at(&pair.node, first_time_ns + SECOND_NS);
+    restart_at(&pair.node, (struct walrus_slice){copy, manifest.length});
+    free(copy);
+    assert_equal_times_behind(&pair);
+    end(&pair);
+}
+
+static int note_expiry(const struct walrus_expiry *expiry, void *context)
+{
+    *(uint64_t *)context = expiry->sequence;
+    return 0;
+}
+
+/* A merge puts an empty block after a batch over several topics, and an open then reads no entry of them. */
+static void new_entries_do_not_expire_after_a_merge(void **state)
+{
+    struct temp_log *temp = *state;
+    struct pair pair;
+    struct replica *const both[] = {&pair.donor, &pair.node};
+    const struct walrus_stamp stamp = {.time_ns = first_time_ns};
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    begin(state, &pair);
+    append_at(&pair.donor, first_time_ns - 7200 * SECOND_NS, true);
+    OK(merge(&pair, false));
+    (void)walrus_stamp_use(&stamp);
+    for (size_t i = 0; i < 2; i++) {
+        const struct walrus_batch_entry batch[] = {{topic_of(both[i], 0), "new", 3}, {topic_of(both[i], 1), "new", 3}};
+        OK(walrus_append_batch_topics(both[i]->log, batch, 2, 0, NULL, &failure));
+        walrus_topic_close(batch[0].topic);
+        walrus_topic_close(batch[1].topic);
+    }
+    (void)walrus_stamp_use(NULL);
+    OK(merge(&pair, false));
+    uint64_t expired_until = 0;
+    OK(walrus_expiry_list(pair.node.log, first_time_ns, note_expiry, &expired_until, &failure));
+    assert_int_equal(expired_until, 0);
+    end(&pair);
+}
+
+static void drain_queues(struct replica *replica)
+{
+    static uint8_t payload[1000];
+    for (unsigned i = 0; i < QUEUES; i++) {
+        char name[16];
+        struct walrus_topic *topic = NULL;
+        (void)snprintf(name, sizeof name, "q%u", i);
+        OK(walrus_topic_open(replica->log, name, WALRUS_CREATE, NULL, &topic, &failure));
+        for (unsigned job = 0; job < JOBS; job++)
+            OK(walrus_append(topic, payload, sizeof payload, 0, NULL, &failure));
+        OK(walrus_topic_trim(topic, info_of(topic).next_sequence, &failure));
+        walrus_topic_close(topic);
+    }
+}
+
+static void drained_queues_cost_only_their_headers(void **state)
+{
+    struct temp_log *temp = *state;
+    struct pair pair = {0};
+    temp->options.sync = (struct walrus_sync_policy){WALRUS_SYNC_NONE, 0};
+    begin_replica(temp, &pair.donor, "donor", 128 << 10);
+    begin_replica(temp, &pair.node, "node", 128 << 10);
+    drain_queues(&pair.donor);
+    OK(merge(&pair, false));
+    assert_in_range(pair.read_count, 1, QUEUES);
+    drain_queues(&pair.donor);
+    OK(merge(&pair, false));
+    assert_int_equal(pair.read_count, 0);
     end(&pair);
 }
 
@@ -383,9 +590,17 @@ static void a_scrub_finds_damage_and_a_merge_refuses_to_copy_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(a_merged_replica_equals_its_donor),   LOG_TEST(a_merged_replica_equals_its_donor_with_packs),
-        LOG_TEST(a_merge_copies_only_what_is_missing), LOG_TEST(a_merge_follows_renames),
-        LOG_TEST(an_empty_topic_keeps_its_time),       LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
+        LOG_TEST(a_merged_replica_equals_its_donor),
+        LOG_TEST(a_merged_replica_equals_its_donor_with_packs),
+        LOG_TEST(a_merge_copies_only_what_is_missing),
+        LOG_TEST(a_merge_follows_renames),
+        LOG_TEST(an_empty_topic_keeps_its_time),
+        LOG_TEST(a_catch_up_needs_no_trimmed_entry),
+        LOG_TEST(a_repair_needs_no_trimmed_entry),
+        LOG_TEST(a_restart_needs_no_trimmed_entry),
+        LOG_TEST(new_entries_do_not_expire_after_a_merge),
+        LOG_TEST(drained_queues_cost_only_their_headers),
+        LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
     };
     first_time_ns = clock_realtime_ns();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -34,7 +34,7 @@ static void both_copies_say_the_same(void **state)
     assert_int_equal(decode(bytes).record.generation, some.generation);
 }
 
-/* It has what lies before some word, or from it on. The last word of a copy is reserved, and zero. */
+/* It has what lies before some word, or from it on. The last word of a copy is zero. */
 static void a_first_write_is_there_or_not(void **state)
 {
     (void)state;

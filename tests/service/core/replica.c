@@ -15,6 +15,7 @@
 
 #include <walrus/walrus_broker.h>
 
+#include "service/base/level.h"
 #include "service/core/holders.h"
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
@@ -50,7 +51,8 @@ static void open_log(struct replica *replica)
     walrus_replica_label_dead_letters(log);
     walrus_replica_schedule_jobs(log);
     walrus_replica_steer_jobs(log);
-    walrus_replica_enable_level_5(log);
+    if (replica->level >= LEVEL_5)
+        walrus_replica_enable_level_5(log);
     OK(service_create(&backend, NULL, log, 0, &replica->service, NULL));
 }
 
@@ -62,6 +64,12 @@ void replica_start(struct replica *replica)
     replica->options.data_dir = mkdtemp(replica->directory);
     assert_non_null(replica->options.data_dir);
     open_log(replica);
+}
+
+void replica_raise_level(struct replica *replica)
+{
+    replica->level = LEVEL_5;
+    walrus_replica_enable_level_5(replica->service->log);
 }
 
 static int remove_file(const char *path, const struct stat *attributes, int type, struct FTW *walk)
@@ -156,6 +164,7 @@ char *replica_apply(struct replica *replica, const void *bytes, size_t length, b
         entries->count = 0;
         decoded.mutation.result = (struct mutation_result){.receipts = receipts, .entries = entries, .number = &number};
     }
+    decoded.mutation.cluster_level = replica->level;
     decoded.mutation.result.error = &error;
     *code = mutation_apply(replica->service, &decoded.mutation);
     if (mutation_failed_locally(*code))
@@ -195,6 +204,7 @@ static void print_topic(struct description *description, const char *name)
                   "topic %s %" PRIu64 "..%" PRIu64 " at %" PRIu64 "..%" PRIu64 " framing %d retention %d/%" PRIu64 "\n",
                   name, info.first_sequence, info.next_sequence, info.first_offset, info.next_offset,
                   (int)info.settings.framing, (int)info.settings.retention.mode, info.settings.retention.limit);
+    (void)fprintf(description->out, "appended %s %" PRIu64 "\n", name, info.appended_ns);
     struct walrus_unique_info unique = {0};
     OK(service_query(topic->service, &(struct query){QUERY_TOPIC_UNIQUE, .topic = topic, .row = &unique}, READ_NO_WAIT,
                      NULL));
@@ -217,6 +227,8 @@ static int print_node(const struct walrus_node *node, void *context)
                   node->attributes.mode, node->attributes.uid, node->attributes.gid, node->created_ns);
     if (node->partitions > 0)
         (void)fprintf(inner.out, "partitions %s %u\n", name, node->partitions);
+    if (node->kind == WALRUS_NODE_TOPIC)
+        (void)fprintf(inner.out, "named %s %" PRIu64 "\n", name, node->changed_ns);
     inner.name_space = name;
     if (node->kind == WALRUS_NODE_TOPIC)
         print_topic(&inner, name);

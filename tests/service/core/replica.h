@@ -7,6 +7,7 @@
 struct replica {
     struct walrus_options options;
     int64_t clock_skew_s; /* of its wall clock */
+    uint8_t level;        /* 4 or later */
     struct service *service;
     char directory[200];
 };
@@ -14,6 +15,9 @@ struct replica {
 /* Makes the directory and opens the log; closes it and removes the directory. Set `options` and the skew first. */
 void replica_start(struct replica *replica);
 void replica_stop(struct replica *replica);
+
+/* Switches the open log to level 5. */
+void replica_raise_level(struct replica *replica);
 
 /* Closes and opens the log. Open cursor handles come back as they would from a snapshot. */
 void replica_restart(struct replica *replica);

@@ -21,14 +21,21 @@
 #include "support/random.h"
 
 #define STEPS 1500
+#define LEVEL_5_STEP 400
 #define HOLDERS 5
 #define BATCH_MAX 6
 #define PAYLOAD_MAX 9000
 #define COUNT_OF(array) (sizeof(array) / sizeof(array)[0])
 #define PICK(array) ((array)[random_below(&random_source, COUNT_OF(array))])
 
-static const char *const names[] = {"a", "a", "b", "b", "n/c", "n", "dead", ".invalid", "s"};
+static const char *const names[] = {"a", "a", "b", "b", "n/c", "n", "dead", ".invalid", "s", "s/0"};
 static const char *const groups[] = {"default", "default", "g", "h"};
+
+enum scenario {
+    USUAL,
+    SET_BACK, /* the clocks are set back by up to a minute now and then, and the run begins at level 4 */
+    NO_TIME,
+};
 
 static struct random_source random_source;
 static struct replica replicas[2];
@@ -222,7 +229,7 @@ static void choose_for_topic(struct mutation *mutation)
         if (mutation->has_producer)
             mutation->producer = (struct service_producer){below(40), (uint32_t)below(2), (uint32_t)below(3)};
     } else if (mutation->kind == MUTATION_TOPIC_TRIM) {
-        mutation->sequence = below(next_sequence + 2);
+        mutation->sequence = below(3) == 0 ? next_sequence : below(next_sequence + 2);
     } else if (mutation->kind == MUTATION_TOPIC_SET_RULE) {
         mutation->id = TOPIC_RULE_FIRST_TAGGED + below(TOPIC_RULE_COUNT - TOPIC_RULE_FIRST_TAGGED);
         mutation->sequence = below(5) * 4000;
@@ -391,7 +398,7 @@ static const struct {
     {MUTATION_GROUP_SET_RULE, 2, choose_for_group},
     {MUTATION_NAMESPACE_CREATE, 1, choose_for_broker},
     {MUTATION_PARTITIONS_GROW, 1, choose_for_broker},
-    {MUTATION_TOPIC_SPLIT, 1, choose_split},
+    {MUTATION_TOPIC_SPLIT, 3, choose_split},
     {MUTATION_OFFSETS_COMMIT, 15, choose_for_broker},
     {MUTATION_GROUP_RESERVE, 4, choose_for_broker},
     {MUTATION_GROUPS_EXPIRE, 2, choose_for_broker},
@@ -459,10 +466,10 @@ static bool apply_to_both(const struct mutation *mutation, bool is_quiet)
     return are_equal(first, second, !both_submit, is_quiet);
 }
 
-static void start_replicas(void)
+static void start_replicas(uint8_t level)
 {
     for (size_t i = 0; i < 2; i++) {
-        replicas[i] = (struct replica){.clock_skew_s = (int64_t)i * 3 * 86400};
+        replicas[i] = (struct replica){.clock_skew_s = (int64_t)i * 3 * 86400, .level = level};
         walrus_options_defaults(&replicas[i].options);
     }
     replicas[0].options.sync = (struct walrus_sync_policy){WALRUS_SYNC_NONE, 0};
@@ -473,23 +480,37 @@ static void start_replicas(void)
     replica_start(&replicas[1]);
 }
 
-/* Returns whether the replicas agreed throughout. */
-static bool run(uint64_t seed, bool drops_time)
+static void set_back_and_upgrade(unsigned step)
 {
+    if (below(100) == 0 || step == LEVEL_5_STEP - 20)
+        sender.time_ns -= below(UINT64_C(60000000000));
+    for (size_t i = 0; step == LEVEL_5_STEP && i < 2; i++)
+        replica_raise_level(&replicas[i]);
+}
+
+/* Returns whether the replicas agreed throughout. */
+static bool run(uint64_t seed, enum scenario scenario)
+{
+    const bool drops_time = scenario == NO_TIME;
     bool agree = true;
     random_source.state = seed;
     memset(&sender, 0, sizeof sender);
     sender.time_ns = UINT64_C(1000000000) * 1000000000;
     for (size_t i = 0; i < sizeof sender.noise; i++)
         sender.noise[i] = (uint8_t)below(256);
-    start_replicas();
+    start_replicas(scenario == SET_BACK ? LEVEL_4 : LEVEL_NEWEST);
     for (unsigned step = 1; step <= STEPS && agree; step++) {
         struct mutation mutation;
-        choose(&mutation);
+        if (scenario == SET_BACK)
+            set_back_and_upgrade(step);
+        do
+            choose(&mutation);
+        while (mutation_check_level(&mutation, replicas[0].level, NULL) != WALRUS_OK);
         if (drops_time)
             mutation.stamp.time_ns = 0;
         agree = apply_to_both(&mutation, drops_time);
-        bool restarts = agree && below(100) == 0;
+        /* Level 4 goes on from the time of a refused append, as 0.2.4 does, and a restart forgets that time. */
+        bool restarts = agree && replicas[0].level >= LEVEL_5 && below(100) == 0;
         if (restarts)
             replica_restart(&replicas[below(2)]);
         if (agree && (restarts || step % 25 == 0))
@@ -510,7 +531,7 @@ static void test_replicas_agree(void **state)
     (void)state;
     print_message("WALRUS_TEST_SEED=%" PRIu64 "\n", seed);
     for (unsigned long i = 0; i < runs; i++)
-        assert_true(run(seed + i, false));
+        assert_true(run(seed + i, USUAL));
     /* Replicas that refuse everything would agree too. */
     for (size_t kind = 0; kind < MUTATION_KIND_END; kind++)
         kinds += successes[kind] > 0;
@@ -518,16 +539,34 @@ static void test_replicas_agree(void **state)
     assert_true(successes[MUTATION_TOPIC_SET_RULE] > 0 && successes[MUTATION_FINISH] > 0);
 }
 
+static bool has_changed_names(void)
+{
+    return successes[MUTATION_TOPIC_SPLIT] > 0 && successes[MUTATION_TOPIC_RENAME] > 0 &&
+           successes[MUTATION_TOPIC_RESTORE] > 0;
+}
+
+static void test_replicas_agree_with_clocks_set_back(void **state)
+{
+    uint64_t seed = test_seed();
+    (void)state;
+    memset(successes, 0, sizeof successes);
+    for (unsigned long i = 0; i < runs || !has_changed_names(); i++) {
+        assert_true(i < runs + 30);
+        assert_true(run(seed + i, SET_BACK));
+    }
+}
+
 static void test_replicas_differ_without_the_time(void **state)
 {
     (void)state;
-    assert_false(run(1, true));
+    assert_false(run(1, NO_TIME));
 }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replicas_agree),
+        cmocka_unit_test(test_replicas_agree_with_clocks_set_back),
         cmocka_unit_test(test_replicas_differ_without_the_time),
     };
     if (argc > 1)
