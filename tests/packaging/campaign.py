@@ -373,7 +373,7 @@ def main():
     parser.add_argument("--only", choices=PARTS, help="run one part")
     arguments = parser.parse_args()
     if os.geteuid() != 0 or not all(map(shutil.which, ("debootstrap", "systemd-nspawn", "ip"))):
-        print("skipped: needs root and the packages debootstrap, systemd-container and iproute2", file=sys.stderr)
+        print("skipped: needs root and `tools/install-packages systems`", file=sys.stderr)
         return 77
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     try:
