@@ -209,7 +209,8 @@ static uint64_t size_allowed_locked(struct ballast *ballast)
     return ballast->held_bytes + usable - usable % piece_bytes(ballast);
 }
 
-static void lengthen_locked(struct ballast *ballast, uint64_t size)
+/* Returns the result for the last part that was tried. */
+static int lengthen_locked(struct ballast *ballast, uint64_t size)
 {
     int rc = 0;
     for (unsigned part = first_part(ballast); part <= MAIN_PART && !io_lacks_room(rc); part++) {
@@ -224,6 +225,7 @@ static void lengthen_locked(struct ballast *ballast, uint64_t size)
         rc = allocate_locked(ballast, part, file, min_u64(size - others_bytes, bytes_max));
         file->ops->close(file);
     }
+    return rc;
 }
 
 /* Stamps are written in order, so the stamped pages are the first ones. */
@@ -301,18 +303,22 @@ static void await_draws_locked(struct ballast *ballast)
         continue;
 }
 
-void ballast_fill(struct ballast *ballast)
+int ballast_fill(struct ballast *ballast)
 {
     if (!ballast || own_draws > 0)
-        return;
+        return 0;
     uint64_t wanted = shares_before(ballast, BALLAST_USES);
     if (ballast->held_bytes >= wanted && ballast->draws == 0)
-        return;
+        return 0;
+    int rc = 0;
     pthread_mutex_lock(&ballast->lock);
     await_draws_locked(ballast);
     if (ballast->is_adopted && ballast->draws == 0)
-        lengthen_locked(ballast, min_u64(wanted, size_allowed_locked(ballast)));
+        rc = lengthen_locked(ballast, min_u64(wanted, size_allowed_locked(ballast)));
+    if (rc == 0 && ballast->is_adopted && ballast->held_bytes < wanted)
+        rc = -ENOSPC;
     pthread_mutex_unlock(&ballast->lock);
+    return rc;
 }
 
 void ballast_fit(struct ballast *ballast)

@@ -62,8 +62,11 @@ void ballast_fini(struct ballast *ballast);
 /* Takes over the file of an earlier open. Until then the ballast leaves the disk alone. Needs the directory's lock. */
 void ballast_adopt(struct ballast *ballast);
 
-/* Brings the file up to the sum of the shares, as far as the disk has space. It costs no I/O if nothing is missing. */
-void ballast_fill(struct ballast *ballast);
+/*
+ * Brings the file up to the sum of the shares, as far as the disk has space. It costs no I/O if nothing is missing.
+ * Returns 0, or a negated errno that says why the file is still too short. A thread that is drawing gets 0.
+ */
+int ballast_fill(struct ballast *ballast);
 
 /* The same, and gives back what the file holds beyond that sum. */
 void ballast_fit(struct ballast *ballast);

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "format/file_header.h"
+#include "io/ballast.h"
 #include "store/files/rollback.h"
 
 #define CHANGE_BYTES_MAX ((size_t)1 << 20)
@@ -65,6 +66,8 @@ static struct stored_note *find_locked(const struct notes *notes, const struct n
 static void drop_locked(struct notes *notes, struct stored_note *stored)
 {
     notes->table_bytes -= note_record_length(stored->record);
+    if (stored->key.kind != NOTE_IDS)
+        notes->bytes_without_ids -= note_record_length(stored->record);
     HASH_DEL(notes->table, stored);
     free(stored);
 }
@@ -85,6 +88,8 @@ static bool apply_locked(struct notes *notes, const struct note *note)
             return false;
         }
         notes->table_bytes += note_record_bytes(note);
+        if (note->key.kind != NOTE_IDS)
+            notes->bytes_without_ids += note_record_bytes(note);
     }
     if (old)
         drop_locked(notes, old);
@@ -263,6 +268,11 @@ static int write_changes(struct notes *notes)
     if (rc == 0)
         rc = appends ? append_to_file(notes, bytes, size) : replace_file(notes, bytes, size);
     free(bytes);
+    if (rc == 0)
+        notes->file_bytes = notes->end;
+    /* A new file may have drawn on the ballast, which must get the freed space before another program does. */
+    if (!appends && !notes->is_replica)
+        ballast_fill(notes->io->ballast);
     /* The file may lack these changes now. Closing it makes the next sync write the whole table to a new one. */
     if (rc != 0) {
         close_file(notes);
@@ -332,6 +342,7 @@ enum walrus_code notes_load(struct notes *notes, uint64_t log_id, bool is_clean,
     bool exists = false;
     notes->log_id = log_id;
     enum walrus_code code = read_file(notes->io, log_id, notes, &exists, invalid, error);
+    notes->file_bytes = notes->table_bytes;
     /* What a killed process wrote may not be durable yet. */
     notes->has_changed = exists && (!is_clean || *invalid > 0);
     return code;

@@ -25,6 +25,8 @@ struct notes {
     struct sync_figures *figures;
     uint64_t log_id;
     bool is_replica;
+    _Atomic uint64_t file_bytes;        /* the file has at least this size */
+    _Atomic uint64_t bytes_without_ids; /* of the table's records */
 
     pthread_mutex_t sync_lock; /* held over I/O */
     struct io_file *file;      /* NULL: the next sync replaces the file */

@@ -18,6 +18,7 @@
 #define PAGE_BYTES 4096U
 #define PIECE_BYTES (UINT64_C(512) << 10)
 #define MARGIN_BYTES (UINT64_C(128) << 10)
+#define LONG_WRITE_BYTES (UINT64_C(256) << 10)
 #define NEARLY_FULL_BYTES (UINT64_C(16) << 20)
 
 const char *const rollback_small_files[] = {"catalog", "cursors", "queue.state", HISTORY_NAME, ".notes", NULL};
@@ -92,15 +93,18 @@ static bool may_skip(const struct io *io, struct io_file *file, uint64_t offset,
     return is_equal;
 }
 
-static int write_start(struct io *io, struct io_file *file, const void *bytes, size_t size)
+static int write_start(struct io *io, struct io_file *file, const void *bytes, size_t size, bool is_empty)
 {
     if (may_skip(io, file, 0, bytes, size))
         return 0;
     struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, size, 0};
     int rc;
-    do
+    do {
+        /* During a long write, another program would take the space that the ballast has released. */
+        if (draw.tries > 0 && is_empty && size >= LONG_WRITE_BYTES)
+            (void)file->ops->allocate(file, 0, size);
         rc = io_full_write_bytes(file, bytes, size, 0);
-    while (ballast_retry(&draw, io_lacks_room(rc)));
+    } while (ballast_retry(&draw, io_lacks_room(rc)));
     return rc;
 }
 
@@ -109,7 +113,7 @@ static int fill_and_close(struct io *io, struct io_file *file, const void *bytes
     uint64_t old_size = 0;
     int rc = file->ops->size(file, &old_size);
     if (rc == 0 && size > 0)
-        rc = write_start(io, file, bytes, size);
+        rc = write_start(io, file, bytes, size, old_size == 0);
     if (rc == 0 && old_size > size)
         rc = file->ops->truncate(file, size);
     if (rc == 0)
@@ -248,7 +252,7 @@ static int cut_to_ranges(struct io *io, struct rollback_heir *heir, struct cut_e
         return -ENODATA;
     MUST(kept_end <= segment->size);
     if (rc == 0)
-        rc = write_start(io, file, segment->header, FILE_HEADER_BYTES);
+        rc = write_start(io, file, segment->header, FILE_HEADER_BYTES, false);
     if (rc == 0) {
         hand_over(heir, file, segment->size, size);
         rc = file->ops->truncate(file, segment->size);

@@ -169,7 +169,7 @@ int segment_set_write_back(struct segment_set *set, uint64_t piece_bytes, int (*
 /* Starts to write every unsynced segment to the disk, and does not wait for that. Promises nothing. */
 void segment_set_write_back_all(struct segment_set *set);
 
-/* Gives back the disk space that is reserved for blocks to come; the files keep their sizes. For the end of a log. */
+/* Gives back the disk space that is reserved for blocks to come; the files keep their sizes. */
 void segment_set_unreserve(struct segment_set *set);
 
 /* The same for one file. */

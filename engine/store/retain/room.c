@@ -8,6 +8,7 @@
 #include "store/read/plain_entries.h"
 #include "store/retain/janitor.h"
 #include "store/state/log_state.h"
+#include "store/write/producers.h"
 
 #define KIB UINT64_C(1024)
 #define MIB (1024 * KIB)
@@ -25,6 +26,8 @@
 #define JOBS_BYTES_MAX (16 * MIB)
 #define JOBS_DIVISOR 64U
 #define PACK_DIVISOR 4U
+#define IDS_NOTE_BYTES_MAX (4 * KIB)
+#define PRODUCER_NOTE_BYTES_MAX 168U
 #define FEW_CURSORS 8U /* the cursor file and the catalog are written so far ahead */
 /* A replica's start creates two files, and another program may take the space for one of them. */
 #define REPLICA_NAMES 3U
@@ -70,6 +73,20 @@ static uint64_t coarse(uint64_t bytes)
     return round_up(bytes, step);
 }
 
+/*
+ * A trim must store the ids first, and on a full disk that takes a new file with all the notes. The share also covers
+ * what the new file adds to the old one, so that the ballast has enough left for the next checkpoint.
+ */
+static uint64_t ids_share(struct walrus_log *log)
+{
+    uint64_t bytes = atomic_load(&log->room.id_chunks) * IDS_NOTE_BYTES_MAX;
+    if (bytes == 0)
+        return 0;
+    bytes += atomic_load(&log->notes.bytes_without_ids) + atomic_load(&log->producers->count) * PRODUCER_NOTE_BYTES_MAX;
+    bytes += bytes - min_u64(bytes, atomic_load(&log->notes.file_bytes));
+    return min_u64(coarse(bytes), round_up(bytes, MIB));
+}
+
 static struct ballast_shares all_shares(struct walrus_log *log)
 {
     struct ballast_shares shares = {0};
@@ -80,7 +97,8 @@ static struct ballast_shares all_shares(struct walrus_log *log)
     uint64_t groups = max_u64(atomic_load(&log_groups(log)->count), 1);
     bool is_copied = log->room.ballast.io->copies_on_write;
     bool is_small = grown_bytes < ROOM_SMALL_LOG_BYTES && topics * groups <= FEW_CURSORS;
-    if (is_small && !expects_jobs(log) && !is_copied)
+    uint64_t ids_bytes = ids_share(log);
+    if (is_small && !expects_jobs(log) && !is_copied && ids_bytes == 0)
         return shares;
 
     /* The total rises before the log grows, so that a larger first share never comes out of the second. */
@@ -101,6 +119,8 @@ static struct ballast_shares all_shares(struct walrus_log *log)
     shares.bytes[BALLAST_FOR_CONSUMER] = coarse(consumer);
     /* Any use may have to create a file, and can draw on the last share. */
     shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log)) + log->room.ballast.io->name_bytes;
+    /* In the first share, a lack of this much space would leave nothing for consumers. */
+    shares.bytes[BALLAST_FOR_PACK] += ids_bytes;
     return shares;
 }
 

@@ -78,6 +78,7 @@ static struct producer *find_locked(const struct producer_table *table, struct n
 static bool index_locked(struct producer_table *table, struct producer *producer)
 {
     HASH_ADD(hh, table->index, key, sizeof(producer->key), producer);
+    table->count = HASH_COUNT(table->index);
     return producer->hh.tbl != NULL;
 }
 
@@ -93,6 +94,7 @@ static void forget_locked(struct walrus_log *log, struct producer *producer)
     struct producer_table *table = log->producers;
     (void)notes_remove(&log->notes, producer->key);
     HASH_DEL(table->index, producer);
+    table->count = HASH_COUNT(table->index);
     DL_DELETE(table->by_use, producer);
     table->saved_use = min_u64(table->saved_use, last_use_locked(table));
     free(producer);

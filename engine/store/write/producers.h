@@ -23,6 +23,7 @@ struct producer_table {
     struct producer *by_use;     /* the least recently used first */
     uint64_t saved_use;          /* the notes have every producer that was not used after this */
     struct walrus_topic *topics; /* those that derived.h saves; the list holds no references */
+    _Atomic uint64_t count;      /* of `index`; may be read without the lock */
 };
 
 /* One call of walrus_append_once(). */

@@ -35,6 +35,7 @@ struct topic_ids {
     uint64_t *expired_keys; /* of chunks that the notes may still have */
     size_t expired_count;
     size_t expired_room;
+    uint64_t counted_chunks; /* this topic's part of log_room.id_chunks */
 };
 
 static struct note_key key_of(const struct walrus_topic *topic, uint64_t chunk_key)
@@ -50,8 +51,18 @@ static struct topic_ids *ids_of(struct walrus_topic *topic)
     return topic->unique.ids;
 }
 
+static void count_chunks(struct walrus_topic *topic)
+{
+    struct topic_ids *ids = topic->unique.ids;
+    const uint64_t chunks = ids->table.end - ids->table.first;
+    if (chunks != ids->counted_chunks) /* the difference wraps around when the table shrinks */
+        atomic_fetch_add(&topic->log->room.id_chunks, chunks - ids->counted_chunks);
+    ids->counted_chunks = chunks;
+}
+
 static void show_count(struct walrus_topic *topic)
 {
+    count_chunks(topic);
     atomic_store_explicit(&topic->unique.id_count, topic->unique.ids->table.count, memory_order_relaxed);
 }
 
@@ -124,6 +135,25 @@ static bool admit_some(struct walrus_topic *topic, struct unique_offer *offer, s
     return true;
 }
 
+/* The ballast must grow with the ids, or a trim on a full disk could not store them. */
+static enum walrus_code reserve_space(struct walrus_topic *topic, struct walrus_error *error)
+{
+    struct walrus_log *log = topic->log;
+    const struct topic_ids *ids = topic->unique.ids;
+    if (log->is_replica || ids->table.end - ids->table.first <= ids->counted_chunks)
+        return WALRUS_OK;
+    count_chunks(topic);
+    if (!io_lacks_room(ballast_fill(&log->room.ballast)))
+        return WALRUS_OK;
+    if (atomic_load(&log->segments.reserved_bytes) > 0) {
+        if (topic->writer.must_not_wait)
+            return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "reserved space must be freed for the ids first");
+        segment_set_unreserve(&log->segments);
+    }
+    const int rc = ballast_fill(&log->room.ballast);
+    return io_lacks_room(rc) ? error_system(error, rc, "reserve space for the ids") : WALRUS_OK;
+}
+
 enum walrus_code unique_admit(struct walrus_topic *topic, struct unique_offer *offer, struct walrus_error *error)
 {
     struct topic_ids *ids = ids_of(topic);
@@ -146,7 +176,7 @@ enum walrus_code unique_admit(struct walrus_topic *topic, struct unique_offer *o
                          "the topic has reached its limit of %" PRIu64
                          " ids; wait until some expire, or shorten its setting 'unique'",
                          unique_ids_max);
-    return WALRUS_OK;
+    return reserve_space(topic, error);
 }
 
 void unique_settle(struct walrus_topic *topic)
@@ -232,6 +262,7 @@ void unique_forget(struct walrus_topic *topic)
     remove_expired(topic);
     for (uint64_t number = ids->table.first; number < ids->table.end; number++)
         (void)notes_remove(&topic->log->notes, key_of(topic, id_table_chunk(&ids->table, number)->key));
+    atomic_fetch_sub(&topic->log->room.id_chunks, ids->counted_chunks);
     id_table_fini(&ids->table);
     free(ids);
     topic->unique.ids = NULL;

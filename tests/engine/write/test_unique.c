@@ -421,6 +421,99 @@ static void a_longer_time_and_a_crash_forget_no_id(void **state)
     finish(temp, topic);
 }
 
+/* ---- a full disk ---- */
+
+#define MANY_IDS 20000U /* they need more space than the other shares of the ballast have */
+
+static struct walrus_topic *topic_with_many_ids(struct temp_log *temp)
+{
+    memory_disk_knobs(temp->disk)->threads = false;
+    set_clock(0);
+    struct walrus_topic *topic = unique_topic(temp, "t");
+    assert_int_equal(stored(topic, 0, MANY_IDS), MANY_IDS);
+    return topic;
+}
+
+/* Trims all entries on a disk without a free page, and then cuts the power. */
+static void assert_trim_keeps_ids(struct temp_log *temp, struct walrus_topic *topic)
+{
+    const uint64_t end = info_of(topic).next_sequence;
+    OK(walrus_sync(temp->log, &failure));
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    OK(walrus_topic_trim(topic, end, &failure));
+    assert_int_equal(info_of(topic).first_sequence, end);
+    temp_limit_disk(temp, 0);
+    cut_power(temp->disk, MEMORY_DISK_ANY, &(struct cuts){temp, .count = end + 1, .wanted = 1});
+}
+
+static void a_trim_on_a_full_disk_keeps_the_ids(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    assert_trim_keeps_ids(temp, topic);
+    assert_in_range(ballast_offers(&temp->log->room.ballast, BALLAST_FOR_PACK), MANY_IDS * ID_BYTES, UINT32_MAX);
+    topic = reopen_topic(temp, topic, "t");
+    assert_int_equal(stored(topic, MANY_IDS, BATCH), BATCH);
+    assert_trim_keeps_ids(temp, topic);
+    finish(temp, topic);
+}
+
+/* A new block could take more entries than the ballast has room for ids. */
+static void appends_that_fill_the_disk_leave_room_for_their_ids(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    uint64_t end = MANY_IDS;
+    for (const uint64_t before = temp->log->block_bytes; temp->log->block_bytes == before;)
+        end += stored(topic, end, BATCH);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    while (offer(topic, end, BATCH, &failure) == WALRUS_OK)
+        end += BATCH;
+    assert_int_equal(failure.code, WALRUS_E_NO_SPACE);
+    assert_non_null(strstr(failure.message, "space for the ids"));
+    assert_int_equal(unique_of(topic).ids, end);
+    assert_int_equal(temp->log->segments.reserved_bytes, 0);
+    assert_in_range(memory_disk_file_bytes(temp->disk, BALLAST_NAME), 2 * end * ID_BYTES, UINT32_MAX);
+    assert_int_equal(stored(topic, 0, BATCH), 0);
+    assert_trim_keeps_ids(temp, topic);
+    finish(temp, topic);
+}
+
+static void take_space_before_writes(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    (void)context;
+    if (kind == MEMORY_DISK_WRITE)
+        memory_disk_knobs(disk)->capacity_bytes = memory_disk_used_bytes(disk);
+}
+
+static void another_program_gets_no_space_while_the_ids_are_written(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    assert_int_equal(stored(topic, MANY_IDS, 1), 1); /* begins the chunk for the next ids */
+    memory_disk_knobs(temp->disk)->on_operation = take_space_before_writes;
+    for (uint64_t round = 1; round < 30; round++) {
+        assert_int_equal(stored(topic, MANY_IDS + round, 1), 1);
+        OK(derived_save(temp->log, false, &failure));
+    }
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    assert_trim_keeps_ids(temp, topic);
+    finish(temp, topic);
+}
+
+static void forgotten_ids_need_no_ballast(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    OK(walrus_topic_set_unique(topic, 0, &failure));
+    assert_in_range(memory_disk_file_bytes(temp->disk, BALLAST_NAME), 0, MANY_IDS * ID_BYTES / 2);
+    finish(temp, topic);
+}
+
 /* ---- the table ---- */
 
 /* An id is in its chunk, in the notes' copy of that chunk, and in the index. 96 bytes cover the heads of a note. */
@@ -484,6 +577,10 @@ int main(void)
         UNIQUE_TEST(a_replica_does_not_keep_ids_from_the_future),
         UNIQUE_TEST(an_interrupted_checkpoint_renews_no_id),
         UNIQUE_TEST(a_longer_time_and_a_crash_forget_no_id),
+        UNIQUE_TEST(a_trim_on_a_full_disk_keeps_the_ids),
+        UNIQUE_TEST(appends_that_fill_the_disk_leave_room_for_their_ids),
+        UNIQUE_TEST(another_program_gets_no_space_while_the_ids_are_written),
+        UNIQUE_TEST(forgotten_ids_need_no_ballast),
         cmocka_unit_test(an_id_takes_at_most_64_bytes),
         cmocka_unit_test(ids_that_differ_in_any_part_are_not_one),
     };
