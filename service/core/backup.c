@@ -219,6 +219,8 @@ static enum walrus_code hold_point(struct run *run, struct walrus_slice *manifes
         code = walrus_point_source_open(run->backup->data_dir, run->backup->instance_key, &run->files, error);
     else if (code == WALRUS_E_READ_ONLY)
         code = ask(run, BACKUP_BEGIN_REQUEST, &(struct walrus_slice){"read", 4}, &reply, error);
+    if (code == WALRUS_E_TOO_LARGE)
+        code = service_fail(error, code, EMSGSIZE, "the log " BACKUP_TOO_LARGE);
     if (code != WALRUS_OK) {
         free(reply.data);
         return code;

@@ -15,6 +15,11 @@ enum walrus_code service_offer_backup(struct service *service, struct walrus_err
 #define BACKUP_READ_REQUEST "backup.read"
 #define BACKUP_CHECKSUM_REQUEST "backup.checksum"
 
+/* Follows the name of a log or shard whose manifest exceeds one message of the network protocol. */
+#define BACKUP_TOO_LARGE                                                                                               \
+    "has more than 1 GiB of state to send besides its entries; if topics have many ids, shorten their setting "        \
+    "'unique'"
+
 struct held_point;
 
 /* Answers BACKUP_CHECKSUM_REQUEST if `sums`, and otherwise BACKUP_READ_REQUEST. `held` may be NULL. */

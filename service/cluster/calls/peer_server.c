@@ -182,6 +182,9 @@ static enum walrus_code send_image(struct caller *caller, uint64_t index, struct
     caller->image = image_from(caller->replica, index);
     if (caller->image == NULL)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "it is behind, or is healing itself");
+    if (caller->image->bytes.length > UINT32_MAX - caller->reply.length)
+        return service_fail(error, WALRUS_E_TOO_LARGE, EMSGSIZE,
+                            "its snapshot exceeds 4 GiB; if topics have many ids, shorten their setting 'unique'");
     buffer_append(&caller->reply, caller->image->bytes.bytes, caller->image->bytes.length);
     return walrus_point_source_open(caller->replica->config.log.data_dir, NULL, &caller->source, error);
 }

@@ -92,6 +92,8 @@ static enum walrus_code ask_all(struct cut *cut, const char *request, uint64_t n
                                          .thread_name = "walrus-cut"};
     parallel_run(&calls);
     for (struct part *part = cut->parts; part < cut->parts + cut->count; part++) {
+        if (code == WALRUS_OK && part->code == WALRUS_E_TOO_LARGE)
+            code = service_fail(error, part->code, EMSGSIZE, "shard %" PRIu64 " " BACKUP_TOO_LARGE, part->shard);
         if (code == WALRUS_OK && part->code != WALRUS_OK)
             code = service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
                                 "shard %" PRIu64 " is unavailable (%s); see 'walrus cluster status'", part->shard,

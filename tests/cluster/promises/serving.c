@@ -166,6 +166,14 @@ static void a_peer_gets_no_image_that_is_too_old_or_outvoted(void **state)
     assert_int_equal(SERVE({CALL_IMAGE, {10}}), WALRUS_E_WOULD_BLOCK);
 }
 
+static void a_peer_is_told_that_an_image_is_too_large(void **state)
+{
+    (void)state;
+    begin_running(PURPOSE_CALLS);
+    image.bytes.length = UINT32_MAX - 15; /* one byte too many, after the head of the reply */
+    assert_int_equal(SERVE({CALL_IMAGE}), WALRUS_E_TOO_LARGE);
+}
+
 static void a_copy_fails_once_the_log_of_its_image_is_replaced(void **state)
 {
     (void)state;
@@ -304,6 +312,7 @@ int test_serving(void)
         RIG_TEST(an_empty_node_takes_the_id_of_a_member_only_at_its_address),
         RIG_TEST(an_empty_node_joins_only_a_caller_that_means_it),
         RIG_TEST(a_peer_gets_no_image_that_is_too_old_or_outvoted),
+        RIG_TEST(a_peer_is_told_that_an_image_is_too_large),
         RIG_TEST(a_copy_fails_once_the_log_of_its_image_is_replaced),
         RIG_TEST(a_replica_heals_what_a_peer_could_not_copy),
         RIG_TEST(a_peer_forwards_only_its_own_chunks_and_none_after_a_recovery),

@@ -134,6 +134,7 @@ void test_partitions_that_level_4_has_unlinked_come_back(void **state);
 
 /* races_backups.c */
 void test_a_backup_has_one_moment_of_all_shards(void **state);
+void test_a_backup_explains_a_large_point(void **state);
 void test_a_backup_needs_every_shard(void **state);
 void test_a_failed_backup_holds_no_writes(void **state);
 void test_a_backup_fails_if_writes_never_pause(void **state);

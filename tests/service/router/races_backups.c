@@ -27,7 +27,16 @@ static struct holds {
     uint64_t ms[LAGGING_SHARDS + 1]; /* for which each shard holds its writes; 0: it does not */
     uint64_t longest_ms;
     void (*after_point)(uint64_t shard); /* may be NULL */
+    bool has_large_points;
 } holds;
+
+/* Answers as a gateway does if the reply exceeds one message. */
+static enum walrus_code refuse_reply(void *context, const char *name, const struct walrus_slice *argument,
+                                     struct service_reply *reply, struct walrus_error *cause)
+{
+    (void)context, (void)name, (void)argument, (void)reply;
+    return service_fail(cause, WALRUS_E_TOO_LARGE, EMSGSIZE, "the reply is too large to send");
+}
 
 /* ---- the connections of the cut ---- */
 
@@ -40,6 +49,8 @@ static enum walrus_code pass_request(struct service *client, const char *name, c
         holds.longest_ms = MAX(holds.longest_ms, holds.ms[copy->replica.id]);
         return WALRUS_OK; /* the rival's writes were already under way */
     }
+    if (holds.has_large_points && copy->replica.id == 2 && strcmp(name, POINT_TAKE_REQUEST) == 0)
+        return refuse_reply(NULL, name, argument, reply, cause);
 
     enum walrus_code code = service_request(copy->replica.service, name, argument, reply, cause);
     if (code == WALRUS_OK && strcmp(name, POINT_TAKE_REQUEST) == 0) {
@@ -124,6 +135,24 @@ void test_a_backup_has_one_moment_of_all_shards(void **state)
 {
     (void)state;
     race_run((struct race){MISHAP_PAUSE, set_up_topics, take_cut, write_in_turn, judge_cut});
+}
+
+void test_a_backup_explains_a_large_point(void **state)
+{
+    char path[PATH_MAX];
+    (void)state;
+    set_up_topics();
+    holds.has_large_points = true;
+    take_cut(near);
+    assert_int_equal(outcome, WALRUS_E_TOO_LARGE);
+    assert_non_null(strstr(error.message, "shard 2"));
+    assert_non_null(strstr(error.message, "'unique'"));
+    expect_no_hold();
+
+    lagging_make_folder("copy", path);
+    const struct service_backup backup = {.destination = path, .request = refuse_reply};
+    assert_int_equal(service_backup(near->router, &backup, &error), WALRUS_E_TOO_LARGE);
+    assert_non_null(strstr(error.message, "'unique'"));
 }
 
 void test_a_backup_needs_every_shard(void **state)

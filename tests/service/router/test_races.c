@@ -179,6 +179,7 @@ int main(int count, char **arguments)
         cmocka_unit_test(test_a_topic_that_is_unlinked_in_two_attempts_comes_back_whole),
         IN_CLUSTER(test_partitions_that_level_4_has_unlinked_come_back),
         cmocka_unit_test(test_a_backup_has_one_moment_of_all_shards),
+        IN_CLUSTER(test_a_backup_explains_a_large_point),
         IN_CLUSTER(test_a_backup_needs_every_shard),
         cmocka_unit_test(test_a_failed_backup_holds_no_writes),
         IN_CLUSTER(test_a_backup_fails_if_writes_never_pause),
