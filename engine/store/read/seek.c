@@ -240,13 +240,16 @@ enum walrus_code topic_skip_damage(struct walrus_topic *topic, struct walrus_pos
     return WALRUS_OK;
 }
 
-int seek_newest_time(struct walrus_topic *topic, struct block *block, uint64_t *newest_ns)
+int seek_newest_time(struct walrus_topic *topic, struct block *block, uint64_t end_sequence, uint64_t *newest_ns)
 {
     struct found_entry entry;
     int rc = find_entry(topic, block, &(struct block_target){BLOCK_BY_SEQUENCE, UINT64_MAX}, &entry);
-    if (rc == 0)
-        *newest_ns = entry.header.time_ns;
-    return rc;
+    if (rc < 0)
+        return rc;
+    if (block->first_sequence + entry.header.index + 1 < end_sequence)
+        return -ENOENT;
+    *newest_ns = entry.header.time_ns;
+    return 0;
 }
 
 enum walrus_code topic_seek_time(struct walrus_topic *topic, uint64_t time_ns, struct walrus_position *position,

@@ -14,7 +14,7 @@ enum walrus_code topic_seek_time(struct walrus_topic *topic, uint64_t time_ns, s
 enum walrus_code topic_skip_damage(struct walrus_topic *topic, struct walrus_position *position,
                                    uint64_t *skipped_entries, struct walrus_error *error);
 
-/* Time of the newest entry of a block behind which there is another. 0 or a negated errno. */
-int seek_newest_time(struct walrus_topic *topic, struct block *block, uint64_t *newest_ns);
+/* The time of the last entry of a block that ends at `end_sequence`. 0 or a negated errno: -ENOENT if it is lost. */
+int seek_newest_time(struct walrus_topic *topic, struct block *block, uint64_t end_sequence, uint64_t *newest_ns);
 
 #endif

@@ -245,10 +245,10 @@ static size_t keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t 
 }
 
 /* Looks into a block for the time of its newest entry. */
-static void learn_newest(struct walrus_topic *topic, struct block *block, uint64_t next_created_ns)
+static void learn_newest(struct walrus_topic *topic, struct block *block, uint64_t end, uint64_t next_created_ns)
 {
     uint64_t newest_ns;
-    if (seek_newest_time(topic, block, &newest_ns) < 0)
+    if (seek_newest_time(topic, block, end, &newest_ns) < 0)
         newest_ns = next_created_ns; /* unreadable: as old as it can be at the least */
     pthread_mutex_lock(&topic->lock);
     block->newest_ns = max_u64(newest_ns, 1);
@@ -296,10 +296,11 @@ static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint
         if (!unsure)
             return keep;
         struct block *unknown = topic->blocks.items[keep];
+        uint64_t end = topic->blocks.items[keep + 1]->first_sequence;
         uint64_t next_created_ns = topic->blocks.items[keep + 1]->created_ns;
         atomic_fetch_add(&unknown->references, 1);
         pthread_mutex_unlock(&topic->lock);
-        learn_newest(topic, unknown, next_created_ns);
+        learn_newest(topic, unknown, end, next_created_ns);
         topic_block_release(topic, unknown);
         pthread_mutex_lock(&topic->lock);
     }

@@ -515,6 +515,13 @@ static int note_expiry(const struct walrus_expiry *expiry, void *context)
     return 0;
 }
 
+static uint64_t expired_at(struct replica *replica, uint64_t now_ns)
+{
+    uint64_t until = 0;
+    OK(walrus_expiry_list(replica->log, now_ns, note_expiry, &until, &failure));
+    return until;
+}
+
 /* A merge puts an empty block after a batch over several topics, and an open then reads no entry of them. */
 static void new_entries_do_not_expire_after_a_merge(void **state)
 {
@@ -535,10 +542,24 @@ static void new_entries_do_not_expire_after_a_merge(void **state)
     }
     (void)walrus_stamp_use(NULL);
     OK(merge(&pair, false));
-    uint64_t expired_until = 0;
-    OK(walrus_expiry_list(pair.node.log, first_time_ns, note_expiry, &expired_until, &failure));
-    assert_int_equal(expired_until, 0);
+    assert_int_equal(expired_at(&pair.node, first_time_ns), 0);
     end(&pair);
+}
+
+/* The leader decides for its peers, whose copies are intact. */
+static void a_damaged_entry_does_not_expire_early(void **state)
+{
+    struct temp_log *temp = *state;
+    struct replica leader = {0};
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    begin_replica(temp, &leader, "leader", 4096);
+    append_at(&leader, first_time_ns, false);
+    uint64_t damaged_ns = append_at(&leader, first_time_ns + 2 * SECOND_NS, false);
+    append_at(&leader, first_time_ns + 3000 * SECOND_NS, false); /* begins a block */
+    damage_entry_at(&leader, damaged_ns);
+    assert_in_range(expired_at(&leader, first_time_ns + 3601 * SECOND_NS), 0, 1);
+    assert_int_equal(expired_at(&leader, first_time_ns + 6601 * SECOND_NS), 3);
+    OK(walrus_close(leader.log, &failure));
 }
 
 static void drain_queues(struct replica *replica)
@@ -599,6 +620,7 @@ int main(void)
         LOG_TEST(a_repair_needs_no_trimmed_entry),
         LOG_TEST(a_restart_needs_no_trimmed_entry),
         LOG_TEST(new_entries_do_not_expire_after_a_merge),
+        LOG_TEST(a_damaged_entry_does_not_expire_early),
         LOG_TEST(drained_queues_cost_only_their_headers),
         LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
     };
