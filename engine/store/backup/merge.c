@@ -111,7 +111,7 @@ static enum walrus_code consider(struct merge *merge, struct plan *plan, struct 
     plan->needs_proof = walk.in_batch || walk.has_shared || block->durable_sequence < block->first_sequence;
     plan->hole.from = walk.sequence;
     plan->hole.from_offset = linked ? next->first_offset : walk.offset;
-    plan->hole.time_ns = walk.time_ns;
+    plan->hole.time_ns = max_u64(walk.time_ns, block->created_ns); /* a gap may cover all its entries */
     plan->hole.first_index = block->index + 1;
     return code == WALRUS_OK ? merge_add_range(merge, block) : code;
 }

@@ -5,6 +5,7 @@
  */
 #include <glob.h>
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_repair.h>
 #include <walrus/walrus_replica.h>
 #include <walrus/walrus_undo.h>
 
@@ -562,6 +563,30 @@ static void a_damaged_entry_does_not_expire_early(void **state)
     OK(walrus_close(leader.log, &failure));
 }
 
+/* A repair has given up all entries of the last block, so the merge finds no time in it. */
+static void entries_before_a_gap_do_not_expire_after_a_merge(void **state)
+{
+    struct temp_log *temp = *state;
+    struct pair pair;
+    struct replica *const both[] = {&pair.donor, &pair.node};
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    temp->options.sync = (struct walrus_sync_policy){WALRUS_SYNC_NONE, 0};
+    begin(state, &pair);
+    append_at(&pair.donor, first_time_ns - 7200 * SECOND_NS, true);
+    OK(merge(&pair, false));
+    for (size_t i = 0; i < 2; i++) {
+        append_at(both[i], first_time_ns, false);
+        uint64_t lost_ns = append_at(both[i], first_time_ns + 3000 * SECOND_NS, false); /* begins a block */
+        OK(walrus_close(both[i]->log, &failure));
+        damage_entry_at(both[i], lost_ns);
+        OK(walrus_repair(both[i]->directory, NULL, 0, NULL, NULL, NULL, &failure));
+        open_replica(both[i]);
+    }
+    OK(merge(&pair, false));
+    assert_int_equal(expired_at(&pair.node, first_time_ns + 3000 * SECOND_NS), 0);
+    end(&pair);
+}
+
 static void drain_queues(struct replica *replica)
 {
     static uint8_t payload[1000];
@@ -621,6 +646,7 @@ int main(void)
         LOG_TEST(a_restart_needs_no_trimmed_entry),
         LOG_TEST(new_entries_do_not_expire_after_a_merge),
         LOG_TEST(a_damaged_entry_does_not_expire_early),
+        LOG_TEST(entries_before_a_gap_do_not_expire_after_a_merge),
         LOG_TEST(drained_queues_cost_only_their_headers),
         LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
     };
