@@ -261,13 +261,18 @@ static void settle_framing(struct walrus_topic *topic, uint8_t in_catalog)
     topic->writer.tail = NULL;
 }
 
-/* The walk meets no entry if it begins in an empty last block. No earlier entry is newer than that block. */
+/*
+ * The walk meets no entry if it begins in an empty last block. No retained entry is newer than the newest block. After
+ * 0.2.4, the topic may end in another one: before a torn block, or in one that a merge has left without a time.
+ */
 static uint64_t last_entry_ns(const struct found_node *node)
 {
     const struct topic_end *end = &node->end;
     uint64_t time_ns = end->last_ns;
-    if (time_ns == node->topic->created_ns && !end->empty && end->at.sequence > 0 && end->at.block < node->block_count)
-        time_ns = max_u64(time_ns, node->blocks[end->at.block].created_ns);
+    if (time_ns == node->topic->created_ns && !end->empty && end->at.sequence > 0) {
+        for (size_t i = 0; i < node->block_count; i++)
+            time_ns = max_u64(time_ns, node->blocks[i].created_ns);
+    }
     const struct found_cursor *head = recovery_cursor_of(node, CURSOR_GROUP_RETAINED);
     return head ? max_u64(time_ns, head->record.trimmed_ns) : time_ns;
 }

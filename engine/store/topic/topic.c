@@ -573,7 +573,9 @@ bool topic_find_block_by_time(struct walrus_topic *topic, uint64_t time_ns, stru
     size_t low = 0, high = topic->blocks.count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (topic->blocks.items[middle]->created_ns < time_ns)
+        /* A merge of 0.2.4 can have left a block without a time. */
+        uint64_t before_ns = middle > 0 ? topic->blocks.items[middle - 1]->created_ns : 0;
+        if (max_u64(before_ns, topic->blocks.items[middle]->created_ns) < time_ns)
             low = middle + 1;
         else
             high = middle;

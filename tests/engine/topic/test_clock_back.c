@@ -332,6 +332,45 @@ static void an_empty_block_changes_no_time_after_level_4(void **state)
     temp_log_close(temp);
 }
 
+/* Ends a topic with an empty block, and with the clean mark that 0.2.4 then wrote. The open must find the newest time. */
+static void reopen_after_empty_block(struct temp_log *temp, uint64_t first_ns, uint64_t block_ns, bool is_torn)
+{
+    struct walrus_position position;
+    struct block *block = NULL;
+    atomic_store(&set_ns, 0);
+    open_replica(temp, false);
+    struct walrus_topic *topic = topic_at(temp, "t", BEHIND_NS);
+    append_at(topic, first_ns);
+    append_at(topic, AHEAD_NS);
+    pthread_mutex_lock(&topic->append_lock);
+    topic->writer.append_ns = block_ns;
+    OK(topic_block_create(topic, 0, 0, NULL, 2, topic->writer.next_offset, NULL, &block, &failure));
+    OK(topic_block_attach(topic, block, &failure));
+    topic->writer.tail = is_torn ? NULL : block;
+    topic->writer.tail_place = block->first_place;
+    pthread_mutex_lock(&topic->lock);
+    topic->visible.time_ns = topic->created_ns;
+    pthread_mutex_unlock(&topic->lock);
+    pthread_mutex_unlock(&topic->append_lock);
+    topic = reopen(temp, topic, 0);
+    assert_int_equal(info_of(topic).appended_ns, AHEAD_NS);
+    OK(walrus_seek_time(topic, first_ns, &position, &failure));
+    assert_int_equal(position.sequence, 0);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+/* A merge of 0.2.4 wrote it after a block whose entries a repair had all given up. */
+static void a_block_without_a_time_ages_nothing(void **state)
+{
+    reopen_after_empty_block(*state, AHEAD_NS, 0, false);
+}
+
+static void a_torn_block_ages_nothing(void **state)
+{
+    reopen_after_empty_block(*state, AHEAD_NS - MINUTE_NS, AHEAD_NS, true);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -346,6 +385,8 @@ int main(void)
         LOG_TEST(an_empty_block_changes_no_time),
         LOG_TEST(an_empty_block_changes_no_time_at_level_4),
         LOG_TEST(an_empty_block_changes_no_time_after_level_4),
+        LOG_TEST(a_block_without_a_time_ages_nothing),
+        LOG_TEST(a_torn_block_ages_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
