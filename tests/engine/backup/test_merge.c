@@ -11,7 +11,9 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "format/cursor_slot.h"
 #include "packed.h"
+#include "store/state/log_state.h"
 
 #define TOPICS 3
 #define ROUNDS 60
@@ -587,6 +589,48 @@ static void entries_before_a_gap_do_not_expire_after_a_merge(void **state)
     end(&pair);
 }
 
+/* The head keeps its trimmed time until the next trim. */
+static void a_trimmed_time_yields_to_later_entries(void **state)
+{
+    struct temp_log *temp = *state;
+    struct pair pair;
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    begin(state, &pair);
+    append_at(&pair.donor, first_time_ns, true);
+    OK(merge(&pair, false));
+    const uint64_t later_ns = append_at(&pair.node, first_time_ns + 2 * SECOND_NS, false);
+    OK(walrus_close(pair.node.log, &failure));
+    open_replica(&pair.node);
+    assert_int_equal(expired_at(&pair.node, later_ns + 3599 * SECOND_NS), 0);
+    end(&pair);
+}
+
+/* They go on from the empty block's time, and take the owner of a damaged slot only from a copy without a time. */
+static void older_versions_can_use_a_trimmed_topic(void **state)
+{
+    struct pair pair;
+    struct cursor_record copies[2];
+    uint8_t slot[CURSOR_SLOT_BYTES];
+    begin(state, &pair);
+    append_at(&pair.donor, first_time_ns, true);
+    OK(merge(&pair, false));
+    const uint64_t last_ns = append_at(&pair.node, first_time_ns + SECOND_NS, true);
+    for (int round = 0; round < 2; round++) { /* the point finds a time in the older copy, then in the newer one */
+        OK(merge(&pair, true));
+        struct walrus_topic *topic = topic_of(&pair.node, 0);
+        assert_int_equal(topic->blocks.items[0]->created_ns, last_ns);
+        const uint64_t number = topic->head.slot;
+        assert_int_equal(io_read_padded(pair.node.log->cursors.file, slot, sizeof slot, cursor_slot_place(number)), 0);
+        for (size_t i = 0; i < 2; i++)
+            assert_true(cursor_copy_decode(slot + i * CURSOR_COPY_BYTES, pair.node.log->log_id, number, &copies[i]));
+        const size_t newer = copies[1].generation > copies[0].generation;
+        assert_int_equal(copies[newer].trimmed_ns, last_ns);
+        assert_int_equal(copies[1 - newer].trimmed_ns, 0);
+        walrus_topic_close(topic);
+    }
+    end(&pair);
+}
+
 static void drain_queues(struct replica *replica)
 {
     static uint8_t payload[1000];
@@ -647,6 +691,8 @@ int main(void)
         LOG_TEST(new_entries_do_not_expire_after_a_merge),
         LOG_TEST(a_damaged_entry_does_not_expire_early),
         LOG_TEST(entries_before_a_gap_do_not_expire_after_a_merge),
+        LOG_TEST(a_trimmed_time_yields_to_later_entries),
+        LOG_TEST(older_versions_can_use_a_trimmed_topic),
         LOG_TEST(drained_queues_cost_only_their_headers),
         LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
     };
