@@ -252,6 +252,7 @@ enum walrus_code append_find_repeats(struct walrus_topic *topic, struct append_t
         offer->time_ns = topic_tick(topic);
     offer->keeps_repeats =
         (terms.witness && terms.witness->keeps_repeats) || (terms.producer && terms.producer->is_letter);
+    offer->finishes_jobs = terms.witness != NULL;
     return unique_admit(topic, offer, error);
 }
 

@@ -135,8 +135,11 @@ static bool admit_some(struct walrus_topic *topic, struct unique_offer *offer, s
     return true;
 }
 
-/* The ballast must grow with the ids, or a trim on a full disk could not store them. */
-static enum walrus_code reserve_space(struct walrus_topic *topic, struct walrus_error *error)
+/*
+ * The ballast must grow with the ids, or a trim on a full disk could not store them. But finishing jobs may be the only
+ * way to free space, so that goes on while the topic's last block has room.
+ */
+static enum walrus_code reserve_space(struct walrus_topic *topic, bool finishes_jobs, struct walrus_error *error)
 {
     struct walrus_log *log = topic->log;
     const struct topic_ids *ids = topic->unique.ids;
@@ -151,7 +154,7 @@ static enum walrus_code reserve_space(struct walrus_topic *topic, struct walrus_
         segment_set_unreserve(&log->segments);
     }
     const int rc = ballast_fill(&log->room.ballast);
-    return io_lacks_room(rc) ? error_system(error, rc, "reserve space for the ids") : WALRUS_OK;
+    return io_lacks_room(rc) && !finishes_jobs ? error_system(error, rc, "reserve space for the ids") : WALRUS_OK;
 }
 
 enum walrus_code unique_admit(struct walrus_topic *topic, struct unique_offer *offer, struct walrus_error *error)
@@ -176,7 +179,7 @@ enum walrus_code unique_admit(struct walrus_topic *topic, struct unique_offer *o
                          "the topic has reached its limit of %" PRIu64
                          " ids; wait until some expire, or shorten its setting 'unique'",
                          unique_ids_max);
-    return reserve_space(topic, error);
+    return reserve_space(topic, offer->finishes_jobs, error);
 }
 
 void unique_settle(struct walrus_topic *topic)

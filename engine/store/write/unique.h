@@ -18,6 +18,7 @@ struct unique_offer {
     size_t count;
     uint64_t time_ns;   /* the topic's; a replica uses the stamp instead */
     bool keeps_repeats; /* the entries are stored in any case */
+    bool finishes_jobs; /* they are results or letters */
     bool *is_repeat;    /* a result for each entry */
     size_t repeat_count;
 };

@@ -514,6 +514,38 @@ static void forgotten_ids_need_no_ballast(void **state)
     finish(temp, topic);
 }
 
+static void results_and_dead_letters_need_no_ballast(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    struct walrus_topic *jobs = line_topic(temp, "jobs");
+    struct walrus_cursor *worker = cursor_on(jobs, NULL);
+    struct walrus_entries entries = {0};
+    uint64_t end = MANY_IDS;
+    OK(catalog_require(&temp->log->catalog, FORMAT_METADATA, &failure)); /* as after an earlier letter */
+    assert_int_equal(stored(jobs, UINT32_MAX, BATCH), BATCH);
+    for (const uint64_t before = temp->log->block_bytes; temp->log->block_bytes == before;)
+        end += stored(topic, end, BATCH);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    while (offer(topic, end, 1, &failure) == WALRUS_OK)
+        end++;
+    assert_non_null(strstr(failure.message, "space for the ids"));
+    for (uint64_t job = 0; job <= CHUNK_IDS; job++, end++) { /* the first and the last begin a chunk */
+        const struct walrus_result result = {"t", {&end, sizeof(end)}};
+        OK(walrus_cursor_take(worker, &(struct walrus_read_limits){0}, 0, 0, &entries, &failure));
+        if (job < CHUNK_IDS)
+            OK(walrus_cursor_finish(worker, &(struct walrus_run){job, job + 1}, 1, &result, 1, &failure));
+        else
+            OK(walrus_cursor_dead_letter(worker, job, "t", &failure));
+    }
+    assert_int_equal(unique_of(topic).ids, end);
+    walrus_entries_free(&entries);
+    OK(walrus_cursor_close(worker, &failure));
+    walrus_topic_close(jobs);
+    finish(temp, topic);
+}
+
 /* ---- the table ---- */
 
 /* An id is in its chunk, in the notes' copy of that chunk, and in the index. 96 bytes cover the heads of a note. */
@@ -581,6 +613,7 @@ int main(void)
         UNIQUE_TEST(appends_that_fill_the_disk_leave_room_for_their_ids),
         UNIQUE_TEST(another_program_gets_no_space_while_the_ids_are_written),
         UNIQUE_TEST(forgotten_ids_need_no_ballast),
+        UNIQUE_TEST(results_and_dead_letters_need_no_ballast),
         cmocka_unit_test(an_id_takes_at_most_64_bytes),
         cmocka_unit_test(ids_that_differ_in_any_part_are_not_one),
     };
