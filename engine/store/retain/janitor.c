@@ -23,6 +23,7 @@
 #include "store/retain/unlinked.h"
 #include "store/topic/linger.h"
 #include "store/topic/topic_table.h"
+#include "store/write/derived.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 #define RETRY_NS SECOND_NS
@@ -420,6 +421,7 @@ void janitor_free_now(struct janitor *janitor, const struct janitor_errand *erra
 {
     struct walrus_log *log = janitor->log;
     pthread_mutex_lock(&janitor->round_lock);
+    derived_free_ballast(log);
     if (!janitor->paused || log_undo_is_on(log)) { /* what undo keeps gives way even during a pause */
         queue_all_if_due(janitor);
         pthread_mutex_lock(&janitor->worker.lock);
@@ -461,7 +463,7 @@ bool janitor_is_freeing(struct janitor *janitor)
 }
 
 /* For janitor_ask_for_room(). It takes the locks of cursors, so it comes before the round. */
-static void store_cursors_if_due(struct janitor *janitor)
+static void prepare_room_if_asked(struct janitor *janitor)
 {
     pthread_mutex_lock(&janitor->worker.lock);
     bool due = janitor->cursors_due;
@@ -469,6 +471,9 @@ static void store_cursors_if_due(struct janitor *janitor)
     if (!due)
         return;
     cursors_store_progress(janitor->log);
+    pthread_mutex_lock(&janitor->round_lock);
+    derived_free_ballast(janitor->log);
+    pthread_mutex_unlock(&janitor->round_lock);
     pthread_mutex_lock(&janitor->worker.lock);
     janitor->cursors_due = false;
     pthread_mutex_unlock(&janitor->worker.lock);
@@ -488,7 +493,7 @@ static void end_lingering_if_wanted(struct janitor *janitor)
 
 void janitor_look(struct janitor *janitor, uint64_t now_ns)
 {
-    store_cursors_if_due(janitor);
+    prepare_room_if_asked(janitor);
     pthread_mutex_lock(&janitor->round_lock);
     end_lingering_if_wanted(janitor);
     queue_all_if_due(janitor);
@@ -593,7 +598,7 @@ static void *run(void *argument)
         if (janitor->worker.ending)
             break;
         pthread_mutex_unlock(&janitor->worker.lock);
-        store_cursors_if_due(janitor);
+        prepare_room_if_asked(janitor);
         unsaved_store_if_due(janitor->log, clock_monotonic_ns());
         bool all = overdue_run_timer(janitor->log);
         /* A timer that has failed is due again at once, and may need the space that the round frees. */

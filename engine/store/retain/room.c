@@ -9,6 +9,7 @@
 #include "store/retain/janitor.h"
 #include "store/state/log_state.h"
 #include "store/write/producers.h"
+#include "store/write/unique.h"
 
 #define KIB UINT64_C(1024)
 #define MIB (1024 * KIB)
@@ -233,6 +234,10 @@ static bool is_storing_cursors(struct log_room *room)
 /* Returns whether other threads are going to free something. */
 static bool ask_janitor(struct walrus_log *log, const struct room_wanted *wanted, bool over_quota)
 {
+    if (!over_quota && unique_may_spare_ballast(log)) { /* that may be enough, so undo keeps its entries for now */
+        janitor_ask_for_room(&log->janitor, 0);
+        return true;
+    }
     bool has_kept = !over_quota && (atomic_load(&log->lingering_bytes) > 0 || log_undo_bytes(log) > 0);
     if (has_kept || atomic_load(&log->room.cursors_lag)) {
         janitor_ask_for_room(&log->janitor, has_kept ? max_u64(wanted->bytes, BLOCK_ALIGNMENT) : 0);

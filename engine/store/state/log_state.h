@@ -97,6 +97,7 @@ struct log_room {
     atomic_bool cursors_lag;       /* a cursor may have come further than its slot since cursors_store_progress() */
     _Atomic uint64_t growth_bytes; /* of the newest block, which its topic may not have yet */
     _Atomic uint64_t id_chunks;    /* of all unique topics */
+    _Atomic uint64_t ids_due_ms;   /* after this time the ids may need less ballast; 0: never */
     _Atomic uint64_t gains;        /* counts the events after which a refused call may find room */
     pthread_mutex_t cursors_lock;  /* held over cursors_store_progress(); before all other locks */
     pthread_mutex_t packing_lock;  /* guards the next two; no other lock is taken under it */

@@ -179,7 +179,10 @@ static enum walrus_code save(struct saving *saving, bool is_last, struct walrus_
     if (code != WALRUS_OK || log->is_replica)
         return code;
     code = sync_notes(log, error);
-    return code == WALRUS_OK ? move_replays(saving, is_last, error) : code;
+    if (code != WALRUS_OK)
+        return code;
+    unique_note_spare_ballast(log);
+    return move_replays(saving, is_last, error);
 }
 
 enum walrus_code derived_save(struct walrus_log *log, bool is_last, struct walrus_error *error)
@@ -201,6 +204,30 @@ void derived_before_trim(struct walrus_topic *topic, uint64_t sequence)
 {
     if (!topic->log->is_replica && topic->replay.is_listed && sequence > topic->replay.from)
         (void)derived_save(topic->log, false, NULL);
+}
+
+static enum walrus_code drop_expired(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context, (void)error;
+    if (!is_unique(topic))
+        return WALRUS_OK;
+    pthread_mutex_lock(&topic->log->producers->save_lock);
+    pthread_mutex_lock(&topic->append_lock);
+    unique_drop_expired(topic);
+    pthread_mutex_unlock(&topic->append_lock);
+    pthread_mutex_unlock(&topic->log->producers->save_lock);
+    return WALRUS_OK;
+}
+
+void derived_free_ballast(struct walrus_log *log)
+{
+    if (!unique_may_spare_ballast(log))
+        return;
+    atomic_store(&log->room.ids_due_ms, 0); /* each topic notes its next time */
+    if (topic_table_each(&log->names, drop_expired, NULL, NULL) != WALRUS_OK)
+        unique_note_spare_ballast(log);
+    log_fit_ballast(log);
+    log_note_gain(log);
 }
 
 /* No checkpoint may run between the two steps of turning it off, or it would put the ids back. */
@@ -231,6 +258,7 @@ enum walrus_code derived_set_unique(struct walrus_topic *topic, uint32_t time_ms
     /* A failure only leaves a crash with more ids than it needs, all of them of stored entries. */
     if (code == WALRUS_OK && was_unique != (time_ms != 0) && derived_save(topic->log, false, NULL) == WALRUS_OK)
         (void)notes_sync(&topic->log->notes, NULL);
+    unique_note_spare_ballast(topic->log);
     if (was_unique && !is_unique(topic) && !topic->log->is_replica)
         log_fit_ballast(topic->log);
     return code;

@@ -51,13 +51,44 @@ static struct topic_ids *ids_of(struct walrus_topic *topic)
     return topic->unique.ids;
 }
 
+static void note_due(struct walrus_log *log, uint64_t due_ms)
+{
+    uint64_t old_ms = atomic_load(&log->room.ids_due_ms);
+    while ((old_ms == 0 || due_ms < old_ms) && !atomic_compare_exchange_weak(&log->room.ids_due_ms, &old_ms, due_ms))
+        continue;
+}
+
+static void note_next_expiry(struct walrus_topic *topic)
+{
+    struct id_table *table = &topic->unique.ids->table;
+    const uint64_t time_ms = atomic_load(&topic->unique.time_ms);
+    if (table->first < table->end)
+        note_due(topic->log, id_chunk_newest_ms(id_table_chunk(table, table->first)) + time_ms);
+}
+
+void unique_note_spare_ballast(struct walrus_log *log)
+{
+    const uint64_t long_ago_ms = 1;
+    if (atomic_load(&log->room.id_chunks) > 0)
+        note_due(log, long_ago_ms);
+}
+
+bool unique_may_spare_ballast(struct walrus_log *log)
+{
+    const uint64_t due_ms = atomic_load(&log->room.ids_due_ms);
+    return !log->is_replica && due_ms != 0 && due_ms < stamp_time_ns() / MILLISECOND_NS;
+}
+
 static void count_chunks(struct walrus_topic *topic)
 {
     struct topic_ids *ids = topic->unique.ids;
     const uint64_t chunks = ids->table.end - ids->table.first;
-    if (chunks != ids->counted_chunks) /* the difference wraps around when the table shrinks */
-        atomic_fetch_add(&topic->log->room.id_chunks, chunks - ids->counted_chunks);
+    if (chunks == ids->counted_chunks)
+        return;
+    /* The difference wraps around when the table shrinks. */
+    atomic_fetch_add(&topic->log->room.id_chunks, chunks - ids->counted_chunks);
     ids->counted_chunks = chunks;
+    note_next_expiry(topic);
 }
 
 static void show_count(struct walrus_topic *topic)
@@ -203,17 +234,26 @@ static void remove_expired(struct walrus_topic *topic)
     ids->expired_count = ids->expired_room = 0;
 }
 
+void unique_drop_expired(struct walrus_topic *topic)
+{
+    struct topic_ids *ids = topic->unique.ids;
+    if (!ids)
+        return;
+    /* A replica's table may change only with its appends, because the others save at other times. */
+    if (!topic->log->is_replica)
+        (void)expire(ids, window_start_ms(topic, stamp_time_ns()));
+    show_count(topic);
+    remove_expired(topic);
+    note_next_expiry(topic);
+}
+
 bool unique_copy_changes(struct walrus_topic *topic, struct unique_changes *changes)
 {
     struct topic_ids *ids = topic->unique.ids;
     *changes = (struct unique_changes){0};
     if (!ids)
         return true;
-    /* A replica's table may change only with its appends, because the others save at other times. */
-    if (!topic->log->is_replica)
-        (void)expire(ids, window_start_ms(topic, stamp_time_ns()));
-    show_count(topic);
-    remove_expired(topic);
+    unique_drop_expired(topic);
     const uint64_t from = max_u64(ids->table.changed_from, ids->table.first);
     if (from >= ids->table.end)
         return true;

@@ -32,6 +32,14 @@ void unique_settle(struct walrus_topic *topic);
 /* Lowers the limit of a topic's ids, for tests. */
 extern uint64_t unique_ids_max;
 
+/* ---- the ballast; these take no lock ---- */
+
+/* Call it after a change that can lower the share of the ids. */
+void unique_note_spare_ballast(struct walrus_log *log);
+
+/* Whether there was such a change since derived_free_ballast(), or a chunk may have expired. */
+bool unique_may_spare_ballast(struct walrus_log *log);
+
 /* ---- checkpoints; these need the producers' save_lock ---- */
 
 struct id_chunk;
@@ -43,7 +51,10 @@ struct unique_changes {
     uint64_t from; /* the number of the first */
 };
 
-/* Also removes the expired chunks from the notes. Needs append_lock. False without memory. */
+/* Removes the expired chunks, also from the notes. Needs append_lock. */
+void unique_drop_expired(struct walrus_topic *topic);
+
+/* Also drops the expired chunks. Needs append_lock. False without memory. */
 bool unique_copy_changes(struct walrus_topic *topic, struct unique_changes *changes);
 
 /* Call it once the entries below `end_sequence` are durable. It empties `changes` if it succeeds. */

@@ -546,6 +546,56 @@ static void results_and_dead_letters_need_no_ballast(void **state)
     finish(temp, topic);
 }
 
+/* Appends to a plain topic, and does the janitor's work if a call asks for it. Returns how many bytes fit. */
+static uint64_t fill_disk(struct temp_log *temp, unsigned flags)
+{
+    static const char payload[4000];
+    struct walrus_topic *plain = line_topic(temp, "plain");
+    uint64_t bytes = 0;
+    append_text(plain, "a");
+    segment_set_unreserve(&temp->log->segments);
+    janitor_look(&temp->log->janitor, stamp.time_ns);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    for (unsigned waits = 0; waits < 10;) {
+        const enum walrus_code code = walrus_append(plain, payload, sizeof(payload), flags, NULL, &failure);
+        if (code == WALRUS_E_WOULD_BLOCK)
+            janitor_look(&temp->log->janitor, stamp.time_ns);
+        bytes += code == WALRUS_OK ? sizeof(payload) : 0;
+        waits += code != WALRUS_OK;
+    }
+    assert_int_equal(failure.code, WALRUS_E_NO_SPACE);
+    temp_limit_disk(temp, 0);
+    walrus_topic_close(plain);
+    return bytes;
+}
+
+static void expired_ids_give_their_ballast_to_other_topics(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = reopen_topic(temp, topic_with_many_ids(temp), "t");
+    set_clock(60);
+    (void)fill_disk(temp, 0);
+    assert_int_equal(unique_of(topic).ids, MANY_IDS);
+    set_clock(61);
+    assert_in_range(fill_disk(temp, 0), MANY_IDS * ID_BYTES / 2, UINT32_MAX);
+    assert_in_range(temp->log->notes.table_bytes, 0, CHUNK_IDS * ID_BYTES);
+    finish(temp, topic);
+}
+
+static void an_append_that_must_not_wait_gets_spare_ballast(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    OK(derived_save(temp->log, false, &failure));
+    assert_in_range(fill_disk(temp, WALRUS_NONBLOCK), MANY_IDS * ID_BYTES / 2, UINT32_MAX);
+    OK(walrus_topic_set_unique(topic, 1, &failure));
+    set_clock(1);
+    assert_in_range(fill_disk(temp, WALRUS_NONBLOCK), MANY_IDS * ID_BYTES / 2, UINT32_MAX);
+    finish(temp, topic);
+}
+
 /* ---- the table ---- */
 
 /* An id is in its chunk, in the notes' copy of that chunk, and in the index. 96 bytes cover the heads of a note. */
@@ -614,6 +664,8 @@ int main(void)
         UNIQUE_TEST(another_program_gets_no_space_while_the_ids_are_written),
         UNIQUE_TEST(forgotten_ids_need_no_ballast),
         UNIQUE_TEST(results_and_dead_letters_need_no_ballast),
+        UNIQUE_TEST(expired_ids_give_their_ballast_to_other_topics),
+        UNIQUE_TEST(an_append_that_must_not_wait_gets_spare_ballast),
         cmocka_unit_test(an_id_takes_at_most_64_bytes),
         cmocka_unit_test(ids_that_differ_in_any_part_are_not_one),
     };
