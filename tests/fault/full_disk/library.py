@@ -197,6 +197,10 @@ class Log:
             self.call("topic_configure", handle, self.settings(retention), SET_RETENTION)
             self.call("topic_sync", handle)
 
+    def set_unique(self, topic):
+        with self.topic(topic) as handle:
+            self.call("topic_set_unique", handle, HOUR_MS)
+
     def compress(self):
         packing = Packing()
         while not packing.complete:

@@ -174,6 +174,9 @@ class Mount:
     def set_retention(self, topic, retention):
         self.write(f".config/{topic}", f"retention={retention}\n".encode())
 
+    def set_unique(self, topic):
+        self.write(f".config/{topic}", b"unique=1h\n")
+
     def compress(self):
         self.command("compress")
 

@@ -30,6 +30,8 @@ CHOICES = {
     "spread": (0, 0, 30),
     # Further nodes, whose disks have room.
     "peers": (0, 0, 0, 2),
+    # If not 0, all topics are unique, and a further one has so many ids. Only a wish sets it.
+    "ids": (0,),
 }
 
 Shape = dataclasses.make_dataclass("Shape", CHOICES)

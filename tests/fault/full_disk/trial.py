@@ -17,6 +17,7 @@ COPIES = {"shared": ["--reflink=auto"], "sparse": ["--reflink=never", "--sparse=
 LAST_BLOCK_BYTES = 4 * MIB  # retention may keep it
 SLACK_BYTES = 2 * MIB  # for the log's small files, packs, and the file system's own records
 NODE_RESERVE_BYTES = 50 * MIB  # a node refuses appends at about this much free space
+IDS_AT_ONCE = 1000
 RAFT_SEGMENT_BYTES = 4 * MIB
 CLOSED_RAFT_SEGMENT = r"\d+-\d+$"
 
@@ -29,7 +30,7 @@ class Trial:
             self.user.during_start = disk.lock
         self.chores = Chores(self.user, shape, dice)
         self.stage = "setting up"
-        self.bulk = self.flood = self.consumer = None
+        self.bulk = self.flood = self.consumer = self.many_ids = None
         self.is_far_below_limit = False
         self.due_bytes = 0  # what the way out must free at least
         self.old_raft_bytes = 0  # in closed Raft segments, before the way out
@@ -62,6 +63,10 @@ class Trial:
             user.start()
         self.flood = user.create_topic("flood", "all")
         self.set_up_bulk()
+        if shape.ids:
+            self.many_ids = user.create_topic("ids", "all")
+            while len(self.many_ids.entries) < shape.ids:
+                expect(user.append(self.many_ids, [1] * IDS_AT_ONCE), "an append fails, although the disk has room")
         if shape.copy == "sparse" and shape.meanwhile != "closed":
             user.stop()
             self.copy()
@@ -152,6 +157,8 @@ class Trial:
             self.disk.fill()
 
     def work_while_full(self):
+        if self.many_ids:
+            self.user.trim(self.many_ids, len(self.many_ids.entries))
         self.chores.do_large_ones()
         for _ in range(self.shape.restarts):
             self.top_up()
@@ -301,6 +308,14 @@ class Trial:
         self.pinning_extents.clear()
         self.disk.give_back()
 
+    def repeat_ids(self):
+        """A greedy program may have taken the ballast for them."""
+        if not self.many_ids or self.shape.filler == "greedy":
+            return
+        topic = self.many_ids
+        self.user.change("append", topic.name, [(None, payload) for payload in topic.entries[::IDS_AT_ONCE]])
+        expect(self.user.call("read", topic.name)[1] == len(topic.entries), "the ids of trimmed entries are lost")
+
     def finish(self):
         user = self.user
         self.give_back()
@@ -313,6 +328,7 @@ class Trial:
         else:
             user.stop()
         user.start()
+        self.repeat_ids()
         user.stop()
         try:
             run(WALRUS, "-D", user.data, "check")

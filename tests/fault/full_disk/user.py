@@ -58,6 +58,7 @@ class User:
         self.delay_ms = 0 if shape.compress == "at_once" else LATE_MS
         self.topics, self.groups = {}, {}  # by name
         self.source_offset = 0
+        self.is_unique = shape.ids > 0
         self.history = collections.deque(maxlen=12)
         self.killer = self.called_at = None
         self.is_killed = self.has_hung = False
@@ -166,6 +167,8 @@ class User:
         self.change("create_topic", name, retention, partitions)
         names = [f"{name}/{number}" for number in range(partitions)] or [name]
         self.topics |= {part: Topic(part, retention, name) for part in names}
+        for part in names if self.is_unique else ():
+            self.change("set_unique", part)
         return self.topics[names[0]]
 
     def create_group(self, group):
