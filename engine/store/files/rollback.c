@@ -145,11 +145,22 @@ static int overwrite_file(struct io *io, const char *name, const void *bytes, si
     return rc == 0 || (io->ballast && io_lacks_room(rc)) ? rc : write_file(io, name, bytes, size);
 }
 
+/* At a btrfs quota, this needs space too. */
+static int rename_file(struct io *io, const char *from, const char *to)
+{
+    struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, PAGE_BYTES, 0};
+    int rc;
+    do
+        rc = io->ops->rename(io, from, to);
+    while (ballast_retry(&draw, io_lacks_room(rc)));
+    return rc;
+}
+
 int rollback_replace_file(struct io *io, const char *name, const char *new_name, struct walrus_slice bytes)
 {
     int rc = write_file(io, new_name, bytes.data, bytes.length);
     if (rc == 0)
-        rc = io->ops->rename(io, new_name, name);
+        rc = rename_file(io, new_name, name);
     return rc == 0 ? io->ops->sync_directory(io) : rc;
 }
 

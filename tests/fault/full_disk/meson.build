@@ -27,6 +27,9 @@ test('full disks, at a quota', python, depends: full_disk_programs, suite: ['pla
 test('full disks, the control socket at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
   args: full_disk_rig + ['--seed', '90077', '--fs', 'quota', 'through=mount', 'filler=log', 'way_out=pack', 'restarts=1'])
 
+test('full disks, ids at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+  args: full_disk_rig + ['--seed', '4', '--fs', 'quota', 'through=library', 'filler=once', 'restarts=1', 'ids=50000'])
+
 killed_draw = shared_library('killed_draw', 'killed_draw.c')
 foreach drawer : ['catalog', 'socket', 'copy']
   test('full disks, a killed draw for the ' + drawer, python, depends: full_disk_programs, suite: 'plain', timeout: 300,
