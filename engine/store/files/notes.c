@@ -231,10 +231,31 @@ static int replace_file(struct notes *notes, const uint8_t *bytes, size_t size)
     return rc;
 }
 
+/*
+ * A new file with many ids takes long to write, and another program may get the space of the old one. So an append
+ * draws on the ballast, unless a new file fits now and would then no longer fit its share.
+ */
+static bool append_may_draw(struct notes *notes, size_t size)
+{
+    struct ballast *ballast = notes->io->ballast;
+    pthread_mutex_lock(&notes->lock);
+    const bool has_ids = notes->table_bytes > notes->bytes_without_ids;
+    const uint64_t new_file_bytes = FILE_HEADER_BYTES + notes->table_bytes;
+    pthread_mutex_unlock(&notes->lock);
+    return has_ids && (ballast_offers(ballast, BALLAST_FOR_PACK) >= new_file_bytes + size ||
+                       ballast_offers(ballast, BALLAST_FOR_REMOVAL) < new_file_bytes);
+}
+
 static int append_to_file(struct notes *notes, uint8_t *bytes, size_t size)
 {
     note_records_seal(bytes, size, notes->log_id, notes->end);
-    int rc = io_full_write_bytes(notes->file, bytes, size, notes->end);
+    struct ballast_draw draw = {notes->io->ballast, BALLAST_FOR_PACK, size, 0};
+    int rc;
+    do {
+        if (draw.tries > 0) /* before another program takes the space */
+            (void)notes->file->ops->allocate(notes->file, notes->end, size);
+        rc = io_full_write_bytes(notes->file, bytes, size, notes->end);
+    } while (ballast_retry(&draw, io_lacks_room(rc) && append_may_draw(notes, size)));
     if (rc != 0)
         return rc;
     notes->end += size;

@@ -596,6 +596,21 @@ static void an_append_that_must_not_wait_gets_spare_ballast(void **state)
     finish(temp, topic);
 }
 
+static void a_few_ids_need_no_new_file_on_a_full_disk(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    OK(derived_save(temp->log, false, &failure));
+    assert_int_equal(stored(topic, MANY_IDS, BATCH), BATCH);
+    memory_disk_fail(temp->disk, MEMORY_DISK_RENAME, 1, EIO, MEMORY_FAULT_FOR_GOOD);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    OK(derived_save(temp->log, false, &failure));
+    memory_disk_clear_faults(temp->disk);
+    assert_trim_keeps_ids(temp, topic);
+    finish(temp, topic);
+}
+
 /* ---- the table ---- */
 
 /* An id is in its chunk, in the notes' copy of that chunk, and in the index. 96 bytes cover the heads of a note. */
@@ -666,6 +681,7 @@ int main(void)
         UNIQUE_TEST(results_and_dead_letters_need_no_ballast),
         UNIQUE_TEST(expired_ids_give_their_ballast_to_other_topics),
         UNIQUE_TEST(an_append_that_must_not_wait_gets_spare_ballast),
+        UNIQUE_TEST(a_few_ids_need_no_new_file_on_a_full_disk),
         cmocka_unit_test(an_id_takes_at_most_64_bytes),
         cmocka_unit_test(ids_that_differ_in_any_part_are_not_one),
     };
