@@ -11,4 +11,5 @@ on_memory += {
   'flags': files('test_flags.c'),
   'metadata': files('test_metadata.c'),
   'producers': files('test_producers.c'),
+  'unique_space': files('test_unique_space.c'),
 }

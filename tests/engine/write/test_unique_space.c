@@ -1,0 +1,207 @@
+/* test_unique_space.c - unique topics on a full disk. */
+#include "store/write/derived.h"
+#include "store/write/id_table.h"
+#include "unique_topics.h"
+
+#define MANY_IDS 20000U /* they need more space than the other shares of the ballast have */
+
+static struct walrus_topic *topic_with_many_ids(struct temp_log *temp)
+{
+    memory_disk_knobs(temp->disk)->threads = false;
+    set_clock(0);
+    struct walrus_topic *topic = unique_topic(temp, "t");
+    assert_int_equal(stored(topic, 0, MANY_IDS), MANY_IDS);
+    return topic;
+}
+
+/* Trims all entries on a disk without a free page, and then cuts the power. */
+static void assert_trim_keeps_ids(struct temp_log *temp, struct walrus_topic *topic)
+{
+    const uint64_t end = info_of(topic).next_sequence;
+    OK(walrus_sync(temp->log, &failure));
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    OK(walrus_topic_trim(topic, end, &failure));
+    assert_int_equal(info_of(topic).first_sequence, end);
+    temp_limit_disk(temp, 0);
+    cut_power(temp->disk, MEMORY_DISK_ANY, &(struct cuts){temp, .count = end + 1, .wanted = 1});
+}
+
+static void a_trim_on_a_full_disk_keeps_the_ids(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    assert_trim_keeps_ids(temp, topic);
+    assert_in_range(ballast_offers(&temp->log->room.ballast, BALLAST_FOR_PACK), MANY_IDS * ID_BYTES, UINT32_MAX);
+    topic = reopen_topic(temp, topic, "t");
+    assert_int_equal(stored(topic, MANY_IDS, BATCH), BATCH);
+    assert_trim_keeps_ids(temp, topic);
+    finish(temp, topic);
+}
+
+/* A new block could take more entries than the ballast has room for ids. */
+static void appends_that_fill_the_disk_leave_room_for_their_ids(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    uint64_t end = MANY_IDS;
+    for (const uint64_t before = temp->log->block_bytes; temp->log->block_bytes == before;)
+        end += stored(topic, end, BATCH);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    while (offer(topic, end, BATCH, &failure) == WALRUS_OK)
+        end += BATCH;
+    assert_int_equal(failure.code, WALRUS_E_NO_SPACE);
+    assert_non_null(strstr(failure.message, "space for the ids"));
+    assert_int_equal(unique_of(topic).ids, end);
+    assert_int_equal(temp->log->segments.reserved_bytes, 0);
+    assert_in_range(memory_disk_file_bytes(temp->disk, BALLAST_NAME), 2 * end * ID_BYTES, UINT32_MAX);
+    assert_int_equal(stored(topic, 0, BATCH), 0);
+    assert_trim_keeps_ids(temp, topic);
+    finish(temp, topic);
+}
+
+static void take_space_before_writes(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    (void)context;
+    if (kind == MEMORY_DISK_WRITE)
+        memory_disk_knobs(disk)->capacity_bytes = memory_disk_used_bytes(disk);
+}
+
+static void another_program_gets_no_space_while_the_ids_are_written(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    assert_int_equal(stored(topic, MANY_IDS, 1), 1); /* begins the chunk for the next ids */
+    memory_disk_knobs(temp->disk)->on_operation = take_space_before_writes;
+    for (uint64_t round = 1; round < 30; round++) {
+        assert_int_equal(stored(topic, MANY_IDS + round, 1), 1);
+        OK(derived_save(temp->log, false, &failure));
+    }
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    assert_trim_keeps_ids(temp, topic);
+    finish(temp, topic);
+}
+
+static void forgotten_ids_need_no_ballast(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    OK(walrus_topic_set_unique(topic, 0, &failure));
+    assert_in_range(memory_disk_file_bytes(temp->disk, BALLAST_NAME), 0, MANY_IDS * ID_BYTES / 2);
+    finish(temp, topic);
+}
+
+static void results_and_dead_letters_need_no_ballast(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    struct walrus_topic *jobs = line_topic(temp, "jobs");
+    struct walrus_cursor *worker = cursor_on(jobs, NULL);
+    struct walrus_entries entries = {0};
+    uint64_t end = MANY_IDS;
+    OK(catalog_require(&temp->log->catalog, FORMAT_METADATA, &failure)); /* as after an earlier letter */
+    assert_int_equal(stored(jobs, UINT32_MAX, BATCH), BATCH);
+    for (const uint64_t before = temp->log->block_bytes; temp->log->block_bytes == before;)
+        end += stored(topic, end, BATCH);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    while (offer(topic, end, 1, &failure) == WALRUS_OK)
+        end++;
+    assert_non_null(strstr(failure.message, "space for the ids"));
+    for (uint64_t job = 0; job <= CHUNK_IDS; job++, end++) { /* the first and the last begin a chunk */
+        const struct walrus_result result = {"t", {&end, sizeof(end)}};
+        OK(walrus_cursor_take(worker, &(struct walrus_read_limits){0}, 0, 0, &entries, &failure));
+        if (job < CHUNK_IDS)
+            OK(walrus_cursor_finish(worker, &(struct walrus_run){job, job + 1}, 1, &result, 1, &failure));
+        else
+            OK(walrus_cursor_dead_letter(worker, job, "t", &failure));
+    }
+    assert_int_equal(unique_of(topic).ids, end);
+    walrus_entries_free(&entries);
+    OK(walrus_cursor_close(worker, &failure));
+    walrus_topic_close(jobs);
+    finish(temp, topic);
+}
+
+/* Appends to a plain topic, and does the janitor's work if a call asks for it. Returns how many bytes fit. */
+static uint64_t fill_disk(struct temp_log *temp, unsigned flags)
+{
+    static const char payload[4000];
+    struct walrus_topic *plain = line_topic(temp, "plain");
+    uint64_t bytes = 0;
+    append_text(plain, "a");
+    segment_set_unreserve(&temp->log->segments);
+    janitor_look(&temp->log->janitor, stamp.time_ns);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    for (unsigned waits = 0; waits < 10;) {
+        const enum walrus_code code = walrus_append(plain, payload, sizeof(payload), flags, NULL, &failure);
+        if (code == WALRUS_E_WOULD_BLOCK)
+            janitor_look(&temp->log->janitor, stamp.time_ns);
+        bytes += code == WALRUS_OK ? sizeof(payload) : 0;
+        waits += code != WALRUS_OK;
+    }
+    assert_int_equal(failure.code, WALRUS_E_NO_SPACE);
+    temp_limit_disk(temp, 0);
+    walrus_topic_close(plain);
+    return bytes;
+}
+
+static void expired_ids_give_their_ballast_to_other_topics(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = reopen_topic(temp, topic_with_many_ids(temp), "t");
+    set_clock(60);
+    (void)fill_disk(temp, 0);
+    assert_int_equal(unique_of(topic).ids, MANY_IDS);
+    set_clock(61);
+    assert_in_range(fill_disk(temp, 0), MANY_IDS * ID_BYTES / 2, UINT32_MAX);
+    assert_in_range(temp->log->notes.table_bytes, 0, CHUNK_IDS * ID_BYTES);
+    finish(temp, topic);
+}
+
+static void an_append_that_must_not_wait_gets_spare_ballast(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    OK(derived_save(temp->log, false, &failure));
+    assert_in_range(fill_disk(temp, WALRUS_NONBLOCK), MANY_IDS * ID_BYTES / 2, UINT32_MAX);
+    OK(walrus_topic_set_unique(topic, 1, &failure));
+    set_clock(1);
+    assert_in_range(fill_disk(temp, WALRUS_NONBLOCK), MANY_IDS * ID_BYTES / 2, UINT32_MAX);
+    finish(temp, topic);
+}
+
+static void a_few_ids_need_no_new_file_on_a_full_disk(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    OK(derived_save(temp->log, false, &failure));
+    assert_int_equal(stored(topic, MANY_IDS, BATCH), BATCH);
+    memory_disk_fail(temp->disk, MEMORY_DISK_RENAME, 1, EIO, MEMORY_FAULT_FOR_GOOD);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    OK(derived_save(temp->log, false, &failure));
+    memory_disk_clear_faults(temp->disk);
+    assert_trim_keeps_ids(temp, topic);
+    finish(temp, topic);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        UNIQUE_TEST(a_trim_on_a_full_disk_keeps_the_ids),
+        UNIQUE_TEST(appends_that_fill_the_disk_leave_room_for_their_ids),
+        UNIQUE_TEST(another_program_gets_no_space_while_the_ids_are_written),
+        UNIQUE_TEST(forgotten_ids_need_no_ballast),
+        UNIQUE_TEST(results_and_dead_letters_need_no_ballast),
+        UNIQUE_TEST(expired_ids_give_their_ballast_to_other_topics),
+        UNIQUE_TEST(an_append_that_must_not_wait_gets_spare_ballast),
+        UNIQUE_TEST(a_few_ids_need_no_new_file_on_a_full_disk),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
