@@ -47,6 +47,13 @@ known_bugs += {'another program at a btrfs quota takes the ballast': {
   'shows': 'FINDING.*(Disk quota exceeded|finished jobs are back)', 'depends': full_disk_programs, 'suite': 'extra', 'timeout': 300,
 }}
 
+known_bugs += {'restarts with many ids lose the ballast to another program': {
+  'command': [python.full_path()] + full_disk_rig + ['--seed', '2', '--fs', 'xfs', '--fs', 'btrfs', 'through=mount',
+    'filler=greedy', 'way_out=pack', 'restarts=3', 'ids=50000'],
+  'shows': 'FINDING.*(files shrink|No space left)', 'env': {'WALRUS_TEST_PATIENCE': '20'}, 'depends': full_disk_programs,
+  'suite': 'slow', 'timeout': 300,
+}}
+
 foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
   test('full disks, seeds on ' + kind, python, args: full_disk_rig + ['--fs', kind, '--seeds', '12'],
     depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 900)
