@@ -72,6 +72,11 @@ static void drop_locked(struct notes *notes, struct stored_note *stored)
     free(stored);
 }
 
+static bool has_ids_locked(const struct notes *notes)
+{
+    return notes->table_bytes > notes->bytes_without_ids;
+}
+
 /* Adds, replaces or removes. False without memory, and then nothing has changed. */
 static bool apply_locked(struct notes *notes, const struct note *note)
 {
@@ -239,11 +244,19 @@ static bool append_may_draw(struct notes *notes, size_t size)
 {
     struct ballast *ballast = notes->io->ballast;
     pthread_mutex_lock(&notes->lock);
-    const bool has_ids = notes->table_bytes > notes->bytes_without_ids;
+    const bool has_ids = has_ids_locked(notes);
     const uint64_t new_file_bytes = FILE_HEADER_BYTES + notes->table_bytes;
     pthread_mutex_unlock(&notes->lock);
     return has_ids && (ballast_offers(ballast, BALLAST_FOR_PACK) >= new_file_bytes + size ||
                        ballast_offers(ballast, BALLAST_FOR_REMOVAL) < new_file_bytes);
+}
+
+static int sync_file(struct notes *notes)
+{
+    uint64_t begin_ns = clock_monotonic_ns();
+    int rc = notes->file->ops->sync(notes->file);
+    sync_figures_note(notes->figures, clock_monotonic_ns() - begin_ns, rc);
+    return rc;
 }
 
 static int append_to_file(struct notes *notes, uint8_t *bytes, size_t size)
@@ -259,20 +272,43 @@ static int append_to_file(struct notes *notes, uint8_t *bytes, size_t size)
     if (rc != 0)
         return rc;
     notes->end += size;
-    uint64_t begin_ns = clock_monotonic_ns();
-    rc = notes->file->ops->sync(notes->file);
-    sync_figures_note(notes->figures, clock_monotonic_ns() - begin_ns, rc);
-    return rc;
+    return sync_file(notes);
+}
+
+/*
+ * Opens the loaded file for appends, if all of it is on the disk. The last process may have ended before a sync, and
+ * after a failed one the cache can show what the disk does not have.
+ */
+static void resume_file(struct notes *notes)
+{
+    struct io *io = notes->io;
+    struct io_file *file = NULL;
+    uint64_t invalid = 0, size = 0;
+    if (io->ops->open(io, NOTES_NAME, 0, &file) != 0)
+        return;
+    notes->file = file;
+    const bool is_durable = sync_file(notes) == 0 && io->ops->sync_directory(io) == 0 &&
+                            file->ops->drop_cache(file, 0, 0) == 0 && file->ops->size(file, &size) == 0 &&
+                            size == notes->end && notes_inspect(io, notes->log_id, &invalid, NULL) == WALRUS_OK &&
+                            invalid == 0;
+    if (!is_durable)
+        close_file(notes);
 }
 
 /* Needs sync_lock. */
 static int write_changes(struct notes *notes)
 {
     pthread_mutex_lock(&notes->lock);
-    if (!notes->has_changed) {
-        pthread_mutex_unlock(&notes->lock);
+    const bool has_changed = notes->has_changed, has_ids = has_ids_locked(notes);
+    pthread_mutex_unlock(&notes->lock);
+    if (!has_changed)
         return 0;
-    }
+    /* Without ids, a new file is small. With them, each restart on a full disk would draw much of the ballast. */
+    if (notes->may_resume && has_ids)
+        resume_file(notes);
+    notes->may_resume = false;
+
+    pthread_mutex_lock(&notes->lock);
     bool appends = notes->file && notes->has_all_changes &&
                    notes->end < max_u64(COMPACT_MIN_BYTES, COMPACT_FACTOR * notes->table_bytes);
     size_t size = notes->change_bytes;
@@ -285,8 +321,8 @@ static int write_changes(struct notes *notes)
     notes->has_all_changes = !notes->is_replica;
     pthread_mutex_unlock(&notes->lock);
 
-    int rc = bytes ? atomic_load(&notes->figures->broken) : -ENOMEM;
-    if (rc == 0)
+    int rc = bytes || appends ? atomic_load(&notes->figures->broken) : -ENOMEM;
+    if (rc == 0 && size > 0)
         rc = appends ? append_to_file(notes, bytes, size) : replace_file(notes, bytes, size);
     free(bytes);
     if (rc == 0)
@@ -354,6 +390,8 @@ static enum walrus_code read_file(struct io *io, uint64_t log_id, struct notes *
         return rc == -ENOENT ? WALRUS_OK : error_system(error, rc, "read %s", NOTES_NAME);
     enum walrus_code code = scan(bytes, size, log_id, into, invalid, error);
     free(bytes);
+    if (into)
+        into->end = size;
     return code;
 }
 
@@ -364,6 +402,7 @@ enum walrus_code notes_load(struct notes *notes, uint64_t log_id, bool is_clean,
     notes->log_id = log_id;
     enum walrus_code code = read_file(notes->io, log_id, notes, &exists, invalid, error);
     notes->file_bytes = notes->table_bytes;
+    notes->may_resume = exists && *invalid == 0 && !notes->is_replica;
     /* What a killed process wrote may not be durable yet. */
     notes->has_changed = exists && (!is_clean || *invalid > 0);
     return code;

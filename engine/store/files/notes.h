@@ -29,7 +29,8 @@ struct notes {
     _Atomic uint64_t bytes_without_ids; /* of the table's records */
 
     pthread_mutex_t sync_lock; /* held over I/O */
-    struct io_file *file;      /* NULL: the next sync replaces the file */
+    struct io_file *file;      /* NULL: the next sync replaces the file, unless it can resume it */
+    bool may_resume;           /* the loaded file was valid, and no sync has followed */
     uint64_t end;
 
     pthread_mutex_t lock; /* after sync_lock; guards the rest */
@@ -47,7 +48,7 @@ void notes_fini(struct notes *notes);
 
 /*
  * Reads the file, if there is one, before other threads use the log. `*invalid` is the number of torn or damaged
- * places. If there are any, or unless `is_clean`, the next sync replaces the file.
+ * places. If there are any, the next sync replaces the file. Unless `is_clean`, it makes what was read durable.
  */
 enum walrus_code notes_load(struct notes *notes, uint64_t log_id, bool is_clean, uint64_t *invalid,
                             struct walrus_error *error);

@@ -1,4 +1,5 @@
 /* test_unique_space.c - unique topics on a full disk. */
+#include "store/files/rollback.h"
 #include "store/write/derived.h"
 #include "store/write/id_table.h"
 #include "unique_topics.h"
@@ -191,6 +192,52 @@ static void a_few_ids_need_no_new_file_on_a_full_disk(void **state)
     finish(temp, topic);
 }
 
+static void a_restart_needs_no_new_file(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    OK(derived_save(temp->log, false, &failure));
+    struct temp_log crashed = {.options = temp->options};
+    crashed.disk = memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_KEEPS_ALL);
+    finish(temp, topic);
+    struct temp_log *const logs[] = {temp, &crashed};
+    for (size_t i = 0; i < 2; i++) {
+        memory_disk_knobs(logs[i]->disk)->threads = false;
+        memory_disk_fail(logs[i]->disk, MEMORY_DISK_RENAME, 1, ENOSPC, MEMORY_FAULT_FOR_GOOD);
+        temp_log_open(logs[i]);
+        topic = line_topic(logs[i], "t");
+        assert_int_equal(stored(topic, 0, MANY_IDS + BATCH), BATCH);
+        assert_trim_keeps_ids(logs[i], topic);
+        memory_disk_clear_faults(logs[i]->disk);
+        finish(logs[i], topic);
+    }
+    memory_disk_destroy(crashed.disk);
+}
+
+static void a_restart_stores_ids_that_only_the_cache_has(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    OK(derived_save(temp->log, false, &failure));
+    uint8_t *bytes = NULL;
+    uint64_t size = 0;
+    struct io_file *file = temp->log->notes.file;
+    assert_int_equal(rollback_read_file(temp->log->io, NOTES_NAME, &bytes, &size), 0);
+    assert_int_equal(file->ops->truncate(file, 0), 0);
+    assert_int_equal(file->ops->sync(file), 0);
+    assert_int_equal(io_full_write_bytes(file, bytes, size, 0), 0);
+    free(bytes);
+    memory_disk_fail(temp->disk, MEMORY_DISK_SYNC, 1, EIO, MEMORY_FAULT_ONCE);
+    assert_int_equal(file->ops->sync(file), -EIO);
+
+    topic = reopen_topic(temp, topic, "t");
+    assert_int_equal(stored(topic, 0, MANY_IDS + BATCH), BATCH);
+    assert_trim_keeps_ids(temp, topic);
+    finish(temp, topic);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -202,6 +249,8 @@ int main(void)
         UNIQUE_TEST(expired_ids_give_their_ballast_to_other_topics),
         UNIQUE_TEST(an_append_that_must_not_wait_gets_spare_ballast),
         UNIQUE_TEST(a_few_ids_need_no_new_file_on_a_full_disk),
+        UNIQUE_TEST(a_restart_needs_no_new_file),
+        UNIQUE_TEST(a_restart_stores_ids_that_only_the_cache_has),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -30,6 +30,10 @@ test('full disks, the control socket at a quota', python, depends: full_disk_pro
 test('full disks, ids at a quota', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
   args: full_disk_rig + ['--seed', '4', '--fs', 'quota', 'through=library', 'filler=once', 'restarts=1', 'ids=50000'])
 
+test('full disks, restarts with ids', python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+  args: full_disk_rig + ['--seed', '2', '--fs', 'xfs', '--fs', 'btrfs', 'through=mount', 'filler=greedy', 'way_out=pack',
+    'restarts=3', 'ids=50000'])
+
 killed_draw = shared_library('killed_draw', 'killed_draw.c')
 foreach drawer : ['catalog', 'socket', 'copy']
   test('full disks, a killed draw for the ' + drawer, python, depends: full_disk_programs, suite: 'plain', timeout: 300,
@@ -45,13 +49,6 @@ known_bugs += {'another program at a btrfs quota takes the ballast': {
   'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
     'meanwhile=killed', 'topics=300', 'groups=12'],
   'shows': 'FINDING.*(Disk quota exceeded|finished jobs are back)', 'depends': full_disk_programs, 'suite': 'extra', 'timeout': 300,
-}}
-
-known_bugs += {'restarts with many ids lose the ballast to another program': {
-  'command': [python.full_path()] + full_disk_rig + ['--seed', '2', '--fs', 'xfs', '--fs', 'btrfs', 'through=mount',
-    'filler=greedy', 'way_out=pack', 'restarts=3', 'ids=50000'],
-  'shows': 'FINDING.*(files shrink|No space left)', 'env': {'WALRUS_TEST_PATIENCE': '20'}, 'depends': full_disk_programs,
-  'suite': 'slow', 'timeout': 300,
 }}
 
 foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
