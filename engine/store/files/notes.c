@@ -284,6 +284,7 @@ static void resume_file(struct notes *notes)
     struct io *io = notes->io;
     struct io_file *file = NULL;
     uint64_t invalid = 0, size = 0;
+    (void)io->ops->unlink(io, NOTES_NEW_NAME); /* one that a crash left */
     if (io->ops->open(io, NOTES_NAME, 0, &file) != 0)
         return;
     notes->file = file;

@@ -238,6 +238,25 @@ static void a_restart_stores_ids_that_only_the_cache_has(void **state)
     finish(temp, topic);
 }
 
+static void a_restart_removes_an_unfinished_file(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    OK(derived_save(temp->log, false, &failure));
+    struct io_file *file = NULL;
+    assert_int_equal(temp->log->io->ops->open(temp->log->io, NOTES_NEW_NAME, IO_CREATE, &file), 0);
+    assert_int_equal(io_full_write_bytes(file, "a", 1, 0), 0);
+    file->ops->close(file);
+    struct temp_log crashed = {.options = temp->options};
+    crashed.disk = memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_KEEPS_ALL);
+    finish(temp, topic);
+    temp_log_open(&crashed);
+    assert_int_equal(memory_disk_file_bytes(crashed.disk, NOTES_NEW_NAME), 0);
+    temp_log_close(&crashed);
+    memory_disk_destroy(crashed.disk);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -251,6 +270,7 @@ int main(void)
         UNIQUE_TEST(a_few_ids_need_no_new_file_on_a_full_disk),
         UNIQUE_TEST(a_restart_needs_no_new_file),
         UNIQUE_TEST(a_restart_stores_ids_that_only_the_cache_has),
+        UNIQUE_TEST(a_restart_removes_an_unfinished_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
