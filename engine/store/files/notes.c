@@ -276,6 +276,16 @@ static int append_to_file(struct notes *notes, uint8_t *bytes, size_t size)
 }
 
 /*
+ * A power cut can leave records beyond the file's size, and a second one during an append would bring them back. A
+ * truncation clears them. A btrfs quota may refuse it, but btrfs stores the size together with the data.
+ */
+static bool clear_behind_end(struct notes *notes)
+{
+    const int rc = notes->file->ops->truncate(notes->file, notes->end);
+    return rc == 0 || (io_lacks_room(rc) && notes->io->copies_on_write);
+}
+
+/*
  * Opens the loaded file for appends, if all of it is on the disk. The last process may have ended before a sync, and
  * after a failed one the cache can show what the disk does not have.
  */
@@ -288,7 +298,7 @@ static void resume_file(struct notes *notes)
     if (io->ops->open(io, NOTES_NAME, 0, &file) != 0)
         return;
     notes->file = file;
-    const bool is_durable = sync_file(notes) == 0 && io->ops->sync_directory(io) == 0 &&
+    const bool is_durable = clear_behind_end(notes) && sync_file(notes) == 0 && io->ops->sync_directory(io) == 0 &&
                             file->ops->drop_cache(file, 0, 0) == 0 && file->ops->size(file, &size) == 0 &&
                             size == notes->end && notes_inspect(io, notes->log_id, &invalid, NULL) == WALRUS_OK &&
                             invalid == 0;

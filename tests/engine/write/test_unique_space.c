@@ -257,6 +257,45 @@ static void a_restart_removes_an_unfinished_file(void **state)
     memory_disk_destroy(crashed.disk);
 }
 
+/* Opens what a power cut leaves, adds ids, and cuts the power again at each step of their checkpoint. */
+static void cut_power_twice(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    const struct temp_log *temp = context;
+    for (uint64_t seed = 0; kind == MEMORY_DISK_SYNC && seed < 8; seed++) {
+        struct temp_log crashed = {.options = temp->options};
+        crashed.disk = memory_disk_crash_as(disk, seed, MEMORY_CRASH_ALL_BUT_ONE);
+        struct memory_disk_knobs *knobs = memory_disk_knobs(crashed.disk);
+        knobs->threads = false;
+        temp_log_open(&crashed);
+        struct walrus_topic *topic = line_topic(&crashed, "t");
+        assert_int_equal(stored(topic, 0, 2), 1);
+        OK(walrus_sync(crashed.log, &failure));
+        knobs->on_operation_context = &(struct cuts){&crashed, .count = 2};
+        knobs->on_operation = cut_power;
+        OK(derived_save(crashed.log, false, &failure));
+        knobs->on_operation = NULL;
+        finish(&crashed, topic);
+        memory_disk_destroy(crashed.disk);
+    }
+}
+
+/* A close removes the replay note. The first cut can leave that record beyond the file's size. */
+static void two_power_cuts_bring_no_lost_note_back(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    knobs->threads = false;
+    set_clock(0);
+    struct walrus_topic *topic = unique_topic(temp, "t");
+    assert_int_equal(stored(topic, 0, 1), 1);
+    OK(derived_save(temp->log, false, &failure));
+    knobs->on_operation_context = temp;
+    knobs->on_operation = cut_power_twice;
+    finish(temp, topic);
+    knobs->on_operation = NULL;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +310,7 @@ int main(void)
         UNIQUE_TEST(a_restart_needs_no_new_file),
         UNIQUE_TEST(a_restart_stores_ids_that_only_the_cache_has),
         UNIQUE_TEST(a_restart_removes_an_unfinished_file),
+        UNIQUE_TEST(two_power_cuts_bring_no_lost_note_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
