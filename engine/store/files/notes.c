@@ -293,15 +293,14 @@ static void resume_file(struct notes *notes)
 {
     struct io *io = notes->io;
     struct io_file *file = NULL;
-    uint64_t invalid = 0, size = 0;
+    uint64_t invalid = 0;
     (void)io->ops->unlink(io, NOTES_NEW_NAME); /* one that a crash left */
     if (io->ops->open(io, NOTES_NAME, 0, &file) != 0)
         return;
     notes->file = file;
     const bool is_durable = clear_behind_end(notes) && sync_file(notes) == 0 && io->ops->sync_directory(io) == 0 &&
-                            file->ops->drop_cache(file, 0, 0) == 0 && file->ops->size(file, &size) == 0 &&
-                            size == notes->end && notes_inspect(io, notes->log_id, &invalid, NULL) == WALRUS_OK &&
-                            invalid == 0;
+                            file->ops->drop_cache(file, 0, 0) == 0 &&
+                            notes_inspect(io, notes->log_id, &invalid, NULL) == WALRUS_OK && invalid == 0;
     if (!is_durable)
         close_file(notes);
 }
