@@ -238,6 +238,8 @@ def fill(cluster, has_shards):
     (two.mount / "binary").open("ab", buffering=0).write(bytes(range(256)))
     three.walrus("produce", "trimmed", input=lines("old", 9))
     three.walrus("trim", "trimmed", "6")
+    three.walrus("produce", "emptied", input=lines("old", 3))
+    three.walrus("trim", "emptied", "3")  # an image then has its trimmed time
     one.walrus("produce", "deleted", input=lines("deleted", 3))
     (one.mount / "deleted").unlink()
     two.walrus("consume", "-n", 3, "jobs")
