@@ -2,6 +2,7 @@ tool_tests += {
   'bench': [files('bench.sh'), ['plain', 'slow']],
   'bench small': [files('small.sh'), ['programs', 'extra']],
   'bench plots': [files('plots.sh'), ['programs', 'extra']],
+  'bench without memory': [files('no_memory.sh'), ['plain', 'extra']],
 }
 
 fake_rocksdb = shared_module('fake-rocksdb', 'fake-peers/rocksdb.c', name_prefix: '', dependencies: threads)

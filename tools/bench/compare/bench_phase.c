@@ -245,10 +245,11 @@ int bench_allocate(struct bench *bench)
     bench->topic_bytes = calloc(bench->topic_count, sizeof(*bench->topic_bytes));
     bench->files = calloc(files, sizeof(*bench->files));
     bench->loads = aligned_alloc(64, bench->threads * sizeof(*bench->loads));
+    if (bench->loads != NULL) /* bench_release() frees the payloads, also after a failure */
+        memset(bench->loads, 0, bench->threads * sizeof(*bench->loads));
     if (bench->topics == NULL || bench->cursors == NULL || bench->topic_bytes == NULL || bench->files == NULL ||
         bench->loads == NULL)
         return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
-    memset(bench->loads, 0, bench->threads * sizeof(*bench->loads));
     for (unsigned i = 0; i < files; i++)
         bench->files[i] = -1;
     for (unsigned i = 0; i < bench->threads; i++) {
