@@ -153,7 +153,9 @@ def main():
     walrus, template = sys.argv[1], pathlib.Path(sys.argv[2]).resolve()
     out, told_by = [], {}
     headers = declarations.read(template.parents[2] / "engine/include/walrus")
-    lines = template.read_text().splitlines()
+    # A command that the build lacks has no help either.
+    missing = {f"@command {name}@" for name, summary in summaries(walrus) if summary.startswith("(not in this build")}
+    lines = [line for line in template.read_text().splitlines() if line not in missing]
     for line in lines:
         directive = re.fullmatch(r"@(synopsis|functions|types) (.*)@", line)
         if line == "@commands@":

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds the programs without optional features, and runs the README's first examples with them.
 #
-#   features.sh            disables every feature of meson_options.txt
+#   features.sh            disables every feature of meson_options.txt but the man pages, which ask the programs
 #   features.sh FEATURE    disables that feature, and enables the others
 #   features.sh --each     does that for each feature in turn
 # shellcheck disable=SC2154,SC2119
@@ -16,7 +16,7 @@ if [ "${1-}" = --each ]; then
 fi
 WALRUSFS=true setup
 
-features=(--auto-features=disabled)
+features=(--auto-features=disabled -Dman=enabled)
 [ $# = 0 ] || features=(--auto-features=enabled "-D$1=disabled")
 { meson setup "$WORK/build" "$top" "${features[@]}" -Dtests=false -Dwerror=true --buildtype=plain >"$WORK/build.log" 2>&1 &&
     ninja -C "$WORK/build" -k 0 >"$WORK/build.log" 2>&1; } ||
