@@ -196,9 +196,13 @@ class Pair:
             if file.view in ("work", "consume") and file.is_orphan and not self.name_of(file):
                 self.accept("closed cursor")
                 user = self.tested.user(name)
-                got = [user.call("put", slot, "ack\n"), user.call("get", slot)]
+                answer = user.call("put", slot, "ack\n")
+                # After a write with results has failed, both sides take only a nack or a fail.
+                if answer == "EINVAL" and self.reference.user(name).call("put", slot, "ack\n") == "EINVAL":
+                    answer = user.call("put", slot, "nack\n")
+                got = [answer, user.call("get", slot)]
                 demand(got in (["ESTALE", ""], ["ENODATA", ""], ["ERANGE", ""]),
-                       "a consuming file outlives its topic", f"an ack and a read of {file} give {got}")
+                       "a consuming file outlives its topic", f"an answer and a read of {file} give {got}")
                 self.close_files([(name, slot)])
 
     def close_trimmed(self):

@@ -48,7 +48,7 @@ def is_impossible(pair, step, result):
         return False
     old, new = names_in(step)
     if result == "exit 66":
-        return os.path.isdir(f"{pair.reference.mount}/{old}")
+        return not os.path.isfile(f"{pair.reference.mount}/{old}")
     is_partition = "/" in unit_of(pair, old)
     return result == "exit 64" and (is_partition or os.path.lexists(f"{pair.reference.mount}/{new}"))
 
