@@ -2,7 +2,7 @@ walrus_replica(3)
 
 # NAME
 
-walrus\_stamp\_use, walrus\_code\_is\_refusal, walrus\_open\_replica, walrus\_replica\_restore, walrus\_open\_point, walrus\_replica\_label\_dead\_letters, walrus\_replica\_schedule\_jobs, walrus\_replica\_steer\_jobs, walrus\_replica\_move\_overdue\_jobs, walrus\_replica\_forward\_dead\_letters, walrus\_letter\_read, walrus\_letter\_admit, walrus\_write\_back, walrus\_expiry\_list, walrus\_topic\_expire, walrus\_quota\_check\_append, walrus\_quota\_check\_create, walrus\_replica\_set\_time, walrus\_replica\_step\_back, walrus\_replica\_note\_outage, walrus\_replica\_keep\_dead\_letters\_private, walrus\_point\_merge, walrus\_point\_check, walrus\_scrub\_step, walrus\_replica\_free\_bytes, walrus\_group\_is\_unused, walrus\_replica\_note\_group\_used - make the same changes to several logs
+walrus\_stamp\_use, walrus\_code\_is\_refusal, walrus\_open\_replica, walrus\_replica\_restore, walrus\_open\_point, walrus\_replica\_label\_dead\_letters, walrus\_replica\_schedule\_jobs, walrus\_replica\_steer\_jobs, walrus\_replica\_enable\_level\_5, walrus\_replica\_forward\_dead\_letters, walrus\_letter\_read, walrus\_letter\_admit, walrus\_write\_back, walrus\_expiry\_list, walrus\_topic\_expire, walrus\_quota\_check\_append, walrus\_quota\_check\_create, walrus\_replica\_set\_time, walrus\_replica\_step\_back, walrus\_replica\_note\_outage, walrus\_replica\_keep\_dead\_letters\_private, walrus\_point\_merge, walrus\_point\_check, walrus\_scrub\_step, walrus\_replica\_free\_bytes, walrus\_group\_is\_unused, walrus\_replica\_note\_group\_used - make the same changes to several logs
 
 # SYNOPSIS
 
