@@ -186,6 +186,7 @@ static int take_mark(struct walk *walk, const struct record_header *header, bool
         rc = goes_on_without_mark(walk); /* the mark of the batch before this one */
     if (rc <= 0)
         return rc;
+    walk->commit_ns = header->time_ns;
     *holds = mark_holds(walk, &commit);
     if (*holds && header->kind == RECORD_SHARED_COMMIT)
         rc = keep_part(walk, bytes, &commit, header->time_ns);
@@ -526,7 +527,7 @@ enum walrus_code recovery_walk(struct recovery *recovery, struct found_node *nod
         meet_unmarked_end(&walk);
     end->at = end->walked = walk.at;
     walk.in_batch = walk.in_batch && !end->batch_unmarked;
-    end->last_ns = walk.last_ns;
+    end->last_ns = max_u64(walk.last_ns, walk.commit_ns);
     end->damages = walk.damages;
     end->told_damages = recovery->log->findings.damages - told_before;
     end->batch_uncommitted = walk.in_batch || node->cut_sequence != UINT64_MAX;

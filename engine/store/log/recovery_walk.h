@@ -26,6 +26,7 @@ struct walk {
     bool batch_damaged;
     bool batch_began_durable; /* its first entries are below newest_durable, and so before batch_begin */
     uint64_t last_ns;
+    uint64_t commit_ns;      /* of the last commit mark, which also dates a batch whose entries are all damaged */
     uint64_t newest_durable; /* durable horizon that the newest block noted */
     bool horizon_known;
     uint64_t horizon; /* below it everything was durable, by what later records say */

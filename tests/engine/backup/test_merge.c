@@ -488,26 +488,32 @@ static void a_repair_needs_no_trimmed_entry(void **state)
     end(&pair);
 }
 
-static void a_restart_needs_no_trimmed_entry(void **state)
+/* Restarts from a point of the present state, and damages the entry of that time meanwhile. */
+static void restart_with_damage_at(struct replica *replica, uint64_t time_ns)
 {
-    struct pair pair;
     struct walrus_point *point = NULL;
-    begin(state, &pair);
-    for (uint64_t i = 0; i <= 1; i++) {
-        append_at(&pair.donor, first_time_ns + i * SECOND_NS, true);
-        append_at(&pair.node, first_time_ns + i * SECOND_NS, true);
-    }
-    OK(walrus_point_create(pair.node.log, &point, &failure));
+    OK(walrus_point_create(replica->log, &point, &failure));
     const struct walrus_slice manifest = walrus_point_manifest(point);
     void *copy = malloc(manifest.length);
     if (!copy)
         abort();
     memcpy(copy, manifest.data, manifest.length);
-    walrus_point_preserve(pair.node.log);
+    walrus_point_preserve(replica->log);
     walrus_point_release(point);
-    damage_entry_at(&pair.node, first_time_ns + SECOND_NS);
-    restart_at(&pair.node, (struct walrus_slice){copy, manifest.length});
+    damage_entry_at(replica, time_ns);
+    restart_at(replica, (struct walrus_slice){copy, manifest.length});
     free(copy);
+}
+
+static void a_restart_needs_no_trimmed_entry(void **state)
+{
+    struct pair pair;
+    begin(state, &pair);
+    for (uint64_t i = 0; i <= 1; i++) {
+        append_at(&pair.donor, first_time_ns + i * SECOND_NS, true);
+        append_at(&pair.node, first_time_ns + i * SECOND_NS, true);
+    }
+    restart_with_damage_at(&pair.node, first_time_ns + SECOND_NS);
     assert_equal_times_behind(&pair);
     end(&pair);
 }
@@ -562,6 +568,26 @@ static void a_damaged_entry_does_not_expire_early(void **state)
     damage_entry_at(&leader, damaged_ns);
     assert_in_range(expired_at(&leader, first_time_ns + 3601 * SECOND_NS), 0, 1);
     assert_int_equal(expired_at(&leader, first_time_ns + 6601 * SECOND_NS), 3);
+    OK(walrus_close(leader.log, &failure));
+}
+
+/* The commit mark shows where the topic ends, so the node starts, and it can lead before it has healed. */
+static void a_damaged_last_batch_does_not_expire_early(void **state)
+{
+    struct temp_log *temp = *state;
+    struct replica leader = {0};
+    const struct walrus_stamp stamp = {.time_ns = first_time_ns + 2 * SECOND_NS};
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    begin_replica(temp, &leader, "leader", 4096);
+    append_at(&leader, first_time_ns, false);
+    (void)walrus_stamp_use(&stamp);
+    const struct walrus_batch_entry batch[] = {{topic_of(&leader, 0), "entry", 5}, {topic_of(&leader, 1), "other", 5}};
+    OK(walrus_append_batch_topics(leader.log, batch, 2, 0, NULL, &failure));
+    walrus_topic_close(batch[0].topic);
+    walrus_topic_close(batch[1].topic);
+    (void)walrus_stamp_use(NULL);
+    restart_with_damage_at(&leader, stamp.time_ns);
+    assert_in_range(expired_at(&leader, first_time_ns + 3601 * SECOND_NS), 0, 1);
     OK(walrus_close(leader.log, &failure));
 }
 
@@ -690,6 +716,7 @@ int main(void)
         LOG_TEST(a_restart_needs_no_trimmed_entry),
         LOG_TEST(new_entries_do_not_expire_after_a_merge),
         LOG_TEST(a_damaged_entry_does_not_expire_early),
+        LOG_TEST(a_damaged_last_batch_does_not_expire_early),
         LOG_TEST(entries_before_a_gap_do_not_expire_after_a_merge),
         LOG_TEST(a_trimmed_time_yields_to_later_entries),
         LOG_TEST(older_versions_can_use_a_trimmed_topic),
