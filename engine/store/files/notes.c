@@ -305,6 +305,12 @@ static void resume_file(struct notes *notes)
         close_file(notes);
 }
 
+/* Needs sync_lock too. */
+static bool is_mostly_obsolete_locked(const struct notes *notes)
+{
+    return notes->end >= max_u64(COMPACT_MIN_BYTES, COMPACT_FACTOR * notes->table_bytes);
+}
+
 /* Needs sync_lock. */
 static int write_changes(struct notes *notes)
 {
@@ -319,8 +325,7 @@ static int write_changes(struct notes *notes)
     notes->may_resume = false;
 
     pthread_mutex_lock(&notes->lock);
-    bool appends = notes->file && notes->has_all_changes &&
-                   notes->end < max_u64(COMPACT_MIN_BYTES, COMPACT_FACTOR * notes->table_bytes);
+    bool appends = notes->file && notes->has_all_changes && !is_mostly_obsolete_locked(notes);
     size_t size = notes->change_bytes;
     uint8_t *bytes = appends ? notes->changes : copy_locked(notes, true, &size);
     if (!appends)
@@ -361,6 +366,17 @@ enum walrus_code notes_close(struct notes *notes, struct walrus_error *error)
 enum walrus_code notes_sync(struct notes *notes, struct walrus_error *error)
 {
     return notes->is_replica ? WALRUS_OK : notes_close(notes, error);
+}
+
+void notes_free_space(struct notes *notes)
+{
+    pthread_mutex_lock(&notes->sync_lock);
+    pthread_mutex_lock(&notes->lock);
+    const bool is_due = !notes->is_replica && is_mostly_obsolete_locked(notes);
+    pthread_mutex_unlock(&notes->lock);
+    if (is_due)
+        (void)write_changes(notes);
+    pthread_mutex_unlock(&notes->sync_lock);
 }
 
 /* ---- reading ---- */

@@ -74,6 +74,9 @@ enum walrus_code notes_sync(struct notes *notes, struct walrus_error *error);
 /* The same for the end of a log, also on a replica. */
 enum walrus_code notes_close(struct notes *notes, struct walrus_error *error);
 
+/* For a full disk: syncs only if most of the file is obsolete. After a failure, the next sync tries again. */
+void notes_free_space(struct notes *notes);
+
 /* The bytes of a file for a backup or a snapshot, from malloc(). -ENOENT if there are no notes, or -ENOMEM. */
 int notes_copy(struct notes *notes, uint8_t **bytes, uint64_t *size);
 

@@ -226,6 +226,7 @@ void derived_free_ballast(struct walrus_log *log)
     atomic_store(&log->room.ids_due_ms, 0); /* each topic notes its next time */
     if (topic_table_each(&log->names, drop_expired, NULL, NULL) != WALRUS_OK)
         unique_note_spare_ballast(log);
+    notes_free_space(&log->notes);
     log_fit_ballast(log);
     log_note_gain(log);
 }

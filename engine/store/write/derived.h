@@ -25,7 +25,10 @@ enum walrus_code derived_save(struct walrus_log *log, bool is_last, struct walru
  */
 void derived_before_trim(struct walrus_topic *topic, uint64_t sequence);
 
-/* For a call that has found no room: gives back the ballast that ids no longer need. Needs the janitor's round_lock. */
+/*
+ * For a call that has found no room: gives back the ballast that ids no longer need, and the space of expired ids in
+ * the notes. Needs the janitor's round_lock.
+ */
 void derived_free_ballast(struct walrus_log *log);
 
 /* As walrus_topic_set_unique(). */

@@ -164,6 +164,21 @@ static void expired_ids_give_their_ballast_to_other_topics(void **state)
     finish(temp, topic);
 }
 
+static void expired_ids_leave_the_file_on_a_full_disk(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = topic_with_many_ids(temp);
+    set_clock(30);
+    assert_int_equal(stored(topic, MANY_IDS, BATCH), BATCH);
+    OK(walrus_topic_trim(topic, MANY_IDS + BATCH, &failure));
+    set_clock(61);
+    (void)fill_disk(temp, 0);
+    assert_in_range(memory_disk_file_bytes(temp->disk, NOTES_NAME), BATCH * ID_BYTES, 2 * BATCH * ID_BYTES);
+    cut_power(temp->disk, MEMORY_DISK_ANY, &(struct cuts){temp, MANY_IDS + BATCH, .wanted = MANY_IDS, .minutes = 61});
+    finish(temp, topic);
+}
+
 static void an_append_that_must_not_wait_gets_spare_ballast(void **state)
 {
     struct temp_log *temp = *state;
@@ -305,6 +320,7 @@ int main(void)
         UNIQUE_TEST(forgotten_ids_need_no_ballast),
         UNIQUE_TEST(results_and_dead_letters_need_no_ballast),
         UNIQUE_TEST(expired_ids_give_their_ballast_to_other_topics),
+        UNIQUE_TEST(expired_ids_leave_the_file_on_a_full_disk),
         UNIQUE_TEST(an_append_that_must_not_wait_gets_spare_ballast),
         UNIQUE_TEST(a_few_ids_need_no_new_file_on_a_full_disk),
         UNIQUE_TEST(a_restart_needs_no_new_file),
