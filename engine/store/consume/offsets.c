@@ -239,11 +239,7 @@ static enum walrus_code cancel_unsafe_moves(struct committing *committing, struc
  */
 static enum walrus_code sync_notes(struct committing *committing, struct walrus_error *error)
 {
-    struct notes *notes = &committing->log->notes;
-    enum walrus_code code = notes_sync(notes, &committing->sync_error);
-    /* After a failure, a sync writes a file without the obsolete records, which may fit. */
-    if (code == WALRUS_E_NO_SPACE)
-        code = notes_sync(notes, &committing->sync_error);
+    enum walrus_code code = notes_sync(&committing->log->notes, &committing->sync_error);
     committing->sync_code = code;
     if (code == WALRUS_OK)
         return WALRUS_OK;

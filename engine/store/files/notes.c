@@ -312,7 +312,7 @@ static bool is_mostly_obsolete_locked(const struct notes *notes)
 }
 
 /* Needs sync_lock. */
-static int write_changes(struct notes *notes)
+static int try_to_write(struct notes *notes, bool *was_append)
 {
     pthread_mutex_lock(&notes->lock);
     const bool has_changed = notes->has_changed, has_ids = has_ids_locked(notes);
@@ -336,6 +336,7 @@ static int write_changes(struct notes *notes)
     notes->has_all_changes = !notes->is_replica;
     pthread_mutex_unlock(&notes->lock);
 
+    *was_append = appends;
     int rc = bytes || appends ? atomic_load(&notes->figures->broken) : -ENOMEM;
     if (rc == 0 && size > 0)
         rc = appends ? append_to_file(notes, bytes, size) : replace_file(notes, bytes, size);
@@ -353,6 +354,14 @@ static int write_changes(struct notes *notes)
         pthread_mutex_unlock(&notes->lock);
     }
     return rc;
+}
+
+/* If an append finds no space, a new file may still fit. It has no obsolete records, and can use all of the ballast. */
+static int write_changes(struct notes *notes)
+{
+    bool was_append = false;
+    const int rc = try_to_write(notes, &was_append);
+    return was_append && io_lacks_room(rc) ? try_to_write(notes, &was_append) : rc;
 }
 
 enum walrus_code notes_close(struct notes *notes, struct walrus_error *error)

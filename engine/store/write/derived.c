@@ -136,16 +136,6 @@ static bool has_changed(const struct saving *saving)
     return saving->producers.count > 0;
 }
 
-/* After a failed append, the next sync writes a new file. A log with ids keeps ballast for that file. */
-static enum walrus_code sync_notes(struct walrus_log *log, struct walrus_error *error)
-{
-    struct walrus_error first;
-    enum walrus_code code = notes_sync(&log->notes, &first);
-    if (code == WALRUS_E_NO_SPACE && atomic_load(&log->room.id_chunks) > 0)
-        return notes_sync(&log->notes, error);
-    return code == WALRUS_OK ? code : error_pass(error, code, &first);
-}
-
 static enum walrus_code move_replays(const struct saving *saving, bool is_last, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
@@ -157,7 +147,7 @@ static enum walrus_code move_replays(const struct saving *saving, bool is_last, 
             code = put_replay(topic, saving->topics[i].end, error);
     }
     if (code == WALRUS_OK)
-        code = sync_notes(saving->log, error);
+        code = notes_sync(&saving->log->notes, error);
     for (size_t i = 0; code == WALRUS_OK && i < saving->topic_count; i++)
         saving->topics[i].topic->replay.from = saving->topics[i].end;
     return code;
@@ -178,7 +168,7 @@ static enum walrus_code save(struct saving *saving, bool is_last, struct walrus_
         code = unique_put_changes(saving->topics[i].topic, &saving->topics[i].ids, saving->topics[i].end, error);
     if (code != WALRUS_OK || log->is_replica)
         return code;
-    code = sync_notes(log, error);
+    code = notes_sync(&log->notes, error);
     if (code != WALRUS_OK)
         return code;
     unique_note_spare_ballast(log);

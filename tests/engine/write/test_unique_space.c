@@ -1,10 +1,13 @@
 /* test_unique_space.c - unique topics on a full disk. */
+#include <walrus/walrus_broker.h>
+
 #include "store/files/rollback.h"
 #include "store/write/derived.h"
 #include "store/write/id_table.h"
 #include "unique_topics.h"
 
 #define MANY_IDS 20000U /* they need more space than the other shares of the ballast have */
+#define PAGE_IDS 196U   /* the notes then have no room for another record in their first page */
 
 static struct walrus_topic *topic_with_many_ids(struct temp_log *temp)
 {
@@ -311,6 +314,64 @@ static void two_power_cuts_bring_no_lost_note_back(void **state)
     knobs->on_operation = NULL;
 }
 
+/* Leaves no free page, and only the urgent shares of the ballast. The next append to the notes needs a page. */
+static void leave_room_only_for_new_notes(struct temp_log *temp)
+{
+    struct ballast *ballast = &temp->log->room.ballast;
+    struct io_file *file = NULL;
+    assert_in_range(temp->log->notes.end, 4096 - 24, 4096);
+    segment_set_unreserve(&temp->log->segments);
+    assert_int_equal(temp->log->io->ops->open(temp->log->io, BALLAST_NAME, 0, &file), 0);
+    ballast->held_bytes -= ballast_offers(ballast, BALLAST_FOR_PACK);
+    ballast->part_bytes[BALLAST_SMALL_PARTS] = ballast->held_bytes;
+    assert_int_equal(file->ops->truncate(file, ballast->held_bytes), 0);
+    file->ops->close(file);
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+}
+
+/* Stores `count` ids, and opens the log again. */
+static struct walrus_topic *restart_with_ids(struct temp_log *temp, uint64_t count)
+{
+    memory_disk_knobs(temp->disk)->threads = false;
+    set_clock(0);
+    struct walrus_topic *topic = unique_topic(temp, "t");
+    assert_int_equal(stored(topic, 0, count), count);
+    return reopen_topic(temp, topic, "t");
+}
+
+static void the_first_result_after_a_restart_is_stored_on_a_full_disk(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    const uint64_t count = PAGE_IDS;
+    struct walrus_topic *topic = restart_with_ids(temp, count);
+    struct walrus_topic *jobs = line_topic(temp, "jobs");
+    struct walrus_cursor *worker = cursor_on(jobs, NULL);
+    struct walrus_entries entries = {0};
+    const struct walrus_result result = {"t", {&count, sizeof(count)}};
+    append_text(jobs, "a");
+    OK(walrus_cursor_take(worker, &(struct walrus_read_limits){0}, 0, 0, &entries, &failure));
+    leave_room_only_for_new_notes(temp);
+    OK(walrus_cursor_finish(worker, &(struct walrus_run){0, 1}, 1, &result, 1, &failure));
+    assert_int_equal(unique_of(topic).ids, count + 1);
+    temp_limit_disk(temp, 0);
+    walrus_entries_free(&entries);
+    OK(walrus_cursor_close(worker, &failure));
+    walrus_topic_close(jobs);
+    finish(temp, topic);
+}
+
+static void each_change_of_the_notes_gets_a_new_file_if_an_append_does_not_fit(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct walrus_topic *topic = restart_with_ids(temp, PAGE_IDS);
+    leave_room_only_for_new_notes(temp);
+    OK(walrus_revocation_add(temp->log, "name", &failure));
+    temp_limit_disk(temp, 0);
+    finish(temp, topic);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -327,6 +388,8 @@ int main(void)
         UNIQUE_TEST(a_restart_stores_ids_that_only_the_cache_has),
         UNIQUE_TEST(a_restart_removes_an_unfinished_file),
         UNIQUE_TEST(two_power_cuts_bring_no_lost_note_back),
+        UNIQUE_TEST(the_first_result_after_a_restart_is_stored_on_a_full_disk),
+        UNIQUE_TEST(each_change_of_the_notes_gets_a_new_file_if_an_append_does_not_fit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
