@@ -38,6 +38,17 @@ static int write_change(const struct io_change *change, struct io *io, struct io
     return rc;
 }
 
+/* At a btrfs quota, this needs space too. */
+static int truncate_change(const struct io_change *change, struct io *io, struct io_file *file)
+{
+    struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, 0, 0};
+    int rc;
+    do
+        rc = file->ops->truncate(file, change->offset);
+    while (ballast_retry(&draw, io_lacks_room(rc)));
+    return rc;
+}
+
 static int change_file(const struct io_change *change, struct io *io, struct io_file *file)
 {
     switch (change->kind) {
@@ -51,7 +62,7 @@ static int change_file(const struct io_change *change, struct io *io, struct io_
     case CHANGE_ALLOCATE:
         return allocate(file, change->offset, change->length);
     case CHANGE_TRUNCATE:
-        return file->ops->truncate(file, change->offset);
+        return truncate_change(change, io, file);
     default:
         return file->ops->sync(file);
     }

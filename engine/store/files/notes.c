@@ -282,7 +282,8 @@ static int append_to_file(struct notes *notes, uint8_t *bytes, size_t size)
 static bool clear_behind_end(struct notes *notes)
 {
     const int rc = notes->file->ops->truncate(notes->file, notes->end);
-    return rc == 0 || (io_lacks_room(rc) && notes->io->copies_on_write);
+    const struct io *directory = notes->io->ballast ? notes->io->ballast->io : notes->io; /* below any overlay */
+    return rc == 0 || (io_lacks_room(rc) && directory->copies_on_write);
 }
 
 /*

@@ -248,8 +248,10 @@ static void make_writable(struct walrus_log *log)
     if (log->awaits_change) {
         ballast_adopt(&log->room.ballast);
         int rc = io_overlay_thaw(log->io);
-        if (rc == 0)
+        if (rc == 0) {
+            (void)notes_sync(&log->notes, NULL); /* the next sync tries again */
             settle_space(log);
+        }
         log->read_only_errno = -rc;
         log->awaits_change = false;
         if (rc == 0)

@@ -410,7 +410,9 @@ static enum walrus_code load_notes(struct recovery *recovery, struct walrus_erro
     if (code == WALRUS_OK && incomplete)
         recovery_note(recovery, &log->findings.damages,
                       "topic '%.80s' has lost the ids of some entries, and will store their repeats", incomplete->name);
-    if (code == WALRUS_OK)
+    /* A thaw fails with any change of the overlay that it cannot repeat, so a reader leaves this to make_writable(). */
+    const bool is_overlaid = log->io != log->room.ballast.io;
+    if (code == WALRUS_OK && !is_overlaid)
         (void)notes_sync(&log->notes, NULL); /* a full disk can be opened, and the next sync tries again */
     return code;
 }

@@ -531,6 +531,25 @@ static void a_replay_on_a_full_disk_draws_on_the_ballast(void **state)
     }
 }
 
+/* A btrfs quota can refuse a truncation. */
+static void a_reader_that_becomes_a_writer_truncates_with_the_ballast(void **state)
+{
+    static const uint8_t ballast[32 << 10] = {1};
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    set_options(temp, 60 << 10);
+    in_child(temp, append_long_rounds, NULL);
+    file_put(temp, BALLAST_NAME, ballast, sizeof(ballast));
+    temp->options.access = WALRUS_READ_UNTIL_CHANGED;
+    temp_log_open(temp);
+    memory_disk_fail(temp->disk, MEMORY_DISK_TRUNCATE, 1, EDQUOT, MEMORY_FAULT_ONCE);
+    walrus_log_pause_retention(temp->log, false);
+    assert_int_equal(memory_disk_fault_hits(temp->disk, MEMORY_DISK_TRUNCATE), 1);
+    assert_false(log_info_of(temp).read_only);
+    assert_false(journal_holds_something(temp));
+    temp_log_close(temp);
+}
+
 static void freed_blocks_need_no_room(void **state)
 {
     struct temp_log *temp = *state;
@@ -682,6 +701,7 @@ int main(void)
         LOG_TEST(a_full_disk_does_not_cost_what_belongs_into_a_hole),
         LOG_TEST(a_block_with_a_zeroed_header_is_no_freed_one),
         LOG_TEST(a_replay_on_a_full_disk_draws_on_the_ballast),
+        LOG_TEST(a_reader_that_becomes_a_writer_truncates_with_the_ballast),
         LOG_TEST(freed_blocks_need_no_room),
         LOG_TEST(one_that_cannot_be_emptied_stays),
         LOG_TEST(what_does_not_fit_goes_its_own_way),

@@ -372,6 +372,82 @@ static void each_change_of_the_notes_gets_a_new_file_if_an_append_does_not_fit(v
     finish(temp, topic);
 }
 
+static void store_an_id(struct temp_log *temp, void *context)
+{
+    (void)context;
+    assert_int_equal(stored(unique_topic(temp, "t"), 0, 1), 1);
+    OK(derived_save(temp->log, false, &failure));
+}
+
+static void a_reader_becomes_a_writer_although_the_notes_cannot_be_truncated(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    memory_disk_knobs(temp->disk)->threads = false;
+    set_clock(0);
+    temp->options.journal_bytes = 0; /* its replay needs a truncation */
+    in_child(temp, store_an_id, NULL);
+    temp->options.access = WALRUS_READ_UNTIL_CHANGED;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    memory_disk_fail(temp->disk, MEMORY_DISK_TRUNCATE, 2, EDQUOT, MEMORY_FAULT_FOR_GOOD); /* the catalog comes first */
+    OK(walrus_topic_trim(topic, 1, &failure));
+    assert_int_not_equal(memory_disk_fault_hits(temp->disk, MEMORY_DISK_TRUNCATE), 0);
+    memory_disk_clear_faults(temp->disk);
+    cut_power(temp->disk, MEMORY_DISK_ANY, &(struct cuts){temp, .count = 2, .wanted = 1});
+    finish(temp, topic);
+}
+
+static void store_a_revocation(struct temp_log *temp, void *context)
+{
+    (void)context;
+    append_text(line_topic(temp, "t"), "a");
+    OK(walrus_sync(temp->log, &failure));
+    OK(walrus_revocation_add(temp->log, "name", &failure));
+}
+
+/* After a crash, an open replaces notes without ids. This log is too small to have a ballast. */
+static void a_reader_becomes_a_writer_although_new_notes_do_not_fit(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    in_child(temp, store_a_revocation, NULL);
+    temp->options.access = WALRUS_READ_UNTIL_CHANGED;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    temp_limit_disk(temp, 1);
+    OK(walrus_topic_trim(topic, 1, &failure));
+    temp_limit_disk(temp, 0);
+    finish(temp, topic);
+}
+
+/* The ballast takes a directory that copies on write for a real one, so the flag lasts only until the next change. */
+static void truncate_as_btrfs(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct io *directory = context;
+    directory->copies_on_write = kind == MEMORY_DISK_TRUNCATE && memory_disk_fault_hits(disk, kind) == 0;
+}
+
+static void a_former_reader_needs_no_new_file_at_a_btrfs_quota(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    finish(temp, restart_with_ids(temp, 1));
+    temp->options.access = WALRUS_READ_UNTIL_CHANGED;
+    temp_log_open(temp);
+    walrus_log_pause_retention(temp->log, false); /* it counts as a change */
+    memory_disk_fail(temp->disk, MEMORY_DISK_TRUNCATE, 1, EDQUOT, MEMORY_FAULT_ONCE);
+    memory_disk_fail(temp->disk, MEMORY_DISK_RENAME, 1, EIO, MEMORY_FAULT_FOR_GOOD);
+    knobs->on_operation_context = temp->log->room.ballast.io;
+    knobs->on_operation = truncate_as_btrfs;
+    OK(walrus_revocation_add(temp->log, "name", &failure));
+    knobs->on_operation = NULL;
+    assert_int_equal(memory_disk_fault_hits(temp->disk, MEMORY_DISK_TRUNCATE), 1);
+    memory_disk_clear_faults(temp->disk);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -390,6 +466,9 @@ int main(void)
         UNIQUE_TEST(two_power_cuts_bring_no_lost_note_back),
         UNIQUE_TEST(the_first_result_after_a_restart_is_stored_on_a_full_disk),
         UNIQUE_TEST(each_change_of_the_notes_gets_a_new_file_if_an_append_does_not_fit),
+        UNIQUE_TEST(a_reader_becomes_a_writer_although_the_notes_cannot_be_truncated),
+        UNIQUE_TEST(a_reader_becomes_a_writer_although_new_notes_do_not_fit),
+        UNIQUE_TEST(a_former_reader_needs_no_new_file_at_a_btrfs_quota),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
