@@ -34,7 +34,10 @@ cp -r whole damaged
 flip damaged/.notes 70
 compare "damaged notes" damaged t
 found damaged .notes 0
-walrus -D damaged check --repair >/dev/null
+warns() { same "$1 warns of repeats" <(echo 1) <(grep -c 'ids of unique topics.*repeats may be stored again'); }
+warns check < <(walrus -D damaged check 2>&1)
+warns repair < <(walrus -D damaged check --repair 2>&1)
+warns "the repair's report" <damaged/repair-1.report
 walrus -D damaged stat >/dev/null
 same "the notes are sound again" <(echo 0) <(walrus -D damaged check >/dev/null; echo $?)
 

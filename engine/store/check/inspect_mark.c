@@ -397,7 +397,8 @@ static enum walrus_code inspect_notes(struct inspection *inspection, struct walr
                                .file = NOTES_NAME,
                                .segment = WALRUS_NOWHERE};
     inspection_note(&item, "invalid places: %" PRIu64 "; the next open removes them, and may forget producers, "
-                           "revocations and the texts of commits", invalid);
+                           "revocations, the texts of commits and the ids of unique topics, so repeats may be stored "
+                           "again", invalid);
     inspection_show(inspection, &item);
     return WALRUS_OK;
 }

@@ -538,13 +538,24 @@ enum walrus_code repair_plan_mark(struct repair *repair, struct walrus_error *er
     }
     if (rc < 0)
         return error_system(error, rc, "open %s", MARK_NAME);
+    /* Without the mark, the next open takes damaged notes for a torn write, and warns of nothing. */
+    uint64_t invalid_notes = 0;
+    code = notes_inspect(repair->io, inspection->log->log_id, &invalid_notes, error);
+    if (code != WALRUS_OK)
+        return code;
     struct repair_step *step = repair_plan(repair, WALRUS_REPAIR_MARK, MARK_NAME);
     repair->removes_mark = true;
-    if (step) {
-        step->shown.file_bytes = size;
+    if (!step)
+        return WALRUS_OK;
+    step->shown.file_bytes = size;
+    if (invalid_notes > 0)
+        repair_note(step,
+                    "the clean mark is removed; %s has invalid places, and may have lost producers, revocations, the "
+                    "texts of commits and the ids of unique topics, so repeats may be stored again",
+                    NOTES_NAME);
+    else
         repair_note(step, "the clean mark is %s: removed, which loses no data",
                     wrong ? "damaged or out of date" : "older than this repair");
-    }
     return WALRUS_OK;
 }
 
