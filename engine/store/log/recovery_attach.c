@@ -265,7 +265,7 @@ static void settle_framing(struct walrus_topic *topic, uint8_t in_catalog)
  * The walk meets no entry if it begins in an empty last block. No retained entry is newer than the newest block. After
  * 0.2.4, the topic may end in another one: before a torn block, or in one that a merge has left without a time.
  */
-static uint64_t last_entry_ns(const struct found_node *node)
+static uint64_t newest_time_ns(const struct found_node *node)
 {
     const struct topic_end *end = &node->end;
     uint64_t time_ns = end->last_ns;
@@ -281,7 +281,7 @@ static enum walrus_code attach_blocks(struct recovery *recovery, struct found_no
 {
     struct walrus_topic *topic = node->topic;
     const struct topic_end *end = &node->end;
-    topic->visible.time_ns = topic->writer.append_ns = last_entry_ns(node);
+    topic->visible.time_ns = topic->writer.append_ns = newest_time_ns(node);
     for (size_t i = 0; i < node->block_count + node->aside_count; i++) {
         const struct found_block *block = &node->blocks[i];
         topic->writer.next_block_index = max_u64(topic->writer.next_block_index, block->index + 1);
@@ -333,6 +333,32 @@ static void note_lost_headers(struct recovery *recovery, const struct found_node
     }
 }
 
+/*
+ * The newest time can be that of a dropped batch, or of a block whose first append was lost. A reader would take it for
+ * the time of an entry that the log has lost. So it stays only if the last entry is trimmed, missing or unreadable.
+ */
+static void date_by_last_entry(struct recovery *recovery, const struct found_node *node)
+{
+    const struct topic_end *end = &node->end;
+    struct walrus_topic *topic = node->topic;
+    const bool is_exact = topic->visible.time_ns == end->last_ns && !end->batch_uncommitted;
+    if (is_exact || end->at.sequence <= node->begin.sequence || end->at.sequence != topic->visible.sequence)
+        return;
+    const struct found_block *block = &node->blocks[end->at.block];
+    while (block > node->blocks && block->first_sequence >= end->at.sequence)
+        block--;
+    struct block_scan scan;
+    struct record_header header;
+    recovery_scan(recovery, &scan, block);
+    for (uint64_t at = block->first_place; block_scan_header(&scan, at, &header) > 0;
+         at += record_total_bytes(&header)) {
+        if (header.kind == RECORD_ENTRY && block->first_sequence + header.index + 1 == end->at.sequence) {
+            topic->visible.time_ns = header.time_ns;
+            return;
+        }
+    }
+}
+
 enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *node, struct walrus_error *error)
 {
     const struct mark_topic *marked = node->marked ? &node->marked->record : NULL;
@@ -350,5 +376,6 @@ enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *n
                            "the clean mark says that it ends at");
     }
     recovery_raise_end(recovery, node, node->lost_part_end, 0, "a durable batch in another topic says that it reaches");
+    date_by_last_entry(recovery, node);
     return WALRUS_OK;
 }

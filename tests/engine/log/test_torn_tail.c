@@ -147,6 +147,18 @@ static uint8_t filling(enum fill fill, const struct changed *change)
 
 /* ---- what is left ---- */
 
+/* A reader takes any other time for a sign that the log has lost entries. */
+static void assert_time_of_last_entry(struct tail_log *log, struct walrus_topic *topic)
+{
+    const struct walrus_topic_info info = info_of(topic);
+    struct walrus_position position = {.sequence = info.next_sequence - 1};
+    struct walrus_entries last = {0};
+    OK(walrus_read_entries(topic, &position, &(struct walrus_read_limits){0}, &last, &failure));
+    if (info.appended_ns != last.items[0].time_ns)
+        fail_msg("%s: appended_ns is off by %" PRId64, log->torn, (int64_t)(info.appended_ns - last.items[0].time_ns));
+    walrus_entries_free(&last);
+}
+
 static void assert_counts(struct tail_log *log, const struct counts *wanted)
 {
     struct walrus_log_info info = log_info_of(log->temp);
@@ -159,6 +171,8 @@ static void assert_counts(struct tail_log *log, const struct counts *wanted)
     assert_int_equal(survey.readable, wanted->a);
     survey_topic(log->b, SECOND_TOPIC_KEYS, &survey);
     assert_int_equal(survey.readable, wanted->b);
+    assert_time_of_last_entry(log, log->a);
+    assert_time_of_last_entry(log, log->b);
 }
 
 /* Exactly that much is there, appending goes on behind it, and it stays so. */
