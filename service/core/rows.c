@@ -1,6 +1,9 @@
 #include "service/core/rows.h"
 
+#include <errno.h>
 #include <string.h>
+
+#define ERRNO_MAX 511 /* the kernel refuses a FUSE reply with a higher one */
 
 enum form { FORM_NUMBER, FORM_FLAG, FORM_CHARACTERS, FORM_POINTER, FORM_SLICE };
 
@@ -427,6 +430,13 @@ static void get_fields(struct wire_reader *fields, const struct row_type *type, 
     }
 }
 
+/* Callers return the errno of a failure as their status, where 0 means success and negative values are special. */
+static void settle_errno(struct walrus_error *error)
+{
+    if (error->system_errno <= 0 || error->system_errno > ERRNO_MAX)
+        error->system_errno = EIO;
+}
+
 void row_get(struct wire_reader *reader, const struct row_type *type, void *row)
 {
     struct walrus_slice block = wire_block(reader);
@@ -436,4 +446,6 @@ void row_get(struct wire_reader *reader, const struct row_type *type, void *row)
         get_fields(&fields, type->base, row);
     get_fields(&fields, type, row);
     reader->failed |= fields.failed;
+    if (type == &row_error)
+        settle_errno(row);
 }

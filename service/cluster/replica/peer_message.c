@@ -107,6 +107,6 @@ enum walrus_code peer_reply_decode(const struct buffer *bytes, struct walrus_sli
     *result = (struct walrus_slice){from.at, from.left};
     if (code == WALRUS_OK)
         return WALRUS_OK;
-    return service_fail(error, (enum walrus_code)code, (int)number, "%.*s",
+    return service_fail(error, (enum walrus_code)code, number != 0 ? (int)number : EIO, "%.*s",
                         (int)(from.left < PEER_MESSAGE_MAX ? from.left : PEER_MESSAGE_MAX), (const char *)from.at);
 }

@@ -1,6 +1,7 @@
 /*
  * What the control socket's messages consist of: numbers, texts, structures that may grow.
  */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -10,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "service/cluster/replica/peer_message.h"
 #include "service/core/rows.h"
 
 static void structures_survive(void **state)
@@ -86,12 +88,45 @@ static void texts_are_texts(void **state)
     }
 }
 
+/* A mount takes 0 for success, and the kernel refuses a reply with an errno above 511. */
+static void a_failure_has_a_valid_errno(void **state)
+{
+    (void)state;
+    static const int sent_and_read[][2] = {{0, EIO}, {-2, EIO}, {512, EIO}, {1, 1}, {ESTALE, ESTALE}, {511, 511}};
+    for (size_t i = 0; i < sizeof sent_and_read / sizeof sent_and_read[0]; i++) {
+        struct walrus_error error = {.code = WALRUS_E_BUSY, .system_errno = sent_and_read[i][0], .message = "why"};
+        struct buffer writer = {0};
+        row_put(&writer, &row_error, &error);
+        struct wire_reader reader = {.at = writer.bytes, .left = writer.length};
+        row_get(&reader, &row_error, &error);
+        assert_false(reader.failed);
+        assert_int_equal(error.code, WALRUS_E_BUSY);
+        assert_int_equal(error.system_errno, sent_and_read[i][1]);
+        assert_string_equal(error.message, "why");
+        buffer_free(&writer);
+    }
+}
+
+static void a_failure_of_a_peer_has_an_errno(void **state)
+{
+    (void)state;
+    struct walrus_error error = {.code = WALRUS_E_BUSY};
+    struct walrus_slice result;
+    struct buffer reply = {0};
+    peer_reply_failure(&error, &reply);
+    assert_int_equal(peer_reply_decode(&reply, &result, &error), WALRUS_E_BUSY);
+    assert_int_equal(error.system_errno, EIO);
+    buffer_free(&reply);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(structures_survive),
         cmocka_unit_test(structures_grow),
         cmocka_unit_test(texts_are_texts),
+        cmocka_unit_test(a_failure_has_a_valid_errno),
+        cmocka_unit_test(a_failure_of_a_peer_has_an_errno),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
