@@ -69,6 +69,7 @@ flip log/queue.state 100
 same "damage in the queue file" <(echo queue.state) \
     <(walrus -D log check --json | jq -r 'select(.verdict == "damaged") | .file')
 walrus -D log check --repair >check.txt || fail "the repair of the queue file fails: $(cat check.txt)"
+same "the repair warns of repeats" <(echo 1) <(grep -c 'queue.state.*may be delivered again' check.txt)
 
 if [ ! -e shifted ]; then
     echo "skipped: the packs and jobs of 0.2.4 and later need faketime"

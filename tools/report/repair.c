@@ -40,6 +40,8 @@ static const char *kind_name(enum walrus_repair_kind kind)
         return "pack";
     case WALRUS_REPAIR_MARK:
         return "mark";
+    case WALRUS_REPAIR_NOTES:
+        return "notes";
     }
     return "unknown";
 }

@@ -25,7 +25,8 @@ enum walrus_repair_kind {
     WALRUS_REPAIR_MARK,           /* the clean mark is removed, so the next open scans the log */
     WALRUS_REPAIR_TAIL_CLEARED,   /* damage in an uncommitted batch at a topic's end is cleared */
     WALRUS_REPAIR_FILE_LENGTHENED, /* a truncated or missing segment file is extended for the journal's data */
-    WALRUS_REPAIR_PACK             /* damage is corrected from a pack's checksums or copies, which loses no entry */
+    WALRUS_REPAIR_PACK,            /* damage is corrected from a pack's checksums or copies, which loses no entry */
+    WALRUS_REPAIR_NOTES            /* the file .notes is rewritten without its invalid records and its producers */
 };
 
 /* One step of a repair. */

@@ -11,6 +11,7 @@ store_sources += files(
   'repair_gaps.c',
   'repair_journal.c',
   'repair_meta.c',
+  'repair_notes.c',
   'repair_packs.c',
   'repair_report.c',
   'which_log.c',

@@ -90,7 +90,7 @@ static void forget_steps(struct repair *repair)
     }
     repair->step_count = 0;
     repair->record_count = 0;
-    repair->rewrites_catalog = repair->removes_mark = false;
+    repair->rewrites_catalog = repair->rewrites_notes = repair->removes_mark = false;
 }
 
 /* ---- a round ---- */
@@ -112,12 +112,15 @@ static enum walrus_code plan(struct repair *repair, bool *twins_only, struct wal
     if (code == WALRUS_OK && inspection->summary.unknown > 0)
         code = error_set(error, WALRUS_E_VERSION, 0,
                          "part of it was written by a newer version of walrus; nothing was changed");
+    if (code == WALRUS_OK)
+        code = repair_plan_notes(repair, error); /* the steps for twins change the clean mark too */
     if (code != WALRUS_OK)
         return code;
     repair->uses_packs = uses_packs(inspection->log);
+    const size_t steps_before = repair->step_count;
     repair_plan_twin_headers(repair);
     repair_plan_twins(repair);
-    *twins_only = repair->step_count > 0;
+    *twins_only = repair->step_count > steps_before;
     if (*twins_only)
         return WALRUS_OK;
     code = repair_plan_blocks(repair, error);
@@ -257,6 +260,8 @@ static enum walrus_code go_round(struct repair *repair, bool *again, struct walr
         code = repair_check_plan(repair, error);
     if (code == WALRUS_OK)
         code = report_steps(repair, error);
+    if (code == WALRUS_OK && !repair->dry_run && repair->rewrites_notes)
+        code = repair_write_notes(repair, error);
     if (code == WALRUS_OK && !repair->dry_run && repair->step_count > 0) {
         repair->changed = true;
         code = carry_out(repair, damage.what != NULL, error);

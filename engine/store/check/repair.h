@@ -6,7 +6,8 @@
  * repair understands:
  *   1. files get their names, and then room for what the journal has of them; nothing else happens in such a round
  *      (likewise, a plain block first gets back what its twin has, so that no later round gives those entries up)
- *   2. a damaged journal is renamed, and the clean mark says no longer that nothing was written since
+ *   2. damaged notes are replaced, a damaged journal is renamed, and then the clean mark says no longer that nothing
+ *      was written since
  *   3. headers, cursors and parts of packs, each a small overwrite of what does not hold
  *   4. the catalogue, replaced as a whole, with what is gone
  *   5. the clean mark goes: until now it was a witness of what was durable
@@ -66,6 +67,7 @@ struct repair {
     size_t record_count;
     size_t record_capacity;
     bool rewrites_catalog;
+    bool rewrites_notes;
     bool names_lost; /* records of the catalogue that may have said what to keep */
     bool removes_mark;
     bool guesses_features; /* the catalog gets a new header, which has every feature */
@@ -130,6 +132,13 @@ enum walrus_code repair_plan_gaps(struct repair *repair, struct walrus_error *er
 enum walrus_code repair_plan_catalog(struct repair *repair, struct walrus_error *error);
 enum walrus_code repair_plan_cursors(struct repair *repair, struct walrus_error *error);
 enum walrus_code repair_plan_mark(struct repair *repair, struct walrus_error *error);
+
+/* ---- damaged notes (repair_notes.c) ---- */
+
+/* The clean mark must be loaded. */
+enum walrus_code repair_plan_notes(struct repair *repair, struct walrus_error *error);
+/* Call it before the clean mark changes. Sets repair->changed, unless the old file is known to remain. */
+enum walrus_code repair_write_notes(struct repair *repair, struct walrus_error *error);
 
 /* ---- doing (repair_meta.c) ---- */
 

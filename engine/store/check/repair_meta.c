@@ -14,6 +14,7 @@
 #include "format/mark_record.h"
 #include "store/log/clean_mark.h"
 #include "store/check/repair.h"
+#include "store/queue/queue_open.h"
 
 /* ---- the catalogue ---- */
 
@@ -518,6 +519,28 @@ enum walrus_code repair_plan_cursors(struct repair *repair, struct walrus_error 
 
 /* ---- the clean mark ---- */
 
+#define QUEUE_LOSS "; " QUEUE_FILE_NAME " has invalid records, so acknowledged entries may be delivered again"
+#define NOTES_LOSS "; " NOTES_NAME " has invalid places, so repeats may be stored again"
+
+/* Without the mark, the next open takes invalid records of these files for torn writes, and warns of nothing. */
+static enum walrus_code describe_removal(struct repair *repair, struct repair_step *step, bool is_wrong,
+                                         struct walrus_error *error)
+{
+    const uint64_t log_id = repair->inspection->log->log_id;
+    uint64_t invalid_queue = 0;
+    uint64_t invalid_notes = 0;
+    enum walrus_code code = queue_file_inspect(repair->io, log_id, &invalid_queue, error);
+    if (code == WALRUS_OK && !repair->rewrites_notes) /* that step has its own warning */
+        code = notes_inspect(repair->io, log_id, &invalid_notes, error);
+    if (invalid_queue > 0 || invalid_notes > 0 || repair->rewrites_notes)
+        repair_note(step, "the clean mark is removed%s%s", invalid_queue > 0 ? QUEUE_LOSS : "",
+                    invalid_notes > 0 ? NOTES_LOSS : "");
+    else
+        repair_note(step, "the clean mark is %s: removed, which loses no data",
+                    is_wrong ? "damaged or out of date" : "older than this repair");
+    return code;
+}
+
 enum walrus_code repair_plan_mark(struct repair *repair, struct walrus_error *error)
 {
     struct inspection *inspection = repair->inspection;
@@ -538,25 +561,12 @@ enum walrus_code repair_plan_mark(struct repair *repair, struct walrus_error *er
     }
     if (rc < 0)
         return error_system(error, rc, "open %s", MARK_NAME);
-    /* Without the mark, the next open takes damaged notes for a torn write, and warns of nothing. */
-    uint64_t invalid_notes = 0;
-    code = notes_inspect(repair->io, inspection->log->log_id, &invalid_notes, error);
-    if (code != WALRUS_OK)
-        return code;
     struct repair_step *step = repair_plan(repair, WALRUS_REPAIR_MARK, MARK_NAME);
     repair->removes_mark = true;
     if (!step)
         return WALRUS_OK;
     step->shown.file_bytes = size;
-    if (invalid_notes > 0)
-        repair_note(step,
-                    "the clean mark is removed; %s has invalid places, and may have lost producers, revocations, the "
-                    "texts of commits and the ids of unique topics, so repeats may be stored again",
-                    NOTES_NAME);
-    else
-        repair_note(step, "the clean mark is %s: removed, which loses no data",
-                    wrong ? "damaged or out of date" : "older than this repair");
-    return WALRUS_OK;
+    return describe_removal(repair, step, wrong, error);
 }
 
 enum walrus_code repair_soil_mark(struct repair *repair, struct walrus_error *error)

@@ -130,29 +130,142 @@ static void idle_producers_are_forgotten(void **state)
     temp_log_close(temp);
 }
 
-static void damaged_notes_are_reported_and_not_believed(void **state)
+/* ---- damaged notes ---- */
+
+/* Producer 7 has stored two batches, but its last valid record knows only the first. */
+static void damage_last_producer_record(struct temp_log *temp)
 {
-    static struct checked checked;
-    struct temp_log *temp = *state;
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
+    OK(walrus_revocation_add(temp->log, "revoked name", &failure));
     expect(PRODUCE(topic, 1, 7, 0, 0), false, 0);
     OK(walrus_topic_trim(topic, 1, &failure));
     expect(PRODUCE(topic, 1, 7, 0, 1), false, 1);
     walrus_topic_close(topic);
     temp_log_close(temp);
     /* The producer's last record stands before the one that ends the replay. */
-    file_flip(temp, ".notes", file_size(temp, ".notes") - 40, 0);
+    file_flip(temp, NOTES_NAME, file_size(temp, NOTES_NAME) - 40, 0);
+}
+
+static void expect_third_batch_to_be_stored(struct temp_log *temp)
+{
+    struct walrus_topic *topic = line_topic(temp, "t");
+    expect(PRODUCE(topic, 1, 7, 0, 2), false, 2);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    (void)file_find(temp, NOTES_NAME, "revoked name", 12);
+}
+
+static enum walrus_code try_repair(struct temp_log *temp, unsigned flags, struct walrus_repair_summary *summary)
+{
+    struct io *io = memory_disk_open(temp->disk);
+    const enum walrus_code code = repair_on(io, flags, NULL, NULL, summary, &failure);
+    io->ops->destroy(io);
+    return code;
+}
+
+static void damaged_notes_are_reported_and_not_believed(void **state)
+{
+    static struct checked checked;
+    struct temp_log *temp = *state;
+    damage_last_producer_record(temp);
     check_log(temp, &checked);
     assert_int_equal(checked.summary.damaged, 1);
     temp_log_open(temp);
     assert_non_null(strstr(log_info_of(temp).recovery_note, ".notes"));
-    topic = line_topic(temp, "t");
-    expect(PRODUCE(topic, 1, 7, 0, 2), false, 2);
-    walrus_topic_close(topic);
-    temp_log_close(temp);
+    expect_third_batch_to_be_stored(temp);
     check_log(temp, &checked);
     assert_int_equal(checked.summary.damaged, 0);
+}
+
+static void a_repair_of_damaged_notes_forgets_the_producers(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_repair_summary planned;
+    uint8_t damaged[1024];
+    damage_last_producer_record(temp);
+    const uint64_t size = file_size(temp, NOTES_NAME);
+    assert_in_range(size, 1, sizeof(damaged));
+    file_read(temp, NOTES_NAME, damaged, size, 0);
+    const uint64_t changes = memory_disk_operations(temp->disk, MEMORY_DISK_ANY_CHANGE);
+    OK(try_repair(temp, WALRUS_REPAIR_DRY_RUN, &planned));
+    assert_int_equal(memory_disk_operations(temp->disk, MEMORY_DISK_ANY_CHANGE), changes);
+    assert_int_equal(repair_log(temp), planned.steps);
+    temp_log_open(temp);
+    expect_third_batch_to_be_stored(temp);
+    assert_int_equal(file_find(temp, "repair-1.bytes", damaged, size), 0);
+}
+
+/* Each state is opened as it is, and also after a second repair. */
+static void cut_power_in_repair(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    const struct temp_log *temp = context;
+    const uint64_t first_seed = memory_disk_operations(disk, MEMORY_DISK_ANY) * 2 * CUTS_PER_OPERATION;
+    (void)kind;
+    for (unsigned i = 0; i < 2 * CUTS_PER_OPERATION; i++) {
+        struct temp_log after = {.options = temp->options, .disk = memory_disk_crash(disk, first_seed + i)};
+        if (i % 2 == 1)
+            (void)repair_log(&after);
+        temp_log_open(&after);
+        expect_third_batch_to_be_stored(&after);
+        memory_disk_destroy(after.disk);
+    }
+}
+
+/* The repair of the cursor file's header is a further step in the same round. */
+static void an_interrupted_repair_keeps_no_outdated_producer(void **state)
+{
+    struct temp_log *temp = *state;
+    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    damage_last_producer_record(temp);
+    file_flip(temp, CURSOR_FILE_NAME, 1, 0);
+    knobs->on_operation = cut_power_in_repair;
+    knobs->on_operation_context = temp;
+    OK(try_repair(temp, 0, NULL));
+    knobs->on_operation = NULL;
+    cut_power_in_repair(temp->disk, MEMORY_DISK_ANY, temp);
+}
+
+static void a_repair_on_a_full_disk_keeps_no_outdated_producer(void **state)
+{
+    struct temp_log *temp = *state;
+    enum walrus_code code = WALRUS_E_NO_SPACE;
+    for (uint64_t free_bytes = 0; code == WALRUS_E_NO_SPACE; free_bytes += 4096) {
+        temp_log_erase(temp);
+        damage_last_producer_record(temp);
+        temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + free_bytes);
+        code = try_repair(temp, 0, NULL);
+        temp_limit_disk(temp, 0);
+        assert_int_equal(file_exists(temp, "repair-1.bytes"), code == WALRUS_OK);
+        assert_false(file_exists(temp, NOTES_NEW_NAME));
+        temp_log_open(temp);
+        expect_third_batch_to_be_stored(temp);
+    }
+    assert_int_equal(code, WALRUS_OK);
+}
+
+static void produce_and_trim(struct temp_log *temp, void *context)
+{
+    struct walrus_topic *topic = line_topic(temp, "t");
+    (void)context;
+    expect(PRODUCE(topic, 1, 7, 0, 0), false, 0);
+    OK(walrus_topic_trim(topic, 1, &failure));
+}
+
+static void a_repair_after_a_torn_write_keeps_the_producers(void **state)
+{
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    temp_log_close(temp);
+    in_child(temp, produce_and_trim, NULL);
+    file_write(temp, NOTES_NAME, "torn", 4, file_size(temp, NOTES_NAME));
+    file_flip(temp, CURSOR_FILE_NAME, 1, 0);
+    assert_int_not_equal(repair_log(temp), 0);
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    expect(PRODUCE(topic, 1, 7, 0, 0), true, 0);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 /* ---- threads ---- */
@@ -369,6 +482,10 @@ int main(void)
         LOG_TEST(an_announced_append_has_a_time_of_its_own),
         LOG_TEST(idle_producers_are_forgotten),
         LOG_TEST(damaged_notes_are_reported_and_not_believed),
+        LOG_TEST(a_repair_of_damaged_notes_forgets_the_producers),
+        LOG_TEST(an_interrupted_repair_keeps_no_outdated_producer),
+        LOG_TEST(a_repair_on_a_full_disk_keeps_no_outdated_producer),
+        LOG_TEST(a_repair_after_a_torn_write_keeps_the_producers),
         LOG_TEST(retries_race_with_marks_and_trims),
         LOG_TEST(a_power_cut_keeps_batches_with_their_numbers),
         LOG_TEST(a_disk_error_keeps_batches_with_their_numbers),
