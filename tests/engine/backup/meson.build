@@ -19,8 +19,10 @@ test('point capture', executable('test_point_capture', 'test_point_capture.c', l
   include_directories: test_includes, link_with: temp_log, dependencies: [walrus_dep, cmocka]),
   env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: 'unit', timeout: 180)
 
-test('point merge', executable('test_merge', 'test_merge.c', include_directories: test_includes,
-  link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: ['unit', 'extra'], timeout: 180)
+foreach name, program : {'point merge': 'test_merge', 'point merge, times': 'test_merge_times'}
+  test(name, executable(program, program + '.c', include_directories: test_includes, link_with: temp_log,
+    dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: ['unit', 'extra'], timeout: 180)
+endforeach
 
 test('points with packs', executable('test_point_packs', 'test_packs.c',
   link_args: ['-Wl,--wrap=pack_builder_write', '-Wl,--wrap=topic_replace_block'],

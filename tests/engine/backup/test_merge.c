@@ -5,17 +5,10 @@
  */
 #include <glob.h>
 #include <walrus/walrus_broker.h>
-#include <walrus/walrus_repair.h>
-#include <walrus/walrus_replica.h>
-#include <walrus/walrus_undo.h>
 
-#include "base/bytes.h"
 #include "base/clock.h"
-#include "format/cursor_slot.h"
-#include "packed.h"
-#include "store/state/log_state.h"
+#include "replica_pair.h"
 
-#define TOPICS 3
 #define ROUNDS 60
 #define ROUNDS_WITH_PACKS 30
 #define BATCH_MAX 12
@@ -23,81 +16,8 @@
 #define LEVEL_5_STEP 230 /* soon after the stamps are first set back */
 #define QUEUES 5
 #define JOBS 100
-#define SECOND_NS UINT64_C(1000000000)
 
-static const char *const names[TOPICS] = {"a", "b", "c"};
 static uint64_t first_time_ns; /* the present, because old blocks would be packed in the background */
-
-struct replica {
-    char directory[300];
-    struct walrus_options options;
-    struct walrus_log *log;
-    bool packs;
-    bool starts_at_level_4; /* apply() raises the level */
-};
-
-struct pair {
-    struct replica donor, node;
-    uint64_t seed;
-    uint64_t copied_bytes;
-    struct walrus_point_source source;
-    uint64_t read_count;        /* from the donor, in the last merge */
-    struct walrus_point *image; /* of the node, or NULL; it keeps plain blocks beside their packs */
-};
-
-static void open_replica(struct replica *replica)
-{
-    OK(walrus_open_replica(&replica->options, &replica->log, &failure));
-    pack_only_on_demand(replica->log);
-    if (!replica->starts_at_level_4)
-        walrus_replica_enable_level_5(replica->log);
-}
-
-static void begin_replica(struct temp_log *temp, struct replica *replica, const char *name, uint64_t block_bytes)
-{
-    (void)snprintf(replica->directory, sizeof replica->directory, "%s/%s", temp->dir, name);
-    replica->options = temp->options;
-    replica->options.data_dir = replica->directory;
-    replica->options.block_bytes_max = block_bytes;
-    replica->options.segment_bytes = 256 << 10;
-    open_replica(replica);
-}
-
-static void begin_at_level(void **state, struct pair *pair, unsigned level)
-{
-    *pair = (struct pair){.seed = random_seed("merge")};
-    pair->donor.starts_at_level_4 = pair->node.starts_at_level_4 = level == 4;
-    begin_replica(*state, &pair->donor, "donor", 4096);
-    begin_replica(*state, &pair->node, "node", 16384);
-}
-
-static void begin(void **state, struct pair *pair)
-{
-    begin_at_level(state, pair, 5);
-}
-
-static void end(struct pair *pair)
-{
-    OK(walrus_close(pair->donor.log, &failure));
-    OK(walrus_close(pair->node.log, &failure));
-}
-
-static bool exists(struct replica *replica, const char *name)
-{
-    struct walrus_node node;
-    return walrus_lookup(replica->log, name, &node, NULL) == WALRUS_OK;
-}
-
-static struct walrus_topic *topic_of(struct replica *replica, size_t index)
-{
-    struct walrus_topic *topic = NULL;
-    const struct walrus_topic_settings settings = {.attributes = {.mode = 0644}, .framing = WALRUS_FRAMING_WRITE};
-    const char *name = index == 2 && exists(replica, "c/0") ? "c/0" : names[index];
-    if (!exists(replica, name))
-        (void)walrus_topic_restore(replica->log, name, 0, NULL, NULL);
-    OK(walrus_topic_open(replica->log, name, WALRUS_CREATE, &settings, &topic, &failure));
-    return topic;
-}
 
 static void unlink_topic(struct replica *replica, const char *name)
 {
@@ -194,14 +114,6 @@ static void assert_equal_topics(struct walrus_topic *wanted, struct walrus_topic
     walrus_entries_free(&b);
 }
 
-static unsigned count_findings(struct replica *replica)
-{
-    unsigned count = 0;
-    for (struct walrus_scrub scrub = {0}; !scrub.complete;)
-        count += walrus_scrub_step(replica->log, &scrub, 10000, NULL) != WALRUS_OK;
-    return count;
-}
-
 static void assert_equal_replicas(struct pair *pair)
 {
     for (size_t i = 0; i < TOPICS; i++) {
@@ -211,68 +123,6 @@ static void assert_equal_replicas(struct pair *pair)
         walrus_topic_close(got);
     }
     assert_int_equal(count_findings(&pair->node), 0);
-}
-
-static enum walrus_code note_progress(void *context, const struct walrus_copy_progress *progress,
-                                      struct walrus_error *error)
-{
-    (void)error;
-    ((struct pair *)context)->copied_bytes = progress->total_bytes;
-    return WALRUS_OK;
-}
-
-static bool distrusts_all(void *context, uint64_t segment)
-{
-    (void)context, (void)segment;
-    return true;
-}
-
-static enum walrus_code read_counted(void *context, uint64_t segment, uint64_t offset, void *buffer, size_t size,
-                                     struct walrus_error *error)
-{
-    struct pair *pair = context;
-    pair->read_count++;
-    return pair->source.read(pair->source.context, segment, offset, buffer, size, error);
-}
-
-static void restart_at(struct replica *replica, struct walrus_slice manifest)
-{
-    OK(walrus_close(replica->log, &failure));
-    OK(walrus_point_restore(replica->directory, manifest, &failure));
-    open_replica(replica);
-    OK(walrus_point_check(replica->log, manifest, &failure));
-}
-
-/* A repair keeps the node's state. Otherwise the node gets the donor's. */
-static enum walrus_code merge(struct pair *pair, bool repairs)
-{
-    struct walrus_point *donated = NULL, *own = NULL;
-    void *manifest = NULL;
-    size_t size = 0;
-    OK(walrus_point_create(pair->donor.log, &donated, &failure));
-    OK(walrus_point_create(pair->node.log, &own, &failure));
-    struct walrus_merge request = {.state = walrus_point_manifest(repairs ? own : donated),
-                                   .copy = {.manifest = walrus_point_manifest(donated),
-                                            .destination = pair->node.directory,
-                                            .progress = note_progress,
-                                            .context = pair},
-                                   .distrusts = repairs ? distrusts_all : NULL};
-    OK(walrus_point_source_open(pair->donor.directory, NULL, &pair->source, &failure));
-    request.copy.source = (struct walrus_point_source){.read = read_counted, .context = pair};
-    pair->read_count = 0;
-    enum walrus_code code = walrus_point_merge(&request, &manifest, &size, &failure);
-    walrus_point_source_close(&pair->source);
-    if (code == WALRUS_OK)
-        walrus_point_preserve(pair->node.log);
-    walrus_point_release(donated);
-    walrus_point_release(own);
-    walrus_point_release(pair->image);
-    pair->image = NULL;
-    if (code != WALRUS_OK)
-        return code;
-    restart_at(&pair->node, (struct walrus_slice){manifest, size});
-    free(manifest);
-    return code;
 }
 
 /* Changes one byte that is not zero, if it finds one. */
@@ -383,280 +233,6 @@ static void a_merge_follows_renames(void **state)
     end(&pair);
 }
 
-/* Appends to the first topic, and returns the entry's time. */
-static uint64_t append_at(struct replica *replica, uint64_t stamp_ns, bool empties)
-{
-    const struct walrus_stamp stamp = {.time_ns = stamp_ns, .first_id = 2};
-    (void)walrus_stamp_use(&stamp);
-    struct walrus_topic *topic = topic_of(replica, 0);
-    OK(walrus_append(topic, "entry", 5, 0, NULL, &failure));
-    const struct walrus_topic_info info = info_of(topic);
-    if (empties)
-        OK(walrus_topic_trim(topic, info.next_sequence, &failure));
-    walrus_topic_close(topic);
-    (void)walrus_stamp_use(NULL);
-    return info.appended_ns;
-}
-
-static void assert_equal_times_behind(struct pair *pair)
-{
-    assert_int_equal(append_at(&pair->node, first_time_ns + 1, false),
-                     append_at(&pair->donor, first_time_ns + 1, false));
-}
-
-static void an_empty_topic_keeps_its_time(void **state)
-{
-    struct pair pair;
-    begin(state, &pair);
-    append_at(&pair.donor, first_time_ns, false);
-    append_at(&pair.donor, first_time_ns + SECOND_NS, true);
-    OK(merge(&pair, false)); /* the node has no block */
-    assert_equal_times_behind(&pair);
-
-    append_at(&pair.donor, first_time_ns + 2 * SECOND_NS, true);
-    OK(merge(&pair, false)); /* it lacks the last entry */
-    OK(merge(&pair, false)); /* it has only the empty block */
-    assert_equal_times_behind(&pair);
-
-    append_at(&pair.donor, first_time_ns + 3 * SECOND_NS, true);
-    append_at(&pair.node, first_time_ns + 3 * SECOND_NS, true);
-    OK(merge(&pair, true)); /* it has the entry */
-    assert_equal_times_behind(&pair);
-
-    append_at(&pair.donor, first_time_ns + 4 * SECOND_NS, true);
-    OK(merge(&pair, false));
-    struct pair next = {.donor = pair.node};
-    begin_replica(*state, &next.node, "new", 4096);
-    OK(merge(&next, false)); /* the donor has only the empty block */
-    assert_int_equal(append_at(&next.node, first_time_ns + 1, false), append_at(&pair.donor, first_time_ns + 1, false));
-    OK(walrus_close(next.node.log, &failure));
-    end(&pair);
-}
-
-/* Damages the record header of each entry of append_at() that has this time. */
-static void damage_entry_at(const struct replica *replica, uint64_t time_ns)
-{
-    static uint8_t bytes[256 << 10];
-    uint8_t wanted[] = "........entry";
-    char pattern[320];
-    glob_t found;
-    unsigned count = 0;
-    store_le64(wanted, time_ns);
-    (void)snprintf(pattern, sizeof pattern, "%s/segment-*", replica->directory);
-    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
-    for (size_t i = 0; i < found.gl_pathc; i++) {
-        int fd = open(found.gl_pathv[i], O_RDWR | O_CLOEXEC);
-        if (fd < 0)
-            continue;
-        ssize_t size = pread(fd, bytes, sizeof bytes, 0);
-        const uint8_t *place = size > 0 ? memmem(bytes, (size_t)size, wanted, sizeof wanted - 1) : NULL;
-        count += place && pwrite(fd, "damaged!", 8, place - bytes) == 8;
-        close(fd);
-    }
-    globfree(&found);
-    assert_int_not_equal(count, 0);
-}
-
-/* The scrub skips trimmed entries, so a donor can have this damage for a long time. */
-static void a_catch_up_needs_no_trimmed_entry(void **state)
-{
-    struct pair pair;
-    begin(state, &pair);
-    append_at(&pair.donor, first_time_ns, false);
-    uint64_t last_ns = append_at(&pair.donor, first_time_ns + SECOND_NS, true);
-    damage_entry_at(&pair.donor, last_ns);
-    assert_int_equal(count_findings(&pair.donor), 0);
-    OK(merge(&pair, false));
-    assert_equal_times_behind(&pair);
-    end(&pair);
-}
-
-static void a_repair_needs_no_trimmed_entry(void **state)
-{
-    struct pair pair;
-    begin(state, &pair);
-    append_at(&pair.donor, first_time_ns, false);
-    OK(merge(&pair, false));
-    for (uint64_t i = 1; i <= 2; i++) {
-        append_at(&pair.donor, first_time_ns + i * SECOND_NS, true);
-        append_at(&pair.node, first_time_ns + i * SECOND_NS, true);
-    }
-    damage_entry_at(&pair.donor, first_time_ns + 2 * SECOND_NS);
-    damage_entry_at(&pair.node, first_time_ns + 2 * SECOND_NS);
-    OK(merge(&pair, true));
-    assert_equal_times_behind(&pair);
-    end(&pair);
-}
-
-/* Restarts from a point of the present state, and damages the entry of that time meanwhile. */
-static void restart_with_damage_at(struct replica *replica, uint64_t time_ns)
-{
-    struct walrus_point *point = NULL;
-    OK(walrus_point_create(replica->log, &point, &failure));
-    const struct walrus_slice manifest = walrus_point_manifest(point);
-    void *copy = malloc(manifest.length);
-    if (!copy)
-        abort();
-    memcpy(copy, manifest.data, manifest.length);
-    walrus_point_preserve(replica->log);
-    walrus_point_release(point);
-    damage_entry_at(replica, time_ns);
-    restart_at(replica, (struct walrus_slice){copy, manifest.length});
-    free(copy);
-}
-
-static void a_restart_needs_no_trimmed_entry(void **state)
-{
-    struct pair pair;
-    begin(state, &pair);
-    for (uint64_t i = 0; i <= 1; i++) {
-        append_at(&pair.donor, first_time_ns + i * SECOND_NS, true);
-        append_at(&pair.node, first_time_ns + i * SECOND_NS, true);
-    }
-    restart_with_damage_at(&pair.node, first_time_ns + SECOND_NS);
-    assert_equal_times_behind(&pair);
-    end(&pair);
-}
-
-static int note_expiry(const struct walrus_expiry *expiry, void *context)
-{
-    *(uint64_t *)context = expiry->sequence;
-    return 0;
-}
-
-static uint64_t expired_at(struct replica *replica, uint64_t now_ns)
-{
-    uint64_t until = 0;
-    OK(walrus_expiry_list(replica->log, now_ns, note_expiry, &until, &failure));
-    return until;
-}
-
-/* A merge puts an empty block after a batch over several topics, and an open then reads no entry of them. */
-static void new_entries_do_not_expire_after_a_merge(void **state)
-{
-    struct temp_log *temp = *state;
-    struct pair pair;
-    struct replica *const both[] = {&pair.donor, &pair.node};
-    const struct walrus_stamp stamp = {.time_ns = first_time_ns};
-    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
-    begin(state, &pair);
-    append_at(&pair.donor, first_time_ns - 7200 * SECOND_NS, true);
-    OK(merge(&pair, false));
-    (void)walrus_stamp_use(&stamp);
-    for (size_t i = 0; i < 2; i++) {
-        const struct walrus_batch_entry batch[] = {{topic_of(both[i], 0), "new", 3}, {topic_of(both[i], 1), "new", 3}};
-        OK(walrus_append_batch_topics(both[i]->log, batch, 2, 0, NULL, &failure));
-        walrus_topic_close(batch[0].topic);
-        walrus_topic_close(batch[1].topic);
-    }
-    (void)walrus_stamp_use(NULL);
-    OK(merge(&pair, false));
-    assert_int_equal(expired_at(&pair.node, first_time_ns), 0);
-    end(&pair);
-}
-
-/* The leader decides for its peers, whose copies are intact. */
-static void a_damaged_entry_does_not_expire_early(void **state)
-{
-    struct temp_log *temp = *state;
-    struct replica leader = {0};
-    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
-    begin_replica(temp, &leader, "leader", 4096);
-    append_at(&leader, first_time_ns, false);
-    uint64_t damaged_ns = append_at(&leader, first_time_ns + 2 * SECOND_NS, false);
-    append_at(&leader, first_time_ns + 3000 * SECOND_NS, false); /* begins a block */
-    damage_entry_at(&leader, damaged_ns);
-    assert_in_range(expired_at(&leader, first_time_ns + 3601 * SECOND_NS), 0, 1);
-    assert_int_equal(expired_at(&leader, first_time_ns + 6601 * SECOND_NS), 3);
-    OK(walrus_close(leader.log, &failure));
-}
-
-/* The commit mark shows where the topic ends, so the node starts, and it can lead before it has healed. */
-static void a_damaged_last_batch_does_not_expire_early(void **state)
-{
-    struct temp_log *temp = *state;
-    struct replica leader = {0};
-    const struct walrus_stamp stamp = {.time_ns = first_time_ns + 2 * SECOND_NS};
-    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
-    begin_replica(temp, &leader, "leader", 4096);
-    append_at(&leader, first_time_ns, false);
-    (void)walrus_stamp_use(&stamp);
-    const struct walrus_batch_entry batch[] = {{topic_of(&leader, 0), "entry", 5}, {topic_of(&leader, 1), "other", 5}};
-    OK(walrus_append_batch_topics(leader.log, batch, 2, 0, NULL, &failure));
-    walrus_topic_close(batch[0].topic);
-    walrus_topic_close(batch[1].topic);
-    (void)walrus_stamp_use(NULL);
-    restart_with_damage_at(&leader, stamp.time_ns);
-    assert_in_range(expired_at(&leader, first_time_ns + 3601 * SECOND_NS), 0, 1);
-    OK(walrus_close(leader.log, &failure));
-}
-
-/* A repair has given up all entries of the last block, so the merge finds no time in it. */
-static void entries_before_a_gap_do_not_expire_after_a_merge(void **state)
-{
-    struct temp_log *temp = *state;
-    struct pair pair;
-    struct replica *const both[] = {&pair.donor, &pair.node};
-    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
-    temp->options.sync = (struct walrus_sync_policy){WALRUS_SYNC_NONE, 0};
-    begin(state, &pair);
-    append_at(&pair.donor, first_time_ns - 7200 * SECOND_NS, true);
-    OK(merge(&pair, false));
-    for (size_t i = 0; i < 2; i++) {
-        append_at(both[i], first_time_ns, false);
-        uint64_t lost_ns = append_at(both[i], first_time_ns + 3000 * SECOND_NS, false); /* begins a block */
-        OK(walrus_close(both[i]->log, &failure));
-        damage_entry_at(both[i], lost_ns);
-        OK(walrus_repair(both[i]->directory, NULL, 0, NULL, NULL, NULL, &failure));
-        open_replica(both[i]);
-    }
-    OK(merge(&pair, false));
-    assert_int_equal(expired_at(&pair.node, first_time_ns + 3000 * SECOND_NS), 0);
-    end(&pair);
-}
-
-/* The head keeps its trimmed time until the next trim. */
-static void a_trimmed_time_yields_to_later_entries(void **state)
-{
-    struct temp_log *temp = *state;
-    struct pair pair;
-    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
-    begin(state, &pair);
-    append_at(&pair.donor, first_time_ns, true);
-    OK(merge(&pair, false));
-    const uint64_t later_ns = append_at(&pair.node, first_time_ns + 2 * SECOND_NS, false);
-    OK(walrus_close(pair.node.log, &failure));
-    open_replica(&pair.node);
-    assert_int_equal(expired_at(&pair.node, later_ns + 3599 * SECOND_NS), 0);
-    end(&pair);
-}
-
-/* They go on from the empty block's time, and take the owner of a damaged slot only from a copy without a time. */
-static void older_versions_can_use_a_trimmed_topic(void **state)
-{
-    struct pair pair;
-    struct cursor_record copies[2];
-    uint8_t slot[CURSOR_SLOT_BYTES];
-    begin(state, &pair);
-    append_at(&pair.donor, first_time_ns, true);
-    OK(merge(&pair, false));
-    const uint64_t last_ns = append_at(&pair.node, first_time_ns + SECOND_NS, true);
-    for (int round = 0; round < 2; round++) { /* the point finds a time in the older copy, then in the newer one */
-        OK(merge(&pair, true));
-        struct walrus_topic *topic = topic_of(&pair.node, 0);
-        assert_int_equal(topic->blocks.items[0]->created_ns, last_ns);
-        const uint64_t number = topic->head.slot;
-        assert_int_equal(io_read_padded(pair.node.log->cursors.file, slot, sizeof slot, cursor_slot_place(number)), 0);
-        for (size_t i = 0; i < 2; i++)
-            assert_true(cursor_copy_decode(slot + i * CURSOR_COPY_BYTES, pair.node.log->log_id, number, &copies[i]));
-        const size_t newer = copies[1].generation > copies[0].generation;
-        assert_int_equal(copies[newer].trimmed_ns, last_ns);
-        assert_int_equal(copies[1 - newer].trimmed_ns, 0);
-        walrus_topic_close(topic);
-    }
-    end(&pair);
-}
-
 static void drain_queues(struct replica *replica)
 {
     static uint8_t payload[1000];
@@ -706,22 +282,9 @@ static void a_scrub_finds_damage_and_a_merge_refuses_to_copy_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(a_merged_replica_equals_its_donor),
-        LOG_TEST(a_merged_replica_equals_its_donor_with_packs),
-        LOG_TEST(a_merge_copies_only_what_is_missing),
-        LOG_TEST(a_merge_follows_renames),
-        LOG_TEST(an_empty_topic_keeps_its_time),
-        LOG_TEST(a_catch_up_needs_no_trimmed_entry),
-        LOG_TEST(a_repair_needs_no_trimmed_entry),
-        LOG_TEST(a_restart_needs_no_trimmed_entry),
-        LOG_TEST(new_entries_do_not_expire_after_a_merge),
-        LOG_TEST(a_damaged_entry_does_not_expire_early),
-        LOG_TEST(a_damaged_last_batch_does_not_expire_early),
-        LOG_TEST(entries_before_a_gap_do_not_expire_after_a_merge),
-        LOG_TEST(a_trimmed_time_yields_to_later_entries),
-        LOG_TEST(older_versions_can_use_a_trimmed_topic),
-        LOG_TEST(drained_queues_cost_only_their_headers),
-        LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
+        LOG_TEST(a_merged_replica_equals_its_donor),      LOG_TEST(a_merged_replica_equals_its_donor_with_packs),
+        LOG_TEST(a_merge_copies_only_what_is_missing),    LOG_TEST(a_merge_follows_renames),
+        LOG_TEST(drained_queues_cost_only_their_headers), LOG_TEST(a_scrub_finds_damage_and_a_merge_refuses_to_copy_it),
     };
     first_time_ns = clock_realtime_ns();
     return cmocka_run_group_tests(tests, NULL, NULL);
