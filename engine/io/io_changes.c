@@ -4,7 +4,7 @@
 
 #include <utlist.h>
 
-#include "io/ballast.h"
+#include "io/drawing.h"
 
 struct io_change *io_changes_add(struct io_change **changes, struct io_change change)
 {
@@ -28,32 +28,11 @@ static int allocate(struct io_file *file, uint64_t offset, uint64_t length)
     return rc == 0 && size < offset + length ? file->ops->truncate(file, offset + length) : rc;
 }
 
-static int write_change(const struct io_change *change, struct io *io, struct io_file *file)
-{
-    struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, change->length, 0};
-    int rc;
-    do
-        rc = io_full_write_bytes(file, change->bytes, change->length, change->offset);
-    while (ballast_retry(&draw, io_lacks_room(rc)));
-    return rc;
-}
-
-/* At a btrfs quota, this needs space too. */
-static int truncate_change(const struct io_change *change, struct io *io, struct io_file *file)
-{
-    struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, 0, 0};
-    int rc;
-    do
-        rc = file->ops->truncate(file, change->offset);
-    while (ballast_retry(&draw, io_lacks_room(rc)));
-    return rc;
-}
-
 static int change_file(const struct io_change *change, struct io *io, struct io_file *file)
 {
     switch (change->kind) {
     case CHANGE_WRITE:
-        return write_change(change, io, file);
+        return drawing_write(io, file, change->bytes, change->length, change->offset);
     case CHANGE_PUNCH:
         return file->ops->punch(file, change->offset, change->length);
     case CHANGE_UNRESERVE:
@@ -62,7 +41,7 @@ static int change_file(const struct io_change *change, struct io *io, struct io_
     case CHANGE_ALLOCATE:
         return allocate(file, change->offset, change->length);
     case CHANGE_TRUNCATE:
-        return truncate_change(change, io, file);
+        return drawing_truncate(io, file, change->offset);
     default:
         return file->ops->sync(file);
     }
@@ -72,9 +51,9 @@ static int carry_out(const struct io_change *change, struct io *io)
 {
     switch (change->kind) {
     case CHANGE_OPEN:
-        return change->file->is_wanted ? io->ops->open(io, change->name, change->open_flags, &change->file->opened) : 0;
+        return change->file->is_wanted ? drawing_open(io, change->name, change->open_flags, &change->file->opened) : 0;
     case CHANGE_RENAME:
-        return io->ops->rename(io, change->name, change->new_name);
+        return drawing_rename(io, change->name, change->new_name);
     case CHANGE_UNLINK:
         return io->ops->unlink(io, change->name);
     case CHANGE_SYNC_DIRECTORY:

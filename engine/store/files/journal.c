@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "format/file_header.h"
+#include "io/drawing.h"
 #include "store/files/sabotage.h"
 
 #define PAGE_BYTES 4096u
@@ -148,7 +149,7 @@ static int fill_file(struct journal *journal, struct io_file *file)
 int journal_make_empty(struct io *io)
 {
     struct io_file *file = NULL;
-    int rc = io->ops->open(io, JOURNAL_NAME, IO_CREATE, &file);
+    int rc = drawing_open(io, JOURNAL_NAME, IO_CREATE, &file);
     if (rc < 0)
         return rc;
     file->ops->close(file);
@@ -296,7 +297,7 @@ enum walrus_code journal_clear(struct journal *journal, struct walrus_error *err
     int rc = settle_others_locked(journal, NULL);
     if (rc < 0)
         return error_system(error, rc, "sync the segment files that the journal covers");
-    rc = file->ops->truncate(file, 0);
+    rc = drawing_truncate(journal->io, file, 0);
     if (rc == 0)
         rc = sync_figures_note_error(journal->figures, file->ops->sync(file));
     close_file(journal);

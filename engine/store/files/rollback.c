@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "io/ballast.h"
+#include "io/drawing.h"
 #include "store/files/cut_extents.h"
 #include "store/files/must.h"
 #include "store/files/segment_set.h"
@@ -66,16 +67,6 @@ static int remove_file(struct io *io, const char *name)
     return rc == -ENOENT ? 0 : rc;
 }
 
-static int create_file(struct io *io, const char *name, struct io_file **file)
-{
-    struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, io->name_bytes, 0};
-    int rc;
-    do
-        rc = io->ops->open(io, name, IO_CREATE, file);
-    while (ballast_retry(&draw, io_lacks_room(rc)));
-    return rc;
-}
-
 /*
  * On btrfs even an overwrite needs space, so a full disk is spared those that change nothing. Elsewhere they also
  * replace what the page cache shows after a failed sync. NULL stands for zeros.
@@ -127,7 +118,7 @@ static int write_file(struct io *io, const char *name, const void *bytes, size_t
     struct io_file *file = NULL;
     int rc = remove_file(io, name);
     if (rc == 0)
-        rc = create_file(io, name, &file);
+        rc = drawing_open(io, name, IO_CREATE, &file);
     return rc == 0 ? fill_and_close(io, file, bytes, size) : rc;
 }
 
@@ -145,22 +136,11 @@ static int overwrite_file(struct io *io, const char *name, const void *bytes, si
     return rc == 0 || (io->ballast && io_lacks_room(rc)) ? rc : write_file(io, name, bytes, size);
 }
 
-/* At a btrfs quota, this needs space too. */
-static int rename_file(struct io *io, const char *from, const char *to)
-{
-    struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, PAGE_BYTES, 0};
-    int rc;
-    do
-        rc = io->ops->rename(io, from, to);
-    while (ballast_retry(&draw, io_lacks_room(rc)));
-    return rc;
-}
-
 int rollback_replace_file(struct io *io, const char *name, const char *new_name, struct walrus_slice bytes)
 {
     int rc = write_file(io, new_name, bytes.data, bytes.length);
     if (rc == 0)
-        rc = rename_file(io, new_name, name);
+        rc = drawing_rename(io, new_name, name);
     return rc == 0 ? io->ops->sync_directory(io) : rc;
 }
 
@@ -291,7 +271,7 @@ static enum walrus_code restore_segment(struct io *io, struct rollback_heir *hei
         rc = io->ops->open(io, name, 0, &file);
     /* A point cannot hold a file without blocks, so the log may have removed it. */
     if (rc == -ENOENT && count == 0)
-        rc = create_file(io, name, &file);
+        rc = drawing_open(io, name, IO_CREATE, &file);
     if (rc == 0) {
         rc = cut_to_ranges(io, heir, cuts, file, segment, ranges, count);
         file->ops->close(file);

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "format/block_header.h"
 #include "io/ballast.h"
+#include "io/drawing.h"
 #include "store/files/journal.h"
 #include "store/files/sabotage.h"
 #include "store/files/segment_set.h"
@@ -145,7 +146,7 @@ int journal_put_aside(struct io *io)
     char name[sizeof(JOURNAL_DAMAGED_NAME) + 4] = JOURNAL_DAMAGED_NAME;
     for (unsigned n = 2; n < 100 && is_there(io, name); n++)
         snprintf(name, sizeof(name), JOURNAL_DAMAGED_NAME "-%u", n);
-    int rc = io->ops->rename(io, JOURNAL_NAME, name);
+    int rc = drawing_rename(io, JOURNAL_NAME, name);
     return rc == 0 ? journal_make_empty(io) : rc;
 }
 
@@ -155,7 +156,7 @@ static int make_it_empty(struct io *io)
     int rc = io->ops->open(io, JOURNAL_NAME, 0, &file);
     if (rc < 0)
         return rc;
-    rc = file->ops->truncate(file, 0);
+    rc = drawing_truncate(io, file, 0);
     if (rc == 0)
         rc = file->ops->sync(file);
     file->ops->close(file);

@@ -31,6 +31,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "io/drawing.h"
 #include "store/block/block_scan.h"
 #include "store/files/must.h"
 #include "store/files/sabotage.h"
@@ -348,8 +349,8 @@ enum walrus_code recovery_settle_batches(struct recovery *recovery, struct walru
 
 /* ---- what must not be undone ---- */
 
-static enum walrus_code blot(const struct found_node *node, const struct found_block *block, uint64_t place,
-                             struct walrus_error *error)
+static enum walrus_code blot(struct io *io, const struct found_node *node, const struct found_block *block,
+                             uint64_t place, struct walrus_error *error)
 {
     static const uint8_t nothing[RECORD_HEADER_BYTES];
     uint64_t at = block->segment_offset + place;
@@ -358,7 +359,7 @@ static enum walrus_code blot(const struct found_node *node, const struct found_b
     if (block->is_pack)
         return WALRUS_OK; /* all its batches were durable, and its records have no place in the file */
     MUST(place >= block->first_place && node->cut_sequence != UINT64_MAX);
-    int rc = io_full_write_bytes(block->segment->file, nothing, sizeof(nothing), at);
+    int rc = drawing_write(io, block->segment->file, nothing, sizeof(nothing), at);
     if (rc < 0)
         return error_system(error, rc, "drop a batch of '%s': write segment %" PRIu64 " at %" PRIu64, node->record.name,
                             block->segment->id, at);
@@ -407,7 +408,7 @@ static enum walrus_code blot_first_damaged(struct recovery *recovery, const stru
                                 node->blocks[at.block].segment->id);
         if (rc == 0) {
             *blotted = true;
-            return blot(node, &node->blocks[at.block], at.place, error);
+            return blot(recovery->log->io, node, &node->blocks[at.block], at.place, error);
         }
         at.sequence += header.kind == RECORD_ENTRY;
         at.place += record_total_bytes(&header);
@@ -445,7 +446,7 @@ enum walrus_code recovery_blot_parts(struct recovery *recovery, struct walrus_er
     for (size_t i = 0; code == WALRUS_OK && i < recovery->part_count; i++) {
         const struct found_part *part = &recovery->parts[i];
         if (!is_present(part))
-            code = blot(part->node, &part->node->blocks[part->block], part->place, error);
+            code = blot(recovery->log->io, part->node, &part->node->blocks[part->block], part->place, error);
     }
     recovery_forget_windows(recovery);
     return code;

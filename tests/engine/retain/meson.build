@@ -9,6 +9,7 @@ on_backends += {
   'undo': [files('test_undo.c'), ['unit', 'threads']],
 }
 on_memory += {
+  'quota': files('test_quota.c'),
   'split_crash': files('test_split_crash.c'),
   'undo_crash': files('test_undo_crash.c'),
   'way_out': files('test_way_out.c'),
