@@ -191,6 +191,34 @@ static void restore_as_and_purge(void **state)
     temp_log_close(temp);
 }
 
+/* An open for writing would rewrite the catalog to drop the flag. This log is too small to have a ballast. */
+static void a_reader_becomes_a_writer_on_a_full_disk_after_a_purge(void **state)
+{
+    NEEDS_FAULTS((struct temp_log *)*state);
+    struct temp_log *temp = undo_log(state, MIB);
+    walrus_topic_close(filled_topic(temp, "t", 10));
+    walrus_topic_close(filled_topic(temp, "gone", 1));
+    assert_true(unlink_topic(temp, "gone"));
+    OK(walrus_topic_purge(temp->log, "gone", 0, NULL, &failure));
+    temp_log_close(temp);
+
+    temp->options.access = WALRUS_READ_UNTIL_CHANGED;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    temp_limit_disk(temp, 1);
+    OK(walrus_topic_trim(topic, 5, &failure));
+    temp_limit_disk(temp, 0);
+    walrus_topic_close(topic);
+
+    temp->options.access = WALRUS_READ_WRITE;
+    reopen(temp);
+    assert_int_equal(catalog_features(temp), FORMAT_INCOMPATIBLE);
+    topic = line_topic(temp, "t");
+    assert_keyed(topic, 5, 10);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 /* Appends and consumes 900 entries on a disk that has room for fewer than 400. */
 static struct walrus_topic *overfill_with_undo(void **state)
 {
@@ -548,6 +576,7 @@ int main(void)
         LOG_TEST(a_lost_restore_record_loses_no_topic),
         LOG_TEST(a_repair_keeps_the_namespace_of_a_partition),
         LOG_TEST(repair_rebuilds_a_header_with_the_former_name),
+        LOG_TEST(a_reader_becomes_a_writer_on_a_full_disk_after_a_purge),
         LOG_TEST(offline_names_follow_unlink_restore_and_rename),
         LOG_TEST(a_partition_remembers_its_namespace),
         LOG_TEST(a_restored_partition_changes_the_namespace_above_its_topic),
