@@ -449,3 +449,48 @@ enum walrus_code notes_inspect(struct io *io, uint64_t log_id, uint64_t *invalid
     bool exists = false;
     return read_file(io, log_id, NULL, &exists, invalid, error);
 }
+
+/* ---- damage ---- */
+
+static int erase_producers(struct io *io, struct io_file *file, uint8_t *bytes, uint64_t size, uint64_t log_id)
+{
+    int rc = 0;
+    for (uint64_t at = FILE_HEADER_BYTES; rc == 0 && at < size;) {
+        struct note note;
+        const size_t length = note_record_decode(bytes + at, (size_t)(size - at), log_id, at, &note);
+        if (length > 0 && note.key.kind == NOTE_PRODUCER) {
+            struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, length, 0};
+            memset(bytes + at, 0, length);
+            do
+                rc = io_full_write_bytes(file, bytes + at, length, at);
+            while (ballast_retry(&draw, io_lacks_room(rc)));
+        }
+        at += length > 0 ? length : NOTE_ALIGNMENT;
+    }
+    if (rc == 0)
+        rc = file->ops->sync(file);
+    if (rc != 0) /* the next open must not find zeros that only the cache has */
+        (void)file->ops->drop_cache(file, 0, 0);
+    return rc;
+}
+
+/* A new file would need space. Zeros are invalid too, so the load still finds damage and replaces the file. */
+enum walrus_code notes_erase_damaged_producers(struct io *io, uint64_t log_id, struct walrus_error *error)
+{
+    struct io_file *file = NULL;
+    uint8_t *bytes = NULL;
+    uint64_t size = 0;
+    uint64_t invalid = 0;
+    enum walrus_code code = notes_inspect(io, log_id, &invalid, error);
+    if (code != WALRUS_OK || invalid == 0)
+        return code;
+    int rc = rollback_read_file(io, NOTES_NAME, &bytes, &size);
+    if (rc == 0)
+        rc = io->ops->open(io, NOTES_NAME, 0, &file);
+    if (rc == 0) {
+        rc = erase_producers(io, file, bytes, size, log_id);
+        file->ops->close(file);
+    }
+    free(bytes);
+    return rc == 0 || io_lacks_room(rc) ? WALRUS_OK : error_system(error, rc, "erase the producers in %s", NOTES_NAME);
+}

@@ -56,6 +56,12 @@ enum walrus_code notes_load(struct notes *notes, uint64_t log_id, bool is_clean,
 /* Counts those places, and changes nothing. */
 enum walrus_code notes_inspect(struct io *io, uint64_t log_id, uint64_t *invalid, struct walrus_error *error);
 
+/*
+ * If the file has such places, durably overwrites its producers with zeros. Call it before the load, while the clean
+ * mark still shows that the places are damage. A lack of space is no failure, because a full disk must open.
+ */
+enum walrus_code notes_erase_damaged_producers(struct io *io, uint64_t log_id, struct walrus_error *error);
+
 /* Adds or replaces a note, which has at least one number. Fails only without memory. */
 enum walrus_code notes_put(struct notes *notes, const struct note *note, struct walrus_error *error);
 

@@ -225,6 +225,10 @@ static enum walrus_code take_into_use(struct recovery *recovery, struct walrus_e
     struct walrus_log *log = recovery->log;
     if (recovery->read_only || !recovery->mark.clean || SABOTAGED(clean_state_kept))
         return WALRUS_OK;
+    /* Without the clean state, the next open would take damage for a torn write and keep outdated producers. */
+    enum walrus_code code = notes_erase_damaged_producers(log->io, log->log_id, error);
+    if (code != WALRUS_OK)
+        return code;
     struct mark_state in_use = recovery->mark.state;
     in_use.clean = false;
     int rc = log->io->ops->open(log->io, MARK_NAME, 0, &recovery->mark.file);

@@ -402,8 +402,8 @@ static enum walrus_code load_notes(struct recovery *recovery, struct walrus_erro
     struct walrus_log *log = recovery->log;
     uint64_t invalid = 0;
     enum walrus_code code = notes_load(&log->notes, log->log_id, recovery->mark.clean, &invalid, error);
-    /* After a crash they may be writes that never finished. */
-    bool has_damage = invalid > 0 && recovery->mark.clean;
+    /* After a crash they may be writes that never finished. The stored state counts even if other files differ. */
+    bool has_damage = invalid > 0 && recovery->mark.state.clean;
     if (code == WALRUS_OK && has_damage)
         recovery_note(recovery, &log->findings.damages,
                       "%s: damaged records were dropped; producers, revocations and the texts of commits may be"

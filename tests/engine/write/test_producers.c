@@ -178,6 +178,83 @@ static void damaged_notes_are_reported_and_not_believed(void **state)
     assert_int_equal(checked.summary.damaged, 0);
 }
 
+/* The first state is that of a kill, and the others are those of power cuts. */
+static void interrupt_open(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    const struct temp_log *temp = context;
+    const uint64_t seed = memory_disk_operations(disk, MEMORY_DISK_ANY);
+    (void)kind;
+    for (unsigned i = 0; i <= MEMORY_CRASH_MODES; i++) {
+        struct temp_log after = {.options = temp->options,
+                                 .disk = i == 0 ? memory_disk_clone(disk) : memory_disk_crash_as(disk, seed, i - 1)};
+        memory_disk_knobs(after.disk)->capacity_bytes = 0;
+        temp_log_open(&after);
+        expect_third_batch_to_be_stored(&after);
+        memory_disk_destroy(after.disk);
+    }
+}
+
+enum opener { WRITER, WRITER_ON_FULL_DISK, READER_THAT_WRITES, REPLICA, OPENERS };
+
+static void an_interrupted_open_keeps_no_outdated_producer(void **state)
+{
+    struct temp_log *temp = *state;
+    for (enum opener opener = WRITER; opener < OPENERS; opener++) {
+        struct walrus_options options = temp->options;
+        temp_log_erase(temp);
+        struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+        knobs->threads = false;
+        damage_last_producer_record(temp);
+        if (opener == WRITER_ON_FULL_DISK) {
+            file_remove(temp, BALLAST_NAME);
+            temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+        }
+        if (opener == READER_THAT_WRITES)
+            options.access = WALRUS_READ_UNTIL_CHANGED;
+        knobs->on_operation = interrupt_open;
+        knobs->on_operation_context = temp;
+        const uint64_t writes = memory_disk_operations(temp->disk, MEMORY_DISK_WRITE);
+        OK((opener == REPLICA ? log_open_replica_on : log_open_on)(memory_disk_open(temp->disk), &options, &temp->log,
+                                                                   &failure));
+        if (opener == READER_THAT_WRITES) {
+            assert_int_equal(memory_disk_operations(temp->disk, MEMORY_DISK_WRITE), writes);
+            walrus_topic_close(line_topic(temp, "u"));
+        }
+        knobs->on_operation = NULL;
+        assert_non_null(strstr(log_info_of(temp).recovery_note, NOTES_NAME));
+        interrupt_open(temp->disk, MEMORY_DISK_ANY, temp);
+        temp_limit_disk(temp, 0);
+        temp_log_close(temp);
+    }
+}
+
+/* After a failed sync, the cache may show what the disk does not have. So the next open is interrupted too. */
+static void a_disk_error_in_an_open_keeps_no_outdated_producer(void **state)
+{
+    struct temp_log *temp = *state;
+    bool hit = true;
+    for (uint64_t round = 0; hit; round++) {
+        temp_log_erase(temp);
+        struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+        knobs->threads = false;
+        knobs->seed = round; /* decides what a failed sync leaves, so each operation fails four times */
+        damage_last_producer_record(temp);
+        memory_disk_fail(temp->disk, MEMORY_DISK_ANY_CHANGE, 1 + round / 4, EIO, MEMORY_FAULT_ONCE);
+        const enum walrus_code code = temp_log_try_open(temp, &temp->log, NULL);
+        hit = memory_disk_fault_hits(temp->disk, MEMORY_DISK_ANY) > 0;
+        memory_disk_clear_faults(temp->disk);
+        if (code != WALRUS_OK) {
+            knobs->on_operation = interrupt_open;
+            knobs->on_operation_context = temp;
+            temp_log_open(temp);
+            knobs->on_operation = NULL;
+        }
+        interrupt_open(temp->disk, MEMORY_DISK_ANY, temp);
+        (void)walrus_close(temp->log, NULL);
+        temp->log = NULL;
+    }
+}
+
 static void a_repair_of_damaged_notes_forgets_the_producers(void **state)
 {
     struct temp_log *temp = *state;
@@ -482,6 +559,8 @@ int main(void)
         LOG_TEST(an_announced_append_has_a_time_of_its_own),
         LOG_TEST(idle_producers_are_forgotten),
         LOG_TEST(damaged_notes_are_reported_and_not_believed),
+        LOG_TEST(an_interrupted_open_keeps_no_outdated_producer),
+        LOG_TEST(a_disk_error_in_an_open_keeps_no_outdated_producer),
         LOG_TEST(a_repair_of_damaged_notes_forgets_the_producers),
         LOG_TEST(an_interrupted_repair_keeps_no_outdated_producer),
         LOG_TEST(a_repair_on_a_full_disk_keeps_no_outdated_producer),
