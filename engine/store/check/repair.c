@@ -65,6 +65,17 @@ bool repair_could(struct repair *repair, int rc, const char *file)
     return rc >= 0;
 }
 
+int repair_file_size(const struct repair *repair, const char *name, uint64_t *size)
+{
+    struct io_file *file = NULL;
+    int rc = repair->io->ops->open(repair->io, name, IO_READ_ONLY, &file);
+    if (rc == 0) {
+        rc = file->ops->size(file, size);
+        file->ops->close(file);
+    }
+    return rc;
+}
+
 enum walrus_code repair_check_plan(struct repair *repair, struct walrus_error *error)
 {
     if (repair->failed)

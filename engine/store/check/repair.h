@@ -84,6 +84,8 @@ void repair_set_bytes(struct repair *repair, struct repair_step *step, uint64_t 
 /* Whether the disk did it. Else the error is kept, unless there is no such file: what cannot be read now is not gone,
  * and no step may follow from it. */
 bool repair_could(struct repair *repair, int rc, const char *file);
+/* 0 or a negated errno. */
+int repair_file_size(const struct repair *repair, const char *name, uint64_t *size);
 /* Whether all that was planned so far is so by what is on the disk: neither that nor the memory has failed. */
 enum walrus_code repair_check_plan(struct repair *repair, struct walrus_error *error);
 /* A record for the catalogue. */

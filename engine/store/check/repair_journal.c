@@ -58,16 +58,11 @@ static bool is_short(struct repair *repair, const struct journal_contents *conte
                      struct short_file *found)
 {
     char name[SEGMENT_NAME_BYTES];
-    struct io_file *file = NULL;
     *found = (struct short_file){.segment_id = segment_id};
     if (!has_range_beyond(contents, found))
         return false;
     segment_name(segment_id, name);
-    int rc = repair->io->ops->open(repair->io, name, IO_READ_ONLY, &file);
-    if (rc == 0) {
-        rc = file->ops->size(file, &found->size);
-        file->ops->close(file);
-    }
+    int rc = repair_file_size(repair, name, &found->size);
     found->is_missing = rc == -ENOENT;
     return (repair_could(repair, rc, name) || found->is_missing) && has_range_beyond(contents, found);
 }

@@ -545,20 +545,15 @@ enum walrus_code repair_plan_mark(struct repair *repair, struct walrus_error *er
 {
     struct inspection *inspection = repair->inspection;
     struct walrus_inspect_summary before = inspection->summary;
-    struct io_file *file = NULL;
     uint64_t size = 0;
     enum walrus_code code = inspect_mark(inspection, error);
     bool wrong = inspection->summary.damaged + inspection->summary.missing > before.damaged + before.missing ||
                  inspection->cursors_older; /* there is nothing better than what is there */
     if (code != WALRUS_OK || (!wrong && repair->step_count == 0))
         return code;
-    int rc = repair->io->ops->open(repair->io, MARK_NAME, IO_READ_ONLY, &file);
+    int rc = repair_file_size(repair, MARK_NAME, &size);
     if (rc == -ENOENT)
         return WALRUS_OK;
-    if (rc == 0) {
-        rc = file->ops->size(file, &size);
-        file->ops->close(file);
-    }
     if (rc < 0)
         return error_system(error, rc, "open %s", MARK_NAME);
     struct repair_step *step = repair_plan(repair, WALRUS_REPAIR_MARK, MARK_NAME);

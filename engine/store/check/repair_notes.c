@@ -5,16 +5,12 @@
  * then keep outdated producers, and refuse their batches for good. So the repair first does what an open does after
  * damage: it rewrites the file without producers.
  */
-#include <errno.h>
-#include <stdlib.h>
-
 #include "base/error.h"
 #include "store/check/repair.h"
 #include "store/files/notes.h"
 
 enum walrus_code repair_plan_notes(struct repair *repair, struct walrus_error *error)
 {
-    struct io_file *file = NULL;
     uint64_t invalid = 0;
     uint64_t size = 0;
     if (!repair->inspection->mark_clean)
@@ -22,11 +18,7 @@ enum walrus_code repair_plan_notes(struct repair *repair, struct walrus_error *e
     enum walrus_code code = notes_inspect(repair->io, repair->inspection->log->log_id, &invalid, error);
     if (code != WALRUS_OK || invalid == 0)
         return code;
-    int rc = repair->io->ops->open(repair->io, NOTES_NAME, IO_READ_ONLY, &file);
-    if (rc == 0) {
-        rc = file->ops->size(file, &size);
-        file->ops->close(file);
-    }
+    int rc = repair_file_size(repair, NOTES_NAME, &size);
     if (rc < 0)
         return error_system(error, rc, "open %s", NOTES_NAME);
     struct repair_step *step = repair_plan(repair, WALRUS_REPAIR_NOTES, NOTES_NAME);
@@ -39,18 +31,6 @@ enum walrus_code repair_plan_notes(struct repair *repair, struct walrus_error *e
     return WALRUS_OK;
 }
 
-static enum walrus_code remove_producers(struct notes *notes, struct walrus_error *error)
-{
-    size_t count = 0;
-    struct note_key *keys = notes_keys(notes, NOTE_PRODUCER, &count);
-    if (!keys)
-        return error_system(error, -ENOMEM, "change %s", NOTES_NAME);
-    for (size_t i = 0; i < count; i++)
-        (void)notes_remove(notes, keys[i]);
-    free(keys);
-    return WALRUS_OK;
-}
-
 enum walrus_code repair_write_notes(struct repair *repair, struct walrus_error *error)
 {
     struct walrus_log *log = repair->inspection->log;
@@ -58,10 +38,10 @@ enum walrus_code repair_write_notes(struct repair *repair, struct walrus_error *
     uint64_t invalid = 0;
     notes_init(&notes, repair->io, &log->syncs, true); /* the log may be a replica, which also stores leases */
     enum walrus_code code = notes_load(&notes, log->log_id, true, &invalid, error);
-    if (code == WALRUS_OK)
-        code = remove_producers(&notes, error);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK) {
+        notes_remove_kind(&notes, NOTE_PRODUCER);
         code = notes_close(&notes, error);
+    }
     notes_fini(&notes);
     /* The report has a copy of the old file, which should not stay on a full disk if nothing was dropped. */
     if (code == WALRUS_OK || notes_inspect(repair->io, log->log_id, &invalid, NULL) != WALRUS_OK || invalid == 0)

@@ -136,17 +136,33 @@ enum walrus_code notes_put(struct notes *notes, const struct note *note, struct 
     return applied ? WALRUS_OK : error_system(error, -ENOMEM, "change %s", NOTES_NAME);
 }
 
+static void remove_locked(struct notes *notes, struct stored_note *stored)
+{
+    const struct note removal = {.key = stored->key};
+    drop_locked(notes, stored);
+    log_change_locked(notes, &removal);
+}
+
 bool notes_remove(struct notes *notes, struct note_key key)
 {
     pthread_mutex_lock(&notes->lock);
     struct stored_note *stored = find_locked(notes, &key);
     bool found = stored != NULL;
-    if (found) {
-        drop_locked(notes, stored);
-        log_change_locked(notes, &(struct note){.key = key});
-    }
+    if (found)
+        remove_locked(notes, stored);
     pthread_mutex_unlock(&notes->lock);
     return found;
+}
+
+void notes_remove_kind(struct notes *notes, enum note_kind kind)
+{
+    pthread_mutex_lock(&notes->lock);
+    for (struct stored_note *stored = notes->table, *next = NULL; stored; stored = next) {
+        next = stored->hh.next;
+        if (stored->key.kind == kind)
+            remove_locked(notes, stored);
+    }
+    pthread_mutex_unlock(&notes->lock);
 }
 
 bool notes_get(struct notes *notes, struct note_key key, struct note *note, char *text)

@@ -68,6 +68,8 @@ enum walrus_code notes_put(struct notes *notes, const struct note *note, struct 
 /* Returns whether there was such a note. */
 bool notes_remove(struct notes *notes, struct note_key key);
 
+void notes_remove_kind(struct notes *notes, enum note_kind kind);
+
 /* Copies a note. With `text`, which has room for NOTE_TEXT_MAX + 1 bytes, it also copies the text and adds a NUL. */
 bool notes_get(struct notes *notes, struct note_key key, struct note *note, char *text);
 

@@ -277,14 +277,12 @@ static int by_use(const struct producer *a, const struct producer *b)
 bool producers_load(struct walrus_log *log, bool has_damage)
 {
     size_t count = 0;
+    if (has_damage)
+        notes_remove_kind(&log->notes, NOTE_PRODUCER);
     struct note_key *keys = notes_keys(&log->notes, NOTE_PRODUCER, &count);
     bool has_memory = keys != NULL;
-    for (size_t i = 0; has_memory && i < count; i++) {
-        if (has_damage)
-            (void)notes_remove(&log->notes, keys[i]);
-        else
-            has_memory = load_producer(log, keys[i]);
-    }
+    for (size_t i = 0; has_memory && i < count; i++)
+        has_memory = load_producer(log, keys[i]);
     free(keys);
     DL_SORT(log->producers->by_use, by_use);
     log->producers->saved_use = last_use_locked(log->producers);
