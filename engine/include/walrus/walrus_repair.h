@@ -21,7 +21,7 @@ enum walrus_repair_kind {
     WALRUS_REPAIR_BLOCK_DROPPED,  /* a block header that cannot be rebuilt is cleared */
     WALRUS_REPAIR_ENTRIES_GONE,   /* unreadable entries are recorded as gone */
     WALRUS_REPAIR_CATALOG,        /* the catalog is rewritten without its invalid records */
-    WALRUS_REPAIR_CURSOR,         /* a cursor slot is rewritten, or its loss is recorded */
+    WALRUS_REPAIR_CURSOR,         /* a cursor slot or queue.state is rewritten, or a slot's loss is recorded */
     WALRUS_REPAIR_MARK,           /* the clean mark is removed, so the next open scans the log */
     WALRUS_REPAIR_TAIL_CLEARED,   /* damage in an uncommitted batch at a topic's end is cleared */
     WALRUS_REPAIR_FILE_LENGTHENED, /* a truncated or missing segment file is extended for the journal's data */

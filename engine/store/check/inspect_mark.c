@@ -368,7 +368,7 @@ enum walrus_code inspection_load_witness(struct inspection *inspection, struct w
     return code;
 }
 
-/* Only a clean mark tells damage from a torn write here. A repair removes the mark; the next open drops the records. */
+/* Only a clean mark tells damage from a torn write here. */
 static enum walrus_code inspect_queue_file(struct inspection *inspection, struct walrus_error *error)
 {
     uint64_t invalid;

@@ -13,6 +13,7 @@ store_sources += files(
   'repair_meta.c',
   'repair_notes.c',
   'repair_packs.c',
+  'repair_queue.c',
   'repair_report.c',
   'which_log.c',
 )

@@ -15,6 +15,7 @@
 #include "store/check/inspect.h"
 #include "store/files/journal.h"
 #include "store/log/journal_replay.h"
+#include "store/queue/queue_open.h"
 
 #define ROUNDS_MAX 32u
 
@@ -101,7 +102,7 @@ static void forget_steps(struct repair *repair)
     }
     repair->step_count = 0;
     repair->record_count = 0;
-    repair->rewrites_catalog = repair->rewrites_notes = repair->removes_mark = false;
+    repair->rewrites_catalog = repair->rewrites_notes = repair->erases_queue_damage = repair->removes_mark = false;
 }
 
 /* ---- a round ---- */
@@ -125,6 +126,8 @@ static enum walrus_code plan(struct repair *repair, bool *twins_only, struct wal
                          "part of it was written by a newer version of walrus; nothing was changed");
     if (code == WALRUS_OK)
         code = repair_plan_notes(repair, error); /* the steps for twins change the clean mark too */
+    if (code == WALRUS_OK)
+        code = repair_plan_queue(repair, error);
     if (code != WALRUS_OK)
         return code;
     repair->uses_packs = uses_packs(inspection->log);
@@ -212,6 +215,8 @@ static enum walrus_code carry_out(struct repair *repair, bool has_damaged_journa
     if (rc < 0)
         return error_system(error, rc, "replace %s", JOURNAL_NAME);
     enum walrus_code code = make_missing_journal(repair, error);
+    if (code == WALRUS_OK && repair->erases_queue_damage)
+        code = queue_file_erase_invalid(repair->io, repair->inspection->log->log_id, error);
     if (code == WALRUS_OK)
         code = repair_soil_mark(repair, error);
     for (size_t i = 0; code == WALRUS_OK && i < repair->step_count; i++) {

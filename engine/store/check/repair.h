@@ -6,8 +6,8 @@
  * repair understands:
  *   1. files get their names, and then room for what the journal has of them; nothing else happens in such a round
  *      (likewise, a plain block first gets back what its twin has, so that no later round gives those entries up)
- *   2. damaged notes are replaced, a damaged journal is renamed, and then the clean mark says no longer that nothing
- *      was written since
+ *   2. damaged notes are replaced, damaged records of the queue file are erased, a damaged journal is renamed, and then
+ *      the clean mark says no longer that nothing was written since
  *   3. headers, cursors and parts of packs, each a small overwrite of what does not hold
  *   4. the catalogue, replaced as a whole, with what is gone
  *   5. the clean mark goes: until now it was a witness of what was durable
@@ -68,6 +68,7 @@ struct repair {
     size_t record_capacity;
     bool rewrites_catalog;
     bool rewrites_notes;
+    bool erases_queue_damage;
     bool names_lost; /* records of the catalogue that may have said what to keep */
     bool removes_mark;
     bool guesses_features; /* the catalog gets a new header, which has every feature */
@@ -134,6 +135,9 @@ enum walrus_code repair_plan_gaps(struct repair *repair, struct walrus_error *er
 enum walrus_code repair_plan_catalog(struct repair *repair, struct walrus_error *error);
 enum walrus_code repair_plan_cursors(struct repair *repair, struct walrus_error *error);
 enum walrus_code repair_plan_mark(struct repair *repair, struct walrus_error *error);
+
+/* A damaged queue file (repair_queue.c). The clean mark must be loaded. */
+enum walrus_code repair_plan_queue(struct repair *repair, struct walrus_error *error);
 
 /* ---- damaged notes (repair_notes.c) ---- */
 

@@ -529,10 +529,12 @@ static enum walrus_code describe_removal(struct repair *repair, struct repair_st
     const uint64_t log_id = repair->inspection->log->log_id;
     uint64_t invalid_queue = 0;
     uint64_t invalid_notes = 0;
-    enum walrus_code code = queue_file_inspect(repair->io, log_id, &invalid_queue, error);
-    if (code == WALRUS_OK && !repair->rewrites_notes) /* that step has its own warning */
+    enum walrus_code code = WALRUS_OK;
+    if (!repair->erases_queue_damage) /* these two steps have their own warnings */
+        code = queue_file_inspect(repair->io, log_id, &invalid_queue, error);
+    if (code == WALRUS_OK && !repair->rewrites_notes)
         code = notes_inspect(repair->io, log_id, &invalid_notes, error);
-    if (invalid_queue > 0 || invalid_notes > 0 || repair->rewrites_notes)
+    if (invalid_queue > 0 || invalid_notes > 0 || repair->rewrites_notes || repair->erases_queue_damage)
         repair_note(step, "the clean mark is removed%s%s", invalid_queue > 0 ? QUEUE_LOSS : "",
                     invalid_notes > 0 ? NOTES_LOSS : "");
     else

@@ -271,3 +271,30 @@ enum walrus_code queue_file_inspect(struct io *io, uint64_t log_id, uint64_t *in
     opened->ops->close(opened);
     return code;
 }
+
+static int erase_invalid(const struct queue_record *record, uint64_t place, void *file)
+{
+    return record ? 0 : queue_io_write_zeros(file, place, place + QUEUE_RECORD_BYTES);
+}
+
+enum walrus_code queue_file_erase_invalid(struct io *io, uint64_t log_id, struct walrus_error *error)
+{
+    struct io_file *opened = NULL;
+    uint64_t size = 0;
+    bool valid = true;
+    int rc = io->ops->open(io, QUEUE_FILE_NAME, 0, &opened);
+    if (rc != 0)
+        return error_system(error, rc, "open %s", QUEUE_FILE_NAME);
+    enum walrus_code code = read_header(opened, log_id, &size, &valid, error);
+    if (code == WALRUS_OK) {
+        rc = valid ? 0 : queue_io_write_header(opened, log_id);
+        if (rc == 0)
+            rc = queue_io_scan(opened, log_id, FILE_HEADER_BYTES, size, erase_invalid, opened);
+        if (rc == 0)
+            rc = opened->ops->sync(opened);
+        if (rc != 0) /* the next repair must not find zeros that only the cache has */
+            (void)opened->ops->drop_cache(opened, 0, 0);
+    }
+    opened->ops->close(opened);
+    return rc == 0 ? code : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
+}

@@ -29,4 +29,7 @@ enum walrus_code queue_file_load(struct queue_file *file, struct io *io, uint64_
 /* Counts the torn or damaged records, the header included, and changes nothing. A log without the file has none. */
 enum walrus_code queue_file_inspect(struct io *io, uint64_t log_id, uint64_t *invalid, struct walrus_error *error);
 
+/* For a repair: durably erases those records, and rewrites an invalid header. The file must exist. */
+enum walrus_code queue_file_erase_invalid(struct io *io, uint64_t log_id, struct walrus_error *error);
+
 #endif

@@ -1,4 +1,5 @@
 /* test_queue_file.c - the queue file stays small, and neither damage nor a failing disk makes it lose an entry. */
+#include "checking.h"
 #include "queueing.h"
 
 #include <walrus/walrus_replica.h>
@@ -155,6 +156,86 @@ static void damage_is_reported_and_only_repeats_entries(void **state)
     assert_int_equal(take_rest(jobs), 0x3f);
     close_jobs(temp, jobs);
     image_free(&image);
+}
+
+/* The valid records must survive the repair. In these tests, they have all acknowledgements. */
+static void expect_complete_repair(struct temp_log *temp)
+{
+    static struct checked checked;
+    (void)repair_log(temp);
+    check_log(temp, &checked);
+    assert_int_equal(checked.summary.torn, 0);
+    struct jobs jobs = open_jobs(temp, 0);
+    assert_int_equal(log_info_of(temp).recovered_damages, 0);
+    assert_int_equal(take_rest(jobs), 0x15);
+    close_jobs(temp, jobs);
+}
+
+static void cut_in_repair(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct cuts *cuts = context;
+    (void)kind;
+    for (unsigned mode = 0; mode < MEMORY_CRASH_MODES; mode++) {
+        struct temp_log crashed = {.options = cuts->temp->options};
+        static struct checked checked;
+        crashed.disk = memory_disk_crash_as(disk, ++cuts->count, mode);
+        (void)repair_log(&crashed);
+        check_log(&crashed, &checked);
+        for (size_t i = 0; i < checked.count; i++)
+            assert_string_not_equal(checked.items[i].file, QUEUE_FILE_NAME);
+        memory_disk_destroy(crashed.disk);
+    }
+}
+
+static void a_repair_leaves_no_damage_that_looks_torn(void **state)
+{
+    struct temp_log *temp = *state;
+    struct cuts cuts = {.temp = temp};
+    struct image image;
+    struct jobs jobs = open_jobs(temp, 6);
+    make_gaps(jobs);
+    close_jobs(temp, jobs);
+    image_take(temp, &image);
+    file_flip(temp, QUEUE_FILE_NAME, 20, 0);
+    expect_complete_repair(temp);
+
+    uint8_t damaged[FILE_HEADER_BYTES + 3 * QUEUE_RECORD_BYTES];
+    image_put(temp, &image);
+    file_flip(temp, QUEUE_FILE_NAME, FILE_HEADER_BYTES + 20, 0);
+    file_read(temp, QUEUE_FILE_NAME, damaged, sizeof(damaged), 0);
+    memory_disk_knobs(temp->disk)->on_operation = cut_in_repair;
+    memory_disk_knobs(temp->disk)->on_operation_context = &cuts;
+    assert_int_not_equal(repair_log(temp), 0);
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    assert_int_equal(file_find(temp, "repair-1.bytes", damaged, sizeof(damaged)), 0);
+    expect_complete_repair(temp);
+    image_free(&image);
+}
+
+/* After a failed sync, the cache may show zeros where the disk has the damage. */
+static void a_repair_after_a_failed_sync_erases_the_damage(void **state)
+{
+    struct temp_log *temp = *state;
+    enum walrus_code code = WALRUS_E_IO;
+    for (uint64_t nth = 1; code != WALRUS_OK; nth++) {
+        for (uint64_t seed = 0; seed < 4; seed++) {
+            struct cuts cuts = {.temp = temp};
+            temp_log_erase(temp);
+            struct jobs jobs = open_jobs(temp, 6);
+            make_gaps(jobs);
+            close_jobs(temp, jobs);
+            file_flip(temp, QUEUE_FILE_NAME, FILE_HEADER_BYTES + 20, 0);
+            memory_disk_knobs(temp->disk)->seed = seed;
+            memory_disk_fail(temp->disk, MEMORY_DISK_SYNC, nth, EIO, MEMORY_FAULT_ONCE);
+            struct io *io = memory_disk_open(temp->disk);
+            code = repair_on(io, 0, NULL, NULL, NULL, NULL);
+            io->ops->destroy(io);
+            memory_disk_clear_faults(temp->disk);
+            file_flip(temp, CURSOR_FILE_NAME, 1, 0); /* so that the next repair removes the mark in any case */
+            (void)repair_log(temp);
+            cut_in_repair(temp->disk, MEMORY_DISK_ANY, &cuts);
+        }
+    }
 }
 
 /* The topic loses its last entries, and new ones get their sequences. */
@@ -322,6 +403,8 @@ int main(void)
         LOG_TEST(memory_and_disk_grow_with_the_gaps),
         LOG_TEST(no_sync_succeeds_after_a_compaction_whose_name_is_not_durable),
         LOG_TEST(damage_is_reported_and_only_repeats_entries),
+        LOG_TEST(a_repair_leaves_no_damage_that_looks_torn),
+        LOG_TEST(a_repair_after_a_failed_sync_erases_the_damage),
         LOG_TEST(counts_do_not_pass_to_other_entries),
         LOG_TEST(a_kept_entry_that_is_given_back_survives),
         LOG_TEST(a_full_disk_can_be_drained),
