@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "format/file_header.h"
 #include "io/ballast.h"
+#include "io/drawing.h"
 #include "store/files/rollback.h"
 
 #define CHANGE_BYTES_MAX ((size_t)1 << 20)
@@ -475,11 +476,8 @@ static int erase_producers(struct io *io, struct io_file *file, uint8_t *bytes, 
         struct note note;
         const size_t length = note_record_decode(bytes + at, (size_t)(size - at), log_id, at, &note);
         if (length > 0 && note.key.kind == NOTE_PRODUCER) {
-            struct ballast_draw draw = {io->ballast, BALLAST_FOR_REMOVAL, length, 0};
             memset(bytes + at, 0, length);
-            do
-                rc = io_full_write_bytes(file, bytes + at, length, at);
-            while (ballast_retry(&draw, io_lacks_room(rc)));
+            rc = drawing_write(io, file, bytes + at, length, at);
         }
         at += length > 0 ? length : NOTE_ALIGNMENT;
     }
