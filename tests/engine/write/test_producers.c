@@ -178,6 +178,17 @@ static void damaged_notes_are_reported_and_not_believed(void **state)
     assert_int_equal(checked.summary.damaged, 0);
 }
 
+static void damaged_notes_are_reported_if_a_segment_differs_from_the_mark(void **state)
+{
+    static const char segment[] = "segment-0000000000000001";
+    struct temp_log *temp = *state;
+    damage_last_producer_record(temp);
+    file_truncate(temp, segment, file_size(temp, segment) + 4096);
+    temp_log_open(temp);
+    assert_non_null(strstr(log_info_of(temp).recovery_note, NOTES_NAME));
+    expect_third_batch_to_be_stored(temp);
+}
+
 /* The first state is that of a kill, and the others are those of power cuts. */
 static void interrupt_open(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
 {
@@ -225,6 +236,26 @@ static void an_interrupted_open_keeps_no_outdated_producer(void **state)
         interrupt_open(temp->disk, MEMORY_DISK_ANY, temp);
         temp_limit_disk(temp, 0);
         temp_log_close(temp);
+    }
+}
+
+/* On btrfs, the zeros need space. Without a ballast, the log opens all the same. */
+static void an_open_forgets_the_producers_if_a_quota_refuses_the_zeros(void **state)
+{
+    static const uint8_t ballast[64 << 10] = {1};
+    struct temp_log *temp = *state;
+    for (unsigned has_ballast = 0; has_ballast < 2; has_ballast++) {
+        temp_log_erase(temp);
+        struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+        knobs->threads = false;
+        damage_last_producer_record(temp);
+        file_put(temp, BALLAST_NAME, ballast, has_ballast ? sizeof(ballast) : 0);
+        memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, EDQUOT, MEMORY_FAULT_ONCE);
+        knobs->on_operation = has_ballast ? interrupt_open : NULL;
+        knobs->on_operation_context = temp;
+        temp_log_open(temp);
+        knobs->on_operation = NULL;
+        expect_third_batch_to_be_stored(temp);
     }
 }
 
@@ -559,7 +590,9 @@ int main(void)
         LOG_TEST(an_announced_append_has_a_time_of_its_own),
         LOG_TEST(idle_producers_are_forgotten),
         LOG_TEST(damaged_notes_are_reported_and_not_believed),
+        LOG_TEST(damaged_notes_are_reported_if_a_segment_differs_from_the_mark),
         LOG_TEST(an_interrupted_open_keeps_no_outdated_producer),
+        LOG_TEST(an_open_forgets_the_producers_if_a_quota_refuses_the_zeros),
         LOG_TEST(a_disk_error_in_an_open_keeps_no_outdated_producer),
         LOG_TEST(a_repair_of_damaged_notes_forgets_the_producers),
         LOG_TEST(an_interrupted_repair_keeps_no_outdated_producer),
