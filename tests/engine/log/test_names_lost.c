@@ -72,6 +72,28 @@ static void a_topic_that_its_blocks_tell_of_is_on_record_again(void **state)
     temp_log_close(temp);
 }
 
+/* Such an open skips the rewrites that only tidy the catalog, but not this one. */
+static void a_reader_that_becomes_a_writer_stores_a_recovered_topic(void **state)
+{
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "topic");
+    OK(walrus_append(topic, "entry", 5, 0, NULL, &failure));
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    lose_record_of(temp, "topic");
+
+    temp->options.access = WALRUS_READ_UNTIL_CHANGED;
+    temp_log_open(temp);
+    assert_int_equal(log_info_of(temp).recovered_adopted, 1);
+    walrus_topic_close(line_topic(temp, "other"));
+    temp_log_close(temp);
+    temp_log_open(temp);
+    assert_int_equal(log_info_of(temp).recovered_adopted, 0);
+    assert_true(exists(temp, "topic"));
+    temp_log_close(temp);
+}
+
 /* The number of the record that a topic was deleted, in the catalogue. */
 #define TOPIC_DELETED 2u
 
@@ -248,6 +270,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_namespace_that_a_topic_tells_of_outlives_the_topic),
         LOG_TEST(a_topic_that_its_blocks_tell_of_is_on_record_again),
+        LOG_TEST(a_reader_that_becomes_a_writer_stores_a_recovered_topic),
         LOG_TEST(of_two_topics_with_one_name_the_later_exists),
         LOG_TEST(a_rename_outlives_the_record_of_the_creation),
         LOG_TEST(a_rename_records_a_topic_that_a_full_disk_left_unrecorded),
