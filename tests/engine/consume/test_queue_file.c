@@ -208,6 +208,8 @@ static void a_repair_leaves_no_damage_that_looks_torn(void **state)
     assert_int_not_equal(repair_log(temp), 0);
     memory_disk_knobs(temp->disk)->on_operation = NULL;
     assert_int_equal(file_find(temp, "repair-1.bytes", damaged, sizeof(damaged)), 0);
+    memset(damaged + FILE_HEADER_BYTES, 0, QUEUE_RECORD_BYTES); /* nothing else may change */
+    assert_int_equal(file_find(temp, QUEUE_FILE_NAME, damaged, sizeof(damaged)), 0);
     expect_complete_repair(temp);
     image_free(&image);
 }
