@@ -309,8 +309,8 @@ enum walrus_code recovery_load_queues(struct recovery *recovery, struct walrus_e
 {
     uint64_t invalid = 0;
     enum walrus_code code = queue_load(recovery->log, !recovery->mark.clean, &invalid, error);
-    /* After a crash they may be writes that never finished. */
-    if (code == WALRUS_OK && invalid > 0 && recovery->mark.clean)
+    /* After a crash they may be writes that never finished. The stored state counts even if other files differ. */
+    if (code == WALRUS_OK && invalid > 0 && recovery->mark.state.clean)
         recovery_note(recovery, &recovery->log->findings.damages,
                       "%s: %" PRIu64 " damaged records were dropped; acknowledged entries may be delivered again",
                       QUEUE_FILE_NAME, invalid);

@@ -158,6 +158,20 @@ static void damage_is_reported_and_only_repeats_entries(void **state)
     image_free(&image);
 }
 
+static void damage_is_reported_if_a_segment_differs_from_the_mark(void **state)
+{
+    static const char segment[] = "segment-0000000000000001";
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 6);
+    make_gaps(jobs);
+    close_jobs(temp, jobs);
+    file_flip(temp, QUEUE_FILE_NAME, FILE_HEADER_BYTES + 20, 0);
+    file_truncate(temp, segment, file_size(temp, segment) + 4096);
+    jobs = open_jobs(temp, 0);
+    assert_non_null(strstr(log_info_of(temp).recovery_note, QUEUE_FILE_NAME));
+    close_jobs(temp, jobs);
+}
+
 /* The valid records must survive the repair. In these tests, they have all acknowledgements. */
 static void expect_complete_repair(struct temp_log *temp)
 {
@@ -405,6 +419,7 @@ int main(void)
         LOG_TEST(memory_and_disk_grow_with_the_gaps),
         LOG_TEST(no_sync_succeeds_after_a_compaction_whose_name_is_not_durable),
         LOG_TEST(damage_is_reported_and_only_repeats_entries),
+        LOG_TEST(damage_is_reported_if_a_segment_differs_from_the_mark),
         LOG_TEST(a_repair_leaves_no_damage_that_looks_torn),
         LOG_TEST(a_repair_after_a_failed_sync_erases_the_damage),
         LOG_TEST(counts_do_not_pass_to_other_entries),
