@@ -58,7 +58,8 @@ int freed_space_measure(int fd, uint64_t *bytes)
     uint64_t unbooked = unbooked_bytes(fd);
     if (fstatvfs(fd, &status) < 0)
         return -errno;
-    uint64_t shown = (uint64_t)status.f_bavail * status.f_frsize;
+    /* While a full XFS refuses an allocation, the count can be negative. */
+    uint64_t shown = status.f_bavail > INT64_MAX ? 0 : (uint64_t)status.f_bavail * status.f_frsize;
     *bytes = shown - min_u64(shown, unbooked);
     return 0;
 }

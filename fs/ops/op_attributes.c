@@ -28,6 +28,7 @@
 #include "fs/cache/page_cache.h"
 #include "fs/views/tail_name.h"
 #include "fs/views/view.h"
+#include "service/base/disk_space.h"
 
 #define TOPIC_BYTES_MIN 4096 /* disk space of a topic with one small entry */
 
@@ -324,6 +325,7 @@ static int find_space(struct fs *fs, struct walrus_log_info *info, struct statvf
     if (fstatvfs(fs->data_dir_fd, figures) != 0) {
         return errno;
     }
+    disk_space_correct(figures);
     figures->f_blocks = bytes_of_log(fs->data_dir_fd) / figures->f_frsize + figures->f_bfree;
     struct wait_optional optional; /* a shard without a node counts as nothing */
     wait_optional_begin(&optional);

@@ -14,6 +14,7 @@
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
+#include "service/base/disk_space.h"
 #include "service/core/compression.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
@@ -231,6 +232,7 @@ static enum walrus_code get_space(struct service *service, struct service_space 
     *space = (struct service_space){
         .compression = compression.setting, .may_have_packs = compression.may_have_packs, .blocks = compression.space};
     if (service->directory_fd >= 0 && fstatvfs(service->directory_fd, &disk) == 0) {
+        disk_space_correct(&disk);
         space->free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
         space->total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
     }

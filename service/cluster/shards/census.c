@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <sys/statvfs.h>
 
+#include "service/base/disk_space.h"
 #include "service/base/parallel.h"
 #include "service/cluster/replica/replica_files.h"
 #include "service/cluster/monitor/status.h"
@@ -78,6 +79,7 @@ json_t *census_describe_node(struct cluster_node *node)
         peer_port_return(node->port, &visit);
     }
     (void)statvfs(node->dir, &disk);
+    disk_space_correct(&disk);
     return json_pack("{s:s, s:s, s:I, s:I, s:o, s:o, s:o, s:o}", "zone", node->config.zone, "client_address",
                      node->config.client_address, "free_bytes", (json_int_t)disk.f_bavail * (json_int_t)disk.f_frsize,
                      "total_bytes", (json_int_t)disk.f_blocks * (json_int_t)disk.f_frsize, "replicas", replicas,

@@ -74,7 +74,8 @@ class Disk(contextlib.ExitStack):
         if self.kind == "quota":
             return QUOTA_BYTES - int(self.quota_used.read_text())
         status = os.statvfs(self.folder)
-        return status.f_bavail * status.f_frsize
+        is_negative = not 0 <= status.f_bavail <= status.f_blocks  # on a full XFS, while it refuses an allocation
+        return 0 if is_negative else status.f_bavail * status.f_frsize
 
     def settle(self):
         """File systems count freed blocks only after a commit."""

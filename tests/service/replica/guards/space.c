@@ -154,6 +154,18 @@ static void a_failed_write_gets_a_part_of_the_ballast(void **state)
     assert_false(exists(".shard-1/ballast"));
 }
 
+/* A full XFS shows such a count while it refuses another program's allocation. */
+static void a_negative_count_of_free_blocks_means_a_full_disk(void **state)
+{
+    (void)state;
+    space_change_ballast(replica, BALLAST_CREATE);
+    struct space_draw draw = {.replica = replica};
+    free_bytes = (uint64_t)-32;
+    assert_true(space_retry(&draw, true));
+    assert_in_range(ballast_size(), BALLAST_BYTES - MIB / 2, BALLAST_BYTES - 1);
+    FAILS(WALRUS_E_NO_SPACE, space_admit(replica, 1, NULL));
+}
+
 static void the_ballast_takes_back_what_a_write_has_left(void **state)
 {
     (void)state;
@@ -409,6 +421,7 @@ int run_space_tests(void)
         SPACE_CASE(the_ballast_goes_when_the_raft_log_needs_its_space),
         SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
+        SPACE_CASE(a_negative_count_of_free_blocks_means_a_full_disk),
         SPACE_CASE(the_ballast_takes_back_what_a_write_has_left),
         SPACE_CASE(the_ballast_leaves_what_another_thread_has_released),
         SPACE_CASE(the_ballast_holds_what_a_rollback_frees_for_a_while),
