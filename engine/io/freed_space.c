@@ -15,6 +15,8 @@
 #include "io/fd_state.h"
 
 #define UUID_TEXT_BYTES 37
+#define NEGATIVE_TRIES 5
+#define NEGATIVE_PAUSE_US 100
 
 static void format_uuid(const uint8_t uuid[BTRFS_FSID_SIZE], char text[UUID_TEXT_BYTES])
 {
@@ -51,15 +53,34 @@ static uint64_t unbooked_bytes(int fd)
     return strtoull(number, NULL, 10);
 }
 
+/*
+ * While XFS refuses an allocation, its count of free blocks can be negative. That may be a large allocation on a disk
+ * with room, and a wrong 0 would free undo data. So only a count that stays negative means a full disk.
+ */
+static int measure_shown(int fd, uint64_t *bytes)
+{
+    *bytes = 0;
+    for (unsigned i = 0; i < NEGATIVE_TRIES; i++) {
+        struct statvfs status;
+        if (fstatvfs(fd, &status) < 0)
+            return -errno;
+        if (status.f_bavail <= INT64_MAX) {
+            *bytes = (uint64_t)status.f_bavail * status.f_frsize;
+            break;
+        }
+        (void)usleep(NEGATIVE_PAUSE_US);
+    }
+    return 0;
+}
+
 /* In this order, space that is booked meanwhile is counted twice, and never missed. */
 int freed_space_measure(int fd, uint64_t *bytes)
 {
-    struct statvfs status;
+    uint64_t shown = 0;
     uint64_t unbooked = unbooked_bytes(fd);
-    if (fstatvfs(fd, &status) < 0)
-        return -errno;
-    /* While a full XFS refuses an allocation, the count can be negative. */
-    uint64_t shown = status.f_bavail > INT64_MAX ? 0 : (uint64_t)status.f_bavail * status.f_frsize;
+    int rc = measure_shown(fd, &shown);
+    if (rc < 0)
+        return rc;
     *bytes = shown - min_u64(shown, unbooked);
     return 0;
 }

@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <sys/statvfs.h>
 
-/* Call it after statvfs(2). While a full XFS refuses an allocation, its counts of free blocks can be negative. */
+/* Call it after statvfs(2). While XFS refuses an allocation, its counts of free blocks can be negative. */
 static inline void disk_space_correct(struct statvfs *disk)
 {
     if (disk->f_bfree > INT64_MAX)

@@ -1,4 +1,4 @@
-/* A library for LD_PRELOAD. Every disk has a negative free space, as a full XFS has while it refuses an allocation. */
+/* A library for LD_PRELOAD. Every disk reports negative free space, as XFS can while it refuses an allocation. */
 #include <dlfcn.h>
 #include <sys/statvfs.h>
 

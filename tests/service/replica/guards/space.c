@@ -16,6 +16,7 @@
 
 static _Thread_local uint64_t free_bytes; /* 0: ask the real disk */
 static _Thread_local uint64_t disk_bytes;
+static _Thread_local unsigned negative_looks; /* so many calls show a negative count first */
 
 // NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names for --wrap
 REPLACE(int, fstatvfs64, int fd, struct statvfs64 *status)
@@ -24,6 +25,10 @@ REPLACE(int, fstatvfs64, int fd, struct statvfs64 *status)
         return REAL(fstatvfs64)(fd, status);
     *status = (struct statvfs64){
         .f_frsize = 1, .f_blocks = disk_bytes, .f_bfree = free_bytes + 1000 * MIB, .f_bavail = free_bytes};
+    if (negative_looks > 0) {
+        negative_looks--;
+        status->f_bavail = (fsblkcnt_t)-32;
+    }
     return 0;
 }
 
@@ -164,6 +169,14 @@ static void a_negative_count_of_free_blocks_means_a_full_disk(void **state)
     assert_true(space_retry(&draw, true));
     assert_in_range(ballast_size(), BALLAST_BYTES - MIB / 2, BALLAST_BYTES - 1);
     FAILS(WALRUS_E_NO_SPACE, space_admit(replica, 1, NULL));
+}
+
+/* The refused allocation may have been a very large one. */
+static void a_count_that_is_negative_for_a_moment_is_read_again(void **state)
+{
+    (void)state;
+    negative_looks = 2;
+    assert_int_equal(space_measure(replica), free_bytes);
 }
 
 static void the_ballast_takes_back_what_a_write_has_left(void **state)
@@ -422,6 +435,7 @@ int run_space_tests(void)
         SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
         SPACE_CASE(a_negative_count_of_free_blocks_means_a_full_disk),
+        SPACE_CASE(a_count_that_is_negative_for_a_moment_is_read_again),
         SPACE_CASE(the_ballast_takes_back_what_a_write_has_left),
         SPACE_CASE(the_ballast_leaves_what_another_thread_has_released),
         SPACE_CASE(the_ballast_holds_what_a_rollback_frees_for_a_while),
