@@ -7,7 +7,10 @@
 #define MIB ((uint64_t)1 << 20)
 /* A shard weighs this much more than its bytes, for its threads and its Raft log, and for what it will get. */
 #define SHARD_BASE_BYTES (256 * MIB)
+/* Even an empty copy takes this much of a node's room, for its open Raft segments and its share of the reserve. */
+#define COPY_BASE_BYTES (16 * MIB)
 #define SIZE_STEP_BYTES (16 * MIB)
+#define COST_COUNT 5
 #define STARTING_MAX 4 /* shards at a time, so that their elections do not slow each other down */
 
 struct plan {
@@ -164,14 +167,24 @@ static unsigned count_pairs(const struct layout *layout, const struct layout_sha
     return count;
 }
 
+/* The node must answer. */
+static bool has_room(const struct plan *plan, unsigned id, uint64_t node, uint64_t further_bytes)
+{
+    const struct shard_facts *facts = &plan->facts->shards[id];
+    return has_voter(facts, node) ||
+           find_facts(plan->facts, node)->room_bytes > facts->bytes + facts->bytes / 4 + further_bytes;
+}
+
 static bool can_take(const struct plan *plan, unsigned id, const struct layout_node *node)
 {
-    const struct layout_shard *shard = &plan->layout->shards[id];
-    const struct shard_facts *facts = &plan->facts->shards[id];
-    if (node->duty != DUTY_SERVING || !answers(plan, node->id) || layout_wants(shard, node->id))
-        return false;
-    return has_voter(facts, node->id) ||
-           find_facts(plan->facts, node->id)->room_bytes > facts->bytes + facts->bytes / 4;
+    return node->duty == DUTY_SERVING && answers(plan, node->id) &&
+           !layout_wants(&plan->layout->shards[id], node->id) && has_room(plan, id, node->id, 0);
+}
+
+/* The copy would fill the node, so it goes there only if it is missing and has no better place. */
+static bool would_fill(const struct plan *plan, unsigned id, uint64_t node)
+{
+    return !has_room(plan, id, node, COPY_BASE_BYTES);
 }
 
 /* ---- repairs ---- */
@@ -182,15 +195,15 @@ static uint64_t choose_node(const struct plan *plan, unsigned id, uint64_t leavi
     const struct layout *layout = plan->layout;
     const struct layout_shard *shard = &layout->shards[id];
     uint64_t best = 0;
-    uint64_t best_costs[4] = {0};
+    uint64_t best_costs[COST_COUNT] = {0};
     for (const struct layout_node *node = layout->nodes; node < layout->nodes + layout->node_count; node++) {
         if (!can_take(plan, id, node))
             continue;
-        const uint64_t costs[4] = {count_neighbors(layout, shard, node->id, leaving),
-                                   !has_voter(&plan->facts->shards[id], node->id), load_of(layout, node->id),
-                                   count_pairs(layout, shard, node->id)};
+        const uint64_t costs[COST_COUNT] = {
+            count_neighbors(layout, shard, node->id, leaving), !has_voter(&plan->facts->shards[id], node->id),
+            would_fill(plan, id, node->id), load_of(layout, node->id), count_pairs(layout, shard, node->id)};
         unsigned first = 0;
-        while (first < 3 && costs[first] == best_costs[first])
+        while (first < COST_COUNT - 1 && costs[first] == best_costs[first])
             first++;
         if (best == 0 || costs[first] < best_costs[first]) {
             best = node->id;
@@ -328,7 +341,7 @@ static bool improve(struct plan *plan)
         if (is_receiving(plan, node->id))
             continue;
         for (unsigned id = 1; id <= layout->shard_count; id++) {
-            bool may_move = can_take(plan, id, node) && is_sound(plan, id);
+            bool may_move = can_take(plan, id, node) && !would_fill(plan, id, node->id) && is_sound(plan, id);
             for (unsigned slot = 0; may_move && slot < layout->shards[id].wanted_count; slot++)
                 weigh_move(plan, (struct move){.id = id, .slot = slot, .node = node->id}, &best);
         }

@@ -200,6 +200,23 @@ static void test_a_drain_without_room_keeps_the_copies(void **state)
     assert_int_equal(count_on(2), 3);
 }
 
+/* A node that refuses appends can still have a little room, and the Raft log of an empty shard needs more. */
+static void test_a_nearly_full_node_is_the_last_choice(void **state)
+{
+    (void)state;
+    convert(6, 0, 2);
+    for (uint64_t id = 1; id <= 3; id++)
+        node_of(id)->room_bytes = 100000;
+    layout.shard_count = 6;
+    assert_int_equal(settle(), 0);
+    for (uint64_t id = 1; id <= 6; id++)
+        assert_int_equal(count_on(id), id <= 3 ? 1 : 5);
+
+    set_duty(6, DUTY_DRAINING);
+    assert_int_equal(settle(), 5);
+    assert_int_equal(count_on(6), 0);
+}
+
 static void test_a_node_that_is_down_keeps_its_shards_until_it_is_removed(void **state)
 {
     (void)state;
@@ -308,6 +325,7 @@ int main(void)
         cmocka_unit_test(test_new_nodes_get_their_share_and_no_more_moves),
         cmocka_unit_test(test_a_drained_node_is_emptied_and_refilled),
         cmocka_unit_test(test_a_drain_without_room_keeps_the_copies),
+        cmocka_unit_test(test_a_nearly_full_node_is_the_last_choice),
         cmocka_unit_test(test_a_node_that_is_down_keeps_its_shards_until_it_is_removed),
         cmocka_unit_test(test_a_move_to_a_node_that_dies_goes_elsewhere),
         cmocka_unit_test(test_a_shard_without_a_leader_stays),
