@@ -1,14 +1,17 @@
 #include "service/cluster/placement/placement.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "service/base/invariant.h"
 
 #define MIB ((uint64_t)1 << 20)
 /* A shard weighs this much more than its bytes, for its threads and its Raft log, and for what it will get. */
 #define SHARD_BASE_BYTES (256 * MIB)
-/* Even an empty copy takes this much of a node's room, for its open Raft segments and its share of the reserve. */
+/* With the default settings, space.c gives an empty copy the first amount, and a share of the disk up to the second. */
 #define COPY_BASE_BYTES (16 * MIB)
+#define COPY_RESERVE_BYTES_MAX (24 * MIB)
+#define COPY_RESERVE_SHARE 256
 #define SIZE_STEP_BYTES (16 * MIB)
 #define COST_COUNT 5
 #define STARTING_MAX 4 /* shards at a time, so that their elections do not slow each other down */
@@ -181,10 +184,14 @@ static bool can_take(const struct plan *plan, unsigned id, const struct layout_n
            !layout_wants(&plan->layout->shards[id], node->id) && has_room(plan, id, node->id, 0);
 }
 
-/* The copy would fill the node, so it goes there only if it is missing and has no better place. */
+/* Whether the node lacks the room for the Raft logs of this copy and of the others that it is about to get. */
 static bool would_fill(const struct plan *plan, unsigned id, uint64_t node)
 {
-    return !has_room(plan, id, node, COPY_BASE_BYTES);
+    const uint64_t share_bytes = find_facts(plan->facts, node)->total_bytes / COPY_RESERVE_SHARE;
+    unsigned count = 1;
+    for (unsigned other = 1; other <= plan->layout->shard_count; other++)
+        count += layout_wants(&plan->layout->shards[other], node) && !has_voter(&plan->facts->shards[other], node);
+    return !has_room(plan, id, node, count * (COPY_BASE_BYTES + MIN(share_bytes, COPY_RESERVE_BYTES_MAX)));
 }
 
 /* ---- repairs ---- */

@@ -13,6 +13,7 @@ struct node_facts {
     uint64_t id;
     bool answers; /* the rest is known only then */
     uint64_t room_bytes;
+    uint64_t total_bytes; /* of its disk */
     char zone[ZONE_MAX];
     char client_address[ADDRESS_MAX];
 };

@@ -93,6 +93,7 @@ static void note_node(const struct node_report *report, uint64_t directory_id, s
     if (!facts->answers)
         return;
     facts->room_bytes = directory != NULL ? directory->report.room_bytes : 0;
+    facts->total_bytes = report->total_bytes;
     memcpy(facts->zone, report->zone, sizeof facts->zone);
     memcpy(facts->client_address, report->client_address, sizeof facts->client_address);
 }

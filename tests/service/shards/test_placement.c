@@ -217,6 +217,21 @@ static void test_a_nearly_full_node_is_the_last_choice(void **state)
     assert_int_equal(count_on(6), 0);
 }
 
+static void test_each_new_copy_counts_against_the_room_of_a_large_disk(void **state)
+{
+    (void)state;
+    convert(2, 0, 1);
+    layout.copies = 1;
+    (void)settle();
+    const uint64_t other = count_on(1) == 0 ? 1 : 2;
+    node_of(other)->total_bytes = 100 * GIB;
+    node_of(other)->room_bytes = 50 << 20; /* for one copy */
+    layout.shard_count = 5;
+    (void)placement_note_facts(&layout, &facts);
+    assert_true(placement_step(&layout, &facts));
+    assert_int_equal(count_on(other), 1);
+}
+
 static void test_a_node_that_is_down_keeps_its_shards_until_it_is_removed(void **state)
 {
     (void)state;
@@ -326,6 +341,7 @@ int main(void)
         cmocka_unit_test(test_a_drained_node_is_emptied_and_refilled),
         cmocka_unit_test(test_a_drain_without_room_keeps_the_copies),
         cmocka_unit_test(test_a_nearly_full_node_is_the_last_choice),
+        cmocka_unit_test(test_each_new_copy_counts_against_the_room_of_a_large_disk),
         cmocka_unit_test(test_a_node_that_is_down_keeps_its_shards_until_it_is_removed),
         cmocka_unit_test(test_a_move_to_a_node_that_dies_goes_elsewhere),
         cmocka_unit_test(test_a_shard_without_a_leader_stays),
