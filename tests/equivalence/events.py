@@ -46,7 +46,7 @@ def before_stop(pair, node):
     pair.close_orphans()
     if not pair.tested.node_count:
         pair.accept("jobs go back")
-        pair.close_files([key for key in list(pair.files) if pair.holds_job(key)])
+        pair.close_files([key for key in list(pair.files) if pair.holds_job(key, or_perhaps=True)])
     elif node is pair.tested.front and not pair.tested.is_remote:
         pair.accept("files close")
         pair.close_files([key for key in pair.files if key[0] != "guest"])

@@ -210,7 +210,7 @@ class Pair:
         for key, file in list(self.files.items()):
             name = self.name_of(file)
             if name and views.figures(self.reference, name)["first_sequence"] != file.first_sequence and \
-                    self.holds_job(key):
+                    self.holds_job(key, or_perhaps=True):
                 self.accept("trimmed job")
                 self.close_files([key])
 
@@ -345,14 +345,17 @@ class Pair:
     def in_flight(self, side, group, topic):
         return int(views.figures(side, topic).get(f"group.{group}.in_flight", 0))
 
-    def holds_job(self, key):
-        """Asks by a long extension, which no other step can notice."""
+    def holds_job(self, key, or_perhaps=False):
+        """Asks by a long extension, which no other step can notice.
+
+        A `.consume` file that has lost one entry answers ERANGE, whether or not it holds others. Then it returns `or_perhaps`.
+        """
         file = self.files[key]
         if file.view not in ("work", "consume") or file.is_lost or (file.is_orphan and not self.name_of(file)):
             return False
         results = [side.user(key[0]).call("put", key[1], "extend 3h\n") for side in self.sides]
         self.compare("whether a file holds a job", *(result is None for result in results), f"{file} {results}")
-        return results[0] is None
+        return results[0] is None or (or_perhaps and file.view == "consume" and results[0] == "ERANGE")
 
     @contextlib.contextmanager
     def giving_back(self, keys):
