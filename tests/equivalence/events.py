@@ -261,7 +261,7 @@ def copy(pair, _):
 
 @event
 def backup(pair, _):
-    pair.close_files([key for key in list(pair.files) if pair.holds_job(key)])
+    pair.close_files([key for key in list(pair.files) if pair.holds_job(key, or_perhaps=True)])
     for side in pair.sides:
         take_backup(side)
     deleted = pair.reference.front.walrus("topic", "ls", "--deleted", "--json").splitlines()

@@ -348,7 +348,8 @@ class Pair:
     def holds_job(self, key, or_perhaps=False):
         """Asks by a long extension, which no other step can notice.
 
-        A `.consume` file that has lost one entry answers ERANGE, whether or not it holds others. Then it returns `or_perhaps`.
+        A `.consume` file that has lost one entry answers ERANGE, whether or not it holds others.
+        The result is then `or_perhaps`.
         """
         file = self.files[key]
         if file.view not in ("work", "consume") or file.is_lost or (file.is_orphan and not self.name_of(file)):
@@ -360,8 +361,10 @@ class Pair:
     @contextlib.contextmanager
     def giving_back(self, keys):
         """Waits afterwards until the jobs of these files are no longer in flight."""
-        held = collections.Counter((self.files[key].group, self.name_of(self.files[key]))
-                                   for key in keys if self.holds_job(key))
+        held = collections.Counter()
+        for key in keys:
+            if self.holds_job(key, or_perhaps=True):
+                held[self.files[key].group, self.name_of(self.files[key])] += self.holds_job(key)
         most = {place: self.in_flight(self.reference, *place) - count for place, count in held.items() if place[1]}
         yield
         for place, count in most.items():
