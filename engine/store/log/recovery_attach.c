@@ -216,8 +216,12 @@ static enum walrus_code settle_tail(struct recovery *recovery, struct found_node
     return WALRUS_OK;
 }
 
-static void go_on_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offset)
+/* Not every proof of an end has its offset. New entries must still come after the first offset and every cursor. */
+static void go_on_at(const struct found_node *node, uint64_t sequence, uint64_t offset)
 {
+    struct walrus_topic *topic = node->topic;
+    const struct found_cursor *farthest = recovery_farthest_cursor(node);
+    offset = max_u64(offset, max_u64(topic->first.offset, farthest ? farthest->record.offset : 0));
     topic->writer.next_sequence = topic->visible.sequence = topic->recovered_sequence = sequence;
     topic->writer.next_offset = topic->visible.offset = max_u64(topic->writer.next_offset, offset);
     atomic_store(&topic->durable_sequence, sequence);
@@ -233,7 +237,7 @@ void recovery_raise_end(struct recovery *recovery, struct found_node *node, uint
     topic->damages++;
     recovery_note(recovery, &recovery->log->findings.damages, "'%s': %s %" PRIu64 ", past its end at %" PRIu64,
                   topic->name, why, sequence, topic->writer.next_sequence);
-    go_on_at(topic, sequence, offset);
+    go_on_at(node, sequence, offset);
 }
 
 /* Where the topic's last entries are on record as gone, it goes on behind them. (A record of a mark moves nothing.) */
@@ -246,7 +250,7 @@ static void take_over_gaps(struct recovery *recovery, struct found_node *node)
     topic->gaps = node->gaps;
     node->gaps = (struct gap_list){0};
     if (end.sequence > topic->writer.next_sequence)
-        go_on_at(topic, end.sequence, end.offset);
+        go_on_at(node, end.sequence, end.offset);
     const struct entry_gap *last = &topic->gaps.items[topic->gaps.count - 1];
     recovery_raise_end(recovery, node, last->next_sequence, last->next_offset,
                        "the entries that a repair gave up end at");
