@@ -215,7 +215,9 @@ static int walk_block(struct gap_walk *walk, size_t i)
         }
         if (header.kind == RECORD_ENTRY) {
             walk->sequence++;
-            walk->offset += header.payload_bytes + node->topic->delimiter_bytes;
+            /* As in an open and a check, the record's own offset decides which records can follow it. */
+            walk->offset =
+                block->first_offset + header.stream_offset + header.payload_bytes + node->topic->delimiter_bytes;
             if (walk->sequence <= node->lost_part_end)
                 walk->lost_part_offset = walk->offset;
         }
