@@ -237,8 +237,9 @@ static int inspect_records(struct inspection *inspection, const struct placed_bl
             rc = 0;
         if (rc < 0)
             return rc;
-        if (rc == 0) {
+        if (rc == 0 || header.kind == RECORD_ENTRY) /* a superseded entry ends the block too */
             show_lost_between(inspection, placed, file, place, block->first_sequence + expected.index);
+        if (rc == 0) {
             rc = inspect_gap(inspection, placed, file, &scan, &expected, &place);
             if (rc <= 0)
                 return rc;

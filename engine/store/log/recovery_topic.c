@@ -285,7 +285,9 @@ static int pass_recorded(struct walk *walk, const struct entry_gap *gap)
         found = block_scan_search_behind(&walk->scan, &expected, (uint32_t)least_index, &next, &header);
     if (found < 0)
         return found;
-    if (found > 0 && header.index == least_index) {
+    /* The search also finds the entry that the walk has just refused, because the next block supersedes it. */
+    const bool moves_on = next > walk->at.place || gap->next_sequence > walk->at.sequence;
+    if (found > 0 && header.index == least_index && moves_on) {
         walk->in_batch = walk->in_batch && gap->next_sequence > walk->at.sequence; /* else only its mark is gone */
         walk->at.place = next;
         walk->at.sequence = gap->next_sequence;

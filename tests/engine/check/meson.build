@@ -3,6 +3,7 @@ on_backends += {
 }
 on_memory += {
   'check_places': files('test_check_places.c'),
+  'lost_block': files('test_lost_block.c'),
   'lost_end': files('test_lost_end.c'),
   'repair': files('test_repair.c'),
   'repair_packs': files('test_repair_packs.c'),
