@@ -35,7 +35,7 @@ static void plan_gap(struct gap_walk *walk, uint64_t place, uint64_t bytes, uint
         gap.next_sequence++;
     if (gap.first_sequence < node->begin.sequence && gap.next_sequence > node->begin.sequence) {
         gap.first_sequence = node->begin.sequence;
-        gap.first_offset = node->begin.offset;
+        gap.first_offset = min_u64(node->begin.offset, gap.next_offset); /* recovery ignores a negative length */
     }
     const struct entry_gap *known = gaps_at(&node->gaps, gap.first_sequence);
     bool trimmed = walk->block && gap.next_sequence <= node->begin.sequence && gap.next_sequence > gap.first_sequence;
@@ -250,7 +250,6 @@ static void plan_lost_end(struct gap_walk *walk)
     }
     if (farthest && farthest->record.sequence > to) {
         to = farthest->record.sequence;
-        to_offset = max_u64(to_offset, farthest->record.offset);
         why = "missing, although a cursor has passed them";
     }
     if (node->marked && node->marked->record.end_sequence > to) {
@@ -264,7 +263,7 @@ static void plan_lost_end(struct gap_walk *walk)
         why = "they are missing from batches that other topics have";
     }
     if (to > end.sequence)
-        plan_gap(walk, 0, 0, to, to_offset, why);
+        plan_gap(walk, 0, 0, to, max_u64(to_offset, recovery_passed_offset(node)), why);
 }
 
 static enum walrus_code plan_for(struct repair *repair, struct found_node *node, struct walrus_error *error)

@@ -335,6 +335,8 @@ enum walrus_code recovery_keep_lost_cursor(struct recovery *recovery, uint64_t s
 /* NULL: none. */
 const struct found_cursor *recovery_cursor_of(const struct found_node *node, uint64_t group_id);
 const struct found_cursor *recovery_farthest_cursor(const struct found_node *node);
+/* The highest offset that the head or a cursor has stored. The farthest cursor may have none. */
+uint64_t recovery_passed_offset(const struct found_node *node);
 
 /* Gives a recovered topic its cursors; the topic does not end before any of them. */
 enum walrus_code recovery_restore_cursors(struct recovery *recovery, struct found_node *node,

@@ -216,12 +216,11 @@ static enum walrus_code settle_tail(struct recovery *recovery, struct found_node
     return WALRUS_OK;
 }
 
-/* Not every proof of an end has its offset. New entries must still come after the first offset and every cursor. */
+/* Not every proof of an end has its offset. New entries must still come after each offset that is stored. */
 static void go_on_at(const struct found_node *node, uint64_t sequence, uint64_t offset)
 {
     struct walrus_topic *topic = node->topic;
-    const struct found_cursor *farthest = recovery_farthest_cursor(node);
-    offset = max_u64(offset, max_u64(topic->first.offset, farthest ? farthest->record.offset : 0));
+    offset = max_u64(offset, recovery_passed_offset(node));
     topic->writer.next_sequence = topic->visible.sequence = topic->recovered_sequence = sequence;
     topic->writer.next_offset = topic->visible.offset = max_u64(topic->writer.next_offset, offset);
     atomic_store(&topic->durable_sequence, sequence);

@@ -97,6 +97,15 @@ const struct found_cursor *recovery_farthest_cursor(const struct found_node *nod
     return farthest;
 }
 
+uint64_t recovery_passed_offset(const struct found_node *node)
+{
+    uint64_t offset = node->begin.offset;
+    for (size_t i = 0; i < node->cursor_count; i++)
+        if (!node->cursors[i].obsolete && !node->cursors[i].lost)
+            offset = max_u64(offset, node->cursors[i].record.offset);
+    return offset;
+}
+
 /* ---- damaged slots ---- */
 
 /* Ids are given out one by one: what claims one far ahead of those that are known is not to be believed. */
