@@ -211,6 +211,9 @@ static enum walrus_code stream_chunk(struct streaming *streaming, struct walrus_
             return read_damaged(topic, block, streaming->at.place, position->sequence,
                                 "a different entry is in its place", error);
         uint64_t start = block->first_offset + header.stream_offset;
+        if (start > streaming->offset)
+            return read_damaged(topic, block, streaming->at.place, position->sequence,
+                                "the bytes before it are missing", error);
         uint64_t entry_end = start + header.payload_bytes + topic->delimiter_bytes;
         if (total > size - at) {
             if (at > 0)
@@ -343,6 +346,11 @@ enum walrus_code topic_read_stream(struct walrus_topic *topic, struct walrus_pos
     if (code != WALRUS_OK)
         read_leave(topic, &streaming.at); /* its place is no hint */
     while (code == WALRUS_OK && streaming.left > 0) {
+        if (position->sequence >= streaming.view.end_sequence) {
+            code = error_set(error, WALRUS_E_DAMAGED, 0, "read of '%s': no entry has offset %" PRIu64, topic->name,
+                             streaming.offset);
+            break;
+        }
         if (position->sequence >= streaming.at.block_end) {
             struct walrus_position next = {.sequence = position->sequence};
             code = locate(&streaming, &next, error);

@@ -6,6 +6,7 @@
 #include "checking.h"
 #include "several_topics.h"
 
+#include "base/bytes.h"
 #include "store/topic/topic.h"
 
 #define ENTRY_BYTES 100U
@@ -93,6 +94,18 @@ static void assert_goes_on(struct temp_log *temp, uint64_t count)
     temp_log_close(temp);
 }
 
+/* The gap that the repair has recorded reaches to the new entry, which is the last. */
+static void assert_gap_is_whole(struct temp_log *temp)
+{
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    const struct walrus_topic_info info = info_of(topic);
+    const uint64_t lost_from = max_u64(info.first_offset, (uint64_t)FIRST_LOST * (ENTRY_BYTES + 1));
+    assert_int_equal(walrus_stream_after(topic, lost_from, 0), info.next_offset - (ENTRY_BYTES + 1));
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 static void lose_and_go_on(struct temp_log *temp, unsigned passed_by)
 {
     struct image image;
@@ -106,6 +119,7 @@ static void lose_and_go_on(struct temp_log *temp, unsigned passed_by)
     image_put(temp, &image);
     assert_true(repair_log(temp) > 0);
     assert_goes_on(temp, ENTRY_COUNT + 1);
+    assert_gap_is_whole(temp);
     image_free(&image);
 }
 
