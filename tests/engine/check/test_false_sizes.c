@@ -1,6 +1,8 @@
 /*
  * test_false_sizes.c - sizes, counts and offsets that are wrong but have a valid checksum. Memory, time and disk space
  * must depend on the bytes that the files have, and not on what those bytes claim.
+ *
+ * With the argument "known-bug", it runs only the test that fails today.
  */
 #include "checking.h"
 #include "quick_log.h"
@@ -11,6 +13,7 @@
 #include "format/mark_record.h"
 #include "format/record_header.h"
 #include "store/block/block_scan.h"
+#include "store/block/pack_view.h"
 #include "store/log/clean_mark.h"
 
 #define SEGMENT "segment-0000000000000001"
@@ -340,8 +343,46 @@ static void a_far_block_of_a_missing_file_takes_no_space(void **state)
     temp_log_close(temp);
 }
 
-int main(void)
+/*
+ * A clean mark can call any block a pack, and give it a plain size of up to 2 GiB. The block's header does not match,
+ * so the pack has no index. This builds the view as recovery would, and tests only the search.
+ */
+static void a_search_skips_a_pack_without_an_index(void **state)
 {
+    struct temp_log *temp = *state;
+    struct frame_cache cache;
+    struct pack_view view;
+    struct scan_window window = {0};
+    struct block_scan scan;
+    struct record_header header;
+    uint64_t found = 0;
+    make_small_log(temp);
+    const struct mark_block block = read_mark(temp).block;
+    struct pack_place place = {.segment_offset = block.segment_offset,
+                               .disk_bytes = block.bytes,
+                               .plain_bytes = 16 * SMALL_BYTES,
+                               .seed = block.seed};
+    struct io *io = open_io(temp);
+    assert_int_equal(io->ops->open(io, SEGMENT, IO_READ_ONLY, &place.file), 0);
+    frame_cache_init(&cache);
+    pack_view_init(&view, &cache, &place);
+    block_scan_init(&scan, &view.file, place.segment_offset, place.plain_bytes, place.seed, &window);
+    assert_int_equal(block_scan_search(&scan, block.first_place, 0, &found, &header), 0);
+    free(window.bytes);
+    frame_cache_fini(&cache);
+    place.file->ops->close(place.file);
+    io->ops->destroy(io);
+    if (window.offset > SMALL_BYTES) {
+        fail_msg("the search went on to byte %llu of the claimed size", (unsigned long long)window.offset);
+    }
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest known_bugs[] = {LOG_TEST(a_search_skips_a_pack_without_an_index)};
+    if (argc > 1 && strcmp(argv[1], "known-bug") == 0) {
+        return cmocka_run_group_tests(known_bugs, NULL, NULL);
+    }
     const struct CMUnitTest tests[] = {
         LOG_TEST(slots_beyond_the_cursor_file_are_bounded_losses),
         LOG_TEST(an_open_records_those_losses_once),
