@@ -176,16 +176,10 @@ bool address_is_bound(int fd, const char *address)
     return same;
 }
 
-/* Returns 0 or an errno. On Linux the send timeout also limits connect(). */
-static int connect_blocking(int fd, const struct addrinfo *to, uint32_t timeout_ms)
-{
-    struct timeval limit = {.tv_sec = timeout_ms / 1000, .tv_usec = (long)(timeout_ms % 1000) * 1000};
-    (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
-    if (connect(fd, to->ai_addr, to->ai_addrlen) == 0)
-        return 0;
-    return errno == EINPROGRESS ? ETIMEDOUT : errno;
-}
-
+/*
+ * Returns 0 or an errno. A blocking connect() with a send timeout would fail with EINTR when the process is stopped, or
+ * soon after this thread has closed an io_uring. The kernel resumes poll() in both cases.
+ */
 static int connect_polling(int fd, const struct addrinfo *to, uint32_t timeout_ms, int stop_fd)
 {
     struct pollfd wanted[] = {{.fd = fd, .events = POLLOUT}, {.fd = stop_fd, .events = POLLIN}};
@@ -201,12 +195,12 @@ static int connect_polling(int fd, const struct addrinfo *to, uint32_t timeout_m
 
 static int connect_one(const struct addrinfo *to, uint32_t timeout_ms, int stop_fd, int *fd)
 {
-    *fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | (stop_fd >= 0 ? SOCK_NONBLOCK : 0), 0);
+    *fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (*fd < 0)
         return errno;
     /* A connection that lingers on this port must not keep a server from listening there. */
     set_option(*fd, SOL_SOCKET, SO_REUSEADDR, 1);
-    int status = stop_fd >= 0 ? connect_polling(*fd, to, timeout_ms, stop_fd) : connect_blocking(*fd, to, timeout_ms);
+    int status = connect_polling(*fd, to, timeout_ms, stop_fd);
     if (status == 0) {
         address_tune(*fd);
         return 0;

@@ -32,10 +32,10 @@ void address_warn_if_unreachable(int fd, const char *listened, const char *adver
 /* True if the socket is bound to one of the addresses that `address` resolves to. */
 bool address_is_bound(int fd, const char *address);
 
-/* Connects to the first address of the name that answers within `timeout_ms`. */
+/* Connects to the first address of the name that answers within `timeout_ms`. The socket is non-blocking. */
 enum walrus_code address_connect(const char *address, uint32_t timeout_ms, int *fd, struct walrus_error *error);
 
-/* As address_connect(), but it gives up once `stop_fd` is readable. The socket is non-blocking unless that is -1. */
+/* As address_connect(), but it gives up once `stop_fd` is readable. */
 enum walrus_code address_connect_unless(const char *address, uint32_t timeout_ms, int stop_fd, int *fd,
                                         struct walrus_error *error);
 

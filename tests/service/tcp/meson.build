@@ -6,6 +6,9 @@ tcp_environment = {
 test('tcp protocol', python, args: ['-B', files('test_protocol.py')], env: tcp_environment,
   depends: [walrusfs, walrus_tool, walrus_cli], suite: 'programs', timeout: 300)
 
+test('tcp connect', executable('test_connect', 'test_connect.c', include_directories: test_includes,
+  dependencies: [service_dep, cmocka]), suite: 'unit')
+
 if have_cluster
   test('tcp tls', executable('test_tls', 'test_tls.c', link_whole: control_rig, include_directories: test_includes,
     dependencies: [service_dep, cmocka]), args: walrus_cli, suite: ['unit', 'threads'], timeout: 120)
