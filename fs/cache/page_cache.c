@@ -278,8 +278,8 @@ static void deliver_size(struct request *request, const struct node *node, const
         return;
     }
     const uint64_t began_ms = monotonic_ms();
-    node_size_begin_delivery(&fs->nodes, node->node_id, delivery->size);
-    if (delivery->must_drop) {
+    const bool is_cached = node_size_begin_delivery(&fs->nodes, node->node_id, delivery->size);
+    if (is_cached || delivery->must_drop) {
         const uint64_t page_count = node_size_count_short_pages(&fs->nodes, node->node_id);
         drop_end(fs, node->node_id, delivery->sure_size);
         await_splices(request, node->node_id, page_count, began_ms);
@@ -314,6 +314,7 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
     if (answer == SIZE_MUST_WAIT) {
         return false;
     }
+    request->resize_number = delivery.resize_number;
     if (answer == SIZE_MUST_BE_DELIVERED) {
         deliver_size(request, node, &delivery);
     }
@@ -333,8 +334,16 @@ void page_cache_tell_lookup(struct request *request, const struct node *node, st
         return;
     }
     uint64_t size = (uint64_t)st->st_size;
-    if (!node_size_tell_lookup(&request->fs->nodes, node->node_id, &size, caller_of(request))) {
+    if (!node_size_tell_lookup(&request->fs->nodes, node->node_id, &size, caller_of(request),
+                               &request->resize_number)) {
         attributes_withdraw(request->fs, node->node_id);
     }
     st->st_size = (off_t)size;
+}
+
+void page_cache_note_sent(struct request *request, uint64_t node_id)
+{
+    if (request->resize_number != 0) {
+        node_size_note_sent(&request->fs->nodes, node_id, request->resize_number);
+    }
 }

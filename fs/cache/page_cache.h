@@ -54,4 +54,7 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
 /* The same for the answer to a lookup. It never waits. */
 void page_cache_tell_lookup(struct request *request, const struct node *node, struct stat *st);
 
+/* Call after sending either answer. The kernel may have forgotten the node by then. */
+void page_cache_note_sent(struct request *request, uint64_t node_id);
+
 #endif

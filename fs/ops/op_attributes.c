@@ -66,6 +66,7 @@ static bool reply_attributes(struct request *request, const struct node *node, b
         fuse_reply_attr(request->req, &st, 0); /* only reply_root() lets the kernel cache these */
     } else if (status == 0) {
         fuse_reply_attr(request->req, &st, attributes_timeout(request->fs, node));
+        page_cache_note_sent(request, request->node_id);
     } else {
         fuse_reply_err(request->req, status);
     }

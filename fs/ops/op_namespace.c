@@ -32,18 +32,20 @@ static void reply_node(struct request *request, struct node *node, struct stat *
         fuse_reply_err(request->req, ENOMEM);
         return;
     }
+    const off_t size = st->st_size;
     page_cache_tell_lookup(request, node, st);
     struct fuse_entry_param entry = {.ino = node->node_id,
                                      .attr = *st,
                                      .attr_timeout = attributes_lookup_timeout(request->fs, node),
                                      .entry_timeout = attributes_timeout(request->fs, node)};
-    if (listing_walk_is_in(node->node_id) || tail_may_wait_for_events(fuse_req_ctx(request->req)->pid)) {
+    if (st->st_size < size || listing_walk_is_in(node->node_id) || tail_may_wait_for_events(fuse_req_ctx(request->req)->pid)) {
         entry.attr_timeout = 0;
     }
     root_lock_note_node(request, node);
     if (fuse_reply_entry(request->req, &entry) != 0) {
         node_table_forget(&request->fs->nodes, entry.ino, 1);
     }
+    page_cache_note_sent(request, entry.ino);
 }
 
 /* True if a lookup has failed without learning anything about the name. The kernel keeps a name after EINTR. */

@@ -18,7 +18,7 @@ struct answer_use {
     uint64_t until_ms; /* 0: none */
 };
 
-#define NEW_READER_SLOTS 16
+#define WATCHED_SLOTS 16
 
 /* A reader that has not called read(2). After its open or its fstat(2), it may splice a cached page without a request.
  */
@@ -26,6 +26,20 @@ struct new_reader {
     const void *file; /* NULL: the slot is free */
     pid_t opener;
     struct answer_use use;
+};
+
+/* A thread with an answer that may change the kernel's size, because that size was not delivered first. */
+struct resizer {
+    struct answer_use use;
+    uint64_t number; /* of the answer */
+    bool is_sent;
+};
+
+/* The latest threads that a new size may have to wait for. */
+struct watched_threads {
+    struct new_reader readers[WATCHED_SLOTS];
+    struct resizer resizers[WATCHED_SLOTS];
+    uint64_t resized_to; /* no resizer has got a larger size */
 };
 
 /* How long an answer with a size may take to reach the inode, if its thread gets no CPU. */
@@ -52,6 +66,7 @@ struct node_entry {
 
     uint64_t told_size;          /* the largest st_size in any answer for the present base_offset */
     uint64_t sure_size;          /* the kernel's size is at least this */
+    uint64_t resize_count;       /* the number of the last answer that a resizer got */
     bool is_cached;              /* one of its open files has read through the page cache */
     bool has_short_page;         /* the cache may have a page that is padded with zeros */
     bool has_stored_page;        /* a delivery may have left such a page, or is about to */
@@ -71,7 +86,7 @@ struct node_entry {
     struct answer_use short_page_use;
     struct answer_use setattr_use;
     struct answer_use write_use;
-    struct new_reader *new_readers; /* NEW_READER_SLOTS of the latest, or NULL while the node has no reader */
+    struct watched_threads *watched; /* NULL while the node has no reader */
 
     bool follows_head; /* it is opened without lookups, so it moves to the topic's head whenever it has no reader */
     bool is_removed;   /* see node_table_note_removed() */

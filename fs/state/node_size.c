@@ -36,29 +36,83 @@ static void begin_use_locked(struct node_table *table, const struct node_entry *
     table->used_nodes[(unsigned)caller % NODE_USE_SLOTS] = entry->node.node_id;
 }
 
-static size_t reader_slots(const struct node_entry *entry)
+static size_t watched_slots(const struct node_entry *entry)
 {
-    return entry != NULL && entry->new_readers != NULL ? NEW_READER_SLOTS : 0;
+    return entry != NULL && entry->watched != NULL ? WATCHED_SLOTS : 0;
 }
 
 static void expect_splice_locked(struct node_table *table, struct node_entry *entry, pid_t caller)
 {
-    for (size_t i = 0; i < reader_slots(entry); i++) {
-        struct new_reader *reader = &entry->new_readers[i];
+    for (size_t i = 0; i < watched_slots(entry); i++) {
+        struct new_reader *reader = &entry->watched->readers[i];
         if (reader->file != NULL && reader->opener == caller) {
             begin_use_locked(table, entry, &reader->use, caller, now_ms(table) + SHORT_PAGE_USE_MS);
         }
     }
 }
 
-static void forget_reader_locked(struct node_table *table, struct node_entry *entry, const unsigned *uses)
+/* Returns the reader's opener, or 0. */
+static pid_t forget_reader_locked(struct node_table *table, struct node_entry *entry, const unsigned *uses)
 {
-    for (size_t i = 0; i < reader_slots(entry); i++) {
-        if (entry->new_readers[i].file == uses) {
-            entry->new_readers[i].file = NULL;
-            end_use_locked(table, &entry->new_readers[i].use);
+    for (size_t i = 0; i < watched_slots(entry); i++) {
+        struct new_reader *reader = &entry->watched->readers[i];
+        if (reader->file == uses) {
+            reader->file = NULL;
+            end_use_locked(table, &reader->use);
+            return reader->opener;
         }
     }
+    return 0;
+}
+
+/* Call for an answer whose size is not delivered. Takes a free slot, or else the oldest. Returns a number, or 0. */
+static uint64_t add_resizer_locked(struct node_table *table, struct node_entry *entry, uint64_t size, pid_t caller)
+{
+    if (entry->watched == NULL || size <= entry->sure_size) {
+        return 0;
+    }
+    struct resizer *chosen = &entry->watched->resizers[0];
+    for (size_t i = 1; i < WATCHED_SLOTS; i++) {
+        if (entry->watched->resizers[i].use.until_ms < chosen->use.until_ms) {
+            chosen = &entry->watched->resizers[i];
+        }
+    }
+    *chosen = (struct resizer){.number = ++entry->resize_count};
+    begin_use_locked(table, entry, &chosen->use, caller, now_ms(table) + ANSWER_WAIT_MS);
+    entry->watched->resized_to = MAX(entry->watched->resized_to, size);
+    return chosen->number;
+}
+
+static void forget_resizer_locked(struct node_table *table, struct node_entry *entry, pid_t thread)
+{
+    for (size_t i = 0; i < watched_slots(entry); i++) {
+        if (entry->watched->resizers[i].use.thread == thread) {
+            end_use_locked(table, &entry->watched->resizers[i].use);
+        }
+    }
+}
+
+static struct resizer *find_resizer_locked(const struct node_entry *entry, uint64_t number)
+{
+    for (size_t i = 0; i < watched_slots(entry); i++) {
+        if (entry->watched->resizers[i].number == number) {
+            return &entry->watched->resizers[i];
+        }
+    }
+    return NULL;
+}
+
+/* A resizer that a larger size must wait for, or NULL. Its zeros matter only if a reader may use the cache. */
+static const struct resizer *first_resizer_locked(const struct node_table *table, const struct node_entry *entry)
+{
+    const bool may_use_cache = entry->is_cached || entry->new_reader_count > 0;
+    for (size_t i = 0; may_use_cache && i < watched_slots(entry); i++) {
+        const struct resizer *resizer = &entry->watched->resizers[i];
+        if (resizer->use.until_ms != 0 && now_ms(table) < resizer->use.until_ms) {
+            return resizer;
+        }
+    }
+    return NULL;
 }
 
 static void end_uses_of_locked(struct node_table *table, struct node_entry *entry, pid_t caller)
@@ -72,9 +126,10 @@ static void end_uses_of_locked(struct node_table *table, struct node_entry *entr
     if (entry->setattr_use.thread == caller) {
         end_use_locked(table, &entry->setattr_use);
     }
-    for (size_t i = 0; i < reader_slots(entry); i++) {
-        if (entry->new_readers[i].opener == caller) {
-            end_use_locked(table, &entry->new_readers[i].use);
+    forget_resizer_locked(table, entry, caller);
+    for (size_t i = 0; i < watched_slots(entry); i++) {
+        if (entry->watched->readers[i].opener == caller) {
+            end_use_locked(table, &entry->watched->readers[i].use);
         }
     }
 }
@@ -105,8 +160,8 @@ static uint64_t used_until_ms(const struct node_entry *entry, pid_t caller, uint
     const uint64_t page_ms = entry->short_page_use.thread != caller ? entry->short_page_use.until_ms : 0;
     const uint64_t setattr_ms = entry->setattr_use.thread != caller ? entry->setattr_use.until_ms : 0;
     uint64_t until_ms = MAX(page_ms, setattr_ms);
-    for (size_t i = 0; entry->has_short_page && i < reader_slots(entry); i++) {
-        const struct answer_use *use = &entry->new_readers[i].use;
+    for (size_t i = 0; entry->has_short_page && i < watched_slots(entry); i++) {
+        const struct answer_use *use = &entry->watched->readers[i].use;
         if (use->thread != caller && use->until_ms <= limit_ms) {
             until_ms = MAX(until_ms, use->until_ms);
         }
@@ -121,6 +176,38 @@ static void await_uses_locked(struct node_table *table, const struct node_entry 
     for (uint64_t at_ms = now_ms(table); at_ms < MIN(end_ms, used_until_ms(entry, caller, end_ms));
          at_ms = now_ms(table)) {
         wait_ms(&table->answer_used, &table->mutex, end_ms - at_ms);
+    }
+}
+
+/*
+ * Waits until the resizers have used their answers. Unlocks the table meanwhile. A blocked thread may be waiting for a
+ * read of the page that it will zero. It may also be in its next call, so it gets only a short time after such reads.
+ */
+static void await_resizers_locked(struct node_table *table, struct node_entry *entry)
+{
+    const uint64_t end_ms = now_ms(table) + ANSWER_WAIT_MS;
+    uint64_t blocked_end_ms = now_ms(table) + SHORT_PAGE_USE_MS;
+    const struct resizer *first;
+    while ((first = first_resizer_locked(table, entry)) != NULL && now_ms(table) < end_ms) {
+        const struct resizer resizer = *first;
+        if (entry->end_read_count > 0) {
+            blocked_end_ms = now_ms(table) + SHORT_PAGE_USE_MS;
+        }
+        pthread_mutex_unlock(&table->mutex);
+        const bool is_done =
+            resizer.is_sent &&
+            (table->await_progress(resizer.use.thread, monotonic_ms() + ANSWER_WAIT_MS) != PROGRESS_BLOCKED ||
+             now_ms(table) >= blocked_end_ms);
+        if (!is_done) {
+            (void)workers_relieve();
+        }
+        pthread_mutex_lock(&table->mutex);
+        struct resizer *same = find_resizer_locked(entry, resizer.number);
+        if (same != NULL && is_done) {
+            end_use_locked(table, &same->use);
+        } else if (same != NULL && same->use.until_ms != 0 && same->is_sent == resizer.is_sent) {
+            wait_ms(&table->answer_used, &table->mutex, 1);
+        }
     }
 }
 
@@ -153,6 +240,9 @@ static bool needs_delivery(const struct node_table *table, const struct node_ent
         return false;
     }
     if (entry->is_cached || size < entry->told_size) {
+        return true;
+    }
+    if (first_resizer_locked(table, entry) != NULL && size > entry->watched->resized_to) {
         return true;
     }
     return !is_by_name &&
@@ -206,8 +296,9 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
         answer = tell_locked(table, entry, size, question, caller, may_wait);
     }
     if (answer == SIZE_MUST_BE_DELIVERED) {
-        *delivery =
-            (struct size_delivery){entry->sure_size, entry->told_size, entry->is_cached || entry->has_stored_page};
+        *delivery = (struct size_delivery){.sure_size = entry->sure_size,
+                                           .size = entry->told_size,
+                                           .must_drop = entry->is_cached || entry->has_stored_page};
         entry->has_stored_page |= leaves_short_page(delivery->size);
         if (!size_question_sets(question)) {
             await_setattr_locked(table, entry);
@@ -216,11 +307,24 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
     } else if (entry != NULL && entry->reader_count > 0) {
         delivery->size = MAX(size, entry->told_size);
     }
+    if (entry != NULL && answer == SIZE_ARRIVES) {
+        delivery->resize_number = add_resizer_locked(table, entry, delivery->size, caller);
+    }
     if (answer != SIZE_MUST_WAIT) {
         expect_splice_locked(table, entry, caller);
     }
     pthread_mutex_unlock(&table->mutex);
     return answer;
+}
+
+void node_size_note_sent(struct node_table *table, uint64_t node_id, uint64_t resize_number)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct resizer *resizer = find_resizer_locked(node_entry_find_locked(table, node_id), resize_number);
+    if (resizer != NULL) {
+        resizer->is_sent = true;
+    }
+    pthread_mutex_unlock(&table->mutex);
 }
 
 /* A delivery can take seconds, and requests for other topics need this thread's pool. */
@@ -267,19 +371,23 @@ static void await_write_locked(struct node_table *table, struct node_entry *entr
     }
 }
 
-void node_size_begin_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
+bool node_size_begin_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
 {
+    bool is_cached = false;
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         await_delivery_locked(table, entry);
         entry->is_delivering = true;
+        await_resizers_locked(table, entry);
         entry->is_padding = leaves_short_page(size);
         if (entry->is_padding && size < entry->write_end) {
             await_write_locked(table, entry);
         }
+        is_cached = entry->is_cached;
     }
     pthread_mutex_unlock(&table->mutex);
+    return is_cached;
 }
 
 void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
@@ -309,18 +417,23 @@ void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t 
     pthread_mutex_unlock(&table->mutex);
 }
 
-bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller)
+bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller,
+                           uint64_t *resize_number)
 {
     bool may_arrive = true;
+    *resize_number = 0;
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         note_asker_locked(table, entry, caller);
-        raise_size_locked(entry, *size);
-    }
-    if (entry != NULL && entry->reader_count > 0) {
-        *size = entry->told_size;
-        may_arrive = !entry->is_cached || *size <= entry->sure_size;
+        if (!entry->is_cached && first_resizer_locked(table, entry) != NULL) {
+            *size = MAX(entry->watched->resized_to, entry->sure_size); /* a withdrawal would cause race 1 */
+        } else {
+            raise_size_locked(entry, *size);
+            *size = entry->reader_count > 0 ? entry->told_size : *size;
+        }
+        may_arrive = entry->reader_count == 0 || !entry->is_cached || *size <= entry->sure_size;
+        *resize_number = may_arrive ? add_resizer_locked(table, entry, *size, caller) : 0;
     }
     pthread_mutex_unlock(&table->mutex);
     return may_arrive;
@@ -341,9 +454,9 @@ int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd)
 /* Takes a free slot, or else that of the reader that was seen longest ago. */
 static void add_reader_locked(struct node_table *table, struct node_entry *entry, const unsigned *uses, pid_t caller)
 {
-    struct new_reader *chosen = &entry->new_readers[0];
-    for (size_t i = 1; i < NEW_READER_SLOTS && chosen->file != NULL; i++) {
-        struct new_reader *reader = &entry->new_readers[i];
+    struct new_reader *chosen = &entry->watched->readers[0];
+    for (size_t i = 1; i < WATCHED_SLOTS && chosen->file != NULL; i++) {
+        struct new_reader *reader = &entry->watched->readers[i];
         if (reader->file == NULL || reader->use.until_ms < chosen->use.until_ms) {
             chosen = reader;
         }
@@ -356,10 +469,11 @@ void node_size_add_reader(struct node_table *table, uint64_t node_id, const unsi
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
-    if (entry != NULL && entry->new_readers == NULL) {
-        entry->new_readers = calloc(NEW_READER_SLOTS, sizeof *entry->new_readers);
+    if (entry != NULL && entry->watched == NULL) {
+        entry->watched = calloc(1, sizeof *entry->watched);
     }
-    if (reader_slots(entry) > 0) {
+    if (watched_slots(entry) > 0) {
+        forget_resizer_locked(table, entry, caller);
         add_reader_locked(table, entry, uses, caller);
     }
     pthread_mutex_unlock(&table->mutex);
@@ -368,8 +482,14 @@ void node_size_add_reader(struct node_table *table, uint64_t node_id, const unsi
 void node_size_remove_reader(struct node_table *table, uint64_t node_id, const unsigned *uses)
 {
     pthread_mutex_lock(&table->mutex);
-    forget_reader_locked(table, node_entry_find_locked(table, node_id), uses);
+    (void)forget_reader_locked(table, node_entry_find_locked(table, node_id), uses);
     pthread_mutex_unlock(&table->mutex);
+}
+
+static void note_short_page_locked(struct node_entry *entry)
+{
+    entry->has_short_page = true;
+    entry->short_page_count++;
 }
 
 uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigned *uses)
@@ -383,6 +503,9 @@ uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigne
     *uses |= NODE_CACHES;
     if (entry != NULL && !entry->is_cached) {
         entry->is_cached = true;
+        if (first_resizer_locked(table, entry) != NULL) { /* it can make a full page short */
+            note_short_page_locked(entry);
+        }
         node_entry_keep_locked(entry);
     }
     pthread_mutex_unlock(&table->mutex);
@@ -396,7 +519,7 @@ void node_size_note_plain_read(struct node_table *table, uint64_t node_id, unsig
     if (entry != NULL && (*uses & (NODE_READS | NODE_HAS_READ)) == NODE_READS) {
         entry->new_reader_count--;
         *uses |= NODE_HAS_READ;
-        forget_reader_locked(table, entry, uses);
+        forget_resizer_locked(table, entry, forget_reader_locked(table, entry, uses));
     }
     pthread_mutex_unlock(&table->mutex);
 }
@@ -502,8 +625,7 @@ enum short_page node_size_end_page(struct node_table *table, uint64_t node_id, u
         verdict = pass_write_locked(table, entry, caller, arrived_ms);
     }
     if (entry != NULL && verdict == SHORT_PAGE_IS_SAFE) {
-        entry->has_short_page = true;
-        entry->short_page_count++;
+        note_short_page_locked(entry);
         begin_use_locked(table, entry, &entry->short_page_use, caller, now_ms(table) + SHORT_PAGE_USE_MS);
     }
     pthread_mutex_unlock(&table->mutex);
@@ -520,11 +642,12 @@ static enum write_start begin_write_locked(struct node_table *table, struct node
 {
     note_asker_locked(table, entry, caller);
     end_use_locked(table, &entry->setattr_use); /* a write holds the inode's lock */
-    if (!may_wait &&
-        (entry->has_short_page || entry->is_padding || now_ms(table) < used_until_ms(entry, caller, UINT64_MAX))) {
+    if (!may_wait && (entry->has_short_page || entry->is_padding || first_resizer_locked(table, entry) != NULL ||
+                      now_ms(table) < used_until_ms(entry, caller, UINT64_MAX))) {
         return WRITE_MUST_WAIT;
     }
     await_uses_locked(table, entry, caller);
+    await_resizers_locked(table, entry);
     if (entry->is_padding) {
         await_delivery_locked(table, entry);
     }

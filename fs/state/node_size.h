@@ -3,13 +3,15 @@
  *
  * read(2) goes to the daemon and ignores both. SEEK_END finds that size. Mappings, and on most kernels splice(2) and
  * sendfile(2), go through the page cache and end at it. A thread that has a node to itself always finds them right.
- * Where threads share a node, the kernel has four races:
+ * Where threads share a node, the kernel has five races:
  *
  *  1. It ignores an answer with a size if another answer, a write or an invalidation has overtaken it. The reader then
  *     stops before the size that fstat(2) gave.
  *  2. It pads a short page with zeros, and raises the size before it drops that page. A splice then gets the zeros.
  *  3. It never ignores the answer to a SETATTR, so that can bring an old size back.
  *  4. It adds each write to the size, although an unfinished line is not in the topic yet.
+ *  5. After an answer has changed the size, it zeroes the cached page from that size on. If it has to wait for a read
+ *     of that page, a larger size can come first. A splice then gets zeros in place of bytes that were read.
  *
  * So the daemon delivers a new size before it answers: it drops the last page, and then stores the last byte, which
  * always raises the size (fs/cache/page_cache.c). It also drops a short page before a write. This module says when.
@@ -25,6 +27,9 @@
  * each thread that may splice the node sleeps or has run. A read waits in the same way for the writer of an unfinished
  * line. Race 2 remains for a thread that the daemon does not know or cannot see, or that gets no CPU for 5 s. It also
  * remains for a file that has called read(2) and finds its pages cached, because it looks like any plain reader.
+ *
+ * Until a reader uses the cache, some answers need no delivery. Their threads are "resizers", which can cause race 5.
+ * So while a reader may begin to use the cache, a larger size waits until they have used their answers.
  *
  * All calls are thread-safe, and ignore a node that the kernel has forgotten.
  */
@@ -54,30 +59,36 @@ enum size_answer {
 };
 
 struct size_delivery {
-    uint64_t sure_size; /* the kernel has at least this, and no short page before it */
-    uint64_t size;      /* the largest in any answer */
-    bool must_drop;     /* pages may be cached; a needless invalidation would cause race 1 */
+    uint64_t sure_size;     /* the kernel has at least this, and no short page before it */
+    uint64_t size;          /* the largest in any answer */
+    bool must_drop;         /* pages may be cached; a needless invalidation would cause race 1 */
+    uint64_t resize_number; /* not 0: pass it to node_size_note_sent() */
 };
 
 /* Call before an answer gives the kernel this size. It may wait for answers that are in use. */
 enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint64_t size, enum size_question question,
                                 pid_t caller, bool may_wait, struct size_delivery *delivery);
 
+/* Call after sending an answer that has such a number. A thread that sleeps before then has not used that answer. */
+void node_size_note_sent(struct node_table *table, uint64_t node_id, uint64_t resize_number);
+
 /*
  * A node has one delivery at a time, because a store can leave a short page that another delivery has to drop. Such a
- * store also takes turns with writes. After the delivery, the kernel has at least `size`.
+ * store also takes turns with writes. After the delivery, the kernel has at least `size`. The first call returns true
+ * if a reader has used the cache by now, so that the delivery must drop pages after all.
  */
-void node_size_begin_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
+bool node_size_begin_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
 void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
 
 /* Call just before answering a SETATTR whose size was told. Other deliveries wait for this. */
 void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t caller);
 
 /*
- * Call before the answer to a lookup, which may not wait. It may raise *size. False: the kernel must ignore that size,
- * because it may have a short page.
+ * Call before the answer to a lookup, which may not wait. It may change *size; the kernel must not cache a
+ * smaller one. False: the kernel must ignore that size, because it may have a short page.
  */
-bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller);
+bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller,
+                           uint64_t *resize_number);
 
 /* As notify_process_touch(), without a time limit. */
 int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);

@@ -180,7 +180,7 @@ static void remove_locked(struct node_table *table, struct node_entry *entry)
     ledger_drop(&entry->kept);
     HASH_DEL(table->nodes, entry);
     DL_DELETE(file->entries, entry);
-    free(entry->new_readers);
+    free(entry->watched);
     free(entry);
     drop_file_if_unused_locked(table, file);
 }
@@ -529,8 +529,8 @@ static void remove_opener_locked(struct node_table *table, struct node_entry *en
     if (entry->reader_count == 0) {
         entry->is_cached = entry->has_short_page = entry->has_stored_page = false; /* the next open drops the pages */
         entry->released_count = entry->short_page_count;
-        free(entry->new_readers);
-        entry->new_readers = NULL;
+        free(entry->watched);
+        entry->watched = NULL;
         entry->gone_bytes = WALRUS_NOWHERE;
     }
     if (atomic_fetch_sub(&entry->node.open_count, 1) == 1) {

@@ -76,6 +76,8 @@ struct request {
     uint64_t closes_before;
     bool (*after_closes)(struct request *request, bool may_wait);
 
+    uint64_t resize_number; /* for fs/cache/page_cache.c */
+
     fuse_ino_t node_id;
     struct fuse_file_info file_info;
     struct open_file *file; /* that file_info.fh names, or NULL */

@@ -4,6 +4,9 @@ test('mount shared inode', python, args: ['-B', files('shared_inode.py')], env: 
 test('mount starved threads', python, args: ['-B', files('starved_threads.py')], env: fs_environment,
   depends: [walrusfs, walrus_tool], suite: ['plain', 'extra'], is_parallel: false, timeout: 180)
 
+test('mount downloads', python, args: ['-B', files('downloads.py')], env: fs_environment,
+  depends: [walrusfs, walrus_tool], suite: ['plain', 'extra'], is_parallel: false, timeout: 300)
+
 if get_option('b_sanitize') == 'none'
   test('mount killed during a page fault', python,
     args: ['-B', files('killed_daemon.py'), held_reply], env: fs_environment,

@@ -21,6 +21,7 @@ static struct node_table table;
 static uint64_t node_id;
 static unsigned uses;
 static struct size_delivery delivery;
+static uint64_t resize_number;
 static uint64_t now_ms;
 static uint64_t step_ms; /* by which each look at the clock advances it */
 static enum progress progress;
@@ -115,7 +116,7 @@ static void test_an_older_size_delivers_the_newest(void **state)
     assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
     assert_int_equal(tell(SECOND, 100), SIZE_MUST_BE_DELIVERED);
     assert_int_equal(delivery.size, 110);
-    assert_true(node_size_tell_lookup(&table, node_id, &size, SECOND));
+    assert_true(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
     assert_int_equal(size, 110);
 }
 
@@ -131,7 +132,7 @@ static void test_a_question_by_name_needs_a_delivery_only_for_the_cache(void **s
     (void)node_size_use_cache(&table, node_id, &uses);
     assert_int_equal(node_table_look_up(&table, &place, SECOND)->node_id, node_id);
     assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
-    assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND));
+    assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
 }
 
 /* tail -f */
@@ -472,6 +473,134 @@ static void test_a_seek_after_an_unfinished_line_lowers_the_size(void **state)
     assert_int_equal(ask(FIRST, 110, SIZE_FOR_SEEK), SIZE_ARRIVES);
 }
 
+/* The second thread calls stat(2) beside a reader that may splice, and its answer changes the kernel's size. */
+static uint64_t add_resizer(void)
+{
+    node_size_add_reader(&table, node_id, &uses, FIRST);
+    assert_int_equal(node_table_look_up(&table, &place, SECOND)->node_id, node_id);
+    assert_int_equal(tell(SECOND, 110), SIZE_ARRIVES);
+    assert_int_not_equal(delivery.resize_number, 0);
+    return delivery.resize_number;
+}
+
+static enum size_answer tell_by_name(pid_t thread, uint64_t size)
+{
+    assert_int_equal(node_table_look_up(&table, &place, thread)->node_id, node_id);
+    return tell(thread, size);
+}
+
+static void test_no_larger_size_arrives_beside_a_resizer(void **state)
+{
+    (void)state;
+    uint64_t size = 120;
+    (void)add_resizer();
+    assert_true(node_size_tell_lookup(&table, node_id, &size, THIRD, &resize_number));
+    assert_int_equal(size, 110);
+    assert_int_not_equal(resize_number, 0);
+    assert_int_equal(tell_by_name(THIRD, 110), SIZE_ARRIVES);
+    assert_int_equal(tell_by_name(THIRD, 120), SIZE_MUST_BE_DELIVERED);
+    size = 130; /* during that delivery */
+    assert_true(node_size_tell_lookup(&table, node_id, &size, FIRST, &resize_number));
+    assert_int_equal(size, 110);
+    assert_int_equal(tell_by_name(FIRST, 120), SIZE_MUST_BE_DELIVERED);
+}
+
+static void test_a_resizer_does_not_hold_up_itself_or_plain_readers(void **state)
+{
+    (void)state;
+    (void)add_resizer();
+    assert_int_equal(tell_by_name(SECOND, 120), SIZE_ARRIVES);
+    node_size_note_plain_read(&table, node_id, &uses);
+    assert_int_equal(tell_by_name(THIRD, 130), SIZE_ARRIVES);
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    assert_int_equal(begin_write(FIRST, 140, false), WRITE_MAY_START);
+}
+
+/* A busy grep must not hold up appends. */
+static void test_a_reader_has_used_its_size_by_its_first_read(void **state)
+{
+    (void)state;
+    node_size_add_reader(&table, node_id, &uses, FIRST);
+    assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
+    node_size_note_plain_read(&table, node_id, &uses);
+    node_table_add_opener(&table, node_id, NODE_READS | NODE_WRITES);
+    assert_int_equal(begin_write(SECOND, 120, false), WRITE_MAY_START);
+}
+
+static atomic_bool has_begun;
+static atomic_bool is_page_free;
+
+static void *begin_a_delivery(void *must_drop)
+{
+    *(bool *)must_drop = node_size_begin_delivery(&table, node_id, 120);
+    has_begun = true;
+    return NULL;
+}
+
+static enum progress be_blocked_until_told(pid_t thread, uint64_t end_ms)
+{
+    (void)end_ms;
+    awaited_threads |= 1U << thread;
+    return is_page_free ? PROGRESS_AWAITED : PROGRESS_BLOCKED;
+}
+
+static void test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes(void **state)
+{
+    (void)state;
+    pthread_t deliverer;
+    bool must_drop = false;
+    const uint64_t number = add_resizer();
+    table.await_progress = be_blocked_until_told;
+    has_begun = false;
+    is_page_free = true;
+    assert_int_equal(tell_by_name(THIRD, 120), SIZE_MUST_BE_DELIVERED);
+    assert_false(delivery.must_drop);
+    assert_int_equal(pthread_create(&deliverer, NULL, begin_a_delivery, &must_drop), 0);
+    sleep_ms(20);
+    assert_false(has_begun); /* the resizer sleeps, but its answer is not sent yet */
+    (void)node_size_use_cache(&table, node_id, &uses);
+    is_page_free = false;
+    node_size_note_sent(&table, node_id, number);
+    sleep_ms(20);
+    assert_false(has_begun);
+    is_page_free = true;
+    assert_int_equal(pthread_join(deliverer, NULL), 0);
+    assert_int_equal(awaited_threads, 1U << SECOND);
+    assert_true(must_drop);
+    assert_int_equal(node_size_count_short_pages(&table, node_id), 1); /* although the read may have been full */
+}
+
+static void test_a_blocked_resizer_gets_more_time_only_during_a_read(void **state)
+{
+    (void)state;
+    node_size_note_sent(&table, node_id, add_resizer());
+    progress = PROGRESS_BLOCKED;
+    step_ms = 10;
+    uint64_t began_ms = now_ms;
+    assert_false(node_size_begin_delivery(&table, node_id, 120));
+    assert_in_range(now_ms - began_ms, 100, 300);
+    node_size_end_delivery(&table, node_id, 100);
+
+    assert_int_equal(tell_by_name(SECOND, 130), SIZE_ARRIVES);
+    node_size_note_sent(&table, node_id, delivery.resize_number);
+    assert_true(node_size_begin_read(&table, node_id, 4096));
+    began_ms = now_ms;
+    (void)node_size_begin_delivery(&table, node_id, 140);
+    assert_in_range(now_ms - began_ms, 4500, 5500);
+}
+
+static void test_a_write_waits_for_a_resizer(void **state)
+{
+    (void)state;
+    node_size_note_sent(&table, node_id, add_resizer());
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    assert_int_equal(begin_write(THIRD, 120, false), WRITE_MUST_WAIT);
+    assert_int_equal(begin_write(THIRD, 120, true), WRITE_MAY_START);
+    assert_int_equal(awaited_threads, 1U << SECOND);
+    node_size_end_write(&table, node_id);
+    assert_int_equal(begin_write(THIRD, 130, false), WRITE_MAY_START);
+}
+
 #define WITH_FILE(test) cmocka_unit_test_setup_teardown(test, open_file, close_file)
 
 int main(void)
@@ -502,6 +631,12 @@ int main(void)
         WITH_FILE(test_other_stores_and_writes_do_not_wait_for_each_other),
         WITH_FILE(test_a_waiting_delivery_does_not_hold_up_other_work),
         WITH_FILE(test_a_seek_after_an_unfinished_line_lowers_the_size),
+        WITH_FILE(test_no_larger_size_arrives_beside_a_resizer),
+        WITH_FILE(test_a_resizer_does_not_hold_up_itself_or_plain_readers),
+        WITH_FILE(test_a_reader_has_used_its_size_by_its_first_read),
+        WITH_FILE(test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes),
+        WITH_FILE(test_a_blocked_resizer_gets_more_time_only_during_a_read),
+        WITH_FILE(test_a_write_waits_for_a_resizer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

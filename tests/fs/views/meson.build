@@ -24,11 +24,6 @@ foreach setup, suite : {'Local': 'programs', 'Remote': ['programs', 'extra'], 'C
       depends: [walrusfs, walrus_tool], suite: suite, timeout: 180)
   endif
 endforeach
-known_bugs += {'a download of a growing topic gets zeros': {
-  'command': [bash.full_path(), files('../../known_bugs/splice_zeros.sh'), python.full_path(), files('open_file.py')],
-  'shows': 'sendfile gave .*x00', 'depends': [walrusfs, walrus_tool], 'suite': 'slow', 'timeout': 1200,
-  'env': {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path()},
-}}
 
 # A sanitizer's library must come before anything that is preloaded.
 if get_option('b_sanitize') == 'none'
