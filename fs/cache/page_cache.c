@@ -201,9 +201,15 @@ static void await_splices(struct request *request, uint64_t node_id, uint64_t pa
     }
 }
 
-bool page_cache_watches_writes(const struct fs *fs)
+bool page_cache_begin_append(struct request *request)
 {
-    return node_size_watches_writes(&fs->nodes);
+    struct node *node = open_file_of(request)->node;
+    if (node != NULL) {
+        atomic_store_explicit(&node->last_write.end, (uint64_t)request->offset + request->size, memory_order_relaxed);
+        atomic_store_explicit(&node->last_write.thread, caller_of(request), memory_order_relaxed);
+        node->last_write.is_unanswered = true;
+    }
+    return node_size_watches_writes(&request->fs->nodes);
 }
 
 bool page_cache_write(struct request *request, bool may_wait)
@@ -229,6 +235,10 @@ bool page_cache_write(struct request *request, bool may_wait)
 
 void page_cache_end_write(struct request *request)
 {
+    const struct open_file *file = open_file_of(request);
+    if (file != NULL && file->node != NULL) {
+        file->node->last_write.is_unanswered = false;
+    }
     if (node_size_watches_writes(&request->fs->nodes)) {
         node_size_end_write(&request->fs->nodes, request->node_id);
     }

@@ -30,8 +30,8 @@ page_cache_handler *page_cache_begin_read(struct request *request);
 /* Call for the first other READ of an open file. */
 void page_cache_note_plain_read(struct request *request);
 
-/* Whether appends must go through the handler below, which takes care of the cache and then passes them on. */
-bool page_cache_watches_writes(const struct fs *fs);
+/* Call when an append arrives. True if it must go through the handler below, which takes care of the cache first. */
+bool page_cache_begin_append(struct request *request);
 bool page_cache_write(struct request *request, bool may_wait);
 
 /* Call before any WRITE is answered. */

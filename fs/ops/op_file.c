@@ -120,7 +120,7 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
         atomic_store(&open_file_of(request)->last_writer, file_info->lock_owner);
     }
     use_appenders_if_it_appends(request);
-    if (open_file_of(request)->kind == &file_kind_append && page_cache_watches_writes(request->fs)) {
+    if (open_file_of(request)->kind == &file_kind_append && page_cache_begin_append(request)) {
         operation_run(request, page_cache_write);
         return;
     }

@@ -18,6 +18,7 @@ fs_sources += files(
   'open_files.c',
   'partition_names.c',
   'replay.c',
+  'resizers.c',
   'root_cache.c',
   'tail_arguments.c',
   'tail_state.c',

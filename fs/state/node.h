@@ -11,6 +11,13 @@
 struct node_file;
 
 /* Fields without a comment are constant. */
+/* A node's last append, which its first reader must know of: see node_size.h. The kernel sends one at a time. */
+struct last_write {
+    _Atomic uint64_t end; /* the kernel's size after it */
+    _Atomic pid_t thread; /* 0: none, or unknown */
+    atomic_bool is_unanswered;
+};
+
 struct node {
     uint64_t node_id;      /* what the kernel calls it */
     uint64_t inode_number; /* st_ino */
@@ -25,9 +32,10 @@ struct node {
     /* The stream offset of byte 0, in views that show a topic's bytes; else 0. Constant while the node has a reader. */
     _Atomic uint64_t base_offset;
     struct node_file *file;
-    atomic_uint open_count; /* not constant: files that are open through it */
-    atomic_bool is_new;     /* not constant: a CREATE has made it, and no GETATTR has followed */
-    _Atomic pid_t mapper;   /* not constant: see page_cache_refuses_stat(); else 0 */
+    atomic_uint open_count;       /* not constant: files that are open through it */
+    atomic_bool is_new;           /* not constant: a CREATE has made it, and no GETATTR has followed */
+    _Atomic pid_t mapper;         /* not constant: see page_cache_refuses_stat(); else 0 */
+    struct last_write last_write; /* not constant */
 };
 
 /* What the kernel checks permissions against. */

@@ -1,4 +1,4 @@
-/* node_entry.h - the inside of the node table, for node_table.c and node_size.c. The table's mutex guards all of it. */
+/* node_entry.h - the inside of the node table, for the files that work on it. The table's mutex guards all of it. */
 #ifndef WALRUSFS_NODE_ENTRY_H
 #define WALRUSFS_NODE_ENTRY_H
 
@@ -67,6 +67,7 @@ struct node_entry {
     uint64_t told_size;          /* the largest st_size in any answer for the present base_offset */
     uint64_t sure_size;          /* the kernel's size is at least this */
     uint64_t resize_count;       /* the number of the last answer that a resizer got */
+    unsigned resizer_wait_count; /* requests that wait for the resizers; a loop of stats must not add new ones */
     bool is_cached;              /* one of its open files has read through the page cache */
     bool has_short_page;         /* the cache may have a page that is padded with zeros */
     bool has_stored_page;        /* a delivery may have left such a page, or is about to */

@@ -4,42 +4,12 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fs/state/answer_use.h"
 #include "fs/state/node_entry.h"
+#include "fs/state/resizers.h"
 #include "fs/helpers/notify_process.h"
 #include "fs/process/workers.h"
 #include "service/base/clock.h"
-
-/* A thread needs microseconds to use an answer. These times allow for one that has to wait for a CPU. */
-#define SHORT_PAGE_USE_MS 100
-#define WRITE_USE_MS 20
-
-/* The limit of each wait for the answer to another request, and for a thread that gets no CPU. */
-#define ANSWER_WAIT_MS 5000
-
-static uint64_t now_ms(const struct node_table *table)
-{
-    return table->clock_ns() / 1000000;
-}
-
-static void end_use_locked(struct node_table *table, struct answer_use *use)
-{
-    if (use->until_ms != 0) {
-        *use = (struct answer_use){0};
-        pthread_cond_broadcast(&table->answer_used);
-    }
-}
-
-static void begin_use_locked(struct node_table *table, const struct node_entry *entry, struct answer_use *use,
-                             pid_t caller, uint64_t until_ms)
-{
-    *use = (struct answer_use){caller, until_ms};
-    table->used_nodes[(unsigned)caller % NODE_USE_SLOTS] = entry->node.node_id;
-}
-
-static size_t watched_slots(const struct node_entry *entry)
-{
-    return entry != NULL && entry->watched != NULL ? WATCHED_SLOTS : 0;
-}
 
 static void expect_splice_locked(struct node_table *table, struct node_entry *entry, pid_t caller)
 {
@@ -65,56 +35,6 @@ static pid_t forget_reader_locked(struct node_table *table, struct node_entry *e
     return 0;
 }
 
-/* Call for an answer whose size is not delivered. Takes a free slot, or else the oldest. Returns a number, or 0. */
-static uint64_t add_resizer_locked(struct node_table *table, struct node_entry *entry, uint64_t size, pid_t caller)
-{
-    if (entry->watched == NULL || size <= entry->sure_size) {
-        return 0;
-    }
-    struct resizer *chosen = &entry->watched->resizers[0];
-    for (size_t i = 1; i < WATCHED_SLOTS; i++) {
-        if (entry->watched->resizers[i].use.until_ms < chosen->use.until_ms) {
-            chosen = &entry->watched->resizers[i];
-        }
-    }
-    *chosen = (struct resizer){.number = ++entry->resize_count};
-    begin_use_locked(table, entry, &chosen->use, caller, now_ms(table) + ANSWER_WAIT_MS);
-    entry->watched->resized_to = MAX(entry->watched->resized_to, size);
-    return chosen->number;
-}
-
-static void forget_resizer_locked(struct node_table *table, struct node_entry *entry, pid_t thread)
-{
-    for (size_t i = 0; i < watched_slots(entry); i++) {
-        if (entry->watched->resizers[i].use.thread == thread) {
-            end_use_locked(table, &entry->watched->resizers[i].use);
-        }
-    }
-}
-
-static struct resizer *find_resizer_locked(const struct node_entry *entry, uint64_t number)
-{
-    for (size_t i = 0; i < watched_slots(entry); i++) {
-        if (entry->watched->resizers[i].number == number) {
-            return &entry->watched->resizers[i];
-        }
-    }
-    return NULL;
-}
-
-/* A resizer that a larger size must wait for, or NULL. Its zeros matter only if a reader may use the cache. */
-static const struct resizer *first_resizer_locked(const struct node_table *table, const struct node_entry *entry)
-{
-    const bool may_use_cache = entry->is_cached || entry->new_reader_count > 0;
-    for (size_t i = 0; may_use_cache && i < watched_slots(entry); i++) {
-        const struct resizer *resizer = &entry->watched->resizers[i];
-        if (resizer->use.until_ms != 0 && now_ms(table) < resizer->use.until_ms) {
-            return resizer;
-        }
-    }
-    return NULL;
-}
-
 static void end_uses_of_locked(struct node_table *table, struct node_entry *entry, pid_t caller)
 {
     if (entry == NULL) {
@@ -126,7 +46,7 @@ static void end_uses_of_locked(struct node_table *table, struct node_entry *entr
     if (entry->setattr_use.thread == caller) {
         end_use_locked(table, &entry->setattr_use);
     }
-    forget_resizer_locked(table, entry, caller);
+    resizers_forget_locked(table, entry, caller);
     for (size_t i = 0; i < watched_slots(entry); i++) {
         if (entry->watched->readers[i].opener == caller) {
             end_use_locked(table, &entry->watched->readers[i].use);
@@ -179,38 +99,6 @@ static void await_uses_locked(struct node_table *table, const struct node_entry 
     }
 }
 
-/*
- * Waits until the resizers have used their answers. Unlocks the table meanwhile. A blocked thread may be waiting for a
- * read of the page that it will zero. It may also be in its next call, so it gets only a short time after such reads.
- */
-static void await_resizers_locked(struct node_table *table, struct node_entry *entry)
-{
-    const uint64_t end_ms = now_ms(table) + ANSWER_WAIT_MS;
-    uint64_t blocked_end_ms = now_ms(table) + SHORT_PAGE_USE_MS;
-    const struct resizer *first;
-    while ((first = first_resizer_locked(table, entry)) != NULL && now_ms(table) < end_ms) {
-        const struct resizer resizer = *first;
-        if (entry->end_read_count > 0) {
-            blocked_end_ms = now_ms(table) + SHORT_PAGE_USE_MS;
-        }
-        pthread_mutex_unlock(&table->mutex);
-        const bool is_done =
-            resizer.is_sent &&
-            (table->await_progress(resizer.use.thread, monotonic_ms() + ANSWER_WAIT_MS) != PROGRESS_BLOCKED ||
-             now_ms(table) >= blocked_end_ms);
-        if (!is_done) {
-            (void)workers_relieve();
-        }
-        pthread_mutex_lock(&table->mutex);
-        struct resizer *same = find_resizer_locked(entry, resizer.number);
-        if (same != NULL && is_done) {
-            end_use_locked(table, &same->use);
-        } else if (same != NULL && same->use.until_ms != 0 && same->is_sent == resizer.is_sent) {
-            wait_ms(&table->answer_used, &table->mutex, 1);
-        }
-    }
-}
-
 /* The answer to a SETATTR would undo a later delivery. Its own delivery can take long, and its use begins only then. */
 static void await_setattr_locked(struct node_table *table, const struct node_entry *entry)
 {
@@ -239,10 +127,10 @@ static bool needs_delivery(const struct node_table *table, const struct node_ent
     if (entry->reader_count == 0 || MAX(size, entry->told_size) <= entry->sure_size) {
         return false;
     }
-    if (entry->is_cached || size < entry->told_size) {
+    if (entry->is_cached || size < entry->told_size || entry->resizer_wait_count > 0) {
         return true;
     }
-    if (first_resizer_locked(table, entry) != NULL && size > entry->watched->resized_to) {
+    if (resizers_first_locked(table, entry) != NULL && size > entry->watched->resized_to) {
         return true;
     }
     return !is_by_name &&
@@ -308,23 +196,13 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
         delivery->size = MAX(size, entry->told_size);
     }
     if (entry != NULL && answer == SIZE_ARRIVES) {
-        delivery->resize_number = add_resizer_locked(table, entry, delivery->size, caller);
+        delivery->resize_number = resizers_add_locked(table, entry, delivery->size, caller);
     }
     if (answer != SIZE_MUST_WAIT) {
         expect_splice_locked(table, entry, caller);
     }
     pthread_mutex_unlock(&table->mutex);
     return answer;
-}
-
-void node_size_note_sent(struct node_table *table, uint64_t node_id, uint64_t resize_number)
-{
-    pthread_mutex_lock(&table->mutex);
-    struct resizer *resizer = find_resizer_locked(node_entry_find_locked(table, node_id), resize_number);
-    if (resizer != NULL) {
-        resizer->is_sent = true;
-    }
-    pthread_mutex_unlock(&table->mutex);
 }
 
 /* A delivery can take seconds, and requests for other topics need this thread's pool. */
@@ -379,7 +257,7 @@ bool node_size_begin_delivery(struct node_table *table, uint64_t node_id, uint64
     if (entry != NULL) {
         await_delivery_locked(table, entry);
         entry->is_delivering = true;
-        await_resizers_locked(table, entry);
+        resizers_await_locked(table, entry);
         entry->is_padding = leaves_short_page(size);
         if (entry->is_padding && size < entry->write_end) {
             await_write_locked(table, entry);
@@ -426,14 +304,14 @@ bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t 
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         note_asker_locked(table, entry, caller);
-        if (!entry->is_cached && first_resizer_locked(table, entry) != NULL) {
+        if (!entry->is_cached && resizers_first_locked(table, entry) != NULL) {
             *size = MAX(entry->watched->resized_to, entry->sure_size); /* a withdrawal would cause race 1 */
         } else {
             raise_size_locked(entry, *size);
             *size = entry->reader_count > 0 ? entry->told_size : *size;
         }
         may_arrive = entry->reader_count == 0 || !entry->is_cached || *size <= entry->sure_size;
-        *resize_number = may_arrive ? add_resizer_locked(table, entry, *size, caller) : 0;
+        *resize_number = may_arrive ? resizers_add_locked(table, entry, *size, caller) : 0;
     }
     pthread_mutex_unlock(&table->mutex);
     return may_arrive;
@@ -473,7 +351,7 @@ void node_size_add_reader(struct node_table *table, uint64_t node_id, const unsi
         entry->watched = calloc(1, sizeof *entry->watched);
     }
     if (watched_slots(entry) > 0) {
-        forget_resizer_locked(table, entry, caller);
+        resizers_forget_locked(table, entry, caller);
         add_reader_locked(table, entry, uses, caller);
     }
     pthread_mutex_unlock(&table->mutex);
@@ -503,7 +381,7 @@ uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigne
     *uses |= NODE_CACHES;
     if (entry != NULL && !entry->is_cached) {
         entry->is_cached = true;
-        if (first_resizer_locked(table, entry) != NULL) { /* it can make a full page short */
+        if (resizers_first_locked(table, entry) != NULL) { /* it can make a full page short */
             note_short_page_locked(entry);
         }
         node_entry_keep_locked(entry);
@@ -519,7 +397,7 @@ void node_size_note_plain_read(struct node_table *table, uint64_t node_id, unsig
     if (entry != NULL && (*uses & (NODE_READS | NODE_HAS_READ)) == NODE_READS) {
         entry->new_reader_count--;
         *uses |= NODE_HAS_READ;
-        forget_resizer_locked(table, entry, forget_reader_locked(table, entry, uses));
+        resizers_forget_locked(table, entry, forget_reader_locked(table, entry, uses));
     }
     pthread_mutex_unlock(&table->mutex);
 }
@@ -634,7 +512,7 @@ enum short_page node_size_end_page(struct node_table *table, uint64_t node_id, u
 
 bool node_size_watches_writes(const struct node_table *table)
 {
-    return atomic_load_explicit(&table->mixed_count, memory_order_relaxed) > 0;
+    return table->mixed_count > 0;
 }
 
 static enum write_start begin_write_locked(struct node_table *table, struct node_entry *entry, uint64_t end,
@@ -642,12 +520,12 @@ static enum write_start begin_write_locked(struct node_table *table, struct node
 {
     note_asker_locked(table, entry, caller);
     end_use_locked(table, &entry->setattr_use); /* a write holds the inode's lock */
-    if (!may_wait && (entry->has_short_page || entry->is_padding || first_resizer_locked(table, entry) != NULL ||
+    if (!may_wait && (entry->has_short_page || entry->is_padding || resizers_first_locked(table, entry) != NULL ||
                       now_ms(table) < used_until_ms(entry, caller, UINT64_MAX))) {
         return WRITE_MUST_WAIT;
     }
     await_uses_locked(table, entry, caller);
-    await_resizers_locked(table, entry);
+    resizers_await_locked(table, entry);
     if (entry->is_padding) {
         await_delivery_locked(table, entry);
     }
@@ -705,6 +583,7 @@ void node_size_move_base(struct node_table *table, uint64_t node_id, uint64_t fi
         (entry->writer_count == 0 || entry->follows_head)) {
         entry->node.base_offset = first_offset;
         entry->told_size = entry->sure_size = entry->write_end = 0;
+        entry->node.last_write.end = 0;
         node_entry_keep_locked(entry);
     }
     pthread_mutex_unlock(&table->mutex);

@@ -139,7 +139,8 @@ enum short_page node_size_end_page(struct node_table *table, uint64_t node_id, u
 
 /* ---- writes ---- */
 
-/* False if no node has both readers and writers, so that the two calls below are needless. Takes no lock. */
+/* False if no node has both readers and writers, so that the two calls below are needless. Takes no lock. Update the
+ * node's `last_write` before asking. */
 bool node_size_watches_writes(const struct node_table *table);
 
 enum write_start {

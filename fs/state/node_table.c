@@ -484,12 +484,26 @@ bool node_entry_is_plain_reader(unsigned uses)
     return (uses & (NODE_READS | NODE_WRITES | NODE_CACHES)) == NODE_READS;
 }
 
+/*
+ * Writes are watched only while the node has a reader, so the last one may still be under way. Call after counting the
+ * node as mixed: the writer then either sees that count before its answer, or has already cleared `is_unanswered`.
+ */
+static void watch_last_write_locked(struct node_entry *entry)
+{
+    const struct last_write *write = &entry->node.last_write;
+    entry->is_writing = write->is_unanswered;
+    entry->write_end = write->end;
+    entry->write_use.thread = write->thread;
+    entry->has_writer_run = false;
+}
+
 void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned uses)
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         const bool was_mixed = is_mixed(entry);
+        const bool had_writer = entry->writer_count > 0;
         entry->reader_count += (uses & NODE_READS) != 0;
         entry->new_reader_count += (uses & NODE_READS) != 0;
         if (node_entry_is_plain_reader(uses)) {
@@ -503,6 +517,9 @@ void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned 
             entry->awaits_open = false;
         }
         table->mixed_count += is_mixed(entry) && !was_mixed;
+        if (is_mixed(entry) && !was_mixed && had_writer) {
+            watch_last_write_locked(entry);
+        }
         if (atomic_fetch_add(&entry->node.open_count, 1) == 0) {
             DL_DELETE(entry->node.file->entries, entry);
             DL_APPEND(entry->node.file->entries, entry);

@@ -74,6 +74,7 @@ struct open_file {
     const struct file_kind *kind;
     uint64_t handle;  /* in fs->files; the kernel's fh */
     uint64_t node_id; /* that it was opened through; 0: the kernel was not told of it yet */
+    struct node *node; /* that node if the file writes, and only for use during a write; else NULL */
     uid_t uid;        /* of the opener */
     unsigned uses;    /* flags of enum node_use */
     bool only_reads;

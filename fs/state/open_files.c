@@ -88,6 +88,7 @@ void open_files_set_topic(struct fs *fs, struct open_file *file, struct service_
 void open_files_set_node(struct fs *fs, struct open_file *file, uint64_t node_id, unsigned uses)
 {
     file->node_id = node_id;
+    file->node = (uses & NODE_WRITES) != 0 ? node_table_find(&fs->nodes, node_id) : NULL;
     file->uses = uses;
     file->only_reads = uses == NODE_READS;
     node_table_add_opener(&fs->nodes, node_id, uses);

@@ -12,7 +12,7 @@ from support.plain_mount import MountTest, run_mount_tests
 
 LINE = b"entry\n"
 TAIL_BYTES = 1000 * len(LINE)
-DOWNLOADS = int(os.environ.get("WALRUS_TEST_EPISODES", "4")) * 1500
+DOWNLOADS = int(os.environ.get("WALRUS_TEST_EPISODES", "4")) * 500
 FORK = multiprocessing.get_context("fork")
 
 

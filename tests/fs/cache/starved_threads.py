@@ -101,7 +101,7 @@ class Case(MountTest):
         self.receive(ours)
         return child.pid, ours
 
-    def start_holder(self, first_step):
+    def start_holder(self, first_step, flags=os.O_RDONLY):
         """After its first step, this child sends a message and keeps the CPU until release(), or for a limited time."""
         def hold(fd, channel):
             first_step(fd)
@@ -111,7 +111,7 @@ class Case(MountTest):
                 pass
             channel.recv()
 
-        holder, channel = self.start(hold)
+        holder, channel = self.start(hold, flags)
         try:
             os.sched_setscheduler(holder, os.SCHED_FIFO, os.sched_param(1))
         except PermissionError:
@@ -240,9 +240,17 @@ class Costs(Case):
 
 class OtherThreads(Case):
     def test_a_starved_writer_of_an_unfinished_line(self):
-        """The kernel adds the write to the size only when the writer runs again. FIONREAD shows that size."""
         reader = self.open()
-        _, holder = self.start_holder(lambda _: None)
+        self.splice_beside_a_starved_writer(os.O_RDONLY, lambda: reader)
+
+    def test_a_write_from_before_the_first_reader(self):
+        """The path in /proc leads to the writer's inode, as a bind mount of the file does."""
+        self.topic = f"/proc/self/fd/{self.open(APPEND)}"
+        self.splice_beside_a_starved_writer(os.O_PATH, self.open)
+
+    def splice_beside_a_starved_writer(self, holder_flags, get_reader):
+        """The kernel adds the write to the size only when the writer runs again. FIONREAD shows that size."""
+        _, holder = self.start_holder(lambda _: None, holder_flags)
         writer, channel = self.start(lambda fd, channel: (channel.send(os.write(fd, LINE[:3])), channel.recv()), APPEND)
         with self.stopped_daemon():
             channel.send(None)
@@ -251,6 +259,7 @@ class OtherThreads(Case):
             self.receive(holder)
         await_step(lambda: state_of(writer) == "R" or channel.poll(), "the write is answered")
         time.sleep(0.05)  # longer than the daemon allows a writer without looking at it
+        reader = get_reader()
         try:
             self.assertEqual(self.splice(reader), LINE)
             has_failed = False

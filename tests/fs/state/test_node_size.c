@@ -25,7 +25,7 @@ static uint64_t resize_number;
 static uint64_t now_ms;
 static uint64_t step_ms; /* by which each look at the clock advances it */
 static enum progress progress;
-static unsigned awaited_threads; /* a bit for each */
+static atomic_uint awaited_threads; /* a bit for each */
 
 static uint64_t test_clock(void)
 {
@@ -570,6 +570,22 @@ static void test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes(void
     assert_int_equal(node_size_count_short_pages(&table, node_id), 1); /* although the read may have been full */
 }
 
+static void test_a_loop_of_stats_does_not_starve_a_delivery(void **state)
+{
+    (void)state;
+    pthread_t deliverer;
+    bool must_drop = false;
+    node_size_note_sent(&table, node_id, add_resizer());
+    table.await_progress = be_blocked_until_told;
+    is_page_free = false;
+    assert_int_equal(pthread_create(&deliverer, NULL, begin_a_delivery, &must_drop), 0);
+    while (awaited_threads == 0) {
+        sleep_ms(1);
+    }
+    assert_int_equal(tell_by_name(SECOND, 130), SIZE_MUST_BE_DELIVERED);
+    assert_int_equal(pthread_join(deliverer, NULL), 0);
+}
+
 static void test_a_blocked_resizer_gets_more_time_only_during_a_read(void **state)
 {
     (void)state;
@@ -635,6 +651,7 @@ int main(void)
         WITH_FILE(test_a_resizer_does_not_hold_up_itself_or_plain_readers),
         WITH_FILE(test_a_reader_has_used_its_size_by_its_first_read),
         WITH_FILE(test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes),
+        WITH_FILE(test_a_loop_of_stats_does_not_starve_a_delivery),
         WITH_FILE(test_a_blocked_resizer_gets_more_time_only_during_a_read),
         WITH_FILE(test_a_write_waits_for_a_resizer),
     };

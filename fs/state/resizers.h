@@ -1,0 +1,25 @@
+/*
+ * resizers.h - the threads whose answers may change the kernel's size of a node, and so zero its cached page from that
+ * size on (race 5 in node_size.h). They are known only while the node has a reader. The table's mutex guards them.
+ */
+#ifndef WALRUSFS_RESIZERS_H
+#define WALRUSFS_RESIZERS_H
+
+#include "fs/state/node_entry.h"
+
+/* Call for an answer whose size is not delivered. Takes a free slot, or else the oldest. Returns a number, or 0. */
+uint64_t resizers_add_locked(struct node_table *table, struct node_entry *entry, uint64_t size, pid_t caller);
+
+/* Call when the thread shows that it has used its answer. */
+void resizers_forget_locked(struct node_table *table, struct node_entry *entry, pid_t thread);
+
+/* A resizer that a larger size must wait for, or NULL. Its zeros matter only if a reader may use the cache. */
+const struct resizer *resizers_first_locked(const struct node_table *table, const struct node_entry *entry);
+
+/*
+ * Waits until the resizers have used their answers. Unlocks the table meanwhile. A blocked thread may be waiting for a
+ * read of the page that it will zero. It may also be in its next call, so it gets only a short time after such reads.
+ */
+void resizers_await_locked(struct node_table *table, struct node_entry *entry);
+
+#endif
