@@ -72,6 +72,9 @@ struct io_ops {
     int (*unreserve)(struct io_file *file, uint64_t offset, uint64_t length);
     /* First byte >= offset that may hold data (holes read as zeros); -ENXIO when there is none. */
     int (*next_data)(struct io_file *file, uint64_t offset, uint64_t *data);
+    /* The same for a file that shows a filler, which is not zero, in place of lost bytes (a view of a pack): the first
+     * byte >= offset that is no filler. NULL: the file has none. */
+    int (*next_readable)(struct io_file *file, uint64_t offset, uint64_t *readable);
     int (*size)(struct io_file *file, uint64_t *size);
     /* What the file takes of the disk. NULL: it is not known. */
     int (*disk_bytes)(struct io_file *file, uint64_t *bytes);

@@ -159,12 +159,6 @@ known_bugs += {'a dropped batch returns when the block after it is lost': {
   'env': {'WALRUS_TEST_BACKEND': 'memory'},
   'depends': programs['lost_block'],
 }}
-known_bugs += {'recovery scans all that a false clean mark claims for a pack': {
-  'command': [programs['false_sizes'].full_path(), 'known-bug'],
-  'shows': 'the search went on to byte',
-  'env': {'WALRUS_TEST_BACKEND': 'memory'},
-  'depends': programs['false_sizes'],
-}}
 # Each sync of the simulated disk takes time in proportion to the file, so a million would take too long.
 test('300000 jobs passed over', programs['many_passed'], env: {'WALRUS_TEST_BACKEND': 'memory', 'WALRUS_TEST_JOBS': '300000'},
   suite: ['plain', 'slow'], timeout: 1800)

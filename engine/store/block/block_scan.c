@@ -107,21 +107,31 @@ static bool held_is_zero(const struct block_scan *scan, uint64_t *place)
     return bytes_are_zero(bytes, held);
 }
 
-/* Moves *place, where no header stands, to the next place where one may. Holes and the file's end are not read. */
+/*
+ * Moves *place, where no header stands, to the next place where one may. Holes, the file's end and the unreadable parts
+ * of a pack are not read.
+ */
 static int step_to_plausible(const struct block_scan *scan, uint64_t *place)
 {
-    uint64_t zeros_end = *place;
+    const struct io_ops *ops = scan->file->ops;
+    uint64_t held_end = *place;
     uint64_t data = 0;
-    const bool is_zero = held_is_zero(scan, &zeros_end);
+    int rc = 0;
+    const bool is_zero = held_is_zero(scan, &held_end);
     *place = next_plausible(scan, *place);
-    if (!is_zero || zeros_end >= scan->bytes)
+    if (held_end >= scan->bytes)
         return 0;
-    int rc = scan->file->ops->next_data(scan->file, scan->segment_offset + zeros_end, &data);
+    if (is_zero)
+        rc = ops->next_data(scan->file, scan->segment_offset + held_end, &data);
+    else if (ops->next_readable && *place + RECORD_HEADER_BYTES > held_end)
+        rc = ops->next_readable(scan->file, scan->segment_offset + *place, &data);
+    else
+        return 0;
     if (rc < 0 && rc != -ENXIO)
         return rc;
-    /* A header may begin with zeros. */
+    /* A header may begin with zeros, or with the filler's bytes. */
     const uint64_t next = rc < 0 ? scan->bytes : (data - scan->segment_offset) / RECORD_ALIGNMENT * RECORD_ALIGNMENT;
-    *place = max_u64(*place, next - (RECORD_HEADER_BYTES - RECORD_ALIGNMENT));
+    *place = max_u64(*place, next - min_u64(next, RECORD_HEADER_BYTES - RECORD_ALIGNMENT));
     return 0;
 }
 

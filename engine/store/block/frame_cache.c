@@ -277,6 +277,11 @@ void *cached_part_bytes(struct cached_part *part)
     return part->bytes;
 }
 
+bool cached_part_is_empty(const struct cached_part *part)
+{
+    return part->capacity == 0;
+}
+
 static struct frame_decoder *create_decoder(void)
 {
     struct frame_decoder *decoder = malloc(sizeof(*decoder));

@@ -14,6 +14,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -82,6 +83,8 @@ void frame_cache_release_frame(struct frame_cache *cache, struct cached_part *pa
 /* Notes that a reader has gone on to the next frame. */
 void frame_cache_finish(struct frame_cache *cache, const struct frame_key *key);
 void *cached_part_bytes(struct cached_part *part);
+/* Whether the part was allocated with a size of 0. */
+bool cached_part_is_empty(const struct cached_part *part);
 
 /* Waits while FRAME_DECODERS_MAX are in use. NULL when out of memory. */
 struct frame_decoder *frame_cache_take_decoder(struct frame_cache *cache);

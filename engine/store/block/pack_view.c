@@ -119,7 +119,7 @@ int pack_view_contents(struct pack_view *view, struct cached_part **part, const 
 
 /* ---- frames ---- */
 
-/* Returns a verdict or a negated errno. With a verdict, *part has the plain bytes and a reference. */
+/* Returns a verdict or a negated errno. With a verdict, *part has a reference, and the plain bytes or, if bad, none. */
 static int decode(struct pack_view *view, struct frame_decoder *decoder, const struct pack_contents *contents,
                   uint32_t number, struct cached_part **part)
 {
@@ -134,11 +134,12 @@ static int decode(struct pack_view *view, struct frame_decoder *decoder, const s
     uint8_t *plain = cached_part_bytes(*part);
     int verdict = frame_decode(decoder->coder, &contents->origin, frame, decoder->stored, plain, &wrong_byte);
     atomic_fetch_add(&view->cache->decoded_frames, 1);
-    if (verdict == FRAME_BAD)
-        memset(plain, PACK_BAD_BYTE, frame->plain_bytes);
-    if (verdict < 0)
+    if (verdict < 0 || verdict == FRAME_BAD)
         frame_cache_release(view->cache, *part);
-    return verdict;
+    if (verdict != FRAME_BAD)
+        return verdict;
+    *part = frame_cache_allocate(view->cache, 0);
+    return *part ? FRAME_BAD : -ENOMEM;
 }
 
 /* Returns 0 or a negated errno. With 0, *part has a struct frame_stream and a reference. */
@@ -300,7 +301,10 @@ static ssize_t read_piece(struct pack_view *view, const struct pack_contents *co
         return rc;
     const uint64_t rest = frame->place + frame->plain_bytes - place;
     size = (size_t)min_u64(size, rest);
-    memcpy(buffer, (const uint8_t *)cached_part_bytes(part) + (place - frame->place), size);
+    if (cached_part_is_empty(part))
+        memset(buffer, PACK_BAD_BYTE, size);
+    else
+        memcpy(buffer, (const uint8_t *)cached_part_bytes(part) + (place - frame->place), size);
     frame_cache_release_frame(view->cache, part, size == rest && size >= FINISHING_BYTES_MIN);
     return (ssize_t)size;
 }
@@ -338,12 +342,56 @@ static ssize_t read_view_cached(struct io_file *file, void *buffer, size_t size,
 
 static int next_data(struct io_file *file, uint64_t offset, uint64_t *data)
 {
-    const struct pack_place *place = &((struct pack_view *)file)->place;
+    struct pack_view *view = (struct pack_view *)file;
+    struct cached_part *index = NULL;
+    const struct pack_contents *contents = NULL;
+    const uint64_t place = offset - view->place.segment_offset;
+    if (place >= view->place.plain_bytes)
+        return -ENXIO;
+    int rc = pack_view_contents(view, &index, &contents);
+    if (rc < 0)
+        return rc;
+    const bool is_after_frames = contents->frame_count > 0 && frame_at(contents, place) == contents->frame_count;
+    frame_cache_release(view->cache, index);
     *data = offset;
-    return offset < place->segment_offset + place->plain_bytes ? 0 : -ENXIO;
+    return is_after_frames ? -ENXIO : 0;
 }
 
-static const struct io_ops view_ops = {.read = read_view, .read_cached = read_view_cached, .next_data = next_data};
+/* Moves *place past the bad frames that follow each other from there. 0 or a negated errno. */
+static int pass_bad_frames(struct pack_view *view, const struct pack_contents *contents, uint64_t *place)
+{
+    const struct pack_frame *frames = contents->frames;
+    for (uint32_t i = frame_at(contents, *place); i < contents->frame_count && frames[i].place <= *place; i++) {
+        struct cached_part *part = NULL;
+        int rc = find_frame(view, contents, i, true, &part);
+        if (rc < 0)
+            return rc;
+        const bool is_bad = cached_part_is_empty(part);
+        frame_cache_release(view->cache, part);
+        if (!is_bad)
+            break;
+        *place = frames[i].place + frames[i].plain_bytes;
+    }
+    return 0;
+}
+
+static int next_readable(struct io_file *file, uint64_t offset, uint64_t *readable)
+{
+    struct pack_view *view = (struct pack_view *)file;
+    struct cached_part *index = NULL;
+    const struct pack_contents *contents = NULL;
+    uint64_t place = offset - view->place.segment_offset;
+    int rc = pack_view_contents(view, &index, &contents);
+    if (rc < 0)
+        return rc;
+    rc = contents->frame_count > 0 ? pass_bad_frames(view, contents, &place) : -ENXIO;
+    frame_cache_release(view->cache, index);
+    *readable = view->place.segment_offset + place;
+    return rc;
+}
+
+static const struct io_ops view_ops = {
+    .read = read_view, .read_cached = read_view_cached, .next_data = next_data, .next_readable = next_readable};
 
 void pack_view_init(struct pack_view *view, struct frame_cache *cache, const struct pack_place *place)
 {

@@ -3,7 +3,8 @@
  *
  * The block begins at the pack's own offset, so code that reads a plain block only needs another file. The header's
  * bytes, and those after the last record, read as zeros. A frame that cannot be decoded reads as PACK_BAD_BYTE: that is
- * no record, and unlike zeros it cannot pass for a write that a crash tore.
+ * no record, and unlike zeros it cannot pass for a write that a crash tore. The sizes of both ranges are only claims,
+ * so a scan steps over the last zeros with next_data(), and over bad frames with next_readable().
  */
 #ifndef WALRUS_STORE_PACK_VIEW_H
 #define WALRUS_STORE_PACK_VIEW_H

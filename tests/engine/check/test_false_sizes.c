@@ -1,8 +1,6 @@
 /*
  * test_false_sizes.c - sizes, counts and offsets that are wrong but have a valid checksum. Memory, time and disk space
  * must depend on the bytes that the files have, and not on what those bytes claim.
- *
- * With the argument "known-bug", it runs only the test that fails today.
  */
 #include "checking.h"
 #include "quick_log.h"
@@ -343,46 +341,162 @@ static void a_far_block_of_a_missing_file_takes_no_space(void **state)
     temp_log_close(temp);
 }
 
-/*
- * A clean mark can call any block a pack, and give it a plain size of up to 2 GiB. The block's header does not match,
- * so the pack has no index. This builds the view as recovery would, and tests only the search.
- */
+/* ---- packs ---- */
+
+enum { FRAMES = 32, PACK_SALT = 7, PACK_DISK_BYTES = 4 * BLOCK_ALIGNMENT };
+
+/* A pack with a plain size of 2 GiB, and a scan of its view as recovery would make it. */
+struct false_pack {
+    struct pack_view view; /* first, for read_counted() */
+    const struct io_ops *view_ops;
+    struct io_ops counting_ops;
+    uint64_t read_bytes;
+    struct io *io;
+    struct frame_cache cache;
+    struct scan_window window;
+    struct block_scan scan;
+};
+
+static ssize_t read_counted(struct io_file *file, void *buffer, size_t size, uint64_t offset)
+{
+    struct false_pack *pack = (struct false_pack *)file;
+    pack->read_bytes += size;
+    if (pack->read_bytes > 4 * SMALL_BYTES) {
+        fail_msg("the scan went on to byte %llu of the claimed size", (unsigned long long)offset);
+    }
+    return pack->view_ops->read(file, buffer, size, offset);
+}
+
+static void open_pack(const struct temp_log *temp, struct false_pack *pack)
+{
+    struct pack_place place = {.segment_offset = SEGMENT_FIRST_BLOCK,
+                               .disk_bytes = PACK_DISK_BYTES,
+                               .plain_bytes = BLOCK_BYTES_MAX,
+                               .seed = record_seed(PACK_SALT)};
+    *pack = (struct false_pack){.io = open_io(temp)};
+    assert_int_equal(pack->io->ops->open(pack->io, SEGMENT, IO_READ_ONLY, &place.file), 0);
+    frame_cache_init(&pack->cache);
+    pack_view_init(&pack->view, &pack->cache, &place);
+    pack->view_ops = pack->view.file.ops;
+    pack->counting_ops = *pack->view_ops;
+    pack->counting_ops.read = read_counted;
+    pack->view.file.ops = &pack->counting_ops;
+    block_scan_init(&pack->scan, &pack->view.file, place.segment_offset, place.plain_bytes, place.seed, &pack->window);
+}
+
+static void close_pack(struct false_pack *pack)
+{
+    free(pack->window.bytes);
+    frame_cache_fini(&pack->cache);
+    pack->view.place.file->ops->close(pack->view.place.file);
+    pack->io->ops->destroy(pack->io);
+}
+
+/* The place of a frame of write_pack(). */
+static uint64_t frame_place(uint64_t number)
+{
+    return block_header_bytes(strlen("t")) + number * FRAME_PLAIN_MAX;
+}
+
+/* Replaces the block of make_small_log() by a pack of full frames. Frame `sound` holds `plain`. The others are bad. */
+static void write_pack(const struct temp_log *temp, uint32_t sound, const uint8_t *plain)
+{
+    static uint8_t stored[FRAME_STORED_MAX];
+    uint8_t bytes[PACK_DISK_BYTES] = {0};
+    struct pack_frame frames[FRAMES];
+    struct block_header header;
+    file_read(temp, SEGMENT, stored, BLOCK_HEADER_MAX, SEGMENT_FIRST_BLOCK);
+    assert_true(block_header_decode(stored, BLOCK_HEADER_MAX, &header));
+    header.salt = PACK_SALT;
+    header.block_bytes = PACK_DISK_BYTES;
+    header.pack = (struct pack_summary){.plain_bytes = BLOCK_BYTES_MAX, .frame_count = FRAMES, .entry_count = 1};
+    const uint32_t header_bytes = block_header_encode(&header, bytes);
+    for (uint32_t i = 0; i < FRAMES; i++) {
+        frames[i] = (struct pack_frame){.place = frame_place(i), .plain_bytes = FRAME_PLAIN_MAX, .stored_bytes = 1};
+    }
+    const struct frame_origin origin = {record_seed(PACK_SALT), header.framing, header.first_sequence};
+    struct frame_coder *coder = frame_coder_create();
+    assert_int_equal(frame_encode(coder, &origin, &frames[sound], plain, 1, stored), 0);
+    frame_coder_destroy(coder);
+    assert_in_range(frames[sound].stored_bytes, 1, BLOCK_ALIGNMENT);
+    memcpy(bytes + header_bytes + pack_index_bytes(FRAMES) + sound, stored, frames[sound].stored_bytes);
+    pack_index_encode(&header, frames, bytes + header_bytes);
+    file_write(temp, SEGMENT, bytes, sizeof(bytes), SEGMENT_FIRST_BLOCK);
+}
+
+/* Writes the header of an entry for the payload that follows it. */
+static void seal_entry(uint8_t *record, uint32_t payload_bytes)
+{
+    const struct record_header header = {.kind = RECORD_ENTRY,
+                                         .payload_bytes = payload_bytes,
+                                         .payload_crc = crc32c(0, record + RECORD_HEADER_BYTES, payload_bytes)};
+    record_header_encode(&header, record_seed(PACK_SALT), record);
+}
+
+/* The place of the next record, or 0. */
+static uint64_t search_pack(struct false_pack *pack, uint64_t place)
+{
+    struct record_header header;
+    uint64_t found = 0;
+    pack->read_bytes = 0;
+    assert_in_range(block_scan_search(&pack->scan, place, 0, &found, &header), 0, 1);
+    return found;
+}
+
+/* A clean mark can call any block a pack. The block's header does not match, so the pack has no index. */
 static void a_search_skips_a_pack_without_an_index(void **state)
 {
     struct temp_log *temp = *state;
-    struct frame_cache cache;
-    struct pack_view view;
-    struct scan_window window = {0};
-    struct block_scan scan;
-    struct record_header header;
-    uint64_t found = 0;
+    struct false_pack pack;
     make_small_log(temp);
-    const struct mark_block block = read_mark(temp).block;
-    struct pack_place place = {.segment_offset = block.segment_offset,
-                               .disk_bytes = block.bytes,
-                               .plain_bytes = 16 * SMALL_BYTES,
-                               .seed = block.seed};
-    struct io *io = open_io(temp);
-    assert_int_equal(io->ops->open(io, SEGMENT, IO_READ_ONLY, &place.file), 0);
-    frame_cache_init(&cache);
-    pack_view_init(&view, &cache, &place);
-    block_scan_init(&scan, &view.file, place.segment_offset, place.plain_bytes, place.seed, &window);
-    assert_int_equal(block_scan_search(&scan, block.first_place, 0, &found, &header), 0);
-    free(window.bytes);
-    frame_cache_fini(&cache);
-    place.file->ops->close(place.file);
-    io->ops->destroy(io);
-    if (window.offset > SMALL_BYTES) {
-        fail_msg("the search went on to byte %llu of the claimed size", (unsigned long long)window.offset);
-    }
+    open_pack(temp, &pack);
+    assert_int_equal(search_pack(&pack, frame_place(0)), 0);
+    assert_int_equal(block_scan_is_zero(&pack.scan, frame_place(FRAMES)), 0);
+    close_pack(&pack);
 }
 
-int main(int argc, char **argv)
+static void a_search_skips_bad_frames_and_no_record(void **state)
 {
-    const struct CMUnitTest known_bugs[] = {LOG_TEST(a_search_skips_a_pack_without_an_index)};
-    if (argc > 1 && strcmp(argv[1], "known-bug") == 0) {
-        return cmocka_run_group_tests(known_bugs, NULL, NULL);
+    static uint8_t plain[FRAME_PLAIN_MAX];
+    const uint32_t last = FRAME_PLAIN_MAX - RECORD_HEADER_BYTES;
+    struct temp_log *temp = *state;
+    struct false_pack pack;
+    make_small_log(temp);
+    memset(plain, PACK_BAD_BYTE, sizeof(plain)); /* a sound frame may hold these bytes too */
+    seal_entry(plain, 0);
+    seal_entry(plain + last, 0);
+    write_pack(temp, FRAMES / 2, plain);
+    open_pack(temp, &pack);
+    const uint64_t sound = frame_place(FRAMES / 2);
+    for (uint64_t i = 0; i < 6; i++) { /* the first window ends at and around the frame's edge */
+        assert_int_equal(search_pack(&pack, frame_place(0)), sound);
+        assert_int_equal(search_pack(&pack, sound - SCAN_WINDOW_BYTES + (i * RECORD_ALIGNMENT)), sound);
     }
+    assert_int_equal(search_pack(&pack, sound + RECORD_HEADER_BYTES), sound + last);
+    assert_int_equal(search_pack(&pack, sound + FRAME_PLAIN_MAX), 0);
+    assert_int_equal(block_scan_is_zero(&pack.scan, frame_place(FRAMES - 1)), 0);
+    close_pack(&pack);
+}
+
+static void no_scan_reads_the_zeros_after_the_last_frame(void **state)
+{
+    static uint8_t plain[FRAME_PLAIN_MAX];
+    const uint32_t last = FRAME_PLAIN_MAX - RECORD_HEADER_BYTES;
+    struct temp_log *temp = *state;
+    struct false_pack pack;
+    make_small_log(temp);
+    seal_entry(plain + last, 0);
+    write_pack(temp, FRAMES - 1, plain);
+    open_pack(temp, &pack);
+    assert_int_equal(block_scan_is_zero(&pack.scan, frame_place(FRAMES)), 1);
+    assert_int_equal(block_scan_is_zero(&pack.scan, frame_place(FRAMES - 1)), 0);
+    assert_int_equal(search_pack(&pack, frame_place(FRAMES - 1)), frame_place(FRAMES - 1) + last);
+    assert_int_equal(search_pack(&pack, frame_place(FRAMES)), 0);
+    close_pack(&pack);
+}
+
+int main(void)
+{
     const struct CMUnitTest tests[] = {
         LOG_TEST(slots_beyond_the_cursor_file_are_bounded_losses),
         LOG_TEST(an_open_records_those_losses_once),
@@ -393,6 +507,9 @@ int main(int argc, char **argv)
         LOG_TEST(a_report_takes_no_space_for_holes),
         LOG_TEST(a_missing_file_is_not_recreated_for_a_range_in_no_block),
         LOG_TEST(a_far_block_of_a_missing_file_takes_no_space),
+        LOG_TEST(a_search_skips_a_pack_without_an_index),
+        LOG_TEST(a_search_skips_bad_frames_and_no_record),
+        LOG_TEST(no_scan_reads_the_zeros_after_the_last_frame),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
