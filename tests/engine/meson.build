@@ -153,12 +153,6 @@ foreach name, source : on_memory
   test(name + ' on memory', program, env: (name in with_many_opens ? many_opens : {}) + {'WALRUS_TEST_BACKEND': 'memory'},
     suite: ['unit', 'on-memory'] + (name in ['deadlines', 'ordered', 'reserve', 'results'] ? ['threads'] : []), timeout: 120)
 endforeach
-known_bugs += {'a dropped batch returns when the block after it is lost': {
-  'command': [programs['lost_block'].full_path(), 'known-bug'],
-  'shows': 'an entry of the dropped batch is back',
-  'env': {'WALRUS_TEST_BACKEND': 'memory'},
-  'depends': programs['lost_block'],
-}}
 # Each sync of the simulated disk takes time in proportion to the file, so a million would take too long.
 test('300000 jobs passed over', programs['many_passed'], env: {'WALRUS_TEST_BACKEND': 'memory', 'WALRUS_TEST_JOBS': '300000'},
   suite: ['plain', 'slow'], timeout: 1800)

@@ -187,6 +187,9 @@ zero "planted/$file" "$offset" "$bytes"
 compare "last entry, durable" planted singles
 found damaged "$file" "$offset"
 
+# unerase FILE OFFSET: gives a superseded record its checksum back, as versions before 0.2.5 leave it
+unerase() { dd if="killed/$1" of="planted/$1" bs=1 skip="$2" seek="$2" count=4 conv=notrunc status=none; }
+
 plant killed # an unfinished write with others behind it, none of them known to be durable
 read -r file offset bytes < <(place planted '.kind == "entry" and .topic == "killed/singles" and .sequence == 102')
 zero "planted/$file" "$offset" "$bytes"
@@ -195,6 +198,9 @@ found torn "$file" "$offset"
 seq 3 | walrus -D planted produce killed/singles # a new block supersedes the rest
 compare "append behind an unfinished write" planted killed/singles
 read -r file offset bytes < <(place killed '.kind == "entry" and .topic == "killed/singles" and .sequence == 103')
+clean "append behind an unfinished write"
+unerase "$file" "$offset"
+compare "append behind an unfinished write that stays" planted killed/singles
 found superseded "$file" "$offset"
 
 plant killed # one flipped bit is no unfinished write
@@ -211,6 +217,9 @@ compare "last batch without its mark" planted killed/batches
 found uncommitted "$file" "$first"
 seq 3 | walrus -D planted produce killed/batches
 compare "append behind a batch without its mark" planted killed/batches
+clean "append behind a batch without its mark"
+unerase "$file" "$first"
+compare "append behind a batch without its mark that stays" planted killed/batches
 found superseded "$file" "$first"
 
 # --- file headers: one torn while its file was made, and one of a file that is on record

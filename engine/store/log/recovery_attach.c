@@ -2,7 +2,7 @@
  * recovery_attach.c - a topic comes to life with the blocks up to its end.
  *
  * What lies behind the end stays on disk: the next append begins a new block, which supersedes everything from its
- * first sequence on.
+ * first sequence on, and then erases it (remains.h).
  */
 #include "store/log/recovery.h"
 
@@ -362,6 +362,25 @@ static void date_by_last_entry(struct recovery *recovery, const struct found_nod
     }
 }
 
+/* Leaves what may lie after the topic's end to its next append. An empty tail may follow an interrupted erasure. */
+static enum walrus_code hand_over_remains(struct recovery *recovery, const struct found_node *node,
+                                          struct walrus_error *error)
+{
+    struct topic_writer *writer = &node->topic->writer;
+    for (size_t i = node->end.empty ? 0 : node->end.at.block + 1; i < node->block_count; i++) {
+        if (node->blocks[i].is_pack || !owns_its_place(recovery, &node->blocks[i]))
+            continue;
+        struct block *block = make_block(recovery->log, &node->blocks[i]);
+        if (!block)
+            return error_set(error, WALRUS_E_NO_MEMORY, 0, "recovery: out of memory");
+        block->next_gone = writer->dropped;
+        writer->dropped = block;
+    }
+    writer->may_have_remains =
+        node->block_count > 0 && (!writer->tail || writer->tail->first_sequence == writer->next_sequence);
+    return WALRUS_OK;
+}
+
 enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *node, struct walrus_error *error)
 {
     const struct mark_topic *marked = node->marked ? &node->marked->record : NULL;
@@ -380,5 +399,5 @@ enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *n
     }
     recovery_raise_end(recovery, node, node->lost_part_end, 0, "a durable batch in another topic says that it reaches");
     date_by_last_entry(recovery, node);
-    return WALRUS_OK;
+    return hand_over_remains(recovery, node, error);
 }

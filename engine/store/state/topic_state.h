@@ -106,6 +106,9 @@ struct topic_writer {
     bool shared;          /* it took part in one since the log was opened */
     uint64_t last_shared; /* number of the newest one that waited for its sync (batch_order.h), or 0 */
     bool appended;        /* since open: a durable mark at close is worth its write */
+    /* remains.h */
+    bool may_have_remains; /* of an unfinished write, after the end; the tail is then NULL or empty */
+    struct block *dropped; /* owned: the blocks that recovery found after the end, linked by next_gone */
 };
 
 /* The end of a topic, as readers see it. */

@@ -3,6 +3,7 @@ store_sources += files(
   'block_size.c',
   'linger.c',
   'log_settings.c',
+  'remains.c',
   'retention_notes.c',
   'sync.c',
   'topic.c',

@@ -113,6 +113,11 @@ void topic_release(struct walrus_topic *topic)
             free(topic->blocks.items[i]);
     }
     free(topic->blocks.items);
+    while (topic->writer.dropped) { /* the next open finds them again */
+        struct block *block = topic->writer.dropped;
+        topic->writer.dropped = block->next_gone;
+        free(block);
+    }
     free(topic->dirty.items);
     free(topic->annotation);
     topic_faults_free(topic->faults);

@@ -16,6 +16,7 @@
 #include "store/write/announce.h"
 #include "store/write/derived.h"
 #include "store/block/prewrite.h"
+#include "store/topic/remains.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
 
@@ -217,6 +218,7 @@ void append_give_up_tail(struct walrus_topic *topic, struct block *block, uint64
     (void)io_full_write_bytes(block->segment->file, nothing, sizeof(nothing), block->segment_offset + place);
     sync_point_note_write(&block->segment->sync);
     topic->writer.tail = NULL;
+    topic->writer.may_have_remains = true;
 }
 
 enum walrus_code append_allow_metadata(struct walrus_log *log, unsigned flags, struct walrus_error *error)
@@ -306,13 +308,16 @@ struct append_place {
 static enum walrus_code find_place(struct walrus_topic *topic, uint64_t need, struct append_place *at,
                                    struct walrus_error *error)
 {
+    enum walrus_code code = topic->writer.may_have_remains ? topic_erase_remains(topic, need, 0, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
     at->block = topic->writer.tail;
     at->place = topic->writer.tail_place;
     at->made = !topic_tail_takes(topic, need);
     if (!at->made)
         return WALRUS_OK;
-    enum walrus_code code = topic_block_create(topic, need, 0, NULL, topic->writer.next_sequence,
-                                               topic->writer.next_offset, at->block_header, &at->block, error);
+    code = topic_block_create(topic, need, 0, NULL, topic->writer.next_sequence, topic->writer.next_offset,
+                              at->block_header, &at->block, error);
     if (code == WALRUS_OK)
         at->place = at->block->first_place;
     return code;

@@ -4,8 +4,8 @@
  *
  * What can fail, and what then:
  *  - no space for a block, or the write fails or stays short: nothing is visible, the caller gets the error, the tail
- *    block is given up at the last good record (the next append begins a new one, which supersedes whatever the failed
- *    write left), and the topic stays usable;
+ *    block is given up at the last good record (the next append begins a new one, and erases whatever the failed
+ *    write left: remains.h), and the topic stays usable;
  *  - the sync fails: every waiter gets the error, the topic refuses appends until the log is opened anew,
  *    and where the disk failed, all topics do.
  */

@@ -13,6 +13,7 @@
 #include "format/record_header.h"
 #include "format/record_run.h"
 #include "store/state/log_state.h"
+#include "store/topic/remains.h"
 #include "store/write/announce.h"
 
 /* Larger payloads are written from where they lie; smaller ones are copied, so that a run is one piece. */
@@ -58,6 +59,10 @@ static enum walrus_code ready_run(struct batch_plan *plan, struct batch_part *pa
     struct walrus_topic *topic = part->topic;
     struct batch_run *run = current_run(plan, part);
     const struct block *previous = NULL;
+    enum walrus_code code =
+        topic->writer.may_have_remains ? topic_erase_remains(topic, need, part->remaining_bytes, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
     if (run) {
         if (run->end_place + need + BLOCK_RESERVE_BYTES <= run->block->bytes)
             return WALRUS_OK;
@@ -66,8 +71,8 @@ static enum walrus_code ready_run(struct batch_plan *plan, struct batch_part *pa
         return begin_run(plan, part, topic->writer.tail, false, topic->writer.tail_place, error);
     }
     struct block *block = NULL;
-    enum walrus_code code = topic_block_create(topic, need, part->remaining_bytes, previous, part->sequence,
-                                               part->offset, NULL, &block, error);
+    code = topic_block_create(topic, need, part->remaining_bytes, previous, part->sequence, part->offset, NULL, &block,
+                              error);
     if (code != WALRUS_OK)
         return code;
     code = begin_run(plan, part, block, true, block->first_place, error);

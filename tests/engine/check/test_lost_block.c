@@ -1,22 +1,27 @@
 /*
- * test_lost_block.c - a block is lost that had superseded a dropped batch. The batch's records are still valid, and
- * have the sequences of the lost entries, but other lengths.
- *
- * With the argument "known-bug", it runs only the test that fails today.
+ * test_lost_block.c - a block is lost that had superseded an unfinished write. That write's records have the sequences
+ * of the lost entries, but other lengths. The append that made the block must have erased them.
  */
 #include "checking.h"
 #include "several_topics.h"
 
 #define BLOCK_BYTES 4096U
+#define SEGMENT_BYTES 65536U
 #define KEPT_COUNT 3U
 #define AFTER_LOST (KEPT_COUNT + 2U)
 #define ENTRY_COUNT (AFTER_LOST + 2U)
+#define MOMENTS_MAX 64U
 
 struct loss {
-    const char *batch; /* for append_to() */
+    const char *batch; /* for append_to(); entries of "t1" make it a batch over several topics */
+    size_t kept_bytes;
     size_t dropped_bytes;
     size_t lost_bytes;
-    bool is_torn; /* the batch has lost its first entry too */
+    bool is_torn;      /* the batch has lost its first entry too */
+    bool is_reopened;  /* the log is opened and closed before the next append */
+    bool has_own_file; /* the lost block is in a later segment file, whose syncs do not cover the batch */
+    bool is_batched;   /* the first lost entry is a batch */
+    bool is_unerased;  /* the log is as versions before 0.2.5 leave it */
 };
 
 static const struct loss losses[] = {
@@ -27,63 +32,135 @@ static const struct loss losses[] = {
     {.batch = "00", .dropped_bytes = 400, .lost_bytes = 20, .is_torn = true},
 };
 
+static const struct loss further_losses[] = {
+    {.batch = "000", .dropped_bytes = 400, .lost_bytes = 100, .is_reopened = true},
+    {.batch = "000", .dropped_bytes = 400, .lost_bytes = 100, .has_own_file = true, .is_batched = true},
+    {.batch = "00011", .dropped_bytes = 400, .lost_bytes = 100},
+    /* The batch goes on in a block of its own. */
+    {.batch = "000", .dropped_bytes = 2500, .lost_bytes = 100, .has_own_file = true},
+    {.batch = "000", .dropped_bytes = 2500, .lost_bytes = 100, .is_reopened = true},
+    /* All of it is in a block of its own. */
+    {.batch = "000", .kept_bytes = 1200, .dropped_bytes = 400, .lost_bytes = 100, .has_own_file = true},
+    {.batch = "000", .kept_bytes = 1200, .dropped_bytes = 400, .lost_bytes = 100, .is_reopened = true},
+};
+
+static struct checked checked;
+static uint64_t seed;
+
+/* ---- making the log ---- */
+
 static void write_batch(struct temp_log *temp, void *context)
 {
     const struct loss *loss = context;
     struct several several = {.next = {KEPT_COUNT}};
-    open_several(temp, &several, 1);
-    append_keyed(several.topics[0], 10, KEPT_COUNT);
+    open_several(temp, &several, strchr(loss->batch, '1') ? 2 : 1);
+    append_keyed(several.topics[0], loss->kept_bytes > 0 ? loss->kept_bytes : 10, KEPT_COUNT);
+    OK(walrus_topic_sync(several.topics[0], &failure));
     OK(append_to(temp, &several, loss->batch, loss->dropped_bytes, 0, NULL));
     close_several(&several);
+    if (loss->has_own_file) {
+        struct walrus_topic *filler = line_topic(temp, "filler");
+        append_keyed(filler, BLOCK_BYTES - 300, SEGMENT_BYTES / BLOCK_BYTES);
+        walrus_topic_close(filler);
+        OK(walrus_topic_delete(temp->log, "filler", &failure));
+    }
+}
+
+static enum walrus_code append_first_lost(struct walrus_topic *topic, const struct loss *loss, unsigned flags)
+{
+    uint8_t data[BLOCK_BYTES];
+    payload_fill(data, loss->lost_bytes, KEPT_COUNT);
+    if (loss->is_batched) {
+        return walrus_append_batch(topic, &(struct walrus_slice){data, loss->lost_bytes}, 1, flags, NULL, &failure);
+    }
+    return walrus_append(topic, data, loss->lost_bytes, flags, NULL, &failure);
 }
 
 /* The second block begins before the first is durable, so an open walks past the loss. */
-static void write_two_blocks(struct temp_log *temp, void *context)
+static void fill_two_blocks(struct walrus_topic *topic, const struct loss *loss)
 {
-    const struct loss *loss = context;
-    struct walrus_topic *topic = line_topic(temp, "t0");
-    assert_int_equal(info_of(topic).next_sequence, KEPT_COUNT);
-    append_keyed(topic, loss->lost_bytes, AFTER_LOST - KEPT_COUNT);
+    if (info_of(topic).next_sequence == KEPT_COUNT) {
+        OK(append_first_lost(topic, loss, 0));
+    }
+    assert_int_equal(info_of(topic).next_sequence, KEPT_COUNT + 1);
+    append_keyed(topic, loss->lost_bytes, AFTER_LOST - KEPT_COUNT - 1);
     append_keyed(topic, BLOCK_BYTES - 300, 1);
     OK(walrus_topic_sync(topic, &failure));
     append_keyed(topic, 10, 1);
+}
+
+static void write_two_blocks(struct temp_log *temp, void *context)
+{
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    fill_two_blocks(topic, context);
     walrus_topic_close(topic);
 }
 
-/* Zeroes the first item of that kind and sequence. */
+/* Zeroes the first item of that kind and sequence that is not superseded. */
 static void erase(struct temp_log *temp, enum walrus_item_kind kind, uint64_t sequence)
 {
-    static struct checked checked;
     static const uint8_t zeros[BLOCK_BYTES];
     check_log(temp, &checked);
     const struct walrus_item *item = checked.items;
-    while (item->kind != kind || item->sequence != sequence) {
+    while (item->kind != kind || item->sequence != sequence || item->verdict == WALRUS_VERDICT_SUPERSEDED) {
         assert_true(++item < checked.items + checked.count);
     }
     assert_true(item->file_bytes <= sizeof(zeros));
     file_write(temp, item->file, zeros, item->file_bytes, item->file_offset);
 }
 
-static void for_each_loss(struct temp_log *temp, void (*judge)(struct temp_log *, const struct loss *))
+static void begin_log(struct temp_log *temp)
 {
-    struct image empty;
+    temp_log_erase(temp);
     temp->options.block_bytes_max = BLOCK_BYTES;
-    temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_NONE};
-    image_take(temp, &empty);
+    temp->options.segment_bytes = SEGMENT_BYTES;
+}
+
+static void leave_unfinished_batch(struct temp_log *temp, struct loss *loss)
+{
+    const bool is_shared = strchr(loss->batch, '1');
+    begin_log(temp);
+    in_child(temp, write_batch, loss);
+    erase(temp, WALRUS_ITEM_MARK, is_shared ? strlen(strchr(loss->batch, '1')) : KEPT_COUNT + strlen(loss->batch));
+    if (loss->is_torn) {
+        erase(temp, WALRUS_ITEM_ENTRY, KEPT_COUNT);
+    }
+    if (loss->is_reopened) {
+        temp_log_open(temp);
+        temp_log_close(temp);
+    }
+}
+
+static void write_two_blocks_without_erasing(struct temp_log *temp, struct loss *loss)
+{
+    uint8_t block[BLOCK_BYTES];
+    char file[sizeof(checked.files[0])];
+    check_log(temp, &checked);
+    const struct walrus_item *item = checked.items;
+    while (item->kind != WALRUS_ITEM_BLOCK) {
+        assert_true(++item < checked.items + checked.count);
+    }
+    memcpy(file, item->file, sizeof(file));
+    file_read(temp, file, block, sizeof(block), item->file_offset);
+    in_child(temp, write_two_blocks, loss);
+    file_write(temp, file, block, sizeof(block), item->file_offset);
+}
+
+typedef void loss_test(struct temp_log *temp, struct loss *loss);
+
+static void for_each_loss(struct temp_log *temp, loss_test *test)
+{
     for (size_t i = 0; i < sizeof(losses) / sizeof(losses[0]); i++) {
         struct loss loss = losses[i];
-        image_put(temp, &empty);
-        in_child(temp, write_batch, &loss);
-        erase(temp, WALRUS_ITEM_MARK, KEPT_COUNT + strlen(loss.batch));
-        if (loss.is_torn) {
-            erase(temp, WALRUS_ITEM_ENTRY, KEPT_COUNT);
-        }
-        in_child(temp, write_two_blocks, &loss);
-        erase(temp, WALRUS_ITEM_BLOCK, KEPT_COUNT);
-        judge(temp, &loss);
+        test(temp, &loss);
     }
-    image_free(&empty);
+    for (size_t i = 0; i < sizeof(further_losses) / sizeof(further_losses[0]); i++) {
+        struct loss loss = further_losses[i];
+        test(temp, &loss);
+    }
 }
+
+/* ---- judging it ---- */
 
 struct stream {
     char bytes[4 * BLOCK_BYTES];
@@ -127,84 +204,344 @@ static void assert_stream_has_the_entries(struct walrus_topic *topic)
     walrus_entries_free(&entries);
 }
 
-/* `at_hole` is the result if the dropped entries are shorter than the lost ones. Longer ones overlap the next block. */
+/* `at_hole` is the result, unless unerased entries are longer than the lost ones and so overlap the next block. */
 static void assert_stream_read_ends(struct walrus_topic *topic, const struct loss *loss, enum walrus_code at_hole)
 {
     const enum walrus_code code = read_stream(topic, &(struct stream){0});
-    if (loss->dropped_bytes < loss->lost_bytes) {
+    if (!loss->is_unerased || loss->dropped_bytes < loss->lost_bytes) {
         assert_int_equal(code, at_hole);
     } else {
         assert_true(code == WALRUS_OK || code == WALRUS_E_DAMAGED);
     }
 }
 
+static void assert_no_damage(struct temp_log *temp)
+{
+    check_log(temp, &checked);
+    assert_int_equal(checked.summary.damaged + checked.summary.missing, 0);
+}
+
+static void assert_other_entries_are_there(struct walrus_topic *topic, const struct loss *loss)
+{
+    bool there[ENTRY_COUNT];
+    assert_int_equal(info_of(topic).next_sequence, ENTRY_COUNT);
+    read_keyed(topic, there, ENTRY_COUNT);
+    for (uint64_t i = 0; i < ENTRY_COUNT; i++) {
+        if (i < KEPT_COUNT || i >= AFTER_LOST) {
+            assert_true(there[i]);
+        } else if (there[i] && !loss->is_unerased) {
+            fail_msg("an entry of the dropped batch is back");
+        }
+    }
+}
+
 static void assert_damage_is_reported(struct temp_log *temp, const struct loss *loss)
 {
-    static struct checked checked;
     check_log(temp, &checked);
-    assert_int_equal(checked.summary.damaged, loss->is_torn ? 2 : 1);
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t0");
+    if (!loss->is_unerased) {
+        assert_other_entries_are_there(topic, loss);
+    }
+    assert_int_equal(checked.summary.damaged, loss->is_torn && loss->is_unerased ? 2 : 1);
     assert_stream_read_ends(topic, loss, WALRUS_E_DAMAGED);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
 
+static int count_gone(const struct walrus_repair_step *step, void *context)
+{
+    *(uint64_t *)context += step->next_sequence - step->first_sequence;
+    return 0;
+}
+
 static void assert_repair_keeps_the_rest(struct temp_log *temp, const struct loss *loss)
 {
-    bool there[ENTRY_COUNT];
+    uint64_t gone_count = 0;
+    struct io *io = memory_disk_open(temp->disk);
+    OK(repair_on(io, WALRUS_REPAIR_DRY_RUN, count_gone, &gone_count, NULL, &failure));
+    io->ops->destroy(io);
     assert_true(repair_log(temp) > 0);
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t0");
-    assert_int_equal(info_of(topic).next_sequence, ENTRY_COUNT);
-    read_keyed(topic, there, ENTRY_COUNT);
-    for (uint64_t i = 0; i < ENTRY_COUNT; i++) {
-        assert_true(there[i] || (i >= KEPT_COUNT && i < AFTER_LOST));
-    }
+    assert_other_entries_are_there(topic, loss);
     assert_stream_read_ends(topic, loss, WALRUS_OK);
-    walrus_topic_close(topic);
-    temp_log_close(temp);
-}
-
-static void assert_dropped_entries_stay_away(struct temp_log *temp, const struct loss *loss)
-{
-    bool there[ENTRY_COUNT];
-    assert_repair_keeps_the_rest(temp, loss);
-    temp_log_open(temp);
-    struct walrus_topic *topic = line_topic(temp, "t0");
-    read_keyed(topic, there, ENTRY_COUNT);
-    if (there[KEPT_COUNT] || there[AFTER_LOST - 1]) {
-        fail_msg("an entry of the dropped batch is back");
+    if (!loss->is_unerased) {
+        assert_int_equal(gone_count, AFTER_LOST - KEPT_COUNT);
+        assert_stream_has_the_entries(topic);
     }
-    assert_stream_has_the_entries(topic);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
 
-static void a_check_reports_the_loss_and_a_stream_read_ends(void **state)
+/* Destroys the present disk. */
+static void change_disk(struct temp_log *temp, struct memory_disk *disk)
 {
-    for_each_loss(*state, assert_damage_is_reported);
+    memory_disk_destroy(temp->disk);
+    temp->disk = disk;
 }
 
-static void a_repair_keeps_the_other_blocks(void **state)
+static void lose_block_and_judge(struct temp_log *temp, const struct loss *loss)
 {
-    for_each_loss(*state, assert_repair_keeps_the_rest);
+    assert_no_damage(temp);
+    erase(temp, WALRUS_ITEM_BLOCK, KEPT_COUNT);
+    struct memory_disk *unopened = memory_disk_clone(temp->disk);
+    assert_damage_is_reported(temp, loss);
+    change_disk(temp, unopened);
+    assert_repair_keeps_the_rest(temp, loss);
+}
+
+/* ---- after a crash ---- */
+
+static void append_and_lose(struct temp_log *temp, struct loss *loss)
+{
+    leave_unfinished_batch(temp, loss);
+    in_child(temp, write_two_blocks, loss);
+    lose_block_and_judge(temp, loss);
 }
 
 static void the_dropped_batch_stays_dropped(void **state)
 {
-    for_each_loss(*state, assert_dropped_entries_stay_away);
+    for_each_loss(*state, append_and_lose);
 }
 
-int main(int argc, char **argv)
+static void write_two_durable_blocks(struct temp_log *temp, void *context)
 {
-    const struct CMUnitTest known_bugs[] = {LOG_TEST(the_dropped_batch_stays_dropped)};
-    if (argc > 1 && strcmp(argv[1], "known-bug") == 0) {
-        return cmocka_run_group_tests(known_bugs, NULL, NULL);
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    fill_two_blocks(topic, context);
+    OK(walrus_topic_sync(topic, &failure));
+    walrus_topic_close(topic);
+}
+
+static void cut_power_and_lose(struct temp_log *temp, struct loss *loss)
+{
+    leave_unfinished_batch(temp, loss);
+    in_child(temp, write_two_durable_blocks, loss);
+    change_disk(temp, memory_disk_crash_as(temp->disk, 0, MEMORY_CRASH_LOSES_ALL));
+    lose_block_and_judge(temp, loss);
+}
+
+static void the_erasure_is_durable_before_the_new_entries(void **state)
+{
+    for_each_loss(*state, cut_power_and_lose);
+}
+
+static void the_loss_is_reported_and_repaired_without_an_erasure_too(void **state)
+{
+    for (size_t i = 0; i < sizeof(losses) / sizeof(losses[0]); i++) {
+        struct loss loss = losses[i];
+        loss.is_unerased = true;
+        leave_unfinished_batch(*state, &loss);
+        write_two_blocks_without_erasing(*state, &loss);
+        lose_block_and_judge(*state, &loss);
     }
+}
+
+static uint64_t count_entries(struct temp_log *temp)
+{
+    uint64_t count = 0;
+    check_log(temp, &checked);
+    for (size_t i = 0; i < checked.count; i++) {
+        count += checked.items[i].kind == WALRUS_ITEM_ENTRY;
+    }
+    return count;
+}
+
+/* The batch may have been acknowledged, and have lost its mark to damage. */
+static void nothing_is_erased_until_a_block_supersedes_it(void **state)
+{
+    struct temp_log *temp = *state;
+    struct loss loss = {.batch = "000", .dropped_bytes = 2500, .lost_bytes = 100};
+    leave_unfinished_batch(temp, &loss);
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    FAILS(WALRUS_E_WOULD_BLOCK, append_first_lost(topic, &loss, WALRUS_NONBLOCK));
+    memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_FOR_GOOD);
+    FAILS(WALRUS_E_NO_SPACE, append_first_lost(topic, &loss, 0));
+    memory_disk_clear_faults(temp->disk);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    assert_int_equal(count_entries(temp), KEPT_COUNT + strlen(loss.batch));
+}
+
+/* ---- a second crash ---- */
+
+/* The disk before each change that the first append makes, and after the last. */
+struct moments {
+    struct memory_disk *disks[MOMENTS_MAX];
+    size_t count;
+};
+
+static void keep_moment(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct moments *moments = context;
+    (void)kind;
+    assert_true(moments->count < MOMENTS_MAX);
+    moments->disks[moments->count++] = memory_disk_clone(disk);
+}
+
+static void for_each_crash(struct temp_log *temp, struct loss *loss, loss_test *judge)
+{
+    struct moments moments = {0};
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    memory_disk_knobs(temp->disk)->on_operation_context = &moments;
+    memory_disk_knobs(temp->disk)->on_operation = keep_moment;
+    OK(append_first_lost(topic, loss, 0));
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    keep_moment(temp->disk, MEMORY_DISK_ANY, &moments);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    for (size_t i = 0; i < moments.count; i++) {
+        for (unsigned mode = 0; mode < MEMORY_CRASH_MODES; mode++) {
+            change_disk(temp, memory_disk_crash_as(moments.disks[i], random_next(&seed), mode));
+            judge(temp, loss);
+        }
+        change_disk(temp, moments.disks[i]); /* a kill */
+        judge(temp, loss);
+    }
+}
+
+static void go_on_and_lose(struct temp_log *temp, struct loss *loss)
+{
+    assert_no_damage(temp);
+    if (strchr(loss->batch, '1')) {
+        temp_log_open(temp);
+        struct walrus_topic *other = line_topic(temp, "t1");
+        assert_int_equal(info_of(other).next_sequence, 0);
+        walrus_topic_close(other);
+        temp_log_close(temp);
+    }
+    in_child(temp, write_two_blocks, loss);
+    lose_block_and_judge(temp, loss);
+}
+
+static void crash_while_erasing(struct temp_log *temp, struct loss *loss)
+{
+    leave_unfinished_batch(temp, loss);
+    for_each_crash(temp, loss, go_on_and_lose);
+}
+
+static void the_next_append_finishes_an_interrupted_erasure(void **state)
+{
+    for_each_loss(*state, crash_while_erasing);
+}
+
+static void assert_kept_entries_stay(struct temp_log *temp, struct loss *loss)
+{
+    (void)loss;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    assert_in_range(info_of(topic).next_sequence, KEPT_COUNT, KEPT_COUNT + 1);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+/* Only the dropped batch proves that a zeroed entry before it is damage, and not the end of the topic. */
+static void a_crash_while_erasing_loses_no_proof(void **state)
+{
+    struct loss loss = {.batch = "00", .dropped_bytes = 400, .lost_bytes = 100, .has_own_file = true};
+    leave_unfinished_batch(*state, &loss);
+    erase(*state, WALRUS_ITEM_ENTRY, 1);
+    for_each_crash(*state, &loss, assert_kept_entries_stay);
+}
+
+/* ---- a disk that fails ---- */
+
+struct trouble {
+    struct loss loss;
+    enum memory_disk_kind kind;
+    uint64_t nth;
+    bool was_met;
+};
+
+static void append_to_full_disk(struct temp_log *temp, void *context)
+{
+    struct trouble *trouble = context;
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    memory_disk_fail(temp->disk, trouble->kind, trouble->nth, ENOSPC, MEMORY_FAULT_FOR_GOOD);
+    const enum walrus_code code = append_first_lost(topic, &trouble->loss, 0);
+    trouble->was_met = memory_disk_fault_hits(temp->disk, trouble->kind) > 0;
+    assert_true(code == WALRUS_OK || (code == WALRUS_E_NO_SPACE && trouble->was_met));
+    assert_int_equal(info_of(topic).next_sequence, KEPT_COUNT + (code == WALRUS_OK));
+    memory_disk_clear_faults(temp->disk);
+    fill_two_blocks(topic, &trouble->loss);
+    walrus_topic_close(topic);
+}
+
+/* On btrfs, even an overwrite or a hole needs space. */
+static void fill_disk_while_erasing(struct temp_log *temp, struct loss *loss)
+{
+    static const enum memory_disk_kind kinds[] = {MEMORY_DISK_ALLOCATE, MEMORY_DISK_WRITE, MEMORY_DISK_PUNCH};
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        struct trouble trouble = {.loss = *loss, .kind = kinds[i]};
+        do {
+            trouble.nth++;
+            leave_unfinished_batch(temp, loss);
+            in_child(temp, append_to_full_disk, &trouble);
+            lose_block_and_judge(temp, loss);
+        } while (trouble.was_met);
+    }
+}
+
+static void an_erasure_goes_on_once_there_is_space(void **state)
+{
+    for_each_loss(*state, fill_disk_while_erasing);
+}
+
+static void a_bad_sector_in_the_remains_does_not_stop_the_topic(void **state)
+{
+    struct temp_log *temp = *state;
+    struct loss loss = losses[0];
+    for (unsigned is_write = 0; is_write < 2; is_write++) {
+        const enum memory_disk_kind kind = is_write ? MEMORY_DISK_WRITE : MEMORY_DISK_READ;
+        leave_unfinished_batch(temp, &loss);
+        temp_log_open(temp);
+        struct walrus_topic *topic = line_topic(temp, "t0");
+        memory_disk_fail(temp->disk, kind, 1 + is_write, EIO, MEMORY_FAULT_ONCE); /* the new header comes first */
+        fill_two_blocks(topic, &loss);
+        assert_int_equal(memory_disk_fault_hits(temp->disk, kind), 1);
+        assert_keyed(topic, 0, ENTRY_COUNT);
+        walrus_topic_close(topic);
+        temp_log_close(temp);
+        assert_no_damage(temp);
+    }
+}
+
+static void fail_batch_and_go_on(struct temp_log *temp, void *context)
+{
+    const struct loss *loss = context;
+    struct several several = {.next = {KEPT_COUNT}};
+    open_several(temp, &several, 1);
+    append_keyed(several.topics[0], 10, KEPT_COUNT);
+    memory_disk_fail(temp->disk, MEMORY_DISK_REQUEST, 1, EIO, MEMORY_FAULT_SHORT);
+    memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, EIO, MEMORY_FAULT_ONCE); /* the second half */
+    FAILS(WALRUS_E_IO, append_to(temp, &several, loss->batch, loss->dropped_bytes, 0, NULL));
+    fill_two_blocks(several.topics[0], loss);
+    close_several(&several);
+}
+
+static void a_failed_batch_stays_away(void **state)
+{
+    struct loss loss = {.batch = "000000", .dropped_bytes = 400, .lost_bytes = 100};
+    begin_log(*state);
+    in_child(*state, fail_batch_and_go_on, &loss);
+    lose_block_and_judge(*state, &loss);
+}
+
+int main(void)
+{
     const struct CMUnitTest tests[] = {
-        LOG_TEST(a_check_reports_the_loss_and_a_stream_read_ends),
-        LOG_TEST(a_repair_keeps_the_other_blocks),
+        LOG_TEST(the_dropped_batch_stays_dropped),
+        LOG_TEST(the_erasure_is_durable_before_the_new_entries),
+        LOG_TEST(the_loss_is_reported_and_repaired_without_an_erasure_too),
+        LOG_TEST(nothing_is_erased_until_a_block_supersedes_it),
+        LOG_TEST(the_next_append_finishes_an_interrupted_erasure),
+        LOG_TEST(a_crash_while_erasing_loses_no_proof),
+        LOG_TEST(an_erasure_goes_on_once_there_is_space),
+        LOG_TEST(a_bad_sector_in_the_remains_does_not_stop_the_topic),
+        LOG_TEST(a_failed_batch_stays_away),
     };
+    seed = random_seed("power cuts");
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
