@@ -279,7 +279,7 @@ static bool read_byte(struct request *request, const struct node *node, uint64_t
  * The stored byte may land in a cached page, so it must be the right one. If it is freed or damaged, only the answer
  * itself carries the size.
  */
-static void deliver_size(struct request *request, const struct node *node, const struct size_delivery *delivery)
+static void deliver_size(struct request *request, const struct node *node, struct size_delivery *delivery)
 {
     struct fs *fs = request->fs;
     const uint64_t last = delivery->size - 1;
@@ -288,8 +288,8 @@ static void deliver_size(struct request *request, const struct node *node, const
         return;
     }
     const uint64_t began_ms = monotonic_ms();
-    const bool is_cached = node_size_begin_delivery(&fs->nodes, node->node_id, delivery->size);
-    if (is_cached || delivery->must_drop) {
+    node_size_begin_delivery(&fs->nodes, node->node_id, delivery);
+    if (delivery->must_drop) {
         const uint64_t page_count = node_size_count_short_pages(&fs->nodes, node->node_id);
         drop_end(fs, node->node_id, delivery->sure_size);
         await_splices(request, node->node_id, page_count, began_ms);

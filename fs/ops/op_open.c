@@ -81,6 +81,7 @@ static void describe_to_kernel(struct request *request, struct open_file *file, 
                         (view_wants_write(file_info->flags) ? NODE_WRITES : 0) | (reads ? NODE_READS : 0));
     if (has_size) {
         file->base_offset = node->base_offset; /* only now, because it stays once the node is open */
+        node_size_note_open(&request->fs->nodes, node->node_id, fuse_req_ctx(request->req)->pid);
         if (reads) {
             file->opener = fuse_req_ctx(request->req)->pid;
             node_size_add_reader(&request->fs->nodes, node->node_id, &file->uses, file->opener);

@@ -32,6 +32,11 @@ static inline void begin_use_locked(struct node_table *table, const struct node_
     table->used_nodes[(unsigned)caller % NODE_USE_SLOTS] = entry->node.node_id;
 }
 
+static inline bool may_use_cache(const struct node_entry *entry)
+{
+    return entry->is_cached || entry->new_reader_count > 0;
+}
+
 static inline size_t watched_slots(const struct node_entry *entry)
 {
     return entry != NULL && entry->watched != NULL ? WATCHED_SLOTS : 0;

@@ -10,7 +10,6 @@
 
 struct node_file;
 
-/* Fields without a comment are constant. */
 /* A node's last append, which its first reader must know of: see node_size.h. The kernel sends one at a time. */
 struct last_write {
     _Atomic uint64_t end; /* the kernel's size after it */
@@ -18,6 +17,7 @@ struct last_write {
     atomic_bool is_unanswered;
 };
 
+/* Fields without a comment are constant. */
 struct node {
     uint64_t node_id;      /* what the kernel calls it */
     uint64_t inode_number; /* st_ino */

@@ -7,6 +7,7 @@
 #include <uthash.h>
 
 #include "fs/state/node.h"
+#include "fs/transport/uring_answer.h"
 
 struct ledger_block;
 struct node_place;
@@ -32,7 +33,9 @@ struct new_reader {
 struct resizer {
     struct answer_use use;
     uint64_t number; /* of the answer */
+    bool is_lookup;
     bool is_sent;
+    struct uring_answer answer; /* once it is sent */
 };
 
 /* The latest threads that a new size may have to wait for. */
@@ -67,7 +70,6 @@ struct node_entry {
     uint64_t told_size;          /* the largest st_size in any answer for the present base_offset */
     uint64_t sure_size;          /* the kernel's size is at least this */
     uint64_t resize_count;       /* the number of the last answer that a resizer got */
-    unsigned resizer_wait_count; /* requests that wait for the resizers; a loop of stats must not add new ones */
     bool is_cached;              /* one of its open files has read through the page cache */
     bool has_short_page;         /* the cache may have a page that is padded with zeros */
     bool has_stored_page;        /* a delivery may have left such a page, or is about to */

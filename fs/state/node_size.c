@@ -120,21 +120,13 @@ static void raise_size_locked(struct node_entry *entry, uint64_t size)
     }
 }
 
-/* `is_by_name`: the question is for stat(2) or for the permissions of an open, so no reader relies on the answer. */
-static bool needs_delivery(const struct node_table *table, const struct node_entry *entry, uint64_t size,
-                           bool is_by_name)
+static bool needs_delivery(const struct node_table *table, const struct node_entry *entry, uint64_t size)
 {
     if (entry->reader_count == 0 || MAX(size, entry->told_size) <= entry->sure_size) {
         return false;
     }
-    if (entry->is_cached || size < entry->told_size || entry->resizer_wait_count > 0) {
-        return true;
-    }
-    if (resizers_first_locked(table, entry) != NULL && size > entry->watched->resized_to) {
-        return true;
-    }
-    return !is_by_name &&
-           (entry->has_many_askers || entry->node.open_count > 1 || now_ms(table) < entry->contested_until_ms);
+    return entry->is_cached || size < entry->told_size || entry->has_many_askers || entry->node.open_count > 1 ||
+           now_ms(table) < entry->contested_until_ms;
 }
 
 static enum size_answer tell_locked(struct node_table *table, struct node_entry *entry, uint64_t size,
@@ -144,12 +136,11 @@ static enum size_answer tell_locked(struct node_table *table, struct node_entry 
     if (question != SIZE_FOR_STAT) {
         end_use_locked(table, &entry->setattr_use); /* that call has released the inode's lock */
     }
-    const bool is_by_name = question == SIZE_FOR_STAT && entry->awaits_stat && entry->last_caller == caller;
     /* A delivery cannot lower the size, which a seek needs after an unfinished line. */
     const bool must_lower = question == SIZE_FOR_SEEK && entry->write_end > size && !entry->is_cached;
     /* Readers such as tail -f never use the kernel's size, except in a seek. */
-    const bool is_used = question == SIZE_FOR_SEEK || entry->is_cached || entry->new_reader_count > 0;
-    const bool delivers = is_used && !must_lower && needs_delivery(table, entry, size, is_by_name);
+    const bool is_used = question == SIZE_FOR_SEEK || may_use_cache(entry);
+    const bool delivers = is_used && !must_lower && needs_delivery(table, entry, size);
     if (delivers && !may_wait) {
         return SIZE_MUST_WAIT;
     }
@@ -196,13 +187,20 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
         delivery->size = MAX(size, entry->told_size);
     }
     if (entry != NULL && answer == SIZE_ARRIVES) {
-        delivery->resize_number = resizers_add_locked(table, entry, delivery->size, caller);
+        delivery->resize_number = resizers_add_locked(table, entry, delivery->size, caller, false);
     }
     if (answer != SIZE_MUST_WAIT) {
         expect_splice_locked(table, entry, caller);
     }
     pthread_mutex_unlock(&table->mutex);
     return answer;
+}
+
+void node_size_note_sent(struct node_table *table, uint64_t node_id, uint64_t resize_number)
+{
+    pthread_mutex_lock(&table->mutex);
+    resizers_note_sent_locked(node_entry_find_locked(table, node_id), resize_number);
+    pthread_mutex_unlock(&table->mutex);
 }
 
 /* A delivery can take seconds, and requests for other topics need this thread's pool. */
@@ -249,23 +247,21 @@ static void await_write_locked(struct node_table *table, struct node_entry *entr
     }
 }
 
-bool node_size_begin_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
+void node_size_begin_delivery(struct node_table *table, uint64_t node_id, struct size_delivery *delivery)
 {
-    bool is_cached = false;
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         await_delivery_locked(table, entry);
         entry->is_delivering = true;
         resizers_await_locked(table, entry);
-        entry->is_padding = leaves_short_page(size);
-        if (entry->is_padding && size < entry->write_end) {
+        entry->is_padding = leaves_short_page(delivery->size);
+        if (entry->is_padding && delivery->size < entry->write_end) {
             await_write_locked(table, entry);
         }
-        is_cached = entry->is_cached;
+        delivery->must_drop = delivery->must_drop || entry->is_cached;
     }
     pthread_mutex_unlock(&table->mutex);
-    return is_cached;
 }
 
 void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size)
@@ -295,6 +291,21 @@ void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t 
     pthread_mutex_unlock(&table->mutex);
 }
 
+/* A withdrawal would make the kernel ignore the size that a lone reader is getting, so the lookup repeats that size. */
+static bool tell_lookup_locked(const struct node_table *table, struct node_entry *entry, uint64_t *size)
+{
+    const uint64_t coming_size = may_use_cache(entry) && !entry->is_cached ? resizers_size_locked(table, entry) : 0;
+    if (coming_size > MAX(entry->sure_size, entry->write_end)) {
+        *size = coming_size;
+        return true;
+    }
+    raise_size_locked(entry, *size);
+    if (entry->reader_count > 0) {
+        *size = entry->told_size;
+    }
+    return !may_use_cache(entry) || *size <= entry->sure_size;
+}
+
 bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller,
                            uint64_t *resize_number)
 {
@@ -304,14 +315,8 @@ bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t 
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         note_asker_locked(table, entry, caller);
-        if (!entry->is_cached && resizers_first_locked(table, entry) != NULL) {
-            *size = MAX(entry->watched->resized_to, entry->sure_size); /* a withdrawal would cause race 1 */
-        } else {
-            raise_size_locked(entry, *size);
-            *size = entry->reader_count > 0 ? entry->told_size : *size;
-        }
-        may_arrive = entry->reader_count == 0 || !entry->is_cached || *size <= entry->sure_size;
-        *resize_number = may_arrive ? resizers_add_locked(table, entry, *size, caller) : 0;
+        may_arrive = tell_lookup_locked(table, entry, size);
+        *resize_number = may_arrive ? resizers_add_locked(table, entry, *size, caller, true) : 0;
     }
     pthread_mutex_unlock(&table->mutex);
     return may_arrive;
@@ -351,9 +356,15 @@ void node_size_add_reader(struct node_table *table, uint64_t node_id, const unsi
         entry->watched = calloc(1, sizeof *entry->watched);
     }
     if (watched_slots(entry) > 0) {
-        resizers_forget_locked(table, entry, caller);
         add_reader_locked(table, entry, uses, caller);
     }
+    pthread_mutex_unlock(&table->mutex);
+}
+
+void node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller)
+{
+    pthread_mutex_lock(&table->mutex);
+    resizers_forget_locked(table, node_entry_find_locked(table, node_id), caller);
     pthread_mutex_unlock(&table->mutex);
 }
 
@@ -381,7 +392,7 @@ uint64_t node_size_use_cache(struct node_table *table, uint64_t node_id, unsigne
     *uses |= NODE_CACHES;
     if (entry != NULL && !entry->is_cached) {
         entry->is_cached = true;
-        if (resizers_first_locked(table, entry) != NULL) { /* it can make a full page short */
+        if (resizers_exist_locked(table, entry)) { /* one can make a full page short */
             note_short_page_locked(entry);
         }
         node_entry_keep_locked(entry);
@@ -520,12 +531,18 @@ static enum write_start begin_write_locked(struct node_table *table, struct node
 {
     note_asker_locked(table, entry, caller);
     end_use_locked(table, &entry->setattr_use); /* a write holds the inode's lock */
-    if (!may_wait && (entry->has_short_page || entry->is_padding || resizers_first_locked(table, entry) != NULL ||
-                      now_ms(table) < used_until_ms(entry, caller, UINT64_MAX))) {
+    if (!may_wait &&
+        (entry->has_short_page || entry->is_padding || now_ms(table) < used_until_ms(entry, caller, UINT64_MAX))) {
         return WRITE_MUST_WAIT;
     }
     await_uses_locked(table, entry, caller);
-    resizers_await_locked(table, entry);
+    /*
+     * Until the cache is used, only deliveries wait for resizers, so that appends stay fast. From then on they count as
+     * a short page, and no new ones come.
+     */
+    if (entry->is_cached && may_wait) {
+        resizers_await_locked(table, entry);
+    }
     if (entry->is_padding) {
         await_delivery_locked(table, entry);
     }

@@ -28,8 +28,8 @@
  * line. Race 2 remains for a thread that the daemon does not know or cannot see, or that gets no CPU for 5 s. It also
  * remains for a file that has called read(2) and finds its pages cached, because it looks like any plain reader.
  *
- * Until a reader uses the cache, some answers need no delivery. Their threads are "resizers", which can cause race 5.
- * So while a reader may begin to use the cache, a larger size waits until they have used their answers.
+ * A store does not cause race 5, so it needs a size that was not delivered: one for a lone thread, or one from a time
+ * when no reader could use the cache. A delivery therefore waits for the threads of such answers, the "resizers".
  *
  * All calls are thread-safe, and ignore a node that the kernel has forgotten.
  */
@@ -74,10 +74,10 @@ void node_size_note_sent(struct node_table *table, uint64_t node_id, uint64_t re
 
 /*
  * A node has one delivery at a time, because a store can leave a short page that another delivery has to drop. Such a
- * store also takes turns with writes. After the delivery, the kernel has at least `size`. The first call returns true
- * if a reader has used the cache by now, so that the delivery must drop pages after all.
+ * store also takes turns with writes. The first call may set `must_drop`. After the delivery, the kernel has at least
+ * `size`.
  */
-bool node_size_begin_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
+void node_size_begin_delivery(struct node_table *table, uint64_t node_id, struct size_delivery *delivery);
 void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t size);
 
 /* Call just before answering a SETATTR whose size was told. Other deliveries wait for this. */
@@ -85,10 +85,13 @@ void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t 
 
 /*
  * Call before the answer to a lookup, which may not wait. It may change *size; the kernel must not cache a
- * smaller one. False: the kernel must ignore that size, because it may have a short page.
+ * smaller one. False: the kernel must ignore that size, because a reader may use the cache.
  */
 bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller,
                            uint64_t *resize_number);
+
+/* Call at an open, whose thread has used the answers to its lookup. */
+void node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller);
 
 /* As notify_process_touch(), without a time limit. */
 int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);
@@ -139,8 +142,10 @@ enum short_page node_size_end_page(struct node_table *table, uint64_t node_id, u
 
 /* ---- writes ---- */
 
-/* False if no node has both readers and writers, so that the two calls below are needless. Takes no lock. Update the
- * node's `last_write` before asking. */
+/*
+ * False if no node has both readers and writers, so that the two calls below are needless. Takes no lock. Update the
+ * node's `last_write` first, so that a reader that opens it meanwhile finds the write there.
+ */
 bool node_size_watches_writes(const struct node_table *table);
 
 enum write_start {

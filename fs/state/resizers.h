@@ -8,17 +8,25 @@
 #include "fs/state/node_entry.h"
 
 /* Call for an answer whose size is not delivered. Takes a free slot, or else the oldest. Returns a number, or 0. */
-uint64_t resizers_add_locked(struct node_table *table, struct node_entry *entry, uint64_t size, pid_t caller);
+uint64_t resizers_add_locked(struct node_table *table, struct node_entry *entry, uint64_t size, pid_t caller,
+                             bool is_lookup);
 
 /* Call when the thread shows that it has used its answer. */
 void resizers_forget_locked(struct node_table *table, struct node_entry *entry, pid_t thread);
 
-/* A resizer that a larger size must wait for, or NULL. Its zeros matter only if a reader may use the cache. */
-const struct resizer *resizers_first_locked(const struct node_table *table, const struct node_entry *entry);
+/* Call on the thread that has just sent that answer. */
+void resizers_note_sent_locked(struct node_entry *entry, uint64_t number);
+
+bool resizers_exist_locked(const struct node_table *table, const struct node_entry *entry);
+
+/* The largest size of a resizer, or 0 if only lookups are left. So a loop of lookups cannot keep that size alive. */
+uint64_t resizers_size_locked(const struct node_table *table, const struct node_entry *entry);
 
 /*
- * Waits until the resizers have used their answers. Unlocks the table meanwhile. A blocked thread may be waiting for a
- * read of the page that it will zero. It may also be in its next call, so it gets only a short time after such reads.
+ * If a reader may use the cache, waits until the resizers have used their answers. Unlocks the table meanwhile.
+ *
+ * A blocked thread may be waiting for a read of the page that it will zero. It may also be waiting for the caller, in
+ * its next call. So it counts only once the cache is used, and only for a short time after such reads.
  */
 void resizers_await_locked(struct node_table *table, struct node_entry *entry);
 

@@ -3,9 +3,11 @@
 
 The first read through the cache of an inode is the hardest, so each download opens the topic again.
 """
+import concurrent.futures
 import multiprocessing
 import os
 import tempfile
+import time
 
 from support.checks import PATIENCE_SECONDS
 from support.plain_mount import MountTest, run_mount_tests
@@ -50,6 +52,41 @@ class Downloads(MountTest):
         for _ in range(DOWNLOADS):
             self.download(path, sink)
         self.assertTrue(all(child.is_alive() for child in children))
+
+
+class Waits(MountTest):
+    """No call waits for the daemon's limit of 5 s."""
+
+    def setUp(self):
+        super().setUp()
+        self.mount()
+        self.path = self.mnt / "t"
+        self.path.write_bytes(LINE)
+        began = time.monotonic()
+        self.addCleanup(lambda: self.assertLess(time.monotonic() - began, 4))
+
+    def fstat_after(self, question):
+        """Another thread gets a size while no reader may splice. It then sleeps, and so makes no further request."""
+        self.enterContext(open(self.path, "rb", buffering=0)).read(1)
+        writer = self.enterContext(open(self.path, "ab", buffering=0))
+        writer.write(LINE)
+        self.enterContext(concurrent.futures.ThreadPoolExecutor(1)).submit(question).result()
+        reader = self.enterContext(open(os.open(self.path, os.O_RDONLY), "rb", buffering=0))
+        writer.write(LINE)
+        self.assertEqual(os.fstat(reader.fileno()).st_size, 3 * len(LINE))
+
+    def test_a_new_reader_after_a_lookup(self):
+        self.fstat_after(lambda: os.close(os.open(self.path, os.O_PATH)))
+
+    def test_a_new_reader_after_a_stat(self):
+        self.fstat_after(self.path.stat)
+
+    def test_the_first_reader_after_an_answered_write(self):
+        writer = self.enterContext(open(self.path, "ab", buffering=0))
+        writer.write(LINE[:3])
+        reader = self.enterContext(open(f"/proc/self/fd/{writer.fileno()}", "rb", buffering=0))
+        sink = self.enterContext(tempfile.TemporaryFile(buffering=0))
+        self.assertEqual(os.sendfile(sink.fileno(), reader.fileno(), 0, 100), len(LINE))
 
 
 run_mount_tests()

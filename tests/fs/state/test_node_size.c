@@ -1,91 +1,5 @@
 /* When a size must be delivered, and when a short page is safe. Each test is one order of the threads' steps. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-#include <pthread.h>
-
-#include "fs/process/workers.h"
-#include "fs/state/node_size.h"
-#include "service/base/clock.h"
-
-enum { FIRST = 1, SECOND = 2, THIRD = 3 };
-
-#define PADDED_SIZE ((1 << 20) + 1) /* the last byte is the first of its page */
-
-static const struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .name = "topic", .size = 100};
-
-static struct node_table table;
-static uint64_t node_id;
-static unsigned uses;
-static struct size_delivery delivery;
-static uint64_t resize_number;
-static uint64_t now_ms;
-static uint64_t step_ms; /* by which each look at the clock advances it */
-static enum progress progress;
-static atomic_uint awaited_threads; /* a bit for each */
-
-static uint64_t test_clock(void)
-{
-    now_ms += step_ms;
-    return now_ms * 1000000;
-}
-
-static enum progress test_await_progress(pid_t thread, uint64_t end_ms)
-{
-    (void)end_ms;
-    awaited_threads |= 1U << thread;
-    return progress;
-}
-
-static enum size_answer ask(pid_t thread, uint64_t size, enum size_question question)
-{
-    return node_size_tell(&table, node_id, size, question, thread, true, &delivery);
-}
-
-static enum size_answer tell(pid_t thread, uint64_t size)
-{
-    return ask(thread, size, SIZE_FOR_STAT);
-}
-
-static enum write_start begin_write(pid_t thread, uint64_t end, bool may_wait)
-{
-    uint64_t sure_size = 0;
-    return node_size_begin_write(&table, node_id, end, thread, may_wait, &sure_size);
-}
-
-static enum short_page end_page(pid_t thread, uint64_t end)
-{
-    (void)node_size_use_cache(&table, node_id, &uses);
-    return node_size_end_page(&table, node_id, end, thread, now_ms);
-}
-
-/* A file of 100 bytes, which the first thread has opened for reading. */
-static int open_file(void **state)
-{
-    (void)state;
-    assert_int_equal(node_table_init(&table), 0);
-    table.clock_ns = test_clock;
-    table.await_progress = test_await_progress;
-    progress = PROGRESS_NOT_NEEDED;
-    awaited_threads = 0;
-    now_ms = 1000;
-    step_ms = 0;
-    node_id = node_table_look_up(&table, &place, FIRST)->node_id;
-    uses = NODE_READS;
-    node_table_add_opener(&table, node_id, uses);
-    assert_int_equal(tell(FIRST, 100), SIZE_ARRIVES);
-    return 0;
-}
-
-static int close_file(void **state)
-{
-    (void)state;
-    node_table_fini(&table);
-    return 0;
-}
+#include "node_size_rig.h"
 
 static void test_a_lone_reader_needs_no_delivery(void **state)
 {
@@ -113,6 +27,7 @@ static void test_an_older_size_delivers_the_newest(void **state)
 {
     (void)state;
     uint64_t size = 100;
+    node_size_add_reader(&table, node_id, &uses, FIRST);
     assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
     assert_int_equal(tell(SECOND, 100), SIZE_MUST_BE_DELIVERED);
     assert_int_equal(delivery.size, 110);
@@ -120,18 +35,19 @@ static void test_an_older_size_delivers_the_newest(void **state)
     assert_int_equal(size, 110);
 }
 
-/* The open of `echo >>` must stay as fast as without a reader. */
+/* The open of `echo >>` must stay as fast as without a reader, once that has called read(2). */
 static void test_a_question_by_name_needs_a_delivery_only_for_the_cache(void **state)
 {
     (void)state;
     uint64_t size = 130;
-    assert_int_equal(node_table_look_up(&table, &place, SECOND)->node_id, node_id);
-    assert_int_equal(tell(SECOND, 110), SIZE_ARRIVES);
-    assert_int_equal(tell(SECOND, 110), SIZE_MUST_BE_DELIVERED);
+    assert_int_equal(tell_by_name(SECOND, 110), SIZE_MUST_BE_DELIVERED);
+    assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
+    node_size_note_plain_read(&table, node_id, &uses);
+    assert_true(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
+    assert_int_equal(tell_by_name(SECOND, 130), SIZE_ARRIVES);
     node_table_add_opener(&table, node_id, NODE_READS);
     (void)node_size_use_cache(&table, node_id, &uses);
-    assert_int_equal(node_table_look_up(&table, &place, SECOND)->node_id, node_id);
-    assert_int_equal(tell(SECOND, 120), SIZE_MUST_BE_DELIVERED);
+    assert_int_equal(tell_by_name(SECOND, 140), SIZE_MUST_BE_DELIVERED);
     assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
 }
 
@@ -358,7 +274,7 @@ static void test_a_short_page_may_be_held_until_the_readers_have_run(void **stat
 
 static void *count_pages_in_a_delivery(void *page_count)
 {
-    node_size_begin_delivery(&table, node_id, 0);
+    begin_delivery(0);
     *(uint64_t *)page_count = node_size_count_short_pages(&table, node_id);
     node_size_end_delivery(&table, node_id, 0);
     return NULL;
@@ -369,7 +285,7 @@ static void test_a_delivery_sees_the_short_page_that_an_earlier_one_stores(void 
     (void)state;
     pthread_t later;
     uint64_t page_count = 0;
-    node_size_begin_delivery(&table, node_id, PADDED_SIZE);
+    begin_delivery(PADDED_SIZE);
     assert_int_equal(pthread_create(&later, NULL, count_pages_in_a_delivery, &page_count), 0);
     sleep_ms(20);
     node_size_end_delivery(&table, node_id, PADDED_SIZE);
@@ -388,7 +304,7 @@ static void test_a_write_waits_for_a_store_that_pads_a_page(void **state)
     (void)state;
     pthread_t writer;
     enum write_start start = WRITE_MAY_START;
-    node_size_begin_delivery(&table, node_id, PADDED_SIZE);
+    begin_delivery(PADDED_SIZE);
     assert_int_equal(begin_write(SECOND, PADDED_SIZE + 10, false), WRITE_MUST_WAIT);
     assert_int_equal(pthread_create(&writer, NULL, begin_write_past_padding, &start), 0);
     sleep_ms(20);
@@ -413,7 +329,7 @@ static void test_a_store_that_pads_a_page_waits_for_a_write_and_its_thread(void 
     assert_int_equal(begin_write(SECOND, PADDED_SIZE + 10, false), WRITE_MAY_START);
     table.clock_ns = monotonic_ns;
     assert_int_equal(pthread_create(&writer, NULL, end_write_later, &has_ended), 0);
-    node_size_begin_delivery(&table, node_id, PADDED_SIZE);
+    begin_delivery(PADDED_SIZE);
     const bool has_waited = has_ended;
     assert_int_equal(pthread_join(writer, NULL), 0);
     assert_true(has_waited);
@@ -423,10 +339,10 @@ static void test_a_store_that_pads_a_page_waits_for_a_write_and_its_thread(void 
 static void test_other_stores_and_writes_do_not_wait_for_each_other(void **state)
 {
     (void)state;
-    node_size_begin_delivery(&table, node_id, 110);
+    begin_delivery(110);
     assert_int_equal(begin_write(SECOND, 130, false), WRITE_MAY_START);
     node_size_end_delivery(&table, node_id, 110);
-    node_size_begin_delivery(&table, node_id, 120);
+    begin_delivery(120);
     assert_int_equal(awaited_threads, 0);
 }
 
@@ -435,7 +351,7 @@ static atomic_bool has_other_work_run;
 static void deliver(struct work *work)
 {
     (void)work;
-    node_size_begin_delivery(&table, node_id, 0);
+    begin_delivery(0);
     node_size_end_delivery(&table, node_id, 0);
 }
 
@@ -452,7 +368,7 @@ static void test_a_waiting_delivery_does_not_hold_up_other_work(void **state)
     struct work waiting = {.run = deliver};
     struct work other = {.run = do_other_work};
     assert_int_equal(workers_start(&pool, 1), 0);
-    node_size_begin_delivery(&table, node_id, 0);
+    begin_delivery(0);
     workers_submit(&pool, &waiting);
     workers_submit(&pool, &other);
     for (const uint64_t end_ms = monotonic_ms() + 20000; !has_other_work_run && monotonic_ms() < end_ms;) {
@@ -473,151 +389,35 @@ static void test_a_seek_after_an_unfinished_line_lowers_the_size(void **state)
     assert_int_equal(ask(FIRST, 110, SIZE_FOR_SEEK), SIZE_ARRIVES);
 }
 
-/* The second thread calls stat(2) beside a reader that may splice, and its answer changes the kernel's size. */
-static uint64_t add_resizer(void)
+/* The node has only a writer, whose append of an unfinished line has arrived. */
+static struct last_write *write_without_a_reader(void)
 {
-    node_size_add_reader(&table, node_id, &uses, FIRST);
-    assert_int_equal(node_table_look_up(&table, &place, SECOND)->node_id, node_id);
-    assert_int_equal(tell(SECOND, 110), SIZE_ARRIVES);
-    assert_int_not_equal(delivery.resize_number, 0);
-    return delivery.resize_number;
-}
-
-static enum size_answer tell_by_name(pid_t thread, uint64_t size)
-{
-    assert_int_equal(node_table_look_up(&table, &place, thread)->node_id, node_id);
-    return tell(thread, size);
-}
-
-static void test_no_larger_size_arrives_beside_a_resizer(void **state)
-{
-    (void)state;
-    uint64_t size = 120;
-    (void)add_resizer();
-    assert_true(node_size_tell_lookup(&table, node_id, &size, THIRD, &resize_number));
-    assert_int_equal(size, 110);
-    assert_int_not_equal(resize_number, 0);
-    assert_int_equal(tell_by_name(THIRD, 110), SIZE_ARRIVES);
-    assert_int_equal(tell_by_name(THIRD, 120), SIZE_MUST_BE_DELIVERED);
-    size = 130; /* during that delivery */
-    assert_true(node_size_tell_lookup(&table, node_id, &size, FIRST, &resize_number));
-    assert_int_equal(size, 110);
-    assert_int_equal(tell_by_name(FIRST, 120), SIZE_MUST_BE_DELIVERED);
-}
-
-static void test_a_resizer_does_not_hold_up_itself_or_plain_readers(void **state)
-{
-    (void)state;
-    (void)add_resizer();
-    assert_int_equal(tell_by_name(SECOND, 120), SIZE_ARRIVES);
-    node_size_note_plain_read(&table, node_id, &uses);
-    assert_int_equal(tell_by_name(THIRD, 130), SIZE_ARRIVES);
+    node_table_remove_opener(&table, node_id, uses);
     node_table_add_opener(&table, node_id, NODE_WRITES);
-    assert_int_equal(begin_write(FIRST, 140, false), WRITE_MAY_START);
+    struct last_write *write = &node_table_find(&table, node_id)->last_write;
+    write->end = 103;
+    write->thread = SECOND;
+    return write;
 }
 
-/* A busy grep must not hold up appends. */
-static void test_a_reader_has_used_its_size_by_its_first_read(void **state)
+static void test_the_first_reader_waits_for_an_unanswered_write(void **state)
 {
     (void)state;
-    node_size_add_reader(&table, node_id, &uses, FIRST);
-    assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
-    node_size_note_plain_read(&table, node_id, &uses);
-    node_table_add_opener(&table, node_id, NODE_READS | NODE_WRITES);
-    assert_int_equal(begin_write(SECOND, 120, false), WRITE_MAY_START);
+    write_without_a_reader()->is_unanswered = true;
+    node_table_add_opener(&table, node_id, uses);
+    step_ms = 2000;
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_MUST_FAIL);
 }
 
-static atomic_bool has_begun;
-static atomic_bool is_page_free;
-
-static void *begin_a_delivery(void *must_drop)
-{
-    *(bool *)must_drop = node_size_begin_delivery(&table, node_id, 120);
-    has_begun = true;
-    return NULL;
-}
-
-static enum progress be_blocked_until_told(pid_t thread, uint64_t end_ms)
-{
-    (void)end_ms;
-    awaited_threads |= 1U << thread;
-    return is_page_free ? PROGRESS_AWAITED : PROGRESS_BLOCKED;
-}
-
-static void test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes(void **state)
+static void test_a_move_to_the_head_forgets_the_last_write(void **state)
 {
     (void)state;
-    pthread_t deliverer;
-    bool must_drop = false;
-    const uint64_t number = add_resizer();
-    table.await_progress = be_blocked_until_told;
-    has_begun = false;
-    is_page_free = true;
-    assert_int_equal(tell_by_name(THIRD, 120), SIZE_MUST_BE_DELIVERED);
-    assert_false(delivery.must_drop);
-    assert_int_equal(pthread_create(&deliverer, NULL, begin_a_delivery, &must_drop), 0);
-    sleep_ms(20);
-    assert_false(has_begun); /* the resizer sleeps, but its answer is not sent yet */
-    (void)node_size_use_cache(&table, node_id, &uses);
-    is_page_free = false;
-    node_size_note_sent(&table, node_id, number);
-    sleep_ms(20);
-    assert_false(has_begun);
-    is_page_free = true;
-    assert_int_equal(pthread_join(deliverer, NULL), 0);
-    assert_int_equal(awaited_threads, 1U << SECOND);
-    assert_true(must_drop);
-    assert_int_equal(node_size_count_short_pages(&table, node_id), 1); /* although the read may have been full */
+    (void)write_without_a_reader();
+    node_size_follow_head(&table, node_id);
+    node_size_move_base(&table, node_id, 90);
+    node_table_add_opener(&table, node_id, uses);
+    assert_int_equal(end_page(FIRST, 10), SHORT_PAGE_IS_SAFE);
 }
-
-static void test_a_loop_of_stats_does_not_starve_a_delivery(void **state)
-{
-    (void)state;
-    pthread_t deliverer;
-    bool must_drop = false;
-    node_size_note_sent(&table, node_id, add_resizer());
-    table.await_progress = be_blocked_until_told;
-    is_page_free = false;
-    assert_int_equal(pthread_create(&deliverer, NULL, begin_a_delivery, &must_drop), 0);
-    while (awaited_threads == 0) {
-        sleep_ms(1);
-    }
-    assert_int_equal(tell_by_name(SECOND, 130), SIZE_MUST_BE_DELIVERED);
-    assert_int_equal(pthread_join(deliverer, NULL), 0);
-}
-
-static void test_a_blocked_resizer_gets_more_time_only_during_a_read(void **state)
-{
-    (void)state;
-    node_size_note_sent(&table, node_id, add_resizer());
-    progress = PROGRESS_BLOCKED;
-    step_ms = 10;
-    uint64_t began_ms = now_ms;
-    assert_false(node_size_begin_delivery(&table, node_id, 120));
-    assert_in_range(now_ms - began_ms, 100, 300);
-    node_size_end_delivery(&table, node_id, 100);
-
-    assert_int_equal(tell_by_name(SECOND, 130), SIZE_ARRIVES);
-    node_size_note_sent(&table, node_id, delivery.resize_number);
-    assert_true(node_size_begin_read(&table, node_id, 4096));
-    began_ms = now_ms;
-    (void)node_size_begin_delivery(&table, node_id, 140);
-    assert_in_range(now_ms - began_ms, 4500, 5500);
-}
-
-static void test_a_write_waits_for_a_resizer(void **state)
-{
-    (void)state;
-    node_size_note_sent(&table, node_id, add_resizer());
-    node_table_add_opener(&table, node_id, NODE_WRITES);
-    assert_int_equal(begin_write(THIRD, 120, false), WRITE_MUST_WAIT);
-    assert_int_equal(begin_write(THIRD, 120, true), WRITE_MAY_START);
-    assert_int_equal(awaited_threads, 1U << SECOND);
-    node_size_end_write(&table, node_id);
-    assert_int_equal(begin_write(THIRD, 130, false), WRITE_MAY_START);
-}
-
-#define WITH_FILE(test) cmocka_unit_test_setup_teardown(test, open_file, close_file)
 
 int main(void)
 {
@@ -647,13 +447,8 @@ int main(void)
         WITH_FILE(test_other_stores_and_writes_do_not_wait_for_each_other),
         WITH_FILE(test_a_waiting_delivery_does_not_hold_up_other_work),
         WITH_FILE(test_a_seek_after_an_unfinished_line_lowers_the_size),
-        WITH_FILE(test_no_larger_size_arrives_beside_a_resizer),
-        WITH_FILE(test_a_resizer_does_not_hold_up_itself_or_plain_readers),
-        WITH_FILE(test_a_reader_has_used_its_size_by_its_first_read),
-        WITH_FILE(test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes),
-        WITH_FILE(test_a_loop_of_stats_does_not_starve_a_delivery),
-        WITH_FILE(test_a_blocked_resizer_gets_more_time_only_during_a_read),
-        WITH_FILE(test_a_write_waits_for_a_resizer),
+        WITH_FILE(test_the_first_reader_waits_for_an_unanswered_write),
+        WITH_FILE(test_a_move_to_the_head_forgets_the_last_write),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,165 @@
+/* Who waits for a thread whose answer changes the kernel's size. Each test is one order of the threads' steps. */
+#include "node_size_rig.h"
+
+/* The first thread is alone, so the answer to its fstat(2) changes the kernel's size. */
+static uint64_t add_resizer(void)
+{
+    node_size_add_reader(&table, node_id, &uses, FIRST);
+    assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
+    assert_int_not_equal(delivery.resize_number, 0);
+    return delivery.resize_number;
+}
+
+static void test_a_lookup_repeats_the_size_of_a_lone_reader(void **state)
+{
+    (void)state;
+    uint64_t size = 120;
+    (void)add_resizer();
+    assert_true(node_size_tell_lookup(&table, node_id, &size, THIRD, &resize_number));
+    assert_int_equal(size, 110);
+    assert_int_not_equal(resize_number, 0);
+    node_size_note_open(&table, node_id, FIRST); /* only the lookup is left */
+    size = 130;
+    assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
+    assert_int_equal(resize_number, 0);
+}
+
+static void test_a_lookup_does_not_undo_a_write(void **state)
+{
+    (void)state;
+    uint64_t size = 120;
+    (void)add_resizer();
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    assert_int_equal(begin_write(SECOND, 120, false), WRITE_MAY_START);
+    assert_false(node_size_tell_lookup(&table, node_id, &size, THIRD, &resize_number));
+}
+
+/* A busy grep must not hold up the next reader. */
+static void test_a_reader_has_used_its_size_by_its_first_read(void **state)
+{
+    (void)state;
+    node_size_note_sent(&table, node_id, add_resizer());
+    node_size_note_plain_read(&table, node_id, &uses);
+    node_table_add_opener(&table, node_id, NODE_READS);
+    (void)begin_delivery(120);
+    assert_int_equal(awaited_threads, 0);
+}
+
+static void test_a_seek_waits_for_no_resizer_if_all_readers_have_read(void **state)
+{
+    (void)state;
+    node_size_add_reader(&table, node_id, &uses, FIRST);
+    node_size_note_plain_read(&table, node_id, &uses);
+    assert_int_equal(tell(SECOND, 110), SIZE_ARRIVES);
+    node_size_note_sent(&table, node_id, delivery.resize_number);
+    (void)begin_delivery(120);
+    assert_int_equal(awaited_threads, 0);
+}
+
+static atomic_bool has_begun;
+static atomic_bool is_page_free;
+
+static void *begin_a_delivery(void *must_drop)
+{
+    *(bool *)must_drop = begin_delivery(120);
+    has_begun = true;
+    return NULL;
+}
+
+static enum progress be_blocked_until_told(pid_t thread, uint64_t end_ms)
+{
+    (void)end_ms;
+    awaited_threads |= 1U << thread;
+    return is_page_free ? PROGRESS_AWAITED : PROGRESS_BLOCKED;
+}
+
+static void test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes(void **state)
+{
+    (void)state;
+    pthread_t deliverer;
+    bool must_drop = false;
+    const uint64_t number = add_resizer();
+    table.await_progress = be_blocked_until_told;
+    has_begun = false;
+    is_page_free = true;
+    assert_int_equal(pthread_create(&deliverer, NULL, begin_a_delivery, &must_drop), 0);
+    sleep_ms(20);
+    assert_false(has_begun); /* the resizer sleeps, but its answer is not sent yet */
+    (void)node_size_use_cache(&table, node_id, &uses);
+    is_page_free = false;
+    node_size_note_sent(&table, node_id, number);
+    sleep_ms(20);
+    assert_false(has_begun);
+    is_page_free = true;
+    assert_int_equal(pthread_join(deliverer, NULL), 0);
+    assert_int_equal(awaited_threads, 1U << FIRST);
+    assert_true(must_drop);
+    assert_int_equal(node_size_count_short_pages(&table, node_id), 1); /* although the read may have been full */
+}
+
+/* How long a delivery waits for a resizer that stays blocked. */
+static uint64_t time_blocked_resizer(void)
+{
+    progress = PROGRESS_BLOCKED;
+    step_ms = 5;
+    const uint64_t began_ms = now_ms;
+    (void)begin_delivery(120);
+    return now_ms - began_ms;
+}
+
+/* It may be waiting for the inode's lock, which the caller holds. */
+static void test_a_blocked_resizer_counts_as_done_while_no_page_is_cached(void **state)
+{
+    (void)state;
+    node_size_note_sent(&table, node_id, add_resizer());
+    progress = PROGRESS_BLOCKED;
+    (void)begin_delivery(120); /* the clock stands still */
+    assert_int_equal(awaited_threads, 1U << FIRST);
+}
+
+static void test_a_blocked_resizer_gets_a_short_time_after_a_read(void **state)
+{
+    (void)state;
+    node_size_note_sent(&table, node_id, add_resizer());
+    (void)node_size_use_cache(&table, node_id, &uses);
+    assert_in_range(time_blocked_resizer(), 25, 80);
+}
+
+static void test_a_blocked_resizer_gets_a_long_time_during_a_read(void **state)
+{
+    (void)state;
+    node_size_note_sent(&table, node_id, add_resizer());
+    assert_true(node_size_begin_read(&table, node_id, 4096));
+    assert_in_range(time_blocked_resizer(), 4500, 5500);
+}
+
+static void test_a_write_waits_for_a_resizer_once_the_cache_is_used(void **state)
+{
+    (void)state;
+    node_size_note_sent(&table, node_id, add_resizer());
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    assert_int_equal(begin_write(THIRD, 120, true), WRITE_MAY_START);
+    node_size_end_write(&table, node_id);
+    assert_int_equal(awaited_threads, 0);
+    (void)node_size_use_cache(&table, node_id, &uses);
+    now_ms += 1000;
+    assert_int_equal(begin_write(THIRD, 130, false), WRITE_MUST_WAIT);
+    assert_int_equal(begin_write(THIRD, 130, true), WRITE_MUST_DROP);
+    assert_int_equal(awaited_threads, 1U << FIRST);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WITH_FILE(test_a_lookup_repeats_the_size_of_a_lone_reader),
+        WITH_FILE(test_a_lookup_does_not_undo_a_write),
+        WITH_FILE(test_a_reader_has_used_its_size_by_its_first_read),
+        WITH_FILE(test_a_seek_waits_for_no_resizer_if_all_readers_have_read),
+        WITH_FILE(test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes),
+        WITH_FILE(test_a_blocked_resizer_counts_as_done_while_no_page_is_cached),
+        WITH_FILE(test_a_blocked_resizer_gets_a_short_time_after_a_read),
+        WITH_FILE(test_a_blocked_resizer_gets_a_long_time_during_a_read),
+        WITH_FILE(test_a_write_waits_for_a_resizer_once_the_cache_is_used),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
