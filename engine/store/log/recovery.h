@@ -273,6 +273,7 @@ struct recovery {
     struct bad_place *bad_places; /* damage that belongs to no topic; for inspection */
     size_t bad_place_count;
     struct scan_window windows[RECOVERY_WINDOWS];
+    bool may_lack_data;              /* a topic may end early because files or blocks are missing or incomplete */
     bool read_only;                  /* inspection: nothing is released, cleared or cut */
     struct journal_contents journal; /* inspection: read as if it were in its places */
 };
@@ -371,6 +372,9 @@ enum walrus_code recovery_blot_parts(struct recovery *recovery, struct walrus_er
 /* For a rewrite of the catalogue: the deletions that say of a batch that it was durable, to engines that do not know
  * CATALOG_NAMES_WRITTEN. */
 enum walrus_code recovery_emit_deletions(struct recovery *recovery, struct catalog *into, struct walrus_error *error);
+
+/* Whether a block after the topic's end shows that data is missing before it. The topic must have been walked. */
+bool recovery_ends_at_hole(const struct found_node *node);
 
 /* Step 4, once all topics' ends are known: gives the topic its blocks, frees what was superseded or trimmed. */
 enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *node, struct walrus_error *error);

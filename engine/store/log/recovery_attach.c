@@ -2,7 +2,7 @@
  * recovery_attach.c - a topic comes to life with the blocks up to its end.
  *
  * What lies behind the end stays on disk: the next append begins a new block, which supersedes everything from its
- * first sequence on, and then erases it (remains.h).
+ * first sequence on, and may then erase it (remains.h).
  */
 #include "store/log/recovery.h"
 
@@ -362,12 +362,27 @@ static void date_by_last_entry(struct recovery *recovery, const struct found_nod
     }
 }
 
-/* Leaves what may lie after the topic's end to its next append. An empty tail may follow an interrupted erasure. */
+bool recovery_ends_at_hole(const struct found_node *node)
+{
+    const struct topic_end *end = &node->end;
+    if (end->empty)
+        return node->block_count > 0;
+    const uint64_t reached = end->batch_uncommitted ? end->uncommitted_end : end->at.sequence;
+    for (size_t i = end->at.block + 1; i < node->block_count; i++) {
+        if (node->blocks[i].previous_index != node->blocks[i - 1].index || node->blocks[i].first_sequence > reached)
+            return true;
+    }
+    return false;
+}
+
+/* Leaves it to the next append to erase what may lie after the topic's end, unless that may still count. */
 static enum walrus_code hand_over_remains(struct recovery *recovery, const struct found_node *node,
                                           struct walrus_error *error)
 {
     struct topic_writer *writer = &node->topic->writer;
-    for (size_t i = node->end.empty ? 0 : node->end.at.block + 1; i < node->block_count; i++) {
+    if (recovery->may_lack_data || node->block_count == 0 || writer->tail)
+        return WALRUS_OK;
+    for (size_t i = node->end.at.block + 1; i < node->block_count; i++) {
         if (node->blocks[i].is_pack || !owns_its_place(recovery, &node->blocks[i]))
             continue;
         struct block *block = make_block(recovery->log, &node->blocks[i]);
@@ -376,8 +391,7 @@ static enum walrus_code hand_over_remains(struct recovery *recovery, const struc
         block->next_gone = writer->dropped;
         writer->dropped = block;
     }
-    writer->may_have_remains =
-        node->block_count > 0 && (!writer->tail || writer->tail->first_sequence == writer->next_sequence);
+    writer->may_have_remains = true;
     return WALRUS_OK;
 }
 

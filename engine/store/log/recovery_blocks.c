@@ -457,8 +457,10 @@ static enum walrus_code find_in_segment(struct recovery *recovery, const struct 
         sync_point_note_write(&segment->sync);
     }
     /* An append to a block that ends beyond the file changes the file's size, which the journal cannot make durable. */
-    if (walk.size < segment->found.end)
+    if (walk.size < segment->found.end) {
         segment_bypass_journal(segment);
+        recovery->may_lack_data = true;
+    }
     /* An open makes all of this durable, so the next mark has nothing to write back there. */
     segment->written_back = segment->used_end;
     /* One that is not on record, and holds nothing, is what a failure left: perhaps its name never became durable, and

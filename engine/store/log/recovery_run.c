@@ -189,6 +189,9 @@ static enum walrus_code make_topics(struct recovery *recovery, struct walrus_err
         code = recovery_settle_batches(recovery, error);
     if (code == WALRUS_OK)
         code = recovery_blot_parts(recovery, error);
+    /* A hole in one topic may be the only sign of a file that other topics lack too. */
+    for (const struct found_node *node = recovery->nodes.first; code == WALRUS_OK && node; node = node->next)
+        recovery->may_lack_data |= node->topic && recovery_ends_at_hole(node);
     recovery->log->names.next_id = max_u64(recovery->log->names.next_id, recovery->highest_id + 1);
     for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
         if (code == WALRUS_OK && node->deleted)
@@ -441,6 +444,7 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     enum walrus_code code = replay_journal(&recovery, error);
     if (code == WALRUS_OK)
         code = open_files(&recovery, error);
+    recovery.may_lack_data |= log->findings.damages > 0; /* no entry has been read yet, so this is damage to files */
     if (code == WALRUS_OK && recovery.root_changed)
         topic_table_set_root(&log->names, &recovery.root);
     if (code == WALRUS_OK)

@@ -11,7 +11,7 @@
  * A batch at the end without its commit mark is dropped whole, unless an entry of it was durable: then all of it was.
  *
  * What is dropped stays on disk: the next append begins a new block, which supersedes everything from its first
- * sequence on, and then erases it (remains.h).
+ * sequence on, and may then erase it (remains.h).
  */
 #include "store/log/recovery_walk.h"
 #include "store/topic/topic_faults.h"

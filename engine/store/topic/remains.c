@@ -131,38 +131,47 @@ static enum walrus_code erase_in_last_blocks(struct erasure *erasure, struct wal
     return code;
 }
 
-static enum walrus_code clear_block(struct erasure *erasure, const struct block *block, struct walrus_error *error)
+/* A topic that has lost its end may go on after a dropped block, which is then not superseded. */
+static bool may_free(const struct walrus_topic *topic, const struct block *block)
 {
-    struct segment *segment = block->segment;
+    return block->first_sequence >= topic->writer.next_sequence && !sync_point_failed(&block->segment->sync);
+}
+
+static enum walrus_code punch_block(struct erasure *erasure, const struct block *block, struct walrus_error *error)
+{
+    struct io_file *file = block->segment->file;
     const enum walrus_code code = supersede(erasure, error);
-    if (code != WALRUS_OK) {
+    if (!erasure->successor) {
         return code;
     }
     MUST(block->index < erasure->successor->index && block->first_sequence >= erasure->successor->first_sequence);
-    const int rc = segment->file->ops->punch(segment->file, block->segment_offset, block->bytes);
-    return rc < 0 ? fail_if_short(rc, block, error) : sync_segment(segment, error);
+    return fail_if_short(file->ops->punch(file, block->segment_offset, block->bytes), block, error);
 }
 
 static enum walrus_code free_dropped_blocks(struct erasure *erasure, struct walrus_error *error)
 {
     struct walrus_topic *topic = erasure->topic;
-    while (topic->writer.dropped) {
-        struct block *block = topic->writer.dropped;
-        /* A topic that has lost its end may go on after such a block, which is then not superseded. */
-        const bool goes =
-            block->first_sequence >= topic->writer.next_sequence && !sync_point_failed(&block->segment->sync);
-        const enum walrus_code code = goes ? clear_block(erasure, block, error) : WALRUS_OK;
-        if (code != WALRUS_OK) {
-            return code;
+    const struct segment *synced = NULL;
+    enum walrus_code code = WALRUS_OK;
+    for (const struct block *block = topic->writer.dropped; code == WALRUS_OK && block; block = block->next_gone) {
+        code = may_free(topic, block) ? punch_block(erasure, block, error) : WALRUS_OK;
+    }
+    for (const struct block *block = topic->writer.dropped; code == WALRUS_OK && block; block = block->next_gone) {
+        if (block->segment != synced && may_free(topic, block)) {
+            synced = block->segment;
+            code = sync_segment(block->segment, error);
         }
+    }
+    while (code == WALRUS_OK && topic->writer.dropped) {
+        struct block *block = topic->writer.dropped;
         topic->writer.dropped = block->next_gone;
-        if (goes) {
+        if (may_free(topic, block)) {
             topic_block_discard(topic, block);
         } else {
             free(block);
         }
     }
-    return WALRUS_OK;
+    return code;
 }
 
 enum walrus_code topic_erase_remains(struct walrus_topic *topic, uint64_t need, uint64_t want,

@@ -7,10 +7,11 @@
  *     neither as entries nor as proofs of what was durable, so a crash may leave any part of the next step.
  *  2. It durably zeroes the header checksum of each superseded record, and frees the blocks that recovery has dropped.
  *
- * After a crash between the two, the topic ends in an empty block, and its next append looks for remains again.
- *
  * An open must not do this. What looks unfinished may be damage, or follow a file that is missing for now. Until a
  * block supersedes those entries, a repair or a later open can still keep them.
+ *
+ * This guards only against a second fault, so in doubt the remains stay. Recovery asks for no erasure if files or
+ * blocks may be missing or incomplete. Nor does it resume one, which on a bad sector would fail after every open.
  */
 #ifndef WALRUS_STORE_REMAINS_H
 #define WALRUS_STORE_REMAINS_H
@@ -21,7 +22,7 @@
  * Call it if writer.may_have_remains is set, before choosing the place of an append. `need` and `want` are as for
  * topic_block_create(). It may give the topic an empty tail block, even if it fails. Needs append_lock.
  *
- * After an I/O error in the remains, they stay, because a bad sector after the end must not stop the topic.
+ * If a read or write of the remains gives an I/O error, they stay and the call succeeds. A failed sync fails it.
  */
 enum walrus_code topic_erase_remains(struct walrus_topic *topic, uint64_t need, uint64_t want,
                                      struct walrus_error *error);

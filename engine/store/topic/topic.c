@@ -307,6 +307,28 @@ static void give_identity(struct walrus_topic *topic, struct block *made, const 
     atomic_init(&made->end_place, made->first_place);
 }
 
+/*
+ * Whether a block that begins at `sequence` supersedes the last one. The one that the head stands at stays until the
+ * head moves on, which makes durable what comes then: a power cut that took both could leave the topic ending before
+ * its head.
+ */
+static bool supersedes_last_locked(const struct walrus_topic *topic, uint64_t sequence)
+{
+    if (topic->blocks.count == 0)
+        return false;
+    uint64_t last = topic->blocks.items[topic->blocks.count - 1]->first_sequence;
+    return last >= sequence && (last == 0 || (last != topic->first.sequence && last != topic->first.planned));
+}
+
+/* A last block without entries may be the only proof that those before it were durable (remains.h). */
+static bool replaces_proof(struct walrus_topic *topic, uint64_t sequence)
+{
+    pthread_mutex_lock(&topic->lock);
+    bool replaces = sequence > 0 && supersedes_last_locked(topic, sequence);
+    pthread_mutex_unlock(&topic->lock);
+    return replaces;
+}
+
 enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, uint64_t want,
                                     const struct block *previous, uint64_t sequence, uint64_t offset,
                                     uint8_t header[BLOCK_HEADER_MAX], struct block **block, struct walrus_error *error)
@@ -314,6 +336,9 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
     struct walrus_log *log = topic->log;
     const char *name = topic->name;
     uint64_t overhead = block_header_bytes(strlen(name)) + BLOCK_RESERVE_BYTES;
+    const bool must_sync = replaces_proof(topic, sequence);
+    if (must_sync && topic->writer.must_not_wait)
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "it would wait for a sync");
     struct block *made = calloc(1, sizeof(*made));
     if (!made)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "block: out of memory");
@@ -336,7 +361,11 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
     uint8_t own_header[BLOCK_HEADER_MAX];
     uint8_t *bytes = header ? header : own_header;
     give_identity(topic, made, name, &before, sequence, offset, bytes);
-    int rc = header ? 0 : io_full_write_bytes(made->segment->file, bytes, made->first_place, made->segment_offset);
+    int rc = 0;
+    if (!header || must_sync)
+        rc = io_full_write_bytes(made->segment->file, bytes, made->first_place, made->segment_offset);
+    if (rc >= 0 && must_sync)
+        rc = sync_point_wait(&made->segment->sync, sync_point_note_write(&made->segment->sync));
     if (rc < 0) {
         code = error_system(error, rc, "write block header at byte %" PRIu64 " of segment %" PRIu64,
                             made->segment_offset, made->segment->id);
@@ -388,19 +417,6 @@ enum walrus_code topic_reserve(struct walrus_topic *topic, size_t more_blocks, s
     bool reserved = topic_blocks_reserve(&topic->blocks, more_blocks) && reserve_dirty_locked(topic, more_dirty);
     pthread_mutex_unlock(&topic->lock);
     return reserved ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
-}
-
-/*
- * Whether a block that begins at `sequence` supersedes the last one. The one that the head stands at stays until the
- * head moves on, which makes durable what comes then: a power cut that took both could leave the topic ending before
- * its head.
- */
-static bool supersedes_last_locked(const struct walrus_topic *topic, uint64_t sequence)
-{
-    if (topic->blocks.count == 0)
-        return false;
-    uint64_t last = topic->blocks.items[topic->blocks.count - 1]->first_sequence;
-    return last >= sequence && (last == 0 || (last != topic->first.sequence && last != topic->first.planned));
 }
 
 enum walrus_code topic_block_attach(struct walrus_topic *topic, struct block *block, struct walrus_error *error)

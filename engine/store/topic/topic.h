@@ -82,7 +82,8 @@ uint64_t topic_now_locked(struct walrus_topic *topic, uint64_t clock_ns);
  * room for a record of `need` bytes and, within reason, for `want`. `previous` is the block it follows if that is not
  * in the topic yet (NULL: the last one in the topic that is not superseded). The block is not in the topic yet. Its
  * header is written, or, with `header`, left there for the caller to write together with the first record
- * (block->first_place bytes from the block's beginning). Needs append_lock.
+ * (block->first_place bytes from the block's beginning). If it will replace the topic's last block, it is durable on
+ * return. Needs append_lock.
  */
 enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, uint64_t want,
                                     const struct block *previous, uint64_t sequence, uint64_t offset,

@@ -5,6 +5,7 @@ on_memory += {
   'check_places': files('test_check_places.c'),
   'lost_block': files('test_lost_block.c'),
   'lost_end': files('test_lost_end.c'),
+  'remains': files('test_remains.c'),
   'repair': files('test_repair.c'),
   'repair_packs': files('test_repair_packs.c'),
 }

@@ -2,27 +2,9 @@
  * test_lost_block.c - a block is lost that had superseded an unfinished write. That write's records have the sequences
  * of the lost entries, but other lengths. The append that made the block must have erased them.
  */
-#include "checking.h"
-#include "several_topics.h"
+#include "unfinished_batch.h"
 
-#define BLOCK_BYTES 4096U
-#define SEGMENT_BYTES 65536U
-#define KEPT_COUNT 3U
-#define AFTER_LOST (KEPT_COUNT + 2U)
-#define ENTRY_COUNT (AFTER_LOST + 2U)
 #define MOMENTS_MAX 64U
-
-struct loss {
-    const char *batch; /* for append_to(); entries of "t1" make it a batch over several topics */
-    size_t kept_bytes;
-    size_t dropped_bytes;
-    size_t lost_bytes;
-    bool is_torn;      /* the batch has lost its first entry too */
-    bool is_reopened;  /* the log is opened and closed before the next append */
-    bool has_own_file; /* the lost block is in a later segment file, whose syncs do not cover the batch */
-    bool is_batched;   /* the first lost entry is a batch */
-    bool is_unerased;  /* the log is as versions before 0.2.5 leave it */
-};
 
 static const struct loss losses[] = {
     {.batch = "000000", .dropped_bytes = 10, .lost_bytes = 1500},
@@ -39,97 +21,16 @@ static const struct loss further_losses[] = {
     /* The batch goes on in a block of its own. */
     {.batch = "000", .dropped_bytes = 2500, .lost_bytes = 100, .has_own_file = true},
     {.batch = "000", .dropped_bytes = 2500, .lost_bytes = 100, .is_reopened = true},
+    {.batch = "000", .dropped_bytes = 2500, .lost_bytes = 100, .spans_files = true, .has_own_file = true},
     /* All of it is in a block of its own. */
+    {.batch = "000", .kept_bytes = 1200, .dropped_bytes = 400, .lost_bytes = 100, .is_kept_batch = true},
     {.batch = "000", .kept_bytes = 1200, .dropped_bytes = 400, .lost_bytes = 100, .has_own_file = true},
     {.batch = "000", .kept_bytes = 1200, .dropped_bytes = 400, .lost_bytes = 100, .is_reopened = true},
 };
 
-static struct checked checked;
 static uint64_t seed;
 
 /* ---- making the log ---- */
-
-static void write_batch(struct temp_log *temp, void *context)
-{
-    const struct loss *loss = context;
-    struct several several = {.next = {KEPT_COUNT}};
-    open_several(temp, &several, strchr(loss->batch, '1') ? 2 : 1);
-    append_keyed(several.topics[0], loss->kept_bytes > 0 ? loss->kept_bytes : 10, KEPT_COUNT);
-    OK(walrus_topic_sync(several.topics[0], &failure));
-    OK(append_to(temp, &several, loss->batch, loss->dropped_bytes, 0, NULL));
-    close_several(&several);
-    if (loss->has_own_file) {
-        struct walrus_topic *filler = line_topic(temp, "filler");
-        append_keyed(filler, BLOCK_BYTES - 300, SEGMENT_BYTES / BLOCK_BYTES);
-        walrus_topic_close(filler);
-        OK(walrus_topic_delete(temp->log, "filler", &failure));
-    }
-}
-
-static enum walrus_code append_first_lost(struct walrus_topic *topic, const struct loss *loss, unsigned flags)
-{
-    uint8_t data[BLOCK_BYTES];
-    payload_fill(data, loss->lost_bytes, KEPT_COUNT);
-    if (loss->is_batched) {
-        return walrus_append_batch(topic, &(struct walrus_slice){data, loss->lost_bytes}, 1, flags, NULL, &failure);
-    }
-    return walrus_append(topic, data, loss->lost_bytes, flags, NULL, &failure);
-}
-
-/* The second block begins before the first is durable, so an open walks past the loss. */
-static void fill_two_blocks(struct walrus_topic *topic, const struct loss *loss)
-{
-    if (info_of(topic).next_sequence == KEPT_COUNT) {
-        OK(append_first_lost(topic, loss, 0));
-    }
-    assert_int_equal(info_of(topic).next_sequence, KEPT_COUNT + 1);
-    append_keyed(topic, loss->lost_bytes, AFTER_LOST - KEPT_COUNT - 1);
-    append_keyed(topic, BLOCK_BYTES - 300, 1);
-    OK(walrus_topic_sync(topic, &failure));
-    append_keyed(topic, 10, 1);
-}
-
-static void write_two_blocks(struct temp_log *temp, void *context)
-{
-    struct walrus_topic *topic = line_topic(temp, "t0");
-    fill_two_blocks(topic, context);
-    walrus_topic_close(topic);
-}
-
-/* Zeroes the first item of that kind and sequence that is not superseded. */
-static void erase(struct temp_log *temp, enum walrus_item_kind kind, uint64_t sequence)
-{
-    static const uint8_t zeros[BLOCK_BYTES];
-    check_log(temp, &checked);
-    const struct walrus_item *item = checked.items;
-    while (item->kind != kind || item->sequence != sequence || item->verdict == WALRUS_VERDICT_SUPERSEDED) {
-        assert_true(++item < checked.items + checked.count);
-    }
-    assert_true(item->file_bytes <= sizeof(zeros));
-    file_write(temp, item->file, zeros, item->file_bytes, item->file_offset);
-}
-
-static void begin_log(struct temp_log *temp)
-{
-    temp_log_erase(temp);
-    temp->options.block_bytes_max = BLOCK_BYTES;
-    temp->options.segment_bytes = SEGMENT_BYTES;
-}
-
-static void leave_unfinished_batch(struct temp_log *temp, struct loss *loss)
-{
-    const bool is_shared = strchr(loss->batch, '1');
-    begin_log(temp);
-    in_child(temp, write_batch, loss);
-    erase(temp, WALRUS_ITEM_MARK, is_shared ? strlen(strchr(loss->batch, '1')) : KEPT_COUNT + strlen(loss->batch));
-    if (loss->is_torn) {
-        erase(temp, WALRUS_ITEM_ENTRY, KEPT_COUNT);
-    }
-    if (loss->is_reopened) {
-        temp_log_open(temp);
-        temp_log_close(temp);
-    }
-}
 
 static void write_two_blocks_without_erasing(struct temp_log *temp, struct loss *loss)
 {
@@ -213,12 +114,6 @@ static void assert_stream_read_ends(struct walrus_topic *topic, const struct los
     } else {
         assert_true(code == WALRUS_OK || code == WALRUS_E_DAMAGED);
     }
-}
-
-static void assert_no_damage(struct temp_log *temp)
-{
-    check_log(temp, &checked);
-    assert_int_equal(checked.summary.damaged + checked.summary.missing, 0);
 }
 
 static void assert_other_entries_are_there(struct walrus_topic *topic, const struct loss *loss)
@@ -337,33 +232,6 @@ static void the_loss_is_reported_and_repaired_without_an_erasure_too(void **stat
     }
 }
 
-static uint64_t count_entries(struct temp_log *temp)
-{
-    uint64_t count = 0;
-    check_log(temp, &checked);
-    for (size_t i = 0; i < checked.count; i++) {
-        count += checked.items[i].kind == WALRUS_ITEM_ENTRY;
-    }
-    return count;
-}
-
-/* The batch may have been acknowledged, and have lost its mark to damage. */
-static void nothing_is_erased_until_a_block_supersedes_it(void **state)
-{
-    struct temp_log *temp = *state;
-    struct loss loss = {.batch = "000", .dropped_bytes = 2500, .lost_bytes = 100};
-    leave_unfinished_batch(temp, &loss);
-    temp_log_open(temp);
-    struct walrus_topic *topic = line_topic(temp, "t0");
-    FAILS(WALRUS_E_WOULD_BLOCK, append_first_lost(topic, &loss, WALRUS_NONBLOCK));
-    memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_FOR_GOOD);
-    FAILS(WALRUS_E_NO_SPACE, append_first_lost(topic, &loss, 0));
-    memory_disk_clear_faults(temp->disk);
-    walrus_topic_close(topic);
-    temp_log_close(temp);
-    assert_int_equal(count_entries(temp), KEPT_COUNT + strlen(loss.batch));
-}
-
 /* ---- a second crash ---- */
 
 /* The disk before each change that the first append makes, and after the last. */
@@ -383,8 +251,12 @@ static void keep_moment(struct memory_disk *disk, enum memory_disk_kind kind, vo
 static void for_each_crash(struct temp_log *temp, struct loss *loss, loss_test *judge)
 {
     struct moments moments = {0};
+    memory_disk_knobs(temp->disk)->threads = false; /* so the append itself frees a block that it replaces */
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "t0");
+    if (loss->follows_refusal) {
+        refuse_batch(temp);
+    }
     memory_disk_knobs(temp->disk)->on_operation_context = &moments;
     memory_disk_knobs(temp->disk)->on_operation = keep_moment;
     OK(append_first_lost(topic, loss, 0));
@@ -402,9 +274,21 @@ static void for_each_crash(struct temp_log *temp, struct loss *loss, loss_test *
     }
 }
 
+static bool has_superseded_entries(void)
+{
+    for (size_t i = 0; i < checked.count; i++) {
+        if (checked.items[i].kind == WALRUS_ITEM_ENTRY && checked.items[i].verdict == WALRUS_VERDICT_SUPERSEDED) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Remains that are superseded already may stay. They do no harm as long as no block is lost. */
 static void go_on_and_lose(struct temp_log *temp, struct loss *loss)
 {
     assert_no_damage(temp);
+    const bool was_interrupted = has_superseded_entries();
     if (strchr(loss->batch, '1')) {
         temp_log_open(temp);
         struct walrus_topic *other = line_topic(temp, "t1");
@@ -413,7 +297,17 @@ static void go_on_and_lose(struct temp_log *temp, struct loss *loss)
         temp_log_close(temp);
     }
     in_child(temp, write_two_blocks, loss);
-    lose_block_and_judge(temp, loss);
+    if (!was_interrupted) {
+        lose_block_and_judge(temp, loss);
+        return;
+    }
+    assert_no_damage(temp);
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    assert_keyed(topic, 0, ENTRY_COUNT);
+    assert_stream_has_the_entries(topic);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void crash_while_erasing(struct temp_log *temp, struct loss *loss)
@@ -422,7 +316,7 @@ static void crash_while_erasing(struct temp_log *temp, struct loss *loss)
     for_each_crash(temp, loss, go_on_and_lose);
 }
 
-static void the_next_append_finishes_an_interrupted_erasure(void **state)
+static void a_topic_goes_on_after_an_interrupted_erasure(void **state)
 {
     for_each_loss(*state, crash_while_erasing);
 }
@@ -444,6 +338,43 @@ static void a_crash_while_erasing_loses_no_proof(void **state)
     leave_unfinished_batch(*state, &loss);
     erase(*state, WALRUS_ITEM_ENTRY, 1);
     for_each_crash(*state, &loss, assert_kept_entries_stay);
+}
+
+static void assert_proven_entries_stay(struct temp_log *temp, struct loss *loss)
+{
+    (void)loss;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    assert_in_range(info_of(topic).next_sequence, KEPT_COUNT, KEPT_COUNT + 2);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void crash_in_a_larger_append(struct temp_log *temp, struct loss *loss)
+{
+    struct loss larger = *loss;
+    larger.lost_bytes = BLOCK_BYTES;
+    for_each_crash(temp, &larger, assert_proven_entries_stay);
+}
+
+/* The empty block has become the only proof, and is too small for the next entry. */
+static void the_empty_block_of_a_crash_stays_until_its_replacement_is_durable(void **state)
+{
+    struct loss loss = {.batch = "00", .dropped_bytes = 400, .lost_bytes = 100, .has_own_file = true};
+    leave_unfinished_batch(*state, &loss);
+    erase(*state, WALRUS_ITEM_ENTRY, 1);
+    for_each_crash(*state, &loss, crash_in_a_larger_append);
+}
+
+static void the_empty_block_of_a_refusal_stays_until_its_replacement_is_durable(void **state)
+{
+    for (unsigned is_batched = 0; is_batched < 2; is_batched++) {
+        struct loss loss = {.batch = "00", .dropped_bytes = 400, .has_own_file = true, .follows_refusal = true};
+        loss.is_batched = is_batched;
+        leave_unfinished_batch(*state, &loss);
+        erase(*state, WALRUS_ITEM_ENTRY, 1);
+        crash_in_a_larger_append(*state, &loss);
+    }
 }
 
 /* ---- a disk that fails ---- */
@@ -489,25 +420,6 @@ static void an_erasure_goes_on_once_there_is_space(void **state)
     for_each_loss(*state, fill_disk_while_erasing);
 }
 
-static void a_bad_sector_in_the_remains_does_not_stop_the_topic(void **state)
-{
-    struct temp_log *temp = *state;
-    struct loss loss = losses[0];
-    for (unsigned is_write = 0; is_write < 2; is_write++) {
-        const enum memory_disk_kind kind = is_write ? MEMORY_DISK_WRITE : MEMORY_DISK_READ;
-        leave_unfinished_batch(temp, &loss);
-        temp_log_open(temp);
-        struct walrus_topic *topic = line_topic(temp, "t0");
-        memory_disk_fail(temp->disk, kind, 1 + is_write, EIO, MEMORY_FAULT_ONCE); /* the new header comes first */
-        fill_two_blocks(topic, &loss);
-        assert_int_equal(memory_disk_fault_hits(temp->disk, kind), 1);
-        assert_keyed(topic, 0, ENTRY_COUNT);
-        walrus_topic_close(topic);
-        temp_log_close(temp);
-        assert_no_damage(temp);
-    }
-}
-
 static void fail_batch_and_go_on(struct temp_log *temp, void *context)
 {
     const struct loss *loss = context;
@@ -535,11 +447,11 @@ int main(void)
         LOG_TEST(the_dropped_batch_stays_dropped),
         LOG_TEST(the_erasure_is_durable_before_the_new_entries),
         LOG_TEST(the_loss_is_reported_and_repaired_without_an_erasure_too),
-        LOG_TEST(nothing_is_erased_until_a_block_supersedes_it),
-        LOG_TEST(the_next_append_finishes_an_interrupted_erasure),
+        LOG_TEST(a_topic_goes_on_after_an_interrupted_erasure),
         LOG_TEST(a_crash_while_erasing_loses_no_proof),
+        LOG_TEST(the_empty_block_of_a_crash_stays_until_its_replacement_is_durable),
+        LOG_TEST(the_empty_block_of_a_refusal_stays_until_its_replacement_is_durable),
         LOG_TEST(an_erasure_goes_on_once_there_is_space),
-        LOG_TEST(a_bad_sector_in_the_remains_does_not_stop_the_topic),
         LOG_TEST(a_failed_batch_stays_away),
     };
     seed = random_seed("power cuts");
