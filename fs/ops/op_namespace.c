@@ -38,7 +38,8 @@ static void reply_node(struct request *request, struct node *node, struct stat *
                                      .attr = *st,
                                      .attr_timeout = attributes_lookup_timeout(request->fs, node),
                                      .entry_timeout = attributes_timeout(request->fs, node)};
-    if (st->st_size < size || listing_walk_is_in(node->node_id) || tail_may_wait_for_events(fuse_req_ctx(request->req)->pid)) {
+    if (st->st_size < size || listing_walk_is_in(node->node_id) ||
+        tail_may_wait_for_events(fuse_req_ctx(request->req)->pid)) {
         entry.attr_timeout = 0;
     }
     root_lock_note_node(request, node);

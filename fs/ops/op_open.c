@@ -81,7 +81,6 @@ static void describe_to_kernel(struct request *request, struct open_file *file, 
                         (view_wants_write(file_info->flags) ? NODE_WRITES : 0) | (reads ? NODE_READS : 0));
     if (has_size) {
         file->base_offset = node->base_offset; /* only now, because it stays once the node is open */
-        node_size_note_open(&request->fs->nodes, node->node_id, fuse_req_ctx(request->req)->pid);
         if (reads) {
             file->opener = fuse_req_ctx(request->req)->pid;
             node_size_add_reader(&request->fs->nodes, node->node_id, &file->uses, file->opener);
@@ -128,7 +127,7 @@ static void note_reader(const struct request *request, struct open_file *file, u
 }
 
 static void reply_open(struct request *request, struct node *node, const struct walrus_topic_info *info,
-                       unsigned caller_kinds, struct open_file *file)
+                       unsigned caller_kinds, struct open_file *file, bool may_wait)
 {
     /* The attributes of an open node have no timeout, and a withdrawal could make the kernel ignore a reader's size. */
     const bool was_open = view_of(node)->size != NULL && node->open_count > 0;
@@ -142,6 +141,9 @@ static void reply_open(struct request *request, struct node *node, const struct 
         open_files_close(request->fs, file);
         fuse_reply_err(request->req, status);
         return;
+    }
+    if (may_wait && wants_read(request)) {
+        node_size_await_resizers(&request->fs->nodes, node->node_id);
     }
     note_reader(request, file, caller_kinds);
     if (may_be_reopened_by_tail(request, node, caller_kinds)) {
@@ -224,7 +226,9 @@ static bool handle_open(struct request *request, bool may_wait)
     struct open_file *file = NULL;
     struct walrus_topic_info info = {0};
     const unsigned kinds = view_wants_write(request->file_info.flags) ? 0 : caller_kinds_of_opener(request->req);
-    if (node != NULL && !may_wait && shared_node_open_waits(node, kinds)) {
+    const bool has_resizers =
+        node_size_note_open(&request->fs->nodes, request->node_id, fuse_req_ctx(request->req)->pid);
+    if (node != NULL && !may_wait && (shared_node_open_waits(node, kinds) || (has_resizers && wants_read(request)))) {
         request->workers = &request->fs->cachers;
         return false;
     }
@@ -233,7 +237,7 @@ static bool handle_open(struct request *request, bool may_wait)
         return false;
     }
     if (status == 0) {
-        reply_open(request, node, &info, kinds, file);
+        reply_open(request, node, &info, kinds, file, may_wait);
     } else {
         fuse_reply_err(request->req, status);
     }

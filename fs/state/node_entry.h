@@ -42,7 +42,7 @@ struct resizer {
 struct watched_threads {
     struct new_reader readers[WATCHED_SLOTS];
     struct resizer resizers[WATCHED_SLOTS];
-    uint64_t resized_to; /* no resizer has got a larger size */
+    uint64_t resized_to; /* the largest size that any resizer has got, also a past one */
 };
 
 /* How long an answer with a size may take to reach the inode, if its thread gets no CPU. */

@@ -361,10 +361,23 @@ void node_size_add_reader(struct node_table *table, uint64_t node_id, const unsi
     pthread_mutex_unlock(&table->mutex);
 }
 
-void node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller)
+bool node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller)
 {
     pthread_mutex_lock(&table->mutex);
-    resizers_forget_locked(table, node_entry_find_locked(table, node_id), caller);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    resizers_forget_locked(table, entry, caller);
+    const bool has_resizers = resizers_exist_locked(table, entry);
+    pthread_mutex_unlock(&table->mutex);
+    return has_resizers;
+}
+
+void node_size_await_resizers(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL) {
+        resizers_await_locked(table, entry);
+    }
     pthread_mutex_unlock(&table->mutex);
 }
 
@@ -537,8 +550,8 @@ static enum write_start begin_write_locked(struct node_table *table, struct node
     }
     await_uses_locked(table, entry, caller);
     /*
-     * Until the cache is used, only deliveries wait for resizers, so that appends stay fast. From then on they count as
-     * a short page, and no new ones come.
+     * Until the cache is used, only deliveries wait for resizers, so that appends stay fast. From then on no new
+     * ones come, and the remaining ones have set `has_short_page`, so a write that may not wait has returned above.
      */
     if (entry->is_cached && may_wait) {
         resizers_await_locked(table, entry);

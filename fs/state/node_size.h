@@ -29,7 +29,8 @@
  * remains for a file that has called read(2) and finds its pages cached, because it looks like any plain reader.
  *
  * A store does not cause race 5, so it needs a size that was not delivered: one for a lone thread, or one from a time
- * when no reader could use the cache. A delivery therefore waits for the threads of such answers, the "resizers".
+ * when no reader could use the cache. A delivery and a reader's open therefore wait for the threads of such answers,
+ * the "resizers".
  *
  * All calls are thread-safe, and ignore a node that the kernel has forgotten.
  */
@@ -90,8 +91,11 @@ void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t 
 bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller,
                            uint64_t *resize_number);
 
-/* Call at an open, whose thread has used the answers to its lookup. */
-void node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller);
+/* Call at an open, whose thread has used the answers to its lookup. True if other resizers are left. */
+bool node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller);
+
+/* Call before the answer to a reader's open, once it is counted: it may splice without asking for the size. */
+void node_size_await_resizers(struct node_table *table, uint64_t node_id);
 
 /* As notify_process_touch(), without a time limit. */
 int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);

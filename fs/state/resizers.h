@@ -19,7 +19,7 @@ void resizers_note_sent_locked(struct node_entry *entry, uint64_t number);
 
 bool resizers_exist_locked(const struct node_table *table, const struct node_entry *entry);
 
-/* The largest size of a resizer, or 0 if only lookups are left. So a loop of lookups cannot keep that size alive. */
+/* The largest size that a resizer has got, or 0 if only lookups are left, which could else repeat it for ever. */
 uint64_t resizers_size_locked(const struct node_table *table, const struct node_entry *entry);
 
 /*

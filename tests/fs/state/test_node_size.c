@@ -36,7 +36,7 @@ static void test_an_older_size_delivers_the_newest(void **state)
 }
 
 /* The open of `echo >>` must stay as fast as without a reader, once that has called read(2). */
-static void test_a_question_by_name_needs_a_delivery_only_for_the_cache(void **state)
+static void test_a_stat_needs_a_delivery_while_a_reader_may_use_the_cache(void **state)
 {
     (void)state;
     uint64_t size = 130;
@@ -425,7 +425,7 @@ int main(void)
         WITH_FILE(test_a_lone_reader_needs_no_delivery),
         WITH_FILE(test_a_size_is_unsure_until_its_delivery_ends),
         WITH_FILE(test_an_older_size_delivers_the_newest),
-        WITH_FILE(test_a_question_by_name_needs_a_delivery_only_for_the_cache),
+        WITH_FILE(test_a_stat_needs_a_delivery_while_a_reader_may_use_the_cache),
         WITH_FILE(test_readers_that_call_read_need_a_delivery_only_for_a_seek),
         WITH_FILE(test_a_reader_of_the_cache_does_not_keep_the_name),
         WITH_FILE(test_a_page_that_ends_before_a_told_size_is_read_again),

@@ -148,6 +148,37 @@ static void test_a_write_waits_for_a_resizer_once_the_cache_is_used(void **state
     assert_int_equal(awaited_threads, 1U << FIRST);
 }
 
+static void test_a_lookup_is_withdrawn_once_the_cache_is_used(void **state)
+{
+    (void)state;
+    uint64_t size = 120;
+    (void)add_resizer();
+    (void)node_size_use_cache(&table, node_id, &uses);
+    assert_false(node_size_tell_lookup(&table, node_id, &size, THIRD, &resize_number));
+}
+
+static enum progress end_the_read_after_100_ms(pid_t thread, uint64_t end_ms)
+{
+    (void)thread;
+    (void)end_ms;
+    now_ms += 10;
+    if (now_ms == 1100) {
+        node_size_end_read(&table, node_id);
+    }
+    return PROGRESS_BLOCKED;
+}
+
+static void test_the_short_time_begins_when_a_long_read_ends(void **state)
+{
+    (void)state;
+    node_size_note_sent(&table, node_id, add_resizer());
+    (void)node_size_use_cache(&table, node_id, &uses);
+    assert_true(node_size_begin_read(&table, node_id, 4096));
+    table.await_progress = end_the_read_after_100_ms;
+    (void)begin_delivery(120);
+    assert_int_equal(now_ms, 1120);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -160,6 +191,8 @@ int main(void)
         WITH_FILE(test_a_blocked_resizer_gets_a_short_time_after_a_read),
         WITH_FILE(test_a_blocked_resizer_gets_a_long_time_during_a_read),
         WITH_FILE(test_a_write_waits_for_a_resizer_once_the_cache_is_used),
+        WITH_FILE(test_a_lookup_is_withdrawn_once_the_cache_is_used),
+        WITH_FILE(test_the_short_time_begins_when_a_long_read_ends),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
