@@ -42,16 +42,48 @@ class Downloads(MountTest):
         self.assertGreaterEqual(at, size)
         self.assertEqual(os.pread(sink.fileno(), at - start, 0), (LINE * 2001)[:at - start])
 
-    def test_beside_stats(self):
+    def splice_beside_a_plain_reader(self, path, sink):
+        """As busybox's cat does beside tail -f. It does not ask for the size."""
+        with open(path, "rb", buffering=0) as follower:
+            follower.read(1)
+            time.sleep(0.0003)
+            start = max(self.stored_bytes.value - TAIL_BYTES, 0)
+            topic = os.open(path, os.O_RDONLY)
+            sink.seek(0)
+            count = os.sendfile(sink.fileno(), topic, start, 2 * TAIL_BYTES)
+            os.close(topic)
+        self.assertEqual(os.pread(sink.fileno(), count, 0), (LINE * 2001)[:count])
+
+    def beside_stats(self, download, niceness=0):
+        """Each stat must also show the appends that were acknowledged before it."""
+        def append():
+            self.stored_bytes.value += writer.write(LINE)
+
+        def stat():
+            stored_bytes = self.stored_bytes.value
+            self.assertGreaterEqual(path.stat().st_size, stored_bytes)
+
         self.mount()
         path = self.mnt / "t"
         writer = self.enterContext(open(path, "ab", buffering=0))
-        writer.write(LINE)
-        children = [self.repeat(lambda: writer.write(LINE))] + [self.repeat(path.stat) for _ in range(4)]
+        self.stored_bytes = FORK.RawValue("q")
+        append()
+        children = [self.repeat(append)] + [self.repeat(stat) for _ in range(4)]
+        for child in children[1:]:
+            os.setpriority(os.PRIO_PROCESS, child.pid, min(os.nice(0) + niceness, 19))
         sink = self.enterContext(tempfile.TemporaryFile(buffering=0))
         for _ in range(DOWNLOADS):
-            self.download(path, sink)
+            download(path, sink)
         self.assertTrue(all(child.is_alive() for child in children))
+
+    def test_beside_stats(self):
+        self.beside_stats(self.download)
+
+    def test_beside_stats_that_wait_for_a_cpu(self):
+        self.beside_stats(self.download, niceness=10)
+
+    def test_without_fstat(self):
+        self.beside_stats(self.splice_beside_a_plain_reader, niceness=10)
 
 
 class Waits(MountTest):
