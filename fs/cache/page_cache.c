@@ -338,17 +338,19 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
     return true;
 }
 
-void page_cache_tell_lookup(struct request *request, const struct node *node, struct stat *st)
+bool page_cache_tell_lookup(struct request *request, const struct node *node, struct stat *st)
 {
     if (node->kind != WALRUS_NODE_TOPIC || view_of(node)->size == NULL) {
-        return;
+        return true;
     }
-    uint64_t size = (uint64_t)st->st_size;
-    if (!node_size_tell_lookup(&request->fs->nodes, node->node_id, &size, caller_of(request),
-                               &request->resize_number)) {
+    const struct lookup_answer answer =
+        node_size_tell_lookup(&request->fs->nodes, node->node_id, (uint64_t)st->st_size, caller_of(request));
+    if (answer.must_withdraw) {
         attributes_withdraw(request->fs, node->node_id);
     }
-    st->st_size = (off_t)size;
+    request->resize_number = answer.resize_number;
+    st->st_size = (off_t)answer.size;
+    return answer.may_cache;
 }
 
 void page_cache_note_sent(struct request *request, uint64_t node_id)

@@ -51,8 +51,8 @@ void page_cache_hide_end(struct fs *fs, uint64_t node_id);
 /* Call before answering with a node's attributes. It may change the size. False: it would have to wait. */
 bool page_cache_tell_size(struct request *request, const struct node *node, struct stat *st, bool may_wait);
 
-/* The same for the answer to a lookup. It never waits. */
-void page_cache_tell_lookup(struct request *request, const struct node *node, struct stat *st);
+/* The same for the answer to a lookup. It never waits. False: the kernel must not cache these attributes. */
+bool page_cache_tell_lookup(struct request *request, const struct node *node, struct stat *st);
 
 /* Call after sending either answer. The kernel may have forgotten the node by then. */
 void page_cache_note_sent(struct request *request, uint64_t node_id);

@@ -32,14 +32,12 @@ static void reply_node(struct request *request, struct node *node, struct stat *
         fuse_reply_err(request->req, ENOMEM);
         return;
     }
-    const off_t size = st->st_size;
-    page_cache_tell_lookup(request, node, st);
+    const bool may_cache = page_cache_tell_lookup(request, node, st);
     struct fuse_entry_param entry = {.ino = node->node_id,
                                      .attr = *st,
                                      .attr_timeout = attributes_lookup_timeout(request->fs, node),
                                      .entry_timeout = attributes_timeout(request->fs, node)};
-    if (st->st_size < size || listing_walk_is_in(node->node_id) ||
-        tail_may_wait_for_events(fuse_req_ctx(request->req)->pid)) {
+    if (!may_cache || listing_walk_is_in(node->node_id) || tail_may_wait_for_events(fuse_req_ctx(request->req)->pid)) {
         entry.attr_timeout = 0;
     }
     root_lock_note_node(request, node);

@@ -38,6 +38,14 @@ struct resizer {
     struct uring_answer answer; /* once it is sent */
 };
 
+/* The last answer to a lookup, if the kernel may cache it. */
+struct cached_lookup {
+    bool exists;
+    pid_t thread;
+    uint64_t size;
+    uint64_t resume_ms; /* until then, no answer is cached */
+};
+
 /* The latest threads that a new size may have to wait for. */
 struct watched_threads {
     struct new_reader readers[WATCHED_SLOTS];
@@ -86,6 +94,7 @@ struct node_entry {
     bool is_writing;             /* a write has begun and is not answered */
     bool has_writer_run;         /* the thread of the last write is known to have used the answer */
     uint64_t write_end;          /* the kernel's size after the last write */
+    struct cached_lookup cached_lookup;
     struct answer_use short_page_use;
     struct answer_use setattr_use;
     struct answer_use write_use;

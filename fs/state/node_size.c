@@ -306,20 +306,36 @@ static bool tell_lookup_locked(const struct node_table *table, struct node_entry
     return !may_use_cache(entry) || *size <= entry->sure_size;
 }
 
-bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller,
-                           uint64_t *resize_number)
+/*
+ * The kernel caches the answer to a lookup of a node that is not open. If another thread's older answer reaches the
+ * inode first, the kernel ignores this one, and stat(2) shows the older size. After a withdrawal it asks again. A
+ * second withdrawal could make it ignore that answer too, so nothing is cached for a while.
+ */
+static void check_cached_lookup_locked(const struct node_table *table, struct node_entry *entry, pid_t caller,
+                                       struct lookup_answer *answer)
 {
-    bool may_arrive = true;
-    *resize_number = 0;
+    struct cached_lookup *last = &entry->cached_lookup;
+    if (last->exists && last->size != answer->size && (last->thread != caller || caller == 0)) {
+        answer->must_withdraw = true;
+        last->resume_ms = now_ms(table) + SIZE_USE_MS;
+    }
+    answer->may_cache = entry->node.open_count == 0 && now_ms(table) >= last->resume_ms;
+    *last = (struct cached_lookup){answer->may_cache, caller, answer->size, last->resume_ms};
+}
+
+struct lookup_answer node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller)
+{
+    struct lookup_answer answer = {.size = size};
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         note_asker_locked(table, entry, caller);
-        may_arrive = tell_lookup_locked(table, entry, size);
-        *resize_number = may_arrive ? resizers_add_locked(table, entry, *size, caller, true) : 0;
+        answer.must_withdraw = !tell_lookup_locked(table, entry, &answer.size);
+        check_cached_lookup_locked(table, entry, caller, &answer);
+        answer.resize_number = answer.must_withdraw ? 0 : resizers_add_locked(table, entry, answer.size, caller, true);
     }
     pthread_mutex_unlock(&table->mutex);
-    return may_arrive;
+    return answer;
 }
 
 int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd)

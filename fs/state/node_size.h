@@ -84,12 +84,15 @@ void node_size_end_delivery(struct node_table *table, uint64_t node_id, uint64_t
 /* Call just before answering a SETATTR whose size was told. Other deliveries wait for this. */
 void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t caller);
 
-/*
- * Call before the answer to a lookup, which may not wait. It may change *size; the kernel must not cache a
- * smaller one. False: the kernel must ignore that size, because a reader may use the cache.
- */
-bool node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t *size, pid_t caller,
-                           uint64_t *resize_number);
+struct lookup_answer {
+    uint64_t size;
+    uint64_t resize_number; /* as in a delivery */
+    bool must_withdraw;     /* the kernel must ignore this answer's size, and all that are on their way */
+    bool may_cache;         /* the kernel may show that size to stat(2) without asking again */
+};
+
+/* Call before the answer to a lookup, which may not wait. */
+struct lookup_answer node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller);
 
 /* Call at an open, whose thread has used the answers to its lookup. True if other resizers are left. */
 bool node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller);

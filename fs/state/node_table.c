@@ -253,16 +253,6 @@ static bool fits(const struct node_entry *entry, const struct node_place *place)
     return !entry->is_retired && entry->node.base_offset == place->base_offset && !has_other_rights(entry, place);
 }
 
-/*
- * The kernel caches the answer to a lookup of a node that is not open. If an older answer reaches the inode while a
- * newer one is on its way, it ignores the newer one, and stat(2) shows the older size.
- */
-static bool may_get_older_size(const struct node_entry *entry, const struct node_place *place, uint64_t looked_up_ns)
-{
-    return entry->awaits_stat && entry->told_size != place->size &&
-           looked_up_ns - entry->last_lookup_ns < SIZE_USE_MS * UINT64_C(1000000);
-}
-
 /* May a lookup by `caller` get this node, which others have? */
 static bool may_share(const struct node_entry *entry, const struct node_place *place, pid_t caller,
                       uint64_t looked_up_ns)
@@ -271,8 +261,7 @@ static bool may_share(const struct node_entry *entry, const struct node_place *p
         return false;
     }
     return entry->last_caller == caller ||
-           (!place->is_private && looked_up_ns - entry->last_lookup_ns > ABOUT_TO_OPEN_NS &&
-            !may_get_older_size(entry, place, looked_up_ns));
+           (!place->is_private && looked_up_ns - entry->last_lookup_ns > ABOUT_TO_OPEN_NS);
 }
 
 static bool has_plain_reader(const struct node_entry *entry, uint64_t now_ns)
@@ -295,15 +284,6 @@ static bool keeps_name(const struct node_entry *entry, const struct node_place *
         return false;
     }
     return has_plain_reader(entry, looked_up_ns);
-}
-
-bool node_table_is_shared_at_once(struct node_table *table, const struct node *node)
-{
-    pthread_mutex_lock(&table->mutex);
-    const struct node_entry *entry = node_entry_find_locked(table, node->node_id);
-    const bool is_kept = entry != NULL && has_plain_reader(entry, table->clock_ns());
-    pthread_mutex_unlock(&table->mutex);
-    return node->kind == WALRUS_NODE_TOPIC && (is_kept || node->view == VIEW_ABSOLUTE);
 }
 
 static void give_name_locked(struct node_entry *entry)
@@ -531,6 +511,7 @@ void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned 
             entry->awaits_reader_ns = 0;
         }
         entry->awaits_stat = false;
+        entry->cached_lookup.exists = false; /* the first open withdraws it */
         if ((uses & NODE_WRITES) != 0) {
             entry->writer_count++;
             entry->write_opens++;

@@ -105,9 +105,6 @@ struct node *node_table_find(struct node_table *table, uint64_t node_id);
  */
 struct node *node_table_look_up(struct node_table *table, const struct node_place *place, pid_t caller);
 
-/* Whether the next lookup may get this topic's node at once, so that the kernel must not cache the size of this one. */
-bool node_table_is_shared_at_once(struct node_table *table, const struct node *node);
-
 /* Counts one more lookup of a node by its id. NULL if the kernel has forgotten it. Undone as above. */
 struct node *node_table_look_up_again(struct node_table *table, uint64_t node_id);
 

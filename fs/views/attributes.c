@@ -339,13 +339,10 @@ double attributes_timeout(const struct fs *fs, const struct node *node)
     return view_is_root(node) || !service_lookups_wait(fs->log) ? NAMESPACE_TIMEOUT_S : 0;
 }
 
-double attributes_lookup_timeout(struct fs *fs, const struct node *node)
+double attributes_lookup_timeout(const struct fs *fs, const struct node *node)
 {
     double timeout = attributes_timeout(fs, node);
-    if (timeout != 0 || atomic_load(&node->open_count) > 0 || node_table_is_shared_at_once(&fs->nodes, node)) {
-        return timeout;
-    }
-    return LOOKUP_TIMEOUT_S;
+    return timeout == 0 && atomic_load(&node->open_count) == 0 ? LOOKUP_TIMEOUT_S : timeout;
 }
 
 /* An answer to a lookup that is still on its way then counts for nothing, either: the kernel compares versions. */

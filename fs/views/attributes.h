@@ -59,7 +59,7 @@ double attributes_timeout(const struct fs *fs, const struct node *node);
  * stat(2)), which then needs no GETATTR: so the shortest time that there is. But the kernel shows them to fstat(2)
  * meanwhile, too, so none where the file is open; and who opens it withdraws what the kernel was told before.
  */
-double attributes_lookup_timeout(struct fs *fs, const struct node *node);
+double attributes_lookup_timeout(const struct fs *fs, const struct node *node);
 void attributes_withdraw(struct fs *fs, uint64_t node_id);
 
 /* A node's attributes. 0 or an errno; ESTALE when the name is gone or stands for something else. */

@@ -61,6 +61,15 @@ static inline bool begin_delivery(uint64_t size)
     return begun.must_drop;
 }
 
+/* False: the lookup's size is withdrawn. */
+static inline bool tell_lookup(uint64_t *size, pid_t thread)
+{
+    const struct lookup_answer answer = node_size_tell_lookup(&table, node_id, *size, thread);
+    *size = answer.size;
+    resize_number = answer.resize_number;
+    return !answer.must_withdraw;
+}
+
 static inline enum size_answer tell_by_name(pid_t thread, uint64_t size)
 {
     assert_int_equal(node_table_look_up(&table, &place, thread)->node_id, node_id);

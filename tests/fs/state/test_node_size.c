@@ -31,7 +31,7 @@ static void test_an_older_size_delivers_the_newest(void **state)
     assert_int_equal(tell(FIRST, 110), SIZE_ARRIVES);
     assert_int_equal(tell(SECOND, 100), SIZE_MUST_BE_DELIVERED);
     assert_int_equal(delivery.size, 110);
-    assert_true(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
+    assert_true(tell_lookup(&size, SECOND));
     assert_int_equal(size, 110);
 }
 
@@ -41,14 +41,40 @@ static void test_a_stat_needs_a_delivery_while_a_reader_may_use_the_cache(void *
     (void)state;
     uint64_t size = 130;
     assert_int_equal(tell_by_name(SECOND, 110), SIZE_MUST_BE_DELIVERED);
-    assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
+    assert_false(tell_lookup(&size, SECOND));
     node_size_note_plain_read(&table, node_id, &uses);
-    assert_true(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
+    assert_true(tell_lookup(&size, SECOND));
     assert_int_equal(tell_by_name(SECOND, 130), SIZE_ARRIVES);
     node_table_add_opener(&table, node_id, NODE_READS);
     (void)node_size_use_cache(&table, node_id, &uses);
     assert_int_equal(tell_by_name(SECOND, 140), SIZE_MUST_BE_DELIVERED);
-    assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
+    assert_false(tell_lookup(&size, SECOND));
+}
+
+static void expect_lookup(pid_t thread, uint64_t size, bool must_withdraw, bool may_cache)
+{
+    const struct lookup_answer answer = node_size_tell_lookup(&table, node_id, size, thread);
+    assert_int_equal(answer.must_withdraw, must_withdraw);
+    assert_int_equal(answer.may_cache, may_cache);
+}
+
+static void test_a_new_size_withdraws_the_cached_lookup_of_another_thread(void **state)
+{
+    (void)state;
+    expect_lookup(FIRST, 100, false, false); /* the node is open */
+    node_table_remove_opener(&table, node_id, uses);
+    expect_lookup(FIRST, 110, false, true);
+    expect_lookup(FIRST, 120, false, true);
+    expect_lookup(SECOND, 120, false, true);
+    expect_lookup(THIRD, 130, true, false);
+    expect_lookup(FIRST, 140, false, false);
+    expect_lookup(SECOND, 150, false, false);
+    now_ms += 1000;
+    expect_lookup(THIRD, 160, false, true);
+    node_table_add_opener(&table, node_id, NODE_WRITES);
+    node_table_remove_opener(&table, node_id, NODE_WRITES);
+    expect_lookup(0, 170, false, true);
+    expect_lookup(0, 180, true, false); /* all threads of another PID namespace are 0 */
 }
 
 /* tail -f */
@@ -426,6 +452,7 @@ int main(void)
         WITH_FILE(test_a_size_is_unsure_until_its_delivery_ends),
         WITH_FILE(test_an_older_size_delivers_the_newest),
         WITH_FILE(test_a_stat_needs_a_delivery_while_a_reader_may_use_the_cache),
+        WITH_FILE(test_a_new_size_withdraws_the_cached_lookup_of_another_thread),
         WITH_FILE(test_readers_that_call_read_need_a_delivery_only_for_a_seek),
         WITH_FILE(test_a_reader_of_the_cache_does_not_keep_the_name),
         WITH_FILE(test_a_page_that_ends_before_a_told_size_is_read_again),

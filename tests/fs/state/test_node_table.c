@@ -68,36 +68,6 @@ static void test_writers_have_nodes_of_their_own(void **state)
     node_table_fini(&table);
 }
 
-static void test_a_new_size_does_not_race_with_a_cached_one(void **state)
-{
-    (void)state;
-    struct node_table table;
-    struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .name = "a/topic", .size = 10};
-    table_init(&table);
-    const struct node *first = node_table_look_up(&table, &place, 1);
-    assert_false(node_table_is_shared_at_once(&table, first));
-    test_now_ns += 10000000;
-    assert_ptr_equal(node_table_look_up(&table, &place, 2), first);
-    place.size = 20;
-    assert_ptr_equal(node_table_look_up(&table, &place, 2), first);
-    node_table_add_opener(&table, first->node_id, NODE_WRITES); /* that thread has used its answer */
-    node_table_remove_opener(&table, first->node_id, NODE_WRITES);
-    test_now_ns += 10000000;
-    place.size = 30;
-    assert_ptr_equal(node_table_look_up(&table, &place, 3), first);
-    test_now_ns += 10000000;
-    place.size = 40;
-    assert_ptr_not_equal(node_table_look_up(&table, &place, 4), first);
-    wait_until_nobody_is_about_to_open();
-    place.size = 50;
-    place.is_for_reader = true;
-    assert_ptr_equal(node_table_look_up(&table, &place, 5), first);
-    assert_true(node_table_is_shared_at_once(&table, first));
-    place = (struct node_place){.view = VIEW_ABSOLUTE, .kind = WALRUS_NODE_TOPIC, .id = 7, .name = "a/topic"};
-    assert_true(node_table_is_shared_at_once(&table, node_table_look_up(&table, &place, 1)));
-    node_table_fini(&table);
-}
-
 static void test_one_node_for_one_after_the_other(void **state)
 {
     (void)state;
@@ -371,7 +341,6 @@ int main(void)
         cmocka_unit_test(test_writers_are_not_watchers),
         cmocka_unit_test(test_writers_have_nodes_of_their_own),
         cmocka_unit_test(test_a_trimmed_topic_has_a_further_node),
-        cmocka_unit_test(test_a_new_size_does_not_race_with_a_cached_one),
         cmocka_unit_test(test_one_node_for_one_after_the_other),
         cmocka_unit_test(test_a_renamed_topic_keeps_its_node),
         cmocka_unit_test(test_namespaces_have_one),

@@ -15,12 +15,12 @@ static void test_a_lookup_repeats_the_size_of_a_lone_reader(void **state)
     (void)state;
     uint64_t size = 120;
     (void)add_resizer();
-    assert_true(node_size_tell_lookup(&table, node_id, &size, THIRD, &resize_number));
+    assert_true(tell_lookup(&size, THIRD));
     assert_int_equal(size, 110);
     assert_int_not_equal(resize_number, 0);
     node_size_note_open(&table, node_id, FIRST); /* only the lookup is left */
     size = 130;
-    assert_false(node_size_tell_lookup(&table, node_id, &size, SECOND, &resize_number));
+    assert_false(tell_lookup(&size, SECOND));
     assert_int_equal(resize_number, 0);
 }
 
@@ -31,7 +31,7 @@ static void test_a_lookup_does_not_undo_a_write(void **state)
     (void)add_resizer();
     node_table_add_opener(&table, node_id, NODE_WRITES);
     assert_int_equal(begin_write(SECOND, 120, false), WRITE_MAY_START);
-    assert_false(node_size_tell_lookup(&table, node_id, &size, THIRD, &resize_number));
+    assert_false(tell_lookup(&size, THIRD));
 }
 
 /* A busy grep must not hold up the next reader. */
@@ -154,7 +154,7 @@ static void test_a_lookup_is_withdrawn_once_the_cache_is_used(void **state)
     uint64_t size = 120;
     (void)add_resizer();
     (void)node_size_use_cache(&table, node_id, &uses);
-    assert_false(node_size_tell_lookup(&table, node_id, &size, THIRD, &resize_number));
+    assert_false(tell_lookup(&size, THIRD));
 }
 
 static enum progress end_the_read_after_100_ms(pid_t thread, uint64_t end_ms)
