@@ -136,6 +136,9 @@ static void reply_open(struct request *request, struct node *node, const struct 
     }
     describe_to_kernel(request, file, node);
     page_cache_note_opener(request, node, caller_kinds);
+    if (!was_open) {
+        attributes_withdraw(request->fs, request->node_id);
+    }
     int status = shared_node_admit(request, node, info, caller_kinds);
     if (status != 0) {
         open_files_close(request->fs, file);
@@ -148,9 +151,6 @@ static void reply_open(struct request *request, struct node *node, const struct 
     note_reader(request, file, caller_kinds);
     if (may_be_reopened_by_tail(request, node, caller_kinds)) {
         tail_reader_check(request, file);
-    }
-    if (!was_open) {
-        attributes_withdraw(request->fs, request->node_id);
     }
     if ((file->kind->is_stream ? reply_stream(request) : fuse_reply_open(request->req, &request->file_info)) != 0) {
         open_files_close(request->fs, file);

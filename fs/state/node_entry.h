@@ -41,7 +41,7 @@ struct resizer {
 /* The last answer to a lookup, if the kernel may cache it. */
 struct cached_lookup {
     bool exists;
-    pid_t thread;
+    pid_t thread; /* 0: several, or unknown */
     uint64_t size;
     uint64_t resume_ms; /* until then, no answer is cached */
 };

@@ -309,18 +309,19 @@ static bool tell_lookup_locked(const struct node_table *table, struct node_entry
 /*
  * The kernel caches the answer to a lookup of a node that is not open. If another thread's older answer reaches the
  * inode first, the kernel ignores this one, and stat(2) shows the older size. After a withdrawal it asks again. A
- * second withdrawal could make it ignore that answer too, so nothing is cached for a while.
+ * second withdrawal could leave an opening reader with the old size in the inode, so nothing is cached for a while.
  */
 static void check_cached_lookup_locked(const struct node_table *table, struct node_entry *entry, pid_t caller,
                                        struct lookup_answer *answer)
 {
     struct cached_lookup *last = &entry->cached_lookup;
-    if (last->exists && last->size != answer->size && (last->thread != caller || caller == 0)) {
+    const bool has_others = last->exists && (last->thread != caller || caller == 0);
+    if (has_others && last->size != answer->size) {
         answer->must_withdraw = true;
         last->resume_ms = now_ms(table) + SIZE_USE_MS;
     }
-    answer->may_cache = entry->node.open_count == 0 && now_ms(table) >= last->resume_ms;
-    *last = (struct cached_lookup){answer->may_cache, caller, answer->size, last->resume_ms};
+    answer->may_cache = entry->node.open_count == 0 && now_ms(table) >= last->resume_ms && answer->size >= last->size;
+    *last = (struct cached_lookup){answer->may_cache, has_others ? 0 : caller, answer->size, last->resume_ms};
 }
 
 struct lookup_answer node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller)

@@ -87,7 +87,7 @@ void node_size_answer_setattr(struct node_table *table, uint64_t node_id, pid_t 
 struct lookup_answer {
     uint64_t size;
     uint64_t resize_number; /* as in a delivery */
-    bool must_withdraw;     /* the kernel must ignore this answer's size, and all that are on their way */
+    bool must_withdraw;     /* the kernel must ignore this answer's size, and all other answers on their way */
     bool may_cache;         /* the kernel may show that size to stat(2) without asking again */
 };
 

@@ -4,6 +4,7 @@
 The first read through the cache of an inode is the hardest, so each download opens the topic again.
 """
 import concurrent.futures
+import functools
 import multiprocessing
 import os
 import tempfile
@@ -52,6 +53,7 @@ class Downloads(MountTest):
             sink.seek(0)
             count = os.sendfile(sink.fileno(), topic, start, 2 * TAIL_BYTES)
             os.close(topic)
+        self.spliced_bytes += count
         self.assertEqual(os.pread(sink.fileno(), count, 0), (LINE * 2001)[:count])
 
     def beside_stats(self, download, niceness=0):
@@ -59,16 +61,17 @@ class Downloads(MountTest):
         def append():
             self.stored_bytes.value += writer.write(LINE)
 
-        def stat():
+        def stat(name):
             stored_bytes = self.stored_bytes.value
-            self.assertGreaterEqual(path.stat().st_size, stored_bytes)
+            self.assertGreaterEqual((self.mnt / name).stat().st_size, stored_bytes)
 
         self.mount()
         path = self.mnt / "t"
         writer = self.enterContext(open(path, "ab", buffering=0))
         self.stored_bytes = FORK.RawValue("q")
         append()
-        children = [self.repeat(append)] + [self.repeat(stat) for _ in range(4)]
+        names = ["t"] * 4 + [".absolute/t"] * 2
+        children = [self.repeat(append)] + [self.repeat(functools.partial(stat, name)) for name in names]
         for child in children[1:]:
             os.setpriority(os.PRIO_PROCESS, child.pid, min(os.nice(0) + niceness, 19))
         sink = self.enterContext(tempfile.TemporaryFile(buffering=0))
@@ -83,7 +86,9 @@ class Downloads(MountTest):
         self.beside_stats(self.download, niceness=10)
 
     def test_without_fstat(self):
+        self.spliced_bytes = 0
         self.beside_stats(self.splice_beside_a_plain_reader, niceness=10)
+        self.assertGreater(self.spliced_bytes, DOWNLOADS * len(LINE))
 
 
 class Waits(MountTest):
