@@ -56,5 +56,5 @@ raft_allocation = declare_dependency()
 have_raft_allocation = raft_is_static and raft_version == '0.22.1'
 if have_raft_allocation
   raft_allocation = declare_dependency(sources: files('raft_allocation.c'),
-    link_args: '-Wl,--wrap=UvFsAllocateFile,--wrap=UvFsRemoveFile,--wrap=UvFsTruncateAndRenameFile')
+    link_args: '-Wl,--wrap=UvFsAllocateFile,--wrap=UvFsMakeFile,--wrap=UvFsRemoveFile,--wrap=UvFsTruncateAndRenameFile')
 endif

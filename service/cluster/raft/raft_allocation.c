@@ -6,6 +6,7 @@
  */
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <stdio.h>
 #include <sys/param.h>
 #include <sys/statfs.h>
 #include <unistd.h>
@@ -26,6 +27,8 @@ bool spares_reach_libraft(void)
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names. */
 int __real_UvFsAllocateFile(const char *dir, const char *name, size_t size, int *fd, char *message);
 int __wrap_UvFsAllocateFile(const char *dir, const char *name, size_t size, int *fd, char *message);
+int __real_UvFsMakeFile(const char *dir, const char *name, struct raft_buffer *parts, unsigned count, char *message);
+int __wrap_UvFsMakeFile(const char *dir, const char *name, struct raft_buffer *parts, unsigned count, char *message);
 int __real_UvFsRemoveFile(const char *dir, const char *name, char *message);
 int __wrap_UvFsRemoveFile(const char *dir, const char *name, char *message);
 int __real_UvFsTruncateAndRenameFile(const char *dir, size_t size, const char *name, const char *to, char *message);
@@ -71,6 +74,18 @@ int __wrap_UvFsAllocateFile(const char *dir, const char *name, size_t size, int 
     if (replica != NULL && lacked_space(status, message))
         space_note_lack(replica);
     return status;
+}
+
+/* libraft creates a closed segment in this way, from one buffer. In a running replica, only a truncation does that. */
+int __wrap_UvFsMakeFile(const char *dir, const char *name, struct raft_buffer *parts, unsigned count, char *message)
+{
+    struct replica *replica = spares_find_replica(dir);
+    if (replica == NULL || count != 1 || !space_truncation_draws(replica))
+        return __real_UvFsMakeFile(dir, name, parts, count, message);
+    if (spares_write_segment(replica, name, parts->base, parts->len))
+        return 0;
+    (void)snprintf(message, RAFT_ERRMSG_BUF_SIZE, "cannot write %s on a full disk", name);
+    return RAFT_IOERR;
 }
 
 int __wrap_UvFsRemoveFile(const char *dir, const char *name, char *message)

@@ -41,14 +41,38 @@ void space_release_segment(struct replica *replica)
  * libraft writes a shorter copy of a segment, and may allocate its next segment meanwhile. It waits for the second, but
  * a failure of the first stops the node.
  */
+static uint64_t truncation_need_bytes(const struct space *space)
+{
+    return space->segment_bytes + space_segment_need_bytes(space);
+}
+
+bool space_truncation_draws(struct replica *replica)
+{
+    return spares_find_replica(replica->files.raft_path) != NULL && !replica->space.is_at_quota &&
+           space_measure(replica) < truncation_need_bytes(&replica->space);
+}
+
+static bool could_have(struct replica *replica, uint64_t bytes)
+{
+    return space_measure(replica) + replica->space.held_bytes >= bytes;
+}
+
+/* Space that is released ahead can be gone when libraft needs it. So the copy draws its own space where it can. */
+static bool prepare_truncation(struct replica *replica)
+{
+    const uint64_t segment_bytes = replica->space.segment_bytes;
+    const uint64_t needed = truncation_need_bytes(&replica->space);
+    if (space_truncation_draws(replica))
+        return could_have(replica, segment_bytes) && spares_provide(replica) && could_have(replica, segment_bytes);
+    if (!space_has_room(replica, needed) && could_have(replica, needed))
+        node_ballast_release_up_to(replica, needed);
+    return space_has_room(replica, needed);
+}
+
 bool space_allows_truncation(struct replica *replica)
 {
-    struct space *space = &replica->space;
-    uint64_t needed = space->segment_bytes + space_segment_need_bytes(space);
-    if (!space_has_room(replica, needed) && space_measure(replica) + space->held_bytes >= needed)
-        node_ballast_release_up_to(replica, needed);
-    bool has_room = space_has_room(replica, needed);
-    space->delays_truncation = !has_room;
+    bool has_room = prepare_truncation(replica);
+    replica->space.delays_truncation = !has_room;
     return has_room;
 }
 

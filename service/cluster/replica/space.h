@@ -21,6 +21,9 @@ enum ballast_action { BALLAST_KEEP, BALLAST_CREATE, BALLAST_RELEASE, BALLAST_REL
 /* Whether libraft has room to replace entries now. The ballast makes that room if it can. */
 bool space_allows_truncation(struct replica *replica);
 
+/* Whether the shorter copy of a segment must come from spares_write_segment(). Any thread may call this. */
+bool space_truncation_draws(struct replica *replica);
+
 /* Updates the room that appends may use, and decides on the ballast. */
 enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uint64_t now_ms);
 void space_change_ballast(struct replica *replica, enum ballast_action action);

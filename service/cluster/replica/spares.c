@@ -15,6 +15,7 @@
 #define OPEN_SEGMENT_PREFIX "open-"
 #define GROWING_NAME ".spare-new"
 #define COPY_NAME ".spare-copy"
+#define SHORTENED_NAME ".spare-shortened"
 #define SPARE_COUNT 3 /* libraft has as many open segments */
 #define GROWTH_BYTES ((uint64_t)256 << 10)
 #define STEP_BYTES 16384
@@ -245,6 +246,7 @@ void spares_prepare_start(struct replica *replica)
         return;
     (void)unlinkat(folder_fd, GROWING_NAME, 0);
     (void)unlinkat(folder_fd, COPY_NAME, 0);
+    (void)unlinkat(folder_fd, SHORTENED_NAME, 0);
     for (size_t i = 0; i < SPARE_COUNT && !spares_reach_libraft(); i++)
         (void)unlinkat(folder_fd, spare_names[i], 0);
     (void)space_measure(replica);
@@ -292,6 +294,42 @@ bool spares_provide(struct replica *replica)
     bool is_provided = provide_in(replica, folder_fd);
     close(folder_fd);
     return is_provided;
+}
+
+/* ---- the copy for a truncation ---- */
+
+/* libraft never replaces a file here, and nothing else creates that name meanwhile. */
+static bool give_name(struct replica *replica, int folder_fd, const char *name)
+{
+    struct space_draw draw = {.replica = replica};
+    int status;
+    if (faccessat(folder_fd, name, F_OK, 0) == 0)
+        return false;
+    do
+        status = renameat(folder_fd, SHORTENED_NAME, folder_fd, name);
+    while (space_retry(&draw, status != 0 && space_is_lacking(errno)));
+    if (status != 0)
+        return false;
+    if (fsync(folder_fd) == 0)
+        return true;
+    (void)unlinkat(folder_fd, name, 0);
+    return false;
+}
+
+bool spares_write_segment(struct replica *replica, const char *name, const void *bytes, size_t size)
+{
+    int folder_fd = open_folder(replica);
+    if (folder_fd < 0)
+        return false;
+    int fd = create_from_ballast(replica, folder_fd, SHORTENED_NAME, size);
+    bool is_written =
+        fd >= 0 && pwrite(fd, bytes, size, 0) == (ssize_t)size && fsync(fd) == 0 && give_name(replica, folder_fd, name);
+    if (fd >= 0)
+        close(fd);
+    if (!is_written)
+        (void)unlinkat(folder_fd, SHORTENED_NAME, 0);
+    close(folder_fd);
+    return is_written;
 }
 
 /* ---- taking ---- */

@@ -35,4 +35,7 @@ bool spares_keep(struct replica *replica, const char *name);
 /* For an open segment that libraft is about to cut to `used_bytes`. A sparse copy may take its place. */
 void spares_keep_rest(struct replica *replica, const char *name, uint64_t used_bytes);
 
+/* Durably creates the closed segment `name`, and takes its space from the ballast. After a failure there is no file. */
+bool spares_write_segment(struct replica *replica, const char *name, const void *bytes, size_t size);
+
 #endif

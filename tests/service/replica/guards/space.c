@@ -32,6 +32,13 @@ REPLACE(int, fstatvfs64, int fd, struct statvfs64 *status)
     return 0;
 }
 
+static bool reaches_libraft;
+
+bool spares_reach_libraft(void)
+{
+    return reaches_libraft;
+}
+
 static int set_up(void **state)
 {
     (void)rig_set_up(state);
@@ -49,6 +56,8 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     free_bytes = 0;
+    reaches_libraft = false;
+    spares_end(replica);
     return rig_tear_down(state);
 }
 
@@ -423,6 +432,47 @@ static void a_spare_that_was_copied_is_not_used(void **state)
     assert_false(exists(".shard-1/raft/.spare-1") || exists(".shard-1/raft/.spare-2"));
 }
 
+static void begin_spares_on_a_full_disk(void)
+{
+    reaches_libraft = true;
+    spares_begin(replica);
+    space_change_ballast(replica, BALLAST_CREATE);
+    assert_false(space_truncation_draws(replica));
+    free_bytes = 1;
+}
+
+/* Another program would take that space before libraft writes its copy. */
+static void a_truncation_that_draws_releases_nothing_ahead(void **state)
+{
+    (void)state;
+    begin_spares_on_a_full_disk();
+    create_segment(".shard-1/raft/.spare-1", "");
+    assert_true(space_allows_truncation(replica));
+    assert_true(space_truncation_draws(replica));
+    assert_int_equal(ballast_size(), BALLAST_BYTES);
+    replica->space.held_bytes = SEGMENT_BYTES - 2;
+    assert_false(space_allows_truncation(replica));
+}
+
+static void a_truncation_that_draws_gets_its_next_segment_first(void **state)
+{
+    (void)state;
+    begin_spares_on_a_full_disk();
+    assert_true(space_allows_truncation(replica));
+    assert_file(".shard-1/raft/.spare-1", "", SEGMENT_BYTES);
+}
+
+static void the_shorter_copy_of_a_segment_replaces_no_file(void **state)
+{
+    (void)state;
+    create_segment(".shard-1/raft/.spare-shortened", "left by a crash");
+    spares_prepare_start(replica);
+    assert_true(spares_write_segment(replica, "1-2", "entries", strlen("entries")));
+    assert_false(spares_write_segment(replica, "1-2", "others", strlen("others")));
+    assert_file(".shard-1/raft/1-2", "entries", strlen("entries"));
+    assert_false(exists(".shard-1/raft/.spare-shortened"));
+}
+
 #define SPACE_CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int run_space_tests(void)
@@ -433,6 +483,9 @@ int run_space_tests(void)
         SPACE_CASE(a_disk_that_has_filled_since_the_last_look_is_noticed),
         SPACE_CASE(the_ballast_goes_when_the_raft_log_needs_its_space),
         SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
+        SPACE_CASE(a_truncation_that_draws_releases_nothing_ahead),
+        SPACE_CASE(a_truncation_that_draws_gets_its_next_segment_first),
+        SPACE_CASE(the_shorter_copy_of_a_segment_replaces_no_file),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
         SPACE_CASE(a_negative_count_of_free_blocks_means_a_full_disk),
         SPACE_CASE(a_count_that_is_negative_for_a_moment_is_read_again),
