@@ -305,7 +305,10 @@ static enum size_question question_of(const struct request *request)
     if (request->opcode == FUSE_SETATTR) {
         return notify_process_is(caller_of(request)) ? SIZE_FOR_TOUCH : SIZE_FOR_SETATTR;
     }
-    return open_file_of(request) != NULL ? SIZE_FOR_SEEK : SIZE_FOR_STAT;
+    if (open_file_of(request) != NULL) {
+        return SIZE_FOR_SEEK;
+    }
+    return service_lookups_wait(request->fs->log) ? SIZE_FOR_FAR_STAT : SIZE_FOR_STAT;
 }
 
 bool page_cache_tell_size(struct request *request, const struct node *node, struct stat *st, bool may_wait)

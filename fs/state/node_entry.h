@@ -78,6 +78,7 @@ struct node_entry {
     uint64_t told_size;          /* the largest st_size in any answer for the present base_offset */
     uint64_t sure_size;          /* the kernel's size is at least this */
     uint64_t resize_count;       /* the number of the last answer that a resizer got */
+    unsigned resizer_wait_count; /* requests that wait for the resizers; a loop of stats must not add new ones */
     bool is_cached;              /* one of its open files has read through the page cache */
     bool has_short_page;         /* the cache may have a page that is padded with zeros */
     bool has_stored_page;        /* a delivery may have left such a page, or is about to */

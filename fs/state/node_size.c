@@ -120,27 +120,39 @@ static void raise_size_locked(struct node_entry *entry, uint64_t size)
     }
 }
 
-static bool needs_delivery(const struct node_table *table, const struct node_entry *entry, uint64_t size)
+/*
+ * `is_far_by_name`: the question is for stat(2) or for the permissions of an open, so no reader relies on the answer,
+ * and a delivery would be slow. One such thread at a time may become a resizer.
+ */
+static bool needs_delivery(const struct node_table *table, const struct node_entry *entry, uint64_t size,
+                           bool is_far_by_name)
 {
     if (entry->reader_count == 0 || MAX(size, entry->told_size) <= entry->sure_size) {
         return false;
     }
-    return entry->is_cached || size < entry->told_size || entry->has_many_askers || entry->node.open_count > 1 ||
-           now_ms(table) < entry->contested_until_ms;
+    if (entry->is_cached || size < entry->told_size) {
+        return true;
+    }
+    if (is_far_by_name && entry->writer_count == 0 && entry->resizer_wait_count == 0 &&
+        !resizers_exist_locked(table, entry)) {
+        return false;
+    }
+    return entry->has_many_askers || entry->node.open_count > 1 || now_ms(table) < entry->contested_until_ms;
 }
 
 static enum size_answer tell_locked(struct node_table *table, struct node_entry *entry, uint64_t size,
                                     enum size_question question, pid_t caller, bool may_wait)
 {
     note_asker_locked(table, entry, caller);
-    if (question != SIZE_FOR_STAT) {
+    if (question != SIZE_FOR_STAT && question != SIZE_FOR_FAR_STAT) {
         end_use_locked(table, &entry->setattr_use); /* that call has released the inode's lock */
     }
+    const bool is_far_by_name = question == SIZE_FOR_FAR_STAT && entry->awaits_stat && entry->last_caller == caller;
     /* A delivery cannot lower the size, which a seek needs after an unfinished line. */
     const bool must_lower = question == SIZE_FOR_SEEK && entry->write_end > size && !entry->is_cached;
     /* Readers such as tail -f never use the kernel's size, except in a seek. */
     const bool is_used = question == SIZE_FOR_SEEK || may_use_cache(entry);
-    const bool delivers = is_used && !must_lower && needs_delivery(table, entry, size);
+    const bool delivers = is_used && !must_lower && needs_delivery(table, entry, size, is_far_by_name);
     if (delivers && !may_wait) {
         return SIZE_MUST_WAIT;
     }
@@ -332,7 +344,9 @@ struct lookup_answer node_size_tell_lookup(struct node_table *table, uint64_t no
     if (entry != NULL) {
         note_asker_locked(table, entry, caller);
         answer.must_withdraw = !tell_lookup_locked(table, entry, &answer.size);
-        check_cached_lookup_locked(table, entry, caller, &answer);
+        if (!notify_process_is(caller)) { /* it needs no size, and its answer is not cached */
+            check_cached_lookup_locked(table, entry, caller, &answer);
+        }
         answer.resize_number = answer.must_withdraw ? 0 : resizers_add_locked(table, entry, answer.size, caller, true);
     }
     pthread_mutex_unlock(&table->mutex);

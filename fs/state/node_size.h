@@ -28,9 +28,9 @@
  * line. Race 2 remains for a thread that the daemon does not know or cannot see, or that gets no CPU for 5 s. It also
  * remains for a file that has called read(2) and finds its pages cached, because it looks like any plain reader.
  *
- * A store does not cause race 5, so it needs a size that was not delivered: one for a lone thread, or one from a time
- * when no reader could use the cache. A delivery and a reader's open therefore wait for the threads of such answers,
- * the "resizers".
+ * A store does not cause race 5, so it needs a size that was not delivered: one for a lone thread, one for a far stat,
+ * or one from a time when no reader could use the cache. A delivery and a reader's open therefore wait for the threads
+ * of such answers, the "resizers".
  *
  * All calls are thread-safe, and ignore a node that the kernel has forgotten.
  */
@@ -43,9 +43,10 @@
 
 enum size_question {
     SIZE_FOR_STAT,
-    SIZE_FOR_SEEK,    /* the caller holds the inode's lock */
-    SIZE_FOR_SETATTR, /* likewise */
-    SIZE_FOR_TOUCH    /* the SETATTR of node_size_touch() */
+    SIZE_FOR_FAR_STAT, /* the same where a delivery takes round trips to another machine */
+    SIZE_FOR_SEEK,     /* the caller holds the inode's lock */
+    SIZE_FOR_SETATTR,  /* likewise */
+    SIZE_FOR_TOUCH     /* the SETATTR of node_size_touch() */
 };
 
 static inline bool size_question_sets(enum size_question question)

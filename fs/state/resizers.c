@@ -98,6 +98,7 @@ void resizers_await_locked(struct node_table *table, struct node_entry *entry)
     const uint64_t end_ms = now_ms(table) + ANSWER_WAIT_MS;
     uint64_t blocked_end_ms = now_ms(table) + WRITE_USE_MS;
     const struct resizer *first;
+    entry->resizer_wait_count++;
     while (may_use_cache(entry) && (first = first_resizer_locked(table, entry, false)) != NULL &&
            now_ms(table) < end_ms) {
         const uint64_t number = first->number;
@@ -118,4 +119,5 @@ void resizers_await_locked(struct node_table *table, struct node_entry *entry)
             pause_locked(table);
         }
     }
+    entry->resizer_wait_count--;
 }

@@ -97,6 +97,40 @@ static void test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes(void
     assert_int_equal(node_size_count_short_pages(&table, node_id), 1); /* although the read may have been full */
 }
 
+static enum size_answer stat_from_afar(pid_t thread, uint64_t size)
+{
+    assert_int_equal(node_table_look_up(&table, &place, thread)->node_id, node_id);
+    return ask(thread, size, SIZE_FOR_FAR_STAT);
+}
+
+static void test_one_far_stat_at_a_time_needs_no_delivery(void **state)
+{
+    (void)state;
+    node_size_add_reader(&table, node_id, &uses, FIRST);
+    assert_int_equal(stat_from_afar(SECOND, 110), SIZE_ARRIVES);
+    assert_int_equal(stat_from_afar(SECOND, 120), SIZE_ARRIVES);
+    assert_int_equal(stat_from_afar(THIRD, 130), SIZE_MUST_BE_DELIVERED);
+    assert_int_equal(ask(SECOND, 140, SIZE_FOR_FAR_STAT), SIZE_MUST_BE_DELIVERED); /* fstat(2) */
+}
+
+static void test_a_loop_of_far_stats_does_not_starve_a_delivery(void **state)
+{
+    (void)state;
+    pthread_t deliverer;
+    bool must_drop = false;
+    node_size_note_sent(&table, node_id, add_resizer());
+    assert_true(node_size_begin_read(&table, node_id, 4096));
+    table.await_progress = be_blocked_until_told;
+    is_page_free = false;
+    assert_int_equal(pthread_create(&deliverer, NULL, begin_a_delivery, &must_drop), 0);
+    while (awaited_threads == 0) {
+        sleep_ms(1);
+    }
+    assert_int_equal(tell(THIRD, 110), SIZE_MUST_BE_DELIVERED);
+    assert_int_equal(stat_from_afar(FIRST, 130), SIZE_MUST_BE_DELIVERED);
+    assert_int_equal(pthread_join(deliverer, NULL), 0);
+}
+
 /* How long a delivery waits for a resizer that stays blocked. */
 static uint64_t time_blocked_resizer(void)
 {
@@ -187,6 +221,8 @@ int main(void)
         WITH_FILE(test_a_reader_has_used_its_size_by_its_first_read),
         WITH_FILE(test_a_seek_waits_for_no_resizer_if_all_readers_have_read),
         WITH_FILE(test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes),
+        WITH_FILE(test_one_far_stat_at_a_time_needs_no_delivery),
+        WITH_FILE(test_a_loop_of_far_stats_does_not_starve_a_delivery),
         WITH_FILE(test_a_blocked_resizer_counts_as_done_while_no_page_is_cached),
         WITH_FILE(test_a_blocked_resizer_gets_a_short_time_after_a_read),
         WITH_FILE(test_a_blocked_resizer_gets_a_long_time_during_a_read),
