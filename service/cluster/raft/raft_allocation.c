@@ -80,8 +80,14 @@ int __wrap_UvFsAllocateFile(const char *dir, const char *name, size_t size, int 
 int __wrap_UvFsMakeFile(const char *dir, const char *name, struct raft_buffer *parts, unsigned count, char *message)
 {
     struct replica *replica = spares_find_replica(dir);
-    if (replica == NULL || count != 1 || !space_truncation_draws(replica))
+    if (replica == NULL || count != 1)
         return __real_UvFsMakeFile(dir, name, parts, count, message);
+    if (!space_truncation_draws(replica)) {
+        /* The disk may fill meanwhile. libraft does not say why a write has failed, and leaves no file. */
+        int status = __real_UvFsMakeFile(dir, name, parts, count, message);
+        if (status == 0 || !space_truncation_draws(replica))
+            return status;
+    }
     if (spares_write_segment(replica, name, parts->base, parts->len))
         return 0;
     (void)snprintf(message, RAFT_ERRMSG_BUF_SIZE, "cannot write %s on a full disk", name);

@@ -52,27 +52,22 @@ bool space_truncation_draws(struct replica *replica)
            space_measure(replica) < truncation_need_bytes(&replica->space);
 }
 
-static bool could_have(struct replica *replica, uint64_t bytes)
-{
-    return space_measure(replica) + replica->space.held_bytes >= bytes;
-}
-
-/* Space that is released ahead can be gone when libraft needs it. So the copy draws its own space where it can. */
-static bool prepare_truncation(struct replica *replica)
-{
-    const uint64_t segment_bytes = replica->space.segment_bytes;
-    const uint64_t needed = truncation_need_bytes(&replica->space);
-    if (space_truncation_draws(replica))
-        return could_have(replica, segment_bytes) && spares_provide(replica) && could_have(replica, segment_bytes);
-    if (!space_has_room(replica, needed) && could_have(replica, needed))
-        node_ballast_release_up_to(replica, needed);
-    return space_has_room(replica, needed);
-}
-
+/* Space that is released ahead can be gone when libraft needs it. So the writes draw their own where they can. */
 bool space_allows_truncation(struct replica *replica)
 {
-    bool has_room = prepare_truncation(replica);
-    replica->space.delays_truncation = !has_room;
+    struct space *space = &replica->space;
+    const uint64_t needed = truncation_need_bytes(space);
+    bool has_room = space_has_room(replica, needed);
+    if (!has_room && node_ballast_is_borrowed(replica))
+        node_ballast_measure(replica);
+    if (!has_room && space_measure(replica) + space->held_bytes >= needed) {
+        has_room = space_truncation_draws(replica);
+        if (!has_room) {
+            node_ballast_release_up_to(replica, needed);
+            has_room = space_has_room(replica, needed);
+        }
+    }
+    space->delays_truncation = !has_room;
     return has_room;
 }
 

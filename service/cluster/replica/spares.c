@@ -15,8 +15,8 @@
 #define OPEN_SEGMENT_PREFIX "open-"
 #define GROWING_NAME ".spare-new"
 #define COPY_NAME ".spare-copy"
-#define SHORTENED_NAME ".spare-shortened"
-#define SPARE_COUNT 3 /* libraft has as many open segments */
+#define SHORTENED_NAME "tmp-shortened" /* libraft's start removes files with this prefix */
+#define SPARE_COUNT 3                  /* libraft has as many open segments */
 #define GROWTH_BYTES ((uint64_t)256 << 10)
 #define STEP_BYTES 16384
 
@@ -246,7 +246,6 @@ void spares_prepare_start(struct replica *replica)
         return;
     (void)unlinkat(folder_fd, GROWING_NAME, 0);
     (void)unlinkat(folder_fd, COPY_NAME, 0);
-    (void)unlinkat(folder_fd, SHORTENED_NAME, 0);
     for (size_t i = 0; i < SPARE_COUNT && !spares_reach_libraft(); i++)
         (void)unlinkat(folder_fd, spare_names[i], 0);
     (void)space_measure(replica);
@@ -298,6 +297,17 @@ bool spares_provide(struct replica *replica)
 
 /* ---- the copy for a truncation ---- */
 
+/* btrfs can lack space even for a write into allocated space. */
+static bool write_drawing(struct replica *replica, int fd, const void *bytes, size_t size)
+{
+    struct space_draw draw = {.replica = replica};
+    ssize_t count;
+    do
+        count = pwrite(fd, bytes, size, 0);
+    while (space_retry(&draw, count != (ssize_t)size && (count >= 0 || space_is_lacking(errno))));
+    return count == (ssize_t)size;
+}
+
 /* libraft never replaces a file here, and nothing else creates that name meanwhile. */
 static bool give_name(struct replica *replica, int folder_fd, const char *name)
 {
@@ -323,7 +333,7 @@ bool spares_write_segment(struct replica *replica, const char *name, const void 
         return false;
     int fd = create_from_ballast(replica, folder_fd, SHORTENED_NAME, size);
     bool is_written =
-        fd >= 0 && pwrite(fd, bytes, size, 0) == (ssize_t)size && fsync(fd) == 0 && give_name(replica, folder_fd, name);
+        fd >= 0 && write_drawing(replica, fd, bytes, size) && fsync(fd) == 0 && give_name(replica, folder_fd, name);
     if (fd >= 0)
         close(fd);
     if (!is_written)
