@@ -45,6 +45,11 @@ foreach through : ['library', 'mount']
     timeout: 300, args: [files('used_up.py'), meson.project_build_root(), through])
 endforeach
 
+foreach kind : have_cluster and have_raft_allocation ? ['ext4', 'xfs'] : []
+  test('full disks, a former leader on ' + kind, python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
+    args: [files('former_leader.py'), meson.project_build_root(), kind])
+endforeach
+
 known_bugs += {'another program at a btrfs quota takes the ballast': {
   'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
     'meanwhile=killed', 'topics=300', 'groups=12'],
