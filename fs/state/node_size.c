@@ -147,7 +147,8 @@ static enum size_answer tell_locked(struct node_table *table, struct node_entry 
     if (question != SIZE_FOR_STAT && question != SIZE_FOR_FAR_STAT) {
         end_use_locked(table, &entry->setattr_use); /* that call has released the inode's lock */
     }
-    const bool is_far_by_name = question == SIZE_FOR_FAR_STAT && entry->awaits_stat && entry->last_caller == caller;
+    const bool is_far_by_name =
+        question == SIZE_FOR_FAR_STAT && caller != 0 && entry->awaits_stat && entry->last_caller == caller;
     /* A delivery cannot lower the size, which a seek needs after an unfinished line. */
     const bool must_lower = question == SIZE_FOR_SEEK && entry->write_end > size && !entry->is_cached;
     /* Readers such as tail -f never use the kernel's size, except in a seek. */

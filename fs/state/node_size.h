@@ -43,7 +43,7 @@
 
 enum size_question {
     SIZE_FOR_STAT,
-    SIZE_FOR_FAR_STAT, /* the same where a delivery takes round trips to another machine */
+    SIZE_FOR_FAR_STAT, /* the same on a cluster or a remote mount, where a delivery takes round trips */
     SIZE_FOR_SEEK,     /* the caller holds the inode's lock */
     SIZE_FOR_SETATTR,  /* likewise */
     SIZE_FOR_TOUCH     /* the SETATTR of node_size_touch() */

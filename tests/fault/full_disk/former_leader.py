@@ -53,14 +53,16 @@ def check(cluster, disk):
     for peer in peers:
         peer.await_start()
     cluster.await_voters()
-    node.lead()
     expect(user.append(topic, [200 << 10] * 3, noise), "an append fails, although the disk has room")
     descriptor = os.open(node.mount / "lines", os.O_WRONLY | os.O_APPEND)
     os.write(descriptor, FIRST_ENTRY + b"\n")
     topic.add([(None, FIRST_ENTRY)])
     writer = threading.Thread(target=append_in_vain, args=(descriptor,))
+    node.lead()
     for peer in peers:
-        peer.kill()
+        peer.process.kill()
+    for peer in peers:
+        peer.process.wait()
     writer.start()
     wait_until(lambda: holds_lost_entry(user), "the leader has stored the entry")
     user.kill_in(0)
@@ -68,7 +70,8 @@ def check(cluster, disk):
     writer.join()
 
     for peer in peers:
-        peer.launch()
+        peer.kill()  # removes its mount
+        peer.launch("-o", user.front.options(user.delay_ms))
     for peer in peers:
         peer.await_start()
     wait_until(lambda: peers[0].attempt("group", "resume", "default").returncode == 0, "the peers have a leader")
