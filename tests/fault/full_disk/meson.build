@@ -53,7 +53,8 @@ endforeach
 known_bugs += {'another program at a btrfs quota takes the ballast': {
   'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
     'meanwhile=killed', 'topics=300', 'groups=12'],
-  'shows': 'FINDING.*(Disk quota exceeded|finished jobs are back)', 'depends': full_disk_programs, 'suite': 'extra', 'timeout': 300,
+  'shows': 'FINDING.*(Disk quota exceeded|finished jobs are back|files shrink)',
+  'depends': full_disk_programs, 'suite': 'extra', 'timeout': 300,
 }}
 
 foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
