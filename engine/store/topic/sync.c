@@ -27,9 +27,19 @@ static void forget_durable_locked(struct walrus_topic *topic)
     }
 }
 
+bool sync_blames_lost_files(const struct walrus_log *log, struct walrus_error *error)
+{
+    if (!atomic_load(&log->syncs.has_lost_files))
+        return false;
+    (void)error_set(error, WALRUS_E_IO, 0, "sync: %s", sync_figures_refusal(&log->syncs));
+    return true;
+}
+
 static enum walrus_code fail(struct walrus_topic *topic, int rc, uint64_t segment_id, struct walrus_error *error)
 {
     atomic_store(&topic->refuses, true);
+    if (sync_blames_lost_files(topic->log, error))
+        return WALRUS_E_IO;
     enum walrus_code code = error_system(error, rc, "sync of '%s': segment %" PRIu64, topic->name, segment_id);
     error_place(error, segment_id, WALRUS_NOWHERE, WALRUS_NOWHERE);
     return code == WALRUS_E_NO_SPACE ? code : WALRUS_E_IO;
@@ -41,6 +51,8 @@ static enum walrus_code sync_names(struct walrus_topic *topic, struct walrus_err
     if (rc == 0)
         return WALRUS_OK;
     atomic_store(&topic->refuses, true);
+    if (sync_blames_lost_files(topic->log, error))
+        return WALRUS_E_IO;
     return error_system(error, rc, "sync of '%s': catalog", topic->name);
 }
 

@@ -25,6 +25,9 @@ void topic_set_durable_locked(struct walrus_topic *topic, uint64_t sequence);
 /* The error of entries that were overwritten (append_blot_unacknowledged()) though their own sync had succeeded. */
 enum walrus_code sync_was_late(struct walrus_topic *topic, struct walrus_error *error);
 
+/* Call when a sync has failed. True, with `error` set, if the cause is the loss of the log's files and not the disk. */
+bool sync_blames_lost_files(const struct walrus_log *log, struct walrus_error *error);
+
 /* Everything appended before the call. */
 enum walrus_code topic_sync_all(struct walrus_topic *topic, struct walrus_error *error);
 

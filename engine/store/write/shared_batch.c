@@ -348,11 +348,15 @@ static void report_success(const struct shared_batch *batch, struct walrus_recei
 static enum walrus_code wait_durable(struct shared_batch *batch, struct walrus_error *error)
 {
     int rc = sync_point_wait(&batch->log->catalog.sync, batch->catalog_ticket);
+    if (rc < 0 && sync_blames_lost_files(batch->log, error))
+        return WALRUS_E_IO;
     if (rc < 0)
         return error_system(error, rc, "sync of a batch: catalog");
     for (size_t i = 0; i < batch->need_count; i++) {
         const struct segment *segment = batch->needs[i].segment;
         rc = sync_point_wait(&batch->needs[i].segment->sync, batch->needs[i].ticket);
+        if (rc < 0 && sync_blames_lost_files(batch->log, error))
+            return WALRUS_E_IO;
         if (rc < 0) {
             enum walrus_code code = error_system(error, rc, "sync of a batch: segment %" PRIu64, segment->id);
             error_place(error, segment->id, WALRUS_NOWHERE, WALRUS_NOWHERE);

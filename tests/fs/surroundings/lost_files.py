@@ -39,8 +39,11 @@ class Mount(MountTest):
         return (self.mnt / ".walrus/errors").read_text()
 
     def expect_refusal(self, reason):
-        wait_until(lambda: not self.append(), "appends are refused")
+        # Without pauses, the daemon usually notices the loss while an append waits for its sync.
+        wait_until(lambda: not self.append(), "appends are refused", longest_pause=0)
         wait_until(lambda: f"{reason}; changes are refused" in self.errors(), "the daemon says why")
+        self.assertNotIn("Input/output error", self.errors())
+        self.assertFalse(self.append())
         self.assertIn(f"append to 't': the log's files were {REASON}", self.errors())
         with self.assertRaises(OSError):
             (self.mnt / "directory").mkdir()
