@@ -259,9 +259,9 @@ static bool read_byte_of(struct service_topic *topic, const struct node *node, u
 }
 
 /* fstat(2) comes without the open file. */
-static bool read_byte(struct request *request, const struct node *node, uint64_t offset, char *byte)
+static bool read_byte(struct request *request, const struct node *node, const struct open_file *file, uint64_t offset,
+                      char *byte)
 {
-    const struct open_file *file = open_file_of(request);
     struct service_topic *topic = NULL;
     struct walrus_error error;
     if (file != NULL && file->topic != NULL) {
@@ -279,12 +279,13 @@ static bool read_byte(struct request *request, const struct node *node, uint64_t
  * The stored byte may land in a cached page, so it must be the right one. If it is freed or damaged, only the answer
  * itself carries the size.
  */
-static void deliver_size(struct request *request, const struct node *node, struct size_delivery *delivery)
+static void deliver_size(struct request *request, const struct node *node, const struct open_file *file,
+                         struct size_delivery *delivery)
 {
     struct fs *fs = request->fs;
     const uint64_t last = delivery->size - 1;
     char byte = 0;
-    if (!read_byte(request, node, last, &byte) || !transport_begin_notice(&fs->transport)) {
+    if (!read_byte(request, node, file, last, &byte) || !transport_begin_notice(&fs->transport)) {
         return;
     }
     const uint64_t began_ms = monotonic_ms();
@@ -329,7 +330,7 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
     }
     request->resize_number = delivery.resize_number;
     if (answer == SIZE_MUST_BE_DELIVERED) {
-        deliver_size(request, node, &delivery);
+        deliver_size(request, node, open_file_of(request), &delivery);
     }
     if (size_question_sets(question)) {
         st->st_size = (off_t)delivery.size;
@@ -354,6 +355,16 @@ bool page_cache_tell_lookup(struct request *request, const struct node *node, st
     request->resize_number = answer.resize_number;
     st->st_size = (off_t)answer.size;
     return answer.may_cache;
+}
+
+void page_cache_prepare_reader(struct request *request, const struct node *node, const struct open_file *file)
+{
+    struct node_table *nodes = &request->fs->nodes;
+    struct size_delivery delivery;
+    if (node_size_tell_open(nodes, node->node_id, caller_of(request), &delivery)) {
+        deliver_size(request, node, file, &delivery);
+    }
+    node_size_await_resizers(nodes, node->node_id);
 }
 
 void page_cache_note_sent(struct request *request, uint64_t node_id)

@@ -18,6 +18,7 @@
 
 struct fs;
 struct node;
+struct open_file;
 struct request;
 
 /* Whether a READ comes from the page cache. */
@@ -56,5 +57,8 @@ bool page_cache_tell_lookup(struct request *request, const struct node *node, st
 
 /* Call after sending either answer. The kernel may have forgotten the node by then. */
 void page_cache_note_sent(struct request *request, uint64_t node_id);
+
+/* Call before answering a reader's open if node_size_note_open() says so. It may wait. */
+void page_cache_prepare_reader(struct request *request, const struct node *node, const struct open_file *file);
 
 #endif

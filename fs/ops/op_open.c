@@ -146,7 +146,7 @@ static void reply_open(struct request *request, struct node *node, const struct 
         return;
     }
     if (may_wait && wants_read(request)) {
-        node_size_await_resizers(&request->fs->nodes, node->node_id);
+        page_cache_prepare_reader(request, node, file);
     }
     note_reader(request, file, caller_kinds);
     if (may_be_reopened_by_tail(request, node, caller_kinds)) {
@@ -226,9 +226,9 @@ static bool handle_open(struct request *request, bool may_wait)
     struct open_file *file = NULL;
     struct walrus_topic_info info = {0};
     const unsigned kinds = view_wants_write(request->file_info.flags) ? 0 : caller_kinds_of_opener(request->req);
-    const bool has_resizers =
+    const bool reader_waits =
         node_size_note_open(&request->fs->nodes, request->node_id, fuse_req_ctx(request->req)->pid);
-    if (node != NULL && !may_wait && (shared_node_open_waits(node, kinds) || (has_resizers && wants_read(request)))) {
+    if (node != NULL && !may_wait && (shared_node_open_waits(node, kinds) || (reader_waits && wants_read(request)))) {
         request->workers = &request->fs->cachers;
         return false;
     }

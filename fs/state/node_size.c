@@ -120,6 +120,12 @@ static void raise_size_locked(struct node_entry *entry, uint64_t size)
     }
 }
 
+/* Whether other threads may have requests for the node, apart from the caller's `own_files`. */
+static bool is_contested(const struct node_table *table, const struct node_entry *entry, unsigned own_files)
+{
+    return entry->has_many_askers || entry->node.open_count > own_files || now_ms(table) < entry->contested_until_ms;
+}
+
 /*
  * `is_far_by_name`: the question is for stat(2) or for the permissions of an open, so no reader relies on the answer,
  * and a delivery would be slow. One such thread at a time may become a resizer.
@@ -137,7 +143,7 @@ static bool needs_delivery(const struct node_table *table, const struct node_ent
         !resizers_exist_locked(table, entry)) {
         return false;
     }
-    return entry->has_many_askers || entry->node.open_count > 1 || now_ms(table) < entry->contested_until_ms;
+    return is_contested(table, entry, 1);
 }
 
 static enum size_answer tell_locked(struct node_table *table, struct node_entry *entry, uint64_t size,
@@ -177,6 +183,21 @@ static bool leaves_short_page(uint64_t size)
     return size % (uint64_t)sysconf(_SC_PAGESIZE) == 1;
 }
 
+/* Unlocks the table while it waits for answers that are in use. */
+static struct size_delivery plan_delivery_locked(struct node_table *table, struct node_entry *entry, bool is_setattr,
+                                                 pid_t caller)
+{
+    const struct size_delivery delivery = {.sure_size = entry->sure_size,
+                                           .size = entry->told_size,
+                                           .must_drop = entry->is_cached || entry->has_stored_page};
+    entry->has_stored_page |= leaves_short_page(delivery.size);
+    if (!is_setattr) {
+        await_setattr_locked(table, entry);
+    }
+    await_uses_locked(table, entry, caller);
+    return delivery;
+}
+
 enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint64_t size, enum size_question question,
                                 pid_t caller, bool may_wait, struct size_delivery *delivery)
 {
@@ -188,14 +209,7 @@ enum size_answer node_size_tell(struct node_table *table, uint64_t node_id, uint
         answer = tell_locked(table, entry, size, question, caller, may_wait);
     }
     if (answer == SIZE_MUST_BE_DELIVERED) {
-        *delivery = (struct size_delivery){.sure_size = entry->sure_size,
-                                           .size = entry->told_size,
-                                           .must_drop = entry->is_cached || entry->has_stored_page};
-        entry->has_stored_page |= leaves_short_page(delivery->size);
-        if (!size_question_sets(question)) {
-            await_setattr_locked(table, entry);
-        }
-        await_uses_locked(table, entry, caller);
+        *delivery = plan_delivery_locked(table, entry, size_question_sets(question), caller);
     } else if (entry != NULL && entry->reader_count > 0) {
         delivery->size = MAX(size, entry->told_size);
     }
@@ -393,14 +407,37 @@ void node_size_add_reader(struct node_table *table, uint64_t node_id, const unsi
     pthread_mutex_unlock(&table->mutex);
 }
 
+/* The kernel may have ignored the size that the opener got for its lookup. */
+static bool open_needs_delivery(const struct node_table *table, const struct node_entry *entry, unsigned own_files)
+{
+    return entry != NULL && entry->told_size > entry->sure_size && is_contested(table, entry, own_files);
+}
+
 bool node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller)
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
-    resizers_forget_locked(table, entry, caller);
-    const bool has_resizers = resizers_exist_locked(table, entry);
+    if (entry != NULL) {
+        note_asker_locked(table, entry, caller);
+        entry->has_many_askers |= caller == 0; /* every thread outside the daemon's PID namespace */
+    }
+    const bool reader_waits = resizers_exist_locked(table, entry) || open_needs_delivery(table, entry, 0);
     pthread_mutex_unlock(&table->mutex);
-    return has_resizers;
+    return reader_waits;
+}
+
+bool node_size_tell_open(struct node_table *table, uint64_t node_id, pid_t caller, struct size_delivery *delivery)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    const bool delivers = open_needs_delivery(table, entry, 1);
+    if (delivers) {
+        note_request_locked(table, entry, caller); /* two openers must not wait for each other's splice */
+        *delivery = plan_delivery_locked(table, entry, false, caller);
+        expect_splice_locked(table, entry, caller);
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return delivers;
 }
 
 void node_size_await_resizers(struct node_table *table, uint64_t node_id)

@@ -6,7 +6,7 @@
  * Where threads share a node, the kernel has five races:
  *
  *  1. It ignores an answer with a size if another answer, a write or an invalidation has overtaken it. The reader then
- *     stops before the size that fstat(2) gave.
+ *     stops before the size that fstat(2) gave, or that the topic had before the open.
  *  2. It pads a short page with zeros, and raises the size before it drops that page. A splice then gets the zeros.
  *  3. It never ignores the answer to a SETATTR, so that can bring an old size back.
  *  4. It adds each write to the size, although an unfinished line is not in the topic yet.
@@ -15,7 +15,7 @@
  *
  * So the daemon delivers a new size before it answers: it drops the last page, and then stores the last byte, which
  * always raises the size (fs/cache/page_cache.c). It also drops a short page before a write. This module says when.
- * Where every reader has called read(2) and none has used the cache, only SEEK_END gets a delivery.
+ * Where every reader has called read(2) and none has used the cache, only SEEK_END and a reader's open get a delivery.
  *
  * The kernel does not tell when a thread has used an answer. A short page and the answer to a SETATTR are therefore
  * "in use" until that thread's next request, or for a limited time, and others wait for that. A splice that finds a
@@ -95,10 +95,14 @@ struct lookup_answer {
 /* Call before the answer to a lookup, which may not wait. */
 struct lookup_answer node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller);
 
-/* Call at an open, whose thread has used the answers to its lookup. True if other resizers are left. */
+/* Call at an open, whose thread has used the answers to its lookup. True if a reader needs the two calls below. */
 bool node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller);
 
-/* Call before the answer to a reader's open, once it is counted: it may splice without asking for the size. */
+/*
+ * Call both before the answer to a reader's open, once it is counted: it may splice without asking for the size. Both
+ * may wait. The first is true if a size must be delivered.
+ */
+bool node_size_tell_open(struct node_table *table, uint64_t node_id, pid_t caller, struct size_delivery *delivery);
 void node_size_await_resizers(struct node_table *table, uint64_t node_id);
 
 /* As notify_process_touch(), without a time limit. */

@@ -4,19 +4,26 @@
 The first read through the cache of an inode is the hardest, so each download opens the topic again.
 """
 import concurrent.futures
+import fcntl
 import functools
 import multiprocessing
 import os
+import signal
 import tempfile
 import time
 
-from support.checks import PATIENCE_SECONDS
+from support.checks import PATIENCE_SECONDS, await_step
 from support.plain_mount import MountTest, run_mount_tests
 
 LINE = b"entry\n"
 TAIL_BYTES = 1000 * len(LINE)
 DOWNLOADS = int(os.environ.get("WALRUS_TEST_EPISODES", "4")) * 500
 FORK = multiprocessing.get_context("fork")
+
+
+def append_elsewhere(mount):
+    """Unlike an open for writing, this leaves the name with its readers' inode."""
+    (mount / ".batch").write_bytes(b"t\t" + LINE + b"COMMIT\n")
 
 
 class Downloads(MountTest):
@@ -56,28 +63,45 @@ class Downloads(MountTest):
         self.spliced_bytes += count
         self.assertEqual(os.pread(sink.fileno(), count, 0), (LINE * 2001)[:count])
 
-    def beside_stats(self, download, niceness=0):
-        """Each stat must also show the appends that were acknowledged before it."""
+    def splice_alone(self, path, sink):
+        """Without an fstat, the splice must reach the appends that were acknowledged before the open."""
+        size = self.stored_bytes.value
+        at = start = max(size - TAIL_BYTES, 0)
+        topic = os.open(path, os.O_RDONLY)
+        sink.seek(0)
+        while at < size and (step := os.sendfile(sink.fileno(), topic, at, size - at)):
+            at += step
+        os.close(topic)
+        self.assertEqual(os.pread(sink.fileno(), at - start, 0), (LINE * 1000)[:size - start])
+
+    def new_sink(self):
+        return self.enterContext(tempfile.TemporaryFile(buffering=0))
+
+    def beside(self, download, steps, niceness=0):
+        """Each of the steps is repeated by a child of its own."""
         def append():
             self.stored_bytes.value += writer.write(LINE)
-
-        def stat(name):
-            stored_bytes = self.stored_bytes.value
-            self.assertGreaterEqual((self.mnt / name).stat().st_size, stored_bytes)
 
         self.mount()
         path = self.mnt / "t"
         writer = self.enterContext(open(path, "ab", buffering=0))
         self.stored_bytes = FORK.RawValue("q")
         append()
-        names = ["t"] * 4 + [".absolute/t"] * 2
-        children = [self.repeat(append)] + [self.repeat(functools.partial(stat, name)) for name in names]
+        children = [self.repeat(step) for step in [append, *steps]]
         for child in children[1:]:
             os.setpriority(os.PRIO_PROCESS, child.pid, min(os.nice(0) + niceness, 19))
-        sink = self.enterContext(tempfile.TemporaryFile(buffering=0))
+        sink = self.new_sink()
         for _ in range(DOWNLOADS):
             download(path, sink)
         self.assertTrue(all(child.is_alive() for child in children))
+
+    def beside_stats(self, download, niceness=0):
+        """Each stat must also show the appends that were acknowledged before it."""
+        def stat(name):
+            stored_bytes = self.stored_bytes.value
+            self.assertGreaterEqual((self.mnt / name).stat().st_size, stored_bytes)
+
+        self.beside(download, [functools.partial(stat, name) for name in ["t"] * 4 + [".absolute/t"] * 2], niceness)
 
     def test_beside_stats(self):
         self.beside_stats(self.download)
@@ -85,10 +109,36 @@ class Downloads(MountTest):
     def test_beside_stats_that_wait_for_a_cpu(self):
         self.beside_stats(self.download, niceness=10)
 
+    def test_alone_without_fstat(self):
+        self.beside_stats(self.splice_alone, niceness=10)
+
+    def test_two_without_fstat(self):
+        self.beside(self.splice_alone, [functools.partial(self.splice_alone, self.mnt / "t", self.new_sink())])
+
     def test_without_fstat(self):
         self.spliced_bytes = 0
         self.beside_stats(self.splice_beside_a_plain_reader, niceness=10)
         self.assertGreater(self.spliced_bytes, DOWNLOADS * len(LINE))
+
+
+class Opens(MountTest):
+    def test_an_open_brings_a_size_that_the_kernel_has_ignored(self):
+        """A lease stops the opener after its lookup. The daemon withdraws the next answer, as it has a new reader."""
+        self.mount()
+        path = self.mnt / "t"
+        path.write_bytes(LINE)
+        opener = self.enterContext(concurrent.futures.ThreadPoolExecutor(1))
+        holder = self.enterContext(open(os.open(path, os.O_RDONLY), "rb", buffering=0))
+        self.addCleanup(signal.signal, signal.SIGIO, signal.signal(signal.SIGIO, signal.SIG_IGN))
+        fcntl.fcntl(holder, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        opened = opener.submit(os.open, path, os.O_RDONLY)
+        await_step(lambda: fcntl.fcntl(holder, fcntl.F_GETLEASE) != fcntl.F_WRLCK, "the opener waits for the lease")
+        append_elsewhere(self.mnt)
+        os.close(os.open(path, os.O_PATH))
+        fcntl.fcntl(holder, fcntl.F_SETLEASE, fcntl.F_UNLCK)
+        self.addCleanup(os.close, topic := opened.result())
+        sink = self.enterContext(tempfile.TemporaryFile(buffering=0))
+        self.assertEqual(os.sendfile(sink.fileno(), topic, 0, 100), 2 * len(LINE))
 
 
 class Waits(MountTest):
@@ -105,11 +155,10 @@ class Waits(MountTest):
     def fstat_after(self, question):
         """Another thread gets a size while no reader may splice. It then sleeps, and so makes no further request."""
         self.enterContext(open(self.path, "rb", buffering=0)).read(1)
-        writer = self.enterContext(open(self.path, "ab", buffering=0))
-        writer.write(LINE)
+        append_elsewhere(self.mnt)
         self.enterContext(concurrent.futures.ThreadPoolExecutor(1)).submit(question).result()
         reader = self.enterContext(open(os.open(self.path, os.O_RDONLY), "rb", buffering=0))
-        writer.write(LINE)
+        append_elsewhere(self.mnt)
         self.assertEqual(os.fstat(reader.fileno()).st_size, 3 * len(LINE))
 
     def test_a_new_reader_after_a_lookup(self):

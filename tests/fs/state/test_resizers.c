@@ -213,9 +213,37 @@ static void test_the_short_time_begins_when_a_long_read_ends(void **state)
     assert_int_equal(now_ms, 1120);
 }
 
+static void test_an_open_delivers_a_size_that_another_thread_may_have_overtaken(void **state)
+{
+    (void)state;
+    assert_false(node_size_tell_open(&table, node_id, FIRST, &delivery)); /* it is alone */
+    node_table_remove_opener(&table, node_id, uses);
+    uint64_t size = 110;
+    assert_true(tell_lookup(&size, FIRST));
+    assert_false(node_size_note_open(&table, node_id, FIRST));
+    assert_true(node_size_note_open(&table, node_id, SECOND));
+    node_table_add_opener(&table, node_id, uses);
+    assert_true(node_size_tell_open(&table, node_id, SECOND, &delivery));
+    assert_int_equal(delivery.size, 110);
+    (void)begin_delivery(110);
+    node_size_end_delivery(&table, node_id, 110);
+    assert_false(node_size_note_open(&table, node_id, THIRD));
+}
+
+static void test_an_opener_without_a_thread_id_is_never_alone(void **state)
+{
+    (void)state;
+    uint64_t size = 110;
+    node_table_remove_opener(&table, node_id, uses);
+    assert_true(tell_lookup(&size, 0));
+    assert_true(node_size_note_open(&table, node_id, 0));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        WITH_FILE(test_an_open_delivers_a_size_that_another_thread_may_have_overtaken),
+        WITH_FILE(test_an_opener_without_a_thread_id_is_never_alone),
         WITH_FILE(test_a_lookup_repeats_the_size_of_a_lone_reader),
         WITH_FILE(test_a_lookup_does_not_undo_a_write),
         WITH_FILE(test_a_reader_has_used_its_size_by_its_first_read),
