@@ -347,7 +347,8 @@ static void check_cached_lookup_locked(const struct node_table *table, struct no
         answer->must_withdraw = true;
         last->resume_ms = now_ms(table) + SIZE_USE_MS;
     }
-    answer->may_cache = entry->node.open_count == 0 && now_ms(table) >= last->resume_ms && answer->size >= last->size;
+    answer->may_cache =
+        entry->node.open_count == 0 && now_ms(table) >= last->resume_ms && answer->size >= entry->told_size;
     *last = (struct cached_lookup){answer->may_cache, has_others ? 0 : caller, answer->size, last->resume_ms};
 }
 

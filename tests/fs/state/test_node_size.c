@@ -71,6 +71,7 @@ static void test_a_new_size_withdraws_the_cached_lookup_of_another_thread(void *
     expect_lookup(SECOND, 150, false, false);
     now_ms += 1000;
     expect_lookup(FIRST, 140, false, false); /* it could overtake the larger size */
+    expect_lookup(FIRST, 145, false, false);
     expect_lookup(THIRD, 160, false, true);
     node_table_add_opener(&table, node_id, NODE_WRITES);
     node_table_remove_opener(&table, node_id, NODE_WRITES);
