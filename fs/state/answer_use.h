@@ -1,4 +1,4 @@
-/* answer_use.h - how long a thread may be using an answer, for node_size.c and resizers.c. */
+/* answer_use.h - how long a thread may be using an answer, for the files behind node_size.h. */
 #ifndef WALRUSFS_ANSWER_USE_H
 #define WALRUSFS_ANSWER_USE_H
 

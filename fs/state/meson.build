@@ -1,5 +1,6 @@
 fs_sources += files(
   'access.c',
+  'askers.c',
   'caller_kind.c',
   'change_times.c',
   'cut_entry.c',
@@ -10,6 +11,7 @@ fs_sources += files(
   'fs_state.c',
   'last_known.c',
   'node_ids.c',
+  'node_last_page.c',
   'node_name.c',
   'node_records.c',
   'node_size.c',
