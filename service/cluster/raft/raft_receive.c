@@ -146,23 +146,22 @@ static bool stop_if_contradicted(struct raft_node *node, const struct raft_messa
     return true;
 }
 
-static bool replaces_entry(struct raft *raft, const struct raft_append_entries *append)
+/* The first entry to which the message gives another term, or 0. */
+static raft_index find_replaced(struct raft *raft, const struct raft_append_entries *append)
 {
     for (unsigned i = 0; i < append->n_entries; i++) {
         raft_term own = raft_term_at(raft, append->prev_log_index + 1 + i);
         if (own != 0 && own != append->entries[i].term)
-            return true;
+            return append->prev_log_index + 1 + i;
     }
-    return false;
+    return 0;
 }
 
 static bool can_append(struct raft_node *node, const struct raft_append_entries *append)
 {
+    const raft_index replaced = find_replaced(&node->raft, append);
     /* Guard: libraft can forget a truncation while it stores a snapshot. The old entries would stay in its files. */
-    if (raft_stores_own_snapshot(node) && replaces_entry(&node->raft, append))
-        return false;
-    /* Guard: a truncation that fails stops the node. So a full node keeps its old entries until it has room. */
-    if (replaces_entry(&node->raft, append) && !space_allows_truncation(node->replica))
+    if (raft_stores_own_snapshot(node) && replaced != 0)
         return false;
     /*
      * Guard: raft_close() never ends if two segments wait for a truncation. Nor can libraft take back a replaced entry
@@ -178,7 +177,10 @@ static bool can_append(struct raft_node *node, const struct raft_append_entries 
         if (!raft_members_entry_is_valid(&append->entries[i]))
             return false;
     }
-    return true;
+    if (replaced == 0 || append->term < raft_current_term(&node->raft)) /* libraft refuses a message of an old term */
+        return true;
+    /* Guard: a truncation that fails stops the node. So a full node keeps its old entries until it has room. */
+    return space_allows_truncation(node->replica, replaced, node->raft.last_stored);
 }
 
 /*

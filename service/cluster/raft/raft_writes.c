@@ -8,6 +8,7 @@
 #include "service/cluster/raft_log/raft_files.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/space.h"
+#include "service/cluster/replica/spares.h"
 
 #define SPACE_RETRY_MS 100
 #define VOTE_FILES 2
@@ -122,6 +123,7 @@ void raft_writes_watch(struct raft_node *node)
 static void check_truncation(struct raft_node *node)
 {
     struct walrus_error error;
+    spares_drop_copy(node->replica); /* libraft may have needed none */
     int status = raft_files_check_truncated(node->replica->files.raft_path, node->truncated_index);
     if (status == 0)
         return;

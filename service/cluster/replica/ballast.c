@@ -190,7 +190,7 @@ bool space_release_bytes(struct replica *replica, uint64_t bytes)
     return release(replica, bytes);
 }
 
-static uint64_t least_step_bytes(const struct replica *replica)
+uint64_t space_least_step_bytes(const struct replica *replica)
 {
     struct statfs disk;
     bool is_xfs = fstatfs(replica->files.data_fd, &disk) == 0 && (uint32_t)disk.f_type == XFS_SUPER_MAGIC;
@@ -221,7 +221,7 @@ static bool release_step(struct space_draw *draw)
 {
     struct replica *replica = draw->replica;
     uint64_t bytes = MAX(draw->bytes / STEP_DIVISOR, space_measure(replica));
-    bytes = MAX(bytes, least_step_bytes(replica));
+    bytes = MAX(bytes, space_least_step_bytes(replica));
     node_ballast_measure(replica);
     const uint64_t size = replica->space.held_bytes;
     if (draw->bytes == 0 || size != draw->size_after)

@@ -42,6 +42,9 @@ bool space_lacks_segment(const struct replica *replica);
  */
 bool space_retry(struct space_draw *draw, bool lacks_space);
 
+/* What space_retry() releases first. Another program can take all of it. */
+uint64_t space_least_step_bytes(const struct replica *replica);
+
 /* For a write of a known size that has failed for lack of space. Returns false if nothing is left. */
 bool space_release_bytes(struct replica *replica, uint64_t bytes);
 

@@ -14,6 +14,9 @@
 #define SURPLUS_KEPT_MS 10000 /* a replay has begun by then, unless the cluster has no leader */
 /* A write of the Raft log that takes so long on a full disk is taken to wait for its segment. */
 #define UNSTORED_WAIT_MS 1000
+/* A truncation creates or renames so many files once it is admitted, and each may draw on the ballast. */
+#define TRUNCATION_DRAWS 4
+#define LOSS_BYTES (MIB / 2) /* for what another program takes, before and again after that admission */
 #define SMALL_DISK_BYTES (1024 * MIB)
 #define RAFT_LOG_SHARE 32
 #define PLACED_RAFT_LOG_SHARE 512 /* a node has up to about 16 replicas */
@@ -52,22 +55,45 @@ bool space_truncation_draws(struct replica *replica)
            space_measure(replica) < truncation_need_bytes(&replica->space);
 }
 
-/* Space that is released ahead can be gone when libraft needs it. So the writes draw their own where they can. */
-bool space_allows_truncation(struct replica *replica)
+static bool could_have(struct replica *replica, uint64_t bytes)
 {
-    struct space *space = &replica->space;
-    const uint64_t needed = truncation_need_bytes(space);
-    bool has_room = space_has_room(replica, needed);
-    if (!has_room && node_ballast_is_borrowed(replica))
+    if (node_ballast_is_borrowed(replica))
         node_ballast_measure(replica);
-    if (!has_room && space_measure(replica) + space->held_bytes >= needed) {
-        has_room = space_truncation_draws(replica);
-        if (!has_room) {
-            node_ballast_release_up_to(replica, needed);
-            has_room = space_has_room(replica, needed);
-        }
-    }
-    space->delays_truncation = !has_room;
+    return space_measure(replica) + replica->space.held_bytes >= bytes;
+}
+
+/*
+ * Another program, another replica or libraft's next segment can take any space that is only counted. So the copy gets
+ * its file first. Without a segment for the new entries, the truncation would use the ballast up for nothing.
+ */
+static bool reserve_truncation(struct replica *replica, uint64_t index)
+{
+    struct truncation_cost cost;
+    if (!spares_find_truncation_cost(replica, index, &cost))
+        return false;
+    const uint64_t later_bytes = cost.next_bytes + TRUNCATION_DRAWS * space_least_step_bytes(replica) + LOSS_BYTES;
+    if (!could_have(replica, less(cost.copy_bytes, cost.reserved_bytes) + LOSS_BYTES + later_bytes))
+        return false;
+    return cost.copy_bytes == 0 || (spares_reserve_copy(replica, cost.copy_bytes) && could_have(replica, later_bytes));
+}
+
+static bool release_for_truncation(struct replica *replica)
+{
+    const uint64_t needed = truncation_need_bytes(&replica->space);
+    if (space_has_room(replica, needed))
+        return true;
+    if (!could_have(replica, needed))
+        return false;
+    node_ballast_release_up_to(replica, needed);
+    return space_has_room(replica, needed);
+}
+
+bool space_allows_truncation(struct replica *replica, uint64_t index, uint64_t stored_index)
+{
+    /* The files show the size of the copy only once the entry is stored. */
+    bool has_room = space_truncation_draws(replica) ? index <= stored_index && reserve_truncation(replica, index)
+                                                    : release_for_truncation(replica);
+    replica->space.delays_truncation = !has_room;
     return has_room;
 }
 

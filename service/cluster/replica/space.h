@@ -18,8 +18,11 @@ void space_end(struct replica *replica);
 
 enum ballast_action { BALLAST_KEEP, BALLAST_CREATE, BALLAST_RELEASE, BALLAST_RELEASE_FIRST_PART };
 
-/* Whether libraft has room to replace entries now. The ballast makes that room if it can. */
-bool space_allows_truncation(struct replica *replica);
+/*
+ * Whether libraft has room to replace the entries from `index` on. The ballast makes that room if it can. The Raft
+ * log's files end at `stored_index`. No other truncation may be running.
+ */
+bool space_allows_truncation(struct replica *replica, uint64_t index, uint64_t stored_index);
 
 /* Whether the shorter copy of a segment must come from spares_write_segment(). Any thread may call this. */
 bool space_truncation_draws(struct replica *replica);

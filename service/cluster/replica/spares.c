@@ -129,15 +129,17 @@ bool spares_keep(struct replica *replica, const char *name)
     return is_kept;
 }
 
-/* Creates a file with `bytes` of space, which it takes from the ballast as it needs them. Returns -1 on failure. */
-static int create_from_ballast(struct replica *replica, int folder_fd, const char *name, uint64_t bytes)
+/* 0 without a file. */
+static uint64_t size_of(int folder_fd, const char *name)
 {
-    struct space_draw draw = {.replica = replica};
-    int fd;
-    do
-        fd = openat(folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    while (space_retry(&draw, fd < 0 && space_is_lacking(errno)));
-    for (uint64_t size = 0; fd >= 0 && size < bytes;) {
+    struct stat file;
+    return fstatat(folder_fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0 ? (uint64_t)file.st_size : 0;
+}
+
+/* Takes the space from the ballast as it needs it. Returns `fd`, or -1 after it has closed and removed the file. */
+static int grow_from_ballast(struct replica *replica, int folder_fd, const char *name, int fd, uint64_t bytes)
+{
+    for (uint64_t size = size_of(folder_fd, name); fd >= 0 && size < bytes;) {
         uint64_t more = MIN(GROWTH_BYTES, bytes - size);
         if (fallocate(fd, 0, (off_t)size, (off_t)more) == 0) {
             size += more;
@@ -148,6 +150,17 @@ static int create_from_ballast(struct replica *replica, int folder_fd, const cha
         }
     }
     return fd;
+}
+
+/* Creates a file with `bytes` of space. Returns -1 on failure. */
+static int create_from_ballast(struct replica *replica, int folder_fd, const char *name, uint64_t bytes)
+{
+    struct space_draw draw = {.replica = replica};
+    int fd;
+    do
+        fd = openat(folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    while (space_retry(&draw, fd < 0 && space_is_lacking(errno)));
+    return grow_from_ballast(replica, folder_fd, name, fd, bytes);
 }
 
 static bool copy_bytes(int from_fd, int to_fd, uint64_t count)
@@ -181,10 +194,15 @@ static bool exchange_with_copy(struct replica *replica, int folder_fd, const cha
     return is_exchanged;
 }
 
+/* The copy of a well-filled segment would cost the ballast about as much as a new segment. */
+static bool is_rest_worth_keeping(const struct replica *replica, uint64_t used_bytes)
+{
+    return used_bytes <= replica->space.segment_bytes / 2;
+}
+
 void spares_keep_rest(struct replica *replica, const char *name, uint64_t used_bytes)
 {
-    /* The copy of a well-filled segment would cost the ballast about as much as a new segment. */
-    int folder_fd = used_bytes <= replica->space.segment_bytes / 2 ? open_folder_to_keep(replica, name) : -1;
+    int folder_fd = is_rest_worth_keeping(replica, used_bytes) ? open_folder_to_keep(replica, name) : -1;
     if (folder_fd < 0)
         return;
     if (!exchange_with_copy(replica, folder_fd, name, used_bytes) || !make_spare_of(folder_fd, COPY_NAME))
@@ -267,14 +285,20 @@ static bool is_unwritten(struct replica *replica, int folder_fd, const char *nam
     return is_read && format == 0;
 }
 
-static bool provide_in(struct replica *replica, int folder_fd)
+/* The spares come first, because libraft may turn one into an open segment meanwhile. */
+static bool has_next_segment(struct replica *replica, int folder_fd)
 {
-    if (visit_open_segments(replica, folder_fd, is_unwritten)) /* a write that waits has only met a slow disk */
-        return true;
     for (size_t i = 0; i < SPARE_COUNT; i++) {
         if (is_segment_file(replica, folder_fd, spare_names[i]))
             return true;
     }
+    return visit_open_segments(replica, folder_fd, is_unwritten);
+}
+
+static bool provide_in(struct replica *replica, int folder_fd)
+{
+    if (has_next_segment(replica, folder_fd)) /* a write that waits has only met a slow disk */
+        return true;
     int fd = create_from_ballast(replica, folder_fd, GROWING_NAME, replica->space.segment_bytes);
     if (fd < 0)
         return false;
@@ -296,6 +320,95 @@ bool spares_provide(struct replica *replica)
 }
 
 /* ---- the copy for a truncation ---- */
+
+/* The first index of the closed segment FIRST-LAST if it has this entry. Otherwise 0. */
+static uint64_t first_index_if_holding(const char *name, uint64_t index)
+{
+    char *rest = NULL;
+    const uint64_t first = strtoull(name, &rest, 10);
+    return *rest == '-' && first <= index && index <= strtoull(rest + 1, NULL, 10) ? first : 0;
+}
+
+static bool find_cost_in(struct replica *replica, int folder_fd, uint64_t index, struct truncation_cost *cost)
+{
+    const uint64_t segment_bytes = replica->space.segment_bytes;
+    struct dirent **entries = NULL;
+    uint64_t open_bytes = 0;
+    bool is_closed = false;
+    *cost = (struct truncation_cost){.reserved_bytes = size_of(folder_fd, SHORTENED_NAME)};
+    int count = scandirat(folder_fd, ".", &entries, NULL, NULL);
+    for (int i = 0; i < count; i++) {
+        const char *name = entries[i]->d_name;
+        const uint64_t first = first_index_if_holding(name, index);
+        if (first != 0) {
+            is_closed = true;
+            cost->copy_bytes = index > first ? size_of(folder_fd, name) : 0;
+        } else if (is_open_segment(name) && !is_unwritten(replica, folder_fd, name)) {
+            const uint64_t used_bytes = find_used_bytes(folder_fd, name, segment_bytes);
+            open_bytes = MAX(open_bytes, MIN(used_bytes, size_of(folder_fd, name)));
+        }
+        free(entries[i]);
+    }
+    free((void *)entries);
+    if (!is_closed)
+        cost->copy_bytes = open_bytes;
+    if (open_bytes > 0 && is_rest_worth_keeping(replica, open_bytes))
+        cost->next_bytes = open_bytes; /* libraft closes that segment first, and spares_keep_rest() copies it */
+    else if (!has_next_segment(replica, folder_fd))
+        cost->next_bytes = segment_bytes;
+    return is_closed || open_bytes > 0;
+}
+
+bool spares_find_truncation_cost(struct replica *replica, uint64_t index, struct truncation_cost *cost)
+{
+    int folder_fd = open_folder(replica);
+    if (folder_fd < 0)
+        return false;
+    bool is_found = find_cost_in(replica, folder_fd, index, cost);
+    close(folder_fd);
+    return is_found;
+}
+
+/* The file keeps the space that has been reserved in it. */
+static int open_copy(struct replica *replica, int folder_fd, uint64_t bytes)
+{
+    int fd = openat(folder_fd, SHORTENED_NAME, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+    return fd >= 0 ? grow_from_ballast(replica, folder_fd, SHORTENED_NAME, fd, bytes)
+                   : create_from_ballast(replica, folder_fd, SHORTENED_NAME, bytes);
+}
+
+bool spares_reserve_copy(struct replica *replica, uint64_t bytes)
+{
+    int folder_fd = open_folder(replica);
+    if (folder_fd < 0)
+        return false;
+    int fd = open_copy(replica, folder_fd, bytes);
+    if (fd >= 0)
+        close(fd);
+    close(folder_fd);
+    return fd >= 0;
+}
+
+void spares_drop_copy(struct replica *replica)
+{
+    const uint64_t bytes = size_of(replica->files.shard_fd, "raft/" SHORTENED_NAME);
+    if (unlinkat(replica->files.shard_fd, "raft/" SHORTENED_NAME, 0) == 0)
+        (void)node_ballast_take(replica, bytes);
+}
+
+/* The ballast takes back what was reserved beyond the copy. */
+static bool cut_copy(struct replica *replica, int folder_fd, int fd, uint64_t bytes)
+{
+    const uint64_t reserved_bytes = size_of(folder_fd, SHORTENED_NAME);
+    struct space_draw draw = {.replica = replica};
+    int status;
+    do
+        status = ftruncate(fd, (off_t)bytes);
+    while (space_retry(&draw, status != 0 && space_is_lacking(errno)));
+    if (status == 0 && reserved_bytes > bytes)
+        (void)node_ballast_take(replica, reserved_bytes - bytes);
+    return status == 0;
+}
 
 /* btrfs can lack space even for a write into allocated space. */
 static bool write_drawing(struct replica *replica, int fd, const void *bytes, size_t size)
@@ -331,9 +444,9 @@ bool spares_write_segment(struct replica *replica, const char *name, const void 
     int folder_fd = open_folder(replica);
     if (folder_fd < 0)
         return false;
-    int fd = create_from_ballast(replica, folder_fd, SHORTENED_NAME, size);
-    bool is_written =
-        fd >= 0 && write_drawing(replica, fd, bytes, size) && fsync(fd) == 0 && give_name(replica, folder_fd, name);
+    int fd = open_copy(replica, folder_fd, size);
+    bool is_written = fd >= 0 && write_drawing(replica, fd, bytes, size) && cut_copy(replica, folder_fd, fd, size) &&
+                      fsync(fd) == 0 && give_name(replica, folder_fd, name);
     if (fd >= 0)
         close(fd);
     if (!is_written)

@@ -35,7 +35,20 @@ bool spares_keep(struct replica *replica, const char *name);
 /* For an open segment that libraft is about to cut to `used_bytes`. A sparse copy may take its place. */
 void spares_keep_rest(struct replica *replica, const char *name, uint64_t used_bytes);
 
-/* Durably creates the closed segment `name`, and takes its space from the ballast. After a failure there is no file. */
+struct truncation_cost {
+    uint64_t copy_bytes;     /* at most, for the shorter copy of a segment */
+    uint64_t reserved_bytes; /* for that copy, by an earlier spares_reserve_copy() */
+    uint64_t next_bytes;     /* to get a segment for the new entries */
+};
+
+/* For a truncation at a stored entry. False if its segment cannot be found, as while libraft renames it. */
+bool spares_find_truncation_cost(struct replica *replica, uint64_t index, struct truncation_cost *cost);
+
+/* Moves space from the ballast into a file for spares_write_segment(). Call these two only between truncations. */
+bool spares_reserve_copy(struct replica *replica, uint64_t bytes);
+void spares_drop_copy(struct replica *replica);
+
+/* Durably creates the closed segment `name`, in reserved space or from the ballast. A failure leaves no file. */
 bool spares_write_segment(struct replica *replica, const char *name, const void *bytes, size_t size);
 
 #endif

@@ -2,7 +2,7 @@
 """A leader is killed with an entry that no peer has. It then restarts beside a program that takes every free block.
 
 It must replace that entry in its Raft log, which needs space for a shorter copy of the segment.
-The arguments are the build directory, and the file system.
+The arguments are the build directory, the file system, and optionally the KiB that are left of the ballast.
 """
 import contextlib
 import os
@@ -15,6 +15,7 @@ sys.dont_write_bytecode = True
 import shape as shapes  # noqa: E402
 
 BUILD, KIND = pathlib.Path(sys.argv[1]).resolve(), sys.argv[2]
+BALLAST_BYTES = int(sys.argv[3]) << 10 if len(sys.argv) > 3 else None
 os.environ |= {name: str(BUILD / path) for name, path in shapes.PROGRAMS.items()}
 
 # These read the environment.
@@ -75,6 +76,8 @@ def check(cluster, disk):
     for peer in peers:
         peer.await_start()
     wait_until(lambda: peers[0].attempt("group", "resume", "default").returncode == 0, "the peers have a leader")
+    if BALLAST_BYTES:
+        os.truncate(user.data / ".shard-1/ballast", BALLAST_BYTES)
     disk.start_taking(0, goes_on=True)
     disk.fill()
     user.start()

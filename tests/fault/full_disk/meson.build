@@ -48,6 +48,8 @@ endforeach
 foreach kind : have_cluster and have_raft_allocation ? ['ext4', 'xfs'] : []
   test('full disks, a former leader on ' + kind, python, depends: full_disk_programs, suite: ['plain', 'extra'], timeout: 300,
     args: [files('former_leader.py'), meson.project_build_root(), kind])
+  test('full disks, a former leader with a worn ballast on ' + kind, python, depends: full_disk_programs,
+    suite: ['plain', 'extra'], timeout: 300, args: [files('former_leader.py'), meson.project_build_root(), kind, '7168'])
 endforeach
 
 known_bugs += {'another program at a btrfs quota takes the ballast': {

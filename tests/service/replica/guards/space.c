@@ -142,12 +142,12 @@ static void a_truncation_takes_from_the_ballast_only_if_that_suffices(void **sta
     (void)state;
     replica->space.ballast_bytes = SEGMENT_BYTES;
     space_change_ballast(replica, BALLAST_CREATE);
-    assert_true(space_allows_truncation(replica));
+    assert_true(space_allows_truncation(replica, 1, 1));
     free_bytes = SEGMENT_BYTES;
-    assert_false(space_allows_truncation(replica));
+    assert_false(space_allows_truncation(replica, 1, 1));
     assert_int_equal(ballast_size(), SEGMENT_BYTES);
     free_bytes = 2 * SEGMENT_BYTES;
-    assert_false(space_allows_truncation(replica)); /* another program has taken what it released */
+    assert_false(space_allows_truncation(replica, 1, 1)); /* another program has taken what it released */
     assert_int_equal(ballast_size(), SEGMENT_BYTES - MIB);
 }
 
@@ -253,7 +253,7 @@ static void a_truncation_at_a_quota_asks_the_file_system(void **state)
     (void)state;
     space_change_ballast(replica, BALLAST_CREATE);
     space_note_lack(replica);
-    assert_true(space_allows_truncation(replica));
+    assert_true(space_allows_truncation(replica, 1, 1));
     assert_int_equal(ballast_size(), BALLAST_BYTES);
 }
 
@@ -267,7 +267,7 @@ static void a_node_starves_while_it_cannot_replace_entries(void **state)
     replica->space.held_bytes = MIB;
     free_bytes = SEGMENT_BYTES + 2 * MIB;
     (void)space_step(replica, free_bytes, LATE_MS);
-    assert_false(space_allows_truncation(replica));
+    assert_false(space_allows_truncation(replica, 1, 1));
     (void)space_step(replica, free_bytes, LATE_MS + HOUR_MS);
     assert_true(replica->space.is_starved);
     replica->view.commit_index++;
@@ -441,16 +441,58 @@ static void begin_spares_on_a_full_disk(void)
     free_bytes = 1;
 }
 
-/* Another program would take that space before libraft writes its copy. */
-static void a_truncation_that_draws_releases_nothing_ahead(void **state)
+#define CLOSED_PATH ".shard-1/raft/0000000000000002-0000000000000009"
+#define COPY_PATH ".shard-1/raft/tmp-shortened"
+
+/* Beyond the margin for its small files. */
+static void assert_truncation_needs(uint64_t index, uint64_t bytes)
+{
+    bytes += MIB + 4 * space_least_step_bytes(replica);
+    replica->space.held_bytes = bytes - free_bytes - 1;
+    assert_false(space_allows_truncation(replica, index, index));
+    replica->space.held_bytes = bytes - free_bytes;
+    assert_true(space_allows_truncation(replica, index, index));
+}
+
+static void a_truncation_needs_its_copy_and_a_next_segment(void **state)
 {
     (void)state;
     begin_spares_on_a_full_disk();
-    assert_true(space_allows_truncation(replica));
-    assert_true(space_truncation_draws(replica));
-    assert_int_equal(ballast_size(), BALLAST_BYTES);
-    replica->space.held_bytes = 2 * SEGMENT_BYTES + MIB - 2;
-    assert_false(space_allows_truncation(replica));
+    create_segment(CLOSED_PATH, "entries");
+    assert_int_equal(truncate(path_of(CLOSED_PATH), 5000), 0);
+    assert_truncation_needs(2, SEGMENT_BYTES); /* the whole segment goes */
+    assert_false(exists(COPY_PATH));
+    create_segment(".shard-1/raft/.spare-1", "");
+    assert_truncation_needs(9, 5000);
+    assert_file(COPY_PATH, "", 5000);
+    assert_truncation_needs(9, 0);                   /* the leader sends its entries again */
+    assert_int_equal(ballast_size(), BALLAST_BYTES); /* another program would take what is released ahead */
+}
+
+/* The segment is copied twice, and its old file is the next one. */
+static void a_truncation_of_an_open_segment_needs_its_used_part(void **state)
+{
+    const uint64_t used_bytes = 16384;
+    (void)state;
+    begin_spares_on_a_full_disk();
+    assert_false(space_allows_truncation(replica, 10, 10));
+    create_segment(CLOSED_PATH, "entries");
+    create_segment(".shard-1/raft/open-1", "entries");
+    assert_false(space_allows_truncation(replica, 10, 9));
+    assert_truncation_needs(10, 2 * used_bytes);
+    assert_file(COPY_PATH, "", used_bytes);
+    spares_drop_copy(replica);
+    assert_false(exists(COPY_PATH));
+}
+
+static void the_shorter_copy_gives_back_the_rest_of_its_reserved_space(void **state)
+{
+    (void)state;
+    begin_spares_on_a_full_disk();
+    assert_true(spares_reserve_copy(replica, MIB + strlen("entries")));
+    assert_true(spares_write_segment(replica, "1-2", "entries", strlen("entries")));
+    assert_file(".shard-1/raft/1-2", "entries", strlen("entries"));
+    assert_int_equal(ballast_size(), BALLAST_BYTES + MIB);
 }
 
 static void the_shorter_copy_of_a_segment_replaces_no_file(void **state)
@@ -472,7 +514,9 @@ int run_space_tests(void)
         SPACE_CASE(a_disk_that_has_filled_since_the_last_look_is_noticed),
         SPACE_CASE(the_ballast_goes_when_the_raft_log_needs_its_space),
         SPACE_CASE(a_truncation_takes_from_the_ballast_only_if_that_suffices),
-        SPACE_CASE(a_truncation_that_draws_releases_nothing_ahead),
+        SPACE_CASE(a_truncation_needs_its_copy_and_a_next_segment),
+        SPACE_CASE(a_truncation_of_an_open_segment_needs_its_used_part),
+        SPACE_CASE(the_shorter_copy_gives_back_the_rest_of_its_reserved_space),
         SPACE_CASE(the_shorter_copy_of_a_segment_replaces_no_file),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
         SPACE_CASE(a_negative_count_of_free_blocks_means_a_full_disk),
