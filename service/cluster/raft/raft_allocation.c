@@ -105,8 +105,15 @@ int __wrap_UvFsRemoveFile(const char *dir, const char *name, char *message)
 int __wrap_UvFsTruncateAndRenameFile(const char *dir, size_t size, const char *name, const char *to, char *message)
 {
     struct replica *replica = spares_find_replica(dir);
-    if (replica != NULL)
-        spares_keep_rest(replica, name, size);
-    return __real_UvFsTruncateAndRenameFile(dir, size, name, to, message);
+    if (replica == NULL)
+        return __real_UvFsTruncateAndRenameFile(dir, size, name, to, message);
+    spares_keep_rest(replica, name, size);
+    /* The longer name can need space, and libraft does not try again. Only its message has the reason. */
+    struct space_draw draw = {.replica = replica};
+    int status;
+    do
+        status = __real_UvFsTruncateAndRenameFile(dir, size, name, to, message);
+    while (space_retry(&draw, status != 0 && strstr(message, uv_strerror(UV_ENOSPC)) != NULL));
+    return status;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -3,10 +3,12 @@
 
 It must replace that entry in its Raft log, which needs space for a shorter copy of the segment.
 The arguments are the build directory, the file system, and optionally the KiB that are left of the ballast.
+With a fourth, "frozen", the leader is only stopped for a while. libraft must then close the segment first.
 """
 import contextlib
 import os
 import pathlib
+import signal
 import sys
 import tempfile
 import threading
@@ -16,6 +18,7 @@ import shape as shapes  # noqa: E402
 
 BUILD, KIND = pathlib.Path(sys.argv[1]).resolve(), sys.argv[2]
 BALLAST_BYTES = int(sys.argv[3]) << 10 if len(sys.argv) > 3 else None
+IS_FROZEN = sys.argv[4:] == ["frozen"]
 os.environ |= {name: str(BUILD / path) for name, path in shapes.PROGRAMS.items()}
 
 # These read the environment.
@@ -26,7 +29,7 @@ from support.nodes import Cluster  # noqa: E402
 from user import User, noise  # noqa: E402
 
 FIRST_ENTRY = b"3 the first write of a file may ask the peers"
-LOST_ENTRY = b"only the former leader has this entry\n"
+LOST_ENTRY = b"only-the-former-leader-has-this\n"
 
 
 def holds_lost_entry(user):
@@ -58,7 +61,11 @@ def check(cluster, disk):
     descriptor = os.open(node.mount / "lines", os.O_WRONLY | os.O_APPEND)
     os.write(descriptor, FIRST_ENTRY + b"\n")
     topic.add([(None, FIRST_ENTRY)])
-    writer = threading.Thread(target=append_in_vain, args=(descriptor,))
+    if IS_FROZEN:  # a child process would hang when it closes a file of the frozen mount
+        os.close(descriptor)
+        writer = threading.Thread(target=node.attempt, args=("group", "create", LOST_ENTRY.strip().decode()))
+    else:
+        writer = threading.Thread(target=append_in_vain, args=(descriptor,))
     node.lead()
     for peer in peers:
         peer.process.kill()
@@ -66,9 +73,12 @@ def check(cluster, disk):
         peer.process.wait()
     writer.start()
     wait_until(lambda: holds_lost_entry(user), "the leader has stored the entry")
-    user.kill_in(0)
-    user.await_kill()
-    writer.join()
+    if IS_FROZEN:
+        node.freeze()
+    else:
+        user.kill_in(0)
+        user.await_kill()
+        writer.join()
 
     for peer in peers:
         peer.kill()  # removes its mount
@@ -80,8 +90,15 @@ def check(cluster, disk):
         os.truncate(user.data / ".shard-1/ballast", BALLAST_BYTES)
     disk.start_taking(0, goes_on=True)
     disk.fill()
-    user.start()
-    expect(not holds_lost_entry(user), "the Raft log still has the replaced entry")
+    if IS_FROZEN:  # the node sends its entry to the new leader, so the Raft log may have it again
+        node.process.send_signal(signal.SIGCONT)
+        writer.join()
+        wait_until(lambda: not node.is_running() or node.attempt("group", "resume", "default").returncode == 0,
+                   "the node applies a new entry")
+        expect(node.is_running(), "the node has stopped")
+    else:
+        user.start()
+        expect(not holds_lost_entry(user), "the Raft log still has the replaced entry")
     user.stop()
 
 

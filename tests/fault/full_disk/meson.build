@@ -50,6 +50,8 @@ foreach kind : have_cluster and have_raft_allocation ? ['ext4', 'xfs'] : []
     args: [files('former_leader.py'), meson.project_build_root(), kind])
   test('full disks, a former leader with a worn ballast on ' + kind, python, depends: full_disk_programs,
     suite: ['plain', 'extra'], timeout: 300, args: [files('former_leader.py'), meson.project_build_root(), kind, '7168'])
+  test('full disks, a former leader that was frozen on ' + kind, python, depends: full_disk_programs,
+    suite: ['plain', 'extra'], timeout: 300, args: [files('former_leader.py'), meson.project_build_root(), kind, '8192', 'frozen'])
 endforeach
 
 known_bugs += {'another program at a btrfs quota takes the ballast': {
