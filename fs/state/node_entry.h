@@ -41,8 +41,8 @@ struct resizer {
 /* The last answer to a lookup, if the kernel may cache it. */
 struct cached_lookup {
     bool exists;
-    pid_t thread; /* 0: several, or unknown */
-    uint64_t size;
+    pid_t thread;       /* 0: several, or unknown */
+    uint64_t size;      /* the largest in any such answer, cached or not */
     uint64_t resume_ms; /* until then, no answer is cached */
 };
 

@@ -225,9 +225,9 @@ static void check_cached_lookup_locked(const struct node_table *table, struct no
         answer->must_withdraw = true;
         last->resume_ms = now_ms(table) + SIZE_USE_MS;
     }
-    answer->may_cache =
-        entry->node.open_count == 0 && now_ms(table) >= last->resume_ms && answer->size >= entry->told_size;
-    *last = (struct cached_lookup){answer->may_cache, has_others ? 0 : caller, answer->size, last->resume_ms};
+    const uint64_t largest = MAX(answer->size, last->size); /* not `told_size`, which a late lookup has lowered */
+    answer->may_cache = entry->node.open_count == 0 && now_ms(table) >= last->resume_ms && answer->size == largest;
+    *last = (struct cached_lookup){answer->may_cache, has_others ? 0 : caller, largest, last->resume_ms};
 }
 
 struct lookup_answer node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller)
@@ -318,7 +318,7 @@ void node_size_move_base(struct node_table *table, uint64_t node_id, uint64_t fi
     if (entry != NULL && entry->node.base_offset < first_offset && entry->reader_count == 0 &&
         (entry->writer_count == 0 || entry->follows_head)) {
         entry->node.base_offset = first_offset;
-        entry->told_size = entry->sure_size = entry->write_end = 0;
+        entry->told_size = entry->sure_size = entry->write_end = entry->cached_lookup.size = 0;
         entry->node.last_write.end = 0;
         node_entry_keep_locked(entry);
     }

@@ -79,6 +79,27 @@ static void test_a_new_size_withdraws_the_cached_lookup_of_another_thread(void *
     expect_lookup(0, 180, true, false); /* all threads of another PID namespace are 0 */
 }
 
+/* All threads share the node of .absolute/t, and node_table_look_up() lowers `told_size` while it is not open. */
+static bool may_cache_absolute(pid_t thread, uint64_t size)
+{
+    struct node_place absolute = place;
+    absolute.view = VIEW_ABSOLUTE;
+    absolute.size = size;
+    const uint64_t id = node_table_look_up(&table, &absolute, thread)->node_id;
+    return node_size_tell_lookup(&table, id, size, thread).may_cache;
+}
+
+static void test_a_late_lookup_is_not_cached(void **state)
+{
+    (void)state;
+    assert_true(may_cache_absolute(FIRST, 120));
+    assert_false(may_cache_absolute(SECOND, 150));
+    now_ms += 1000;
+    assert_false(may_cache_absolute(FIRST, 140));
+    assert_false(may_cache_absolute(THIRD, 145));
+    assert_true(may_cache_absolute(SECOND, 150));
+}
+
 /* tail -f */
 static void test_readers_that_call_read_need_a_delivery_only_for_a_seek(void **state)
 {
@@ -454,6 +475,7 @@ int main(void)
         WITH_FILE(test_a_size_is_unsure_until_its_delivery_ends),
         WITH_FILE(test_an_older_size_delivers_the_newest),
         WITH_FILE(test_a_stat_needs_a_delivery_while_a_reader_may_use_the_cache),
+        WITH_FILE(test_a_late_lookup_is_not_cached),
         WITH_FILE(test_a_new_size_withdraws_the_cached_lookup_of_another_thread),
         WITH_FILE(test_readers_that_call_read_need_a_delivery_only_for_a_seek),
         WITH_FILE(test_a_reader_of_the_cache_does_not_keep_the_name),
