@@ -244,12 +244,29 @@ void page_cache_end_write(struct request *request)
     }
 }
 
+/* A topic ends with its delimiter, so a client that knows of no later entry need not ask a node for that byte. */
+static bool knows_last_byte(struct service_topic *topic, const struct node *node, uint64_t offset, char *byte)
+{
+    struct walrus_topic_info info;
+    if (service_topic_info_with(topic, &info, READ_NO_WAIT, NULL) != WALRUS_OK || info.gone_entries > 0 ||
+        info.settings.framing == WALRUS_FRAMING_WRITE || info.first_offset == info.next_offset ||
+        (!view_of(node)->is_absolute && node->base_offset != info.first_offset) ||
+        view_of(node)->size(&info, node->base_offset) != offset + 1) {
+        return false;
+    }
+    *byte = info.settings.framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
+    return true;
+}
+
 static bool read_byte_of(struct service_topic *topic, const struct node *node, uint64_t offset, char *byte)
 {
     struct walrus_position position = {0};
     size_t got = 0;
     if (service_topic_id(topic) != node->id) {
         return false;
+    }
+    if (knows_last_byte(topic, node, offset, byte)) {
+        return true;
     }
     if (!view_of(node)->is_absolute &&
         service_stream_after(topic, node->base_offset, offset, &offset, NULL) != WALRUS_OK) {
@@ -276,8 +293,8 @@ static bool read_byte(struct request *request, const struct node *node, const st
 }
 
 /*
- * The stored byte may land in a cached page, so it must be the right one. If it is freed or damaged, only the answer
- * itself carries the size.
+ * The stored byte may land in a cached page, so it must be the right one. If it cannot be read, only the answer itself
+ * carries the size.
  */
 static void deliver_size(struct request *request, const struct node *node, const struct open_file *file,
                          struct size_delivery *delivery)

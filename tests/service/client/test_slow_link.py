@@ -178,6 +178,15 @@ class BusyTopic(Counting, Slow):
     def test_a_busy_topic_costs_no_more(self):
         self.check_stats(APPEND, round_trips=1)
 
+    def test_an_open_beside_a_reader_asks_for_no_byte(self):
+        writer = self.open(self.own / "t", APPEND | os.O_CREAT)
+        os.write(writer, b"\n")
+        os.read(self.open(self.remote.mount / "t", os.O_RDONLY), 1)
+        with self.at_most(100 * 2 + 20):
+            for _ in range(100):
+                os.write(writer, b"\n")
+                os.close(os.open(self.remote.mount / "t", os.O_RDONLY))
+
     def test_a_reader_keeps_its_path_for_one_more_round_trip(self):
         """docs/internals/remote-client.md says why the lookup's answer cannot serve the GETATTR."""
         reader = self.check_stats(os.O_RDONLY, round_trips=2)
