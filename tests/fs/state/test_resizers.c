@@ -230,6 +230,29 @@ static void test_an_open_delivers_a_size_that_another_thread_may_have_overtaken(
     assert_false(node_size_note_open(&table, node_id, THIRD));
 }
 
+static void test_another_open_file_is_enough_for_a_delivery_at_an_open(void **state)
+{
+    (void)state;
+    uint64_t size = 110;
+    node_size_note_plain_read(&table, node_id, &uses);
+    assert_true(tell_lookup(&size, FIRST));
+    assert_true(node_size_note_open(&table, node_id, FIRST));
+    node_table_add_opener(&table, node_id, NODE_READS);
+    assert_true(node_size_tell_open(&table, node_id, FIRST, &delivery));
+}
+
+static void test_an_open_delivers_soon_after_the_close_of_a_shared_node(void **state)
+{
+    (void)state;
+    uint64_t size = 110;
+    assert_int_equal(tell(SECOND, 100), SIZE_ARRIVES);
+    node_table_remove_opener(&table, node_id, uses);
+    assert_true(tell_lookup(&size, FIRST));
+    assert_true(node_size_note_open(&table, node_id, FIRST));
+    now_ms += 1000;
+    assert_false(node_size_note_open(&table, node_id, FIRST));
+}
+
 static void test_an_opener_without_a_thread_id_is_never_alone(void **state)
 {
     (void)state;
@@ -243,6 +266,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WITH_FILE(test_an_open_delivers_a_size_that_another_thread_may_have_overtaken),
+        WITH_FILE(test_another_open_file_is_enough_for_a_delivery_at_an_open),
+        WITH_FILE(test_an_open_delivers_soon_after_the_close_of_a_shared_node),
         WITH_FILE(test_an_opener_without_a_thread_id_is_never_alone),
         WITH_FILE(test_a_lookup_repeats_the_size_of_a_lone_reader),
         WITH_FILE(test_a_lookup_does_not_undo_a_write),
