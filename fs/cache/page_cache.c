@@ -7,6 +7,7 @@
 #include <linux/fuse.h>
 
 #include "fs/helpers/notify_process.h"
+#include "fs/line/cutter.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_size.h"
@@ -254,7 +255,7 @@ static bool knows_last_byte(struct service_topic *topic, const struct node *node
         view_of(node)->size(&info, node->base_offset) != offset + 1) {
         return false;
     }
-    *byte = info.settings.framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
+    *byte = (char)cutter_delimiter(info.settings.framing);
     return true;
 }
 
@@ -374,11 +375,13 @@ bool page_cache_tell_lookup(struct request *request, const struct node *node, st
     return answer.may_cache;
 }
 
-void page_cache_prepare_reader(struct request *request, const struct node *node, const struct open_file *file)
+void page_cache_prepare_reader(struct request *request, const struct node *node, const struct open_file *file,
+                               const struct walrus_topic_info *info)
 {
     struct node_table *nodes = &request->fs->nodes;
     struct size_delivery delivery;
-    if (node_size_tell_open(nodes, node->node_id, caller_of(request), &delivery)) {
+    const uint64_t size = view_of(node)->size != NULL ? view_of(node)->size(info, node->base_offset) : 0;
+    if (node_size_tell_open(nodes, node->node_id, size, caller_of(request), &delivery)) {
         deliver_size(request, node, file, &delivery);
     }
     node_size_await_resizers(nodes, node->node_id);

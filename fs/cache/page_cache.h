@@ -20,6 +20,7 @@ struct fs;
 struct node;
 struct open_file;
 struct request;
+struct walrus_topic_info;
 
 /* Whether a READ comes from the page cache. */
 bool page_cache_asks(const struct request *request);
@@ -59,6 +60,7 @@ bool page_cache_tell_lookup(struct request *request, const struct node *node, st
 void page_cache_note_sent(struct request *request, uint64_t node_id);
 
 /* Call before answering a reader's open if node_size_note_open() says so. It may wait. */
-void page_cache_prepare_reader(struct request *request, const struct node *node, const struct open_file *file);
+void page_cache_prepare_reader(struct request *request, const struct node *node, const struct open_file *file,
+                               const struct walrus_topic_info *info);
 
 #endif

@@ -146,7 +146,7 @@ static void reply_open(struct request *request, struct node *node, const struct 
         return;
     }
     if (may_wait && wants_read(request)) {
-        page_cache_prepare_reader(request, node, file);
+        page_cache_prepare_reader(request, node, file, info);
     }
     note_reader(request, file, caller_kinds);
     if (may_be_reopened_by_tail(request, node, caller_kinds)) {

@@ -41,8 +41,8 @@ struct resizer {
 /* The last answer to a lookup, if the kernel may cache it. */
 struct cached_lookup {
     bool exists;
-    pid_t thread;       /* 0: several, or unknown */
-    uint64_t size;      /* the largest in any such answer, cached or not */
+    pid_t thread; /* 0: several, or unknown */
+    uint64_t size;
     uint64_t resume_ms; /* until then, no answer is cached */
 };
 
@@ -76,6 +76,7 @@ struct node_entry {
     uint64_t gone_bytes;       /* what repairs had given up when its readers opened it, or WALRUS_NOWHERE */
 
     uint64_t told_size;          /* the largest st_size in any answer for the present base_offset */
+    uint64_t peak_size;          /* the same, but a lookup of a closed node never lowers it, as it may only be late */
     uint64_t sure_size;          /* the kernel's size is at least this */
     uint64_t resize_count;       /* the number of the last answer that a resizer got */
     unsigned resizer_wait_count; /* requests that wait for the resizers; a loop of stats must not add new ones */

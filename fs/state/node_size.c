@@ -24,6 +24,7 @@ static void await_setattr_locked(struct node_table *table, const struct node_ent
 
 static void raise_size_locked(struct node_entry *entry, uint64_t size)
 {
+    entry->peak_size = MAX(entry->peak_size, size);
     if (size > entry->told_size) {
         entry->told_size = size;
         node_entry_keep_locked(entry);
@@ -225,9 +226,9 @@ static void check_cached_lookup_locked(const struct node_table *table, struct no
         answer->must_withdraw = true;
         last->resume_ms = now_ms(table) + SIZE_USE_MS;
     }
-    const uint64_t largest = MAX(answer->size, last->size); /* not `told_size`, which a late lookup has lowered */
-    answer->may_cache = entry->node.open_count == 0 && now_ms(table) >= last->resume_ms && answer->size == largest;
-    *last = (struct cached_lookup){answer->may_cache, has_others ? 0 : caller, largest, last->resume_ms};
+    answer->may_cache =
+        entry->node.open_count == 0 && now_ms(table) >= last->resume_ms && answer->size >= entry->peak_size;
+    *last = (struct cached_lookup){answer->may_cache, has_others ? 0 : caller, answer->size, last->resume_ms};
 }
 
 struct lookup_answer node_size_tell_lookup(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller)
@@ -259,31 +260,35 @@ int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd)
     return status;
 }
 
-/* The kernel may have ignored the size that the opener got for its lookup. */
-static bool open_needs_delivery(const struct node_table *table, const struct node_entry *entry, unsigned own_files)
+/* The kernel may have ignored the size that the opener got for its lookup, which is at most `size`. */
+static bool open_needs_delivery(const struct node_table *table, const struct node_entry *entry, uint64_t size,
+                                unsigned own_files)
 {
-    return entry != NULL && entry->told_size > entry->sure_size && is_contested(table, entry, own_files);
+    return MAX(size, entry->told_size) > entry->sure_size && is_contested(table, entry, own_files);
 }
 
 bool node_size_note_open(struct node_table *table, uint64_t node_id, pid_t caller)
 {
+    bool reader_waits = false;
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         askers_note_locked(table, entry, caller);
         entry->has_many_askers |= caller == 0; /* every thread outside the daemon's PID namespace */
+        reader_waits = resizers_exist_locked(table, entry) || open_needs_delivery(table, entry, entry->peak_size, 0);
     }
-    const bool reader_waits = resizers_exist_locked(table, entry) || open_needs_delivery(table, entry, 0);
     pthread_mutex_unlock(&table->mutex);
     return reader_waits;
 }
 
-bool node_size_tell_open(struct node_table *table, uint64_t node_id, pid_t caller, struct size_delivery *delivery)
+bool node_size_tell_open(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller,
+                         struct size_delivery *delivery)
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
-    const bool delivers = open_needs_delivery(table, entry, 1);
+    const bool delivers = entry != NULL && open_needs_delivery(table, entry, MIN(size, entry->peak_size), 1);
     if (delivers) {
+        raise_size_locked(entry, MIN(size, entry->peak_size));
         askers_note_request_locked(table, entry, caller); /* two openers must not wait for each other's splice */
         *delivery = plan_delivery_locked(table, entry, false, caller);
         askers_expect_splice_locked(table, entry, caller);
@@ -318,7 +323,7 @@ void node_size_move_base(struct node_table *table, uint64_t node_id, uint64_t fi
     if (entry != NULL && entry->node.base_offset < first_offset && entry->reader_count == 0 &&
         (entry->writer_count == 0 || entry->follows_head)) {
         entry->node.base_offset = first_offset;
-        entry->told_size = entry->sure_size = entry->write_end = entry->cached_lookup.size = 0;
+        entry->told_size = entry->peak_size = entry->sure_size = entry->write_end = 0;
         entry->node.last_write.end = 0;
         node_entry_keep_locked(entry);
     }

@@ -100,9 +100,10 @@ bool node_size_note_open(struct node_table *table, uint64_t node_id, pid_t calle
 
 /*
  * Call both before the answer to a reader's open, once it is counted: it may splice without asking for the size. Both
- * may wait. The first is true if a size must be delivered.
+ * may wait. The first gets the present size, and is true if a size must be delivered.
  */
-bool node_size_tell_open(struct node_table *table, uint64_t node_id, pid_t caller, struct size_delivery *delivery);
+bool node_size_tell_open(struct node_table *table, uint64_t node_id, uint64_t size, pid_t caller,
+                         struct size_delivery *delivery);
 void node_size_await_resizers(struct node_table *table, uint64_t node_id);
 
 /* As notify_process_touch(), without a time limit. */

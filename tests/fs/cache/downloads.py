@@ -6,6 +6,7 @@ The first read through the cache of an inode is the hardest, so each download op
 import concurrent.futures
 import fcntl
 import functools
+import mmap
 import multiprocessing
 import os
 import signal
@@ -139,6 +140,20 @@ class Opens(MountTest):
         self.addCleanup(os.close, topic := opened.result())
         sink = self.enterContext(tempfile.TemporaryFile(buffering=0))
         self.assertEqual(os.sendfile(sink.fileno(), topic, 0, 100), 2 * len(LINE))
+
+    def test_a_last_byte_that_begins_a_page(self):
+        """The daemon stores that byte in the cache to raise the size, and the kernel then does not read its page."""
+        self.mount()
+        for framing, end in ("line", b"\n"), ("nul", b"\0"), ("write", b"y"):
+            with self.subTest(framing), tempfile.TemporaryFile(buffering=0) as sink:
+                path, entry = self.mnt / framing, b"x" * mmap.PAGESIZE + end
+                path.touch()
+                (self.mnt / ".config" / framing).write_text(f"framing={framing}\n")
+                with open(path, "rb") as reader, open(path, "ab", buffering=0) as writer:
+                    writer.write(entry)
+                    self.assertEqual(os.fstat(reader.fileno()).st_size, len(entry))
+                    os.sendfile(sink.fileno(), reader.fileno(), mmap.PAGESIZE, 10)
+                self.assertEqual(os.pread(sink.fileno(), 10, 0), end)
 
 
 class Waits(MountTest):

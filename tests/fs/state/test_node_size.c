@@ -192,6 +192,30 @@ static void test_a_delivery_waits_for_a_reader_that_may_have_the_cached_page(voi
     expect_delivery_to_wait(FIRST, 150, false);
 }
 
+/* Returns for how long the open's delivery waits. */
+static uint64_t time_open(pid_t thread, uint64_t size)
+{
+    const uint64_t began_ms = now_ms;
+    step_ms = 20;
+    assert_true(node_size_tell_open(&table, node_id, size, thread, &delivery));
+    step_ms = 0;
+    return now_ms - began_ms;
+}
+
+static void test_an_open_waits_like_a_stat_and_may_then_splice(void **state)
+{
+    (void)state;
+    unsigned other_uses = NODE_READS;
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
+    (void)node_size_tell_lookup(&table, node_id, 105, THIRD);
+    node_table_add_opener(&table, node_id, other_uses);
+    node_size_add_reader(&table, node_id, &other_uses, THIRD);
+    assert_true(time_open(THIRD, 105) >= 100);
+    expect_delivery_to_wait(SECOND, 110, true);
+    assert_int_equal(ask(FIRST, 120, SIZE_FOR_SETATTR), SIZE_MUST_BE_DELIVERED);
+    assert_true(time_open(THIRD, 120) >= 5000);
+}
+
 static void test_an_answer_from_before_the_last_close_may_still_overtake(void **state)
 {
     (void)state;
@@ -483,6 +507,7 @@ int main(void)
         WITH_FILE(test_a_delivery_waits_for_the_answers_of_other_threads),
         WITH_FILE(test_a_delivery_waits_for_a_slow_setattr),
         WITH_FILE(test_a_delivery_waits_for_a_reader_that_may_have_the_cached_page),
+        WITH_FILE(test_an_open_waits_like_a_stat_and_may_then_splice),
         WITH_FILE(test_an_answer_from_before_the_last_close_may_still_overtake),
         WITH_FILE(test_a_delivery_waits_for_a_touch_from_before_the_open),
         WITH_FILE(test_a_delivery_drops_pages_only_if_some_may_be_cached),

@@ -216,14 +216,14 @@ static void test_the_short_time_begins_when_a_long_read_ends(void **state)
 static void test_an_open_delivers_a_size_that_another_thread_may_have_overtaken(void **state)
 {
     (void)state;
-    assert_false(node_size_tell_open(&table, node_id, FIRST, &delivery)); /* it is alone */
+    assert_false(node_size_tell_open(&table, node_id, 200, FIRST, &delivery)); /* it is alone */
     node_table_remove_opener(&table, node_id, uses);
     uint64_t size = 110;
     assert_true(tell_lookup(&size, FIRST));
     assert_false(node_size_note_open(&table, node_id, FIRST));
     assert_true(node_size_note_open(&table, node_id, SECOND));
     node_table_add_opener(&table, node_id, uses);
-    assert_true(node_size_tell_open(&table, node_id, SECOND, &delivery));
+    assert_true(node_size_tell_open(&table, node_id, 200, SECOND, &delivery));
     assert_int_equal(delivery.size, 110);
     (void)begin_delivery(110);
     node_size_end_delivery(&table, node_id, 110);
@@ -238,7 +238,7 @@ static void test_another_open_file_is_enough_for_a_delivery_at_an_open(void **st
     assert_true(tell_lookup(&size, FIRST));
     assert_true(node_size_note_open(&table, node_id, FIRST));
     node_table_add_opener(&table, node_id, NODE_READS);
-    assert_true(node_size_tell_open(&table, node_id, FIRST, &delivery));
+    assert_true(node_size_tell_open(&table, node_id, 200, FIRST, &delivery));
 }
 
 static void test_an_open_delivers_soon_after_the_close_of_a_shared_node(void **state)
@@ -251,6 +251,20 @@ static void test_an_open_delivers_soon_after_the_close_of_a_shared_node(void **s
     assert_true(node_size_note_open(&table, node_id, FIRST));
     now_ms += 1000;
     assert_false(node_size_note_open(&table, node_id, FIRST));
+}
+
+static void test_a_late_lookup_does_not_lower_the_size_for_an_open(void **state)
+{
+    (void)state;
+    assert_int_equal(tell(SECOND, 150), SIZE_MUST_BE_DELIVERED);
+    node_size_end_delivery(&table, node_id, 100);
+    node_table_remove_opener(&table, node_id, uses);
+    assert_int_equal(node_table_look_up(&table, &place, FIRST)->node_id, node_id); /* with the size 100 */
+    assert_true(node_size_note_open(&table, node_id, SECOND));
+    node_table_add_opener(&table, node_id, uses);
+    assert_false(node_size_tell_open(&table, node_id, 100, SECOND, &delivery)); /* the topic has really shrunk */
+    assert_true(node_size_tell_open(&table, node_id, 200, SECOND, &delivery));
+    assert_int_equal(delivery.size, 150);
 }
 
 static void test_an_opener_without_a_thread_id_is_never_alone(void **state)
@@ -268,6 +282,7 @@ int main(void)
         WITH_FILE(test_an_open_delivers_a_size_that_another_thread_may_have_overtaken),
         WITH_FILE(test_another_open_file_is_enough_for_a_delivery_at_an_open),
         WITH_FILE(test_an_open_delivers_soon_after_the_close_of_a_shared_node),
+        WITH_FILE(test_a_late_lookup_does_not_lower_the_size_for_an_open),
         WITH_FILE(test_an_opener_without_a_thread_id_is_never_alone),
         WITH_FILE(test_a_lookup_repeats_the_size_of_a_lone_reader),
         WITH_FILE(test_a_lookup_does_not_undo_a_write),
