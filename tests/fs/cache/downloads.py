@@ -149,7 +149,8 @@ class Opens(MountTest):
                 path, entry = self.mnt / framing, b"x" * mmap.PAGESIZE + end
                 path.touch()
                 (self.mnt / ".config" / framing).write_text(f"framing={framing}\n")
-                with open(path, "rb") as reader, open(path, "ab", buffering=0) as writer:
+                absolute = self.mnt / ".absolute" / framing  # the writer does not share that inode
+                with open(absolute, "rb") as reader, open(absolute, "rb"), open(path, "ab", buffering=0) as writer:
                     writer.write(entry)
                     self.assertEqual(os.fstat(reader.fileno()).st_size, len(entry))
                     os.sendfile(sink.fileno(), reader.fileno(), mmap.PAGESIZE, 10)

@@ -61,15 +61,16 @@ class Mount(MountTest):
     def test_a_batch_does_not_blame_the_disk(self):
         def is_refused():
             try:
-                (self.mnt / ".batch").write_bytes(b"t\tentry\nother\tentry\nCOMMIT\n")
+                batch.write(b"t\tentry\nother\tentry\nCOMMIT\n")
             except OSError as error:
                 return error.errno == errno.EIO
             return False
 
         self.start()
         (self.mnt / "other").touch()
-        (self.log / "catalog").unlink()
-        wait_until(is_refused, "batches are refused", longest_pause=0)
+        with open(self.mnt / ".batch", "wb", buffering=0) as batch:
+            (self.log / "catalog").unlink()
+            wait_until(is_refused, "batches are refused", longest_pause=0)
         self.assertIn(f"the log's files were {REASON}", self.errors())
 
     def test_a_restart_does_not_give_up_a_deleted_file(self):
