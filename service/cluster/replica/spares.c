@@ -264,6 +264,7 @@ void spares_prepare_start(struct replica *replica)
         return;
     (void)unlinkat(folder_fd, GROWING_NAME, 0);
     (void)unlinkat(folder_fd, COPY_NAME, 0);
+    spares_drop_copy(replica); /* libraft would leave that space to another program */
     for (size_t i = 0; i < SPARE_COUNT && !spares_reach_libraft(); i++)
         (void)unlinkat(folder_fd, spare_names[i], 0);
     (void)space_measure(replica);

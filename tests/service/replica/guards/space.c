@@ -495,6 +495,16 @@ static void the_shorter_copy_gives_back_the_rest_of_its_reserved_space(void **st
     assert_int_equal(ballast_size(), BALLAST_BYTES + MIB);
 }
 
+static void a_start_returns_reserved_space_to_the_ballast(void **state)
+{
+    (void)state;
+    begin_spares_on_a_full_disk();
+    assert_true(spares_reserve_copy(replica, MIB));
+    spares_prepare_start(replica);
+    assert_false(exists(COPY_PATH));
+    assert_int_equal(ballast_size(), BALLAST_BYTES + MIB);
+}
+
 static void the_shorter_copy_of_a_segment_replaces_no_file(void **state)
 {
     (void)state;
@@ -517,6 +527,7 @@ int run_space_tests(void)
         SPACE_CASE(a_truncation_needs_its_copy_and_a_next_segment),
         SPACE_CASE(a_truncation_of_an_open_segment_needs_its_used_part),
         SPACE_CASE(the_shorter_copy_gives_back_the_rest_of_its_reserved_space),
+        SPACE_CASE(a_start_returns_reserved_space_to_the_ballast),
         SPACE_CASE(the_shorter_copy_of_a_segment_replaces_no_file),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
         SPACE_CASE(a_negative_count_of_free_blocks_means_a_full_disk),
