@@ -72,6 +72,8 @@ static bool reserve_truncation(struct replica *replica, uint64_t index)
     if (!spares_find_truncation_cost(replica, index, &cost))
         return false;
     const uint64_t later_bytes = cost.next_bytes + TRUNCATION_DRAWS * space_least_step_bytes(replica) + LOSS_BYTES;
+    if (cost.copy_bytes > 0 && cost.reserved_bytes >= cost.copy_bytes)
+        return could_have(replica, later_bytes);
     if (!could_have(replica, less(cost.copy_bytes, cost.reserved_bytes) + LOSS_BYTES + later_bytes))
         return false;
     return cost.copy_bytes == 0 || (spares_reserve_copy(replica, cost.copy_bytes) && could_have(replica, later_bytes));

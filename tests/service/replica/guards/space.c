@@ -465,7 +465,6 @@ static void a_truncation_needs_its_copy_and_a_next_segment(void **state)
     create_segment(".shard-1/raft/.spare-1", "");
     assert_truncation_needs(9, 5000);
     assert_file(COPY_PATH, "", 5000);
-    assert_truncation_needs(9, 0);                   /* the leader sends its entries again */
     assert_int_equal(ballast_size(), BALLAST_BYTES); /* another program would take what is released ahead */
 }
 
@@ -493,6 +492,20 @@ static void the_shorter_copy_gives_back_the_rest_of_its_reserved_space(void **st
     assert_true(spares_write_segment(replica, "1-2", "entries", strlen("entries")));
     assert_file(".shard-1/raft/1-2", "entries", strlen("entries"));
     assert_int_equal(ballast_size(), BALLAST_BYTES + MIB);
+}
+
+/* libraft may reject the message that was admitted, and the leader then sends another. */
+static void a_reserved_copy_needs_no_second_margin(void **state)
+{
+    (void)state;
+    begin_spares_on_a_full_disk();
+    create_segment(CLOSED_PATH, "entries");
+    create_segment(".shard-1/raft/.spare-1", "");
+    assert_true(space_allows_truncation(replica, 9, 9));
+    replica->space.held_bytes = MIB / 2 + 4 * space_least_step_bytes(replica) - free_bytes;
+    assert_true(space_allows_truncation(replica, 9, 9));
+    replica->space.held_bytes--;
+    assert_false(space_allows_truncation(replica, 9, 9));
 }
 
 static void a_start_returns_reserved_space_to_the_ballast(void **state)
@@ -527,6 +540,7 @@ int run_space_tests(void)
         SPACE_CASE(a_truncation_needs_its_copy_and_a_next_segment),
         SPACE_CASE(a_truncation_of_an_open_segment_needs_its_used_part),
         SPACE_CASE(the_shorter_copy_gives_back_the_rest_of_its_reserved_space),
+        SPACE_CASE(a_reserved_copy_needs_no_second_margin),
         SPACE_CASE(a_start_returns_reserved_space_to_the_ballast),
         SPACE_CASE(the_shorter_copy_of_a_segment_replaces_no_file),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
