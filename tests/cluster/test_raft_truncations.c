@@ -184,6 +184,23 @@ static void a_full_node_replaces_entries_only_when_it_has_room(void **state)
     assert_clean_stop();
 }
 
+static void reserved_space_goes_back_after_the_next_append(void **state)
+{
+    (void)state;
+    bool *has_copy = &script.replica.space.has_reserved_copy;
+    begin_with_pool();
+    *has_copy = true;
+    replace_entry_3();
+    assert_true(*has_copy);
+    run_jobs();
+    assert_false(*has_copy);
+    *has_copy = true; /* for a truncation that never comes */
+    APPEND(.term = 2, .after = 3, .after_term = 2, .commit = 3, .entries = "-");
+    run_jobs();
+    assert_false(*has_copy);
+    assert_clean_stop();
+}
+
 static int (*set_term)(struct raft_io *io, raft_term term);
 static unsigned refusals;
 
@@ -249,6 +266,7 @@ int main(int argc, char **argv)
         TEST(a_failed_truncation_stops_the_node),
         TEST(a_segment_that_stays_open_stops_the_node),
         TEST(a_full_node_replaces_entries_only_when_it_has_room),
+        TEST(reserved_space_goes_back_after_the_next_append),
         TEST(a_full_node_waits_to_store_its_term),
     };
     if (argc > 1)

@@ -111,9 +111,11 @@ int __wrap_UvFsTruncateAndRenameFile(const char *dir, size_t size, const char *n
     /* The longer name can need space, and libraft does not try again. Only its message has the reason. */
     struct space_draw draw = {.replica = replica};
     int status;
-    do
+    bool lacks_space;
+    do {
         status = __real_UvFsTruncateAndRenameFile(dir, size, name, to, message);
-    while (space_retry(&draw, status != 0 && strstr(message, uv_strerror(UV_ENOSPC)) != NULL));
+        lacks_space = status != 0 && (lacked_space(status, message) || strstr(message, uv_strerror(UV_ENOSPC)) != NULL);
+    } while (space_retry(&draw, lacks_space));
     return status;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

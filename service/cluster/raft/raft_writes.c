@@ -123,7 +123,6 @@ void raft_writes_watch(struct raft_node *node)
 static void check_truncation(struct raft_node *node)
 {
     struct walrus_error error;
-    spares_drop_copy(node->replica); /* libraft may have needed none */
     int status = raft_files_check_truncated(node->replica->files.raft_path, node->truncated_index);
     if (status == 0)
         return;
@@ -141,6 +140,9 @@ static void on_appended(struct raft_io_append *own, int status)
     free(own->data);
     if (raft_writes_stop_on_error(node, status) == 0 && node->writes.state == WRITE_ENDED)
         node->writes.state = WRITE_NONE;
+    /* The truncation may have needed no copy, or may never have come. */
+    if (node->replica->space.has_reserved_copy && status == 0 && (append.follows_truncation || !raft_truncates(node)))
+        spares_drop_copy(node->replica);
     if (append.follows_truncation && raft_truncates(node) && !replica_is_stopping(node->replica))
         check_truncation(node);
     append.request->cb(append.request, replica_is_stopping(node->replica) ? RAFT_CANCELED : status);

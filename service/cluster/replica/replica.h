@@ -69,6 +69,7 @@ struct space {
     _Atomic uint64_t room_bytes;     /* that a majority has too */
     atomic_bool is_starved;          /* the Raft log has no space, and the leader's log goes on */
     atomic_bool delays_truncation;   /* for lack of space, and nothing was committed since */
+    bool has_reserved_copy;          /* see spares_reserve_copy(); the Raft loop's */
     uint64_t seen_index;             /* the commit index at `seen_ms`; these four are the monitor's */
     uint64_t seen_ms;
     uint64_t unstored_mark; /* PROGRESS_RAFT_LOG since `unstored_ms` */

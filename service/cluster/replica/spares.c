@@ -387,11 +387,13 @@ bool spares_reserve_copy(struct replica *replica, uint64_t bytes)
     if (fd >= 0)
         close(fd);
     close(folder_fd);
+    replica->space.has_reserved_copy = fd >= 0;
     return fd >= 0;
 }
 
 void spares_drop_copy(struct replica *replica)
 {
+    replica->space.has_reserved_copy = false;
     const uint64_t bytes = size_of(replica->files.shard_fd, "raft/" SHORTENED_NAME);
     if (unlinkat(replica->files.shard_fd, "raft/" SHORTENED_NAME, 0) == 0)
         (void)node_ballast_take(replica, bytes);

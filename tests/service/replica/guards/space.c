@@ -513,6 +513,7 @@ static void a_start_returns_reserved_space_to_the_ballast(void **state)
     (void)state;
     begin_spares_on_a_full_disk();
     assert_true(spares_reserve_copy(replica, MIB));
+    assert_true(replica->space.has_reserved_copy);
     spares_prepare_start(replica);
     assert_false(exists(COPY_PATH));
     assert_int_equal(ballast_size(), BALLAST_BYTES + MIB);
