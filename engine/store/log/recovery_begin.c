@@ -184,7 +184,7 @@ static enum walrus_code meet_missing_start(struct walk *walk, bool *empty, struc
 
 /*
  * Where the clean mark has the topic's end, everything before is known, and no batch is half there: the walk goes on
- * from that place. False: the block is gone.
+ * from that place. False: the block is gone, or the blocks contradict the mark.
  */
 static bool begin_at_mark(struct walk *walk)
 {
@@ -194,6 +194,8 @@ static bool begin_at_mark(struct walk *walk)
         if (block->index != mark->end_block_index || mark->end_sequence < block->first_sequence)
             continue;
         if (mark->end_place < block->first_place || mark->end_place > block->bytes)
+            continue;
+        if (i + 1 < walk->node->block_count && mark->end_sequence > walk_block(walk, i + 1)->first_sequence)
             continue;
         walk_enter_block(walk, i);
         walk->at.place = mark->end_place;

@@ -102,7 +102,7 @@ static int next_record(struct sweep *sweep, struct search *search, struct record
 /* What stands in the topic at the place of a part, which is before the topic's end. 0 or a negated errno. */
 static int look_at(struct sweep *sweep, const struct found_node *node, struct search *search, enum found *found)
 {
-    size_t block = node->end.at.block + 1; /* a false clean mark can put the end past the start of a later block */
+    size_t block = node->block_count;
     while (block > 0 && node->blocks[block - 1].first_sequence > search->sequence)
         block--;
     *found = FOUND_BROKEN;
