@@ -189,15 +189,35 @@ static void reserved_space_goes_back_after_the_next_append(void **state)
     (void)state;
     bool *has_copy = &script.replica.space.has_reserved_copy;
     begin_with_pool();
+    APPEND(.term = 1, .after = 3, .after_term = 1, .commit = 2, .entries = "-");
     *has_copy = true;
-    replace_entry_3();
-    assert_true(*has_copy);
+    APPEND(.term = 2, .after = 2, .after_term = 1, .commit = 2, .entries = "-");
+    while (raft->last_stored < 3) { /* the earlier write ends first */
+        assert_true(*has_copy);
+        pool_advance(0);
+        (void)uv_run(&script.node.loop, UV_RUN_NOWAIT);
+    }
     run_jobs();
     assert_false(*has_copy);
     *has_copy = true; /* for a truncation that never comes */
     APPEND(.term = 2, .after = 3, .after_term = 2, .commit = 3, .entries = "-");
     run_jobs();
     assert_false(*has_copy);
+    assert_clean_stop();
+}
+
+/* A leader could append more entries before the truncation ends, and they would seem to follow the next one. */
+static void a_node_that_truncates_does_not_take_over(void **state)
+{
+    (void)state;
+    begin_with_pool();
+    replace_entry_3();
+    const struct raft_timeout_now order = {.term = 2, .last_log_index = 3, .last_log_term = 2};
+    script_receive((struct raft_message){.type = RAFT_TIMEOUT_NOW, .server_id = 2, .timeout_now = order});
+    assert_int_equal(raft_state(raft), RAFT_FOLLOWER);
+    run_jobs();
+    script_receive((struct raft_message){.type = RAFT_TIMEOUT_NOW, .server_id = 2, .timeout_now = order});
+    assert_int_equal(raft_state(raft), RAFT_CANDIDATE);
     assert_clean_stop();
 }
 
@@ -267,6 +287,7 @@ int main(int argc, char **argv)
         TEST(a_segment_that_stays_open_stops_the_node),
         TEST(a_full_node_replaces_entries_only_when_it_has_room),
         TEST(reserved_space_goes_back_after_the_next_append),
+        TEST(a_node_that_truncates_does_not_take_over),
         TEST(a_full_node_waits_to_store_its_term),
     };
     if (argc > 1)
