@@ -293,7 +293,8 @@ static int inspect_contents(struct inspection *inspection, const struct placed_b
     uint64_t begin = placed->node->begin.sequence;
     uint64_t offset;
     bool gone = gaps_pass(&placed->node->gaps, &begin, &offset);
-    if (placed->first && block->first_sequence > begin && !placed->node->end.empty)
+    bool has_entries = placed->node->topic && !placed->node->end.empty; /* a false header can name a namespace */
+    if (placed->first && block->first_sequence > begin && has_entries)
         show_gap(inspection, placed, file, 0, 0, begin, WALRUS_VERDICT_MISSING,
                  "the blocks before this one are missing");
     else if (placed->first && gone && block->first_sequence > placed->node->begin.sequence)
