@@ -192,7 +192,9 @@ static void reserved_space_goes_back_after_the_next_append(void **state)
     APPEND(.term = 1, .after = 3, .after_term = 1, .commit = 2, .entries = "-");
     *has_copy = true;
     APPEND(.term = 2, .after = 2, .after_term = 1, .commit = 2, .entries = "-");
+    assert_int_equal(raft->last_stored, 2);
     while (raft->last_stored < 3) { /* the earlier write ends first */
+        assert_true(pool_jobs() > 0);
         assert_true(*has_copy);
         pool_advance(0);
         (void)uv_run(&script.node.loop, UV_RUN_NOWAIT);
