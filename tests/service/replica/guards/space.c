@@ -13,10 +13,13 @@
 #define BALLAST_BYTES (10 * MIB)
 #define SEGMENT_BYTES (4 * MIB)
 #define LATE_MS (UINT64_MAX / 2)
+#define CLOSED_PATH ".shard-1/raft/0000000000000002-0000000000000009"
+#define COPY_PATH ".shard-1/raft/tmp-shortened"
 
 static _Thread_local uint64_t free_bytes; /* 0: ask the real disk */
 static _Thread_local uint64_t disk_bytes;
 static _Thread_local unsigned negative_looks; /* so many calls show a negative count first */
+static _Thread_local uint64_t taken_bytes;    /* another program takes so much once COPY_PATH exists */
 
 // NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names for --wrap
 REPLACE(int, fstatvfs64, int fd, struct statvfs64 *status)
@@ -25,6 +28,8 @@ REPLACE(int, fstatvfs64, int fd, struct statvfs64 *status)
         return REAL(fstatvfs64)(fd, status);
     *status = (struct statvfs64){
         .f_frsize = 1, .f_blocks = disk_bytes, .f_bfree = free_bytes + 1000 * MIB, .f_bavail = free_bytes};
+    if (taken_bytes > 0 && exists(COPY_PATH))
+        status->f_bavail -= taken_bytes;
     if (negative_looks > 0) {
         negative_looks--;
         status->f_bavail = (fsblkcnt_t)-32;
@@ -55,7 +60,7 @@ static int set_up(void **state)
 
 static int tear_down(void **state)
 {
-    free_bytes = 0;
+    free_bytes = taken_bytes = 0;
     reaches_libraft = false;
     spares_end(replica);
     return rig_tear_down(state);
@@ -441,9 +446,6 @@ static void begin_spares_on_a_full_disk(void)
     free_bytes = 1;
 }
 
-#define CLOSED_PATH ".shard-1/raft/0000000000000002-0000000000000009"
-#define COPY_PATH ".shard-1/raft/tmp-shortened"
-
 /* Beyond the margin for its small files. */
 static void assert_truncation_needs(uint64_t index, uint64_t bytes)
 {
@@ -508,6 +510,21 @@ static void a_reserved_copy_needs_no_second_margin(void **state)
     assert_false(space_allows_truncation(replica, 9, 9));
 }
 
+static void a_truncation_waits_if_its_margin_goes_during_the_reservation(void **state)
+{
+    (void)state;
+    begin_spares_on_a_full_disk();
+    create_segment(CLOSED_PATH, "entries");
+    create_segment(".shard-1/raft/.spare-1", "");
+    free_bytes = 2 * SEGMENT_BYTES;
+    for (unsigned missing_bytes = 0; missing_bytes < 2; missing_bytes++) {
+        replica->space.held_bytes = 0;
+        taken_bytes = free_bytes - (MIB / 2 + 4 * space_least_step_bytes(replica)) + missing_bytes;
+        assert_int_equal(space_allows_truncation(replica, 9, 9), missing_bytes == 0);
+        assert_int_equal(unlink(path_of(COPY_PATH)), 0);
+    }
+}
+
 static void a_start_returns_reserved_space_to_the_ballast(void **state)
 {
     (void)state;
@@ -542,6 +559,7 @@ int run_space_tests(void)
         SPACE_CASE(a_truncation_of_an_open_segment_needs_its_used_part),
         SPACE_CASE(the_shorter_copy_gives_back_the_rest_of_its_reserved_space),
         SPACE_CASE(a_reserved_copy_needs_no_second_margin),
+        SPACE_CASE(a_truncation_waits_if_its_margin_goes_during_the_reservation),
         SPACE_CASE(a_start_returns_reserved_space_to_the_ballast),
         SPACE_CASE(the_shorter_copy_of_a_segment_replaces_no_file),
         SPACE_CASE(a_failed_write_gets_a_part_of_the_ballast),
