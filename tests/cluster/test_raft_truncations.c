@@ -1,4 +1,5 @@
 /* Something comes while real libraft truncates its files. docs/internals/libraft.md names the defect of each test. */
+#include <fcntl.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -12,6 +13,7 @@
 #include "service/cluster/raft/raft_hooks.h"
 #include "service/cluster/raft/raft_receive.h"
 #include "service/cluster/raft_log/raft_check.h"
+#include "service/cluster/replica/spares.h"
 #include "tests/cluster/scripted_peers.h"
 #include "tests/cluster/scripted_pool.h"
 
@@ -184,6 +186,38 @@ static void a_full_node_replaces_entries_only_when_it_has_room(void **state)
     assert_clean_stop();
 }
 
+/* Only a test that calls spares_begin() is affected. */
+bool spares_reach_libraft(void)
+{
+    return true;
+}
+
+/* Until then, the files do not show how much space the shorter copy needs. */
+static void a_node_that_draws_on_its_ballast_replaces_only_a_stored_entry(void **state)
+{
+    const struct script_entries replacement = {.term = 2, .after = 3, .after_term = 1, .commit = 2, .entries = "-"};
+    struct replica *replica = &script.replica;
+    (void)state;
+    begin_with_pool();
+    replica->files.shard_fd = open(script.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    assert_int_equal(symlinkat(".", replica->files.shard_fd, "raft"), 0);
+    replica->space.free_bytes = 1;
+    replica->space.held_bytes = 8 << 20;
+    spares_begin(replica);
+    APPEND(.term = 1, .after = 3, .after_term = 1, .commit = 2, .entries = "-");
+    script_append(replacement);
+    const raft_term term_while_unstored = raft_term_at(raft, 4);
+    run_jobs();
+    script_append(replacement);
+    const raft_term term_once_stored = raft_term_at(raft, 4);
+    spares_end(replica);
+    run_jobs();
+    assert_clean_stop();
+    close(replica->files.shard_fd);
+    assert_int_equal(term_while_unstored, 1);
+    assert_int_equal(term_once_stored, 2);
+}
+
 static void reserved_space_goes_back_after_the_next_append(void **state)
 {
     (void)state;
@@ -288,6 +322,7 @@ int main(int argc, char **argv)
         TEST(a_failed_truncation_stops_the_node),
         TEST(a_segment_that_stays_open_stops_the_node),
         TEST(a_full_node_replaces_entries_only_when_it_has_room),
+        TEST(a_node_that_draws_on_its_ballast_replaces_only_a_stored_entry),
         TEST(reserved_space_goes_back_after_the_next_append),
         TEST(a_node_that_truncates_does_not_take_over),
         TEST(a_full_node_waits_to_store_its_term),
