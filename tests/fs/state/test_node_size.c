@@ -216,6 +216,35 @@ static void test_an_open_waits_like_a_stat_and_may_then_splice(void **state)
     assert_true(time_open(THIRD, 120) >= 5000);
 }
 
+static uint64_t other_open_ms;
+
+/* An open first looks at the clock when it begins to wait, and that wait unlocks the table. */
+static uint64_t let_the_third_thread_open(void)
+{
+    table.clock_ns = test_clock;
+    pthread_mutex_unlock(&table.mutex);
+    other_open_ms = time_open(THIRD, 105);
+    pthread_mutex_lock(&table.mutex);
+    return test_clock();
+}
+
+/* Neither can splice before its open is answered. */
+static void test_an_open_does_not_wait_for_an_opener_that_waits(void **state)
+{
+    (void)state;
+    const unsigned other_uses[] = {NODE_READS, NODE_READS};
+    assert_int_equal(end_page(FIRST, 100), SHORT_PAGE_IS_SAFE);
+    now_ms += 1000; /* the page stays cached, but is no longer in use */
+    for (pid_t thread = SECOND; thread <= THIRD; thread++) {
+        (void)node_size_tell_lookup(&table, node_id, 105, thread);
+        node_table_add_opener(&table, node_id, NODE_READS);
+        node_size_add_reader(&table, node_id, &other_uses[thread - SECOND], thread);
+    }
+    table.clock_ns = let_the_third_thread_open;
+    (void)time_open(SECOND, 105);
+    assert_in_range(other_open_ms, 1, 99);
+}
+
 static void test_an_answer_from_before_the_last_close_may_still_overtake(void **state)
 {
     (void)state;
@@ -508,6 +537,7 @@ int main(void)
         WITH_FILE(test_a_delivery_waits_for_a_slow_setattr),
         WITH_FILE(test_a_delivery_waits_for_a_reader_that_may_have_the_cached_page),
         WITH_FILE(test_an_open_waits_like_a_stat_and_may_then_splice),
+        WITH_FILE(test_an_open_does_not_wait_for_an_opener_that_waits),
         WITH_FILE(test_an_answer_from_before_the_last_close_may_still_overtake),
         WITH_FILE(test_a_delivery_waits_for_a_touch_from_before_the_open),
         WITH_FILE(test_a_delivery_drops_pages_only_if_some_may_be_cached),
