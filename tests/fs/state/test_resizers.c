@@ -1,6 +1,10 @@
 /* Who waits for a thread whose answer changes the kernel's size. Each test is one order of the threads' steps. */
 #include "node_size_rig.h"
 
+#include "fs/cache/page_cache.h"
+#include "fs/state/fs_state.h"
+#include "fs/transport/request.h"
+
 /* The first thread is alone, so the answer to its fstat(2) changes the kernel's size. */
 static uint64_t add_resizer(void)
 {
@@ -54,6 +58,43 @@ static void test_a_seek_waits_for_no_resizer_if_all_readers_have_read(void **sta
     node_size_note_sent(&table, node_id, delivery.resize_number);
     (void)begin_delivery(120);
     assert_int_equal(awaited_threads, 0);
+}
+
+/* Takes the place of libfuse's. */
+const struct fuse_ctx *fuse_req_ctx(fuse_req_t req)
+{
+    static const struct fuse_ctx context = {.pid = THIRD};
+    (void)req;
+    return &context;
+}
+
+/* The resizer has outlasted the delivery for a seek, so the open has no delivery of its own that would wait. */
+static void test_a_readers_open_waits_for_a_resizer(void **state)
+{
+    (void)state;
+    static struct fs fs;
+    struct node_table *nodes = &fs.nodes;
+    assert_int_equal(node_table_init(nodes), 0);
+    nodes->clock_ns = test_clock;
+    nodes->await_progress = test_await_progress;
+    const struct node *node = node_table_look_up(nodes, &place, FIRST);
+    const uint64_t id = node->node_id;
+    node_table_add_opener(nodes, id, uses);
+    node_size_add_reader(nodes, id, &uses, FIRST);
+    node_size_note_plain_read(nodes, id, &uses);
+    assert_int_equal(node_size_tell(nodes, id, 110, SIZE_FOR_STAT, SECOND, true, &delivery), SIZE_ARRIVES);
+    node_size_note_sent(nodes, id, delivery.resize_number);
+    assert_int_equal(node_size_tell(nodes, id, 120, SIZE_FOR_SEEK, FIRST, true, &delivery), SIZE_MUST_BE_DELIVERED);
+    node_size_begin_delivery(nodes, id, &delivery);
+    node_size_end_delivery(nodes, id, 120);
+    assert_int_equal(awaited_threads, 0);
+
+    assert_true(node_size_note_open(nodes, id, THIRD));
+    node_table_add_opener(nodes, id, NODE_READS);
+    page_cache_prepare_reader(&(struct request){.fs = &fs}, node, NULL,
+                              &(struct walrus_topic_info){.next_offset = 120});
+    assert_int_equal(awaited_threads, 1U << SECOND);
+    node_table_fini(nodes);
 }
 
 static atomic_bool has_begun;
@@ -288,6 +329,7 @@ int main(void)
         WITH_FILE(test_a_lookup_does_not_undo_a_write),
         WITH_FILE(test_a_reader_has_used_its_size_by_its_first_read),
         WITH_FILE(test_a_seek_waits_for_no_resizer_if_all_readers_have_read),
+        WITH_FILE(test_a_readers_open_waits_for_a_resizer),
         WITH_FILE(test_a_delivery_waits_for_a_resizer_and_the_page_that_it_zeroes),
         WITH_FILE(test_one_far_stat_at_a_time_needs_no_delivery),
         WITH_FILE(test_a_loop_of_far_stats_does_not_starve_a_delivery),
