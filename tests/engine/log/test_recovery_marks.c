@@ -138,6 +138,24 @@ static void a_mark_that_is_wrong_about_the_catalog_costs_no_entry(void **state)
     }
 }
 
+static void a_mark_that_puts_the_end_into_an_early_block_costs_no_entry(void **state)
+{
+    struct temp_log *temp = *state;
+    struct mark *mark = read_mark(temp);
+    struct mark_topic topic;
+    struct mark_block first;
+    uint8_t *at = mark->bytes + MARK_BODY_PLACE;
+    assert_true(mark_topic_decode(at, mark->summary.body_bytes, mark->log_id, &topic));
+    assert_true(topic.block_count > 1);
+    assert_true(mark_block_decode(at + MARK_TOPIC_BYTES, &first));
+    topic.end_block_index = first.index;
+    topic.end_place = first.first_place;
+    mark_topic_encode(&topic, mark->log_id, at);
+    write_mark(temp, mark);
+    assert_opens_whole(temp, 0, "");
+    assert_opens_whole(temp, 0, "");
+}
+
 static void a_mark_that_may_not_be_read_is_no_damage(void **state)
 {
     struct temp_log *temp = *state;
@@ -169,6 +187,7 @@ int main(void)
         MARK_TEST(a_mark_with_bytes_after_its_body_is_refused),
         MARK_TEST(the_state_of_another_mark_does_not_make_an_old_one_clean),
         MARK_TEST(a_mark_that_is_wrong_about_the_catalog_costs_no_entry),
+        MARK_TEST(a_mark_that_puts_the_end_into_an_early_block_costs_no_entry),
         MARK_TEST(a_mark_that_may_not_be_read_is_no_damage),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
