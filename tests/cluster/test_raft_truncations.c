@@ -66,6 +66,18 @@ static void assert_clean_stop(void)
     script_stop();
 }
 
+/* After a failed assertion the node still runs, and its stop would wait for the pool's jobs for ever. */
+static int tear_down(void **state)
+{
+    if (script.node.has_raft && !raft->legacy.closing)
+        script_close(NULL);
+    if (script.node.has_raft)
+        run_jobs();
+    return script_tear_down(state);
+}
+
+#define POOL_TEST(name) cmocka_unit_test_setup_teardown(name, script_set_up, tear_down)
+
 static void a_stop_ends_after_two_replacements(void **state)
 {
     (void)state;
@@ -206,16 +218,14 @@ static void a_node_that_draws_on_its_ballast_replaces_only_a_stored_entry(void *
     spares_begin(replica);
     APPEND(.term = 1, .after = 3, .after_term = 1, .commit = 2, .entries = "-");
     script_append(replacement);
-    const raft_term term_while_unstored = raft_term_at(raft, 4);
+    assert_int_equal(raft_term_at(raft, 4), 1);
     run_jobs();
     script_append(replacement);
-    const raft_term term_once_stored = raft_term_at(raft, 4);
+    assert_int_equal(raft_term_at(raft, 4), 2);
     spares_end(replica);
     run_jobs();
     assert_clean_stop();
     close(replica->files.shard_fd);
-    assert_int_equal(term_while_unstored, 1);
-    assert_int_equal(term_once_stored, 2);
 }
 
 static void reserved_space_goes_back_after_the_next_append(void **state)
@@ -314,18 +324,18 @@ static void a_full_node_waits_to_store_its_term(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_stop_ends_after_two_replacements),
-        TEST(a_stop_ends_after_a_replacement_and_many_entries),
-        TEST(a_stop_ends_once_after_a_replacement_and_an_install),
-        TEST(a_stop_ends_once_after_a_replacement_and_an_own_snapshot),
-        TEST(an_entry_returns_while_it_is_being_written),
-        TEST(a_failed_truncation_stops_the_node),
-        TEST(a_segment_that_stays_open_stops_the_node),
-        TEST(a_full_node_replaces_entries_only_when_it_has_room),
-        TEST(a_node_that_draws_on_its_ballast_replaces_only_a_stored_entry),
-        TEST(reserved_space_goes_back_after_the_next_append),
-        TEST(a_node_that_truncates_does_not_take_over),
-        TEST(a_full_node_waits_to_store_its_term),
+        POOL_TEST(a_stop_ends_after_two_replacements),
+        POOL_TEST(a_stop_ends_after_a_replacement_and_many_entries),
+        POOL_TEST(a_stop_ends_once_after_a_replacement_and_an_install),
+        POOL_TEST(a_stop_ends_once_after_a_replacement_and_an_own_snapshot),
+        POOL_TEST(an_entry_returns_while_it_is_being_written),
+        POOL_TEST(a_failed_truncation_stops_the_node),
+        POOL_TEST(a_segment_that_stays_open_stops_the_node),
+        POOL_TEST(a_full_node_replaces_entries_only_when_it_has_room),
+        POOL_TEST(a_node_that_draws_on_its_ballast_replaces_only_a_stored_entry),
+        POOL_TEST(reserved_space_goes_back_after_the_next_append),
+        POOL_TEST(a_node_that_truncates_does_not_take_over),
+        POOL_TEST(a_full_node_waits_to_store_its_term),
     };
     if (argc > 1)
         cmocka_set_test_filter(argv[1]);
