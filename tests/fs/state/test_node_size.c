@@ -192,11 +192,11 @@ static void test_a_delivery_waits_for_a_reader_that_may_have_the_cached_page(voi
     expect_delivery_to_wait(FIRST, 150, false);
 }
 
-/* Returns for how long the open's delivery waits. */
-static uint64_t time_open(pid_t thread, uint64_t size)
+/* Returns for how long the open's delivery waits. Each step of the clock can cost a real wait. */
+static uint64_t time_open(pid_t thread, uint64_t size, unsigned clock_step_ms)
 {
     const uint64_t began_ms = now_ms;
-    step_ms = 20;
+    step_ms = clock_step_ms;
     assert_true(node_size_tell_open(&table, node_id, size, thread, &delivery));
     step_ms = 0;
     return now_ms - began_ms;
@@ -210,10 +210,10 @@ static void test_an_open_waits_like_a_stat_and_may_then_splice(void **state)
     (void)node_size_tell_lookup(&table, node_id, 105, THIRD);
     node_table_add_opener(&table, node_id, other_uses);
     node_size_add_reader(&table, node_id, &other_uses, THIRD);
-    assert_true(time_open(THIRD, 105) >= 100);
+    assert_true(time_open(THIRD, 105, 20) >= 100);
     expect_delivery_to_wait(SECOND, 110, true);
     assert_int_equal(ask(FIRST, 120, SIZE_FOR_SETATTR), SIZE_MUST_BE_DELIVERED);
-    assert_true(time_open(THIRD, 120) >= 5000);
+    assert_true(time_open(THIRD, 120, 500) >= 5000);
 }
 
 static uint64_t other_open_ms;
@@ -223,7 +223,7 @@ static uint64_t let_the_third_thread_open(void)
 {
     table.clock_ns = test_clock;
     pthread_mutex_unlock(&table.mutex);
-    other_open_ms = time_open(THIRD, 105);
+    other_open_ms = time_open(THIRD, 105, 20);
     pthread_mutex_lock(&table.mutex);
     return test_clock();
 }
@@ -241,7 +241,7 @@ static void test_an_open_does_not_wait_for_an_opener_that_waits(void **state)
         node_size_add_reader(&table, node_id, &other_uses[thread - SECOND], thread);
     }
     table.clock_ns = let_the_third_thread_open;
-    (void)time_open(SECOND, 105);
+    (void)time_open(SECOND, 105, 20);
     assert_in_range(other_open_ms, 1, 99);
 }
 
