@@ -267,7 +267,8 @@ void script_tick(unsigned ms)
 {
     script.now_ms += ms;
     guarded_tick(&script.node.io);
-    script_settle();
+    if (!script.skips_settling)
+        script_settle();
 }
 
 void script_excuse_leaks(bool excused)

@@ -18,7 +18,7 @@ struct script {
     bool holds_image;         /* the node's own snapshot waits for its image */
     uint64_t backlog_bytes;   /* of the applier */
     unsigned save_count;      /* the images that were asked for */
-    bool skips_settling;      /* after a message */
+    bool skips_settling;      /* after a message or a tick */
     struct raft_message sent; /* the last one, without its pointers */
     unsigned sent_count;
     raft_index probed_index;                /* the one before the entries of the last message to node 3 */

@@ -69,6 +69,7 @@ static void assert_clean_stop(void)
 /* After a failed assertion the node still runs, and its stop would wait for the pool's jobs for ever. */
 static int tear_down(void **state)
 {
+    spares_end(&script.replica);
     if (script.node.has_raft && !raft->legacy.closing)
         script_close(NULL);
     if (script.node.has_raft)
@@ -253,18 +254,39 @@ static void reserved_space_goes_back_after_the_next_append(void **state)
 }
 
 /* A leader could append more entries before the truncation ends, and they would seem to follow the next one. */
+static void assert_election_waits_for_truncation(void (*cause_election)(void))
+{
+    begin_with_pool();
+    replace_entry_3();
+    cause_election();
+    assert_int_equal(raft_state(raft), RAFT_FOLLOWER);
+    run_jobs();
+    cause_election();
+    assert_int_equal(raft_state(raft), RAFT_CANDIDATE);
+    assert_clean_stop();
+}
+
+static void order_takeover(void)
+{
+    const struct raft_timeout_now order = {.term = 2, .last_log_index = 3, .last_log_term = 2};
+    script_receive((struct raft_message){.type = RAFT_TIMEOUT_NOW, .server_id = 2, .timeout_now = order});
+}
+
 static void a_node_that_truncates_does_not_take_over(void **state)
 {
     (void)state;
-    begin_with_pool();
-    replace_entry_3();
-    const struct raft_timeout_now order = {.term = 2, .last_log_index = 3, .last_log_term = 2};
-    script_receive((struct raft_message){.type = RAFT_TIMEOUT_NOW, .server_id = 2, .timeout_now = order});
-    assert_int_equal(raft_state(raft), RAFT_FOLLOWER);
-    run_jobs();
-    script_receive((struct raft_message){.type = RAFT_TIMEOUT_NOW, .server_id = 2, .timeout_now = order});
-    assert_int_equal(raft_state(raft), RAFT_CANDIDATE);
-    assert_clean_stop();
+    assert_election_waits_for_truncation(order_takeover);
+}
+
+static void miss_heartbeats(void)
+{
+    script_tick(2 * SCRIPT_ELECTION_MS);
+}
+
+static void a_node_that_truncates_calls_no_election(void **state)
+{
+    (void)state;
+    assert_election_waits_for_truncation(miss_heartbeats);
 }
 
 static int (*set_term)(struct raft_io *io, raft_term term);
@@ -335,6 +357,7 @@ int main(int argc, char **argv)
         POOL_TEST(a_node_that_draws_on_its_ballast_replaces_only_a_stored_entry),
         POOL_TEST(reserved_space_goes_back_after_the_next_append),
         POOL_TEST(a_node_that_truncates_does_not_take_over),
+        POOL_TEST(a_node_that_truncates_calls_no_election),
         POOL_TEST(a_full_node_waits_to_store_its_term),
     };
     if (argc > 1)

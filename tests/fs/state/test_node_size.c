@@ -213,7 +213,7 @@ static void test_an_open_waits_like_a_stat_and_may_then_splice(void **state)
     assert_true(time_open(THIRD, 105, 20) >= 100);
     expect_delivery_to_wait(SECOND, 110, true);
     assert_int_equal(ask(FIRST, 120, SIZE_FOR_SETATTR), SIZE_MUST_BE_DELIVERED);
-    assert_true(time_open(THIRD, 120, 500) >= 5000);
+    assert_true(time_open(THIRD, 120, 500) >= 5000 + 3 * 500); /* three looks at the clock are not the wait */
 }
 
 static uint64_t other_open_ms;
