@@ -13,7 +13,8 @@ enum cluster_level {
     LEVEL_3 = 3,
     LEVEL_4 = 4,
     LEVEL_5 = 5,
-    LEVEL_NEWEST = LEVEL_5,
+    LEVEL_6 = 6,
+    LEVEL_NEWEST = LEVEL_6,
 };
 
 #endif
