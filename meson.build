@@ -78,6 +78,9 @@ meson.override_dependency('walrus', declare_dependency(include_directories: engi
   link_with: get_option('default_library') == 'shared' ? walrus_shared : walrus_static))
 if with_programs or with_tests
   subdir('service')
+  subdir('network')
+  service = static_library('walrus-service', service_sources, include_directories: project_root, dependencies: service_dependencies)
+  service_dep = declare_dependency(link_with: service, include_directories: project_root, dependencies: service_dependencies)
 endif
 
 if get_option('examples')

@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "service/base/say.h"
-#include "service/cluster/node/cluster_node.h"
-#include "service/kafka/server/port.h"
+#include "network/cluster/node/cluster_node.h"
+#include "network/kafka/server/port.h"
 #include "service/net/listener.h"
 #include "service/net/tls.h"
 #include "service/report/prometheus.h"

@@ -16,9 +16,9 @@
 #include "fs/daemon/serve_settings.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
-#include "service/cluster/machine/segments.h"
-#include "service/cluster/node/cluster_node.h"
-#include "service/cluster/node/shard_metrics.h"
+#include "network/cluster/machine/segments.h"
+#include "network/cluster/node/cluster_node.h"
+#include "network/cluster/node/shard_metrics.h"
 #include "service/net/listener.h"
 
 #define CONFIGURE_RETRY_MS 250U

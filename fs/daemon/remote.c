@@ -23,7 +23,7 @@
 #include "service/core/handover.h"
 #include "service/net/credential.h"
 #include "service/report/prometheus.h"
-#include "service/remote/router/remote_router.h"
+#include "network/remote/router/remote_router.h"
 
 /* How long calls still wait once the daemon stops, and how long its own chores wait for a node. */
 #define GRACE_MS 2000

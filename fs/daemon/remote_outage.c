@@ -6,7 +6,7 @@
 #include "fs/process/notify.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
-#include "service/remote/protocol/protocol.h"
+#include "network/remote/protocol/protocol.h"
 
 #define NS_PER_SECOND 1000000000U
 

@@ -3,8 +3,8 @@
 #define WALRUSFS_SERVE_SETTINGS_H
 
 #include "fs/process/options.h"
-#include "service/cluster/replica/cluster_config.h"
-#include "service/tcp/text_server.h"
+#include "network/cluster/replica/cluster_config.h"
+#include "network/tcp/text_server.h"
 
 /* Ends with NULL. */
 extern const char *const serve_option_names[];

@@ -147,7 +147,7 @@ struct mutation {
     struct service_producer producer;
     uint32_t partitions;   /* of a namespace; 0: none */
     uint64_t namespace_ns; /* when a partitioned topic was created, which identifies it on all shards; 0: not given */
-    uint64_t ticket;       /* from the directory of a sharded cluster; see service/cluster/machine/fence.h */
+    uint64_t ticket;       /* from the directory of a sharded cluster; see network/cluster/machine/fence.h */
     uint32_t max_deliveries;
     bool has_queue; /* the queue settings are lease_ms, max_deliveries and other_name */
     bool has_settings;

@@ -5,7 +5,7 @@
  * here state only what differs. Each call builds one mutation or query; operation.h has the table of them.
  *
  * Back ends: local (service_open_local) and socket (service/control/socket_backend.h). The local one is thread-safe.
- * The socket one serves one thread at a time. service/remote/client/client.h reaches other machines. A service is
+ * The socket one serves one thread at a time. network/remote/client/client.h reaches other machines. A service is
  * called remote if its log is in another process. See docs/internals/service.md.
  */
 #ifndef WALRUS_SERVICE_H

@@ -11,9 +11,9 @@
 #include <sanitizer/lsan_interface.h>
 #endif
 
-#include "service/cluster/raft_log/raft_files.h"
-#include "service/cluster/raft/raft_hooks.h"
-#include "service/cluster/raft/raft_writes.h"
+#include "network/cluster/raft_log/raft_files.h"
+#include "network/cluster/raft/raft_hooks.h"
+#include "network/cluster/raft/raft_writes.h"
 
 #define ENTRIES_MAX 128
 #define ENTRY_BYTES_MAX 256

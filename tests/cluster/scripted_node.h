@@ -6,7 +6,7 @@
 #ifndef WALRUS_TESTS_SCRIPTED_NODE_H
 #define WALRUS_TESTS_SCRIPTED_NODE_H
 
-#include "service/cluster/raft/raft_node.h"
+#include "network/cluster/raft/raft_node.h"
 
 #define SCRIPT_ELECTION_MS 1000
 

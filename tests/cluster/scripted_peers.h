@@ -3,7 +3,7 @@
 #define WALRUS_TESTS_SCRIPTED_PEERS_H
 
 #include "service/base/clock.h"
-#include "service/cluster/raft/leader.h"
+#include "network/cluster/raft/leader.h"
 #include "tests/cluster/scripted_node.h"
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, script_set_up, script_tear_down)

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "service/base/clock.h"
-#include "service/cluster/raft/admin.h"
+#include "network/cluster/raft/admin.h"
 
 #define HOUR_MS 3600000
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/shards/census.h"
+#include "network/cluster/shards/census.h"
 
 #define SHARD 1
 #define GROUP_ID 77

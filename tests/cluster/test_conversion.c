@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/shards/conversion.h"
+#include "network/cluster/shards/conversion.h"
 
 static struct cluster_node node;
 static struct replica first;

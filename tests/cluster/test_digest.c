@@ -12,7 +12,7 @@
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_consume.h>
 
-#include "service/cluster/machine/digest.h"
+#include "network/cluster/machine/digest.h"
 
 enum { OPEN_FOLDERS_MAX = 8 };
 

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/raft/member_change.h"
+#include "network/cluster/raft/member_change.h"
 
 #define ELECTION_MS 100
 #define TIMEOUT_MS 1000

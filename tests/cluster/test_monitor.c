@@ -8,11 +8,11 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/monitor/monitor.h"
-#include "service/cluster/monitor/status.h"
-#include "service/cluster/replica/clocks.h"
-#include "service/cluster/replica/health.h"
-#include "service/cluster/replica/peer.h"
+#include "network/cluster/monitor/monitor.h"
+#include "network/cluster/monitor/status.h"
+#include "network/cluster/replica/clocks.h"
+#include "network/cluster/replica/health.h"
+#include "network/cluster/replica/peer.h"
 
 #define ELECTION_MS 1000
 #define HEARTBEAT_MS (ELECTION_MS / HEARTBEATS_PER_ELECTION)

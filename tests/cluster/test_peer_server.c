@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/monitor/status.h"
-#include "service/cluster/calls/peer_server.h"
-#include "service/cluster/replica/peer.h"
+#include "network/cluster/monitor/status.h"
+#include "network/cluster/calls/peer_server.h"
+#include "network/cluster/replica/peer.h"
 
 #define FORMER_GROUP 6
 #define OLD_GROUP 7

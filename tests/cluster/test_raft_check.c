@@ -11,9 +11,9 @@
 #include <cmocka.h>
 #include <isa-l/crc.h>
 
-#include "service/cluster/raft_log/raft_check.h"
-#include "service/cluster/raft_log/raft_files.h"
-#include "service/cluster/machine/chunk.h"
+#include "network/cluster/raft_log/raft_check.h"
+#include "network/cluster/raft_log/raft_files.h"
+#include "network/cluster/machine/chunk.h"
 
 #define FILES_MAX 6
 #define TERM 3

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/raft_log/raft_files.h"
+#include "network/cluster/raft_log/raft_files.h"
 
 #define FILES_MAX 4
 

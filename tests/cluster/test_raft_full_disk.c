@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/raft/raft_receive.h"
+#include "network/cluster/raft/raft_receive.h"
 #include "tests/cluster/scripted_peers.h"
 #include "tests/cluster/scripted_pool.h"
 

@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/raft/raft_receive.h"
-#include "service/cluster/raft/raft_writes.h"
-#include "service/cluster/raft_log/raft_files.h"
+#include "network/cluster/raft/raft_receive.h"
+#include "network/cluster/raft/raft_writes.h"
+#include "network/cluster/raft_log/raft_files.h"
 #include "tests/cluster/scripted_peers.h"
 #include "tests/support/test_seed.h"
 

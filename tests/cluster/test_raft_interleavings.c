@@ -13,11 +13,11 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/raft/raft_hooks.h"
-#include "service/cluster/raft/raft_receive.h"
-#include "service/cluster/raft/raft_writes.h"
-#include "service/cluster/raft_log/raft_check.h"
-#include "service/cluster/raft_log/raft_files.h"
+#include "network/cluster/raft/raft_hooks.h"
+#include "network/cluster/raft/raft_receive.h"
+#include "network/cluster/raft/raft_writes.h"
+#include "network/cluster/raft_log/raft_check.h"
+#include "network/cluster/raft_log/raft_files.h"
 #include "tests/cluster/scripted_peers.h"
 #include "tests/cluster/scripted_pool.h"
 #include "tests/support/random.h"

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/raft/leader.h"
-#include "service/cluster/raft/patience.h"
+#include "network/cluster/raft/leader.h"
+#include "network/cluster/raft/patience.h"
 #include "tests/cluster/scripted_peers.h"
 
 #define HEARTBEAT_MS (SCRIPT_ELECTION_MS / 10)

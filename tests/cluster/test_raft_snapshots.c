@@ -11,9 +11,9 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/raft/raft_hooks.h"
-#include "service/cluster/raft/raft_receive.h"
-#include "service/cluster/raft_log/raft_check.h"
+#include "network/cluster/raft/raft_hooks.h"
+#include "network/cluster/raft/raft_receive.h"
+#include "network/cluster/raft_log/raft_check.h"
 #include "tests/cluster/scripted_peers.h"
 
 static void a_snapshot_is_dropped_while_the_node_takes_its_own(void **state)

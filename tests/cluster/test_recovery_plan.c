@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/recovery/recovery_plan.h"
+#include "network/cluster/recovery/recovery_plan.h"
 
 #define NODES 5
 #define DIRECTORY_ID 100

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/replica/replica.h"
+#include "network/cluster/replica/replica.h"
 #include "tests/support/aborts.h"
 
 static struct replica replica;

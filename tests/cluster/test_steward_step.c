@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/cluster/steward/steward_step.h"
+#include "network/cluster/steward/steward_step.h"
 
 #define SHARD 2
 #define GROUP_ID 77

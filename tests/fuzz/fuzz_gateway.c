@@ -12,9 +12,9 @@
 #include "fault/corrupt_sample.h"
 #include "fuzz.h"
 #include "service/core/local.h"
-#include "service/remote/gateway/gateway.h"
-#include "service/remote/gateway/journal.h"
-#include "service/remote/protocol/protocol.h"
+#include "network/remote/gateway/gateway.h"
+#include "network/remote/gateway/journal.h"
+#include "network/remote/protocol/protocol.h"
 
 #define INPUT_BYTES_MAX 8192 /* fits into the socket with its headers */
 

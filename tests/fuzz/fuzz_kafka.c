@@ -15,7 +15,7 @@
 #include "service/base/say.h"
 #include "service/core/broker.h"
 #include "service/core/local.h"
-#include "service/kafka/server/port.h"
+#include "network/kafka/server/port.h"
 #include "service/net/link.h"
 #include "service/net/tls.h"
 #include "support/random.h"

@@ -8,7 +8,7 @@
 #include <ftw.h>
 
 #include "fuzz.h"
-#include "service/cluster/machine/image.h"
+#include "network/cluster/machine/image.h"
 
 static struct outbox *outbox;
 static struct service *service;

@@ -1,6 +1,6 @@
 /* fuzz_peer.c - the greeting, call and reply between nodes. What decodes must survive being encoded. */
 #include "fuzz.h"
-#include "service/cluster/replica/peer_message.h"
+#include "network/cluster/replica/peer_message.h"
 
 static void expect_prefix(struct buffer *encoded, const struct buffer *input)
 {

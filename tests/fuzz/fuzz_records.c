@@ -6,8 +6,8 @@
 
 #include "format/metadata.h"
 #include "fuzz.h"
-#include "service/kafka/wire/codec.h"
-#include "service/kafka/wire/records.h"
+#include "network/kafka/wire/codec.h"
+#include "network/kafka/wire/records.h"
 
 #define HEAD_BYTES 61
 #define TIME_FIELD_BYTES 11

@@ -2,8 +2,8 @@
 #include "fault/corrupt_sample.h"
 #include "fuzz.h"
 #include "service/core/local.h"
-#include "service/tcp/text_protocol.h"
-#include "service/tcp/utf8.h"
+#include "network/tcp/text_protocol.h"
+#include "network/tcp/utf8.h"
 
 static void report_state(void *context, uint64_t topic_id, uint64_t next_sequence, struct buffer *json)
 {

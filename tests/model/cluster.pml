@@ -1,5 +1,5 @@
 /*
- * cluster.pml - service/cluster/machine: forwarding, retries, topic segments and claims.
+ * cluster.pml - network/cluster/machine: forwarding, retries, topic segments and claims.
  *
  * Raft is assumed: one leader at a time puts chunks into one order, which every replica applies. So both replicas apply
  * a chunk in the same step, and its sender hears of that later. A chunk on its way can be lost, overtaken, or proposed

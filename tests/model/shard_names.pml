@@ -1,6 +1,6 @@
 /*
- * shard_names.pml - the assignment of a name to a shard: service/cluster/machine/fence.c, service/cluster/shards/directory.c and
- * janitor_names.c, and service/remote/router/creation.c.
+ * shard_names.pml - the assignment of a name to a shard: network/cluster/machine/fence.c, network/cluster/shards/directory.c and
+ * janitor_names.c, and network/remote/router/creation.c.
  *
  * Raft is assumed, so each change of the directory or of a shard is one step. Any time may pass between two steps of a
  * process, which covers delayed requests and janitors that lead no more. The model follows one name. Other names

@@ -2,7 +2,7 @@
 
 #include <errno.h>
 
-#include "service/cluster/replica/saver.h"
+#include "network/cluster/replica/saver.h"
 #include "service/core/local.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/kernel.h"

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "service/base/crc.h"
-#include "service/cluster/raft/leader.h"
-#include "service/cluster/replica/identity_store.h"
-#include "service/cluster/replica/space.h"
+#include "network/cluster/raft/leader.h"
+#include "network/cluster/replica/identity_store.h"
+#include "network/cluster/replica/space.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/majority_checks.h"
 #include "tests/simulation/raft_io.h"

@@ -7,8 +7,8 @@
 #include <stdio.h>
 
 #include "service/base/outage.h"
-#include "service/cluster/shards/node_state.h"
-#include "service/remote/router/remote_router.h"
+#include "network/cluster/shards/node_state.h"
+#include "network/remote/router/remote_router.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/history.h"
 #include "tests/simulation/kernel.h"

@@ -3,8 +3,8 @@
 #include <inttypes.h>
 
 #include "service/base/outage.h"
-#include "service/cluster/shards/letters.h"
-#include "service/cluster/shards/node_state.h"
+#include "network/cluster/shards/letters.h"
+#include "network/cluster/shards/node_state.h"
 #include "service/core/broker.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "service/remote/router/directory_calls.h"
+#include "network/remote/router/directory_calls.h"
 
 #define READ_BYTES (1 << 20)
 

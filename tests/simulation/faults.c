@@ -4,8 +4,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include "service/cluster/shards/node_state.h"
-#include "service/remote/router/directory_calls.h"
+#include "network/cluster/shards/node_state.h"
+#include "network/remote/router/directory_calls.h"
 #include "tests/simulation/holds.h"
 #include "tests/simulation/nodes.h"
 #include "tests/simulation/old_chunks.h"

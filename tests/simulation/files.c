@@ -8,8 +8,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "service/cluster/replica/replica_files.h"
-#include "service/remote/router/directory_calls.h"
+#include "network/cluster/replica/replica_files.h"
+#include "network/remote/router/directory_calls.h"
 #include "tests/simulation/stops.h"
 
 #define BLOCK_BYTES 4096

@@ -6,7 +6,7 @@
 #include <walrus/walrus_metadata.h>
 
 #include "service/base/clock.h"
-#include "service/remote/router/directory_calls.h"
+#include "network/remote/router/directory_calls.h"
 #include "tests/simulation/kernel.h"
 
 #define APPENDS_MAX 65536

@@ -2,9 +2,9 @@
 
 #include <inttypes.h>
 
-#include "service/cluster/machine/replicated.h"
-#include "service/cluster/recovery/recovery_plan.h"
-#include "service/cluster/replica/health.h"
+#include "network/cluster/machine/replicated.h"
+#include "network/cluster/recovery/recovery_plan.h"
+#include "network/cluster/replica/health.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/situations/situations.h"

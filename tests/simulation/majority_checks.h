@@ -7,7 +7,7 @@
 #ifndef WALRUS_SIMULATION_MAJORITY_CHECKS_H
 #define WALRUS_SIMULATION_MAJORITY_CHECKS_H
 
-#include "service/cluster/replica/fetch.h"
+#include "network/cluster/replica/fetch.h"
 #include "tests/simulation/simulation.h"
 
 /* After every event. `node` is the one whose fiber has run, or NULL. */

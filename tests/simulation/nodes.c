@@ -9,7 +9,7 @@
 #include <utlist.h>
 
 #include "service/net/listener.h"
-#include "service/remote/protocol/protocol.h"
+#include "network/remote/protocol/protocol.h"
 #include "tests/simulation/kernel.h"
 
 #define CLIENTS_MAX 64

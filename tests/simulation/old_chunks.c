@@ -1,7 +1,7 @@
 #include "tests/simulation/old_chunks.h"
 
-#include "service/cluster/raft/logged_chunks.h"
-#include "service/cluster/shards/node_state.h"
+#include "network/cluster/raft/logged_chunks.h"
+#include "network/cluster/shards/node_state.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/kernel.h"
 

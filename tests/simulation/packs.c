@@ -5,7 +5,7 @@
 #include "format/manifest.h"
 #include "format/pack_frame.h"
 #include "format/record_header.h"
-#include "service/cluster/replica/saver.h"
+#include "network/cluster/replica/saver.h"
 #include "store/pack/pack_builder.h"
 #include "store/state/log_state.h"
 #include "tests/simulation/drills.h"

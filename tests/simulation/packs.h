@@ -2,7 +2,7 @@
 #ifndef WALRUS_SIMULATION_PACKS_H
 #define WALRUS_SIMULATION_PACKS_H
 
-#include "service/cluster/replica/cluster_config.h"
+#include "network/cluster/replica/cluster_config.h"
 
 void packs_choose_config(struct cluster_config *config);
 

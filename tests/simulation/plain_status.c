@@ -3,7 +3,7 @@
  *
  * One answer in so many still goes through the JSON, and must come out as it went in.
  */
-#include "service/cluster/monitor/status.h"
+#include "network/cluster/monitor/status.h"
 #include "tests/simulation/kernel.h"
 
 #define COMPARE_EVERY 256

@@ -17,7 +17,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROGRAM = "tests/simulation/simulate"
 SOUND_PROGRAM = "simulate-without-bugs"
 
-# The file in service/cluster/, the scenario, the right text, and the wrong one.
+# The file in network/cluster/, the scenario, the right text, and the wrong one.
 BUGS = {
     "rollback-goes-unnoticed": ("monitor/monitor.c", "rollback", "    check_epoch(replica, report);", ""),
     "any-roster-removes": ("monitor/monitor.c", "members", "report->is_leader && report->is_settled &&", ""),
@@ -389,7 +389,7 @@ def simulate(program, scenario, first_seed, seed_count):
 def hunt(where, name, options):
     """Returns whether the bug was found, and a line about it."""
     file, scenario, right, wrong = BUGS[name]
-    path = where / "service/cluster" / file
+    path = where / "network/cluster" / file
     text = path.read_text()
     if text.count(right) != 1:
         return False, f"its text is {text.count(right)} times in {file}"

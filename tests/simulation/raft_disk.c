@@ -12,7 +12,7 @@
 
 #include <utlist.h>
 
-#include "service/cluster/raft_log/raft_check.h"
+#include "network/cluster/raft_log/raft_check.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/raft_io.h"
 #include "tests/simulation/stored_checks.h"

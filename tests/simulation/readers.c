@@ -1,7 +1,7 @@
 #include "tests/simulation/readers.h"
 
-#include "service/cluster/machine/replicated.h"
-#include "service/cluster/replica/current.h"
+#include "network/cluster/machine/replicated.h"
+#include "network/cluster/replica/current.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 

@@ -4,7 +4,7 @@
 
 #include <walrus/walrus_replica.h>
 
-#include "service/cluster/shards/node_state.h"
+#include "network/cluster/shards/node_state.h"
 #include "service/core/mutation_codec.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/history.h"

@@ -8,9 +8,9 @@
 #include <stdio.h>
 
 #include "service/base/outage.h"
-#include "service/cluster/replica/heal.h"
-#include "service/cluster/replica/replica_files.h"
-#include "service/remote/router/directory_calls.h"
+#include "network/cluster/replica/heal.h"
+#include "network/cluster/replica/replica_files.h"
+#include "network/remote/router/directory_calls.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_checks.h"

@@ -11,10 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/cluster/replica/applier.h"
-#include "service/cluster/replica/entry_sums.h"
-#include "service/cluster/replica/fetch.h"
-#include "service/cluster/replica/health.h"
+#include "network/cluster/replica/applier.h"
+#include "network/cluster/replica/entry_sums.h"
+#include "network/cluster/replica/fetch.h"
+#include "network/cluster/replica/health.h"
 #include "tests/simulation/apply_faults.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/drills.h"

@@ -10,7 +10,7 @@
 #include <walrus/walrus_metadata.h>
 
 #include "service/base/outage.h"
-#include "service/cluster/shards/node_state.h"
+#include "network/cluster/shards/node_state.h"
 #include "service/core/broker.h"
 #include "service/parse/rule_text.h"
 #include "tests/simulation/couriers.h"

@@ -8,10 +8,10 @@
 
 #include <walrus/walrus_replica.h>
 
-#include "service/cluster/replica/peer.h"
+#include "network/cluster/replica/peer.h"
 #include "service/core/holders.h"
-#include "service/remote/gateway/session_upkeep.h"
-#include "service/remote/router/remote_router.h"
+#include "network/remote/gateway/session_upkeep.h"
+#include "network/remote/router/remote_router.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 

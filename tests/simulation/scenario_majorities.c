@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "service/cluster/replica/applier.h"
-#include "service/remote/router/directory_calls.h"
+#include "network/cluster/replica/applier.h"
+#include "network/remote/router/directory_calls.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/majority_checks.h"

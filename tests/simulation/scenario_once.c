@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "service/cluster/shards/node_state.h"
+#include "network/cluster/shards/node_state.h"
 #include "tests/simulation/couriers.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"

@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "service/base/outage.h"
-#include "service/cluster/replica/replica_files.h"
+#include "network/cluster/replica/replica_files.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/nodes.h"
 #include "tests/simulation/raft_io.h"

@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "service/remote/router/directory_calls.h"
+#include "network/remote/router/directory_calls.h"
 #include "tests/simulation/drills.h"
 
 #define TOPIC "kept"

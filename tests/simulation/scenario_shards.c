@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "service/cluster/placement/placement.h"
+#include "network/cluster/placement/placement.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/nodes.h"
 #include "tests/simulation/raft_io.h"

@@ -9,10 +9,10 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-#include "service/cluster/monitor/stalls.h"
-#include "service/cluster/monitor/status.h"
-#include "service/cluster/replica/health.h"
-#include "service/remote/router/remote_router.h"
+#include "network/cluster/monitor/stalls.h"
+#include "network/cluster/monitor/status.h"
+#include "network/cluster/replica/health.h"
+#include "network/remote/router/remote_router.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/stored_checks.h"

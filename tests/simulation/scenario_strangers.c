@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "service/base/crc.h"
-#include "service/cluster/replica/replica_files.h"
-#include "service/cluster/shards/janitor.h"
+#include "network/cluster/replica/replica_files.h"
+#include "network/cluster/shards/janitor.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_checks.h"

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
-#include "service/cluster/replica/clocks.h"
+#include "network/cluster/replica/clocks.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 

@@ -3,9 +3,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "service/cluster/steward/balancer_step.h"
-#include "service/cluster/steward/steward_facts.h"
-#include "service/cluster/steward/steward_step.h"
+#include "network/cluster/steward/balancer_step.h"
+#include "network/cluster/steward/steward_facts.h"
+#include "network/cluster/steward/steward_step.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_faults.h"

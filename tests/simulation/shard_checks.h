@@ -2,7 +2,7 @@
 #ifndef WALRUS_SIMULATION_SHARD_CHECKS_H
 #define WALRUS_SIMULATION_SHARD_CHECKS_H
 
-#include "service/cluster/placement/layout.h"
+#include "network/cluster/placement/layout.h"
 #include "tests/simulation/simulation.h"
 
 /* After every event. It follows the layout and the committed members, by which each deletion of a copy is judged. */

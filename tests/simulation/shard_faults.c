@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "service/cluster/replica/health.h"
-#include "service/cluster/replica/peer.h"
-#include "service/cluster/replica/replica_files.h"
-#include "service/cluster/shards/directory.h"
+#include "network/cluster/replica/health.h"
+#include "network/cluster/replica/peer.h"
+#include "network/cluster/replica/replica_files.h"
+#include "network/cluster/shards/directory.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_checks.h"
 

@@ -7,7 +7,7 @@
 #include <walrus/walrus_undo.h>
 
 #include "service/base/outage.h"
-#include "service/cluster/shards/directory.h"
+#include "network/cluster/shards/directory.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_checks.h"
 

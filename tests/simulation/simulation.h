@@ -9,8 +9,8 @@
 #ifndef WALRUS_SIMULATION_SIMULATION_H
 #define WALRUS_SIMULATION_SIMULATION_H
 
-#include "service/cluster/node/cluster_node.h"
-#include "service/cluster/raft/raft_node.h"
+#include "network/cluster/node/cluster_node.h"
+#include "network/cluster/raft/raft_node.h"
 #include "tests/support/random.h"
 
 #define SIM_NODES_MAX 8

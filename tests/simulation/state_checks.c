@@ -2,9 +2,9 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "service/cluster/machine/digest.h"
-#include "service/cluster/machine/replicated.h"
-#include "service/cluster/replica/fetch.h"
+#include "network/cluster/machine/digest.h"
+#include "network/cluster/machine/replicated.h"
+#include "network/cluster/replica/fetch.h"
 #include "service/core/holders.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/groups.h"

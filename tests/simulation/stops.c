@@ -1,6 +1,6 @@
 #include "tests/simulation/stops.h"
 
-#include "service/cluster/machine/outbox.h"
+#include "network/cluster/machine/outbox.h"
 #include "tests/simulation/holds.h"
 
 #define ODDS_PER_ELECTION 5 /* with odds of 10, a site is armed in every second election timeout */

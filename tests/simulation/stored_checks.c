@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/cluster/machine/image.h"
+#include "network/cluster/machine/image.h"
 #include "tests/simulation/kernel.h"
 
 /* ---- the Raft log ---- */

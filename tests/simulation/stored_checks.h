@@ -7,8 +7,8 @@
 #ifndef WALRUS_SIMULATION_STORED_CHECKS_H
 #define WALRUS_SIMULATION_STORED_CHECKS_H
 
-#include "service/cluster/replica/fetch.h"
-#include "service/cluster/replica/witness.h"
+#include "network/cluster/replica/fetch.h"
+#include "network/cluster/replica/witness.h"
 
 /* Before a start repairs Raft files that have shown a loss. */
 void check_doubt_is_stored(const char *raft_path);

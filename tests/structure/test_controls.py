@@ -29,7 +29,7 @@ def misfits(root, entry):
 
 def planted_misfits(root, bugs):
     return [f'{name}: its text stands {count} times in {file}' for name, (file, _, text, _) in bugs.items()
-            if (count := (root / 'service/cluster' / file).read_text().count(text)) != 1]
+            if (count := (root / 'network/cluster' / file).read_text().count(text)) != 1]
 
 
 def spoilt(entry):

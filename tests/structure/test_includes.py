@@ -21,7 +21,8 @@ FOLDERS = {
                "store/retain", "store/pack", "store/log",
                "store/check", "store/backup", "api"],
     "service": ["base", "host", "rules", "core", "parse", "net", "consumer", "released", "request", "report", "jobs",
-                "control", "mounted", "remote/protocol", "remote/gateway", "remote/client", "remote/router",
+                "control", "mounted"],
+    "network": ["remote/protocol", "remote/gateway", "remote/client", "remote/router",
                 "cluster/machine", "cluster/replica", "cluster/monitor", "cluster/raft_log", "cluster/raft",
                 "cluster/calls", "cluster/placement", "cluster/recovery", "cluster/shards", "cluster/steward",
                 "cluster/node", "tcp", "kafka/wire", "kafka/groups", "kafka/server"],
@@ -35,14 +36,15 @@ FOLDERS = {
 SEES = {
     "engine": (),
     "service": ("engine/include/",),
-    "fs": ("engine/include/", "service/"),
-    "tools": ("engine/include/", "service/"),
+    "network": ("engine/include/", "service/"),
+    "fs": ("engine/include/", "service/", "network/"),
+    "tools": ("engine/include/", "service/", "network/"),
 }
 # walrusfs-null measures the daemon's transports, so it is built from them.
 USES_TRANSPORTS = "tools/bench/mounts/null_mount.c"
 FUSE_USERS = ("fs/", "tools/bench/mounts/")
-HANDLE_USERS = ("engine/", "service/", "tools/bench/", "tools/import/", "tools/cmd/cmd_check.", "tools/cmd/cmd_dump.",
-                "tools/report/repair.")
+HANDLE_USERS = ("engine/", "service/", "network/", "tools/bench/", "tools/import/", "tools/cmd/cmd_check.",
+                "tools/cmd/cmd_dump.", "tools/report/repair.")
 # Only the daemon chooses a back end. The rest of the mount must work with each of them, through service.h.
 ROUTER_USERS_IN_FS = "fs/daemon/"
 
@@ -95,7 +97,7 @@ def check_router(includes):
     for source, targets in includes.items():
         if source.startswith("fs/") and not source.startswith(ROUTER_USERS_IN_FS):
             for target in targets:
-                if target.startswith("service/remote/router/"):
+                if target.startswith("network/remote/router/"):
                     yield source, f"includes {target}; the mount must not know the router, so use service.h"
 
 
@@ -160,19 +162,21 @@ def self_test(tree):
         ("higher folder", {"fs/planted.c": '#include "daemon/planted.h"', "fs/daemon/planted.h": ""}),
         ("must not see", {"tools/cli/planted.c": '#include "fs/ops/planted.h"', "fs/ops/planted.h": ""}),
         ("must not see", {"service/core/planted.c": '#include "store/log/log.h"'}),
+        ("must not see", {"service/core/planted.c": '#include "network/remote/router/router.h"'}),
+        ("must not see", {"engine/api/planted.c": '#include "network/remote/router/router.h"'}),
         ("of the format", {"engine/io/planted.c": '#include "format/planted.h"', "engine/format/planted.h": ""}),
         ("not in FOLDERS", {"service/planted/a.c": ""}),
         ("include cycle", {"fs/ops/planted.c": '#include "planted_too.h"', "fs/ops/planted.h": "",
                            "fs/ops/planted_too.c": '#include "fs/ops/planted.h"', "fs/ops/planted_too.h": ""}),
-        ("know the router", {"fs/views/planted.c": '#include "service/remote/router/router.h"'}),
-        ("know the router", {"fs/ops/planted.c": '#include "service/remote/router/router.h"'}),
+        ("know the router", {"fs/views/planted.c": '#include "network/remote/router/router.h"'}),
+        ("know the router", {"fs/ops/planted.c": '#include "network/remote/router/router.h"'}),
         ("knows FUSE", {"service/core/planted.c": "#include <fuse_lowlevel.h>"}),
         ("handles", {"fs/views/planted.c": "int f(void *t) { return walrus_append(t, 0, 0, 0, 0, 0); }"}),
         ("handles", {"tools/cmd/planted.h": "struct walrus_log *log;"}),
     ]
     needed = {path: text for path, text in tree.items() if path.startswith("engine/include/")}
     needed["engine/store/log/log.h"] = ""
-    needed["service/remote/router/router.h"] = ""
+    needed["network/remote/router/router.h"] = ""
     for words, files in plants:
         if not any("planted" in where and words in what for where, what in violations({**needed, **files})):
             yield min(files), f"the planted fault '{words}' was not found"

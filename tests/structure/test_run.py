@@ -168,7 +168,7 @@ class Folders(unittest.TestCase):
 
     def test_each_source_folder_has_tests(self):
         tests = choose.load(BUILD)
-        for block in ("engine", "service", "fs", "tools"):
+        for block in ("engine", "service", "network", "fs", "tools"):
             for folder in {path.parent.relative_to(TESTS.parent) for path in (TESTS.parent / block).rglob("*.[ch]")}:
                 self.assertTrue(choose.matching(tests, str(folder), everything=True), folder)
 

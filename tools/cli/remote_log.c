@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "service/net/credential.h"
-#include "service/remote/router/remote_router.h"
+#include "network/remote/router/remote_router.h"
 
 /* After a signal to stop, a command still needs a moment to acknowledge what it has finished. */
 #define STOP_GRACE_MS 2000

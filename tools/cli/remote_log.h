@@ -2,8 +2,8 @@
 #ifndef WALRUS_TOOLS_REMOTE_LOG_H
 #define WALRUS_TOOLS_REMOTE_LOG_H
 
-#include "service/remote/client/client.h"
-#include "service/remote/client/mistaken_url.h"
+#include "network/remote/client/client.h"
+#include "network/remote/client/mistaken_url.h"
 
 /* Take the values of --credential and --remote-timeout. The texts must outlive the process's use of the log. */
 void remote_log_set_credential(const char *path);

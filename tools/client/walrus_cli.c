@@ -12,7 +12,7 @@
 #include "service/core/service.h"
 #include "service/base/clock.h"
 #include "service/net/credential.h"
-#include "service/tcp/text_protocol.h"
+#include "network/tcp/text_protocol.h"
 #include "tools/cli/abbreviations.h"
 #include "tools/client/prompt.h"
 

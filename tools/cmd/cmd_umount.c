@@ -23,7 +23,7 @@
 #include "service/base/signals.h"
 #include "service/control/socket_calls.h"
 #include "service/host/mount_table.h"
-#include "service/remote/client/client_nodes.h"
+#include "network/remote/client/client_nodes.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cli/unmount.h"
 #include "tools/cmd/commands.h"

@@ -11,8 +11,8 @@
 
 #include <jansson.h>
 
-#include "service/cluster/placement/backup_part.h"
-#include "service/remote/router/directory_calls.h"
+#include "network/cluster/placement/backup_part.h"
+#include "network/remote/router/directory_calls.h"
 
 #define BACKUP_INDEX_NAME "backup.json"
 #define BACKUP_ID_BYTES 17

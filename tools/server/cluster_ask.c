@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "service/remote/client/client.h"
+#include "network/remote/client/client.h"
 #include "service/control/socket_backend.h"
 #include "tools/server/local_nodes.h"
 

@@ -5,7 +5,7 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "service/cluster/replica/cluster_config.h"
+#include "network/cluster/replica/cluster_config.h"
 #include "tools/cli/cli.h"
 
 /* Returns an exit code. `answer` may be NULL; else the caller releases it after CLI_OK. An empty reply leaves it alone.

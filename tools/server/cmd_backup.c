@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/remote/client/client.h"
+#include "network/remote/client/client.h"
 #include "service/core/backup.h"
-#include "service/remote/client/mistaken_url.h"
+#include "network/remote/client/mistaken_url.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
 #include "tools/server/backup_shards.h"

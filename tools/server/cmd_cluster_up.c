@@ -10,12 +10,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "service/cluster/replica/cluster_config.h"
+#include "network/cluster/replica/cluster_config.h"
 #include "service/core/operation.h"
 #include "service/host/mount_table.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
-#include "service/remote/router/directory_calls.h"
+#include "network/remote/router/directory_calls.h"
 #include "tools/cli/child.h"
 #include "tools/cli/output.h"
 #include "tools/cli/unmount.h"

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "service/remote/gateway/gateway.h"
+#include "network/remote/gateway/gateway.h"
 #include "tools/cli/output.h"
 #include "tools/server/cluster_ask.h"
 #include "tools/server/commands.h"

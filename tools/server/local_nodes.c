@@ -18,7 +18,7 @@
 #include "service/base/signals.h"
 #include "service/control/socket_calls.h"
 #include "service/parse/config_file.h"
-#include "service/remote/client/mistaken_url.h"
+#include "network/remote/client/mistaken_url.h"
 
 #define PORTS_FILE "ports"
 #define NEW_PORTS_FILE "ports.new"

@@ -11,7 +11,7 @@
 
 #include <limits.h>
 
-#include "service/cluster/machine/view.h"
+#include "network/cluster/machine/view.h"
 #include "tools/cli/cli.h"
 
 #define LOCAL_NODES_DEFAULT 3

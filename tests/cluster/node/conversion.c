@@ -1,7 +1,7 @@
 /* conversion.c - a cluster gets one directory with all its members, and no node deletes a directory that counts. */
-#include "service/cluster/shards/conversion.h"
+#include "network/cluster/shards/conversion.h"
 
-#include "service/cluster/replica/replica_files.h"
+#include "network/cluster/replica/replica_files.h"
 #include "tests/cluster/node/mock_node.h"
 
 #define DIRECTORY_ID GROUP_OF(DIRECTORY_SHARD)

@@ -1,9 +1,9 @@
 /* manager.c - stewards act only on a current layout of this cluster, and the janitor's notes follow its work. */
-#include "service/cluster/steward/manager.h"
+#include "network/cluster/steward/manager.h"
 
-#include "service/cluster/shards/registration.h"
-#include "service/cluster/steward/janitor_rounds.h"
-#include "service/cluster/steward/own_copies.h"
+#include "network/cluster/shards/registration.h"
+#include "network/cluster/steward/janitor_rounds.h"
+#include "network/cluster/steward/own_copies.h"
 #include "tests/cluster/node/mock_node.h"
 
 #define DIRECTORY_NOTE "create registered/2-0000000000000007"

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "service/cluster/node/node_requests.h"
-#include "service/cluster/replica/replica_files.h"
-#include "service/cluster/steward/steward.h"
+#include "network/cluster/node/node_requests.h"
+#include "network/cluster/replica/replica_files.h"
+#include "network/cluster/steward/steward.h"
 
 #define STEPS_MAX 128
 #define STEP_BYTES 80

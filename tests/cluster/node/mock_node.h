@@ -14,9 +14,9 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/shards/node_state.h"
+#include "network/cluster/shards/node_state.h"
 #include "service/core/backend.h"
-#include "service/remote/client/client.h"
+#include "network/remote/client/client.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define FAILS(call) assert_int_not_equal(call, WALRUS_OK)

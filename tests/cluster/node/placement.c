@@ -1,9 +1,9 @@
 /* placement.c - the balancer moves only what is safe to move, and the status calls no unfinished move finished. */
-#include "service/cluster/placement/placement.h"
+#include "network/cluster/placement/placement.h"
 
-#include "service/cluster/node/shards_status.h"
-#include "service/cluster/shards/node_calls.h"
-#include "service/cluster/steward/balancer.h"
+#include "network/cluster/node/shards_status.h"
+#include "network/cluster/shards/node_calls.h"
+#include "network/cluster/steward/balancer.h"
 #include "service/core/rows.h"
 #include "tests/cluster/node/mock_node.h"
 

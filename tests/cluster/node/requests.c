@@ -1,8 +1,8 @@
 /* requests.c - the operator's commands cost no copy and no majority unless they say so. */
 #include <errno.h>
 
-#include "service/cluster/shards/census.h"
-#include "service/cluster/shards/node_calls.h"
+#include "network/cluster/shards/census.h"
+#include "network/cluster/shards/node_calls.h"
 #include "tests/cluster/node/mock_node.h"
 
 #define REMOVAL "cluster.remove 0"

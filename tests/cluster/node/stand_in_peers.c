@@ -1,9 +1,9 @@
 /* stand_in_peers.c - the other nodes, which answer as `mock.shards` and `mock.peers` say. */
 #include <inttypes.h>
 
-#include "service/cluster/monitor/refound_check.h"
-#include "service/cluster/monitor/status.h"
-#include "service/cluster/shards/node_calls.h"
+#include "network/cluster/monitor/refound_check.h"
+#include "network/cluster/monitor/status.h"
+#include "network/cluster/shards/node_calls.h"
 #include "service/report/json_value.h"
 #include "tests/cluster/node/mock_node.h"
 #include "tests/cluster/node/stand_in.h"

@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "service/cluster/node/cluster_node.h"
-#include "service/cluster/replica/replica_files.h"
-#include "service/cluster/shards/conversion.h"
-#include "service/cluster/shards/node_calls.h"
+#include "network/cluster/node/cluster_node.h"
+#include "network/cluster/replica/replica_files.h"
+#include "network/cluster/shards/conversion.h"
+#include "network/cluster/shards/node_calls.h"
 #include "tests/cluster/node/mock_node.h"
 
 static struct mock_copy *const directory = &mock.copies[DIRECTORY_SHARD];

@@ -1,8 +1,8 @@
 /* steward.c - the steward's thread with its files: what it opens, serves, deletes and keeps. */
-#include "service/cluster/steward/steward.h"
+#include "network/cluster/steward/steward.h"
 
-#include "service/cluster/replica/replica_files.h"
-#include "service/cluster/steward/own_copies.h"
+#include "network/cluster/replica/replica_files.h"
+#include "network/cluster/steward/own_copies.h"
 #include "tests/cluster/node/mock_node.h"
 
 #define SHARD 2

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "service/cluster/placement/backup_part.h"
+#include "network/cluster/placement/backup_part.h"
 #include "tests/cluster/node/mock_node.h"
 
 static struct layout written;

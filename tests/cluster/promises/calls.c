@@ -1,9 +1,9 @@
 /* The upgrade of a cluster, and what a replica tells the gateway for remote clients. */
-#include "service/cluster/replica/identity_store.h"
+#include "network/cluster/replica/identity_store.h"
 #include "tests/cluster/promises/rig.h"
 
-#include "service/cluster/calls/overview.h"
-#include "service/cluster/calls/replica_life.h"
+#include "network/cluster/calls/overview.h"
+#include "network/cluster/calls/replica_life.h"
 
 static struct replica *const replica = &rig.replica;
 

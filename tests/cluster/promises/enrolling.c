@@ -3,9 +3,9 @@
 
 #include <unistd.h>
 
-#include "service/cluster/machine/replicated.h"
-#include "service/cluster/monitor/discover.h"
-#include "service/cluster/raft/enroll.h"
+#include "network/cluster/machine/replicated.h"
+#include "network/cluster/monitor/discover.h"
+#include "network/cluster/raft/enroll.h"
 
 static struct replica *const replica = &rig.replica;
 static struct discovery cluster; /* without an id, no seed answers */

@@ -1,9 +1,9 @@
 /* What the Raft loop of any node does for its files, for the scrub and for a recovery. */
 #include "tests/cluster/promises/rig.h"
 
-#include "service/cluster/raft/raft_hooks.h"
-#include "service/cluster/raft/takeover.h"
-#include "service/cluster/raft_log/raft_check.h"
+#include "network/cluster/raft/raft_hooks.h"
+#include "network/cluster/raft/takeover.h"
+#include "network/cluster/raft_log/raft_check.h"
 #include "tests/cluster/scripted_peers.h"
 
 #define FIRST_SEGMENT "0000000000000001-0000000000000003"

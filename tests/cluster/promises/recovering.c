@@ -1,7 +1,7 @@
 /* The course of a recovery in which calls fail, nodes drop out, and another operator interferes. */
 #include "tests/cluster/promises/rig.h"
 
-#include "service/cluster/recovery/recovery_step.h"
+#include "network/cluster/recovery/recovery_step.h"
 
 #define NODE_COUNT 5
 #define WINNER 2

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/cluster/machine/replicated.h"
+#include "network/cluster/machine/replicated.h"
 #include "tests/cluster/scripted_node.h"
 
 #define HOUR_MS 3600000

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/replica/peer.h"
+#include "network/cluster/replica/peer.h"
 
 #define RIG_GROUP 7
 #define RIG_NODES_MAX 6

@@ -1,12 +1,12 @@
 /* One pass of the scrub, on the test's thread. The stand-in for its waits plays the loop and the applier. */
-#include "service/cluster/replica/identity_store.h"
+#include "network/cluster/replica/identity_store.h"
 #include "tests/cluster/promises/rig.h"
 
 #include <unistd.h>
 
-#include "service/cluster/machine/replicated.h"
-#include "service/cluster/raft/scrub.h"
-#include "service/cluster/raft_log/raft_check.h"
+#include "network/cluster/machine/replicated.h"
+#include "network/cluster/raft/scrub.h"
+#include "network/cluster/raft_log/raft_check.h"
 #include "service/core/backend.h"
 #include "tests/cluster/scripted_node.h"
 

@@ -4,8 +4,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "service/cluster/calls/peer_server.h"
-#include "service/cluster/machine/chunk.h"
+#include "network/cluster/calls/peer_server.h"
+#include "network/cluster/machine/chunk.h"
 #include "tests/cluster/scripted_node.h"
 
 #define CALLS_MAX 3

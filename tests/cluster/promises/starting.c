@@ -1,14 +1,14 @@
 /* A start of Raft on files that are incomplete, mixed or new. The scripted node writes the files. */
-#include "service/cluster/replica/identity_store.h"
+#include "network/cluster/replica/identity_store.h"
 #include "tests/cluster/promises/rig.h"
 
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "service/cluster/raft/raft_hooks.h"
-#include "service/cluster/raft/raft_loop.h"
-#include "service/cluster/raft/raft_start.h"
-#include "service/cluster/raft_log/raft_check.h"
+#include "network/cluster/raft/raft_hooks.h"
+#include "network/cluster/raft/raft_loop.h"
+#include "network/cluster/raft/raft_start.h"
+#include "network/cluster/raft_log/raft_check.h"
 #include "tests/cluster/scripted_peers.h"
 
 #define LAST_INDEX 3

@@ -2,8 +2,8 @@
 #include "tests/cluster/promises/rig.h"
 
 #include "service/base/parallel.h"
-#include "service/cluster/monitor/status.h"
-#include "service/cluster/recovery/survey.h"
+#include "network/cluster/monitor/status.h"
+#include "network/cluster/recovery/survey.h"
 
 static struct answer {
     enum walrus_code code;

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "service/cluster/replica/cross_check.h"
-#include "service/cluster/replica/entry_sums.h"
+#include "network/cluster/replica/cross_check.h"
+#include "network/cluster/replica/entry_sums.h"
 #include "tests/cluster/watch/watch.h"
 
 #define TOPIC_COUNT 2

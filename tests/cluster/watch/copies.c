@@ -1,7 +1,7 @@
 /* copies.c - the copy of a peer's state, with a stand-in for the engine's part. */
 #include <stdlib.h>
 
-#include "service/cluster/replica/fetch.h"
+#include "network/cluster/replica/fetch.h"
 #include "tests/cluster/watch/watch.h"
 
 #define IMAGE_INDEX 20

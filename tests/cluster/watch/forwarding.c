@@ -2,8 +2,8 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "service/cluster/replica/forwarder.h"
-#include "service/cluster/replica/known_hosts.h"
+#include "network/cluster/replica/forwarder.h"
+#include "network/cluster/replica/known_hosts.h"
 #include "tests/cluster/watch/watch.h"
 
 __typeof__(link_read_some) __real_link_read_some;     /* NOLINT(bugprone-reserved-identifier) */

@@ -1,6 +1,6 @@
 /* healths.c - what a node remembers of its troubles, and what it tells its peers. */
-#include "service/cluster/monitor/status.h"
-#include "service/cluster/replica/health.h"
+#include "network/cluster/monitor/status.h"
+#include "network/cluster/replica/health.h"
 #include "tests/cluster/watch/watch.h"
 
 /* As a peer reads it. */

@@ -5,13 +5,13 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "service/cluster/calls/peer_port.h"
-#include "service/cluster/calls/replica_life.h"
-#include "service/cluster/monitor/discover.h"
-#include "service/cluster/monitor/monitor_thread.h"
-#include "service/cluster/raft/raft_loop.h"
+#include "network/cluster/calls/peer_port.h"
+#include "network/cluster/calls/replica_life.h"
+#include "network/cluster/monitor/discover.h"
+#include "network/cluster/monitor/monitor_thread.h"
+#include "network/cluster/raft/raft_loop.h"
 #include "service/net/listener.h"
-#include "service/remote/router/directory_calls.h"
+#include "network/remote/router/directory_calls.h"
 #include "tests/cluster/watch/watch.h"
 
 /* A stand-in needs few of its parameters. */

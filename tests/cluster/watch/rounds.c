@@ -1,6 +1,6 @@
 /* rounds.c - what a leader's upkeep sends as time passes. */
-#include "service/cluster/monitor/upkeep.h"
-#include "service/cluster/replica/clocks.h"
+#include "network/cluster/monitor/upkeep.h"
+#include "network/cluster/replica/clocks.h"
 #include "tests/cluster/watch/watch.h"
 
 #define RETENTION_MS 60000

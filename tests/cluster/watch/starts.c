@@ -1,6 +1,6 @@
 /* starts.c - a starting node must not found or refound a cluster beside one that may be running. */
-#include "service/cluster/monitor/discover.h"
-#include "service/cluster/monitor/refound_check.h"
+#include "network/cluster/monitor/discover.h"
+#include "network/cluster/monitor/refound_check.h"
 #include "tests/cluster/watch/watch.h"
 
 #define OTHER_GROUP 8

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/replica/peer.h"
+#include "network/cluster/replica/peer.h"
 
 #define NODE_COUNT 6
 #define GROUP_ID 7

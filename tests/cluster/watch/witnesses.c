@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/cluster/replica/witness.h"
+#include "network/cluster/replica/witness.h"
 #include "tests/cluster/watch/watch.h"
 
 #define FILE_BYTES_MAX 256

@@ -13,7 +13,7 @@ TOP = pathlib.Path(__file__).resolve().parents[3]
 
 
 def mistakes(page, tests):
-    modules = {path.name: path for folder in ("fs", "service") for path in (TOP / folder).rglob("*.[ch]")}
+    modules = {path.name: path for folder in ("fs", "service", "network") for path in (TOP / folder).rglob("*.[ch]")}
     for name in re.findall(r"`(\w+\.[ch])`", page):
         if name not in modules:
             yield f"there is no module {name}"

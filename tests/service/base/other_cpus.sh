@@ -2,7 +2,7 @@
 # other_cpus.sh TEST_CRC: the sums work on CPUs that have only one of SSE 4.2 and PCLMUL, or neither.
 set -eu
 cd "$(dirname "$0")/../../.."
-if grep -rnE '\b(crc64_[a-z]+_(refl|norm)|crc32_(ieee|gzip_refl)|crc16_t10dif)\(' engine service fs tools |
+if grep -rnE '\b(crc64_[a-z]+_(refl|norm)|crc32_(ieee|gzip_refl)|crc16_t10dif)\(' engine service network fs tools |
     grep -v '^service/base/crc.h:'; then
     echo "FAILED: these calls must go through service/base/crc.h" >&2
     exit 1

@@ -6,11 +6,11 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "service/remote/gateway/gateway.h"
-#include "service/remote/protocol/protocol.h"
+#include "network/remote/gateway/gateway.h"
+#include "network/remote/protocol/protocol.h"
 #include "service/net/listener.h"
 #include "service/net/tls.h"
-#include "service/remote/router/remote_router.h"
+#include "network/remote/router/remote_router.h"
 #include "tests/service/conformance/conformance.h"
 
 #include "tests/service/conformance/cases.h"

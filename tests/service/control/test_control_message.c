@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/replica/peer_message.h"
+#include "network/cluster/replica/peer_message.h"
 #include "service/core/rows.h"
 
 static void structures_survive(void **state)

@@ -11,7 +11,7 @@
 #include "service/core/mutation_codec.h"
 #include "tests/service/sample_settings.h"
 #ifdef TEST_SHARDS
-#include "service/cluster/shards/janitor.h"
+#include "network/cluster/shards/janitor.h"
 #endif
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)

@@ -1,7 +1,7 @@
 /* Who owns what a remote user creates, and which requests a credential may send. See docs/credentials.md. */
 #include <sys/stat.h>
 
-#include "service/remote/gateway/access.h"
+#include "network/remote/gateway/access.h"
 #include "tests/service/gateway/single_server.h"
 
 #define USER 1000

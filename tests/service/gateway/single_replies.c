@@ -5,8 +5,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "service/remote/client/client_state.h"
-#include "service/remote/gateway/positions.h"
+#include "network/remote/client/client_state.h"
+#include "network/remote/gateway/positions.h"
 #include "tests/service/gateway/single_server.h"
 
 #define HOUR_MS 3600000

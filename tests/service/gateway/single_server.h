@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "service/core/broker.h"
-#include "service/remote/gateway/journal.h"
-#include "service/remote/protocol/protocol.h"
+#include "network/remote/gateway/journal.h"
+#include "network/remote/protocol/protocol.h"
 
 #define SESSION (CLIENT_SESSION_BIT | 1)
 #define SERVER_TEST(name) cmocka_unit_test_setup_teardown(name, server_set_up, server_tear_down)

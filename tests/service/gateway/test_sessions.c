@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "service/remote/protocol/protocol.h"
-#include "service/remote/protocol/sessions.h"
+#include "network/remote/protocol/protocol.h"
+#include "network/remote/protocol/sessions.h"
 
 #define TOKEN(n) ((uint64_t)(n) * (SESSION_COUNT_MASK + 1))
 #define TIMEOUT_MS UINT64_C(1000)

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "service/kafka/server/spread.h"
+#include "network/kafka/server/spread.h"
 #include "support/random.h"
 
 #define NODES 5

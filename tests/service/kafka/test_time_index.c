@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "service/kafka/server/time_index.h"
-#include "service/kafka/wire/records.h"
+#include "network/kafka/server/time_index.h"
+#include "network/kafka/wire/records.h"
 #include "support/random.h"
 
 #define ENTRIES_MAX 20000

@@ -1,6 +1,6 @@
 # The protocol links without the service, because it does no I/O.
-test('kafka group protocol', executable('test_group', 'test_group.c', '../../../service/kafka/groups/group.c',
-  '../../../service/kafka/groups/member.c', '../../../service/kafka/groups/member_ids.c',
+test('kafka group protocol', executable('test_group', 'test_group.c', '../../../network/kafka/groups/group.c',
+  '../../../network/kafka/groups/member.c', '../../../network/kafka/groups/member_ids.c',
   include_directories: [test_includes, project_root], dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
 
 # Each has its suite, its file and perhaps a class.

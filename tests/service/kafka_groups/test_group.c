@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "service/kafka/groups/group.h"
+#include "network/kafka/groups/group.h"
 #include "support/random.h"
 
 #define SESSION_MS 1000

@@ -13,7 +13,7 @@
 #include <walrus/walrus_undo.h>
 
 #include "released_bytes.h"
-#include "service/cluster/machine/digest.h"
+#include "network/cluster/machine/digest.h"
 
 enum { OPEN_FOLDERS_MAX = 8 };
 

@@ -17,8 +17,8 @@ if have_cluster
       'walrus_point_preserve', 'walrus_compression_info', 'walrus_compress_due', 'points_hold', 'held_point_release']
     heal_renames += '-D' + name + '=model_' + name
   endforeach
-  test('cluster healer', executable('test_heal', 'test_heal.c', '../../../service/cluster/replica/heal.c',
-    '../../../service/cluster/replica/health.c', c_args: heal_renames, link_args: '-Wl,--wrap=clock_gettime',
+  test('cluster healer', executable('test_heal', 'test_heal.c', '../../../network/cluster/replica/heal.c',
+    '../../../network/cluster/replica/health.c', c_args: heal_renames, link_args: '-Wl,--wrap=clock_gettime',
     include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
   test('cluster conformance', executable('test_cluster_conformance', 'test_cluster_conformance.c', link_with: conformance,
     include_directories: test_includes, dependencies: [service_dep, cmocka]), env: node_variables,

@@ -6,7 +6,7 @@
 
 #include "../conformance/cases.h"
 #include "../conformance/conformance.h"
-#include "service/cluster/node/cluster_node.h"
+#include "network/cluster/node/cluster_node.h"
 #include "service/net/listener.h"
 #include "service/base/say.h"
 

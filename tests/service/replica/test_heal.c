@@ -15,14 +15,14 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
-#include "service/cluster/machine/image.h"
-#include "service/cluster/machine/replicated.h"
-#include "service/cluster/replica/fetch.h"
-#include "service/cluster/replica/heal.h"
-#include "service/cluster/replica/health.h"
-#include "service/cluster/replica/identity_store.h"
-#include "service/cluster/replica/replaced_logs.h"
-#include "service/cluster/replica/space.h"
+#include "network/cluster/machine/image.h"
+#include "network/cluster/machine/replicated.h"
+#include "network/cluster/replica/fetch.h"
+#include "network/cluster/replica/heal.h"
+#include "network/cluster/replica/health.h"
+#include "network/cluster/replica/identity_store.h"
+#include "network/cluster/replica/replaced_logs.h"
+#include "network/cluster/replica/space.h"
 #include "service/core/points.h"
 
 #define RUN_COUNT 3000

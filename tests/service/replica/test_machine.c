@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "../core/replica.h"
-#include "service/cluster/machine/image.h"
+#include "network/cluster/machine/image.h"
 #include "service/core/mutation_codec.h"
 
 #define NODES 3

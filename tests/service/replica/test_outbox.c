@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/machine/outbox.h"
+#include "network/cluster/machine/outbox.h"
 
 #define TIMEOUT_MS 1000
 #define WINDOW 4

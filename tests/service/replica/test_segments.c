@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/machine/segments.h"
+#include "network/cluster/machine/segments.h"
 
 static void expect_state(const struct segments *segments, uint64_t topic_id, uint64_t next_sequence, const char *wanted)
 {

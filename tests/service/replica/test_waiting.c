@@ -11,7 +11,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/wait_scope.h"
-#include "service/cluster/machine/image.h"
+#include "network/cluster/machine/image.h"
 #include "tests/support/aborts.h"
 
 #define HOLD_MS 60000

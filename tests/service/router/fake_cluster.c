@@ -10,9 +10,9 @@
 
 #include "service/core/holders.h"
 #include "service/base/clock.h"
-#include "service/remote/client/client.h"
+#include "network/remote/client/client.h"
 #include "service/core/local.h"
-#include "service/remote/gateway/gateway.h"
+#include "network/remote/gateway/gateway.h"
 #include "tests/support/comes_true.h"
 
 #define UNITS_MAX 256

@@ -5,8 +5,8 @@
 #ifndef WALRUS_TESTS_FAKE_CLUSTER_H
 #define WALRUS_TESTS_FAKE_CLUSTER_H
 
-#include "service/cluster/machine/fence.h"
-#include "service/remote/router/router.h"
+#include "network/cluster/machine/fence.h"
+#include "network/remote/router/router.h"
 
 #define FAKE_SHARDS 3
 

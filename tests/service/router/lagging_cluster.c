@@ -10,10 +10,10 @@
 #include <walrus/walrus_replica.h>
 
 #include "service/base/clock.h"
-#include "service/cluster/shards/directory_requests.h"
+#include "network/cluster/shards/directory_requests.h"
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
-#include "service/remote/router/router.h"
+#include "network/remote/router/router.h"
 
 #define CHANGES_MAX 512
 #define TIMEOUT_MS 1000

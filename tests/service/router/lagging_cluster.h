@@ -7,7 +7,7 @@
 #ifndef WALRUS_TESTS_LAGGING_CLUSTER_H
 #define WALRUS_TESTS_LAGGING_CLUSTER_H
 
-#include "service/cluster/shards/node_state.h"
+#include "network/cluster/shards/node_state.h"
 #include "tests/service/conformance/cases.h"
 
 #define LAGGING_SHARDS 2

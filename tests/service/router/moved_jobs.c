@@ -2,7 +2,7 @@
 #include "moved_jobs.h"
 
 #include "fake_cluster.h"
-#include "service/remote/router/router_state.h"
+#include "network/remote/router/router_state.h"
 #include "tests/service/conformance/cases.h"
 
 #define HOUR_MS 3600000U

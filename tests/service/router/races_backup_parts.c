@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "races.h"
-#include "service/cluster/shards/directory.h"
-#include "service/cluster/shards/restored_part.h"
+#include "network/cluster/shards/directory.h"
+#include "network/cluster/shards/restored_part.h"
 #include "service/core/local.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))

@@ -5,8 +5,8 @@
 
 #include "races.h"
 #include "service/base/parallel.h"
-#include "service/cluster/shards/backup_cut.h"
-#include "service/cluster/shards/backup_points.h"
+#include "network/cluster/shards/backup_cut.h"
+#include "network/cluster/shards/backup_points.h"
 #include "service/core/backup.h"
 #include "service/core/local.h"
 #include "service/core/rows.h"

@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "races.h"
-#include "service/cluster/shards/directory.h"
-#include "service/cluster/shards/janitor.h"
+#include "network/cluster/shards/directory.h"
+#include "network/cluster/shards/janitor.h"
 #include "service/core/broker.h"
 
 static uint64_t old_ticket;

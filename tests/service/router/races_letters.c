@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "races_letters.h"
-#include "service/cluster/shards/directory.h"
-#include "service/cluster/shards/letter_courier.h"
-#include "service/cluster/shards/letters.h"
+#include "network/cluster/shards/directory.h"
+#include "network/cluster/shards/letter_courier.h"
+#include "network/cluster/shards/letters.h"
 #include "service/core/broker.h"
 #include "tests/support/comes_true.h"
 

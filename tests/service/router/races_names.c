@@ -2,9 +2,9 @@
 #include <string.h>
 
 #include "races.h"
-#include "service/cluster/shards/directory.h"
-#include "service/cluster/shards/janitor.h"
-#include "service/cluster/steward/janitor_rounds.h"
+#include "network/cluster/shards/directory.h"
+#include "network/cluster/shards/janitor.h"
+#include "network/cluster/steward/janitor_rounds.h"
 #include "service/core/broker.h"
 
 static const char *name;

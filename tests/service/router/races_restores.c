@@ -6,12 +6,12 @@
 
 #include "races.h"
 #include "service/base/clock.h"
-#include "service/cluster/machine/rename.h"
-#include "service/cluster/shards/backup_points.h"
-#include "service/cluster/shards/directory.h"
-#include "service/cluster/shards/janitor.h"
-#include "service/cluster/shards/restored_part.h"
-#include "service/cluster/steward/janitor_rounds.h"
+#include "network/cluster/machine/rename.h"
+#include "network/cluster/shards/backup_points.h"
+#include "network/cluster/shards/directory.h"
+#include "network/cluster/shards/janitor.h"
+#include "network/cluster/shards/restored_part.h"
+#include "network/cluster/steward/janitor_rounds.h"
 #include "service/core/backup.h"
 
 #define LOST_TOPICS 8

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "races_letters.h"
-#include "service/cluster/shards/letters.h"
+#include "network/cluster/shards/letters.h"
 
 #define LISTS "ab ab c def a g hi ab j k lm"
 

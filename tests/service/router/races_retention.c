@@ -4,8 +4,8 @@
 #include <walrus/walrus_shard.h>
 
 #include "races.h"
-#include "service/cluster/monitor/upkeep.h"
-#include "service/cluster/shards/shared_retention.h"
+#include "network/cluster/monitor/upkeep.h"
+#include "network/cluster/shards/shared_retention.h"
 #include "service/consumer/partitions.h"
 #include "service/core/broker.h"
 #include "tests/support/comes_true.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "races.h"
-#include "service/cluster/shards/directory.h"
+#include "network/cluster/shards/directory.h"
 #include "service/core/broker.h"
 
 #define HOUR_MS 3600000U

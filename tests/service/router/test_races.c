@@ -1,6 +1,6 @@
 /* The work that spans shards, interrupted before each of its calls. An argument selects tests by a pattern. */
 #include "races.h"
-#include "service/cluster/shards/directory.h"
+#include "network/cluster/shards/directory.h"
 
 #define ENTRIES_MAX 64
 

@@ -10,7 +10,7 @@
 #include "service/consumer/consumer.h"
 #include "service/consumer/partitions.h"
 #include "service/core/topic_history.h"
-#include "service/remote/router/router_state.h"
+#include "network/remote/router/router_state.h"
 #include "service/report/prometheus.h"
 
 #include "tests/service/conformance/cases.h"

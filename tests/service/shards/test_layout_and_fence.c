@@ -12,9 +12,9 @@
 #include <cmocka.h>
 
 #include "service/core/backend.h"
-#include "service/cluster/machine/fence.h"
-#include "service/cluster/placement/layout.h"
-#include "service/cluster/replica/replica_files.h"
+#include "network/cluster/machine/fence.h"
+#include "network/cluster/placement/layout.h"
+#include "network/cluster/replica/replica_files.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define WRITERS 4

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/placement/placement.h"
+#include "network/cluster/placement/placement.h"
 
 #define GIB ((uint64_t)1 << 30)
 #define ROUNDS_MAX 500

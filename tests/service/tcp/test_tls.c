@@ -19,7 +19,7 @@
 #include "service/net/address.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
-#include "service/tcp/text_server.h"
+#include "network/tcp/text_server.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define PATIENCE_MS 60000

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "service/remote/router/remote_router.h"
+#include "network/remote/router/remote_router.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 

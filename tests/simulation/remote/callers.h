@@ -3,7 +3,7 @@
 #define WALRUS_SIMULATION_REMOTE_CALLERS_H
 
 #include "service/net/credential.h"
-#include "service/remote/client/client.h"
+#include "network/remote/client/client.h"
 #include "tests/simulation/simulation.h"
 
 #define CALLER_BOUND_MS 30000 /* for whatever a drill awaits */

@@ -8,7 +8,7 @@
 
 #include "service/base/crc.h"
 #include "service/net/listener.h"
-#include "service/remote/gateway/journal.h"
+#include "network/remote/gateway/journal.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/remote/remote.h"
 

@@ -1,5 +1,5 @@
 /* clocks.c - the time by which a leader stamps entries and applies retention. */
-#include "service/cluster/replica/clocks.h"
+#include "network/cluster/replica/clocks.h"
 #include "tests/simulation/situations/situations.h"
 
 #define HOUR_NS (INT64_C(3600000) * (int64_t)MS_NS)

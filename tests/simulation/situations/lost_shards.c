@@ -1,11 +1,11 @@
 /* lost_shards.c - the census of a shard on made-up nodes, and the decision that no copy of it is left. */
-#include "service/cluster/shards/lost_shards.h"
+#include "network/cluster/shards/lost_shards.h"
 
 #include <errno.h>
 
-#include "service/cluster/monitor/status.h"
-#include "service/cluster/shards/census.h"
-#include "service/cluster/shards/node_calls.h"
+#include "network/cluster/monitor/status.h"
+#include "network/cluster/shards/census.h"
+#include "network/cluster/shards/node_calls.h"
 #include "service/report/json_value.h"
 #include "tests/simulation/situations/situations.h"
 

@@ -1,11 +1,11 @@
 /* members.c - changes of members, and what a replica makes of its peers' reports and greetings. */
 #include <stdio.h>
 
-#include "service/cluster/monitor/agreement.h"
-#include "service/cluster/monitor/monitor.h"
-#include "service/cluster/raft/member_change.h"
-#include "service/cluster/calls/peer_server.h"
-#include "service/cluster/replica/clocks.h"
+#include "network/cluster/monitor/agreement.h"
+#include "network/cluster/monitor/monitor.h"
+#include "network/cluster/raft/member_change.h"
+#include "network/cluster/calls/peer_server.h"
+#include "network/cluster/replica/clocks.h"
 #include "tests/simulation/situations/situations.h"
 
 #define NEW_ADDRESS "node9:1"

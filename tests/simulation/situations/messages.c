@@ -1,5 +1,5 @@
 /* messages.c - which Raft messages the guards pass on to libraft, and how. */
-#include "service/cluster/raft/raft_receive.h"
+#include "network/cluster/raft/raft_receive.h"
 #include "tests/simulation/situations/situations.h"
 
 static struct raft_node node;

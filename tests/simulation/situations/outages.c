@@ -1,7 +1,7 @@
 /* outages.c - the first chunk of a term, which gives held jobs the time of an outage back. */
 #include <walrus/walrus_replica.h>
 
-#include "service/cluster/raft/leader.h"
+#include "network/cluster/raft/leader.h"
 #include "tests/simulation/situations/situations.h"
 
 #define START_MS UINT64_C(100000)

@@ -2,8 +2,8 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "service/cluster/replica/current.h"
-#include "service/cluster/replica/peer.h"
+#include "network/cluster/replica/current.h"
+#include "network/cluster/replica/peer.h"
 #include "tests/simulation/situations/situations.h"
 
 static struct position {

@@ -1,9 +1,9 @@
 /* recovery.c - the plan and the course of a recovery for made-up survivors, and one replica's part in it. */
-#include "service/cluster/calls/overview.h"
-#include "service/cluster/monitor/status.h"
-#include "service/cluster/recovery/recovery_step.h"
-#include "service/cluster/replica/generation.h"
-#include "service/cluster/replica/identity_store.h"
+#include "network/cluster/calls/overview.h"
+#include "network/cluster/monitor/status.h"
+#include "network/cluster/recovery/recovery_step.h"
+#include "network/cluster/replica/generation.h"
+#include "network/cluster/replica/identity_store.h"
 #include "tests/simulation/situations/situations.h"
 
 #define STEPS 80

@@ -2,8 +2,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "service/cluster/node/node_requests.h"
-#include "service/cluster/placement/layout.h"
+#include "network/cluster/node/node_requests.h"
+#include "network/cluster/placement/layout.h"
 #include "tests/simulation/situations/situations.h"
 
 #define LEAVER 3

@@ -1,10 +1,10 @@
 /* sessions.c - the table of clients' sessions against a model, and the steps that end sessions. */
-#include "service/cluster/monitor/upkeep.h"
-#include "service/cluster/calls/replica_life.h"
-#include "service/cluster/replica/clocks.h"
-#include "service/remote/client/client_state.h"
-#include "service/remote/gateway/session_upkeep.h"
-#include "service/remote/protocol/protocol.h"
+#include "network/cluster/monitor/upkeep.h"
+#include "network/cluster/calls/replica_life.h"
+#include "network/cluster/replica/clocks.h"
+#include "network/remote/client/client_state.h"
+#include "network/remote/gateway/session_upkeep.h"
+#include "network/remote/protocol/protocol.h"
 #include "tests/simulation/situations/situations.h"
 
 #define CLAIM_MS UINT64_C(800)

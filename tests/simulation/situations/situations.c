@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "service/cluster/replica/identity_store.h"
+#include "network/cluster/replica/identity_store.h"
 
 static struct replica made_up;
 static bool is_running;

@@ -7,7 +7,7 @@
 #ifndef WALRUS_SIMULATION_SITUATIONS_H
 #define WALRUS_SIMULATION_SITUATIONS_H
 
-#include "service/remote/router/directory_calls.h"
+#include "network/remote/router/directory_calls.h"
 #include "tests/simulation/kernel.h"
 
 #define SITUATION_NODES_MAX 5

@@ -1,5 +1,5 @@
 /* steward.c - the life of one copy, while its files, its members and the layout change at random. */
-#include "service/cluster/steward/steward_step.h"
+#include "network/cluster/steward/steward_step.h"
 #include "tests/simulation/situations/situations.h"
 
 #define STEPS 40

@@ -1,6 +1,6 @@
 /* takeover.c - what the Raft loop does for a recovery: the freeze, and the first step of the chosen log. */
-#include "service/cluster/raft/takeover.h"
-#include "service/cluster/raft/raft_node.h"
+#include "network/cluster/raft/takeover.h"
+#include "network/cluster/raft/raft_node.h"
 #include "tests/simulation/situations/situations.h"
 
 #define NUMBER 3

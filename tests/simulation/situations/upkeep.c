@@ -1,6 +1,6 @@
 /* upkeep.c - the upkeep of a replica: its search for a majority, and the sessions of silent and removed nodes. */
-#include "service/cluster/monitor/upkeep.h"
-#include "service/cluster/replica/clocks.h"
+#include "network/cluster/monitor/upkeep.h"
+#include "network/cluster/replica/clocks.h"
 #include "tests/simulation/situations/situations.h"
 
 #define CLAIM_MS 1000

@@ -1,5 +1,5 @@
 /* votes.c - whom a replica supports in an election, and how its doubt ends. */
-#include "service/cluster/raft/votes.h"
+#include "network/cluster/raft/votes.h"
 
 #include "tests/simulation/situations/situations.h"
 

@@ -8,9 +8,9 @@
 #include <sys/resource.h>
 #include <time.h>
 
-#include "service/kafka/wire/api.h"
-#include "service/kafka/wire/codec.h"
-#include "service/kafka/wire/records.h"
+#include "network/kafka/wire/api.h"
+#include "network/kafka/wire/codec.h"
+#include "network/kafka/wire/records.h"
 #include "tools/bench/compare/wire.h"
 #include "tools/bench/kafka/rows.h"
 #include "tools/bench/kafka/server.h"

@@ -1,9 +1,9 @@
 /* The applier's queue and the storing of images. A model stands in for the healer. */
-#include "service/cluster/replica/applier.h"
+#include "network/cluster/replica/applier.h"
 
 #include "rig.h"
-#include "service/cluster/replica/heal.h"
-#include "service/cluster/replica/space.h"
+#include "network/cluster/replica/heal.h"
+#include "network/cluster/replica/space.h"
 
 /* The test reads these only after it has joined the thread that writes them. */
 static struct {

@@ -1,6 +1,6 @@
 /* A replica's part in a backup of shards. */
 #include "rig.h"
-#include "service/cluster/shards/backup_points.h"
+#include "network/cluster/shards/backup_points.h"
 
 static enum walrus_code ask(struct service_caller *caller, const char *request, uint64_t number, size_t size)
 {

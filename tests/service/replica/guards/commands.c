@@ -1,7 +1,7 @@
 /* What the commands of a chunk do to the state machine. */
 #include "rig.h"
-#include "service/cluster/machine/digest.h"
-#include "service/cluster/machine/rename.h"
+#include "network/cluster/machine/digest.h"
+#include "network/cluster/machine/rename.h"
 #include "service/core/mutation_codec.h"
 
 static const struct holder_id worker = {2005, 1}; /* on the peer */

@@ -1,6 +1,6 @@
 /* A mutation fails on this node alone. The other nodes apply it, so this one must repeat it or give its state up. */
 #include "rig.h"
-#include "service/cluster/machine/rename.h"
+#include "network/cluster/machine/rename.h"
 #include "service/core/local.h"
 
 #define TOKEN (UINT64_C(5) << 16)

@@ -4,11 +4,11 @@
 #include <unistd.h>
 
 #include "rig.h"
-#include "service/cluster/raft_log/raft_files.h"
-#include "service/cluster/replica/generation.h"
-#include "service/cluster/replica/identity_store.h"
-#include "service/cluster/replica/replica_files.h"
-#include "service/cluster/replica/space.h"
+#include "network/cluster/raft_log/raft_files.h"
+#include "network/cluster/replica/generation.h"
+#include "network/cluster/replica/identity_store.h"
+#include "network/cluster/replica/replica_files.h"
+#include "network/cluster/replica/space.h"
 
 static void touch(const char *name)
 {

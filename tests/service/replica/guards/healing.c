@@ -1,12 +1,12 @@
 /* A load that fails leads to a peer's copy if that can help, and otherwise stops the replica with its files intact. */
-#include "service/cluster/replica/heal.h"
+#include "network/cluster/replica/heal.h"
 
 #include <errno.h>
 
 #include "rig.h"
-#include "service/cluster/replica/fetch.h"
-#include "service/cluster/replica/health.h"
-#include "service/cluster/replica/space.h"
+#include "network/cluster/replica/fetch.h"
+#include "network/cluster/replica/health.h"
+#include "network/cluster/replica/space.h"
 
 #define HEAL_CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 

@@ -6,9 +6,9 @@
 
 #include "rig.h"
 #include "service/base/clock.h"
-#include "service/cluster/monitor/file_keeper.h"
-#include "service/cluster/monitor/monitor_thread.h"
-#include "service/cluster/monitor/status.h"
+#include "network/cluster/monitor/file_keeper.h"
+#include "network/cluster/monitor/monitor_thread.h"
+#include "network/cluster/monitor/status.h"
 #include "tests/support/comes_true.h"
 
 #define OBSTACLE ".shard-1/identity.copy.new"

@@ -1,11 +1,11 @@
 /* What a replica concludes from its peers: their clocks, their generations and their failures. */
 #include "rig.h"
 #include "service/base/clock.h"
-#include "service/cluster/monitor/monitor.h"
-#include "service/cluster/replica/clocks.h"
-#include "service/cluster/replica/fetch.h"
-#include "service/cluster/replica/generation.h"
-#include "service/cluster/replica/peer.h"
+#include "network/cluster/monitor/monitor.h"
+#include "network/cluster/replica/clocks.h"
+#include "network/cluster/replica/fetch.h"
+#include "network/cluster/replica/generation.h"
+#include "network/cluster/replica/peer.h"
 
 #define HOUR_NS (3600 * SECOND_NS)
 

@@ -1,7 +1,7 @@
 /* Reads of a copy that is behind, damaged or replaced. */
 #include "rig.h"
-#include "service/cluster/replica/current.h"
-#include "service/cluster/replica/entry_sums.h"
+#include "network/cluster/replica/current.h"
+#include "network/cluster/replica/entry_sums.h"
 #include "service/core/topic_history.h"
 
 static _Thread_local unsigned failing_reads;

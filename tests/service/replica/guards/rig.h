@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "service/cluster/replica/replica.h"
+#include "network/cluster/replica/replica.h"
 
 #define SEGMENT_ENTRIES 4
 #define SECOND_NS INT64_C(1000000000)

@@ -1,5 +1,5 @@
 /* A committed append must be applied, so the node that is asked admits only what fits. */
-#include "service/cluster/replica/space.h"
+#include "network/cluster/replica/space.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "rig.h"
-#include "service/cluster/replica/spares.h"
+#include "network/cluster/replica/spares.h"
 
 #define RESERVE_BYTES (40 * MIB)
 #define BALLAST_BYTES (10 * MIB)

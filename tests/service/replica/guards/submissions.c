@@ -2,8 +2,8 @@
 #include <time.h>
 
 #include "rig.h"
-#include "service/cluster/monitor/upkeep.h"
-#include "service/remote/gateway/access.h"
+#include "network/cluster/monitor/upkeep.h"
+#include "network/remote/gateway/access.h"
 
 static struct {
     enum { BY_COMMAND, CURRENT, GIVES_UP } round;
