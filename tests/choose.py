@@ -46,6 +46,7 @@ FOLDERS = {
     "service/mounted": "service/control fs/control",
     "service/net": "service/tcp service/gateway",
     "service/parse": "service/text fuzz",
+    "service/partitions": "service/consumer service/conformance",
     "service/released": "service/released service/control",
     "service/report": "service/text service/core tools/cmd fs/status",
     "service/request": "service/control service/released guards",

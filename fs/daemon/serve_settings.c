@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "service/base/say.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/net/address_list.h"
 
 #define HOUR_MS UINT64_C(3600000)

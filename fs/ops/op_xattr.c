@@ -18,7 +18,7 @@
 #include "fs/state/node_name.h"
 #include "fs/state/partition_names.h"
 #include "service/base/buffer.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/mounted/request_file.h"
 
 #define PREFIX "user.walrus."

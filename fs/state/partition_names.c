@@ -9,7 +9,7 @@
 #include "fs/state/node_name.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/broker.h"
 
 const char *partition_names_after_split(const struct node *node, char buffer[WALRUS_NAME_MAX + 1])

@@ -9,10 +9,6 @@ service_sources += files(
   'guessed_rules.c',
   'held_terms.c',
   'late_take.c',
-  'partitions.c',
-  'partitions_kept.c',
-  'partitions_remove.c',
-  'partitions_restore.c',
   'sequence_runs.c',
   'topic_users.c',
 )

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "service/base/array.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/operation.h"
 #include "service/jobs/letter_route.h"
 

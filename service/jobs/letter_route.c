@@ -10,7 +10,7 @@
 
 #include <walrus/walrus_metadata.h>
 
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/broker.h"
 #include "service/core/operation.h"
 

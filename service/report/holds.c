@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "service/base/array.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/backend.h"
 #include "service/core/points.h"
 

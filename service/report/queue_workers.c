@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "service/base/array.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 
 struct adding {
     struct queue_workers *workers;

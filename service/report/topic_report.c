@@ -9,7 +9,7 @@
 #include <walrus/walrus_inspect.h>
 
 #include "service/base/array.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/compression.h"
 #include "service/parse/topic_config.h"
 #include "service/report/queue_workers.h"

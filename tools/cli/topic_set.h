@@ -2,7 +2,7 @@
 #ifndef WALRUS_TOOLS_TOPIC_SET_H
 #define WALRUS_TOOLS_TOPIC_SET_H
 
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "tools/cli/format.h"
 
 /* Zero-initialize it, and end it with topic_set_close(). */

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/compression.h"
 #include "service/host/log_features.h"
 #include "tools/cli/format.h"

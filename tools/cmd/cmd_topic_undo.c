@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/topics.h"
 

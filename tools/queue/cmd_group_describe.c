@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "service/base/array.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
 #include "tools/cli/output.h"

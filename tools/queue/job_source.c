@@ -7,7 +7,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/broker.h"
 #include "service/core/mutation.h"
 #include "service/jobs/job_steer.h"

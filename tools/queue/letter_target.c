@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "service/base/buffer.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 
 #define REFUSAL "cannot use '%s' as the dead-letter topic: "
 

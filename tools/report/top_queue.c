@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "service/base/escape.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/jobs/job_json.h"
 #include "service/report/queue_workers.h"
 #include "tools/report/top_screen.h"

@@ -9,7 +9,7 @@
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "network/cluster/monitor/upkeep.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/points.h"
 #include "service/core/rows.h"
 #include "network/remote/router/router.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "service/base/clock.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/broker.h"
 #include "network/kafka/groups/calls.h"
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/broker.h"
 #include "network/remote/gateway/access.h"
 

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/backend.h"
 #include "service/core/broker.h"
 #include "network/kafka/wire/topic_ids.h"

@@ -8,7 +8,7 @@
 
 #include "service/base/wire.h"
 #include "service/consumer/consumer.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/backend.h"
 #include "service/core/broker.h"
 #include "service/core/result_list.h"

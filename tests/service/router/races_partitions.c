@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "races.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/partition_guard.h"
 
 #define HOUR_NS UINT64_C(3600000000000)

@@ -6,7 +6,7 @@
 #include "races.h"
 #include "network/cluster/monitor/upkeep.h"
 #include "network/cluster/shards/shared_retention.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/broker.h"
 #include "tests/support/comes_true.h"
 

@@ -8,7 +8,7 @@
 #include "service/base/clock.h"
 #include "service/base/wait_scope.h"
 #include "service/consumer/consumer.h"
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/topic_history.h"
 #include "network/remote/router/router_state.h"
 #include "service/report/prometheus.h"

@@ -5,7 +5,7 @@
  * so its repeat and a later deletion recognize the topic. That needs no clock, because the times must only be equal.
  * Older versions and levels write undated records, and for those the times of the deletions must do.
  */
-#include "service/consumer/partitions_kept.h"
+#include "service/partitions/partitions_kept.h"
 
 #include <errno.h>
 #include <stdlib.h>

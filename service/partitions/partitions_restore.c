@@ -5,9 +5,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "service/consumer/partitions.h"
-#include "service/consumer/partitions_kept.h"
-#include "service/consumer/partitions_private.h"
+#include "service/partitions/partitions.h"
+#include "service/partitions/partitions_kept.h"
+#include "service/partitions/partitions_private.h"
 #include "service/core/backend.h"
 #include "service/core/partition_guard.h"
 

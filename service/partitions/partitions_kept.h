@@ -2,7 +2,7 @@
 #ifndef WALRUS_SERVICE_PARTITIONS_KEPT_H
 #define WALRUS_SERVICE_PARTITIONS_KEPT_H
 
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/partition_guard.h"
 
 /* Each shard of a cluster gives out its own range of ids, and dates a deletion by its own clock. */

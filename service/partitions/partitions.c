@@ -1,7 +1,7 @@
 /* partitions.c - finds, opens, creates and grows partitioned topics. partitions_remove.c deletes them. */
 #include <walrus/walrus_metadata.h>
 
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "service/consumer/partitions_private.h"
+#include "service/partitions/partitions_private.h"
 #include "service/core/backend.h"
 #include "service/core/broker.h"
 #include "service/core/partition_guard.h"

@@ -12,7 +12,7 @@
  */
 #include <errno.h>
 
-#include "service/consumer/partitions.h"
+#include "service/partitions/partitions.h"
 #include "service/core/backend.h"
 #include "service/core/broker.h"
 
