@@ -450,8 +450,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case ARGP_KEY_END:
         if (top->cli->json)
             argp_error(state, "top has no JSON output; use `walrus stat --watch --json`");
-        if (top->cli->argument_count > 0)
-            snprintf(top->order.filter, sizeof(top->order.filter), "%s", top->cli->arguments[0]);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -468,14 +466,18 @@ static int run_top(struct cli *cli, int argc, char **argv)
     top.look.cli = cli;
     cli_parse(cli, argc, argv, &top);
     cli->only_reads = true;
-    if (!top_terminal_moves())
+    if (cli->argument_count > 0)
+        snprintf(top.order.filter, sizeof(top.order.filter), "%s", cli->arguments[0]);
+    if (!isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO))
         return cli_error(cli, CLI_UNAVAILABLE,
                          "this command needs a full-screen terminal; use `walrus stat --watch` instead");
     cli_catch_signals();
-    screen = begin_screen();
+    screen = top_terminal_moves() ? begin_screen() : NULL;
     if (screen == NULL)
         return cli_error(cli, CLI_UNAVAILABLE,
-                         "unknown terminal type; check $TERM, or use `walrus stat --watch` instead");
+                         "TERM='%s' is not a full-screen terminal that this machine knows; set TERM=xterm, or use "
+                         "`walrus stat --watch` instead",
+                         getenv("TERM") != NULL ? getenv("TERM") : "");
     mvaddstr(0, 0, "walrus top  opening the log ..."); /* of 100,000 topics that takes a second */
     refresh();
     look(&top);
@@ -484,7 +486,7 @@ static int run_top(struct cli *cli, int argc, char **argv)
     endwin();
     delscreen(screen);
     if (top.now.taken_ns == 0 && top.error.code != WALRUS_OK) /* what is wrong from the start is told where it stays */
-        status = cli_fail(cli, &top.error, NULL);
+        status = cli_fail_log(cli, &top.error, NULL);
     look_end(&top.look, NULL);
     snapshot_free(&top.before);
     snapshot_free(&top.now);
@@ -509,7 +511,7 @@ const struct command cmd_top = {
     .arguments_max = 1,
     .doc = "Shows a live table of the topics: append and consume rates, the lag and condition of the slowest group, "
            "unsynced entries and disk use. Enter shows a queue's workers and jobs. Press ? for the keys and q to quit.\vFILTER shows only topics and groups whose name contains "
-           "that text. Narrow terminals show fewer columns. Without a mount, the log is opened only briefly when it "
+           "that text. A path in a mount selects that log, and filters by the rest of the path. Narrow terminals show fewer columns. Without a mount, the log is opened only briefly when it "
            "has changed. For a pipe or TERM=dumb, use `walrus stat --watch`.",
     .options = top_options,
     .run = run_top,

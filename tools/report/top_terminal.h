@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-/* Standard input and output are a terminal on which the cursor can be put anywhere. */
+/* True if the terminal can put the cursor anywhere. Replaces a $TERM that this machine does not know by a common one. */
 bool top_terminal_moves(void);
 
 #endif
