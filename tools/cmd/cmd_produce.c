@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/cut_line.h"
 #include "service/core/broker.h"
 #include "service/parse/words.h"
 #include "tools/cli/log_notes.h"
@@ -62,6 +63,8 @@ struct produce {
     size_t scanned; /* of these, bytes known to hold no delimiter */
     size_t done;    /* of these, bytes that are appended */
     int fd;         /* that they come from */
+    uint64_t fd_bytes; /* read from it so far */
+    size_t last_read_bytes;
     struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
     size_t slice_count;
     size_t slice_limit;
@@ -487,7 +490,14 @@ static enum walrus_code read_current_info(struct produce *produce, struct walrus
     return code == WALRUS_E_VERSION ? read_info(produce, info, error) : code;
 }
 
-/* Asks at the last moment, because the input may have lasted for days. */
+static bool is_stream(int fd)
+{
+    struct stat attributes;
+
+    return fstat(fd, &attributes) == 0 && !S_ISREG(attributes.st_mode);
+}
+
+/* Decides about a last line without a delimiter. Asks at the last moment, because the input may have lasted for days. */
 static int check_unfinished(struct produce *produce, const char *file, bool *drops)
 {
     struct walrus_error error = {0};
@@ -496,23 +506,28 @@ static int check_unfinished(struct produce *produce, const char *file, bool *dro
 
     while (status == CLI_OK && read_current_info(produce, &info, &error) != WALRUS_OK)
         status = outlive_daemon(produce, &error);
-    *drops = status == CLI_OK && info.drops_unfinished;
-    if (*drops) {
-        produce->has_dropped_line = true;
+    if (status != CLI_OK)
+        return status;
+    /* A single entry without a delimiter is usual, as from printf. */
+    bool may_be_cut = info.is_unique && produce->fd_bytes > produce->used && is_stream(produce->fd);
+
+    *drops = info.drops_unfinished ||
+             (may_be_cut && (is_whole_buffers(produce->fd_bytes) || is_whole_buffers(produce->last_read_bytes)));
+    produce->has_dropped_line |= *drops;
+    if (*drops || may_be_cut)
         progress_hide(&produce->progress);
-        cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes (unfinished=drop)", file,
-                 produce->used);
-    }
-    return status;
+    if (*drops)
+        cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes%s", file, produce->used,
+                 info.drops_unfinished ? " (unfinished=drop)" : ": " CUT_LINE_REASON);
+    else if (may_be_cut)
+        cli_note(produce->cli, "%s: the last line has no end, and is appended as it is; if a writer can die within a "
+                 "line, run `walrus topic config %s unfinished=drop`", file, produce->topic_name);
+    return CLI_OK;
 }
 
-/* A single entry without a delimiter is usual, as from printf. */
 static bool is_cut_with_id(const struct produce *produce, int fd)
 {
-    struct stat attributes;
-
-    return produce->metadata.id != NULL && produce->metadata.entry_count > 0 && !produce->whole_file &&
-           fstat(fd, &attributes) == 0 && !S_ISREG(attributes.st_mode);
+    return produce->metadata.id != NULL && produce->metadata.entry_count > 0 && !produce->whole_file && is_stream(fd);
 }
 
 static int produce_fd(struct produce *produce, int fd, const char *file)
@@ -523,6 +538,7 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
     produce->scanned = 0;
     produce->done = 0;
     produce->fd = fd;
+    produce->fd_bytes = 0;
     produce->metadata.starts_lines = !produce->whole_file && produce->delimiter == '\n';
     for (;;) {
         ssize_t got;
@@ -547,6 +563,8 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
         if (got == 0)
             break;
         produce->used += (size_t)got;
+        produce->last_read_bytes = (size_t)got;
+        produce->fd_bytes += (uint64_t)got;
         produce->read_bytes += (uint64_t)got;
         progress_update(&produce->progress, produce->read_bytes);
         if (!produce->whole_file) {
@@ -736,7 +754,8 @@ const struct command cmd_produce = {
     .doc = "Appends each line of the FILEs to TOPIC as an entry. Reads standard input if FILE is missing or is -. "
            "Creates the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to "
            "2,000. A last line without a newline is an entry too, unless a signal interrupted the input or the topic "
-           "has unfinished=drop. If that setting drops a line, produce appends all other lines and exits with 65."
+           "has unfinished=drop. A unique topic also drops it if the writer of a pipe seems to have died, which leaves a "
+           "multiple of 4 KiB. After a dropped line, produce appends all other lines and exits with 65."
            "\n\nIn a partitioned topic, the hash of an entry's key selects its partition, as in "
            "Kafka's Java client. A byte order mark that starts a file of lines is no part of a key. Entries without a "
            "key take turns. To choose a partition, name it: TOPIC/3.\n\nAn "
