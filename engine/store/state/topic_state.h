@@ -99,6 +99,7 @@ struct topic_writer {
     uint64_t next_block_index;
     uint64_t room_bytes; /* for more blocks of the append that makes some (options.topic_bytes_max) */
     bool must_not_wait;  /* what the append that has its turn was told (WALRUS_NONBLOCK) */
+    bool may_draw;       /* likewise (APPEND_MAY_DRAW) */
     bool has_stepped;    /* since open: an append has found the clock behind (topic_clock.c) */
     uint64_t append_ns;  /* time of the newest append, also of one that failed: times never go back within a topic */
     struct durable_probe probe;

@@ -129,6 +129,7 @@ enum walrus_code append_begin(struct walrus_topic *topic, unsigned flags, bool i
     if (is_batch)
         atomic_store(&topic->batch_running, true);
     topic->writer.must_not_wait = (flags & WALRUS_NONBLOCK) != 0;
+    topic->writer.may_draw = (flags & APPEND_MAY_DRAW) != 0;
     enum walrus_code code = check_topic(topic, error);
     turn->behind = topic->writer.last_shared;
     if (code == WALRUS_OK && turn->behind != 0) {

@@ -47,6 +47,8 @@ struct append_turn {
 /* Beside the flags of walrus.h: what is to be waited for after the write, append_complete() waits for. So with
  * WALRUS_NONBLOCK, a sync or a batch that has not settled is no reason to say WOULD_BLOCK. */
 #define APPEND_DEFERRED (1u << 16)
+/* The entries are results of jobs that free space, so a new block may draw on the ballast. */
+#define APPEND_MAY_DRAW (1u << 17)
 
 /*
  * Takes append_lock and checks that the topic takes appends; holds the lock on success only. Says WOULD_BLOCK with
