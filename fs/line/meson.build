@@ -1,5 +1,4 @@
 fs_sources += files(
-  'binary.c',
   'cutter.c',
   'line_events.c',
   'line_record.c',

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/line/binary.h"
+#include "service/parse/binary.h"
 #include "fs/line/line.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/refusal.h"

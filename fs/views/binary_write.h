@@ -1,5 +1,5 @@
 /*
- * binary_write.h - what an open topic does about binary data, which fs/line/binary.h tells from text.
+ * binary_write.h - what an open topic does about binary data, which service/parse/binary.h tells from text.
  *
  * A known format is stored exactly, or its first write fails. Other binary data is stored as lines, and the close fails
  * if it has added a delimiter. The file is locked for each call.

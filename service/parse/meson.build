@@ -1,5 +1,6 @@
 service_sources += files(
   'batch_parser.c',
+  'binary.c',
   'config_file.c',
   'field_doubt.c',
   'job_answer.c',

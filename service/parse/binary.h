@@ -2,8 +2,8 @@
  * binary.h - tells binary data from text. A topic of lines ends its last line with a delimiter, which damages a binary
  * file.
  */
-#ifndef WALRUSFS_BINARY_H
-#define WALRUSFS_BINARY_H
+#ifndef WALRUS_SERVICE_BINARY_H
+#define WALRUS_SERVICE_BINARY_H
 
 #include <stdbool.h>
 #include <stddef.h>

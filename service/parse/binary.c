@@ -1,4 +1,4 @@
-#include "fs/line/binary.h"
+#include "service/parse/binary.h"
 
 #include <stdint.h>
 #include <string.h>
