@@ -123,6 +123,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case 'g':
         consume->group = argument;
+        consume->has_group = true;
         return 0;
     case 'p':
         consume->peek = true;
@@ -341,11 +342,13 @@ static const struct argp_option consume_options[] = {
      1},
     {"output", KEY_OUTPUT, "TOPIC", 0,
      "append each line that a job prints to TOPIC, in one step with the job's acknowledgement, so exactly once. A job "
-     "may print up to 2,000 lines and 64 MiB",
+     "may print up to 2,000 lines and 64 MiB. Give each filter of a topic its own --group, or they divide its entries",
      1},
     {"batch", KEY_BATCH, "N", 0,
-     "give each job up to N entries that are ready, at most 2,000; it never waits for more. A batch that fails is halved "
-     "until the entry at fault is alone. grep fails if nothing matches, so write `grep PATTERN || [ $? = 1 ]`",
+     "give each job up to N entries that are ready, at most 2,000; it never waits for more. Exit code 0 "
+     "acknowledges them all, so the command must read them all. A batch that fails is halved "
+     "until the entry at fault is alone. grep fails if nothing matches, and drops the lines around binary data, so "
+     "write `grep -a PATTERN || [ $? = 1 ]`",
      1},
     {"jobs", 'j', "N", 0, "run up to N jobs side by side (default 1)", 1},
     {"stdin", KEY_STDIN, "pipe|file", 0,

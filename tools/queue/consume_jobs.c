@@ -11,6 +11,7 @@
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
 #include "service/consumer/late_take.h"
+#include "tools/queue/shared_group.h"
 
 #define PREDECESSOR_WAIT_MS 60000U /* longer than a server keeps the jobs of a silent client */
 #define PREDECESSOR_POLL_MS 5
@@ -92,7 +93,7 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
         run.first = job_run_of(&other->entries).first;
     consume->output.result_count = 0;
     for (run.end = run.first; (other = find_success(&consume->worker, consumer, run.end)) != NULL;) {
-        if (!output_topic_add(&consume->output, &other->runner.job.output.bytes))
+        if (output_topic_add(&consume->output, &other->runner.job.output.bytes) != OUTPUT_ADDED)
             return false;
         run.end = job_run_of(&other->entries).end;
     }
@@ -111,14 +112,15 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     return true;
 }
 
-/* If the output is beyond a limit, it changes the slot's outcome instead. */
+/* If the output cannot be stored as it is, it changes the slot's outcome instead. */
 static enum walrus_code finish_with_output(struct consume *consume, struct worker_slot *slot,
                                            struct walrus_error *error)
 {
     char why[JOB_WHY_MAX];
 
     consume->output.result_count = 0;
-    if (output_topic_add(&consume->output, &slot->runner.job.output.bytes)) {
+    enum output_verdict verdict = output_topic_add(&consume->output, &slot->runner.job.output.bytes);
+    if (verdict == OUTPUT_ADDED) {
         bool is_lost = false;
         enum walrus_code code =
             store_results(consume, slot->origin.source, job_run_of(&slot->entries), &is_lost, error);
@@ -127,11 +129,18 @@ static enum walrus_code finish_with_output(struct consume *consume, struct worke
         if (code != WALRUS_E_TOO_LARGE && (code != WALRUS_E_TOO_MANY || error->system_errno == EDQUOT))
             return code;
         (void)snprintf(why, sizeof(why), "its output is too large: %.200s", error->message);
-    } else {
+    } else if (verdict == OUTPUT_TOO_MANY_LINES) {
         (void)snprintf(why, sizeof(why), "the command printed more than the limit of %u lines (--output)",
                        WALRUS_BATCH_ENTRIES_MAX);
+    } else {
+        (void)snprintf(
+            why, sizeof(why),
+            "the command printed binary data, which a topic of lines would damage; while the topic is empty, "
+            "run `walrus topic config %.200s framing=write`",
+            consume->output.name);
     }
-    worker_refuse_output(slot, why);
+    /* A command such as gzip prints its format for every job, so dead letters would not help. */
+    worker_refuse_output(slot, why, verdict == OUTPUT_BINARY_FILE);
     return WALRUS_OK;
 }
 
@@ -211,8 +220,7 @@ void consume_jobs_retire_cursor(struct consume *consume)
 
 /* ---- starting and waiting ---- */
 
-/* Of another machine's worker, nothing is known. This process itself has no job, so it can only have lost a cursor. */
-static bool has_ended(const struct service_worker *worker)
+bool consume_jobs_worker_has_ended(const struct service_worker *worker)
 {
     const struct service_worker self = service_worker_here((uint32_t)getpid());
 
@@ -226,11 +234,12 @@ static bool has_ended(const struct service_worker *worker)
     return is_zombie || worker->pid == self.pid;
 }
 
-void consume_jobs_await_predecessor(const struct consume *consume)
+void consume_jobs_await_predecessor(struct consume *consume)
 {
     const uint64_t until_ms = monotonic_ms() + PREDECESSOR_WAIT_MS;
     uint64_t awaited = WALRUS_NO_JOB;
 
+    shared_group_warn(consume);
     if (consume->output.name == NULL || consume->worker.job_count > 1)
         return;
     do {
@@ -243,7 +252,8 @@ void consume_jobs_await_predecessor(const struct consume *consume)
             continue;
         }
         /* A live worker in another PID namespace can look ended, but it moves on to its next job. */
-        if (!has_ended(&report.held_worker) || (awaited != WALRUS_NO_JOB && report.held_sequence != awaited))
+        if (!consume_jobs_worker_has_ended(&report.held_worker) ||
+            (awaited != WALRUS_NO_JOB && report.held_sequence != awaited))
             return;
         awaited = report.held_sequence;
     } while (monotonic_ms() < until_ms && out_idle(&std_out, PREDECESSOR_POLL_MS));

@@ -10,8 +10,9 @@ bool consume_jobs_have_room(const struct consume *consume);
 /*
  * Call it for a lane that has just been opened. The guard of a killed worker gives its jobs back only once their
  * processes are gone. A successor with --output waits for that, so that its results do not overtake theirs.
+ * It also warns a filter that shares its group by accident (shared_group.h).
  */
-void consume_jobs_await_predecessor(const struct consume *consume);
+void consume_jobs_await_predecessor(struct consume *consume);
 
 /* Starts the job for the entries that the lane has just taken. */
 enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error *error);
@@ -28,5 +29,9 @@ enum walrus_code consume_jobs_wait(struct consume *consume, int ms, struct walru
  * job is settled.
  */
 void consume_jobs_retire_cursor(struct consume *consume);
+
+/* False for a worker of another machine, of which nothing is known. True for this process, which may have lost a
+ * cursor. */
+bool consume_jobs_worker_has_ended(const struct service_worker *worker);
 
 #endif

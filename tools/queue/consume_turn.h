@@ -45,6 +45,7 @@ struct consume {
     char **typed; /* while the options are parsed: the words of the command line, in their order */
     struct look look;
     const char *group;
+    bool has_group;           /* the command line has named it */
     struct printing printing; /* its count is that of the entries still wanted */
     bool follow;
     bool served; /* --served: never has the log for itself */

@@ -304,6 +304,7 @@ void job_run(struct job *job)
                       .pidfd = (int)syscall(SYS_pidfd_open, leader, 0)};
     supervise(&run, timeout_at_ns);
     job->result.start_failure = record->start_failure;
+    job->result.left_input = job_input_has_rest(&job->input);
     record->leader = 0;
     (void)waitpid(leader, &job->result.wait_status, 0);
     if (run.pidfd >= 0)

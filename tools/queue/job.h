@@ -26,8 +26,9 @@ struct job_result {
     int wait_status;   /* of the leader */
     bool was_ended;    /* the leader did not exit by itself, or its output was not complete */
     bool timed_out;
-    bool cut_off; /* the daemon was lost, so another worker may get the entry */
-    bool starved; /* the feeder died before the job had the whole entry */
+    bool cut_off;    /* the daemon was lost, so another worker may get the entry */
+    bool starved;    /* the feeder died before the job had the whole entry */
+    bool left_input; /* see job_input_has_rest() */
 };
 
 /* While job_run() runs, other threads may only set `is_lost` and write to `wake_fd`. */

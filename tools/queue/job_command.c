@@ -97,8 +97,9 @@ void job_command_explain_grep(const struct cli *cli, const struct job_command *c
         strstr(text, "||") != NULL)
         return;
     has_told = true;
-    cli_note(cli,
-             "grep exits with 1 when nothing matches, which fails the job; write --exec 'grep PATTERN || [ $? = 1 ]'");
+    cli_note(
+        cli,
+        "grep exits with 1 when nothing matches, which fails the job; write --exec 'grep -a PATTERN || [ $? = 1 ]'");
 }
 
 char **job_command_arguments(const struct job_command *command, char *job)

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -123,6 +124,14 @@ bool job_input_complete(struct job_input *input)
     close(input->anchor);
     input->anchor = -1;
     return true;
+}
+
+bool job_input_has_rest(const struct job_input *input)
+{
+    int unread_bytes = 0;
+
+    /* A file's offset stays 0 if the job maps it, or opens /dev/stdin. */
+    return ioctl(input->fd, FIONREAD, &unread_bytes) == 0 && unread_bytes > 1 && lseek(input->fd, 0, SEEK_CUR) != 0;
 }
 
 void job_input_close(struct job_input *input)

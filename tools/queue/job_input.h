@@ -27,6 +27,9 @@ int job_input_open(struct job_input *input, enum job_input_kind kind, const stru
 /* Call it once the feeder has exited. Returns false if it left the entry incomplete. */
 bool job_input_complete(struct job_input *input);
 
+/* Call it once the job has exited. True if it has left more than a last delimiter unread. In doubt it is false. */
+bool job_input_has_rest(const struct job_input *input);
+
 /* A feeder goes on for as long as a process that the job left behind can read. */
 void job_input_close(struct job_input *input);
 

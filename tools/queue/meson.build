@@ -25,6 +25,7 @@ tool_sources += files(
   'letter_target.c',
   'output_topic.c',
   'queue_options.c',
+  'shared_group.c',
   'shell_text.c',
   'worker.c',
 )

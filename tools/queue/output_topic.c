@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "service/parse/binary.h"
 #include "tools/cli/cli.h"
 
 enum walrus_code output_topic_open(struct output_topic *output, struct service *log, enum walrus_framing framing,
@@ -25,21 +26,30 @@ void output_topic_close(struct output_topic *output)
     topic_set_close(&output->set);
 }
 
-bool output_topic_add(struct output_topic *output, const struct buffer *lines)
+enum output_verdict output_topic_add(struct output_topic *output, const struct buffer *lines)
 {
     size_t count = output->result_count;
+    /* Reading such a topic adds no delimiter, so its entries keep theirs. */
+    bool is_raw = output->set.framing == WALRUS_FRAMING_WRITE;
+    bool is_open = lines->length > 0 && lines->chars[lines->length - 1] != output->delimiter;
+    bool is_file = (is_open || is_raw) && binary_format_of(lines->bytes, lines->length) != NULL;
+    /* Other binary data is one intact entry if it has no delimiter, as on the mount. */
+    bool is_binary = is_file || (is_open && memchr(lines->bytes, output->delimiter, lines->length) != NULL &&
+                                 binary_is_likely(lines->bytes, lines->length));
 
-    for (size_t start = 0, length; start < lines->length; start += length + 1) {
+    if (is_binary && !is_raw)
+        return is_file ? OUTPUT_BINARY_FILE : OUTPUT_BINARY;
+    for (size_t start = 0, length; start < lines->length; start += length) {
         const char *line = lines->chars + start;
-        const char *end = memchr(line, output->delimiter, lines->length - start);
+        const char *end = is_binary ? NULL : memchr(line, output->delimiter, lines->length - start);
 
         if (count == WALRUS_BATCH_ENTRIES_MAX)
-            return false;
-        length = end != NULL ? (size_t)(end - line) : lines->length - start;
-        output->results[count++] = (struct walrus_result){.payload = {line, length}};
+            return OUTPUT_TOO_MANY_LINES;
+        length = end != NULL ? (size_t)(end + 1 - line) : lines->length - start;
+        output->results[count++] = (struct walrus_result){.payload = {line, length - (end != NULL && !is_raw)}};
     }
     output->result_count = count;
-    return true;
+    return OUTPUT_ADDED;
 }
 
 enum walrus_code output_topic_route(struct output_topic *output, struct walrus_error *error)

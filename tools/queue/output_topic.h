@@ -22,8 +22,15 @@ enum walrus_code output_topic_open(struct output_topic *output, struct service *
                                    struct walrus_error *error);
 void output_topic_close(struct output_topic *output);
 
-/* Adds a result for each line. Returns false, and adds none, if they would be too many. */
-bool output_topic_add(struct output_topic *output, const struct buffer *lines);
+enum output_verdict {
+    OUTPUT_ADDED,
+    OUTPUT_TOO_MANY_LINES,
+    OUTPUT_BINARY,      /* a delimiter at its end would damage it */
+    OUTPUT_BINARY_FILE, /* the same for a known format, such as gzip */
+};
+
+/* Adds a result for each line, or none at all. With framing=write, binary data is one result. */
+enum output_verdict output_topic_add(struct output_topic *output, const struct buffer *lines);
 
 /* Gives each result its topic or partition. */
 enum walrus_code output_topic_route(struct output_topic *output, struct walrus_error *error);

@@ -185,10 +185,13 @@ static void finish_as_failed(struct worker_slot *slot)
     }
 }
 
-void worker_refuse_output(struct worker_slot *slot, const char *why)
+void worker_refuse_output(struct worker_slot *slot, const char *why, bool is_own_fault)
 {
     explain(slot, why);
-    finish_as_failed(slot);
+    if (is_own_fault)
+        finish_by_own_fault(slot);
+    else
+        finish_as_failed(slot);
 }
 
 static void retry_or_fail(const struct worker *worker, struct worker_slot *slot)
@@ -253,6 +256,21 @@ static void widen_batches(const struct worker *worker, const struct worker_slot 
         search->most = search->most * 2 < worker->batch_entries ? search->most * 2 : 0;
 }
 
+/* The batch is acknowledged all the same, because commands such as `head` and `grep -q` stop early on purpose. */
+static void warn_of_unread_input(const struct worker *worker, const struct worker_slot *slot)
+{
+    static bool has_told;
+
+    if (has_told || slot->entries.count == 1 || !slot->runner.job.result.left_input)
+        return;
+    has_told = true;
+    cli_note(
+        worker->cli,
+        "warning: the command did not read all of %s, but its exit code 0 acknowledges them all. If it handles one "
+        "job, leave out --batch; `walrus cursor set` brings the jobs back. Later batches are not reported",
+        slot->name);
+}
+
 static void finish_without_output(struct worker_slot *slot, int failure)
 {
     if (failure == EFBIG) {
@@ -291,6 +309,7 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
     } else if (job->output.lost_errno != 0) {
         finish_without_output(slot, job->output.lost_errno);
     } else if (!result->timed_out && is_success) {
+        warn_of_unread_input(worker, slot);
         widen_batches(worker, slot);
         finish(slot, CONSUMER_ACKNOWLEDGE);
     } else {

@@ -100,8 +100,8 @@ uint64_t worker_start(struct worker *worker, const struct job_origin *origin, st
 /* Waits up to `ms` for an attempt to end. Then starts the retries that are due, and ends the commands of lost jobs. */
 void worker_wait(struct worker *worker, int ms);
 
-/* Turns a success into a failure, because the job's output cannot be stored. */
-void worker_refuse_output(struct worker_slot *slot, const char *why);
+/* Turns a success into a failure, because the job's output cannot be stored. The worker's own fault stops it. */
+void worker_refuse_output(struct worker_slot *slot, const char *why, bool is_own_fault);
 
 /* Points the job's source, and the subject of notes, to the slot's topic. */
 void worker_select(const struct worker_slot *slot);

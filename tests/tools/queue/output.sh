@@ -106,7 +106,7 @@ for rest in 'exec sleep 1000' true; do
 done
 fresh grep 3
 stage 69 --batch 3 --exec 'grep x'
-said 'grep PATTERN || [ $? = 1 ]'
+said 'grep -a PATTERN || [ $? = 1 ]'
 stage 0 --batch 3 --exec 'grep x || [ $? = 1 ]'
 has "" 0
 fresh much 2
@@ -215,16 +215,16 @@ said "now go to another partition"
 fresh heir 4
 "$WALRUS" consume --batch 2 --output "$out" --exec 'touch began; exec sleep 600' "$in" &
 killed=$!
-require eventually test -e began
-require eventually pgrep -P $killed -x job-guard >/dev/null
+eventually test -e began
+eventually pgrep -P $killed -x job-guard >/dev/null
 guard=$(pgrep -P $killed -x job-guard)
-require kill -STOP "$guard"
+kill -STOP "$guard"
 kill -9 $killed
 wait $killed 2>/dev/null
 "$WALRUS" consume --batch 2 --output "$out" "$in" -- cat 2>said &
 heir=$!
 is_waiting() { [ "$(w group describe --json default | jq "select(.topic == \"$in\").workers")" = 2 ]; }
-require eventually is_waiting
+eventually is_waiting
 kill -CONT "$guard"
 wait $heir
 exited 0 $?

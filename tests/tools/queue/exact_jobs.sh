@@ -1,0 +1,107 @@
+#!/bin/bash
+# A job is acknowledged only for what was really done, or the worker says what was not.
+# shellcheck source=tests/fs/lib.sh
+# shellcheck disable=SC2016,SC2317 # the job expands its own command; conditions are called by name
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:=walrus}"
+setup
+cd "$WORK" || exit 99
+export WALRUS_DATA_DIR=$DATA
+start -o retention=all,transport=plain
+
+w() { "$WALRUS" "$@"; }
+# fresh NAME COUNT: the jobs 1 to COUNT in the topic $in. $out does not exist yet.
+fresh() {
+    in=$1 out=$1-out
+    rm -f began
+    seq "$2" | w produce "$in"
+}
+# stage CODE OPTION...: runs a worker from $in to $out, and compares its exit code.
+stage() {
+    w consume --output "$out" "$in" "${@:2}" 2>said
+    expect "$in: exit code" "$1" $?
+}
+said() { expect "$in: lines with '$1' in: $(cat said)" 1 "$(grep -cF -- "$1" said)"; }
+was_silent() { expect "$in: messages" "" "$(cat said)"; }
+has_jobs() { expect "$in: jobs" "$1" "$(w job ls --json "$in" | wc -l)"; }
+
+# ---- the advised grep keeps the lines around binary data ----
+fresh advice 1
+stage 69 --exec 'grep x'
+advice=$(sed -n "s/.*write --exec '\(.*\)'/\1/p" said)
+in=zeros out=zeros-out
+printf 'x 1\ncut\0\0\0\0\0\0\0\0\0\nx \377\nx \0\n' >>mnt/zeros
+LC_ALL=C.UTF-8 stage 0 --batch 9 --exec "${advice/PATTERN/x}"
+same "$advice" <(printf 'x 1\nx \377\nx \0\n') "mnt/$out"
+
+# ---- a batch that is not read to its end ----
+for kind in pipe file; do
+    fresh "unread-$kind" 9
+    stage 0 --batch 3 --stdin $kind --exec 'read -r job; echo "$job"'
+    said "did not read all of the batch of entries 0 to 2"
+    expect "$in: stopping early still works" "1 4 7" "$(xargs <"mnt/$out")"
+    has_jobs 0
+    for command in cat 'cat /dev/stdin'; do
+        fresh "read-$kind-${#command}" 9
+        stage 0 --batch 3 --stdin $kind --exec "$command"
+        was_silent
+    done
+done
+in=large out=large-out
+head -c 3M /dev/zero | tr '\0' x | fold -w 4000 | w produce large
+stage 0 --batch 2000 --exec 'head -n 1'
+said "did not read all"
+fresh single 20
+stage 0 --exec true
+was_silent
+
+# ---- output is stored as it was printed, or not at all ----
+fresh packed 3000
+stage 69 --batch 2000 --dead-letter dead -- gzip
+said "run \`walrus topic config $out framing=write\`"
+has_jobs 3000
+w topic config "$out" framing=write >/dev/null
+stage 0 --batch 2000 -- gzip
+same "$in" <(seq 3000) <(zcat <"mnt/$out")
+expect "$in: one entry for each batch" 2 "$(w topic info --json "$out" | jq .next_sequence)"
+seq 3000 | gzip | tail -c +11 >noise
+fresh noisy 2
+stage 0 --dead-letter noisy-dead --exec 'read -r n; [ $n = 1 ] && cat noise || printf text'
+expect "$in: only the job with binary output fails" "text, 1" "$(cat "mnt/$out"), $(cat mnt/noisy-dead)"
+fresh documents 1
+w topic create --framing write "$out"
+stage 0 --exec 'printf "a\n\nbc"'
+expect "$in: lines keep their newlines" $'a\n|\n|bc|' "$(w cat -f '%s|' "$out")"
+
+# ---- filters that share the group `default` ----
+fresh shared 4
+stage 0 -n 1 -- cat
+was_silent
+stage 0 -n 1 -- cat
+was_silent
+out=second
+stage 0 -n 1 -- cat
+said "has already consumed entries of 'shared'"
+out=third
+stage 0 -g default -- cat
+was_silent
+has_workers() { [ "$(w group describe --json default | jq "select(.topic == \"$in\").workers")" = "$1" ]; }
+"$WALRUS" consume --follow --output=shared-out "$in" -- cat &
+follower=$!
+eventually has_workers 1
+stage 1 -- cat
+said "another consumer also reads 'shared'"
+out=shared-out
+stage 1 --exec 'sed -n p'
+was_silent
+kill $follower
+wait $follower
+
+# ---- with -j, the jobs of several partitions have equal sequences, and each must end once ----
+in=parts out=parts-out
+w topic create --partitions 4 parts
+for part in 0 1 2 3; do seq $((part * 50 + 1)) $((part * 50 + 50)) >>mnt/parts/$part; done
+stage 0 -j 8 --dead-letter parts-dead --exec 'read -r n; [ $((n % 7)) != 0 ] || { sleep 0.05; exit 1; }; echo $n'
+same "$in: results" <(seq 200 | awk '$0 % 7') <(sort -n "mnt/$out")
+same "$in: dead letters" <(seq 7 7 200) <(sort -n mnt/parts-dead)
+finish
