@@ -268,7 +268,11 @@ static bool handle_read(struct request *request, bool may_wait)
         open_file_unlock(file);
         return false;
     }
-    if (takes && offset != file->consuming->last_end) {
+    int status = awaits_answer(file) ? held_entries_check_early_read(request, file) : 0;
+    if (status != 0) {
+        fuse_reply_err(request->req, status);
+        done = true;
+    } else if (takes && offset != file->consuming->last_end) {
         fuse_reply_err(request->req, refusal(request, NULL, EINVAL,
                                              "cannot read at another offset: a consuming file can seek only within its "
                                              "last entry; read the topic or .peek instead"));

@@ -26,6 +26,7 @@ struct holder {
     struct caller opener;
     struct result_parser *results; /* NULL until the first `emit` */
     bool has_started_results;      /* for the write that waits in durable_acks */
+    bool has_swallowed_ack;        /* the last write was only `ack`, but it continued the payload of a result */
 };
 
 static const struct caller *opener_of(const struct open_file *file)
@@ -427,6 +428,12 @@ static bool is_one_answer(const struct request *request)
     return job_answer_parse(request->data, request->size, &answer) == NULL;
 }
 
+static bool is_ack(const struct request *request)
+{
+    struct job_answer answer;
+    return job_answer_parse(request->data, request->size, &answer) == NULL && answer.verb == JOB_ACK;
+}
+
 /* NULL without memory. */
 static struct result_parser *make_results(const struct request *request, struct open_file *file)
 {
@@ -486,6 +493,8 @@ static int take_input(struct request *request, struct open_file *file)
 {
     bool has_ended = false;
     bool has_results = results_of(file) != NULL || result_parser_begins(request->data, request->size);
+    ((struct holder *)file->state)->has_swallowed_ack =
+        results_of(file) != NULL && result_parser_is_in_payload(results_of(file)) && is_ack(request);
     int status = has_results ? take_results(request, file, &has_ended) : take_word(request, file, &has_ended);
     if (status == 0 && has_ended) {
         end_entry(file, (uint64_t)request->offset + request->size);
@@ -495,6 +504,22 @@ static int take_input(struct request *request, struct open_file *file)
         atomic_fetch_add(&file->read_end, request->size);
     }
     return status;
+}
+
+int held_entries_check_early_read(struct request *request, struct open_file *file)
+{
+    static const char reason[] = "the last result ends in ack, and the job has no answer; end each emit with a newline";
+    struct holder *holder = file->state;
+    struct result_parser *results = results_of(file);
+    if (results != NULL && holder->has_swallowed_ack) {
+        result_parser_fail(results, EINVAL, reason);
+        return refuse(request, EINVAL, "emit", reason);
+    }
+    /* This may also be a library that reads ahead, after a payload such as "feedback". */
+    if (results != NULL && result_parser_ends_in_ack(results)) {
+        consuming_note(request->fs, file, EINVAL, "%s: a read waits: %s", service_topic_name(file->topic), reason);
+    }
+    return 0;
 }
 
 /* Unlocks the file. */
@@ -516,12 +541,6 @@ static void complete_write(struct request *request)
     struct open_file *file = open_file_of(request);
     open_file_lock(file, true);
     answer_write_locked(request, file);
-}
-
-static bool is_ack(const struct request *request)
-{
-    struct job_answer answer;
-    return job_answer_parse(request->data, request->size, &answer) == NULL && answer.verb == JOB_ACK;
 }
 
 static bool start_results(const struct request *request, struct open_file *file)

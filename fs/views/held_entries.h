@@ -30,6 +30,12 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
 /* The `write` of such a kind: `ack` acknowledges all that was read, `nack` gives it back, `extend` keeps it. */
 bool held_entries_write(struct request *request, bool may_wait);
 
+/*
+ * For a read that would wait for the file's own answer. Returns an errno if the worker believes that it has answered,
+ * because it would hang. The file is locked.
+ */
+int held_entries_check_early_read(struct request *request, struct open_file *file);
+
 /* Names each worker on .work that has let its job time out, once, in .walrus/errors and the log. Any thread. */
 void held_entries_report_overdue(struct fs *fs);
 

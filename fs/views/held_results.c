@@ -10,6 +10,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/staged_entries.h"
 #include "service/core/handover.h"
+#include "service/parse/field_doubt.h"
 
 #define RECORD "results"
 #define STARTED_TOPICS_MAX 16 /* a start runs in the loop, which all other requests wait for */
@@ -47,6 +48,13 @@ static enum walrus_code prepare_topics(struct fs *fs, const struct caller *opene
             if (status != 0) {
                 return service_fail(error, WALRUS_E_INVALID, status, "cannot store results in '%.200s': %s",
                                     batch->topics[i], strerrordesc_np(status));
+            }
+            const char *doubt = topic == NULL ? field_doubt_of_topic(batch->topics[i]) : NULL;
+            if (doubt != NULL) {
+                return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                                    "cannot create '%.200s' for a result: the name has %s; write one space after emit "
+                                    "and a TAB after the name, or create that topic first",
+                                    batch->topics[i], doubt);
             }
             lacks_some |= topic == NULL;
             service_topic_close(topic);

@@ -54,10 +54,43 @@ static bool is_start_of(const char *word, const char *text, size_t length)
     return length <= strlen(word) && strncasecmp(word, text, length) == 0 && memchr(text, '\0', length) == NULL;
 }
 
+/* Whether the first line has the TAB or the " =" of a result, but does not start with an answer. */
+static bool resembles_result(const char *text, size_t length)
+{
+    const char *newline = memchr(text, '\n', length);
+    size_t line_length = newline != NULL ? (size_t)(newline - text) : length;
+    if (memchr(text, '\t', line_length) == NULL && memmem(text, line_length, " =", 2) == NULL)
+        return false;
+    size_t word_length = 0;
+    while (text[word_length] != ' ' && text[word_length] != '\t')
+        word_length++;
+    for (enum job_verb verb = JOB_ACK; verb <= JOB_FAIL; verb++) {
+        if (word_is(text, word_length, job_verb_name(verb)))
+            return false;
+    }
+    return true;
+}
+
 bool result_parser_begins(const void *data, size_t length)
 {
     const char *text = word_trim(data, &length);
-    return length > 0 && (text[0] == '@' || is_start_of(EMIT, text, MIN(length, EMIT_LENGTH - 1)));
+    return length > 0 &&
+           (text[0] == '@' || is_start_of(EMIT, text, MIN(length, EMIT_LENGTH - 1)) || resembles_result(text, length));
+}
+
+bool result_parser_is_in_payload(const struct result_parser *parser)
+{
+    const struct batch_parser *batch = &parser->batch;
+    return batch->state == BATCH_IN_TEXT && batch->field_kind == 0 && batch->entries[batch->entry_count - 1].length > 0;
+}
+
+bool result_parser_ends_in_ack(const struct result_parser *parser)
+{
+    const struct batch_parser *batch = &parser->batch;
+    const size_t length = strlen("ack");
+    const struct batch_staged_entry *last = batch->entry_count > 0 ? &batch->entries[batch->entry_count - 1] : NULL;
+    return last != NULL && last->length > length &&
+           memcmp(batch->data + last->offset + last->length - length, "ack", length) == 0;
 }
 
 /* Whether more bytes could make a valid line of it, which it is not yet. */

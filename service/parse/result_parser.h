@@ -36,10 +36,16 @@ void result_parser_init(struct result_parser *parser, const struct batch_limits 
 void result_parser_reset(struct result_parser *parser);
 
 /*
- * Whether a write starts with a result or one of its fields, or ends inside the word `emit`. Wrong spaces around that
- * word count too, so that an `ack` cannot pass over the error.
+ * Whether a write starts with a result or one of its fields, or ends inside the word `emit`. A result with wrong
+ * spaces around that word, or with another word, counts too, so that an `ack` cannot pass over the error.
  */
 bool result_parser_begins(const void *data, size_t length);
+
+/* Whether the input so far ends in a text payload that has begun. */
+bool result_parser_is_in_payload(const struct result_parser *parser);
+
+/* Whether the last result ends in `ack`, as it does if its line lacks the newline. */
+bool result_parser_ends_in_ack(const struct result_parser *parser);
 
 /* False while it has had no input since its reset. */
 bool result_parser_is_used(const struct result_parser *parser);

@@ -92,7 +92,8 @@ class Results(Worker):
     def test_bad_line_forbids_ack(self):
         file = self.take()
         for bad in (self.emit("a") + b"emit without a tab\n", f"emit\t{self.out}\ta\n".encode(), b" " + self.emit("a"),
-                    b"@key\tloose\nack\n"):
+                    b"@key\tloose\nack\n", f"emti {self.out}\ta\n".encode(), f"{self.out}\ta\n".encode(),
+                    f"emt {self.out} =1\na\n".encode()):
             self.refused(errno.EINVAL, file, bad)
             self.refused(errno.EINVAL, file, b"ack\n")
             file.write(b"nack\n")
@@ -100,6 +101,43 @@ class Results(Worker):
         self.refused(errno.E2BIG, file, self.emit("a") * 2001)
         self.refused(errno.E2BIG, file, b"ack\n")
         self.expect(b"", [1, 2, 3])
+
+    def test_mistyped_answer_allows_ack(self):
+        file = self.take()
+        for typo in b"akc\n", b"extnd 5m\n", b"nack\tsoon\n":
+            self.refused(errno.EINVAL, file, typo)
+        file.write(b"ack\n")
+        self.expect(b"", [2, 3])
+
+    def test_spaces_create_no_topic(self):
+        self.out = f" {self.name}-out"
+        file = self.take()
+        file.write(self.emit("a"))
+        self.refused(errno.EINVAL, file, b"ack\n")
+        self.assertFalse(os.path.exists(self.out))
+        pathlib.Path(self.out).touch()
+        file.write(b"ack\n")
+        self.expect(b"a\n", [2, 3])
+
+    def test_missing_newline_fails_the_next_read(self):
+        file = self.take()
+        os.set_blocking(file.fileno(), False)
+        file.write(self.emit("a")[:-1])
+        file.write(b"ack\n")
+        with self.assertRaisesRegex(OSError, os.strerror(errno.EINVAL)):
+            file.read(100)
+        self.refused(errno.EINVAL, file, b"ack\n")
+        self.expect(b"", [1, 2, 3])
+
+    def test_payload_may_end_in_ack(self):
+        file = self.take()
+        os.set_blocking(file.fileno(), False)
+        for write in self.emit("b")[:-1], b"ack\n", self.emit("feedback"):
+            file.write(write)
+        self.assertIsNone(file.read(100))
+        self.assertIn(f"{self.jobs}: a read waits".encode(), content(".walrus/errors"))
+        file.write(b"ack\n")
+        self.expect(b"back\nfeedback\n", [2, 3])
 
     def test_failed_ack_can_be_repeated(self):
         self.out = f"{self.name}/later/out"
