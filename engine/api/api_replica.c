@@ -182,6 +182,11 @@ void walrus_replica_enable_level_5(struct walrus_log *log)
     atomic_store(&log->replica_has_level_5, true);
 }
 
+void walrus_replica_enable_level_6(struct walrus_log *log)
+{
+    atomic_store(&log->replica_has_level_6, true);
+}
+
 void walrus_replica_schedule_jobs(struct walrus_log *log)
 {
     atomic_store(&log->replica_schedules_jobs, true);

@@ -257,6 +257,9 @@ enum walrus_code walrus_group_get_queue(struct walrus_log *log, const char *grou
  * Stores the backoff of a group (NULL: "default"; 0: none); durable on return. It applies to entries that are taken
  * from then on, by any call. Such an entry is delayed by walrus_backoff_delay_ms() when it is given back or rejected,
  * its job timeout passes, its handle is closed or its process is killed. walrus_cursor_release() delays nothing.
+ *
+ * A handle with both walrus_cursor_set_holder() and walrus_cursor_keep_keys() serves a worker that supervises its jobs
+ * and reports each failure itself. So a close or a kill does not delay the jobs of that handle.
  */
 enum walrus_code walrus_group_set_backoff(struct walrus_log *log, const char *group, uint32_t backoff_ms,
                                           struct walrus_error *error);

@@ -97,6 +97,12 @@ void walrus_replica_steer_jobs(struct walrus_log *log);
  */
 void walrus_replica_enable_level_5(struct walrus_log *log);
 
+/*
+ * The same for cluster level 6, in which version 0.2.5 differs. Closing a supervising handle then delays none of its
+ * jobs; see walrus_group_set_backoff().
+ */
+void walrus_replica_enable_level_6(struct walrus_log *log);
+
 /* The namespace in which dead letters wait for another log. */
 #define WALRUS_TRANSIT_NAMESPACE "walrus-transit-5d1c7e40"
 

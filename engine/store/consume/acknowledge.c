@@ -80,8 +80,11 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     cursor->queue.redeliveries += repeated;
     cursor->queue.totals_changed |= repeated > 0;
     cursor->queue.claims_changed = true;
+    /* An open delays nothing on a replica. */
+    bool is_spared = backoff_ms != 0 && !cursor->topic->log->is_replica && delay_spares_held_locked(handle);
+    enum delivery_mark mark = is_marked ? DELIVERY_LAST : is_spared ? DELIVERY_DUE : DELIVERY_PLAIN;
     if (terms->as_jobs || backoff_ms != 0)
-        code = queue_state_save_deliveries_locked(cursor, first, end, 1, is_marked, error);
+        code = queue_state_save_deliveries_locked(cursor, first, end, 1, mark, error);
     struct claim_terms claim = claim_of(handle, terms->lease_ms, terms->as_jobs, 1);
     claim.backoff_ms = is_last ? 0 : backoff_ms; /* after its last delivery an entry only moves, so it need not wait */
     claim.is_last = is_marked;
@@ -514,7 +517,7 @@ enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequenc
             activity_note_failure_locked(cursor, count);
         /* If this fails, a crash leaves the counts one too high. */
         if (!counted && cursor->checkpoint.stream)
-            (void)queue_state_save_deliveries_locked(cursor, sequence, sequence + count, -1, false, NULL);
+            (void)queue_state_save_deliveries_locked(cursor, sequence, sequence + count, -1, DELIVERY_PLAIN, NULL);
         if (may_delay)
             delay_run_locked(cursor, sequence, sequence + count, terms);
         else

@@ -31,10 +31,15 @@ void delay_run_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
         queue_state_save_delays_locked(cursor, first, end);
 }
 
+bool delay_spares_held_locked(const struct walrus_cursor *handle)
+{
+    return handle->holder_id != 0 && handle->key_keeper.holder && log_has_level_6(handle->shared->topic->log);
+}
+
 bool delay_held_locked(struct walrus_cursor *handle)
 {
     const struct holder *holder = &handle->holder;
-    if (!holder->backs_off || !holder->first)
+    if (!holder->backs_off || !holder->first || delay_spares_held_locked(handle))
         return false;
     checkpoint_await_locked(handle->shared);
     while (holder->first)

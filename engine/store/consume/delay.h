@@ -21,6 +21,12 @@ struct return_terms {
 /* Gives back first .. end - 1, which one handle holds. Needs outstanding_cut() and queue_state_ready_locked(). */
 void delay_run_locked(struct group_cursor *cursor, uint64_t first, uint64_t end, const struct return_terms *terms);
 
+/*
+ * Whether the handle's worker runs each job as a process of its own, and reports its failure. The death of that worker
+ * is then no failure of its jobs, and a backoff would let later jobs overtake them. Needs the lock.
+ */
+bool delay_spares_held_locked(const struct walrus_cursor *handle);
+
 /* For a close: gives back all that the handle holds if some of it may have a backoff. May give up the lock to wait. */
 bool delay_held_locked(struct walrus_cursor *handle);
 

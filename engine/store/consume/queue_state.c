@@ -216,7 +216,7 @@ enum walrus_code queue_state_save_shared_locked(struct group_cursor *cursor, str
 }
 
 enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
-                                                    int change, bool is_last, struct walrus_error *error)
+                                                    int change, enum delivery_mark mark, struct walrus_error *error)
 {
     struct queue_records records = {0};
     if (SABOTAGED(counts_unwritten))
@@ -225,8 +225,11 @@ enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor,
         queue_records_add_range(&records, QUEUE_DELIVERIES, first, end, deliveries_changed(0, change));
     else
         claims_list_deliveries(&cursor->claims, first, end, change, (struct claims_clock){0}, &records);
-    for (size_t i = 0; i < records.count; i++)
-        records.items[i].range.is_last = is_last && cursor->claims.stores_last;
+    for (size_t i = 0; i < records.count; i++) {
+        records.items[i].range.is_last = mark == DELIVERY_LAST && cursor->claims.stores_last;
+        if (mark == DELIVERY_DUE)
+            records.items[i].range.due_ns = 1; /* a delay that has long ended */
+    }
     return queue_state_unless_full(cursor, store(cursor, &records, false, error));
 }
 

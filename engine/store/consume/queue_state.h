@@ -43,12 +43,16 @@ enum walrus_code queue_state_save_done_locked(struct group_cursor *cursor, uint6
 enum walrus_code queue_state_save_shared_locked(struct group_cursor *cursor, struct queue_records *records,
                                                 bool *is_full, struct walrus_error *error);
 
-/*
- * Writes the delivery counts that first .. end - 1 will have after `change`. They are held, available or all new. With
- * `is_last`, their last delivery begins (overdue.h).
- */
+/* What a record of deliveries says about its entries, for an open after a crash. */
+enum delivery_mark {
+    DELIVERY_PLAIN, /* they get the backoff of their group */
+    DELIVERY_DUE,   /* they are ready at once */
+    DELIVERY_LAST,  /* their last delivery has begun (overdue.h) */
+};
+
+/* Writes the delivery counts that first .. end - 1 will have after `change`. They are held, available or all new. */
 enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
-                                                    int change, bool is_last, struct walrus_error *error);
+                                                    int change, enum delivery_mark mark, struct walrus_error *error);
 
 /* Makes the counts durable that were written so far. This call alone does not need the lock. */
 enum walrus_code queue_state_sync(struct group_cursor *cursor, struct walrus_error *error);

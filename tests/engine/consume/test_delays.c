@@ -117,6 +117,66 @@ static void delays_survive_a_kill_and_a_close(void **state)
     }
 }
 
+static void supervise(struct walrus_cursor *cursor)
+{
+    walrus_cursor_set_holder(cursor, 1);
+    walrus_cursor_keep_keys(cursor);
+}
+
+static void fail_one_supervise_one_and_die(struct temp_log *temp, void *context)
+{
+    struct walrus_topic *topic = NULL;
+    struct walrus_cursor *cursor = NULL;
+    struct walrus_entries entries = {0};
+    (void)context;
+    REQUIRE(walrus_topic_open(temp->log, "jobs", 0, NULL, &topic, NULL) == WALRUS_OK);
+    REQUIRE(walrus_cursor_open(topic, NULL, NULL, &cursor, NULL) == WALRUS_OK);
+    supervise(cursor);
+    REQUIRE(walrus_cursor_take(cursor, &one, 0, 0, &entries, NULL) == WALRUS_OK);
+    REQUIRE(walrus_cursor_give_back(cursor, 0, 1, NULL) == WALRUS_OK);
+    REQUIRE(walrus_cursor_take(cursor, &one, 0, 0, &entries, NULL) == WALRUS_OK);
+    walrus_entries_free(&entries);
+}
+
+static void the_death_of_a_supervisor_delays_only_its_failed_jobs(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 3);
+    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    close_jobs(temp, jobs);
+    in_child(temp, fail_one_supervise_one_and_die, NULL);
+    for (uint32_t deliveries = 2; deliveries <= 3; deliveries++) {
+        jobs = open_jobs(temp, 0);
+        supervise(jobs.cursor);
+        take_job(jobs.cursor, &no_settings, 1, deliveries);
+        close_jobs(temp, jobs);
+    }
+    jobs = open_jobs(temp, 0);
+    walrus_cursor_keep_keys(jobs.cursor);
+    take_job(jobs.cursor, &no_settings, 1, 4);
+    close_jobs(temp, jobs);
+    jobs = open_jobs(temp, 0);
+    expect_next(jobs.cursor, 2);
+    close_jobs(temp, jobs);
+}
+
+static void a_replica_spares_the_jobs_of_a_supervisor_from_level_6_on(void **state)
+{
+    struct temp_log *temp = *state;
+    OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
+    struct jobs jobs = open_jobs(temp, 3);
+    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    for (uint64_t sequence = 0; sequence < 2; sequence++) {
+        supervise(jobs.cursor);
+        take_job(jobs.cursor, &no_settings, sequence, 1);
+        close_cursor(jobs.cursor);
+        jobs.cursor = open_cursor(jobs.topic, &strict);
+        expect_next(jobs.cursor, 1);
+        walrus_replica_enable_level_6(temp->log);
+    }
+    close_jobs(temp, jobs);
+}
+
 /* Entry 0 has reached the limit and entry 1 has not, in the topic "jobs" and in the dead-letter topic. */
 static void hold_a_last_delivery_and_die(struct temp_log *temp, void *context)
 {
@@ -266,6 +326,8 @@ int main(void)
         cmocka_unit_test(the_backoff_doubles_up_to_a_limit),
         LOG_TEST(a_delay_outlasts_its_handle_and_wakes_the_next),
         LOG_TEST(delays_survive_a_kill_and_a_close),
+        LOG_TEST(the_death_of_a_supervisor_delays_only_its_failed_jobs),
+        LOG_TEST(a_replica_spares_the_jobs_of_a_supervisor_from_level_6_on),
         LOG_TEST(a_kill_does_not_delay_a_job_that_only_has_to_move),
         LOG_TEST(the_last_delivery_and_a_release_get_no_delay),
         LOG_TEST(the_lag_is_the_age_of_the_oldest_unacknowledged_entry),

@@ -97,6 +97,22 @@ was_silent
 kill $follower
 wait $follower
 
+# ---- a killed batch keeps its place under a backoff, also if the log dies with the worker ----
+w group create patient --backoff 1h --max-deliveries 3 --dead-letter dead
+keeps_order() {
+    fresh "$1" 6
+    "$WALRUS" consume -g patient --batch 3 --output "$out" --exec 'touch began; exec sleep 600' "$in" &
+    eventually test -e began
+    { kill -9 $! && wait $!; } 2>/dev/null
+    eventually w topic info "$in"
+    stage 0 -g patient --batch 3 -- cat
+    expect "$in: results" "1 2 3 4 5 6" "$(w cat "$out" | xargs)"
+}
+keeps_order served
+stop
+keeps_order alone
+start -o retention=all,transport=plain
+
 # ---- with -j, the jobs of several partitions have equal sequences, and each must end once ----
 in=parts out=parts-out
 w topic create --partitions 4 parts
