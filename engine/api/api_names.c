@@ -1,5 +1,6 @@
 /* api_names.c - topics and namespaces by name. */
 #include <walrus/walrus.h>
+#include <walrus/walrus_undo.h>
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_replica.h>
 
@@ -368,7 +369,8 @@ static int refuse_if_reserved(const struct walrus_group_info *group, void *conte
         walrus_cursor_find(check->topic, group->name, &cursor, &queue, NULL) == WALRUS_E_NOT_FOUND)
         return 0;
     check->code = error_set(check->error, WALRUS_E_BUSY, 0,
-                            "the Kafka group '%s' is consuming it; stop its consumers first", group->name);
+                            "the Kafka group '%s' is consuming '%s'; stop its consumers first", group->name,
+                            walrus_topic_name(check->topic));
     return 1;
 }
 
@@ -383,25 +385,25 @@ static enum walrus_code check_no_members(struct walrus_log *log, const char *nam
     return code == WALRUS_OK ? check.code : code;
 }
 
-static enum walrus_code rename_topic(struct walrus_log *log, const char *name, const char *new_name,
-                                     struct walrus_error *error)
+static enum walrus_code rename_with_room(struct walrus_log *log, const char *name, const char *new_name,
+                                         enum rename_mode mode, bool *kept, struct walrus_error *error)
 {
-    enum walrus_code code = check_letters_stay(log, name, new_name, error);
-    if (code == WALRUS_OK)
-        code = check_no_members(log, name, error);
-    if (code != WALRUS_OK)
-        return code;
     struct room_wanted wanted = {0};
     struct walrus_error own;
+    enum walrus_code code;
     do
-        code = names_rename_topic(log, name, new_name, &own);
+        code = names_rename_topic(log, name, new_name, mode, kept, &own);
     while (api_retry(log, &wanted, &code, &own));
+    /* As in walrus_partition_unlink(), a full disk makes the deletion final. */
+    if (code == WALRUS_E_NO_SPACE && *kept && !log->is_replica)
+        code = names_rename_topic(log, name, new_name, RENAME_DELETES, kept, &own);
     return error_pass(error, code, &own);
 }
 
-enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, const char *new_name,
-                                     struct walrus_error *error)
+static enum walrus_code rename_topic(struct walrus_log *log, const char *name, const char *new_name,
+                                     enum rename_mode mode, bool *restorable, struct walrus_error *error)
 {
+    bool kept = false;
     enum walrus_code code = api_check_name(name, error);
     if (code == WALRUS_OK)
         code = api_check_name(new_name, error);
@@ -409,7 +411,28 @@ enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, c
         code = log_check_writable(log, error);
     if (code != WALRUS_OK)
         return code;
-    return error_prefix(error, rename_topic(log, name, new_name, error), "rename '%s' to '%s'", name, new_name);
+    code = check_letters_stay(log, name, new_name, error);
+    if (code == WALRUS_OK)
+        code = check_no_members(log, name, error);
+    if (code == WALRUS_OK && mode != RENAME_REFUSES)
+        code = check_no_members(log, new_name, error);
+    if (code == WALRUS_OK)
+        code = rename_with_room(log, name, new_name, mode, &kept, error);
+    if (code == WALRUS_OK && restorable)
+        *restorable = kept;
+    return error_prefix(error, code, "rename '%s' to '%s'", name, new_name);
+}
+
+enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, const char *new_name,
+                                     struct walrus_error *error)
+{
+    return rename_topic(log, name, new_name, RENAME_REFUSES, NULL, error);
+}
+
+enum walrus_code walrus_topic_replace(struct walrus_log *log, const char *name, const char *new_name, bool *restorable,
+                                      struct walrus_error *error)
+{
+    return rename_topic(log, name, new_name, RENAME_UNLINKS, restorable, error);
 }
 
 enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_topic_info *info,

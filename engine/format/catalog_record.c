@@ -51,6 +51,8 @@ enum {
     FIELD_NAMED_NS = 43,
     FIELD_COMPRESSION = 44,
     FIELD_NAMESPACE_NS = 45,
+    FIELD_SUCCESSOR_ID = 46,
+    FIELD_SUCCESSOR_NS = 47,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -157,8 +159,12 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
             p = put_u64(p, FIELD_NAMESPACE_NS, record->namespace_ns);
         }
     }
-    if (record->type == CATALOG_TOPIC_RESTORED)
+    if (record->type == CATALOG_TOPIC_RESTORED || record->successor_id)
         p = put(p, FIELD_NAME, record->name, strlen(record->name));
+    if (record->successor_id) {
+        p = put_u64(p, FIELD_SUCCESSOR_ID, record->successor_id);
+        p = put_u64(p, FIELD_SUCCESSOR_NS, record->successor_ns);
+    }
     if (record->type == CATALOG_TOPIC_RESTORED && record->namespace_id) {
         p = put_u64(p, FIELD_NAMESPACE_ID, record->namespace_id);
         p = put_u32(p, FIELD_MODE, record->mode);
@@ -222,6 +228,8 @@ static const struct tagged_member members[] = {
     [FIELD_NAMED_NS] = {NUMBER(named_ns)},
     [FIELD_COMPRESSION] = {NUMBER(compression)},
     [FIELD_NAMESPACE_NS] = {NUMBER(namespace_ns)},
+    [FIELD_SUCCESSOR_ID] = {NUMBER(successor_id)},
+    [FIELD_SUCCESSOR_NS] = {NUMBER(successor_ns)},
 };
 
 static void take_number(void *member, const uint8_t *value, size_t size)
@@ -248,6 +256,20 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         take_number(place, value, size);
         record->has_undo = record->has_undo || tag == FIELD_UNDO_MS;
     }
+}
+
+bool catalog_record_get_rename(const struct catalog_record *removal, struct catalog_record *rename)
+{
+    if (removal->successor_id == 0 ||
+        (removal->type != CATALOG_TOPIC_DELETED && removal->type != CATALOG_TOPIC_UNLINKED))
+        return false;
+    *rename = (struct catalog_record){.type = CATALOG_TOPIC_RESTORED,
+                                      .number = removal->number,
+                                      .node_id = removal->successor_id,
+                                      .time_ns = removal->time_ns,
+                                      .named_ns = removal->successor_ns};
+    memcpy(rename->name, removal->name, sizeof(rename->name));
+    return true;
 }
 
 size_t catalog_record_claimed_bytes(const uint8_t bytes[8])

@@ -68,6 +68,8 @@ struct catalog_record {
     uint64_t namespace_ns;   /* unlinked partitions: when their namespace was created */
     uint64_t namespace_id;   /* restored: not 0 if the record also creates the namespace above `name` */
     uint64_t named_ns;       /* topics: the last rename, or the split into partitions; 0: none is recorded */
+    uint64_t successor_id;   /* deleted, unlinked: not 0 if the record also renames this topic to `name` */
+    uint64_t successor_ns;   /* the named_ns of that topic */
     uint8_t drops_unfinished; /* topics: 1 for unfinished=drop */
     uint8_t has_stood; /* groups: 1: on a topic that it may stand on no more, so that it is not a new one */
     uint8_t is_temporary; /* group created: 1 if a commit made it, so that it can expire */
@@ -88,6 +90,9 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
 
 /* Returns the record's bytes, or 0 when there is no valid record. Unknown fields are passed over. */
 size_t catalog_record_decode(const uint8_t *bytes, size_t size, uint64_t log_id, struct catalog_record *record);
+
+/* The rename that the removal of a replaced topic includes. False if the record includes none. */
+bool catalog_record_get_rename(const struct catalog_record *removal, struct catalog_record *rename);
 
 /* What the first 8 bytes of a record say of its length, whether they hold or not. 0: nothing that can be. */
 size_t catalog_record_claimed_bytes(const uint8_t bytes[8]);

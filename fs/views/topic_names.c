@@ -310,10 +310,10 @@ static int remove_topic(struct request *request, const struct node *parent, cons
 }
 
 /*
- * An editor saves a file by moving it aside and writing a new one, and may then delete the old one. It may rename what
- * it made itself. Editors that we do not know by name show by the name of their backup.
+ * An editor saves a file by renaming a new one onto it, or by moving it aside first. It may do either with what it made
+ * itself. Editors that we do not know by name show by the name of their backup.
  */
-static bool is_moved_aside(struct request *request, const struct walrus_node *node)
+static bool is_edited(struct request *request, const struct walrus_node *node)
 {
     const unsigned kinds = caller_kinds_of(request->req);
     const bool is_backup = request->new_name[strlen(request->new_name) - 1] == '~';
@@ -326,13 +326,11 @@ static bool is_moved_aside(struct request *request, const struct walrus_node *no
 /* What a topic cannot do is EPERM, as for an append-only file. After EXDEV, mv would copy the lines and delete it. */
 static int explain_failed_rename(struct request *request, const struct walrus_error *error)
 {
+    if (error->code == WALRUS_E_EXISTS && (request->to_set & RENAME_NOREPLACE) != 0) {
+        return EEXIST;
+    }
     switch (error->code) {
     case WALRUS_E_EXISTS:
-        if ((request->to_set & RENAME_NOREPLACE) != 0) {
-            return EEXIST;
-        }
-        return refusal(request, request->name, EPERM,
-                       "cannot rename to '%.60s': a rename never replaces a topic; use rm first", request->new_name);
     case WALRUS_E_INVALID:
     case WALRUS_E_NOT_TOPIC:
     case WALRUS_E_BUSY:
@@ -341,6 +339,79 @@ static int explain_failed_rename(struct request *request, const struct walrus_er
     default:
         return fs_errno(request->fs, error);
     }
+}
+
+/* The group that is furthest behind in a topic. */
+struct laggard {
+    char group[WALRUS_NAME_MAX + 1];
+    uint64_t entries;
+};
+
+static int note_lag(const struct walrus_cursor_info *cursor, void *context)
+{
+    struct laggard *laggard = context;
+    if (cursor->lag_entries > laggard->entries) {
+        (void)snprintf(laggard->group, sizeof laggard->group, "%s", cursor->group);
+        laggard->entries = cursor->lag_entries;
+    }
+    return 0;
+}
+
+static struct laggard find_laggard(struct fs *fs, const char *name)
+{
+    struct laggard laggard = {0};
+    struct service_topic *topic = NULL;
+    if (service_topic_open(fs->log, name, 0, NULL, &topic, NULL) == WALRUS_OK) {
+        (void)service_cursor_list(topic, note_lag, &laggard, NULL);
+    }
+    service_topic_close(topic);
+    return laggard;
+}
+
+static void note_replaced(struct fs *fs, const char *name, uint64_t id, const struct laggard *laggard, bool restorable)
+{
+    char remedy[100] = "the topic cannot be restored";
+    char text[ERROR_TEXT_BYTES];
+    if (restorable) {
+        (void)snprintf(remedy, sizeof remedy, "to get it back, run: walrus topic restore --id %" PRIu64 " --as NAME",
+                       id);
+    } else {
+        note_final_deletion(fs, name);
+    }
+    if (laggard->entries > 0) {
+        (void)snprintf(text, sizeof text,
+                       "%.128s: a rename replaced the topic before group '%.64s' had finished %" PRIu64
+                       " of its entries; %s",
+                       name, laggard->group, laggard->entries, remedy);
+        fs_note_error(fs, ENODATA, text);
+    }
+}
+
+static int replace_topic(struct request *request, const char *name, const char *new_name)
+{
+    struct fs *fs = request->fs;
+    struct walrus_node replaced = {0};
+    struct walrus_error error;
+    bool restorable = false;
+    /* Another node may have removed the name meanwhile. */
+    enum walrus_code code = service_lookup(fs->log, new_name, &replaced, &error);
+    if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND) {
+        return fs_errno(fs, &error);
+    }
+    if (code == WALRUS_OK && is_edited(request, &replaced)) {
+        return refusal(request, request->name, EPERM,
+                       "refused to let an edited copy replace the topic '%.60s'; use mv if you mean to replace it",
+                       request->new_name);
+    }
+    const struct laggard laggard = find_laggard(fs, new_name);
+    if (service_topic_replace(fs->log, name, new_name, &restorable, &error) != WALRUS_OK) {
+        return explain_failed_rename(request, &error);
+    }
+    if (code == WALRUS_OK) {
+        topic_uses_forget_topic(&fs->uses, replaced.id, fuse_req_ctx(request->req)->pid);
+        note_replaced(fs, new_name, replaced.id, &laggard, restorable);
+    }
+    return 0;
 }
 
 int view_rename_topic(struct request *request, const struct node *parent, const struct node *new_parent)
@@ -365,15 +436,17 @@ int view_rename_topic(struct request *request, const struct node *parent, const 
                        "cannot rename a namespace or a partitioned topic; create the new one, and move each plain "
                        "topic with mv");
     }
-    if (is_moved_aside(request, &node)) {
+    if (is_edited(request, &node)) {
         return refusal(request, request->name, EPERM,
                        "refused to move the topic aside so that another file can replace it; use mv, and a name "
                        "that does not end with '~'");
     }
-    if (service_topic_rename(fs->log, name, new_name, &error) != WALRUS_OK) {
-        return explain_failed_rename(request, &error);
+    /* A free name needs no replacement, which older servers and clusters would refuse. */
+    enum walrus_code code = service_topic_rename(fs->log, name, new_name, &error);
+    if (code == WALRUS_E_EXISTS && (request->to_set & RENAME_NOREPLACE) == 0) {
+        return replace_topic(request, name, new_name);
     }
-    return 0;
+    return code == WALRUS_OK ? 0 : explain_failed_rename(request, &error);
 }
 
 const struct view_names view_names_topics = {

@@ -302,7 +302,13 @@ __attribute__((noinline)) static enum walrus_code rename_topic(struct walrus_log
         if (walrus_lookup(log, parent, &node, NULL) == WALRUS_E_NOT_FOUND)
             return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "no namespace '%s'", parent);
     }
-    return walrus_topic_rename(log, mutation->name, mutation->other_name, error);
+    if (mutation->kind == MUTATION_TOPIC_RENAME)
+        return walrus_topic_rename(log, mutation->name, mutation->other_name, error);
+    bool restorable = false;
+    enum walrus_code code = walrus_topic_replace(log, mutation->name, mutation->other_name, &restorable, error);
+    if (code == WALRUS_OK && mutation->result.number != NULL)
+        *mutation->result.number = restorable;
+    return code;
 }
 
 /* ---- the log ----------------------------------------------------------------------------------------------------- */
@@ -346,10 +352,14 @@ static void forget_deleted(struct service *service, uint64_t topic_id, const cha
 __attribute__((noinline)) static enum walrus_code delete_topic(struct service *service, const struct mutation *mutation)
 {
     struct walrus_node node = {0};
-    (void)walrus_lookup(service->log, mutation->name, &node, NULL);
-    enum walrus_code code = mutation->kind == MUTATION_TOPIC_UNLINK
-                                ? unlink_topic(service->log, mutation)
-                                : walrus_topic_delete(service->log, mutation->name, mutation->result.error);
+    enum walrus_code code;
+    (void)walrus_lookup(service->log, mutation_deleted_name(mutation), &node, NULL);
+    if (mutation->kind == MUTATION_TOPIC_REPLACE)
+        code = rename_topic(service->log, mutation);
+    else if (mutation->kind == MUTATION_TOPIC_UNLINK)
+        code = unlink_topic(service->log, mutation);
+    else
+        code = walrus_topic_delete(service->log, mutation->name, mutation->result.error);
     if (code == WALRUS_OK && node.id != 0)
         forget_deleted(service, node.id, NULL);
     return code;
@@ -433,6 +443,7 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
         return create_topic(service, mutation);
     case MUTATION_TOPIC_DELETE:
     case MUTATION_TOPIC_UNLINK:
+    case MUTATION_TOPIC_REPLACE:
         return delete_topic(service, mutation);
     case MUTATION_UNDO_CONFIGURE:
         return walrus_undo_configure(log, &mutation->undo, error);

@@ -79,8 +79,14 @@ enum mutation_kind {
     MUTATION_TOPIC_RENAME = 256,   /* other_name: the new name */
     MUTATION_TOPIC_SET_RULE = 257, /* id: the tag of a row of topic_rules.h; sequence: its value */
     MUTATION_FINISH = 258,         /* slices: one, see result_list.h */
+    MUTATION_TOPIC_REPLACE = 259,  /* a rename that unlinks other_name; number: 1 if that topic can be restored */
     MUTATION_KIND_END
 };
+
+static inline bool mutation_renames(enum mutation_kind kind)
+{
+    return kind == MUTATION_TOPIC_RENAME || kind == MUTATION_TOPIC_REPLACE;
+}
 
 /* A flag of MUTATION_TOPIC_CREATE: MUTATION_TOPIC_SET_RULE will follow, so a level without it creates no topic. */
 #define CREATE_FOR_TAGS (1U << 15)
@@ -178,5 +184,13 @@ struct mutation {
     struct mutation_result result;
     void (*complete)(struct mutation *mutation); /* see SUBMIT_PENDING */
 };
+
+/* The name whose topic the mutation deletes or unlinks, or NULL. */
+static inline const char *mutation_deleted_name(const struct mutation *mutation)
+{
+    if (mutation->kind == MUTATION_TOPIC_REPLACE)
+        return mutation->other_name;
+    return mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK ? mutation->name : NULL;
+}
 
 #endif

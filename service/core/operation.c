@@ -150,6 +150,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                               RULES(WRITE, HANDLE, 5, MAY_KEEP_MORE, OTHER)},
     CHANGE(FINISH) = {"store results", RIGHT_WRITE, FIELD_CURSOR | FIELD_ENTRIES,
                       RULES(CONSUME, HANDLE, 5, KEEPS_NO_MORE, ROUTINE)},
+    CHANGE(TOPIC_REPLACE) = {"replace a topic", RIGHT_ADMIN, FIELD_NAME | FIELD_OTHER_NAME | FIELD_TICKET,
+                             RESULT_NUMBER, FIELD_TICKET, RULES(RENAME, NEW_NAME, 6, MAY_KEEP_MORE, MOVE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},

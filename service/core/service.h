@@ -211,6 +211,10 @@ enum walrus_code service_topic_trim(struct service_topic *topic, uint64_t sequen
 enum walrus_code service_topic_rename(struct service *service, const char *name, const char *new_name,
                                       struct walrus_error *error);
 
+/* Likewise as walrus_topic_replace(). Needs cluster level 6, even if `new_name` is free. */
+enum walrus_code service_topic_replace(struct service *service, const char *name, const char *new_name,
+                                       bool *restorable, struct walrus_error *error);
+
 /* A topic that was open before. A log that has gone back to an earlier state gives ids out again. */
 struct topic_identity {
     uint64_t id;

@@ -22,6 +22,19 @@ enum walrus_code service_topic_rename(struct service *service, const char *name,
     return code == WALRUS_OK ? service_submit(service, &rename, error) : code;
 }
 
+enum walrus_code service_topic_replace(struct service *service, const char *name, const char *new_name,
+                                       bool *restorable, struct walrus_error *error)
+{
+    uint64_t kept = 0;
+    struct mutation replace = {MUTATION_TOPIC_REPLACE, .name = name, .other_name = new_name, .result.number = &kept};
+    enum walrus_code code = mutation_check(&replace, error);
+    if (code == WALRUS_OK)
+        code = service_submit(service, &replace, error);
+    if (code == WALRUS_OK && restorable != NULL)
+        *restorable = kept != 0;
+    return code;
+}
+
 struct search {
     query_asker *ask;
     void *context;

@@ -188,7 +188,8 @@ static enum walrus_code rename_topic(struct mounted *mounted, const struct mutat
     if (mounted_check_name(mutation->name, error) != WALRUS_OK ||
         mounted_check_name(mutation->other_name, error) != WALRUS_OK)
         return WALRUS_E_INVALID;
-    if (renameat2(mounted->root_fd, mutation->name, mounted->root_fd, mutation->other_name, RENAME_NOREPLACE) == 0)
+    const unsigned flags = mutation->kind == MUTATION_TOPIC_REPLACE ? 0 : RENAME_NOREPLACE;
+    if (renameat2(mounted->root_fd, mutation->name, mounted->root_fd, mutation->other_name, flags) == 0)
         return WALRUS_OK;
     const int status = errno;
     char action[WALRUS_NAME_MAX + sizeof "rename '' to"];
@@ -226,6 +227,7 @@ static enum walrus_code route(struct service *service, struct mutation *mutation
     case MUTATION_GROUP_DELETE:
         return change_name(service->own, mutation);
     case MUTATION_TOPIC_RENAME:
+    case MUTATION_TOPIC_REPLACE:
         return rename_topic(service->own, mutation);
     case MUTATION_NAMESPACE_CREATE:
     case MUTATION_PARTITIONS_GROW:

@@ -164,7 +164,6 @@ static enum walrus_code check_name(const struct check *check, bool is_read)
     return code == WALRUS_OK ? decide(check, may_use_name(check, &found)) : code;
 }
 
-/* The operation itself refuses a new name that exists. */
 static enum walrus_code check_rename(const struct check *check)
 {
     const char *new_name = check->arguments->other_name != NULL ? check->arguments->other_name : "";
@@ -174,6 +173,9 @@ static enum walrus_code check_rename(const struct check *check)
         code = permission_find(check->scope, check->user, new_name, &found, check->error);
     if (code != WALRUS_OK)
         return code;
+    /* A plain rename itself refuses a new name that exists. */
+    if (found.exists && check->arguments->kind == MUTATION_TOPIC_REPLACE)
+        return decide(check, may_use_name(check, &found));
     return decide(check, found.is_reachable && permission_grants(check->user, &found.parent, W_OK));
 }
 

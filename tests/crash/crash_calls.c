@@ -1,6 +1,8 @@
 /*
  * crash_calls.c - the calls a script makes, each framed by what the model must know before and after it.
  */
+#include <walrus/walrus_undo.h>
+
 #include "crash_script.h"
 
 #include "sample_metadata.h"
@@ -379,27 +381,52 @@ static void delete_topic(struct script *script)
     close_handle(topic);
 }
 
-/* The topic exchanges its name with one that does not exist, so the next new topic may take the old name. */
+/* The model has no restorable topics, so undo is on only for this call. */
+static enum walrus_code replace_with_undo(struct walrus_log *log, const char *name, const char *new_name,
+                                          struct walrus_error *error)
+{
+    enum walrus_code code = walrus_undo_configure(log, &(struct walrus_undo_settings){3600000, 1 << 30}, error);
+    if (code == WALRUS_OK)
+        code = walrus_topic_replace(log, name, new_name, NULL, error);
+    if (code == WALRUS_OK)
+        code = walrus_topic_purge(log, NULL, 0, NULL, error);
+    return code == WALRUS_OK ? walrus_undo_configure(log, &(struct walrus_undo_settings){0}, error) : code;
+}
+
+/* The topic exchanges its name with one that it replaces or that does not exist, so a new topic may take the old name. */
 static void rename_topic(struct script *script)
 {
     struct model *model = &script->model;
     struct model_topic *topic = script_some_topic(script);
     struct model_topic *other = &model->topics[random_below(&script->random, MODEL_TOPICS)];
     struct walrus_error error = {0};
-    if (!topic)
+    struct walrus_topic_info info;
+    const bool replaces = other != topic && random_percent(&script->random, 50);
+    if (!topic || (replaces && !script_close_cursors(script, other)))
         return;
-    script_note(script, "rename topic", topic->name);
-    if (other->exists) {
+    script_note(script, replaces ? "replace with topic" : "rename topic", topic->name);
+    if (other->exists && !replaces) {
         if (walrus_topic_rename(script->log, topic->name, other->name, &error) != WALRUS_E_EXISTS)
             script_unexpected(script, &error);
         return;
     }
+    (void)walrus_topic_info(topic->handle, &info, NULL);
     model->renamed = (size_t)(topic - model->topics);
     model->renamed_to = (size_t)(other - model->topics);
-    if (walrus_topic_rename(script->log, topic->name, other->name, &error) == WALRUS_OK)
-        model_topic_renamed(model);
+    model->renamed_id = info.id;
+    enum walrus_code code;
+    if (!replaces)
+        code = walrus_topic_rename(script->log, topic->name, other->name, &error);
+    else if (random_percent(&script->random, 50))
+        code = walrus_topic_replace(script->log, topic->name, other->name, NULL, &error);
     else
+        code = replace_with_undo(script->log, topic->name, other->name, &error);
+    if (code != WALRUS_OK) {
         script_give_up(script, &error);
+        return;
+    }
+    model_topic_renamed(model);
+    close_handle(other);
 }
 
 static bool namespace_is_used(struct script *script, const struct model_namespace *name_space)

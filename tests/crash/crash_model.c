@@ -214,6 +214,8 @@ void model_topic_renamed(struct model *model)
 {
     struct model_topic *topic = &model->topics[model->renamed], *absent = &model->topics[model->renamed_to];
     const char *former_name = topic->name;
+    if (absent->exists)
+        model_topic_deleted(model, absent);
     topic->name = absent->name;
     absent->name = former_name;
     topic->durable = true;

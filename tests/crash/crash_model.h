@@ -111,8 +111,9 @@ struct model {
     size_t shared_count;
     uint64_t next_key;     /* of payloads: never the same twice, so that a wrong entry is always seen */
     bool disk_may_fill;    /* acknowledgements out of order and delivery counts are not promised then */
-    /* In flight, if they differ: the first topic takes the name of the second, which does not exist. */
+    /* In flight, if they differ: the first topic takes the name of the second, which it replaces if that exists. */
     size_t renamed, renamed_to;
+    uint64_t renamed_id;
     const char *in_flight; /* the call, for messages */
 };
 

@@ -1,5 +1,7 @@
 #include "crash_states.h"
 
+#include <walrus/walrus_undo.h>
+
 #include "sample_metadata.h"
 #include "cut_break.h"
 
@@ -85,6 +87,12 @@ static bool look(struct crash_visits *visits, struct memory_disk *disk, struct w
     return !visits->finding.found;
 }
 
+static int add_entries(const struct walrus_deleted_topic *topic, void *sum)
+{
+    *(uint64_t *)sum += topic->next_sequence - topic->first_sequence;
+    return 0;
+}
+
 static void compare_look(struct crash_visits *visits, struct walrus_log *log, const struct seen_log *seen,
                          const struct walrus_inspect_summary *looked)
 {
@@ -92,6 +100,7 @@ static void compare_look(struct crash_visits *visits, struct walrus_log *log, co
     uint64_t there = 0, damages = looked->damaged + looked->missing + looked->unknown;
     for (size_t i = 0; i < MODEL_TOPICS; i++)
         there += seen->topics[i].exists ? seen->topics[i].count - seen->topics[i].first : 0;
+    (void)walrus_deleted_list(log, add_entries, &there, NULL);
     if (there != looked->entries)
         finding_set(&visits->finding, "look after the cut: %llu entries, and the open found %llu",
                     (unsigned long long)looked->entries, (unsigned long long)there);

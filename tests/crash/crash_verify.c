@@ -93,7 +93,10 @@ static void settle_rename(struct expected_log *expected, bool is_renamed)
     if (is_renamed) {
         const char *former_name = expected->topics[expected->renamed].name;
         expected->topics[expected->renamed].name = expected->topics[expected->renamed_to].name;
-        expected->topics[expected->renamed_to].name = former_name;
+        struct expected_topic *replaced = &expected->topics[expected->renamed_to];
+        replaced->name = former_name;
+        replaced->may_exist = replaced->must_exist = false;
+        replaced->deleting = true;
     }
     expected->renamed = expected->renamed_to = 0;
 }
@@ -617,7 +620,8 @@ bool verify_log(struct walrus_log *log, const struct expected_log *expected, boo
     struct walrus_node node;
     memset(seen, 0, sizeof *seen);
     seen->is_renamed = expected->renamed != expected->renamed_to &&
-                       walrus_lookup(log, expected->topics[expected->renamed_to].name, &node, NULL) == WALRUS_OK;
+                       walrus_lookup(log, expected->topics[expected->renamed_to].name, &node, NULL) == WALRUS_OK &&
+                       node.id == expected->model->renamed_id;
     settle_rename(&settled, seen->is_renamed);
     return verify_settled(log, &settled, with_stream, seen, finding);
 }

@@ -43,7 +43,7 @@ STEPS = {
         "job_redrive": changes("REDRIVE"),
         "pause": changes("GROUP_SET_RULE"),
         "cursor_command": changes("CURSOR_DELETE FORGET_DAMAGED"),
-        "rename": changes("TOPIC_RENAME"),
+        "rename": changes("TOPIC_RENAME TOPIC_REPLACE"),
         "topic_rm": changes("TOPIC_DELETE"),
         "undo": changes("TOPIC_RESTORE TOPIC_PURGE") + reads("DELETED"),
         "log_setting": changes("LOG_CONFIGURE UNDO_CONFIGURE COMPRESSION_SET"),

@@ -7,7 +7,7 @@ import sharded
 import views
 from rules import demand, has_failed
 
-REFUSED_MOVE = re.compile(r"cannot re\w+ a topic of shard (\d+) (?:as|to) '.*', which belongs to shard (\d+)")
+REFUSED_MOVE = re.compile(r"a topic of shard (\d+) (?:as|to|cannot replace) '.*'(?:, which belongs to| on) shard (\d+)")
 
 
 def names_in(step):
@@ -17,7 +17,7 @@ def names_in(step):
         return sorted({name for name in lines if name != "COMMIT" and not name.startswith("@")})
     if step.kind == "undo" and "--as" in step.arguments[0]:
         return step.arguments[0][2::2]
-    return step.arguments[0][2:] if step.kind == "rename" else []
+    return step.arguments[0][2:4] if step.kind == "rename" else []
 
 
 def words_in(step):

@@ -53,7 +53,7 @@ DISTURBANCES = {
     "crash": ({"put": 0.005, "append": 0.002}, ("server", "remote-shards")),
     "start": ({"text": 0.02, "retry": 0.25}, CLUSTERS),
 }
-DELETING = ("unlink", "topic_rm", "group_create", "full_disk")
+DELETING = ("unlink", "topic_rm", "rename", "group_create", "full_disk")
 ORPHANS = "orphans"  # without these, the files of a deleted topic or group are closed at once
 ON_A_FULL_DISK = ["read", "peek", "cat", "cat", "cat", "drain", "list_names", "topic_rm"]
 
@@ -489,7 +489,7 @@ def topic_rm(plan):
 
 @kind(8)
 def rename(plan):
-    words = ["topic", "rename", plan.topic(), plan.pick(PLAIN_TOPICS)]
+    words = ["topic", "rename", plan.topic(), plan.pick(PLAIN_TOPICS), *plan.pick([[], ["--replace"]])]
     return command(plan.pick(["root", "root", "root", "guest", "app"]), words)
 
 

@@ -40,7 +40,7 @@ SEGMENT_MADE, SEGMENT_REMOVED, CURSORS_MADE, JOURNAL_MADE, NAMES_WRITTEN = 6, 7,
 FIELD_NAME, FIELD_RETENTION, FIELD_RETENTION_LIMIT, FIELD_CONSISTENCY, FIELD_INTERVAL = 1, 8, 9, 10, 11
 DEFAULT_GROUP, GROUP_HEAD = 0, 2**64 - 1
 CONSISTENCIES = {0: "as the log", 1: "strict", 2: "at-least-once"}
-FIELD_RETENTION_BYTES, FIELD_ANNOTATION, FIELD_NAMESPACE, FIELD_SPLIT = 40, 41, 42, 43
+FIELD_RETENTION_BYTES, FIELD_ANNOTATION, FIELD_NAMESPACE, FIELD_SPLIT, FIELD_SUCCESSOR = 40, 41, 42, 43, 46
 RETENTIONS = {0: "default", 1: "consumed", 2: "all", 3: "bytes:{}", 4: "age:{}"}
 AGES_MS = {"d": 86400000, "h": 3600000, "m": 60000, "s": 1000, "ms": 1}  # the largest that fits is said
 DELIMITERS = {0: b"\n", 1: b"", 2: b"\0"}
@@ -887,6 +887,9 @@ class Log:
             tag, length = struct.unpack_from("<HH", body, at)
             fields[tag] = body[at + 4:at + 4 + length]
             at += 4 + length
+        if kind in (TOPIC_DELETED, TOPIC_UNLINKED) and FIELD_SUCCESSOR in fields:
+            successor = int.from_bytes(fields[FIELD_SUCCESSOR], "little")
+            self.names[successor] = fields[FIELD_NAME].decode(errors="surrogateescape")
         if kind == TOPIC_CREATED and node not in self.deleted:
             self.names[node] = name = fields.get(FIELD_NAME, b"").decode(errors="surrogateescape")
             self.topics.setdefault(node, Topic(self, node, name))

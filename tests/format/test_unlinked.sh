@@ -36,4 +36,10 @@ clean renamed
 same "renamed topics" <(printf '%s\n' '["a",1]' '["b",300]') \
     <(jq -c 'select(.kind == "topic") | [.name, .entries]' read.json | sort)
 
+"$UNLINKED_LOG" renamed b:a
+compare replaced renamed a
+clean renamed
+same "a replaced topic" <(printf '%s\n' '["topic","a",300]' '["unlinked","a",1]') \
+    <(jq -c 'select(.kind == "topic" or .kind == "unlinked") | [.kind, .name, .entries]' read.json | sort)
+
 report

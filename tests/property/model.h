@@ -253,6 +253,8 @@ void add_dead_letter(struct run *run, struct model_topic *topic, struct model_to
 /* ---- renames and splits (model_rename.c, model_split.c) ---- */
 
 void rename_topic(struct run *run);
+/* Checks the open handles of a topic that was just deleted or replaced, and forgets it. Its name must be free. */
+void note_deleted(struct run *run, struct model_topic *topic);
 void split_topic(struct run *run);
 /* Compares the names of a topic that is open, whether it was split or not. */
 void check_split(struct run *run, const struct model_topic *topic);

@@ -1,14 +1,21 @@
 /*
  * model_rename.c - a topic takes another name. In the model only its name changes, so all other calls compare its
  * entries, settings, cursors and open handles as before. A later topic may get the old name.
+ * A topic that it replaces must behave as a deleted one.
  */
+#include <walrus/walrus_undo.h>
+
 #include "model.h"
 
-static enum walrus_code expected_code(const struct run *run, const struct model_topic *topic, size_t other)
+static enum walrus_code expected_code(const struct run *run, const struct model_topic *topic, size_t other,
+                                      bool replaces)
 {
     if (topic->partitions != 0)
         return WALRUS_E_INVALID;
-    return other < TOPICS && run->topics[other].exists ? WALRUS_E_EXISTS : WALRUS_OK;
+    if (other >= TOPICS || !run->topics[other].exists)
+        return WALRUS_OK;
+    const struct model_topic *holder = &run->topics[other];
+    return replaces && holder != topic && holder->partitions == 0 ? WALRUS_OK : WALRUS_E_EXISTS;
 }
 
 static void check_id(struct run *run, const struct model_topic *topic)
@@ -27,10 +34,16 @@ void rename_topic(struct run *run)
 {
     struct model_topic *topic = some_topic(run);
     size_t *own = &run->names[topic - run->topics];
+    const bool replaces = random_percent(&run->random, 25);
     size_t other = random_below(&run->random, NAMES);
+    /* That opens the topic to be replaced. */
+    if (replaces && other < TOPICS)
+        other = (size_t)(some_topic(run) - run->topics);
     const char *name = name_of(run, topic);
-    enum walrus_code expected = expected_code(run, topic, other);
-    enum walrus_code code = walrus_topic_rename(run->log, name, topic_names[run->names[other]], NULL);
+    enum walrus_code expected = expected_code(run, topic, other, replaces);
+    const char *new_name = topic_names[run->names[other]];
+    enum walrus_code code = replaces ? walrus_topic_replace(run->log, name, new_name, NULL, NULL)
+                                     : walrus_topic_rename(run->log, name, new_name, NULL);
     if (code != expected)
         differ(run, "%s: a rename gives %s, not %s", name, walrus_code_name(code), walrus_code_name(expected));
     if (code == WALRUS_OK) {
@@ -39,6 +52,8 @@ void rename_topic(struct run *run)
         *own = run->names[other];
         run->names[other] = former;
         topic->name_durable = true;
+        if (other < TOPICS && run->topics[other].exists)
+            note_deleted(run, &run->topics[other]);
         if (walrus_lookup(run->log, name, &node, NULL) != WALRUS_E_NOT_FOUND)
             differ(run, "%s: the name is still there after a rename", name);
     }

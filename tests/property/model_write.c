@@ -122,12 +122,9 @@ static void leave_shared(struct run *run, size_t topic)
     }
 }
 
-static void delete_one(struct run *run, struct model_topic *topic)
+void note_deleted(struct run *run, struct model_topic *topic)
 {
-    struct walrus_error error = {0};
     const char *name = name_of(run, topic);
-    must(run, walrus_topic_delete(run->log, name, &error), &error, "delete");
-    remove_split(run, topic);
     run->tally.deletes++;
     if (walrus_append(topic->handle, "x", 1, 0, NULL, NULL) != WALRUS_E_DELETED)
         differ(run, "%s: append to a deleted topic is not WALRUS_E_DELETED", name);
@@ -144,6 +141,14 @@ static void delete_one(struct run *run, struct model_topic *topic)
     topic->exists = false;
     if (walrus_topic_open(run->log, name, 0, NULL, &topic->handle, NULL) != WALRUS_E_NOT_FOUND)
         differ(run, "%s: a deleted topic is still there", name);
+}
+
+static void delete_one(struct run *run, struct model_topic *topic)
+{
+    struct walrus_error error = {0};
+    must(run, walrus_topic_delete(run->log, name_of(run, topic), &error), &error, "delete");
+    remove_split(run, topic);
+    note_deleted(run, topic);
 }
 
 void delete_topic(struct run *run)

@@ -2,11 +2,29 @@
 #include "tools/cmd/commands.h"
 #include "tools/report/topics.h"
 
-static const char *hint_for(const struct walrus_error *error)
+enum { KEY_REPLACE = CLI_KEY_PRIVATE };
+
+struct renaming {
+    struct cli *cli;
+    bool replaces;
+};
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct renaming *renaming = state->input;
+    (void)argument;
+    if (key != KEY_REPLACE) {
+        return ARGP_ERR_UNKNOWN;
+    }
+    renaming->replaces = true;
+    return 0;
+}
+
+static const char *hint_for(const struct renaming *renaming, const struct walrus_error *error)
 {
     switch (error->code) {
     case WALRUS_E_EXISTS:
-        return "choose another name, or first delete what has this one";
+        return renaming->replaces ? "choose another name" : "choose another name, or replace a topic with --replace";
     case WALRUS_E_NOT_TOPIC:
         return "only a plain topic can be renamed, not a namespace or a partitioned topic";
     case WALRUS_E_BUSY:
@@ -18,12 +36,18 @@ static const char *hint_for(const struct walrus_error *error)
 
 static int rename_topic(struct service *log, void *args)
 {
-    const struct cli *cli = args;
+    const struct renaming *renaming = args;
+    const struct cli *cli = renaming->cli;
     const char *name = cli->arguments[0];
     const char *new_name = cli->arguments[1];
     struct walrus_error error = {0};
-    if (service_topic_rename(log, name, new_name, &error) != WALRUS_OK) {
-        return cli_fail(cli, &error, hint_for(&error));
+    /* A free name needs no replacement, which older daemons and clusters would refuse. */
+    enum walrus_code code = service_topic_rename(log, name, new_name, &error);
+    if (code == WALRUS_E_EXISTS && renaming->replaces) {
+        code = service_topic_replace(log, name, new_name, NULL, &error);
+    }
+    if (code != WALRUS_OK) {
+        return cli_fail(cli, &error, hint_for(renaming, &error));
     }
     if (cli->json) {
         out_json(&std_out, json_pack("{s:o, s:o}", "topic", json_name(new_name), "renamed_from", json_name(name)));
@@ -33,25 +57,35 @@ static int rename_topic(struct service *log, void *args)
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    cli_parse(cli, argc, argv, NULL);
+    struct renaming renaming = {cli};
+    cli_parse(cli, argc, argv, &renaming);
     int status = cli_check_topic_name(cli, cli->arguments[0]);
     if (status == CLI_OK) {
         status = cli_check_topic_name(cli, cli->arguments[1]);
     }
-    return status == CLI_OK ? cli_on_log(cli, false, rename_topic, cli) : status;
+    return status == CLI_OK ? cli_on_log(cli, false, rename_topic, &renaming) : status;
 }
+
+static const struct argp_option options[] = {
+    {"replace", KEY_REPLACE, NULL, 0, "if NEW is a topic, replace it in the same atomic step", 0},
+    {0},
+};
 
 const struct command cmd_topic_rename = {
     .name = "topic rename",
     .summary = "give a topic another name",
+    .parse = parse,
     .arguments = "TOPIC NEW",
     .arguments_min = 2,
     .arguments_max = 2,
     .doc = "Renames a topic, atomically and durably, as mv does on a mount. Its entries, settings, cursors, jobs and "
            "open files go with it, and the old name is free.\v"
-           "NEW must not exist, and its namespace must. The command refuses a namespace, a partitioned topic, a "
-           "partition, a group's dead-letter topic, a topic that a Kafka group is consuming, and a name that belongs "
-           "to another shard. A cluster needs level 5.\n"
+           "The namespace of NEW must exist. NEW itself must not, unless you give --replace. A replaced topic can be "
+           "restored with `walrus topic restore NEW --as NAME`, as after rm on a mount.\n"
+           "The command refuses a namespace, a partitioned topic, a partition, a group's dead-letter topic, a topic "
+           "that a Kafka group is consuming, and a name that belongs to another shard. A cluster needs level 5, and "
+           "level 6 to replace a topic.\n"
            "--json prints one object: topic (the new name), renamed_from.",
+    .options = options,
     .run = run,
 };

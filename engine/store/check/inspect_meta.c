@@ -102,6 +102,8 @@ static void show_record(struct inspection *inspection, const struct catalog_reco
         item.topic_id = record->node_id;
         item.topic_name = record->name[0] ? record->name : NULL;
         inspection_note(&item, "%s", kind ? kind : "record of an unknown type");
+        if (kind && record->successor_id != 0)
+            inspection_note(&item, "%s: replaced by topic %" PRIu64, kind, record->successor_id);
         if (kind && record->partitions > 0 && record->type != CATALOG_TOPIC_UNLINKED)
             inspection_note(&item, "%s: %" PRIu32 " partitions", kind, record->partitions);
     }

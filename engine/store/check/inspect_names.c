@@ -86,6 +86,7 @@ static bool note_removed(struct names *names, uint64_t id, uint64_t number)
 static enum walrus_code take_record(struct names *names, const struct catalog_record *record,
                                     struct walrus_error *error)
 {
+    struct catalog_record rename;
     uint64_t dead;
     bool odd, taken = true;
     switch (record->type) {
@@ -110,6 +111,8 @@ static enum walrus_code take_record(struct names *names, const struct catalog_re
     default:
         break;
     }
+    if (taken && catalog_record_get_rename(record, &rename))
+        return take_record(names, &rename, error);
     return taken ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
 }
 

@@ -308,34 +308,6 @@ struct walrus_attributes names_path_attributes_locked(struct topic_table *table,
     return attributes;
 }
 
-/* *begun: a record may be on the disk, whatever the outcome. */
-static enum walrus_code record_removal(struct walrus_log *log, const struct table_node *node, bool keep,
-                                       uint64_t namespace_ns, bool *begun, struct walrus_error *error)
-{
-    struct catalog_record record;
-    uint64_t ticket;
-    pthread_mutex_lock(&log->names.lock);
-    if (log->names.has_unrecorded)
-        names_record_parents_locked(log, node);
-    table_record(node, node->topic ? CATALOG_TOPIC_DELETED : CATALOG_NAMESPACE_REMOVED, &record);
-    record.time_ns = stamp_time_ns();
-    if (keep) {
-        const struct table_node *parent = table_parent(&log->names, node);
-        node->topic->undo.partitions = parent->partitions;
-        /* The namespace of a replica may be a copy, with a time that the other partitions do not share. */
-        if (namespace_ns == 0 && !log->is_replica)
-            namespace_ns = parent->created_ns;
-        node->topic->undo.namespace_ns = parent->partitions != 0 ? namespace_ns : 0;
-        node->topic->undo.deleted_ns = record.time_ns;
-        node->topic->undo.parent = names_path_attributes_locked(&log->names, node);
-        record = table_unlink_record(node->topic);
-    }
-    enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
-    pthread_mutex_unlock(&log->names.lock);
-    *begun = code != WALRUS_E_NO_SPACE;
-    return code == WALRUS_OK ? catalog_wait(&log->catalog, ticket, error) : code;
-}
-
 /* Keeping a topic that is over the byte limit by itself would only push everything older out. */
 static bool undo_has_room_for(struct walrus_topic *topic)
 {
@@ -344,6 +316,61 @@ static bool undo_has_room_for(struct walrus_topic *topic)
     pthread_mutex_unlock(&topic->lock);
     return log_undo_is_on(topic->log) && !undo_disk_is_tight(topic->log) &&
            (topic->log->is_replica || bytes <= atomic_load(&topic->log->undo.bytes_max));
+}
+
+enum walrus_code names_prepare_removal(struct walrus_topic *topic, bool *keep, struct walrus_error *error)
+{
+    *keep = *keep && undo_has_room_for(topic);
+    /* To recovery, the deletion says that the topic's batches with others need it no more: they are durable. */
+    enum walrus_code code = *keep ? catalog_require(&topic->log->catalog, FORMAT_UNLINKED, error)
+                                  : topic_settle_batches(topic, true, error);
+    if (code == WALRUS_OK)
+        cursors_note_stood(topic);
+    return code;
+}
+
+void names_removal_record_locked(struct walrus_log *log, const struct table_node *node, bool keep,
+                                 uint64_t namespace_ns, struct catalog_record *record)
+{
+    if (log->names.has_unrecorded)
+        names_record_parents_locked(log, node);
+    table_record(node, node->topic ? CATALOG_TOPIC_DELETED : CATALOG_NAMESPACE_REMOVED, record);
+    record->time_ns = stamp_time_ns();
+    if (keep) {
+        const struct table_node *parent = table_parent(&log->names, node);
+        node->topic->undo.partitions = parent->partitions;
+        /* The namespace of a replica may be a copy, with a time that the other partitions do not share. */
+        if (namespace_ns == 0 && !log->is_replica)
+            namespace_ns = parent->created_ns;
+        node->topic->undo.namespace_ns = parent->partitions != 0 ? namespace_ns : 0;
+        node->topic->undo.deleted_ns = record->time_ns;
+        node->topic->undo.parent = names_path_attributes_locked(&log->names, node);
+        *record = table_unlink_record(node->topic);
+    }
+}
+
+void names_drop_locked(struct walrus_log *log, struct table_node *node, bool keep)
+{
+    struct walrus_topic *topic = node->topic;
+    if (keep)
+        topic_acquire(topic);
+    table_drop(&log->names, node);
+    if (keep)
+        unlinked_add_locked(topic, false);
+}
+
+/* *begun: a record may be on the disk, whatever the outcome. */
+static enum walrus_code record_removal(struct walrus_log *log, const struct table_node *node, bool keep,
+                                       uint64_t namespace_ns, bool *begun, struct walrus_error *error)
+{
+    struct catalog_record record;
+    uint64_t ticket;
+    pthread_mutex_lock(&log->names.lock);
+    names_removal_record_locked(log, node, keep, namespace_ns, &record);
+    enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
+    pthread_mutex_unlock(&log->names.lock);
+    *begun = code != WALRUS_E_NO_SPACE;
+    return code == WALRUS_OK ? catalog_wait(&log->catalog, ticket, error) : code;
 }
 
 /* Marks the node as leaving, makes its removal durable, takes it out. With `kept`, keeps a topic if undo allows it. */
@@ -355,21 +382,15 @@ static enum walrus_code remove_node(struct walrus_log *log, const char *name, bo
     if (code != WALRUS_OK)
         return code;
     struct walrus_topic *topic = node->topic;
-    if (topic)
+    bool keep = topic && kept;
+    if (topic) {
         topic_acquire(topic);
-
-    bool keep = topic && kept && undo_has_room_for(topic);
+        code = names_prepare_removal(topic, &keep, error);
+    }
     if (kept)
         *kept = keep;
 
-    /* To recovery, the deletion says that the topic's batches with others need it no more: they are durable. */
     bool begun = false;
-    if (keep)
-        code = catalog_require(&log->catalog, FORMAT_UNLINKED, error);
-    else if (topic)
-        code = topic_settle_batches(topic, true, error);
-    if (topic && code == WALRUS_OK)
-        cursors_note_stood(topic);
     if (code == WALRUS_OK)
         code = record_removal(log, node, keep, namespace_ns, &begun, error);
     if (topic && !begun)
@@ -377,13 +398,9 @@ static enum walrus_code remove_node(struct walrus_log *log, const char *name, bo
 
     pthread_mutex_lock(&log->names.lock);
     if (code == WALRUS_OK)
-        table_drop(&log->names, node);
+        names_drop_locked(log, node, keep);
     else
         node->leaving = false;
-    if (code == WALRUS_OK && keep) {
-        topic_acquire(topic);
-        unlinked_add_locked(topic, false);
-    }
     pthread_mutex_unlock(&log->names.lock);
     if (topic && code == WALRUS_OK)
         topic_wake(topic);

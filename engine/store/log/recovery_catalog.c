@@ -123,6 +123,7 @@ static bool take_link(struct recovery *recovery, struct found_node *node, const 
         return true;
     }
     node->unlink = (struct found_unlink){0};
+    node->lacks_rename = false;
     recovery->dead_records += 2;
     return name_check(record->name) != NAME_OK || recovery_name_node(node, record->name);
 }
@@ -142,6 +143,24 @@ static bool take_split(struct recovery *recovery, const struct catalog_record *r
     node->record.time_ns = record->time_ns;
     snprintf(name, sizeof(name), "%.*s", (int)(slash - record->name), record->name);
     return take_settings(node, record) && recovery_name_node(node, name);
+}
+
+/* The rename that is part of the removal of a replaced topic (rename.c). False when out of memory. */
+static bool take_successor(struct recovery *recovery, const struct catalog_record *removal)
+{
+    struct catalog_record rename;
+    if (!catalog_record_get_rename(removal, &rename) || rename.node_id <= ROOT_NODE_ID)
+        return true;
+    struct found_node *node = recovery_node(recovery, rename.node_id);
+    if (!node)
+        return false;
+    /* A deletion counts even if damage has put it after newer records, but it must not undo a later rename. */
+    if (rename.named_ns < node->record.named_ns)
+        return true;
+    node->record.named_ns = rename.named_ns;
+    bool is_taken = take_link(recovery, node, &rename);
+    node->lacks_rename = true;
+    return is_taken;
 }
 
 enum walrus_code recovery_take_record(const struct catalog_record *record, void *context, struct walrus_error *error)
@@ -197,7 +216,7 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
     if (record->node_id == 0)
         return WALRUS_OK;
     struct found_node *node = recovery_node(recovery, record->node_id);
-    if (!node)
+    if (!node || !take_successor(recovery, record))
         return error_system(error, -ENOMEM, "recovery");
     node->record.named_ns = max_u64(node->record.named_ns, record->named_ns);
     if (record->type == CATALOG_TOPIC_UNLINKED || record->type == CATALOG_TOPIC_RESTORED)

@@ -50,6 +50,8 @@ struct table_node *table_reserve(struct topic_table *table, const char *name);
 void table_unreserve(struct topic_table *table, struct table_node *node);
 /* Moves the topic of `from` to the reserved node `to` in `parent`, and frees `from`. */
 void table_move(struct topic_table *table, struct table_node *from, struct table_node *to, struct table_node *parent);
+/* Exchanges the topics of two nodes. */
+void table_exchange(struct topic_table *table, struct table_node *a, struct table_node *b);
 
 void table_record(const struct table_node *node, enum catalog_record_type type, struct catalog_record *record);
 

@@ -216,6 +216,24 @@ void table_move(struct topic_table *table, struct table_node *from, struct table
     free(from);
 }
 
+static void put_topic(struct topic_table *table, struct table_node *node, struct walrus_topic *topic)
+{
+    table_unindex(table, node);
+    node->topic = topic;
+    node->id = topic->id;
+    /* If that has emptied the index, the next lookup builds it again. */
+    if (table->ids)
+        (void)index_node(table, node);
+    note_change(table_parent(table, node), stamp_time_ns());
+}
+
+void table_exchange(struct topic_table *table, struct table_node *a, struct table_node *b)
+{
+    struct walrus_topic *of_a = a->topic;
+    put_topic(table, a, b->topic);
+    put_topic(table, b, of_a);
+}
+
 /* Makes the namespaces above `name` that are missing. NULL when out of memory. */
 static struct table_node *ready_parent(struct topic_table *table, const char *name)
 {

@@ -50,8 +50,11 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
                                   struct walrus_error *error);
 enum walrus_code names_open_topic_by_id(struct walrus_log *log, uint64_t id, struct walrus_topic **topic,
                                         struct walrus_error *error);
+/* What a rename does with a topic that has the new name. */
+enum rename_mode { RENAME_REFUSES, RENAME_UNLINKS, RENAME_DELETES };
+/* *kept: as for names_unlink_topic(). */
 enum walrus_code names_rename_topic(struct walrus_log *log, const char *name, const char *new_name,
-                                    struct walrus_error *error);
+                                    enum rename_mode mode, bool *kept, struct walrus_error *error);
 enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uint32_t partitions, bool is_dated,
                                    struct walrus_error *error);
 enum walrus_code names_delete_topic(struct walrus_log *log, const char *name, struct walrus_error *error);

@@ -86,7 +86,7 @@ enum walrus_code fence_check(const struct fence *fence, struct walrus_log *log, 
     const char *name = NULL;
     if (creates)
         name = mutation->name;
-    else if (mutation->kind == MUTATION_TOPIC_RESTORE || mutation->kind == MUTATION_TOPIC_RENAME)
+    else if (mutation->kind == MUTATION_TOPIC_RESTORE || mutation_renames(mutation->kind))
         name = mutation->other_name;
     if (fence->floor != 0 && (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK) &&
         name_is_transit(mutation->name))

@@ -150,7 +150,7 @@ static enum walrus_code apply_deletion(struct machine *machine, struct mutation 
 {
     struct walrus_node node = {0};
     uint64_t restorable = 0;
-    (void)walrus_lookup(machine->service->log, mutation->name, &node, NULL);
+    (void)walrus_lookup(machine->service->log, mutation_deleted_name(mutation), &node, NULL);
     enum walrus_code code = apply_with_number(machine, mutation, &restorable);
     if (code == WALRUS_OK && !restorable)
         forget_segments(machine, node.id);
@@ -231,7 +231,7 @@ static enum walrus_code apply_decoded(struct step *step, struct mutation *mutati
     enum walrus_code code = fence_check(&step->machine->fence, step->machine->service->log, mutation);
     if (code != WALRUS_OK)
         return code;
-    if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)
+    if (mutation_deleted_name(mutation) != NULL)
         return apply_deletion(step->machine, mutation);
     if (mutation->kind == MUTATION_TOPIC_PURGE)
         return apply_purge(step->machine, mutation);

@@ -20,7 +20,7 @@ enum trace { TRACE_ABSENT, TRACE_FOUND, TRACE_UNKNOWN };
 static bool creates(enum mutation_kind kind)
 {
     return kind == MUTATION_TOPIC_CREATE || kind == MUTATION_NAMESPACE_CREATE || kind == MUTATION_GROUP_CREATE ||
-           kind == MUTATION_TOPIC_RESTORE || kind == MUTATION_TOPIC_RENAME;
+           kind == MUTATION_TOPIC_RESTORE || mutation_renames(kind);
 }
 
 /* A split takes the name away from its topic too. */
@@ -86,11 +86,12 @@ static enum trace find_name(struct service *service, enum mutation_kind kind, st
     const char *name = row_get_text(&from);
     uint64_t before = wire_number(&from);
     uint64_t now = id_of(service, kind, name);
-    if (creates(kind) ? before != 0 || now == 0 : before == 0 || now == before)
+    const bool replaces = kind == MUTATION_TOPIC_REPLACE;
+    if (now == before || (creates(kind) ? now == 0 || (before != 0 && !replaces) : before == 0))
         return TRACE_ABSENT;
     if (kind == MUTATION_TOPIC_CREATE)
         wire_put_number(reply, now);
-    if (kind == MUTATION_TOPIC_UNLINK) {
+    if (kind == MUTATION_TOPIC_UNLINK || replaces) {
         struct deleted_topic deleted;
         wire_put_number(reply, find_deleted(service, before, &deleted));
     }

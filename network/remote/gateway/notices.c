@@ -194,7 +194,7 @@ static void put_change(struct buffer *to, const struct mutation *change)
 {
     size_t start = to->length;
     (void)buffer_extend(to, GATEWAY_HEADER_BYTES);
-    wire_put_number(to, change->kind == MUTATION_TOPIC_RENAME ? MUTATION_TOPIC_RESTORE : change->kind);
+    wire_put_number(to, mutation_renames(change->kind) ? MUTATION_TOPIC_RESTORE : change->kind);
     wire_put_number(to, change->flags);
     wire_put_number(to, change->id);
     wire_put_number(to, change->count);

@@ -35,9 +35,15 @@ static enum walrus_code require_shard(const struct creation *creation, uint64_t 
 {
     if (creation->shard == 0 || creation->shard == shard)
         return WALRUS_OK;
-    const bool renames = creation->mutation.kind == MUTATION_TOPIC_RENAME;
+    const bool renames = mutation_renames(creation->mutation.kind);
     const char *verb = renames ? "rename" : "restore";
-    if (look_up(creation->router, shard, creation->name, error) == WALRUS_OK)
+    const bool exists = look_up(creation->router, shard, creation->name, error) == WALRUS_OK;
+    if (exists && creation->mutation.kind == MUTATION_TOPIC_REPLACE)
+        return service_fail(error, WALRUS_E_INVALID, EXDEV,
+                            "a topic of shard %u cannot replace '%.80s' on shard %u in one step; keep both topics in "
+                            "one directory",
+                            (unsigned)creation->shard, creation->name, (unsigned)shard);
+    if (exists)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot %s the topic: '%s' exists", verb, creation->name);
     return service_fail(error, WALRUS_E_INVALID, EXDEV,
                         "cannot %s a topic of shard %u %s '%.80s', which belongs to shard %u; choose an unused "
@@ -51,7 +57,7 @@ static enum walrus_code assign(struct creation *creation, const char *unit, stru
     struct assignment_wish wish = {unit, creation->shard, creation->old_ticket};
     enum walrus_code code = units_assign(creation->router, &wish, assignment, error);
     /* An assignment outlasts its name for a while. The other shard gives it up now if it holds nothing of the unit. */
-    if (code == WALRUS_OK && creation->mutation.kind == MUTATION_TOPIC_RENAME && assignment->shard != wish.shard) {
+    if (code == WALRUS_OK && mutation_renames(creation->mutation.kind) && assignment->shard != wish.shard) {
         wish.old_ticket = assignment->ticket;
         code = units_assign(creation->router, &wish, assignment, error);
     }
@@ -92,7 +98,7 @@ static enum walrus_code submit_partition(struct creation *creation, struct walru
     struct mutation mutation = creation->mutation;
     struct assignment assignment = {0};
     struct walrus_error ignored;
-    if (mutation.kind == MUTATION_NAMESPACE_CREATE || mutation.kind == MUTATION_TOPIC_RENAME ||
+    if (mutation.kind == MUTATION_NAMESPACE_CREATE || mutation_renames(mutation.kind) ||
         !names_partition(home, creation->name))
         return service_fail(error, WALRUS_E_INVALID, EPERM,
                             "'%s' is a partitioned topic, and holds only the topics 0 to %u", home->name,
@@ -206,7 +212,7 @@ enum walrus_code creation_submit(struct router *router, const struct mutation *m
     enum walrus_code code = WALRUS_OK;
     if (mutation->kind == MUTATION_TOPIC_RESTORE)
         code = choose_deleted(&creation, former_name, error);
-    else if (mutation->kind == MUTATION_TOPIC_RENAME)
+    else if (mutation_renames(mutation->kind))
         code = choose_renamed(&creation, error);
     if (code == WALRUS_OK)
         code = units_check_name(creation.name, error);

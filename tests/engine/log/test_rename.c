@@ -196,9 +196,9 @@ static void each_refusal_has_its_reason_and_writes_nothing(void **state)
         const char *reason;
     } refusals[] = {
         {"missing", "new", WALRUS_E_NOT_FOUND, "no such topic"},
-        {"t", "t", WALRUS_E_EXISTS, "replaces nothing"},
-        {"t", "dir/t", WALRUS_E_EXISTS, "replaces nothing"},
-        {"t", "dir", WALRUS_E_EXISTS, "replaces nothing"},
+        {"t", "t", WALRUS_E_EXISTS, "name exists"},
+        {"t", "dir/t", WALRUS_E_EXISTS, "name exists"},
+        {"t", "dir", WALRUS_E_EXISTS, "name exists"},
         {"t", "t/a/b", WALRUS_E_NOT_NAMESPACE, "'t' is a topic"},
         {"t", "", WALRUS_E_INVALID, "name"},
         {"t", NULL, WALRUS_E_INVALID, "name"},

@@ -64,6 +64,16 @@ for number in range(60):
 # ruby_logs ARGUMENTS: logs 60 lines.
 ruby_logs() { ruby -rlogger -e "log = Logger.new($1); 60.times { |number| log.info(\"line #{number}\") }"; }
 
+# Each line fills a file. The next one waits for the rotation, because winston rotates in the background.
+winston_logs() {
+    NODE_PATH=/usr/share/nodejs node -e "
+const winston = require('winston');
+const file = new winston.transports.File({filename: 'app', tailable: true, maxFiles: 3, maxsize: 10});
+const log = winston.createLogger({transports: [file]});
+let number = 0;
+file.on('open', () => { if (number < 6) log.info('line ' + number++); });"
+}
+
 # rotates ROUNDS DIRECTIVE...: logrotate rotates `log` several times, and a line is added after each.
 rotates() {
     local round

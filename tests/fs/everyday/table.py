@@ -2,6 +2,7 @@
 from rows import DRAIN, PEEK, RECORDS, SIZED, TOPIC, UNSIZED, WAITING, Changes, Follows, Reads, Stated
 
 LOG4J = "/usr/share/java/log4j-core.jar"
+WINSTON = "/usr/share/nodejs/winston"
 # Their rows are not in the fixed list. They start slowly, or `tools/install-packages test` lacks them.
 # `coreutils` is the binary of uutils.
 EXTRA_PROGRAMS = {"borg", "coreutils", "cpio", "curl", "file", "fluent-bit", "java", "nginx", "node", "openssl",
@@ -16,9 +17,7 @@ SIZE_ERROR = Stated("`zstd` fails", error="zstd: error", places=UNSIZED)
 NO_ATTRIBUTES = Stated("EOPNOTSUPP for ACLs and `user.walrus.*`", output="it warns\nthe bytes are the same\n")
 NO_OVERWRITING = Stated("O_TRUNC, or writing without O_APPEND", error="Operation not permitted")
 NO_REPLACING = Stated("deleting in order to replace", error="Operation not permitted")
-NO_RENAME_ONTO = Stated("EPERM if the new name exists", error="Operation not permitted")
-RUBY_STOPS_ROTATING = Stated("Ruby's `Logger` stops rotating", warning="Operation not permitted")
-RUBY_LOSES_LINES = Stated("it loses all later lines", output="0\n")
+NO_EDITING = Stated("EPERM for editors", error="Operation not permitted")
 SVLOGD_STOPS = Stated("`svlogd` hangs at its first rotation", error="unable to rename current")
 NO_LEADING_DOT = Stated("no leading `.` or `@`", error="Invalid argument")
 WRITER_TAKES_THE_PATH = Stated("On a cluster or a remote mount, any writer opens the topic", error="log (deleted)",
@@ -144,10 +143,9 @@ LOGGERS = [
     Changes("ruby Logger", "ruby_logs '\"log\"'; show | tr -d 0-9"),
     Changes("ruby Logger, rotating",
             "ruby_logs '\"log\", 9, 1000'; ls; grep -o 'line [0-9].*' * | sort -k 2n | cut -d: -f2"),
-    Changes("ruby Logger, keeping three files", "ruby_logs '\"log\", 3, 1000'; ls; grep -c 'line 59' log",
-            differs=RUBY_STOPS_ROTATING),
-    Changes("ruby Logger, keeping two files", "ruby_logs '\"log\", 2, 1000' 2>/dev/null; grep -c 'line 59' log || :",
-            differs=RUBY_LOSES_LINES),
+    Changes("ruby Logger, keeping three files", "ruby_logs '\"log\", 3, 1000'; grep -o 'line [0-9]*' *"),
+    Changes("ruby Logger, keeping two files", "ruby_logs '\"log\", 2, 1000'; grep -o 'line [0-9]*' *"),
+    Changes("winston tailable", "winston_logs; show", needs=f"node {WINSTON}"),
     Changes("java FileHandler",
             "java_logs 'var log = new FileHandler(\"log\", 2000, 20, true)'"
             " 'log.publish(new LogRecord(Level.INFO, line))'; cat log* | grep -o 'line [0-9]*' | sort"),
@@ -160,6 +158,8 @@ LOGGERS = [
     Changes("logrotate create", "rotates 4 'create 640'; show; stat -c %a log"),
     Changes("logrotate dateext", "rotates 1 dateext 'dateformat -old%Y'; show | tr -d 0-9"),
     Changes("logrotate compress", "rotates 3 compress delaycompress; ls; zcat log.2.gz; cat log.1 log"),
+    Changes("logrotate after a failed run",
+            "rotates 3; rotates 1 postrotate false endscript 2>/dev/null || ls; echo new >>log; rotates 2; show"),
     Changes("logrotate copytruncate", "rotates 1 copytruncate; show", differs=NO_OVERWRITING),
     Changes("savelog", "savelog -ql log; echo new >>log; savelog -ql log; show"),
     Changes("rsyslogd", "rsyslog_logs; show"),
@@ -217,14 +217,14 @@ COPIERS = [
     Changes("mv", "inode=$(stat -c %i log); mv log new; show; test $inode = $(stat -c %i new)"),
     Changes("mv into a directory", "mkdir old; mv log old; show"),
     Changes("mv of an open file", "exec 3>>log; mv log old; echo one >&3; echo two >>log; show"),
-    Changes("mv onto a file", "echo new >new; mv new log; show", differs=NO_RENAME_ONTO),
+    Changes("mv onto a file", "echo new >new; mv new log; show"),
     Changes("mv out and back", "mv log $TMP; ls; mv $TMP/log new; show"),
     Changes("mv of binary data", "copies_exactly 'mv $TMP/binary .'"),
     Changes("busybox mv", "busybox mv log new; show"),
     Changes("coreutils mv", "coreutils mv log new; show"),
     Changes("python3 move", "inode=$(stat -c %i log); python3 -c 'import shutil; shutil.move(\"log\", \"new\")'; show;"
             " test $inode = $(stat -c %i new)"),
-    Changes("sed -i", "sed -i s/line/row/ log; show", differs=NO_RENAME_ONTO),
+    Changes("sed -i", "sed -i s/line/row/ log; show", differs=NO_EDITING),
     Changes("split", "split -l 50 log part-; show"),
     Changes("curl -o", "curl -sS -o new file://$PWD/log; show"),
     Changes("rsync", "rsync log new; show", differs=NO_LEADING_DOT),

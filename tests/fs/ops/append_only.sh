@@ -46,7 +46,6 @@ attempt('directory', opened(os.O_RDONLY, os.O_DIRECTORY))
 attempt('truncate 0', lambda: os.truncate('topic', 0))
 attempt('truncate larger', lambda: os.truncate('topic', 100))
 attempt('ftruncate', on(os.O_RDWR | os.O_APPEND, lambda f: os.ftruncate(f, 0)))
-attempt('rename over', lambda: (open('new', 'ab').close(), os.rename('new', 'topic')))
 attempt('link', lambda: os.link('topic', 'other'))
 attempt('append write', on(os.O_WRONLY | os.O_APPEND, lambda f: os.write(f, b'second\n')))
 attempt('append pwrite', on(os.O_WRONLY | os.O_APPEND, lambda f: os.pwrite(f, b'third\n', 0)))
@@ -76,7 +75,6 @@ directory: ENOTDIR
 truncate 0: EPERM
 truncate larger: EPERM
 ftruncate: EPERM
-rename over: EPERM
 link: EPERM
 append write: ok
 append pwrite: ok

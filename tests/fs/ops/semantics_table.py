@@ -54,7 +54,7 @@ case('cp_over', 'cp', 'echo x >other; cp other topic', f"cp: cannot create regul
 case('cp_force', 'cp', 'echo x >other; cp -f other topic; cp --remove-destination other topic', f"cp: cannot remove 'topic': {DENIED} cp: cannot remove 'topic': {DENIED}|1|{KEPT}")
 case('install', 'install', 'echo x >other; install other topic', f"install: cannot remove 'topic': {DENIED}|1|{KEPT}")
 case('mv_away', 'mv', 'mv topic other && ls && mv other topic', f'other|0|{KEPT}', same=False)
-case('mv_over', 'mv', 'echo x >>other; mv other topic; cat other', f"mv: cannot move 'other' to 'topic': {DENIED} x|0|{KEPT}")
+case('mv_over', 'mv', 'echo x >>other; mv other topic; ls', 'topic|0|x', same=False)
 ELSEWHERE = 'D=$(mktemp -d) && echo x >$D/topic && {{ {}; }} 2>&1 | sed "s,$D/,,g"; rm -r $D'
 case('mv_into', 'mv', ELSEWHERE.format('mv $D/topic .; ls $D'),
      f"mv: inter-device move failed: 'topic' to './topic'; unable to remove target: {DENIED} topic|0|{KEPT}")

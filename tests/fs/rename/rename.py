@@ -162,13 +162,46 @@ class Cases:
         os.write(writer, b"2\n")
         self.assertEqual((self.here / self.new).read_text(), "1\n2\n")
 
-    def test_a_rename_never_replaces_a_topic(self):
-        append(self.here / self.old, "1\n")
-        self.rotate()
-        self.expect_refusal(self.old, self.new, "never replaces a topic")
+    def two_topics(self):
+        """They share a directory, and so a shard."""
+        (self.here / self.old).mkdir()
+        self.old, self.new = f"{self.old}/old", f"{self.old}/new"
+        self.command("topic", "create", self.old, self.new)
+        append(self.here / self.old, "fresh\n")
+        append(self.here / self.new, "1\n2\n3\n")
+
+    def test_a_rename_replaces_a_topic_as_rm_would(self):
+        self.two_topics()
+        writer, stale = self.open(self.old, APPEND), self.open(self.new, APPEND)
+        self.assertEqual((self.there / ".peek" / self.new).read_text(), "1\n2\n3\n")
+        (self.here / ".cursor" / self.new).write_text("1\n")
+        run("mv", self.here / self.old, self.here / self.new)
+        os.write(writer, b"more\n")
+        self.assertRaises(OSError, lambda: (os.write(stale, b"lost\n"), os.fsync(stale)))
+        for mount, view in itertools.product((self.here, self.there), ("", ".peek")):
+            self.assertEqual((mount / view / self.new).read_text(), "fresh\nmore\n")
+        self.assertEqual(os.listdir((self.there / self.new).parent), ["new"])
+        note = [line for line in (self.here / ".walrus/errors").read_text().splitlines() if "replaced" in line][-1]
+        self.assertIn(f"{self.new}: a rename replaced the topic before group 'default' had finished 2 ", note)
+        self.command(*note.partition("run: walrus ")[2].replace("NAME", self.old).split())
+        self.assertEqual((self.there / ".drain" / self.old).read_text(), "2\n3\n")
+
+    def test_replacing_a_finished_topic_leaves_no_note(self):
+        self.two_topics()
+        (self.here / ".drain" / self.new).read_text()
+        self.assertIsNone(rename(self.here / self.old, self.here / self.new))
+        self.assertNotIn(self.new, (self.here / ".walrus/errors").read_text())
+
+    def test_what_does_not_replace_a_topic(self):
+        self.two_topics()
         self.assertEqual(rename(self.here / self.old, self.here / self.new, NOREPLACE), "EEXIST")
         self.assertEqual(rename(self.here / self.old, self.here / self.new, EXCHANGE), "EPERM")
-        self.assertEqual((self.here / self.new).read_text(), "1\n")
+        run("sed", "-i", "s/1/9/", self.here / self.new, accepted=(4,))
+        self.assertIn("edited copy", (self.here / ".walrus/errors").read_text())
+        run(WALRUS, "-D", self.here, "topic", "rename", self.old, self.new, accepted=(64,))
+        self.assertEqual((self.here / self.new).read_text(), "1\n2\n3\n")
+        self.command("topic", "rename", "--replace", self.old, self.new)
+        self.assertEqual((self.here / self.new).read_text(), "fresh\n")
 
     def test_what_cannot_be_renamed(self):
         parts, dead = self.old + "-parts", self.old + "-dead"
@@ -268,6 +301,8 @@ class Users(MountTest):
         self.assertEqual((codes, sorted(os.listdir(self.shared))), ([77, 77, 0], ["moved", "theirs"]))
         refused = self.start("./walrus", "-D", "mnt", "topic", "rename", "shared/moved", "shared/theirs")
         self.assertRegex(refused.communicate(timeout=PATIENCE_SECONDS)[1], "to 'shared/theirs'.*exists")
+        refused = self.start("./walrus", "-D", "mnt", "topic", "rename", "--replace", "shared/moved", "shared/theirs")
+        self.assertEqual((refused.wait(PATIENCE_SECONDS), (self.shared / "theirs").read_text()), (77, "1\n"))
 
     def test_a_worker_has_no_right_to_the_former_name_of_its_topic(self):
         """A worker needs no permission for a dead-letter topic that is its own topic."""
@@ -408,6 +443,7 @@ class WithShards(Served, unittest.TestCase):
     def test_a_topic_stays_on_its_shard(self):
         one, other = self.names_on_two_shards()
         self.expect_refusal(f"{one}/t", f"{other}/u", "belongs to shard")
+        self.expect_refusal(f"{one}/t", f"{other}/t", "in one step")
         done = subprocess.run(["mv", self.here / one / "t", self.here / other / "u"], capture_output=True,
                               timeout=PATIENCE_SECONDS, check=False)
         self.assertEqual((done.returncode, os.listdir(self.here / other)), (1, ["t"]))

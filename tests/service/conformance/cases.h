@@ -55,6 +55,7 @@ void test_named_requests(void **state);
 
 /* cases_rename.c */
 void test_rename(void **state);
+void test_replace(void **state);
 void test_refused_renames(void **state);
 void test_finding_a_renamed_topic(void **state);
 

@@ -58,6 +58,48 @@ void test_rename(void **state)
     expect_stream_at("n/u", "a\nb\nc\n");
 }
 
+/* In one namespace, so that both topics are on one shard. */
+void test_replace(void **state)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_entries entries = {0};
+    struct service_cursor *cursor = NULL;
+    struct walrus_node node;
+    bool restorable = false;
+    (void)state;
+    OK(service_undo_configure(service, &(struct walrus_undo_settings){HOUR_MS, 1 << 30}, &error));
+    struct service_topic *older = open_topic("n/older", WALRUS_CREATE | WALRUS_CREATE_PARENTS);
+    struct service_topic *newer = open_topic("n/newer", WALRUS_CREATE);
+    append_letters(older, "ab");
+    append_letters(newer, "x");
+    OK(service_cursor_open(older, NULL, NULL, &cursor, &error));
+    OK(service_cursor_read(cursor, &one, 0, &entries, &error));
+    OK(service_cursor_close(cursor, &error));
+    FAILS(WALRUS_E_EXISTS, service_topic_replace(service, "n/newer", "n/newer", NULL, &error));
+    FAILS(WALRUS_E_EXISTS, service_topic_replace(service, "n/newer", "n", NULL, &error));
+    FAILS(WALRUS_E_NOT_FOUND, service_topic_replace(service, "n/missing", "n/older", NULL, &error));
+
+    OK(service_topic_replace(service, "n/newer", "n/older", &restorable, &error));
+    assert_true(restorable);
+    FAILS(WALRUS_E_NOT_FOUND, service_lookup(service, "n/newer", &node, &error));
+    FAILS(WALRUS_E_DELETED, service_append(older, "c", 1, 0, NULL, &error));
+    append_letters(newer, "y");
+    expect_stream_at("n/older", "x\ny\n");
+    service_topic_close(older);
+    service_topic_close(newer);
+
+    OK(service_topic_restore(service, "n/older", 0, "n/back", &error));
+    older = open_topic("n/back", 0);
+    OK(service_cursor_open(older, NULL, NULL, &cursor, &error));
+    OK(service_cursor_read(cursor, &one, 0, &entries, &error));
+    expect_entries(&entries, "b");
+    OK(service_cursor_close(cursor, &error));
+    walrus_entries_free(&entries);
+    service_topic_close(older);
+    OK(service_topic_replace(service, "n/back", "n/free", &restorable, &error));
+    assert_false(restorable);
+}
+
 void test_refused_renames(void **state)
 {
     (void)state;

@@ -146,6 +146,7 @@ int conformance_run(const struct conformance_backend *backend)
         CASE(test_redrive),
         CASE(test_redrive_of_scattered_letters),
         CASE(test_rename),
+        CASE(test_replace),
         CASE(test_refused_renames),
         CASE(test_finding_a_renamed_topic),
         CASE(test_unique_topic),

@@ -166,6 +166,7 @@ static void test_requests_keep_every_argument(void **state)
     (void)service_topic_unlink(service, "u", NULL, NULL);
     (void)service_topic_restore(service, "u", 9, "v", NULL);
     (void)service_topic_rename(service, "u", "v", NULL);
+    (void)service_topic_replace(service, "u", "v", NULL, NULL);
     (void)service_topic_purge(service, "u", 9, NULL, NULL);
     (void)service_group_create(service, "g", &consistency, NULL);
     (void)set_group_consistency(service, "g", &consistency, NULL);

@@ -126,6 +126,7 @@ static void an_operation_is_named_only_if_it_is_newer_than_its_fields(void **sta
     expect_need((struct mutation){.kind = MUTATION_TOPIC_SPLIT, .partitions = 2}, LEVEL_3,
                 "add partitions to a plain topic");
     expect_need((struct mutation){.kind = MUTATION_TOPIC_RENAME}, LEVEL_5, "rename a topic");
+    expect_need((struct mutation){.kind = MUTATION_TOPIC_REPLACE}, LEVEL_6, "replace a topic");
     expect_need((struct mutation){.kind = MUTATION_TOPIC_UNLINK, .namespace_ns = 1}, LEVEL_5,
                 "record which partitions belong together");
 }

@@ -215,7 +215,7 @@ static void choose_for_name(struct mutation *mutation)
         mutation->flags = WALRUS_CREATE | ((uint32_t)below(4) << 1);
     else if (mutation->kind == MUTATION_SET_ATTRIBUTES)
         mutation->flags = (uint32_t)below(8);
-    else if (mutation->kind == MUTATION_TOPIC_RENAME || (mutation->kind == MUTATION_TOPIC_RESTORE && below(2) == 0))
+    else if (mutation_renames(mutation->kind) || (mutation->kind == MUTATION_TOPIC_RESTORE && below(2) == 0))
         mutation->other_name = PICK(names);
 }
 
@@ -382,6 +382,7 @@ static const struct {
     {MUTATION_TOPIC_UNLINK, 4, choose_for_name},
     {MUTATION_TOPIC_RESTORE, 6, choose_for_name},
     {MUTATION_TOPIC_RENAME, 8, choose_for_name},
+    {MUTATION_TOPIC_REPLACE, 4, choose_for_name},
     {MUTATION_TOPIC_PURGE, 2, choose_for_name},
     {MUTATION_GROUP_SET_QUEUE, 3, choose_for_group},
     {MUTATION_TAKE_JOBS, 25, choose_for_cursor},
@@ -537,6 +538,7 @@ static void test_replicas_agree(void **state)
         kinds += successes[kind] > 0;
     assert_true(kinds >= 30 && successes[MUTATION_ACKNOWLEDGE] > 0 && successes[MUTATION_OFFSETS_COMMIT] > 0);
     assert_true(successes[MUTATION_TOPIC_SET_RULE] > 0 && successes[MUTATION_FINISH] > 0);
+    assert_true(successes[MUTATION_TOPIC_REPLACE] > 0);
 }
 
 static bool has_changed_names(void)

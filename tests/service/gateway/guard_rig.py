@@ -192,6 +192,13 @@ class Scene:
         self.set_attributes(name, 0o666, STRANGER)
         return name
 
+    @functools.cached_property
+    def own_name(self):
+        """A topic that the sticky bit does not protect from USER."""
+        name = self.create_topic("own")
+        self.set_attributes(name, 0o600, USER)
+        return name
+
     @property
     def public_topic(self):
         return self.caller.topic(self.public_name, self.topic_ids[self.public_name])

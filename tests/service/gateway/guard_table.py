@@ -124,6 +124,8 @@ GUARDED = [
     Guard("TOPIC_UNLINK", "admin", DELETE, name=TOPIC_NAME),
     Guard("TOPIC_RENAME", "admin", DELETE, name=TOPIC_NAME, other=NEW_NAME),
     Guard("TOPIC_RENAME", "admin", DELETE | Need.WRITE_TARGET, name=TOPIC_NAME, other=attrgetter("name_elsewhere")),
+    Guard("TOPIC_REPLACE", "admin", DELETE, name=TOPIC_NAME, other=NEW_NAME),
+    Guard("TOPIC_REPLACE", "admin", DELETE, name=attrgetter("own_name"), other=TOPIC_NAME),
     Guard("NAMESPACE_REMOVE", "admin", DELETE, name=NAMESPACE),
     Guard("TOPIC_TRIM", "admin", WRITE, topic=TOPIC, start=1),
     Guard("TOPIC_CONFIGURE", "admin", WRITE, topic=TOPIC, flags=SET_SYNC, settings=SETTINGS),

@@ -47,6 +47,8 @@ static void a_restore_or_rename_is_applied_once(void **state)
     assert_int_equal(id_of("a"), older);
     repeat_after_kill(3, (struct mutation){MUTATION_TOPIC_RENAME, .name = "a", .other_name = "d"});
     assert_int_equal(id_of("d"), older);
+    repeat_after_kill(4, (struct mutation){MUTATION_TOPIC_REPLACE, .name = "d", .other_name = "c"});
+    assert_int_equal(id_of("c"), older);
 }
 
 static void a_restore_by_id_is_applied_once(void **state)

@@ -36,6 +36,8 @@ def every_change(client):
     yield "TOPIC_UNLINK", dict(name="v")
     yield "TOPIC_RESTORE", dict(name="v", id=0)
     yield "TOPIC_RENAME", dict(name="v", other="x")
+    client.create("y")
+    yield "TOPIC_REPLACE", dict(name="y", other="x")
     yield "TOPIC_DELETE", dict(name="x")
     client.create("s")
     yield "TOPIC_SPLIT", dict(name="s", partitions=2)
