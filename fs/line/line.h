@@ -57,6 +57,10 @@
  * it, the line stays and the write or fsync fails. A close fails too, and drops the line, unless the writer is exiting
  * or the last known setting is drop.
  *
+ * A unique topic drops a cut line in place of appending it, and a close then fails with ECANCELED. A line is cut if a
+ * signal kills its writer, or if it is the end of whole buffers (service/base/cut_line.h), as `dying | cat` writes
+ * them.
+ *
  * LIMITS
  *
  * The host is told of each accepted byte that is not stored. A left line whose append fails is lost, because no caller
@@ -113,6 +117,7 @@ struct line {
     bool has_closed;   /* the writer, since its last write */
     bool is_in_flight; /* the refusal is provisional */
     bool is_shared;    /* it was HELD, and a crash has failed the write of another process to it */
+    bool is_cut;       /* of a HELD line: its writer seems to have died, unless more is written */
     struct line_writer writer;
     struct line_start start; /* empty unless HELD or REFUSED */
     struct line_refusal refusal;
@@ -155,6 +160,7 @@ struct line_event {
 struct line_settings {
     enum walrus_framing framing;
     bool drops_unfinished;
+    bool is_unique;
     bool misses_closes; /* only the last close of the file arrives as an event */
 };
 
@@ -168,6 +174,7 @@ enum line_need {
 
 enum line_notice {
     LINE_DROPPED_UNFINISHED, /* by unfinished=drop */
+    LINE_DROPPED_CUT,        /* by a unique topic */
     LINE_DROPPED_REFUSED,    /* because another part of the line was refused */
     LINE_LOST_IN_APPEND,     /* of a left line: append_start() has just failed */
     LINE_LOST_IN_CRASH,      /* the bytes may have been appended */
@@ -194,6 +201,7 @@ struct line_host {
     void (*tell)(void *context, enum line_notice notice, size_t bytes);
     pid_t (*process_of)(pid_t thread); /* 0: unknown */
     bool (*is_exiting)(pid_t thread);
+    bool (*is_dying)(pid_t thread); /* from a signal */
     bool (*has_exited)(pid_t process);
 };
 

@@ -5,6 +5,7 @@
 
 #include "fs/line/line_state.h"
 #include "fs/line/line_writer.h"
+#include "service/base/cut_line.h"
 #include "service/base/invariant.h"
 
 /* After a close, a repeat is unlikely. The last close arrives too late to free a longer start for its writer. */
@@ -18,10 +19,17 @@ static int append_start(const struct step *step, struct line *line)
     return step->host->append_start(step->context, &line->start);
 }
 
+static bool drops_cut_line(const struct step *step, const struct line *line)
+{
+    return line->is_cut && step_settings(step).is_unique && !step_settings(step).drops_unfinished;
+}
+
 static void settle_left_line(const struct step *step, struct line *line)
 {
     if (step_settings(step).drops_unfinished) {
         line_drop_with_notice(step, line, LINE_EMPTY, LINE_DROPPED_UNFINISHED);
+    } else if (drops_cut_line(step, line)) {
+        line_drop_with_notice(step, line, LINE_EMPTY, LINE_DROPPED_CUT);
     } else if (append_start(step, line) != 0) {
         line_drop_with_notice(step, line, LINE_EMPTY, LINE_LOST_IN_APPEND);
     } else {
@@ -70,6 +78,9 @@ static int refuse_misplaced(struct step *step, struct line *line)
 static void commit(struct step *step, struct line *line)
 {
     const struct cutter *cutter = &step->lines->cutter;
+    /* A single line without a delimiter is usual, whatever its size. */
+    bool follows_lines = cutter->entry_count > 0 || (line->is_cut && line->start.length > 0);
+    line->is_cut = follows_lines && is_whole_buffers(step->event->data.length);
     cutter_commit(cutter, &line->start);
     line->dropped_bytes += cutter->skipped_bytes;
     if (cutter->still_skips) {
@@ -213,6 +224,13 @@ static int end_held_line(const struct step *step, struct line *line)
 static int close_held_line(const struct step *step, struct line *line)
 {
     int status = step->host->learn_settings(step->context, LINE_NEED_OWN);
+    if (status != LINE_WOULD_WAIT && step_settings(step).is_unique && step->host->is_dying(step->caller.thread)) {
+        line->is_cut = true;
+    }
+    if (status == 0 && drops_cut_line(step, line)) {
+        line_drop_with_notice(step, line, LINE_EMPTY, LINE_DROPPED_CUT);
+        return ECANCELED;
+    }
     if (status == 0) {
         status = end_held_line(step, line);
     } else if (status != LINE_WOULD_WAIT && step->host->is_exiting(step->caller.thread)) {

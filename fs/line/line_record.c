@@ -20,6 +20,7 @@ static void save_line(const struct line *line, const char *owner_key, size_t *ro
     handover_put_number(state, "line_process", (uint64_t)line->writer.process);
     handover_put_number(state, "line_was_left", line->has_closed);
     handover_put_number(state, "line_is_shared", line->is_shared);
+    handover_put_number(state, "line_is_cut", line->is_cut);
     handover_put_bytes(state, "line", line->start.bytes, length);
     handover_put_number(state, "line_skips", saved != LINE_HELD && saved != LINE_REFUSED);
     handover_put_number(state, "line_is_lost", saved == LINE_LOST || saved == LINE_UNSURE);
@@ -93,6 +94,7 @@ static int restore_line(struct lines *lines, const struct handover_record *recor
     line->state = state;
     line->has_closed = handover_number(record, "line_was_left") != 0;
     line->is_shared = handover_number(record, "line_is_shared") != 0;
+    line->is_cut = handover_number(record, "line_is_cut") != 0;
     line->writer.lock_owner = handover_number(record, owner_key);
     line->writer.thread = (pid_t)handover_number(record, "last_thread");
     if (line->writer.lock_owner != 0) {

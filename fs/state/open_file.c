@@ -14,6 +14,7 @@
 void open_file_keep_settings(struct open_file *file, const struct walrus_topic_info *info)
 {
     file->drops_unfinished = info->drops_unfinished;
+    file->is_unique = info->is_unique;
     if (file->framing_is_final) {
         return;
     }

@@ -109,6 +109,7 @@ struct open_file {
     size_t delimiter_length; /* 0 or 1 */
     bool framing_is_final;   /* the topic has had an entry */
     bool drops_unfinished;   /* as last seen */
+    bool is_unique;          /* likewise */
     bool consumer_is_noted;  /* see nonblock_consumer.h */
 
     struct consuming *consuming; /* of the kinds that use a cursor; else NULL */

@@ -6,14 +6,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "fs/process/workers.h"
 #include "service/base/clock.h"
 
 #define INTERRUPTS_KEPT 1024U
-#define FLAGS_FIELD 9U /* these two are in /proc/PID/stat */
+#define FLAGS_FIELD 9U /* these three are in /proc/PID/stat */
 #define START_TIME_FIELD 22U
+#define EXIT_CODE_FIELD 52U
 #define FLAG_EXITING 4U      /* the kernel's PF_EXITING */
 #define FLAG_SIGNALED 0x400U /* PF_SIGNALED, which the other threads of a process also get at its exit(3) */
 #define ENOUGH_CPU_NS 100000U
@@ -156,6 +158,18 @@ bool requester_was_killed(pid_t thread_id)
         return false;
     }
     return read_stat_field(thread_id, FLAGS_FIELD, &flags) && (flags & FLAG_SIGNALED) != 0;
+}
+
+/* Any thread can be the last one, which closes the files. /proc shows the exit code only to its user and to root. */
+bool requester_is_dying(pid_t thread_id)
+{
+    struct requester_state state;
+    uint64_t code = 0;
+    if (!requester_read_state(thread_id, &state) || state.has_memory) {
+        return false;
+    }
+    return (read_stat_field(thread_id, EXIT_CODE_FIELD, &code) && WIFSIGNALED((int)code)) ||
+           requester_was_killed(thread_id);
 }
 
 static bool wants_to_end(const struct requester *requester)

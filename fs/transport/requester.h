@@ -73,6 +73,9 @@ bool requester_is_exiting(pid_t thread_id);
 /* True if the thread is the first of its process, and a signal is ending it. It is safe while the thread is in exec. */
 bool requester_was_killed(pid_t thread_id);
 
+/* Likewise for any thread of a process. */
+bool requester_is_dying(pid_t thread_id);
+
 /* Call it for each FUSE_INTERRUPT. */
 void requester_note_interrupt(uint64_t unique);
 

@@ -22,6 +22,7 @@
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
 #include "service/base/clock.h"
+#include "service/base/cut_line.h"
 #include "service/base/say.h"
 #include "service/base/wait_scope.h"
 #include "service/core/handover.h"
@@ -123,6 +124,7 @@ static struct line_settings get_settings(void *context)
     const struct call *call = context;
     return (struct line_settings){.framing = call->file->framing,
                                   .drops_unfinished = call->file->drops_unfinished,
+                                  .is_unique = call->file->is_unique,
                                   .misses_closes = call->fs->closes_late};
 }
 
@@ -284,6 +286,11 @@ static void tell(void *context, enum line_notice notice, size_t bytes)
                        topic, bytes);
         note_loss(call, ECANCELED, text);
         break;
+    case LINE_DROPPED_CUT:
+        (void)snprintf(text, sizeof text, "%.200s: dropped an unfinished last line of %zu bytes: " CUT_LINE_REASON,
+                       topic, bytes);
+        note_loss(call, ECANCELED, text);
+        break;
     case LINE_DROPPED_REFUSED:
         (void)snprintf(text, sizeof text, "%.200s: dropped %zu bytes of a line because another part of it was refused",
                        topic, bytes);
@@ -340,6 +347,7 @@ static const struct line_host host = {
     .tell = tell,
     .process_of = process_of,
     .is_exiting = requester_is_exiting,
+    .is_dying = requester_is_dying,
     .has_exited = has_exited,
 };
 

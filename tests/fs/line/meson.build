@@ -3,7 +3,7 @@ foreach name : [
   'durable_writes_add', 'error_list_add', 'fs_errno', 'fs_note_refusal', 'fuse_reply_err', 'fuse_reply_write',
   'fuse_req_ctx', 'handover_begin', 'handover_bytes', 'handover_following', 'handover_is_brief', 'handover_number',
   'handover_put_bytes', 'handover_put_number',
-  'open_file_unlock', 'refusal', 'report', 'requester_is_exiting', 'requester_read_state',
+  'open_file_unlock', 'refusal', 'report', 'requester_is_dying', 'requester_is_exiting', 'requester_read_state',
   'service_append', 'service_append_complete', 'service_append_start', 'service_is_sharded', 'service_lookups_wait',
   'service_topic_info_awaited', 'service_topic_info_with', 'service_topic_name', 'service_topic_sync',
 ]

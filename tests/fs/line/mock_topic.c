@@ -63,6 +63,7 @@ static enum walrus_code describe(bool fails, struct walrus_topic_info *info, str
     *info = (struct walrus_topic_info){.created_ns = 1,
                                        .next_sequence = 1,
                                        .drops_unfinished = mock.drops_unfinished,
+                                       .is_unique = mock.is_unique,
                                        .settings.framing = mock.framing};
     return WALRUS_OK;
 }
@@ -191,6 +192,11 @@ bool __wrap_requester_read_state(pid_t thread, struct requester_state *state)
     return !mock.hides_processes && (mock.exited & 1U << thread / MOCK_THREADS) == 0;
 }
 
+bool __wrap_requester_is_dying(pid_t thread)
+{
+    return mock.is_killed && thread == mock.exiting;
+}
+
 bool __wrap_requester_is_exiting(pid_t thread)
 {
     mock.proc_reads++;
@@ -269,6 +275,7 @@ void mock_open(void)
     file.framing = mock.framing;
     file.framing_is_final = true;
     file.drops_unfinished = mock.drops_unfinished;
+    file.is_unique = mock.is_unique;
     begin(&request, (struct line_writer){0});
     int status = file_kind_append.open(&request, &file, NULL);
     INVARIANT(status == 0);

@@ -17,6 +17,7 @@ struct mock_topic {
     /* Set these before mock_open(). */
     bool is_cluster; /* appends end later, and an outage also hides the settings */
     bool drops_unfinished;
+    bool is_unique;
     bool closes_late;
     enum walrus_framing framing;
     /* Change these at any time. */
@@ -26,6 +27,7 @@ struct mock_topic {
     bool hides_processes;
     bool is_behind; /* the node cannot confirm the settings, but its appends reach the leader */
     pid_t exiting;
+    bool is_killed;  /* that thread */
     unsigned exited; /* a bit for each process id, divided by MOCK_THREADS */
     /* What has happened. */
     bool has_failed;   /* a call to the log */

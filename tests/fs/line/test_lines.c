@@ -300,6 +300,54 @@ static void a_crash_in_a_close_does_not_store_its_line_twice(void **state)
     }
 }
 
+static void a_unique_topic_drops_the_line_of_a_killed_writer(void **state)
+{
+    (void)state;
+    for (unsigned bits = 0; bits < 8; bits++) {
+        const bool is_unique = (bits & 1) != 0;
+        const bool is_killed = (bits & 2) != 0;
+        open_with((struct mock_topic){.is_cluster = true, .is_unique = is_unique, .is_killed = is_killed});
+        put(ann, "one\nhal");
+        mock.exiting = ann.thread;
+        mock.is_behind = (bits & 4) != 0; /* the line is then left for the last close */
+        (void)mock_close(ann);
+        mock.is_behind = false;
+        close_with(is_unique && is_killed ? "one|" : "one|hal|");
+    }
+}
+
+static void a_unique_topic_drops_the_line_that_ends_whole_buffers(void **state)
+{
+    char buffer[4096];
+    (void)state;
+    memset(buffer, 'x', sizeof buffer);
+    buffer[1] = '\n';
+    for (int closes_late = 0; closes_late < 2; closes_late++) {
+        open_with((struct mock_topic){.is_cluster = true, .is_unique = true, .closes_late = closes_late});
+        assert_int_equal(mock_write(ann, buffer, sizeof buffer), 0);
+        mock_restart();
+        if (!closes_late) {
+            assert_int_equal(mock_close(ann), ECANCELED);
+            put(ann, "next");
+            assert_int_equal(mock_close(ann), 0);
+        }
+        close_with(closes_late ? "x|" : "x|next|");
+        assert_non_null(strstr(mock.last_note, "4094 bytes: its writer seems to have died"));
+    }
+    /* Neither a line that goes on, nor a single line, is cut. */
+    for (int is_single = 0; is_single < 2; is_single++) {
+        open_with((struct mock_topic){.is_unique = true});
+        buffer[1] = is_single ? 'x' : '\n';
+        assert_int_equal(mock_write(ann, buffer, sizeof buffer), 0);
+        if (!is_single) {
+            put(ann, "end");
+        }
+        assert_int_equal(mock_close(ann), 0);
+        assert_int_equal(mock.longest_entry, is_single ? 4096 : 4097);
+        mock_last_close();
+    }
+}
+
 static void an_exit_that_is_no_event_ends_the_line(void **state)
 {
     (void)state;
@@ -409,6 +457,8 @@ int main(void)
         cmocka_unit_test(a_crashed_write_leaves_the_line_with_its_writer),
         cmocka_unit_test(a_crash_in_an_fsync_tells_the_other_writer),
         cmocka_unit_test(a_crash_in_a_close_does_not_store_its_line_twice),
+        cmocka_unit_test(a_unique_topic_drops_the_line_of_a_killed_writer),
+        cmocka_unit_test(a_unique_topic_drops_the_line_that_ends_whole_buffers),
         cmocka_unit_test(an_exit_that_is_no_event_ends_the_line),
         cmocka_unit_test(without_proc_a_closed_line_does_not_wait_for_its_lock_owner),
         cmocka_unit_test(many_refused_writers_cost_only_the_oldest),
