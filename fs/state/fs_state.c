@@ -56,6 +56,7 @@ static bool is_worth_noting(enum walrus_code code)
     switch (code) {
     case WALRUS_E_NO_MEMORY:
     case WALRUS_E_NO_SPACE:
+    case WALRUS_E_TOO_MANY:
     case WALRUS_E_IO:
     case WALRUS_E_DAMAGED:
     case WALRUS_E_VERSION:
