@@ -141,7 +141,8 @@ int shared_node_find(struct request *request, const struct node *parent, char jo
         return status;
     }
     const struct retry retry = find_retry(caller_of(request), false);
-    place->is_for_reader = retry.thread != 0 && retry.only_reads;
+    place->is_repeat = retry.thread != 0;
+    place->is_for_reader = place->is_repeat && retry.only_reads;
     place->rights = (struct node_rights){st->st_mode, st->st_uid, st->st_gid};
     place->rights_may_change = !fs->options->is_remote;
     return 0;
@@ -209,8 +210,10 @@ int shared_node_admit(struct request *request, const struct node *node, const st
     const bool must_leave = is_unsafe || is_crowded(request, &company);
     const bool has_lost_name = only_reads(request) && !company.has_name;
     if ((must_leave || has_lost_name) && company.was_looked_up && !is_repeat && begin_retry(request)) {
-        if (must_leave) {
-            (void)node_table_retire(nodes, node->node_id);
+        if (is_unsafe || (must_leave && service_lookups_wait(request->fs->log))) {
+            (void)node_table_retire(nodes, node->node_id); /* the next such open would have to leave too */
+        } else if (must_leave) {
+            node_table_note_crowd(nodes, node->node_id);
         }
         return ESTALE;
     }

@@ -2,8 +2,8 @@
  * shared_node.h - which opens of a topic stay on the node that their lookup got.
  *
  * A lookup does not say what it is for, so everybody gets the node of a plain reader (fs/state/node_table.h). The open
- * shows who has come. If the caller must not stay, the daemon retires the node and answers ESTALE. The kernel then
- * repeats the lookup and the open, but only once. The readers of the retired node show as "(deleted)" in /proc.
+ * shows who has come. If the caller must not stay, the node gives up the name and the daemon answers ESTALE. The kernel
+ * then repeats the lookup and the open, but only once. The readers of the old node show as "(deleted)" in /proc.
  *
  * Fluent Bit stops following a file when that path changes, and no topic can keep it through a trim or through
  * concurrent appends. So its file loses the name during the open, and it can look up the path that /proc then shows.

@@ -139,6 +139,9 @@ static bool tell_watchers(struct notifier *notifier, const struct node_ids *topi
         find_watchable(notifier->fs, topics, true, &nodes); /* a watch that saw the append is older by now */
         keep_pinned(notifier->fs, &nodes);
     }
+    for (size_t i = 0; i < nodes.count; i++) { /* before any touch, during which a reader could close its node */
+        node_table_note_pinned(&notifier->fs->nodes, nodes.items[i]);
+    }
     for (size_t i = 0; i < nodes.count && goes_on; i++) {
         int status = node_size_touch(&notifier->fs->nodes, nodes.items[i], notifier->stop_fd);
         goes_on = status != ECANCELED;

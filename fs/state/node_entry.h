@@ -73,6 +73,8 @@ struct node_entry {
     uint64_t awaits_reader_ns; /* until then it is kept for a reader that repeats its open */
     bool lost_name;            /* since a reader last repeated its open, even if it has the name again */
     bool is_retired;           /* see node_table_retire() */
+    bool was_crowded;          /* see node_table_note_crowd() */
+    bool is_watched;           /* see node_table_note_pinned() */
     uint64_t gone_bytes;       /* what repairs had given up when its readers opened it, or WALRUS_NOWHERE */
 
     uint64_t told_size;          /* the largest st_size in any answer for the present base_offset */
@@ -129,6 +131,7 @@ struct node_file {
     struct file_key key;
     struct node_entry *entries; /* those that are not open first, and the oldest of those foremost if that is cheap */
     struct node_entry *named;   /* the one that the last lookup got, or NULL */
+    struct node_entry *home;    /* the one that the name returns to, for the sake of inotify watches; or NULL */
     char *group;                /* NULL, or behind the name */
     bool stored;                /* in the table; not once its id stands for something else */
     uint64_t created_ns;        /* of a topic; 0: unknown */

@@ -36,6 +36,9 @@ static void save_node(const struct node_entry *entry, struct handover *state)
     if (node->file->named != entry || entry->is_retired) {
         handover_put_number(state, "lost_name", true);
     }
+    if (node->file->home == entry) {
+        handover_put_number(state, "is_home", true);
+    }
     handover_put_number(state, "gone_bytes_plus_1", entry->gone_bytes + 1);
     handover_put_number(state, "told_size", entry->told_size);
 }
@@ -109,6 +112,9 @@ static int restore_node_locked(struct node_table *table, const struct handover_r
     /* Versions before 0.2.5 do not say which node has the name. It is usually the newest. */
     if (handover_number(saved, "lost_name") == 0 && (file->named == NULL || file->named->node.node_id < node_id)) {
         file->named = entry;
+    }
+    if (handover_number(saved, "is_home") != 0) {
+        file->home = entry;
     }
     entry->is_removed = handover_number(saved, "is_removed") != 0;
     return 0;

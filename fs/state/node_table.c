@@ -176,6 +176,9 @@ static void remove_locked(struct node_table *table, struct node_entry *entry)
     if (file->named == entry) {
         file->named = NULL;
     }
+    if (file->home == entry) {
+        file->home = NULL;
+    }
     table->mixed_count -= is_mixed(entry);
     ledger_drop(&entry->kept);
     HASH_DEL(table->nodes, entry);
@@ -257,11 +260,17 @@ static bool fits(const struct node_entry *entry, const struct node_place *place)
 static bool may_share(const struct node_entry *entry, const struct node_place *place, pid_t caller,
                       uint64_t looked_up_ns)
 {
-    if (entry->node.open_count > 0 || !fits(entry, place)) {
-        return false;
-    }
-    return entry->last_caller == caller ||
-           (!place->is_private && looked_up_ns - entry->last_lookup_ns > ABOUT_TO_OPEN_NS);
+    const bool is_awaited = entry->awaits_open && looked_up_ns - entry->last_lookup_ns <= ABOUT_TO_OPEN_NS;
+    return fits(entry, place) && (entry->last_caller == caller || (!place->is_private && !is_awaited));
+}
+
+/* Only an open that can still be sent to another node may join the readers of the home. */
+static bool may_return_home(const struct node_entry *home, const struct node_place *place, pid_t caller,
+                            uint64_t looked_up_ns)
+{
+    const bool may_join = home->writer_count == 0 && home->reader_count == home->plain_reader_count && caller != 0 &&
+                          !place->is_repeat && !place->is_private;
+    return (home->node.open_count == 0 || may_join) && may_share(home, place, caller, looked_up_ns);
 }
 
 static bool has_plain_reader(const struct node_entry *entry, uint64_t now_ns)
@@ -273,7 +282,7 @@ static bool has_plain_reader(const struct node_entry *entry, uint64_t now_ns)
 static bool keeps_name(const struct node_entry *entry, const struct node_place *place, pid_t caller,
                        uint64_t looked_up_ns)
 {
-    if (place->kind != WALRUS_NODE_TOPIC || place->is_private || !fits(entry, place)) {
+    if (place->kind != WALRUS_NODE_TOPIC || place->is_private || entry->was_crowded || !fits(entry, place)) {
         return false;
     }
     if (place->view == VIEW_ABSOLUTE) {
@@ -313,11 +322,17 @@ static struct node_entry *get_entry_locked(struct node_table *table, const struc
     if (file == NULL) {
         return NULL;
     }
-    if (file->named != NULL && keeps_name(file->named, place, caller, looked_up_ns)) {
+    const bool stays = file->named != NULL && keeps_name(file->named, place, caller, looked_up_ns);
+    if (file->home != NULL && (!stays || file->home->is_watched) &&
+        may_return_home(file->home, place, caller, looked_up_ns)) {
+        return file->home;
+    }
+    if (stays) {
         return file->named;
     }
     struct node_entry *entry = first_live_entry(file);
-    if (entry != NULL && (place->kind != WALRUS_NODE_TOPIC || may_share(entry, place, caller, looked_up_ns))) {
+    if (entry != NULL && (place->kind != WALRUS_NODE_TOPIC ||
+                          (entry->node.open_count == 0 && may_share(entry, place, caller, looked_up_ns)))) {
         return entry;
     }
     entry = add_locked(table, file, place, table->next_node_id++);
@@ -508,6 +523,7 @@ void node_table_add_opener(struct node_table *table, uint64_t node_id, unsigned 
         entry->new_reader_count += (uses & NODE_READS) != 0;
         if (node_entry_is_plain_reader(uses)) {
             entry->plain_reader_count++;
+            entry->was_crowded = entry->was_crowded && had_writer; /* the new reader has a path to keep */
             entry->awaits_reader_ns = 0;
         }
         entry->awaits_stat = false;
@@ -555,7 +571,10 @@ static void remove_opener_locked(struct node_table *table, struct node_entry *en
         if (entry->has_many_askers || entry->awaits_stat) {
             entry->contested_until_ms = table->clock_ns() / 1000000 + SIZE_USE_MS;
         }
-        entry->is_retired = entry->has_many_askers = false;
+        if (entry->node.file->home == entry && !entry->is_watched) {
+            entry->node.file->home = NULL;
+        }
+        entry->is_retired = entry->was_crowded = entry->has_many_askers = false;
         entry->last_asker = 0;
         move_to_front_locked(entry);
     }
@@ -605,6 +624,40 @@ bool node_table_retire(struct node_table *table, uint64_t node_id)
     }
     pthread_mutex_unlock(&table->mutex);
     return retires;
+}
+
+/* A topic has one home. The first stays, unless no lookup can get it, or only the new one is certainly watched. */
+static void offer_home_locked(struct node_entry *entry)
+{
+    const struct node_entry *home = entry->node.file->home;
+    if (home == NULL || home->is_retired || home->node.base_offset < entry->node.base_offset ||
+        (home->node.base_offset == entry->node.base_offset && entry->is_watched && !home->is_watched)) {
+        entry->node.file->home = entry;
+        node_entry_keep_locked(entry);
+    }
+}
+
+void node_table_note_crowd(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL) {
+        entry->was_crowded = true;
+        offer_home_locked(entry);
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
+void node_table_note_pinned(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = node_entry_find_locked(table, node_id);
+    if (entry != NULL && entry->node.view == VIEW_TOPICS && entry->node.open_count == 0 &&
+        entry->node.file->named != entry) {
+        entry->is_watched = true;
+        offer_home_locked(entry);
+    }
+    pthread_mutex_unlock(&table->mutex);
 }
 
 static struct node_file *find_file_locked(struct node_table *table, unsigned view, uint64_t id)

@@ -19,7 +19,8 @@
  * know).
  *
  * What belongs to the topic and not to a node must not be left to the kernel, which goes by node: locks (file_lock.h).
- * inotify goes by node too: see fs/inotify/notifier.h.
+ * inotify goes by node too. fs/inotify/notifier.h raises IN_MODIFY on all nodes, but only a writer on the watched node
+ * raises IN_CLOSE_WRITE. So the name returns to that node, the topic's *home*, whenever it is free.
  *
  * A node stands for one topic, whatever its name becomes (node_name.h), and node ids are not reused. Thread-safe.
  * A node stays as long as the kernel holds a lookup on it, which it does
@@ -61,6 +62,7 @@ struct node_place {
     uint64_t size;   /* the st_size that the kernel gets with the node */
     bool is_private; /* the caller gets no node that another caller has looked up last */
     bool is_for_reader; /* the caller repeats an open for reading, and lookups keep getting its node meanwhile */
+    bool is_repeat;     /* the caller repeats any open, so it cannot be sent to another node again */
     struct node_rights rights; /* a topic's node that has had other ones is not shared */
     bool rights_may_change;    /* it is, unless a writer or the page cache may make the kernel ignore the new ones */
 };
@@ -177,6 +179,15 @@ struct node_company node_table_company(struct node_table *table, uint64_t node_i
 
 /* No lookup gets the node until all its files are closed. False if that was so already. */
 bool node_table_retire(struct node_table *table, uint64_t node_id);
+
+/*
+ * An open must leave a plain reader's node because of a writer. The node no longer keeps the name. But it may be
+ * watched, so lookups get it again, one at a time, while it has only plain readers.
+ */
+void node_table_note_crowd(struct node_table *table, uint64_t node_id);
+
+/* The kernel does not drop this node. If it is neither open nor named, an inotify watch must be the reason. */
+void node_table_note_pinned(struct node_table *table, uint64_t node_id);
 
 /* st_ino. One of its own for each file in each view and group, as long as ids stay below 2^36 and groups' below 2^20.
  */

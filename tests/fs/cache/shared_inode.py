@@ -25,7 +25,7 @@ from support.plain_mount import MountTest, run_mount_tests
 ROUNDS = 60 * int(os.environ.get("WALRUS_TEST_EPISODES", "4"))
 APPEND = os.O_WRONLY | os.O_APPEND
 LINE = b"entry\n"
-IN_MODIFY, IN_OPEN = 0x2, 0x20
+IN_MODIFY, IN_CLOSE_WRITE, IN_OPEN = 0x2, 0x8, 0x20
 FAN_CLASS_CONTENT, FAN_CLASS_PRE_CONTENT, FAN_OPEN_PERM = 0x4, 0x8, 0x10000
 FAN_MARK_ADD, FAN_MARK_REMOVE, FAN_MARK_MOUNT = 0x1, 0x2, 0x10
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -181,6 +181,32 @@ class Paths(Case):
                 fd = thread.submit(self.open, name).result()
                 self.shell(f"mv t old{len(name)} && echo entry >>t && stat {name} >/dev/null")
                 thread.submit(self.watch, path_of(fd), IN_MODIFY).result()
+
+
+class Closes(Case):
+    """Only a writer on the watched inode raises IN_CLOSE_WRITE, so the name must return there."""
+
+    def expect_closes(self, watch):
+        def hears_a_writer():
+            while select.select([watch], [], [], 0)[0]:
+                os.read(watch, 4096)
+            self.append()
+            return select.select([watch], [], [], 0)[0]
+        wait_until(hears_a_writer, "the watch hears a writer")
+
+    def test_a_reader_came_while_a_writer_had_the_inode(self):
+        watch = self.watch(self.topic, IN_CLOSE_WRITE)
+        with open(self.topic, "ab"):
+            os.read(self.open("t"), 4096)
+        self.expect_closes(watch)
+
+    def test_two_writers_met_beside_a_reader(self):
+        os.read(reader := self.open("t"), 4096)
+        watch = self.watch(f"/proc/self/fd/{reader}", IN_CLOSE_WRITE)
+        for _ in range(2):
+            with open(self.topic, "ab"), open(self.topic, "ab"):
+                pass
+            self.expect_closes(watch)
 
 
 class Writers(Case):

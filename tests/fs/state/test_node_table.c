@@ -79,6 +79,8 @@ static void test_one_node_for_one_after_the_other(void **state)
         node_table_add_opener(&table, node->node_id, true);
         node_table_remove_opener(&table, node->node_id, true);
     }
+    /* The writer has used its lookup, so another thread need not wait for the time to pass. */
+    assert_ptr_equal(look_up(&table, 7, 3), node);
     /* Two threads that look at the same moment, and then open. */
     assert_ptr_not_equal(look_up(&table, 7, 2), node);
     node_table_fini(&table);
@@ -335,6 +337,53 @@ static void test_a_restart_keeps_the_name_with_its_node(void **state)
     node_table_fini(&table);
 }
 
+static void test_the_name_returns_to_a_crowded_node(void **state)
+{
+    (void)state;
+    struct node_table table;
+    table_init(&table);
+    const uint64_t home_id = look_up(&table, 7, 1)->node_id;
+    node_table_add_opener(&table, home_id, NODE_READS);
+    node_table_add_opener(&table, look_up(&table, 7, 2)->node_id, NODE_WRITES);
+    node_table_note_crowd(&table, home_id);
+    assert_int_not_equal(look_up(&table, 7, 3)->node_id, home_id);
+    node_table_remove_opener(&table, home_id, NODE_WRITES);
+    /* Not for an open that could not leave again. */
+    const struct node_place repeat = {.kind = WALRUS_NODE_TOPIC, .id = 7, .name = "a/topic", .is_repeat = true};
+    assert_int_not_equal(node_table_look_up(&table, &repeat, 4)->node_id, home_id);
+    assert_int_not_equal(look_up(&table, 7, 0)->node_id, home_id);
+    /* One at a time, so that concurrent writers need not repeat their opens. */
+    assert_int_equal(look_up(&table, 7, 5)->node_id, home_id);
+    assert_int_not_equal(look_up(&table, 7, 6)->node_id, home_id);
+    restart(&table);
+    node_table_add_opener(&table, home_id, NODE_READS);
+    assert_int_equal(look_up(&table, 7, 7)->node_id, home_id);
+    node_table_fini(&table);
+}
+
+static void test_only_a_watch_takes_the_name_from_a_reader(void **state)
+{
+    (void)state;
+    struct node_table table;
+    table_init(&table);
+    const uint64_t older_id = look_up(&table, 7, 1)->node_id;
+    node_table_note_pinned(&table, older_id); /* by its name */
+    node_table_add_opener(&table, older_id, NODE_READS);
+    node_table_note_crowd(&table, older_id);
+    const uint64_t newer_id = look_up(&table, 7, 2)->node_id;
+    node_table_add_opener(&table, newer_id, NODE_READS);
+    node_table_note_pinned(&table, older_id); /* by its reader */
+    wait_until_nobody_is_about_to_open();
+    assert_int_equal(look_up(&table, 7, 3)->node_id, newer_id);
+    node_table_remove_opener(&table, older_id, NODE_READS);
+    assert_int_equal(look_up(&table, 7, 3)->node_id, newer_id);
+    node_table_note_pinned(&table, older_id);
+    assert_int_equal(look_up(&table, 7, 3)->node_id, older_id);
+    node_table_forget(&table, older_id, 2);
+    assert_int_not_equal(look_up(&table, 7, 3)->node_id, older_id);
+    node_table_fini(&table);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -349,6 +398,8 @@ int main(void)
         cmocka_unit_test(test_a_plain_reader_keeps_the_name),
         cmocka_unit_test(test_who_does_not_get_a_readers_node),
         cmocka_unit_test(test_a_restart_keeps_the_name_with_its_node),
+        cmocka_unit_test(test_the_name_returns_to_a_crowded_node),
+        cmocka_unit_test(test_only_a_watch_takes_the_name_from_a_reader),
         cmocka_unit_test(test_forgetting),
         cmocka_unit_test(test_many_writers),
     };
