@@ -129,6 +129,7 @@ enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct ta
     if (code == WALRUS_OK && entries->count > 0) {
         cut_off_took(&file->consuming->cut_off, entries->items, MAX(file->consuming->batch.count, 1),
                      consuming_shown_length(file, &entries->items[0]));
+        tail_output_took(&file->consuming->tail_output, file->consuming->last_end, entries->items[0].sequence);
     } else if (code == WALRUS_OK) {
         read_pace_found_none(&reader->pace);
         if (reader->reads_all) {
@@ -169,14 +170,20 @@ size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read 
     return size;
 }
 
-/* If another call has the file, the tail only keeps a note that it may not need. */
-static void look_at_tail(struct open_file *file)
+/*
+ * A tail that closes the file and lives on, as after a rotation, will still write what it holds. If another call has
+ * the file, the tail only keeps a note that it may not need.
+ */
+static void look_at_tail(struct open_file *file, pid_t closer)
 {
+    struct cut_off *cut_off = &file->consuming->cut_off;
+    struct requester_state state;
     if (pthread_mutex_trylock(&file->mutex) != 0) {
         return;
     }
-    if (tail_output_is_complete(&file->consuming->tail_output, file)) {
-        file->consuming->cut_off.may_hold = false;
+    if ((tail_is(&file->tail, closer) && requester_read_state(closer, &state) && state.has_memory) ||
+        tail_output_is_complete(&file->consuming->tail_output, file, &cut_off->unwritten)) {
+        cut_off->may_hold = false;
     }
     pthread_mutex_unlock(&file->mutex);
 }
@@ -221,7 +228,7 @@ bool cat_batch_flush(struct request *request, bool may_wait)
         if (!may_wait) {
             return false;
         }
-        look_at_tail(file);
+        look_at_tail(file, fuse_req_ctx(request->req)->pid);
     }
     if (!cut_off_look_at_closer(cut_off, request, may_wait)) {
         return false;

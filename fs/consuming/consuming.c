@@ -115,7 +115,7 @@ void consuming_close(struct fs *fs, struct open_file *file)
     }
     walrus_entries_free(&consuming->entries);
     walrus_entries_free(&consuming->spare_entries);
-    tail_output_fini(&consuming->tail_output);
+    tail_output_fini(&consuming->tail_output, file);
     free(consuming);
     file->consuming = NULL;
     fs->consuming_count--;

@@ -39,6 +39,7 @@ void cut_off_took(struct cut_off *state, const struct walrus_entry *entries, siz
     }
     state->first = MIN(state->first, lowest);
     state->latest = lowest;
+    state->unwritten = 0;
     state->newer = MIN(state->newer, lowest);
     state->newer_bytes += bytes;
 }
@@ -197,6 +198,8 @@ void cut_off_write_note(const struct cut_off *state, const struct cut_off_facts 
     uint64_t doubtful = facts->writes_to_file ? state->latest : MIN(state->older, state->newer);
     if (state->has_failed && state->may_hold_all && facts->has_end && !facts->is_cat)
         doubtful = state->first;
+    if (state->unwritten != 0)
+        doubtful = state->unwritten;
     buffer_printf(note,
                   "%s was cut off after it took entries %" PRIu64 " to %" PRIu64
                   ", and may have lost those from %" PRIu64 " on; to get them again, ",

@@ -40,6 +40,7 @@ struct cut_off {
     uint64_t older;  /* the lowest in each of two spans of bytes, which together cover a full pipe */
     uint64_t newer;
     uint64_t newer_bytes;
+    uint64_t unwritten; /* a tail that has closed the file has written all before this; 0: unknown */
     uint64_t at_end_ms; /* when the reader was first seen at the end after its last answer; 0: not yet */
 
     atomic_bool is_tail;    /* the last reader is a tail that follows */

@@ -23,6 +23,12 @@ struct tail_sample {
     struct output_counts counts;
 };
 
+/* The entries from a position in the file up to the next mark. */
+struct tail_mark {
+    uint64_t position;
+    uint64_t lowest; /* sequence */
+};
+
 /* Zero-initialize. A new daemon starts anew. */
 struct tail_output {
     pid_t thread_id; /* 0: no tail was looked at */
@@ -32,6 +38,8 @@ struct tail_output {
     bool is_broken;   /* all writes of a round have failed */
     struct tail_sample first;
     struct tail_sample last;
+    struct tail_mark *marks; /* a ring; NULL unless the tail writes to a file or a terminal */
+    size_t mark_count;       /* including those that were overwritten */
 };
 
 /*
@@ -39,11 +47,17 @@ struct tail_output {
  * the tail may have bytes that it has not written yet.
  */
 bool tail_output_needs_look(const struct tail_output *output, const struct open_file *file, uint64_t position);
-void tail_output_look(struct tail_output *output, const struct open_file *file, uint64_t position, bool may_hold);
+void tail_output_look(struct tail_output *output, struct open_file *file, uint64_t position, bool may_hold);
 
-/* True if the tail has written exactly as many bytes as it has read. May wait. */
-bool tail_output_is_complete(const struct tail_output *output, const struct open_file *file);
+/* A read has consumed this entry, which starts at `position`. */
+void tail_output_took(struct tail_output *output, uint64_t position, uint64_t sequence);
 
-void tail_output_fini(struct tail_output *output);
+/*
+ * True if the tail has written exactly as many bytes as it has read. Otherwise it sets `*unwritten` if it can tell: the
+ * tail has written all entries that it took before that sequence. May wait.
+ */
+bool tail_output_is_complete(const struct tail_output *output, const struct open_file *file, uint64_t *unwritten);
+
+void tail_output_fini(struct tail_output *output, struct open_file *file);
 
 #endif

@@ -71,7 +71,8 @@ static int64_t look(struct packet *packet, int fd)
         return 0;
     if (packet->question == EXIT_STATUS)
         return exit_status_in(text);
-    return find_count(text, "\nsyscw:", &packet->counts.write_count) &&
+    return find_count(text, "rchar:", &packet->counts.read_bytes) &&
+           find_count(text, "\nsyscw:", &packet->counts.write_count) &&
            find_count(text, "\nwchar:", &packet->counts.written_bytes);
 }
 

@@ -149,6 +149,9 @@ static void reply_open(struct request *request, struct node *node, const struct 
         page_cache_prepare_reader(request, node, file, info);
     }
     note_reader(request, file, caller_kinds);
+    if ((caller_kinds & CALLER_MAY_FOLLOW) != 0 && file->kind == &file_kind_follow) {
+        tail_reader_open_follow(request, file);
+    }
     if (may_be_reopened_by_tail(request, node, caller_kinds)) {
         tail_reader_check(request, file);
     }

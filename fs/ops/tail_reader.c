@@ -1,5 +1,8 @@
 #include "fs/ops/tail_reader.h"
 
+#include <fcntl.h>
+#include <sys/param.h>
+
 #include "fs/consuming/consuming.h"
 #include "fs/ops/fs_revival.h"
 #include "fs/inotify/notifier.h"
@@ -8,6 +11,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/tail_name.h"
 #include "fs/views/view.h"
+#include "service/base/clock.h"
 
 /* GNU tail reads up to the size or the end of the file, so this only has to exceed any entry. */
 #define MORE_BYTES (UINT64_C(1) << 32)
@@ -52,6 +56,26 @@ void tail_reader_check(struct request *request, struct open_file *file)
     fs_revival_keep_again(file);
     if (events == TAIL_REGULARLY || file->tail.follows_name) {
         notifier_note(fs->notifier, file->topic_id);
+    }
+}
+
+static bool is_newer_than(const struct open_file *file, pid_t thread_id)
+{
+    const uint64_t now_ns = clock_ns(CLOCK_BOOTTIME);
+    const uint64_t real_ns = realtime_ns();
+    const uint64_t age_ns = real_ns - MIN(file->topic_created_ns, real_ns);
+    return age_ns < now_ns && !requester_started_after(thread_id, now_ns - age_ns);
+}
+
+void tail_reader_open_follow(const struct request *request, struct open_file *file)
+{
+    static _Atomic pid_t earlier_openers[STAT_SLOTS];
+    const pid_t caller = fuse_req_ctx(request->req)->pid;
+    /* The age alone would not do: a script can create the topic, and then become the tail. */
+    const bool has_opened = atomic_exchange(&earlier_openers[(unsigned)caller % STAT_SLOTS], caller) == caller;
+    const bool is_retry = (request->file_info.flags & O_NONBLOCK) != 0; /* of GNU, also if its first open has failed */
+    if ((has_opened || is_retry) && caller_follows(request->fs, caller) && is_newer_than(file, caller)) {
+        file->base_offset = file->first_offset;
     }
 }
 

@@ -29,6 +29,12 @@ struct request;
 void tail_reader_check(struct request *request, struct open_file *file);
 
 /*
+ * The caller is CALLER_MAY_FOLLOW, and opens .follow. `tail -F` finds a new topic only seconds after it took the name,
+ * so the file then starts at the topic's first entry.
+ */
+void tail_reader_open_follow(const struct request *request, struct open_file *file);
+
+/*
  * Call it for each read(2). It checks the first reader of a control file, and one that has just called stat(2).
  * True: answer with the end of the file.
  */

@@ -153,6 +153,8 @@ each begin_blocked
 # ---- A tail that dies with entries that it has read to the end leaves a note. One that has printed all leaves none.
 step=dying
 notes() { grep -c "cut off.*$1" mnt/.walrus/errors; }
+# Before Linux 6.16, a remote mount cannot see why an idle tail has exited.
+misses_closes() { grep -qx close_waits=no "$MNT/.walrus/options"; }
 begin_full() {
     append -f '%01000.0f' "$1"
     mkfifo "${t#*/}.out"
@@ -167,10 +169,20 @@ begin_full() {
 each begin_full 5 # more than the output buffer of GNU's tail, and less than the input buffer of busybox's
 step=buffered each begin_full 2
 
-# ---- So does one whose pipe is closed, and it takes no more.
+# ---- The note of a tail that prints to a file goes back only a little before its first missing entry.
+step=limited
+advised() { grep -o "[0-9]* >.cursor/$t" mnt/.walrus/errors | cut -d ' ' -f 1; }
+dies_late() {
+    append -f '%099.0f' 1000
+    # shellcheck disable=SC2086
+    { (ulimit -f 80 -c 0 && exec $tail -f "mnt/.consume/$t" >"${t#*/}.out"); } 2>/dev/null # SIGXFSZ after 819 entries
+    eventually prints 1 notes "cursor/$t"
+    (($(advised) <= 819 && $(advised) > 810)) || fail "$tail has printed 819 entries, but the note says $(advised)"
+}
+[ "$1" = "coreutils tail" ] || misses_closes || each dies_late
+
+# ---- A tail whose pipe is closed leaves a note too, and takes no more.
 step=closed
-# Before Linux 6.16, a remote mount cannot see why an idle tail has exited.
-misses_closes() { grep -qx close_waits=no "$MNT/.walrus/options"; }
 has_exited() { process_has_exited "${pids[$t]}"; }
 feed_until_exit() { has_exited || ! append 1; }
 close_pipe() {
@@ -280,6 +292,35 @@ for_rows got_two
 for_rows replace
 for_rows got_replaced
 for_rows end_replaced
+
+# A new topic comes from its first entry, although .follow usually starts at the end.
+name=followed rows=(".follow -F")
+# shellcheck disable=SC2046
+begin_at_end() { t=$t-$name && append 0 0 && follow "$1/$t" "$2" $(often) && eventually has_opened && append 2; }
+for_rows begin_at_end
+for_rows got_two
+for_rows replace
+for_rows got_replaced
+for_rows end_replaced
+
+# A tail that closes the old topic right after its last entries has lost nothing.
+name=busy rows=(".consume -F")
+rotate_unseen() {
+    t=$t-$name
+    freeze "${pids[$t]}"
+    append 3 5 && rename_elsewhere "$t.1" && append 6 9
+    kill -CONT "${pids[$t]}"
+}
+if [[ $* == *busybox* ]] && ! misses_closes; then
+    tails=("busybox tail") # only this one reads the old file again after it has found the new one
+    for_rows begin_moving
+    for_rows got_two
+    for_rows rotate_unseen
+    for_rows got_replaced
+    for_rows end_replaced
+    expect "notes after a rotation" 0 "$(notes -busy.1)"
+    tails=("$@")
+fi
 
 name=aside
 only_for_uutils
