@@ -9,6 +9,7 @@ on_backends += {
   'recovery': [files('test_recovery.c'), ['unit']],
   'recovery_files': [files('test_recovery_files.c'), ['unit']],
   'rename': [files('test_rename.c'), ['unit', 'threads']],
+  'replace': [files('test_replace.c'), ['unit']],
   'replica': [files('test_replica.c'), ['unit']],
 }
 on_memory += {

@@ -1,0 +1,211 @@
+/* test_replace.c - a rename onto an existing topic: what other threads see, and what a crash or a failure leaves. */
+#include <walrus/walrus_broker.h>
+
+#include "format/catalog_record.h"
+#include "undoing.h"
+
+static uint64_t id_of(struct walrus_log *log, const char *name)
+{
+    struct walrus_node node;
+    return walrus_lookup(log, name, &node, NULL) == WALRUS_OK ? node.id : 0;
+}
+
+struct pair {
+    uint64_t newer;
+    uint64_t older;
+};
+
+/* The newer topic has the lower id, so the rule for two topics with one name would choose the wrong one. */
+static struct pair create_pair(struct temp_log *temp)
+{
+    walrus_topic_close(filled_topic(temp, "newer", 2));
+    struct walrus_topic *older = filled_topic(temp, "dir/older", 5);
+    consume_to(older, 3);
+    walrus_topic_close(older);
+    OK(walrus_sync(temp->log, &failure));
+    return (struct pair){id_of(temp->log, "newer"), id_of(temp->log, "dir/older")};
+}
+
+static void expect_replaced(struct temp_log *temp, struct pair pair)
+{
+    struct walrus_topic *topic = NULL;
+    assert_int_equal(id_of(temp->log, "newer"), 0);
+    assert_int_equal(id_of(temp->log, "dir/older"), pair.newer);
+    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_open_by_id(temp->log, pair.older, &topic, &failure));
+    OK(walrus_topic_open_by_id(temp->log, pair.newer, &topic, &failure));
+    assert_string_equal(walrus_topic_name(topic), "dir/older");
+    assert_keyed(topic, 0, 2);
+    walrus_topic_close(topic);
+}
+
+static void expect_restorable(struct temp_log *temp)
+{
+    struct walrus_cursor_info cursor;
+    OK(walrus_topic_restore(temp->log, "dir/older", 0, "back", &failure));
+    struct walrus_topic *topic = line_topic(temp, "back");
+    assert_keyed(topic, 0, 5);
+    OK(walrus_cursor_find(topic, NULL, &cursor, NULL, &failure));
+    assert_int_equal(cursor.sequence, 3);
+    walrus_topic_close(topic);
+}
+
+static void the_replaced_topic_can_be_restored_with_its_cursors(void **state)
+{
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    struct pair pair = create_pair(temp);
+    struct walrus_topic *older = NULL;
+    bool restorable = false;
+    OK(walrus_topic_open_by_id(temp->log, pair.older, &older, &failure));
+    OK(walrus_topic_replace(temp->log, "newer", "dir/older", &restorable, &failure));
+    assert_true(restorable);
+    FAILS(WALRUS_E_DELETED, walrus_append(older, "x", 1, 0, NULL, &failure));
+    walrus_topic_close(older);
+    expect_replaced(temp, pair);
+    reopen(temp);
+    expect_replaced(temp, pair);
+    expect_restorable(temp);
+    temp_log_close(temp);
+}
+
+static void a_topic_above_the_limit_of_undo_is_deleted_for_good(void **state)
+{
+    struct temp_log *temp = undo_log(state, 4096);
+    struct pair pair = create_pair(temp);
+    bool restorable = true;
+    OK(walrus_topic_replace(temp->log, "newer", "dir/older", &restorable, &failure));
+    assert_false(restorable);
+    reopen(temp);
+    expect_replaced(temp, pair);
+    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_restore(temp->log, NULL, pair.older, "back", &failure));
+    temp_log_close(temp);
+}
+
+static void what_cannot_be_replaced(void **state)
+{
+    struct temp_log *temp = undo_log(state, 1 << 20);
+    struct pair pair = create_pair(temp);
+    walrus_topic_close(line_topic(temp, "parts"));
+    OK(walrus_topic_split(temp->log, "parts", 2, &failure));
+    FAILS(WALRUS_E_EXISTS, walrus_topic_replace(temp->log, "newer", "newer", NULL, &failure));
+    FAILS(WALRUS_E_EXISTS, walrus_topic_replace(temp->log, "newer", "dir", NULL, &failure));
+    FAILS(WALRUS_E_EXISTS, walrus_topic_replace(temp->log, "newer", "parts", NULL, &failure));
+    FAILS(WALRUS_E_INVALID, walrus_topic_replace(temp->log, "newer", "parts/0", NULL, &failure));
+    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_replace(temp->log, "missing", "dir/older", NULL, &failure));
+
+    struct walrus_topic *older = line_topic(temp, "dir/older");
+    OK(walrus_group_reserve(temp->log, "kafka", 0, HOUR_MS, &failure));
+    OK(walrus_offsets_commit(temp->log, "kafka", 0, &(struct walrus_commit){older, 1}, 1, NULL, &failure));
+    FAILS(WALRUS_E_BUSY, walrus_topic_replace(temp->log, "newer", "dir/older", NULL, &failure));
+    walrus_topic_close(older);
+    assert_int_equal(id_of(temp->log, "newer"), pair.newer);
+    assert_int_equal(id_of(temp->log, "dir/older"), pair.older);
+    temp_log_close(temp);
+}
+
+struct onlooker {
+    struct walrus_log *log;
+    uint64_t older;
+    unsigned syncs;
+    unsigned wrong;
+};
+
+static void look_up_at_sync(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct onlooker *onlooker = context;
+    (void)disk;
+    if (kind == MEMORY_DISK_SYNC) {
+        onlooker->syncs++;
+        onlooker->wrong += id_of(onlooker->log, "dir/older") != onlooker->older;
+    }
+}
+
+static void the_name_keeps_its_topic_until_the_change_is_durable(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct memory_disk_knobs *knobs = memory_disk_knobs(temp->disk);
+    knobs->threads = false;
+    temp_log_open(temp);
+    struct pair pair = create_pair(temp);
+    struct onlooker onlooker = {temp->log, pair.older};
+    knobs->on_operation_context = &onlooker;
+    knobs->on_operation = look_up_at_sync;
+    OK(walrus_topic_replace(temp->log, "newer", "dir/older", NULL, &failure));
+    knobs->on_operation = NULL;
+    assert_true(onlooker.syncs > 0 && onlooker.wrong == 0);
+    temp_log_close(temp);
+}
+
+/* Whether version 0.2.5, which ignores the successor in a removal, finds the topic under this name. */
+static bool has_own_record(struct temp_log *temp, uint64_t id, const char *name)
+{
+    const struct catalog *catalog = &temp->log->catalog;
+    struct catalog_record record;
+    uint8_t *bytes = malloc(catalog->end);
+    bool has_name = false;
+    assert_int_equal(io_read_padded(catalog->file, bytes, catalog->end, 0), 0);
+    for (size_t at = FILE_HEADER_BYTES, size; at < catalog->end; at += size) {
+        size = catalog_record_decode(bytes + at, catalog->end - at, catalog->log_id, &record);
+        assert_int_not_equal(size, 0);
+        if (record.node_id == id && (record.type == CATALOG_TOPIC_CREATED || record.type == CATALOG_TOPIC_RESTORED))
+            has_name = strcmp(record.name, name) == 0;
+    }
+    free(bytes);
+    return has_name;
+}
+
+static void an_open_writes_the_rename_again_that_a_power_cut_has_lost(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_node before;
+    struct walrus_node after;
+    NEEDS_FAULTS(temp);
+    memory_disk_knobs(temp->disk)->threads = false;
+    undo_log(state, 1 << 20);
+    struct pair pair = create_pair(temp);
+    OK(walrus_topic_replace(temp->log, "newer", "dir/older", NULL, &failure));
+    assert_true(has_own_record(temp, pair.newer, "dir/older"));
+    OK(walrus_lookup(temp->log, "dir/older", &before, &failure));
+    struct memory_disk *cut = memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_LOSES_ALL);
+    temp_log_close(temp);
+    memory_disk_destroy(temp->disk);
+    temp->disk = cut;
+
+    temp_log_open(temp);
+    expect_replaced(temp, pair);
+    assert_true(has_own_record(temp, pair.newer, "dir/older"));
+    OK(walrus_lookup(temp->log, "dir/older", &after, &failure));
+    assert_int_equal(after.changed_ns, before.changed_ns);
+    expect_restorable(temp);
+    temp_log_close(temp);
+}
+
+static void a_failed_write_leaves_both_topics(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    memory_disk_knobs(temp->disk)->threads = false;
+    undo_log(state, 1 << 20);
+    struct pair pair = create_pair(temp);
+    OK(walrus_topic_rename(temp->log, "newer", "first", &failure));
+    memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, EIO, MEMORY_FAULT_ONCE);
+    FAILS(WALRUS_E_IO, walrus_topic_replace(temp->log, "first", "dir/older", NULL, &failure));
+    assert_int_equal(id_of(temp->log, "dir/older"), pair.older);
+    reopen(temp);
+    assert_int_equal(id_of(temp->log, "first"), pair.newer);
+    assert_int_equal(id_of(temp->log, "dir/older"), pair.older);
+    temp_log_close(temp);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LOG_TEST(the_replaced_topic_can_be_restored_with_its_cursors),
+        LOG_TEST(a_topic_above_the_limit_of_undo_is_deleted_for_good),
+        LOG_TEST(what_cannot_be_replaced),
+        LOG_TEST(the_name_keeps_its_topic_until_the_change_is_durable),
+        LOG_TEST(an_open_writes_the_rename_again_that_a_power_cut_has_lost),
+        LOG_TEST(a_failed_write_leaves_both_topics),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
