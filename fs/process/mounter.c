@@ -81,6 +81,31 @@ struct fuse_session *mounter_create_session(const struct fs_options *options, co
     return session;
 }
 
+/*
+ * Without CAP_SYS_ADMIN, libfuse falls back on fusermount3 and blames that program, which cannot get the capability
+ * either. So its message is hidden then. The attempt is still made, because some containers have a proxy of that name.
+ */
+static int mount_session(struct fuse_session *session, const char *mountpoint)
+{
+    bool lacks_capability = prctl(PR_CAPBSET_READ, CAP_SYS_ADMIN) == 0;
+    int messages = lacks_capability ? fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 3) : -1;
+    int nowhere = messages >= 0 ? open("/dev/null", O_WRONLY | O_CLOEXEC) : -1;
+    if (nowhere >= 0) {
+        (void)dup2(nowhere, STDERR_FILENO);
+        close(nowhere);
+    }
+    bool is_mounted = fuse_session_mount(session, mountpoint) == 0;
+    if (messages >= 0) {
+        (void)dup2(messages, STDERR_FILENO);
+        close(messages);
+    }
+    if (!is_mounted) {
+        report("cannot mount on %s%s", mountpoint,
+               lacks_capability ? ": mounting needs CAP_SYS_ADMIN; start the container with --cap-add SYS_ADMIN" : "");
+    }
+    return is_mounted ? 0 : EX_UNAVAILABLE;
+}
+
 static int mount_now(const struct fs_options *options, struct fuse_session *session)
 {
     guard_raise(options->guard);
@@ -91,12 +116,8 @@ static int mount_now(const struct fs_options *options, struct fuse_session *sess
         code = mountpoint_is_where_it_was(options->mountpoint);
     }
     int below = code == 0 ? guard_before_mount(options->mountpoint) : -1;
-    if (code == 0 && fuse_session_mount(session, options->mountpoint) != 0) {
-        report("cannot mount on %s%s", options->mountpoint,
-               prctl(PR_CAPBSET_READ, CAP_SYS_ADMIN) == 0
-                   ? ": mounting needs CAP_SYS_ADMIN; start the container with --cap-add SYS_ADMIN"
-                   : "");
-        code = EX_UNAVAILABLE;
+    if (code == 0) {
+        code = mount_session(session, options->mountpoint);
     }
     int status = has_placeholder ? placeholder_end(options->mountpoint, code == 0) : 0;
     if (status != 0) {

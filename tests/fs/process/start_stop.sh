@@ -90,6 +90,8 @@ if is_root && command -v setpriv >/dev/null && unshare -m true 2>/dev/null ||
         setpriv --reuid 65534 --regid 65534 --clear-groups '$WORK/bin/walrusfs' '$WORK/theirs' '$MNT'"
     chown 0 "$MNT" "$WORK/theirs"
     in_private 69 "--cap-add SYS_ADMIN" "setpriv --bounding-set -sys_admin --inh-caps -sys_admin '$WORK/bin/walrusfs' '$WORK/theirs' '$MNT'"
+    in_private 1 "" "mount --bind /dev/null $(command -v fusermount3) &&
+        setpriv --bounding-set -sys_admin --inh-caps -sys_admin '$WORK/bin/walrusfs' '$WORK/theirs' '$MNT' 2>&1 | grep fusermount3"
 fi
 "$WALRUSFS" --help | grep -q '^usage: walrusfs' || fail "--help"
 "$WALRUSFS" --help | grep -q '^    -o ro  ' || fail "--help without ro"
