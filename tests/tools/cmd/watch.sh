@@ -92,6 +92,11 @@ screen_is_there || skip "no tmux"
 screen_run env TERM=dumb "$WALRUS" top
 screen_ended 69 || fail "top on a dumb terminal"
 grep -q 'stat --watch' "$tmp/err" || fail "it does not say what to use on a dumb terminal"
+grep -q "TERM='dumb'" "$tmp/err" || fail "it does not name TERM"
+screen_run env TERM=xterm-brandnew "$WALRUS" top
+screen_shows 'not mounted' || fail "top on a terminal that this machine does not know"
+screen_keys q
+screen_ended 0 || fail "top does not quit there"
 screen_run "$WALRUS" -D "$tmp/none" top
 screen_ended 66 || fail "top without a log"
 
