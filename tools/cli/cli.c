@@ -15,8 +15,10 @@
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
 #include "tools/cli/abbreviations.h"
+#include "tools/cli/advice.h"
 #include "tools/cli/remote_log.h"
 #include "tools/cli/rule_options.h"
+#include "tools/cli/setting_words.h"
 
 static atomic_int stop_signal;
 
@@ -80,6 +82,7 @@ static const struct argp short_help_argp = {.options = short_help_options, .pars
 struct parse_input {
     struct cli *cli;
     void *args;
+    unsigned quoted; /* from setting_words_prepare() */
 };
 
 /* "TOPIC" is "a topic" in a sentence. */
@@ -92,6 +95,7 @@ static const char *argument_noun(const struct command *command)
                                            {"FILE", "a file"},
                                            {"DIR", "a directory"},
                                            {"[FILE", "a file"},
+                                           {"[LOG", "a log"},
                                            {"[NAMESPACE", "a namespace"},
                                            {"bash", "a shell: bash, zsh or fish"}};
 
@@ -149,6 +153,9 @@ static error_t parse_command(int key, char *argument, struct argp_state *state)
             input->cli->quoted_from = state->quoted > state->next ? (unsigned)(state->quoted - state->next) : 0;
         return 0;
     case ARGP_KEY_END:
+        state->input = input->args;
+        setting_words_take(input->cli, input->quoted, state);
+        state->input = input;
         check_arguments(input->cli, state);
         break;
     default:
@@ -156,8 +163,6 @@ static error_t parse_command(int key, char *argument, struct argp_state *state)
     }
     if (command->parse == NULL)
         return ARGP_ERR_UNKNOWN;
-    if (argument != NULL && takes_value(command_options(command), key, "TOPIC"))
-        cli_note_unmarked_path(input->cli, argument, false);
     if (takes_value(command->options, key, "GROUP"))
         argument = (char *)word_group(argument);
     state->input = input->args; /* argp sets it anew for each call */
@@ -175,7 +180,7 @@ void cli_parse(struct cli *cli, int argc, char **argv, void *args)
                               .args_doc = cli->command->arguments,
                               .doc = cli->command->doc,
                               .children = children};
-    struct parse_input input = {cli, args};
+    struct parse_input input = {cli, args, setting_words_prepare(cli->command, argc, argv)};
     struct walrus_error error;
     error_t failed;
 
@@ -185,6 +190,11 @@ void cli_parse(struct cli *cli, int argc, char **argv, void *args)
         exit(cli_error(cli, failed == ENOMEM ? CLI_UNAVAILABLE : CLI_USAGE, "%s", strerror(failed)));
     if (!cli->command->waits_for_mount && cli_resolve_paths(cli, &error) != WALRUS_OK)
         exit(cli_fail_path(cli, &error));
+}
+
+bool cli_has_option(const struct cli *cli, const char *name)
+{
+    return cli->command != NULL && command_find_option(cli->command, name) != NULL;
 }
 
 int cli_exit_code(enum walrus_code code)
@@ -266,13 +276,17 @@ void cli_set_subject(const char *name)
 
 static void say(const struct cli *cli, const char *about, const char *format, va_list arguments)
 {
+    char *text = NULL;
+
+    if (vasprintf(&text, format, arguments) < 0)
+        text = NULL;
     flockfile(stderr);
     fprintf(stderr, cli->command != NULL ? "walrus %s: " : "walrus: ", cli->command != NULL ? cli->command->name : "");
     if (about != NULL)
         fprintf(stderr, "%s: ", about);
-    vfprintf(stderr, format, arguments);
-    fputc('\n', stderr);
+    advice_print(cli, "", text != NULL ? text : format);
     funlockfile(stderr);
+    free(text);
 }
 
 int cli_error(const struct cli *cli, int exit_code, const char *format, ...)
@@ -332,7 +346,7 @@ int cli_fail(const struct cli *cli, const struct walrus_error *error, const char
         hint = default_hint(error->code);
     cli_error(cli, 0, "%s", error->message[0] != '\0' ? error->message : walrus_code_name(error->code));
     if (hint != NULL)
-        fprintf(stderr, "  hint: %s\n", hint);
+        advice_print(cli, "  hint: ", hint);
     /* The library's refusals on behalf of a topic's permissions. */
     if (error->code == WALRUS_E_INVALID && error->system_errno == EACCES)
         return CLI_PERMISSION;
@@ -358,8 +372,17 @@ static bool has_shards(const struct cli *cli)
 
 int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const char *hint)
 {
+    char other[PATH_MAX];
+    char text[3 * PATH_MAX];
+
     if (error->code == WALRUS_E_NOT_FOUND && has_shards(cli))
         return cli_fail(cli, error, "this node has a log for each shard; give -D DIR/.shard-N/log");
+    if (error->code == WALRUS_E_NOT_FOUND && cli->instance_key != NULL)
+        return cli_fail(cli, error, "-k (--key) selects a separate log and is not a message key; -D DIR selects the log");
+    if (error->code == WALRUS_E_NOT_FOUND && cli_find_other_log(cli, true, other)) {
+        snprintf(text, sizeof(text), "there is a log in '%s'; -D %s or WALRUS_DATA_DIR selects the log", other, other);
+        return cli_fail(cli, error, text);
+    }
     if (error->code == WALRUS_E_READ_ONLY)
         hint = "commands that only read still work, and so does `walrusfs -o ro`";
     return cli_fail(cli, error,

@@ -13,6 +13,8 @@
 #include "service/control/socket_backend.h"
 #include "tools/cli/command.h"
 
+struct location;
+
 enum cli_exit {
     CLI_OK = 0,
     CLI_NOTHING = 1, /* nothing to consume */
@@ -40,6 +42,9 @@ struct cli {
     unsigned quoted_from; /* of these, the first after `--`; argument_count: none */
 };
 
+/* For the help of a command whose argument is "[LOG]". */
+#define CLI_LOG_HELP "LOG is a mount point, a path in a mount, or what -D takes."
+
 /* Parses the global options; its input is the struct cli. */
 extern const struct argp cli_global_argp;
 
@@ -54,8 +59,9 @@ enum { CLI_KEY_JSON = 0x1000, CLI_KEY_CREDENTIAL, CLI_KEY_REMOTE_TIMEOUT, CLI_KE
 void cli_parse(struct cli *cli, int argc, char **argv, void *args);
 
 /*
- * Replaces paths in the place of topics by the topics' names, and selects the log of their mount. cli_parse() does
- * this. After a failure nothing has changed. WALRUS_E_NOT_FOUND means that the mount may still come.
+ * Replaces paths in the place of topics by the topics' names, and selects the log of their mount, or the one that
+ * an argument names. cli_parse() does this. After a failure nothing has changed. WALRUS_E_NOT_FOUND means that the
+ * mount may still come.
  */
 enum walrus_code cli_resolve_paths(struct cli *cli, struct walrus_error *error);
 
@@ -66,11 +72,20 @@ enum walrus_code cli_resolve_paths(struct cli *cli, struct walrus_error *error);
  */
 int cli_resolve_option(const struct cli *cli, const char **value);
 
-/*
- * Without ./ before it, a path in a mount is the name of a topic. That stays valid, so this only says so on stderr. It
- * suggests the path if one is allowed in that place, and else the topic's name in the mount.
- */
-void cli_note_unmarked_path(const struct cli *cli, const char *name, bool may_be_path);
+/* The mount that these calls, or cli_read_options(), have selected. Its root is "" if there is none. */
+const struct location *cli_location(void);
+
+/* True if nothing names a log and the default one does not exist. A path into a mount then needs no ./ before it. */
+bool cli_lacks_log(const struct cli *cli);
+
+/* If nothing names a log: finds one that the user may have meant, in or below the current directory or everywhere. */
+bool cli_find_other_log(const struct cli *cli, bool looks_everywhere, char dir[PATH_MAX]);
+
+/* For a command with "[LOG]": true if it has an argument that cannot be the log. */
+bool cli_has_stray_argument(const struct cli *cli);
+
+/* True if the command has a long option with this name. */
+bool cli_has_option(const struct cli *cli, const char *name);
 
 /* Prints an error of these calls, or of cli_read_options(), and returns its exit code. */
 int cli_fail_path(const struct cli *cli, const struct walrus_error *error);
@@ -84,7 +99,7 @@ int cli_fail_remote(const struct cli *cli, const struct walrus_error *error);
 /* The exit code that stands for a code of the library. */
 int cli_exit_code(enum walrus_code code);
 
-/* "walrus COMMAND: MESSAGE" on stderr; returns exit_code. */
+/* "walrus COMMAND: MESSAGE" on stderr; returns exit_code. A `walrus ...` in it gets the options that name the log. */
 int cli_error(const struct cli *cli, int exit_code, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 /* As cli_error, for something that is no failure. */

@@ -1,4 +1,4 @@
-/* cli_log.c - the calls of cli.h that find a log, open it and open its topics. */
+/* cli_log.c - the calls of cli.h that open a log, and that check names. */
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -7,8 +7,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/base/buffer.h"
-#include "service/base/invariant.h"
 #include "service/core/compression.h"
 #include "service/mounted/mounted.h"
 #include "service/parse/words.h"
@@ -19,256 +17,11 @@
 #include "tools/cli/log_notes.h"
 #include "tools/cli/remote_log.h"
 
-#define PATH_OPTIONS_MAX 2 /* of one command */
-
-static struct location location; /* a process uses one log */
-
 /* While a command that adds entries has the log open in its own process. */
 static struct {
     bool is_open;
     uint64_t waiting_bytes; /* to be packed, at the open */
 } writer;
-
-/* ---- paths ---- */
-
-static bool arguments_begin(const struct command *command, const char *words)
-{
-    return command->arguments != NULL && strncmp(command->arguments, words, strlen(words)) == 0;
-}
-
-static unsigned count_names(const struct cli *cli)
-{
-    const struct command *command = cli->command;
-
-    if (arguments_begin(command, "TOPIC...") || arguments_begin(command, "TOPIC NEW") ||
-        arguments_begin(command, "NAME"))
-        return cli->argument_count;
-    return cli->argument_count > 0 && (arguments_begin(command, "TOPIC") || arguments_begin(command, "[TOPIC]") ||
-                                       arguments_begin(command, "[NAMESPACE"));
-}
-
-static enum walrus_code find_name(const char *path, const char *root, char name[PATH_MAX], struct walrus_error *error)
-{
-    struct location found;
-    enum walrus_code code = location_find(path, &found, name, error);
-
-    if (code == WALRUS_OK && strcmp(found.root, root) != 0)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "'%s' is in the mount %s; name the other topics by paths in that mount too", path,
-                            found.root);
-    return code;
-}
-
-static bool has_noted_unmarked_path;
-
-void cli_note_unmarked_path(const struct cli *cli, const char *name, bool may_be_path)
-{
-    struct walrus_error not_mounted;
-    struct location found;
-    char text[PATH_MAX];
-    const char *data_dir = cli->data_dir != NULL ? cli->data_dir : getenv("WALRUS_DATA_DIR");
-
-    if (strchr(name, '/') == NULL || location_is_path(name) || !log_wants_notes())
-        return;
-    /* A look at a stalled mount could outlast the timeout of a command that needs no file. */
-    if (data_dir != NULL && client_is_url(data_dir))
-        return;
-    /* Most namespaces are not also a directory here, which saves the search for a mount. */
-    snprintf(text, sizeof(text), "%.*s", (int)strcspn(name, "/"), name);
-    if (access(text, F_OK) != 0 || location_find(name, &found, text, &not_mounted) != WALRUS_OK)
-        return;
-    if (strcmp(text, name) == 0)
-        return;
-    has_noted_unmarked_path = may_be_path;
-    cli_note(cli, "'%s' is read as a topic's name, not as a path; for the topic in the mount, write %s%s", name,
-             may_be_path ? "./" : "", may_be_path ? name : text);
-}
-
-static enum walrus_code use_location(const struct cli *cli, struct location *found, struct walrus_error *error)
-{
-    enum walrus_code code = location_choose_way(found, error);
-
-    if (code == WALRUS_OK && cli->instance_key != NULL && strcmp(cli->instance_key, found->key) != 0)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s does not show the log with the key '%s'; leave out -k",
-                            found->root, cli->instance_key);
-    if (code == WALRUS_OK)
-        location = *found;
-    return code;
-}
-
-enum walrus_code cli_resolve_paths(struct cli *cli, struct walrus_error *error)
-{
-    static struct buffer names; /* the arguments point into it until the process exits */
-    unsigned count = count_names(cli);
-    unsigned paths = 0;
-    struct location found;
-    char name[PATH_MAX];
-
-    for (unsigned i = 0; i < count; i++)
-        paths += location_is_path(cli->arguments[i]);
-    if (paths == 0) {
-        for (unsigned i = 0; i < count; i++)
-            cli_note_unmarked_path(cli, cli->arguments[i], true);
-        return WALRUS_OK;
-    }
-    if (paths < count)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL, "give all topics as paths, or all by name");
-    enum walrus_code code = location_find(cli->arguments[0], &found, name, error);
-    buffer_clear(&names);
-    for (unsigned i = 0; i < count && code == WALRUS_OK; i++) {
-        code = find_name(cli->arguments[i], found.root, name, error);
-        buffer_append(&names, name, code == WALRUS_OK ? strlen(name) + 1 : 0);
-    }
-    if (code == WALRUS_OK)
-        code = names.failed ? service_fail_memory(error, "resolve the paths") : use_location(cli, &found, error);
-    if (code != WALRUS_OK)
-        return code;
-    for (size_t i = 0, at = 0; i < count; at += strlen(cli->arguments[i++]) + 1)
-        cli->arguments[i] = names.chars + at;
-    cli->has_paths = true;
-    if (names.chars[0] == '\0' && arguments_begin(cli->command, "["))
-        cli->argument_count = 0;
-    return WALRUS_OK;
-}
-
-static bool names_a_log(const struct cli *cli)
-{
-    const char *variable = getenv("WALRUS_DATA_DIR");
-
-    return location.root[0] != '\0' || cli->data_dir != NULL || (variable != NULL && variable[0] != '\0');
-}
-
-/* The NAME of a credential is not a topic. Completion has no command. */
-static bool has_topic_arguments(const struct cli *cli)
-{
-    return cli->command != NULL && count_names(cli) > 0 &&
-           strncmp(cli->command->name, "credential ", strlen("credential ")) != 0;
-}
-
-static bool shows_log(const struct location *mount, const struct walrus_options *options)
-{
-    char resolved[PATH_MAX];
-    const char *data_dir = realpath(options->data_dir, resolved) != NULL ? resolved : options->data_dir;
-
-    return strcmp(mount->data_dir, data_dir) == 0 &&
-           strcmp(mount->key, options->instance_key != NULL ? options->instance_key : "") == 0;
-}
-
-static enum walrus_code resolve_option(const struct cli *cli, const char *path, char name[PATH_MAX],
-                                       struct walrus_error *error)
-{
-    struct walrus_options options;
-    struct location found;
-    enum walrus_code code = location_find(path, &found, name, error);
-
-    if (code != WALRUS_OK)
-        return code;
-    if (!names_a_log(cli) && !has_topic_arguments(cli))
-        return use_location(cli, &found, error);
-    code = cli_read_options(cli, &options, error);
-    if (code != WALRUS_OK || strcmp(found.root, location.root) == 0)
-        return code;
-    code = location_choose_way(&found, error);
-    if (code == WALRUS_OK && (location.through_mount || !shows_log(&found, &options)))
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "'%s' is in the mount %s; name the other topics by paths in that mount too, or give -D %s",
-                            path, found.root, found.root);
-    return code;
-}
-
-int cli_resolve_option(const struct cli *cli, const char **value)
-{
-    static char names[PATH_OPTIONS_MAX][PATH_MAX];
-    static unsigned count;
-    struct walrus_error error = {0};
-
-    if (*value == NULL || !location_is_path(*value))
-        return CLI_OK;
-    INVARIANT(count < PATH_OPTIONS_MAX);
-    if (resolve_option(cli, *value, names[count], &error) != WALRUS_OK)
-        return cli_fail_path(cli, &error);
-    *value = names[count++];
-    return cli_check_topic_name(cli, *value);
-}
-
-int cli_fail_path(const struct cli *cli, const struct walrus_error *error)
-{
-    bool is_outside = error->code == WALRUS_E_NOT_FOUND && error->system_errno == ENOENT;
-
-    if (error->code == WALRUS_E_NOT_FOUND && !is_outside)
-        return cli_error(cli, CLI_UNAVAILABLE, "%s", error->message);
-    /* A path that leads to no mount is an invalid topic name. */
-    if (is_outside)
-        return cli_error(cli, CLI_USAGE, "%s; mount the log, or give the topic's name and -D DIR", error->message);
-    return cli_fail(cli, error, NULL);
-}
-
-/* ---- opening the log ---- */
-
-/* A name counts from the mount point, so in a directory below it `topic rm NAME` could delete the wrong topic. */
-static enum walrus_code use_current_mount(const struct cli *cli, const struct walrus_options *options,
-                                          struct walrus_error *error)
-{
-    struct walrus_error not_mounted;
-    struct location found;
-    char below[PATH_MAX];
-
-    if (access(options->data_dir, F_OK) == 0 || location_find(".", &found, below, &not_mounted) != WALRUS_OK)
-        return WALRUS_OK;
-    if (below[0] != '\0' && has_topic_arguments(cli))
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "write ./%s for the topic in this directory, or give -D %s for a name that starts at the "
-                            "mount point",
-                            cli->arguments[0], found.root);
-    const char *key = options->instance_key;
-    if (key != NULL && key[0] != '\0' && location_choose_way(&found, error) == WALRUS_OK && strcmp(key, found.key) != 0)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "the mount %s does not show the instance '%s'; name the log with -D", found.root, key);
-    return use_location(cli, &found, error);
-}
-
-enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *options, struct walrus_error *error)
-{
-    enum walrus_code code = walrus_options_init(options, error);
-    struct walrus_error not_mounted;
-    struct location found;
-    char name[PATH_MAX];
-
-    if (code != WALRUS_OK)
-        return code;
-    if (cli->data_dir != NULL)
-        options->data_dir = cli->data_dir;
-    if (cli->instance_key != NULL)
-        options->instance_key = cli->instance_key;
-    if (!names_a_log(cli) && use_current_mount(cli, options, error) != WALRUS_OK)
-        return error->code;
-    if (location.root[0] == '\0' && !client_is_url(options->data_dir) &&
-        mistaken_url_check(options->data_dir, remote_log_suspicion(), error) != WALRUS_OK)
-        return error->code;
-    if (cli->only_reads)
-        options->access = cli->may_configure ? WALRUS_READ_UNTIL_CHANGED : WALRUS_READ_ONLY;
-    if (cli->only_reads)
-        options->retention = (struct walrus_retention){.mode = WALRUS_RETAIN_INHERIT};
-    if (location.root[0] == '\0' && !client_is_url(options->data_dir) &&
-        location_find(options->data_dir, &found, name, &not_mounted) == WALRUS_OK && name[0] == '\0')
-        code = use_location(cli, &found, error);
-    if (location.root[0] != '\0') {
-        options->data_dir = location.data_dir;
-        options->instance_key = location.key[0] != '\0' ? location.key : NULL;
-    }
-    return code;
-}
-
-bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX])
-{
-    struct walrus_error not_mounted;
-    struct location found;
-    char name[PATH_MAX];
-    bool is_inside = location_find(dir, &found, name, &not_mounted) == WALRUS_OK;
-
-    snprintf(log_dir, PATH_MAX, "%s", is_inside ? found.data_dir : "");
-    return is_inside;
-}
 
 /* A command may read its options several times. */
 static void note_ignored_credential(const struct cli *cli, const char *data_dir)
@@ -290,7 +43,8 @@ static int read_options(const struct cli *cli, struct walrus_options *options)
     if (cli_read_options(cli, options, &error) != WALRUS_OK)
         return cli_fail_path(cli, &error);
     note_ignored_credential(cli, options->data_dir);
-    if (location.root[0] != '\0' || client_is_url(options->data_dir) || !cli_is_in_mount(options->data_dir, mounted))
+    if (cli_location()->root[0] != '\0' || client_is_url(options->data_dir) ||
+        !cli_is_in_mount(options->data_dir, mounted))
         return CLI_OK;
     cli_error(cli, 0, "'%s' is inside a walrus mount, so it cannot be a data directory", options->data_dir);
     fprintf(stderr, "  hint: to use the mounted log, give -D MOUNTPOINT or -D %s\n", mounted);
@@ -311,14 +65,14 @@ int cli_options_or_url(const struct cli *cli, struct walrus_options *options)
 {
     int status = read_options(cli, options);
 
-    if (status == CLI_OK && location.through_mount && client_is_url(options->data_dir))
-        return cli_error(cli, CLI_USAGE, "%s is a remote mount; give -D %s and --credential FILE", location.root,
+    if (status == CLI_OK && cli_location()->through_mount && client_is_url(options->data_dir))
+        return cli_error(cli, CLI_USAGE, "%s is a remote mount; give -D %s and --credential FILE", cli_location()->root,
                          options->data_dir);
-    if (status == CLI_OK && location.through_mount)
+    if (status == CLI_OK && cli_location()->through_mount)
         return cli_error(cli, CLI_PERMISSION,
                          "this command needs the data directory of %s; only root and the log's owner may use it, with "
                          "-D DATA_DIRECTORY",
-                         location.root);
+                         cli_location()->root);
     return status;
 }
 
@@ -349,11 +103,11 @@ enum walrus_code cli_connect(const struct walrus_options *options, bool only_ser
                              struct walrus_error *error)
 {
     /* The control socket would bypass the bind mount. */
-    if (location.is_read_only_view && options->access == WALRUS_READ_WRITE)
+    if (cli_location()->is_read_only_view && options->access == WALRUS_READ_WRITE)
         return service_fail(error, WALRUS_E_READ_ONLY, EROFS,
-                            "cannot change the log through %s, which is a read-only bind mount", location.root);
-    if (location.through_mount)
-        return service_open_mounted(location.root, log, error);
+                            "cannot change the log through %s, which is a read-only bind mount", cli_location()->root);
+    if (cli_location()->through_mount)
+        return service_open_mounted(cli_location()->root, log, error);
     if (client_is_url(options->data_dir))
         return remote_log_open(options, cli_stop_signal, log, error);
     log_watch_format(options);
@@ -362,7 +116,7 @@ enum walrus_code cli_connect(const struct walrus_options *options, bool only_ser
 
 bool cli_goes_through_mount(void)
 {
-    return location.through_mount;
+    return cli_location()->through_mount;
 }
 
 bool cli_log_is_on_network(const struct cli *cli)
@@ -378,10 +132,27 @@ bool cli_log_is_replica(const struct cli *cli, const struct service *log)
     struct walrus_options options;
     struct walrus_error error;
 
-    if (location.through_mount)
+    if (cli_location()->through_mount)
         return service_mounted_is_replica(log);
     return cli_read_options(cli, &options, &error) == WALRUS_OK &&
            (client_is_url(options.data_dir) || log_has_file(&options, "replica"));
+}
+
+/* Scripts may write to a second log on purpose, so this cannot refuse. It says so each time that a mistake is likely.
+ */
+static void note_other_log(const struct cli *cli, const struct walrus_options *options, bool is_new)
+{
+    const struct walrus_options without_key = {.data_dir = options->data_dir};
+    const char *key = options->instance_key;
+    char other[PATH_MAX];
+
+    if (cli->instance_key != NULL && key != NULL && key[0] != '\0' && cli_has_option(cli, "entry-key") &&
+        log_has_file(&without_key, "catalog"))
+        cli_note(cli, "for a message key, write --entry-key %s; --key sends the entries to the separate log in '%s/%s'",
+                 key, options->data_dir, key);
+    if (cli_find_other_log(cli, is_new, other))
+        cli_note(cli, "this command uses the log in '%s', not the one in '%s'; for that one, add -D %s",
+                 options->data_dir, other, other);
 }
 
 static void note_opened(const struct cli *cli, const struct walrus_options *options, struct service *log, bool is_new,
@@ -414,7 +185,7 @@ static int fail_to_open(const struct cli *cli, const struct walrus_options *opti
 {
     char root[PATH_MAX];
 
-    if (location.through_mount)
+    if (cli_location()->through_mount)
         return cli_error(cli, error->code == WALRUS_E_PERMISSION ? CLI_PERMISSION : CLI_UNAVAILABLE, "%s",
                          error->message);
     if (client_is_url(options->data_dir))
@@ -426,10 +197,6 @@ static int fail_to_open(const struct cli *cli, const struct walrus_options *opti
     }
     if (error->code == WALRUS_E_PERMISSION && strstr(error->message, "held by process ") != NULL)
         return cli_fail(cli, error, "run as the user who owns that process, or as root");
-    /* The user meant a mount and has been told how to name it. The default log is beside the point. */
-    if (error->code == WALRUS_E_NOT_FOUND && has_noted_unmarked_path && cli->data_dir == NULL &&
-        getenv("WALRUS_DATA_DIR") == NULL)
-        return cli_exit_code(error->code);
     if (error->code == WALRUS_E_NOT_FOUND && options->create)
         return cli_fail(cli, error, "the parent of the data directory must exist");
     /* Most often nobody named a log, and the current directory is somebody else's. */
@@ -482,6 +249,8 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct se
     bool is_new = create && !log_has_file(&options, "catalog");
     bool is_second = is_new && log_is_new_beside_another(&options);
     if (cli_connect(&options, false, log, &error) == WALRUS_OK) {
+        if (!options.quiet && create)
+            note_other_log(cli, &options, is_new);
         if (!options.quiet && !service_is_remote(*log))
             note_opened(cli, &options, *log, is_new, is_second);
         note_retention(cli, &options, *log);
@@ -527,6 +296,9 @@ int cli_check_topic_name(const struct cli *cli, const char *name)
 
     if (walrus_name_is_valid(name))
         return CLI_OK;
+    if (name[0] == '\0' && cli->has_paths)
+        return cli_error(cli, CLI_USAGE, "%s is the mount point, not a topic; `walrus topic ls` lists its topics",
+                         cli_location()->root);
     escape_string(name, shown, sizeof(shown));
     return cli_error(cli, CLI_USAGE, "invalid topic name '%s%s': %s", shown, strlen(name) >= sizeof(shown) ? "..." : "",
                      word_name_problem(name));

@@ -23,7 +23,9 @@ struct command {
     bool hidden;         /* not shown there: programs use it */
     bool waits_for_mount; /* it calls cli_resolve_paths() itself, since the mount may not be there yet */
     /* What follows the options, as the usage line shows it ("TOPIC [FILE...]"); each form on a line of its own. NULL:
-     * nothing. The words are those that completion knows: TOPIC, GROUP, NAMESPACE, FILE, MOUNTPOINT, COMMAND. */
+     * nothing. The words are those that completion knows: TOPIC, GROUP, NAMESPACE, FILE, MOUNTPOINT, COMMAND.
+     * The first word decides what cli_resolve_paths() does. A command that uses a log and needs nothing else has
+     * "[LOG]". */
     const char *arguments;
     unsigned arguments_min;
     unsigned arguments_max;
@@ -31,6 +33,7 @@ struct command {
     const struct argp_option *options; /* its own, or NULL */
     const struct rule_table *rules;    /* each of these settings adds a flag (rule_options.h); or NULL */
     bool creates;                      /* the flags set up something new, which their help mentions */
+    bool parses_settings;              /* it takes NAME=VALUE of its table itself, instead of setting_words.h */
     const char *missing_topic_hint;    /* replaces the usual hint if cli_on_topic() finds no such topic; or NULL */
     /* Takes an option of its own; with ARGP_KEY_END says (argp_error) which of them do not go together. state->input is
      * what cli_parse() was given. NULL: there is nothing to take. */

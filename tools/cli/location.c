@@ -156,3 +156,33 @@ bool location_of_data_dir(const char *data_dir, char root[PATH_MAX])
     memcpy(root, found.root, PATH_MAX);
     return true;
 }
+
+struct other_search {
+    char data_dir[PATH_MAX];
+    char prefix[PATH_MAX + 1]; /* of the mount point */
+    char *root;
+};
+
+static bool has_other_source(const struct mount_entry *mount, void *context)
+{
+    const struct other_search *search = context;
+    size_t length = strlen(search->prefix);
+
+    if (!mount->is_walrus || strcmp(mount->source, search->data_dir) == 0 ||
+        strncmp(mount->path, search->prefix, length) != 0)
+        return false;
+    (void)snprintf(search->root, PATH_MAX, "%s", mount->path + length);
+    return true;
+}
+
+bool location_of_other_log(const char *data_dir, bool only_below, char root[PATH_MAX])
+{
+    struct other_search search = {.root = root};
+    char current[PATH_MAX];
+
+    if (resolve(data_dir, search.data_dir) != 0 || getcwd(current, sizeof(current)) == NULL)
+        return false;
+    if (only_below)
+        (void)snprintf(search.prefix, sizeof(search.prefix), "%s/", current);
+    return mount_table_walk(has_other_source, &search) == 0;
+}

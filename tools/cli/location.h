@@ -37,4 +37,7 @@ enum walrus_code location_choose_way(struct location *location, struct walrus_er
 /* Finds a mount point of the log in `data_dir`. */
 bool location_of_data_dir(const char *data_dir, char root[PATH_MAX]);
 
+/* Finds a mount point of any other log. With `only_below` it must be below the current directory, and is relative. */
+bool location_of_other_log(const char *data_dir, bool only_below, char root[PATH_MAX]);
+
 #endif

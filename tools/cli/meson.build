@@ -1,8 +1,10 @@
 abbreviation_sources = files('abbreviations.c', 'option_history.c')
 tool_sources += abbreviation_sources + files(
+  'advice.c',
   'child.c',
   'cli.c',
   'cli_log.c',
+  'cli_paths.c',
   'format.c',
   'location.c',
   'log_notes.c',
@@ -14,6 +16,7 @@ tool_sources += abbreviation_sources + files(
   'progress.c',
   'remote_log.c',
   'rule_options.c',
+  'setting_words.c',
   'shared_options.c',
   'suggest.c',
   'time_options.c',

@@ -1,6 +1,7 @@
 #include "tools/cli/rule_options.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "service/base/invariant.h"
 #include "service/parse/rule_text.h"
@@ -60,6 +61,16 @@ const struct argp_option *command_options(const struct command *command)
     }
     options[count] = (struct argp_option){0};
     return options;
+}
+
+const struct argp_option *command_find_option(const struct command *command, const char *name)
+{
+    for (const struct argp_option *option = command_options(command);
+         option != NULL && (option->name != NULL || option->key != 0 || option->doc != NULL); option++) {
+        if (option->name != NULL && strcmp(option->name, name) == 0)
+            return option;
+    }
+    return NULL;
 }
 
 error_t rule_options_parse(const struct rule_table *table, int key, const char *argument, struct argp_state *state,

@@ -11,6 +11,9 @@
 /* The command's own options, and the flags of its table. The result stays valid until the next call. */
 const struct argp_option *command_options(const struct command *command);
 
+/* The long option of these with this name, or NULL. */
+const struct argp_option *command_find_option(const struct command *command, const char *name);
+
 /*
  * Takes the flag of a row: sets its member of `rules`, and its bit in `which`. ARGP_ERR_UNKNOWN for any other key. An
  * invalid value ends the process. For a switch, `argument` is NULL, "yes" or "no".

@@ -219,8 +219,11 @@ const struct command cmd_check = {
     .name = "check",
     .summary = "verify or repair a log",
     .parse = parse,
+    .arguments = "[LOG]",
+    .arguments_max = 1,
     .doc = "Verifies the checksum of every header, record and entry. The log must not be mounted or in use. Nothing is "
-           "changed without --repair. The exit code is 0 if the log is clean and 65 if it is damaged.\vEach finding is "
+           "changed without --repair. The exit code is 0 if the log is clean and 65 if it is damaged.\v" CLI_LOG_HELP "\n"
+           "Each finding is "
            "one line: the problem, the kind of item, its file and byte offset, and its topic and sequence. In a "
            "compressed log, one wrong bit or a damaged header of a pack is reported too, but loses no "
            "entry.\n\n--repair "

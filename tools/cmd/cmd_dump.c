@@ -30,8 +30,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_TOPIC:
         dump->topic = argument;
         return 0;
-    case ARGP_KEY_ARG:
-        argp_error(state, "unexpected argument '%s'; for one topic, use --topic=%s", argument, argument);
+    case ARGP_KEY_END:
+        if (cli_has_stray_argument(dump->cli))
+            argp_error(state, "unexpected argument '%s'; for one topic, use --topic=%s", dump->cli->arguments[0],
+                       dump->cli->arguments[0]);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -137,9 +139,12 @@ const struct command cmd_dump = {
     .name = "dump",
     .summary = "print the on-disk structure of a log",
     .parse = parse,
+    .arguments = "[LOG]",
+    .arguments_max = 1,
     .doc = "Prints one line for each item in the log's files: kind, verdict, file:offset, size, and NAME=VALUE "
            "details. It takes no lock, so the newest items of a log in use may look torn, and a block that is being "
-           "freed may look damaged.\vIn a pack, the offset and size of an entry are those of the compressed frames "
+           "freed may look damaged.\v" CLI_LOG_HELP "\n"
+           "In a pack, the offset and size of an entry are those of the compressed frames "
            "that hold it.\n\n--json prints one object "
            "per item: " ITEM_JSON_HELP ".",
     .options = dump_options,

@@ -25,8 +25,11 @@ static int run_metrics(struct cli *cli, int argc, char **argv)
 const struct command cmd_metrics = {
     .name = "metrics",
     .summary = "print metrics for Prometheus",
+    .arguments = "[LOG]",
+    .arguments_max = 1,
     .doc = "Prints the metrics of the log, its topics and its groups in the Prometheus text format, for example for "
-           "the node exporter's textfile collector. A mount provides the same metrics in .walrus/metrics.\vMost "
+           "the node exporter's textfile collector. A mount provides the same metrics in .walrus/metrics.\v" CLI_LOG_HELP "\n"
+           "Most "
            "counters restart at 0 when the log is opened. For JSON, use `walrus stat --json`.",
     .run = run_metrics,
 };

@@ -59,8 +59,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         if (!cli_parse_u64(argument, &stat->rounds) || stat->rounds == 0)
             argp_error(state, "invalid value '%s' for -n: expected a whole number of at least 1", argument);
         return 0;
-    case ARGP_KEY_ARG:
-        refuse_argument(stat, argument, state);
+    case ARGP_KEY_END:
+        if (cli_has_stray_argument(stat->cli))
+            refuse_argument(stat, stat->cli->arguments[0], state);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -502,7 +503,7 @@ static int watch(struct stat_command *stat)
             break;
         told = false;
     }
-    int status = code == WALRUS_OK || code == WALRUS_E_BUSY ? CLI_OK : cli_fail(stat->cli, &error, NULL);
+    int status = code == WALRUS_OK || code == WALRUS_E_BUSY ? CLI_OK : cli_fail_log(stat->cli, &error, NULL);
     if (code == WALRUS_E_BUSY && stat->before.taken_ns == 0)
         status = cli_fail(stat->cli, &error, NULL);
     look_end(&look, NULL);
@@ -535,11 +536,14 @@ const struct command cmd_stat = {
     .name = "stat",
     .summary = "print the statistics of the log and its topics",
     .parse = parse,
+    .arguments = "[LOG]",
+    .arguments_max = 1,
     .doc =
         "Prints the statistics of the log, then one line per topic. NEXT is the sequence of the next append. Every "
         "entry before DURABLE survives a power cut. GROUP is the group that is furthest behind, and LAG is its number "
         "of unconsumed entries. A terminal also gets a line for each queue, with its condition and how many of its "
-        "workers are busy.\vWith --watch, IN/s and B/s are the entries and bytes appended per second, and OUT/s "
+        "workers are busy.\v" CLI_LOG_HELP "\n"
+        "With --watch, IN/s and B/s are the entries and bytes appended per second, and OUT/s "
         "is the entries consumed by all groups. Without a mount, the log is opened only briefly when it has changed. "
         "`walrus top` is the interactive form.\n--json prints one object of type log, then one of type topic per "
         "topic. With --watch they include rates, which are null in the first report. docs/json.md lists the fields.",

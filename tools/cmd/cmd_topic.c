@@ -270,10 +270,11 @@ const struct command cmd_topic_create = {
     .name = "topic create",
     .summary = "create empty topics",
     .parse = parse_create,
-    .arguments = "TOPIC...",
+    .arguments = "TOPIC... [SETTING=VALUE...]",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Creates empty topics and their namespaces. Fails if a topic already exists.\vA partitioned topic is a "
+    .doc = "Creates empty topics and their namespaces. Fails if a topic already exists.\v`retention=age:30d` is the "
+           "same as `--retention=age:30d`.\nA partitioned topic is a "
            "directory of the topics 0 to N-1. Commands take its name for all of them. If its creation was interrupted, "
            "repeat the command. See docs/partitions.md.\n--json prints one object per "
            "topic, like `topic info --json`.",

@@ -211,7 +211,8 @@ const struct command cmd_topic_config = {
            "retention_inherited, framing, unfinished.",
     .options = options,
     .rules = &topic_rule_table,
+    .parses_settings = true,
     .missing_topic_hint =
-        "`walrus topic create` creates a topic, and takes the settings as options such as --retention",
+        "`walrus topic create` creates a topic, and takes the same settings",
     .run = run_topic_config,
 };

@@ -1,6 +1,5 @@
 /* walrus group ls|create|config|pause|resume|rm - consumer groups: names in the log with a cursor on each topic they
  * use. */
-#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,7 @@
 #include "tools/cli/output.h"
 #include "tools/queue/letter_target.h"
 #include "tools/queue/queue_options.h"
+#include "tools/report/topics.h"
 
 /* The consistency comes with a group when it is listed or created. */
 #define OTHER_THAN_CONSISTENCY (GROUP_RULES_ALL & ~RULE_BIT(GROUP_CONSISTENCY))
@@ -28,39 +28,11 @@ struct groups {
     struct queue_options options;
 };
 
-/* Takes an argument such as max-deliveries=3, the form that `group ls` prints, as the option of that name. */
-static bool parse_setting(char *argument, struct argp_state *state)
-{
-    struct groups *groups = state->input;
-
-    for (const struct argp_option *option = command_options(groups->cli->command); option->name != NULL; option++) {
-        size_t i = 0;
-
-        while (option->name[i] != '\0' &&
-               option->name[i] == (argument[i] == '_' ? '-' : tolower((unsigned char)argument[i])))
-            i++;
-        if (option->name[i] == '\0' && argument[i] == '=')
-            return queue_options_parse(option->key, argument + i + 1, state, &groups->options) == 0;
-    }
-    return false;
-}
-
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct groups *groups = state->input;
-    struct cli *cli = groups->cli;
-    unsigned names = 0;
 
-    if (key != ARGP_KEY_END)
-        return queue_options_parse(key, argument, state, &groups->options);
-    for (unsigned i = 0; i < cli->argument_count; i++) {
-        if (!parse_setting(cli->arguments[i], state))
-            cli->arguments[names++] = cli->arguments[i];
-    }
-    cli->argument_count = names;
-    if (names == 0)
-        argp_error(state, "missing GROUP");
-    return 0;
+    return queue_options_parse(key, argument, state, &groups->options);
 }
 
 static json_t *group_json(const struct walrus_group_info *group, const struct group_rules *rules)
@@ -86,7 +58,7 @@ static int for_each(struct service *log, void *args)
         struct walrus_error error = {0};
 
         if (groups->run(groups, log, word_group(groups->cli->arguments[i]), &error) != WALRUS_OK)
-            failed = cli_fail_group(groups->cli, &error);
+            failed = topics_fail_group(groups->cli, log, groups->cli->arguments[i], &error);
     }
     return failed;
 }
@@ -185,7 +157,9 @@ static int run_group_ls(struct cli *cli, int argc, char **argv)
 const struct command cmd_group_ls = {
     .name = "group ls",
     .summary = "list consumer groups",
-    .doc = "Lists the consumer groups of a log with their settings.\v"
+    .arguments = "[LOG]",
+    .arguments_max = 1,
+    .doc = "Lists the consumer groups of a log with their settings.\v" CLI_LOG_HELP "\n"
            "--json: one object per group: group, id, consistency, consistency_inherited, created_ns, job_timeout_ms, "
            "max_deliveries, dead_letter, backoff_ms, ordered, paused.",
     .run = run_group_ls,
@@ -289,6 +263,7 @@ const struct command cmd_group_create = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Creates consumer groups. It is an error if one exists. A group starts at the first retained entry of each "
            "topic; `walrus cursor set` moves it.\v"
+           "An argument such as max-deliveries=3 or ordered=yes means the same as the option.\n"
            "--json: one object per group: group, created (true).",
     .rules = &group_rule_table,
     .creates = true,

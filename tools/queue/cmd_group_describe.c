@@ -342,7 +342,7 @@ static int print_groups(struct describe *describe, struct service *service)
         if (code == WALRUS_OK)
             print_group(describe, group, &info);
         else
-            status = cli_fail_group(cli, &error);
+            status = topics_fail_group(cli, service, cli->arguments[i], &error);
     }
     return status;
 }

@@ -17,10 +17,10 @@ error_t queue_options_parse(int key, const char *argument, struct argp_state *st
 int queue_options_resolve(const struct cli *cli, struct queue_options *options)
 {
     struct walrus_queue_settings *queue = &options->rules.queue;
-    const char *name = options->dead_letter_path;
-    int status = cli_resolve_option(cli, &name);
+    const char *name = options->dead_letter_path != NULL ? options->dead_letter_path : queue->dead_letter;
+    int status = name[0] != '\0' ? cli_resolve_option(cli, &name) : CLI_OK;
 
-    if (status == CLI_OK && name != NULL)
+    if (status == CLI_OK && name != queue->dead_letter)
         (void)snprintf(queue->dead_letter, sizeof(queue->dead_letter), "%s", name);
     options->dead_letter_path = NULL;
     return status;

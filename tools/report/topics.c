@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "service/base/escape.h"
+#include "tools/cli/location.h"
 
 int topics_for_each(const struct cli *cli, struct service *log, const char *name_space, topic_visitor *visit,
                     void *context)
@@ -55,4 +56,25 @@ void queue_worker_describe(struct buffer *text, const struct service_worker_repo
         buffer_printf(text, " and %" PRIu64 " more", report->held_entries - 1);
     if (report->held_entries > 0 && report->held_ns > 0)
         buffer_printf(text, " for %s", duration_text(report->held_ns, time));
+}
+
+int topics_fail_group(const struct cli *cli, struct service *log, const char *word, const struct walrus_error *error)
+{
+    struct topic_report report = {0};
+    struct walrus_error ignored;
+    struct location found;
+    char below[PATH_MAX];
+    char hint[3 * PATH_MAX];
+    bool is_path = strchr(word, '/') != NULL && location_find(word, &found, below, &ignored) == WALRUS_OK;
+    bool is_topic = !cli->command->creates && (error->code == WALRUS_E_NOT_FOUND || strchr(word, '/') != NULL) &&
+                    topic_report_read(log, is_path ? below : word, &report, &ignored) == WALRUS_OK;
+
+    (void)snprintf(
+        hint, sizeof(hint),
+        "'%s' is a topic, but this command takes a group, as in `walrus %s %s`; `walrus topic info %s` lists "
+        "the topic's groups",
+        word, cli->command->name, is_topic && report.group_count > 0 ? report.groups[0].name : "default",
+        is_path ? below : word);
+    topic_report_free(&report);
+    return is_topic ? cli_fail(cli, error, hint) : cli_fail_group(cli, error);
 }

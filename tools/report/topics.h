@@ -12,6 +12,9 @@ int topics_for_each(const struct cli *cli, struct service *log, const char *name
 /* topic_report_read(). End the report with topic_report_free(), also after a failure. */
 int topic_report_by_name(const struct cli *cli, struct service *log, const char *name, struct topic_report *report);
 
+/* As cli_fail_group(). If the argument `word` names a topic instead of a group, the hint leads to its groups. */
+int topics_fail_group(const struct cli *cli, struct service *log, const char *word, const struct walrus_error *error);
+
 #define QUEUE_WORKERS_TEXT_MAX 24
 
 /* The busy workers and all, as in "3/4". Returns `text`. */

@@ -57,7 +57,7 @@ mkdir "$tmp/no-log"
 for command in "topic ls" check "check --repair" dump "consume t"; do
     # shellcheck disable=SC2086
     expect 66 "$WALRUS" -D "$tmp/no-log" $command
-    err_has "-D DIR or WALRUS_DATA_DIR selects the log; \`walrus produce TOPIC\` creates one"
+    err_has "-D DIR or WALRUS_DATA_DIR selects the log; \`walrus produce TOPIC -D "
     rmdir "$tmp/no-log" && mkdir "$tmp/no-log" || fail "$command left something where no log is"
 done
 

@@ -1,0 +1,68 @@
+#include "tools/cli/advice.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/base/buffer.h"
+#include "tools/cli/location.h"
+#include "tools/cli/remote_log.h"
+
+#define OPENING "`walrus "
+#define NEEDS_NO_QUOTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:,@+="
+
+/* `words` is the advised command, without the program's name. */
+static bool lacks_log(const char *words, size_t length)
+{
+    /* A space means that more must follow. Without it, the message only mentions the command. */
+    static const char *const users[] = {"topic ",   "group ", "job ",  "cursor ", "produce ", "cat ",     "tail ",
+                                        "consume ", "peek ",  "trim ", "stat",    "check",    "compress", "dump"};
+
+    if (memmem(words, length, " -D ", 4) != NULL || memmem(words, length, " -- ", 4) != NULL)
+        return false;
+    for (size_t i = 0; i < sizeof(users) / sizeof(users[0]); i++) {
+        if (strncmp(words, users[i], strlen(users[i])) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void add_option(struct buffer *line, const char *option, const char *value)
+{
+    if (value == NULL)
+        return;
+    const char *quote = value[0] == '\0' || value[strspn(value, NEEDS_NO_QUOTES)] != '\0' ? "'" : "";
+    buffer_printf(line, " %s %s", option, quote);
+    for (; *value != '\0'; value++)
+        buffer_append(line, *value == '\'' ? "'\\''" : value, *value == '\'' ? 4 : 1);
+    buffer_printf(line, "%s", quote);
+}
+
+static void add_log(struct buffer *line, const struct cli *cli)
+{
+    const char *dir = cli->has_paths ? cli_location()->root : cli->data_dir;
+
+    add_option(line, "-D", dir);
+    add_option(line, "-k", cli->instance_key);
+    if (remote_log_credential() != getenv("WALRUS_CREDENTIAL"))
+        add_option(line, "--credential", remote_log_credential());
+}
+
+void advice_print(const struct cli *cli, const char *prefix, const char *text)
+{
+    struct buffer line = {0};
+    const char *rest = text;
+
+    for (const char *words; (words = strstr(rest, OPENING)) != NULL;) {
+        words += strlen(OPENING);
+        size_t length = strcspn(words, "`");
+
+        buffer_append(&line, rest, (size_t)(words - rest) + length);
+        rest = words + length;
+        if (cli->command != NULL && lacks_log(words, length))
+            add_log(&line, cli);
+    }
+    buffer_append(&line, rest, strlen(rest) + 1);
+    (void)fprintf(stderr, "%s%s\n", prefix, line.failed ? text : line.chars);
+    buffer_free(&line);
+}
