@@ -127,13 +127,16 @@ static const char fish_script[] =
     "function __walrus_complete\n"
     "    set -l typed (commandline -opc)\n"
     "    set -l current (commandline -ct | string unescape)\n"
+    "    set -l option (string match -r -- '^--[^=]*=' \"$current\")\n"
     "    set -l program (string replace -r '^~' $HOME -- $typed[1])\n"
     "    $program complete-words (count $typed) $typed \"$current\" 2>/dev/null | while read -l line\n"
     "        switch $line\n"
     "            case \\tfiles\n"
-    "                __fish_complete_path (string replace -r '^--[^=]*=' '' -- $current)\n"
+    "                __fish_complete_path (string replace -r '^--[^=]*=' '' -- $current) |\n"
+    "                    string replace -r -- '^' \"$option\"\n"
     "            case \\tdirectories\n"
-    "                __fish_complete_directories (commandline -ct | string replace -r '^--[^=]*=' '')\n"
+    "                __fish_complete_directories (commandline -ct | string replace -r '^--[^=]*=' '') |\n"
+    "                    string replace -r -- '^' \"$option\"\n"
     "            case '*'\n"
     "                printf '%s\\n' $line\n"
     "        end\n"
@@ -164,7 +167,7 @@ const struct command cmd_completion = {
     .arguments = "bash|zsh|fish",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Prints a script that completes commands, options, topics and groups. Load it with "
+    .doc = "Prints a script that completes commands, options, topics, groups and paths. Load it with "
            "`source <(walrus completion bash)`, `source <(walrus completion zsh)` after compinit, or "
            "`walrus completion fish | source`.\v"
            "Topics and groups come from the log given by -D or WALRUS_DATA_DIR, even while another process has it "

@@ -8,6 +8,7 @@
 
 #include "service/base/escape.h"
 #include "tools/cli/bench_program.h"
+#include "tools/cli/location.h"
 #include "tools/cli/output.h"
 #include "tools/cli/rule_options.h"
 #include "tools/report/topics.h"
@@ -170,19 +171,21 @@ static void take_word(struct line *line, char *word)
 struct offer {
     const char *prefix; /* "--group=", or "" */
     const char *typed;
+    unsigned count;   /* of the words that were offered */
     bool is_argument; /* a word that starts with a dash would be taken for an option */
 };
 
-static void offer_word(const struct offer *offer, const char *word, size_t length, const char *description)
+static void offer_word(struct offer *offer, const char *word, size_t length, const char *description)
 {
     if (length < strlen(offer->typed) || strncmp(word, offer->typed, strlen(offer->typed)) != 0)
         return;
     if ((offer->is_argument && word[0] == '-') || escape_plain_length(word, length) < length)
         return;
+    offer->count++;
     out_printf(&std_out, "%s%.*s\t%s\n", offer->prefix, (int)length, word, description != NULL ? description : "");
 }
 
-static void offer_words(const struct offer *offer, const char *words)
+static void offer_words(struct offer *offer, const char *words)
 {
     while (*words != '\0') {
         size_t length = strcspn(words, "|");
@@ -206,7 +209,7 @@ static size_t offered_length(size_t typed, const char *name, bool spaces_only)
  * Nobody reads thousands, and a shell takes seconds for them. The last one is always there: so what all that is offered
  * begins with, which the shell types by itself, is what all names begin with.
  */
-static void offer_topics(const struct offer *offer, const struct topic_names *names, bool spaces_only)
+static void offer_topics(struct offer *offer, const struct topic_names *names, bool spaces_only)
 {
     const char *last = NULL;
     size_t last_length = 0;
@@ -232,7 +235,7 @@ static void offer_topics(const struct offer *offer, const struct topic_names *na
 
 static int offer_group(enum walrus_name_kind kind, const char *name, void *context)
 {
-    const struct offer *offer = context;
+    struct offer *offer = context;
     char word[WALRUS_NAME_COMPONENT_MAX + 2];
 
     if (kind == WALRUS_NAME_GROUP) {
@@ -248,8 +251,14 @@ static void offer_names(const struct line *line, struct offer *offer, const char
     struct walrus_options options;
     struct walrus_error error = {0};
     struct topic_names names;
+    struct cli cli = line->cli;
+    struct location mount;
+    char name[PATH_MAX];
 
-    if (cli_read_options(&line->cli, &options, &error) != WALRUS_OK)
+    if (line->first_argument != NULL && (location_is_path(line->first_argument) || cli_lacks_log(&cli)) &&
+        strcmp(kind, "GROUP") == 0 && location_find(line->first_argument, &mount, name, &error) == WALRUS_OK)
+        cli.data_dir = mount.root;
+    if (cli_read_options(&cli, &options, &error) != WALRUS_OK)
         return;
     if (strcmp(kind, "GROUP") == 0) {
         (void)walrus_inspect_names(options.data_dir, options.instance_key, offer_group, offer, &error);
@@ -291,19 +300,39 @@ static void offer_command_words(const char *first_word, struct offer *offer)
     }
 }
 
+static bool is_one_of(const char *kind, const char *kinds)
+{
+    char word[80];
+
+    snprintf(word, sizeof(word), " %s ", kind);
+    return strstr(kinds, word) != NULL;
+}
+
+/* The shell completes a path. Where the command would take a word without ./ for a name, it gets no help with that. */
+static void offer_paths(const struct line *line, const struct offer *offer)
+{
+    const char *typed = offer->typed;
+
+    if (offer->count == 0 && (location_is_path(typed) || typed[0] == '~' || cli_lacks_log(&line->cli)))
+        out_text(&std_out, "\tfiles\n");
+}
+
 /* A value or an argument of this kind: TOPIC, DIR, a|b, ... */
 static void offer_kind(const struct line *line, struct offer *offer, const char *kind)
 {
-    if (strcmp(kind, "TOPIC") == 0 || strcmp(kind, "GROUP") == 0 || strcmp(kind, "NAMESPACE") == 0)
+    if (is_one_of(kind, " TOPIC GROUP NAMESPACE OTHER ORIGIN FILTER "))
         offer_names(line, offer, kind);
     else if (strcmp(kind, "FILE") == 0)
         out_text(&std_out, "\tfiles\n");
-    else if (strcmp(kind, "DIR") == 0 || strcmp(kind, "DIRECTORY") == 0 || strcmp(kind, "MOUNTPOINT") == 0)
+    else if (is_one_of(kind, " DIR DIRECTORY MOUNTPOINT LOG BACKUP "))
         out_text(&std_out, "\tdirectories\n");
     else if (strcmp(kind, "COMMAND") == 0)
         offer_command_words(line->first_argument, offer);
     else if (is_word_list(kind))
         offer_words(offer, kind);
+    if (is_one_of(kind, " TOPIC NAMESPACE OTHER ORIGIN FILTER NAME NEW ") ||
+        (strcmp(kind, "GROUP") == 0 && offer->is_argument && line->argument_count == 0))
+        offer_paths(line, offer);
     for (size_t i = 0; i < sizeof(value_words) / sizeof(value_words[0]); i++) {
         if (strcmp(kind, value_words[i][0]) == 0)
             offer_words(offer, value_words[i][1]);

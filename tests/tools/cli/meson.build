@@ -24,6 +24,8 @@ test('tools client replies', python, args: [files('client_replies.py'), walrus_c
 if get_option('mount')
   test('tools first steps', bash, args: files('first_steps.sh'), depends: [walrus_tool, walrusfs],
     env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)
+  test('tools every command', bash, args: files('every_command.sh'), depends: [walrus_tool, walrusfs],
+    env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 180)
   test('tools paths', bash, args: files('paths.sh'), depends: [walrus_tool, walrusfs],
     env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)
 endif

@@ -37,6 +37,8 @@ shell_session() { # NAME
     press "$1" 'walrus consume --group=billi' '> walrus consume --group=billing'
     press "$1" 'walrus consume --ack=m' '> walrus consume --ack=manual'
     press "$1" "walrus produce orders $tmp/hel" "> walrus produce orders $tmp/held"
+    press "$1" "walrus consume $tmp/hel" "> walrus consume $tmp/held"
+    press "$1" "walrus consume --output=$tmp/hel" "> walrus consume --output=$tmp/held"
     press "$1" "walrus -D $WALRUS_DATA_DIR cat order\\ b" '> walrus -D .* cat order\\ book'
 }
 
@@ -67,6 +69,8 @@ fish)
     fish_offers "billing," "walrus consume -g billi"
     fish_offers "--group=billing," "walrus consume --group=billi"
     fish_offers "$tmp/held," "walrus produce orders $tmp/hel"
+    fish_offers "$tmp/held," "walrus consume $tmp/hel"
+    fish_offers "--output=$tmp/held," "walrus consume --output=$tmp/hel"
     ;;
 esac
 finish

@@ -1,0 +1,186 @@
+#!/bin/bash
+# The rules for words that hold for every command: paths, settings, completion and advice. The commands and their options
+# come from the help, so a new command fails here until it has a row.
+# shellcheck source=tests/fs/lib.sh
+# shellcheck disable=SC2119,SC2086,SC2016 # start needs no options; a row is split into words; backquotes are text
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:?}"
+setup
+cd "$WORK" || exit 99
+unset WALRUS_DATA_DIR
+start
+
+walrus() { "$WALRUS" "$@"; }
+code_of() { "$@" >out 2>said </dev/null; echo $?; }
+offers() { walrus complete-words $# walrus "$@"; }
+setting() { sed -n "s/^$2=//p" "mnt/.config/$1"; }
+group_setting() { walrus group ls mnt --json | jq -r "select(.group == \"$1\") | .$2"; }
+
+# COMMAND | EXIT CODE | ARGUMENTS, in which @ is the mount point. The rows run in order, on the topics that prepare() creates.
+# Without a code, the command takes neither a topic nor a log as an argument, or another test covers it.
+TABLE='topic ls|0|@
+topic create|0|@/new --with @/t
+topic grow|0|@/new --partitions 2
+topic info|0|@/t @/new
+topic config|0|@/t sync=each
+topic rename|0|@/old @/renamed
+topic rm|0|@/new @/renamed
+topic restore|0|@/deleted --as @/back
+topic purge|0|@/purged
+produce|0|@/t
+cat|0|@/t
+tail|0|@
+peek|0|@/t
+consume|0|@/t -n 1 --exec false --dead-letter @/failed --output @/results
+job ls|0|@/t
+job cancel|0|@/t 2
+job run|0|@/later --all
+job redrive|0|@/failed --from @/t --to @/back
+group create|0|@ g dead-letter=@/letters
+group ls|0|@
+group config|0|@ g backoff=1s
+group describe|0|@
+group pause|0|@ g
+group resume|0|@ g
+group rm|0|@ g
+cursor get|0|@/t
+cursor set|0|@/t 1
+cursor rm|0|@/t
+trim|0|@/t 1
+compress|0|@/t
+check|75|@
+dump|0|@ --topic @/t
+stat|0|@/t
+metrics|0|@
+top||
+batch||
+import||
+backup||
+mount||
+umount||
+restart||
+serve||
+cluster||
+credential||
+bench||
+completion||
+version||
+help||'
+
+prepare() {
+    rm -rf mnt/{t,old,back,later,failed,results}
+    for topic in t old deleted purged; do seq 5 >>mnt/$topic; done
+    rm mnt/deleted mnt/purged
+    echo 1 | walrus produce --delay 1h ./mnt/later
+}
+
+mapfile -t commands < <(for word in $(offers "" | cut -f1); do
+    if offers "$word" | grep -qx "$word"$'\t\\.\\.\\.'; then offers "$word" "" | cut -f1 | sed "s/^/$word /"; else echo "$word"; fi
+done)
+((${#commands[@]} > 60)) || fail "only ${#commands[@]} commands were found"
+
+# ---- a path works with and without ./, and leaves no other log
+for mount in ./mnt mnt; do
+    prepare
+    while IFS='|' read -r command code arguments; do
+        [ -n "$code" ] || continue
+        expect "walrus $command ${arguments//@/$mount}" "$code" "$(code_of walrus $command ${arguments//@/$mount})"
+        grep 'read as a\|wal_files' said && fail "$command took a path for a name"
+    done <<<"$TABLE"
+    expect "the topics after the rows with $mount" "back failed later results t" "$(walrus topic ls $mount | xargs)"
+done
+if command -v script >/dev/null || leave_out "top, which needs script"; then
+    TERM=xterm script -qec "'$WALRUS' top mnt" screen <<<q >/dev/null || grep -q 'without ncurses' screen || fail "top mnt"
+fi
+
+# ---- what the help shows of each command
+settings=$({ walrus topic create --help && walrus group create --help; } | sed '/Global options/,/^Mandatory/d' |
+    grep -oE '^ +--[a-z-]+=' | tr -d ' =' | grep -vx -- --with | sed 's/^--//')
+for command in "${commands[@]}"; do
+    row=$(grep -E "^($command|${command%% *})\|" <<<"$TABLE") || fail "'$command' has no row in this test"
+    [[ $command == bench* ]] && continue
+    help=$(walrus $command --help)
+    usage=${help%%$'\n'*}
+    if [[ $usage =~ TOPIC|NAMESPACE|GROUP|LOG|FILTER ]]; then
+        [[ $row == *@* || $command == top ]] || fail "the row of '$command' has no path"
+        for typed in ./mn mn; do
+            offers $command $typed | grep -qxE $'\t(files|directories)' || fail "Tab after '$command $typed' offers no path"
+        done
+    fi
+    while read -r flag; do
+        expect "Tab after $command $flag" $'\tfiles' "$(offers $command "${flag%=*}=./mn")"
+    done < <(grep -oE -- '--[a-z-]+=(TOPIC|OTHER|ORIGIN|NEW)\b' <<<"$help")
+    # The same invalid value must give the same refusal as a word and as a flag.
+    for name in $settings; do
+        [[ $help =~ \ --$name\[?= && $command != "topic config" && $command != serve ]] || continue
+        expect "$command --$name" 64 "$(code_of walrus -D mnt $command t "--$name=.bad")"
+        mv said flag
+        expect "$command $name=" 64 "$(code_of walrus -D mnt $command t "$name=.bad")"
+        expect "the refusal of $command $name=" "$(<flag)" "$(<said)"
+    done
+done
+expect "Tab after -g" default "$(offers consume ./mnt/t -g def | cut -f1)"
+expect "Tab where a word without ./ is a name" "" "$(offers -D mnt cat mnt/)"
+
+# ---- settings as words
+walrus topic create mnt/a retention=all mnt/b unique=24h unfinished=drop || fail "settings for topic create"
+expect "they reach both topics" "all all drop" "$({ setting a retention; setting b retention; setting b unfinished; } | xargs)"
+walrus topic create partitions=2 mnt/split
+expect "partitions" "0 1" "$(cd mnt/split && echo *)"
+for name in day=7 sync=each; do
+    expect "the name $name" 0 "$(code_of walrus -D mnt topic create $name)"
+    grep -q 'read as a name' said || fail "no note for the name $name"
+    [ -f mnt/$name ] || fail "no topic $name"
+done
+seq 2 >>mnt/jobs
+walrus consume mnt/jobs -n 1 dead-letter=mnt/dead -- false 2>/dev/null
+expect "a setting for consume" 1 "$(<mnt/dead)"
+expect "a word of the job's command" backoff=1s "$(walrus consume mnt/jobs -- echo backoff=1s)"
+echo file >sync=each
+walrus produce mnt/a sync=each </dev/null
+expect "a file with the name of a setting" file "$(<mnt/a)"
+
+# ---- the first command that a refusal names works when it is pasted
+walrus group create mnt billing && walrus consume -g billing mnt/a >/dev/null
+while IFS='|' read -r refused advised; do
+    [ "$(code_of walrus $refused)" != 0 ] || fail "'$refused' works"
+    advice=$(grep -o '`walrus [^`]*`' said | head -n 1 | tr -d '`')
+    expect "the advice after '$refused'" "walrus $advised" "$advice"
+    eval "${advice/TOPIC/a}" >/dev/null || fail "'$advice' fails"
+done <<TABLE
+topic config mnt/a max-deliveries=3|group config default max-deliveries=3 dead-letter=failed -D $MNT
+-D mnt topic config a --job-timeout 1m|group config default job-timeout=1m -D mnt
+-D mnt topic create c --ordered|group config default ordered=yes -D mnt
+group config mnt billing retention=all|topic config TOPIC retention=all -D $MNT
+produce ./mnt/a retention=all|topic config a retention=all -D $MNT
+-D mnt group pause a|group pause billing -D mnt
+group resume mnt/a|group resume billing -D $MNT
+group describe ./mnt/b|group describe default -D $MNT
+group pause mnt|group ls mnt
+produce mnt|topic ls -D $MNT
+cat mnt/none|topic ls -D $MNT
+TABLE
+expect "the group was paused and resumed" false "$(group_setting billing paused)"
+expect "no log" 66 "$(code_of walrus stat)"
+grep -q -- '-D mnt' said || fail "stat does not lead to the mount: $(<said)"
+expect "stray logs" "" "$(ls -d wal_files 2>/dev/null)"
+
+# ---- a script may use a second log, but each write says so
+for _ in 1 2; do
+    expect "the default log" 0 "$(code_of walrus produce jobs)"
+    grep -q 'add -D mnt' said || fail "no word of the mount: $(<said)"
+    expect "another key" 0 "$(code_of walrus -D data produce --key customer7 jobs)"
+    grep -q -- '--entry-key customer7' said || fail "no word of the message key: $(<said)"
+done
+expect "a name in the default log" "0 mnt/jobs" "$(code_of walrus produce mnt/jobs) $(walrus topic ls | grep /)"
+rm -r wal_files
+refused "--entry-key" walrus produce --key customer7 mnt/jobs
+
+# ---- the mount of a daemon that has died is still no name
+crash
+if mountpoint -q mnt 2>/dev/null || grep -q " $MNT " /proc/self/mountinfo; then
+    [ "$(code_of walrus produce mnt/jobs)" != 0 ] || fail "produce to a dead mount"
+    expect "a log beside a dead mount" "" "$(ls -d wal_files 2>/dev/null)"
+fi
+start
+finish
