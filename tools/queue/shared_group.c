@@ -6,8 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/queue/consume_jobs.h"
-
 #define ADVICE                                                                                                         \
     "Each entry goes to only one consumer of a group, so give each filter its own: run `walrus group create NAME`, "   \
     "and add `-g NAME`. `-g default` turns this warning off"
@@ -17,13 +15,14 @@ struct rival_search {
     bool is_found;
 };
 
-/* Whether an argument of the process is the topic, alone or at the end of an option or a path. */
-static bool names_topic(uint32_t pid, const char *topic)
+/* Whether the process runs, and has the topic in none of its arguments, not even at the end of an option or a path. */
+static bool runs_without(uint32_t pid, const char *topic)
 {
     char path[sizeof("/proc/4294967295/cmdline")];
     char *word = NULL;
     size_t capacity = 0;
     bool is_named = false;
+    bool is_running = false;
 
     (void)snprintf(path, sizeof(path), "/proc/%" PRIu32 "/cmdline", pid);
     FILE *words = fopen(path, "re");
@@ -32,11 +31,12 @@ static bool names_topic(uint32_t pid, const char *topic)
     while (!is_named && getdelim(&word, &capacity, '\0', words) > 0) {
         const char *tail = strlen(word) > strlen(topic) ? word + strlen(word) - strlen(topic) : word;
 
+        is_running = true;
         is_named = strcmp(tail, topic) == 0 && (tail == word || tail[-1] == '=' || tail[-1] == '/');
     }
     free(word);
     (void)fclose(words);
-    return is_named;
+    return is_running && !is_named;
 }
 
 static void note_worker(const struct service_worker_report *report, void *context)
@@ -45,7 +45,7 @@ static void note_worker(const struct service_worker_report *report, void *contex
     const struct service_worker *worker = &report->worker;
     bool is_here = strcmp(worker->machine, service_worker_here((uint32_t)getpid()).machine) == 0;
 
-    if (!consume_jobs_worker_has_ended(worker) && !(is_here && names_topic(worker->pid, search->output)))
+    if (!is_here || worker->pid == 0 || runs_without(worker->pid, search->output))
         search->is_found = true;
 }
 
