@@ -179,6 +179,7 @@ enum walrus_code mounted_lookup(struct mounted *mounted, const char *name, struc
         errno != ENODATA && errno != EACCES)
         return mounted_fail(mounted, errno, "count the partitions of", name, error);
     *node = (struct walrus_node){.kind = S_ISDIR(st.st_mode) ? WALRUS_NODE_NAMESPACE : WALRUS_NODE_TOPIC,
+                                 .id = S_ISDIR(st.st_mode) ? 0 : st.st_ino, /* a topic's inode number is its id */
                                  .attributes = {.mode = st.st_mode & 07777, .uid = st.st_uid, .gid = st.st_gid},
                                  .partitions = (uint32_t)strtoul(count, NULL, 10)};
     return WALRUS_OK;
@@ -259,7 +260,7 @@ static int walk_namespace(struct walk *walk, size_t length) /* NOLINT(misc-no-re
         if (status == 0 && !walk->ended && item->d_name[0] != '.' && end <= WALRUS_NAME_MAX) {
             (void)snprintf(walk->name + length, sizeof walk->name - length, "%s%s", item->d_name,
                            item->d_type == DT_DIR ? "/" : "");
-            const struct walrus_node node = {.kind = WALRUS_NODE_TOPIC, .name = walk->name};
+            const struct walrus_node node = {.kind = WALRUS_NODE_TOPIC, .id = item->d_ino, .name = walk->name};
             if (item->d_type == DT_DIR)
                 status = walk_namespace(walk, end + 1);
             else

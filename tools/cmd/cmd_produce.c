@@ -25,6 +25,7 @@
 #include "tools/cli/time_options.h"
 #include "tools/cli/pipe_input.h"
 #include "tools/cli/progress.h"
+#include "tools/report/rotation.h"
 
 #define BUFFER_BYTES ((size_t)256 << 10)
 #define METADATA_BYTES ((size_t)1 << 20) /* a batch ends once it has this much metadata */
@@ -49,6 +50,8 @@ struct produce {
 
     struct service *log; /* NULL, as is the topic: let go of while nothing comes */
     struct topic_set set;
+    struct name_holder holder;
+    bool has_outlived_name; /* an append has succeeded after the name was gone, so the topic was renamed */
     bool is_partitioned;
     struct produce_route route;
     int patience_ms; /* before that */
@@ -145,6 +148,20 @@ static void write_unappended(void *context, FILE *file)
         cli_note(produce->cli, "append the saved input with another --id; with this one, it would pass for the first lines");
 }
 
+/* After a failure the holder is unknown until the next open, and the next append meets that failure too. */
+static void note_holder(struct produce *produce)
+{
+    const uint64_t former_id = produce->holder.id;
+
+    produce->has_outlived_name = false;
+    (void)rotation_begin(&produce->holder, &produce->set, &(struct walrus_error){0});
+    if (former_id == 0 || produce->holder.id == 0 || produce->holder.id == former_id)
+        return;
+    progress_hide(&produce->progress);
+    cli_note(produce->cli, "topic '%s' was renamed or deleted; appending to the new '%s'", produce->topic_name,
+             produce->topic_name);
+}
+
 static int open_topic(struct produce *produce)
 {
     struct cli *cli = produce->cli;
@@ -164,6 +181,8 @@ static int open_topic(struct produce *produce)
     if (status == CLI_OK && topic_set_open(&produce->set, produce->log, produce->topic_name,
                                            WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, &error) != WALRUS_OK)
         status = cli_fail(cli, &error, NULL);
+    if (status == CLI_OK)
+        note_holder(produce);
     produce->is_partitioned = produce->set.found.is_directory;
     produce->was_served = produce->was_served || (status == CLI_OK && service_is_remote(produce->log));
     produce->opened_ns = monotonic_ns();
@@ -182,10 +201,22 @@ static int close_topic(struct produce *produce, int status)
     return status;
 }
 
-/* After a failed call: the log anew, if its daemon ended before the call. CLI_OK: try again. */
+static bool was_rotated_away(struct produce *produce, const struct walrus_error *error)
+{
+    struct name_holder *holder = &produce->holder;
+
+    if (error->code != WALRUS_E_DELETED || holder->id == 0)
+        return false;
+    return produce->has_outlived_name || rotation_is_replaced(holder, produce->log, true) || rotation_was_renamed(holder, produce->log);
+}
+
+/*
+ * After a failed call: opens the log anew if its daemon ended before the call, or if a rotation has deleted the topic.
+ * CLI_OK: try again.
+ */
 static int outlive_daemon(struct produce *produce, const struct walrus_error *error)
 {
-    if (!service_lost_request(produce->log, error))
+    if (!service_lost_request(produce->log, error) && !was_rotated_away(produce, error))
         return fail(produce, error);
     close_topic(produce, CLI_OK);
     return open_topic(produce);
@@ -240,6 +271,7 @@ static int append_to(struct produce *produce, uint32_t partition, const struct w
             continue;
         }
         count_appended(produce, partition, entries + i, step);
+        produce->has_outlived_name = produce->holder.is_nameless;
         i += step;
         /* Partitions take a batch out of order, so input that is saved halfway through has all of it. */
         if (!produce->is_partitioned)
@@ -267,15 +299,39 @@ static int append_by_partition(struct produce *produce, const struct walrus_slic
     return status;
 }
 
-/* A plain topic can get partitions too, so every batch asks. */
-static int notice_growth(struct produce *produce)
+static int make_durable(struct produce *produce)
+{
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    if (produce->sync == PRODUCE_SYNC_POLICY)
+        return CLI_OK;
+    /* Without input, a plain topic is synced all the same. */
+    for (uint32_t i = 0; status == CLI_OK && i < produce->set.found.count; i++) {
+        if (produce->is_partitioned && !produce->route.tallies[i].is_unsynced)
+            continue;
+        while (status == CLI_OK && (topic_set_write(&produce->set, i, &error) != WALRUS_OK ||
+                                    service_topic_sync(produce->set.topics[i], &error) != WALRUS_OK))
+            status = outlive_daemon(produce, &error);
+        produce->route.tallies[i].is_unsynced = status != CLI_OK;
+    }
+    return status;
+}
+
+/* A plain topic can get partitions or lose its name, so every batch asks. */
+static int notice_changes(struct produce *produce)
 {
     bool was_cut_off = service_is_cut_off(produce->log);
     struct walrus_error error;
 
     if (topic_set_refresh(&produce->set, &error) != WALRUS_OK)
         return outlive_daemon(produce, &error);
-    /* The refresh of a plain topic hides its failure. No append was under way, so none is in doubt. */
+    if (rotation_is_replaced(&produce->holder, produce->log, false)) {
+        int status = close_topic(produce, make_durable(produce));
+
+        return status == CLI_OK ? open_topic(produce) : status;
+    }
+    /* These checks of a plain topic hide their failures. No append was under way, so none is in doubt. */
     if (!was_cut_off && service_is_cut_off(produce->log)) {
         close_topic(produce, CLI_OK);
         return open_topic(produce);
@@ -335,7 +391,7 @@ static int append(struct produce *produce)
 
     produce->slice_count = 0;
     if (status == CLI_OK && count > 0)
-        status = notice_growth(produce);
+        status = notice_changes(produce);
     if (status == CLI_OK && count > 0)
         status = notice_unique(produce, metadata);
     if (status != CLI_OK || count == 0)
@@ -434,25 +490,6 @@ static int grow(struct produce *produce, const char *file)
     produce->buffer = larger;
     produce->capacity = capacity;
     return CLI_OK;
-}
-
-static int make_durable(struct produce *produce)
-{
-    struct walrus_error error = {0};
-    int status = CLI_OK;
-
-    if (produce->sync == PRODUCE_SYNC_POLICY)
-        return CLI_OK;
-    /* Without input, a plain topic is synced all the same. */
-    for (uint32_t i = 0; status == CLI_OK && i < produce->set.found.count; i++) {
-        if (produce->is_partitioned && !produce->route.tallies[i].is_unsynced)
-            continue;
-        while (status == CLI_OK && (topic_set_write(&produce->set, i, &error) != WALRUS_OK ||
-                                    service_topic_sync(produce->set.topics[i], &error) != WALRUS_OK))
-            status = outlive_daemon(produce, &error);
-        produce->route.tallies[i].is_unsynced = status != CLI_OK;
-    }
-    return status;
 }
 
 /* A daemon that is started anew, and waits three seconds for the log, is not kept out by input that never pauses. */
@@ -698,6 +735,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
     produce.slice_limit = WALRUS_BATCH_ENTRIES_MAX;
     cli_parse(cli, argc, argv, &produce);
     produce.topic_name = cli->arguments[0];
+    produce.holder = (struct name_holder){.cli = cli, .name = produce.topic_name};
     produce.standard_input = (struct pipe_input){
         .is_read = reads_standard_input(&produce), .write_unappended = write_unappended, .context = &produce};
     if (produce.standard_input.is_read)
@@ -765,7 +803,8 @@ const struct command cmd_produce = {
            "the log's lock, as in `walrus consume a | walrus produce b` without "
            "a mount, input is buffered until it exits. If produce is stopped during that wait, it saves the input in "
            "a file and prints the file's name. While no input arrives, produce releases the log, so other commands "
-           "can use it and a mount can start or stop.\n--json prints one object at the end: topic, entries, bytes, "
+           "can use it and a mount can start or stop. If the topic is renamed and a new one takes its name, produce "
+           "goes on with the new one.\n--json prints one object at the end: topic, entries, bytes, "
            "first_sequence, next_sequence, repeats. For a partitioned topic the two sequences are null, and `appended` "
            "has them for each partition.",
     .options = produce_options,

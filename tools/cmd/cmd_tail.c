@@ -14,6 +14,7 @@
 #include "tools/cmd/commands.h"
 #include "tools/report/look.h"
 #include "tools/report/replay.h"
+#include "tools/report/rotation.h"
 #include "tools/cli/shared_options.h"
 #include "tools/cli/time_options.h"
 #include "tools/cli/topic_choice.h"
@@ -43,6 +44,7 @@ struct tail_place {
 struct tail_topic {
     UT_hash_handle hh;
     struct topic_set set;
+    struct name_holder holder; /* its name is NULL unless -f follows the name, which is an argument */
     bool has_looked; /* a partition that appears later is printed from its start */
     bool is_deleted;
     bool is_renamed; /* it is followed under its new name */
@@ -71,7 +73,7 @@ struct tail {
     struct replay replay;
     struct topic_choice choice;
     uint64_t listed_ns;              /* when the topics were last searched for; 0: they are not known yet */
-    struct tail_topic *topics;       /* by name, in the order in which they were found */
+    struct tail_topic *topics;       /* in the order in which they were found; the holders of a name share its key */
     const struct tail_topic *headed; /* named by the last heading, or NULL */
     bool has_heading;
     struct lost_place lost[LOST_PLACES]; /* a ring */
@@ -134,7 +136,8 @@ static int fail(struct tail *tail, const struct walrus_error *error)
 /* As in tail(1). JSON and a format can name the topic in each entry instead. */
 static void print_heading(struct tail *tail, const struct tail_topic *topic)
 {
-    if (!tail->choice.is_several || tail->cli->json || tail->printing.format != NULL || tail->headed == topic)
+    if (!tail->choice.is_several || tail->cli->json || tail->printing.format != NULL ||
+        (tail->headed != NULL && strcmp(tail->headed->name, topic->name) == 0))
         return;
     out_printf(&std_out, "%s==> %s <==\n", tail->has_heading ? "\n" : "", topic->name);
     tail->headed = topic;
@@ -185,6 +188,7 @@ static uint64_t take_over(struct tail *tail, const struct tail_place *taker, con
         lose_place(tail, place);
         topic_set_close(&topic->set);
         topic->is_renamed = true;
+        topic->holder.is_gone = topic->holder.name != NULL;
     }
     for (size_t i = 0; i < MIN(tail->lost_count, LOST_PLACES); i++) {
         struct lost_place *lost = &tail->lost[i];
@@ -213,8 +217,8 @@ static int begin_place(struct tail *tail, struct tail_place *place, const struct
         place->sequence = place->was_there ? first_to_print(tail, info) : info->first_sequence;
         place->sequence = MAX(place->sequence, MIN(since, info->next_sequence));
     }
-    /* A rotation in a followed directory must not print the old topic again. */
-    if (!place->was_there && part->index == 0 && tail->choice.directories.length > 0) {
+    /* A topic that gets another followed name must not be printed again. */
+    if (!place->was_there && part->index == 0) {
         const uint64_t printed = take_over(tail, place, info);
 
         place->sequence = MAX(place->sequence, MIN(printed, info->next_sequence));
@@ -279,6 +283,8 @@ static int look_at(struct tail *tail, struct tail_topic *topic, const struct top
         print_heading(tail, topic);
     status = show(tail, part, place, &info);
     topic->is_deleted |= info.deleted;
+    if (topic->holder.is_former)
+        rotation_note_look(&topic->holder, has_entries);
     /* Usually the next look confirms the entries. But the first ones can be old, and without a daemon it comes late. */
     if (status == CLI_OK && tail->follow && has_entries && (is_new || !look_is_served(&tail->look)) &&
         service_topic_info(part->topic, &info, NULL) == WALRUS_OK)
@@ -293,8 +299,11 @@ static int open_topic(struct tail *tail, struct tail_topic *topic)
 
     for (uint32_t i = 0; i < topic->place_count; i++)
         topic_history_doubt(&topic->places[i].history);
-    if (topic_set_open(&topic->set, tail->look.log, topic->name, 0, NULL, &error) == WALRUS_OK)
+    if ((topic->holder.name != NULL ? rotation_open(&topic->holder, &topic->set, tail->look.log, &error)
+                                    : topic_set_open(&topic->set, tail->look.log, topic->name, 0, NULL, &error)) == WALRUS_OK) {
+        topic->is_deleted = topic->holder.is_gone;
         return CLI_OK;
+    }
     topic_set_close(&topic->set);
     topic->is_deleted = tail->choice.is_several && error.code == WALRUS_E_NOT_FOUND;
     return topic->is_deleted ? CLI_OK : fail(tail, &error);
@@ -303,6 +312,9 @@ static int open_topic(struct tail *tail, struct tail_topic *topic)
 static int look_at_topic(struct tail *tail, struct tail_topic *topic)
 {
     struct walrus_error error = {0};
+
+    if (topic->holder.is_gone || (topic->set.found.count > 0 && rotation_rests(&topic->holder)))
+        return CLI_OK;
     int status = topic->set.found.count == 0 ? open_topic(tail, topic) : CLI_OK;
 
     if (status != CLI_OK || topic->set.found.count == 0)
@@ -346,6 +358,32 @@ static void allow_all_files(void)
     }
 }
 
+static int add_topic(struct tail *tail, const char *name, const struct name_holder *holder, bool is_later)
+{
+    struct tail_topic *topic = calloc(1, sizeof(*topic) + strlen(name) + 1);
+
+    if (topic == NULL)
+        return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+    memcpy(topic->name, name, strlen(name) + 1);
+    topic->set.is_one_of_several = tail->choice.is_several;
+    topic->holder = *holder;
+    topic->has_looked = is_later;
+    HASH_ADD_STR(tail->topics, name, topic);
+    if (topic->hh.tbl != NULL)
+        return CLI_OK;
+    free(topic);
+    return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+}
+
+static const char *find_argument(const struct cli *cli, const char *name)
+{
+    for (unsigned i = 0; i < cli->argument_count; i++) {
+        if (strcmp(cli->arguments[i], name) == 0)
+            return cli->arguments[i];
+    }
+    return NULL;
+}
+
 /* Finds the topics of the arguments, and later the new ones in their directories, which are printed whole. */
 static int find_topics(struct tail *tail)
 {
@@ -368,19 +406,43 @@ static int find_topics(struct tail *tail)
         HASH_FIND_STR(tail->topics, name, topic);
         if (topic != NULL)
             continue;
-        topic = calloc(1, sizeof(*topic) + strlen(name) + 1);
-        if (topic == NULL)
-            return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
-        memcpy(topic->name, name, strlen(name) + 1);
-        topic->set.is_one_of_several = tail->choice.is_several;
-        topic->has_looked = is_later;
-        HASH_ADD_STR(tail->topics, name, topic);
-        if (topic->hh.tbl == NULL) {
-            free(topic);
-            return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
-        }
+        const struct name_holder holder = {.cli = tail->cli, .name = tail->follow ? find_argument(tail->cli, name) : NULL};
+        int status = add_topic(tail, name, &holder, is_later);
+        if (status != CLI_OK)
+            return status;
     }
     return CLI_OK;
+}
+
+/* Adds the topic that has had the name next, if there is one by now. */
+static int follow_name(struct tail *tail, struct tail_topic *topic)
+{
+    struct name_holder next;
+
+    if (!rotation_find_next(&topic->holder, tail->look.log, &next))
+        return CLI_OK;
+    if (cli_goes_through_mount())
+        allow_all_files();
+    return add_topic(tail, topic->name, &next, true);
+}
+
+/* The former holders of `name`. With NULL, the topics that are no former holders. */
+static unsigned count_topics(const struct tail *tail, const char *name)
+{
+    unsigned count = 0;
+
+    for (const struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next)
+        count += name != NULL ? topic->holder.is_former && topic->holder.name == name : !topic->holder.is_former;
+    return count;
+}
+
+/* Call it after a look at a former holder. Tells the user if a deletion has come too early. */
+static bool is_finished(const struct tail *tail, const struct tail_topic *topic)
+{
+    if (topic->is_deleted && !topic->is_renamed)
+        rotation_report_unread(&topic->holder, tail->look.log, topic->set.topics[0], topic->places[0].sequence);
+    return topic->is_deleted || topic->is_renamed ||
+           (topic->holder.rests_ns != 0 && count_topics(tail, topic->holder.name) > ROTATION_FORMER_MAX);
 }
 
 /* True if another topic has the name of the open one, which was moved out of the followed directories or deleted. */
@@ -390,7 +452,8 @@ static bool has_lost_name(const struct tail *tail, const struct tail_topic *topi
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if (topic->set.found.count == 0 || topic->set.found.is_directory || !topic->places[0].begun)
+    if (topic->holder.name != NULL || topic->set.found.count == 0 || topic->set.found.is_directory ||
+        !topic->places[0].begun)
         return false;
     /* A topic that was split keeps its id, as partition 0. */
     bool is_other = topic_set_open(&named, tail->look.log, topic->name, 0, NULL, &error) == WALRUS_OK &&
@@ -409,6 +472,19 @@ static int report_loss(const struct tail *tail, const struct tail_topic *topic)
                      tail->choice.directories.length > 0 ? " or renamed" : "");
 }
 
+/*
+ * A rotation is looked for first, so that what the old topic has by then comes before the new one. An open makes that
+ * due again, and without a daemon no further look may come.
+ */
+static int look_and_follow(struct tail *tail, struct tail_topic *topic)
+{
+    int status = follow_name(tail, topic);
+
+    if (status == CLI_OK)
+        status = look_at_topic(tail, topic);
+    return status == CLI_OK ? follow_name(tail, topic) : status;
+}
+
 /* A failure ends the command after this look. A deletion does so only if there is nothing left to follow. */
 static int look(struct tail *tail)
 {
@@ -420,20 +496,25 @@ static int look(struct tail *tail)
 
     if (status != CLI_OK)
         return status;
-    HASH_ITER(hh, tail->topics, topic, next)
-    {
-        if (std_out.error != 0 || cli_stop_signal() != 0)
-            break;
+    for (topic = tail->topics; topic != NULL && std_out.error == 0 && cli_stop_signal() == 0; topic = next) {
         const bool is_replaced = checks_names && has_lost_name(tail, topic);
-        int result = look_at_topic(tail, topic);
+        int result = look_and_follow(tail, topic);
 
+        next = topic->hh.next;
+        if (result == CLI_OK && topic->holder.is_former) {
+            if (is_finished(tail, topic))
+                drop_topic(tail, topic);
+            continue;
+        }
+        if (result == CLI_OK && topic->is_deleted && rotation_is_replaced(&topic->holder, tail->look.log, true))
+            continue;
         if (is_replaced) { /* the next look opens the new topic */
             lose_place(tail, &topic->places[0]);
             topic_set_close(&topic->set);
         }
         if (result == CLI_OK && tail->follow && topic->is_deleted)
             result = report_loss(tail, topic);
-        bool may_go_on = topic->is_deleted && (HASH_COUNT(tail->topics) > 1 || tail->choice.directories.length > 0);
+        bool may_go_on = topic->is_deleted && (count_topics(tail, NULL) > 1 || tail->choice.directories.length > 0);
         if (status == CLI_OK && !may_go_on)
             status = result;
         if (result != CLI_OK || !tail->follow)
@@ -545,7 +626,8 @@ const struct command cmd_tail = {
     .doc = "Prints the last entries of each TOPIC, or of each of its partitions. A directory stands for all topics "
            "below it. Consumes nothing.\vWith several topics or a directory, a line ==> NAME <== comes before the "
            "entries of each, except with --format or --json. -f also follows the topics that appear in a directory "
-           "later, and goes on when one of several topics is deleted.\nWithout a mount, -f "
+           "later, and goes on when one of several topics is deleted. If a TOPIC is renamed and a new topic takes its "
+           "name, -f follows both.\nWithout a mount, -f "
            "opens the log only briefly when it has changed, so producers are not locked out. It keeps following when "
            "a mount starts or stops.\n--json prints one object per entry: sequence, offset, time_ns, length, and data "
            "(text) or base64. With several topics or a directory, also topic.",

@@ -7,6 +7,7 @@
 #include "service/base/clock.h"
 #include "service/parse/words.h"
 #include "tools/queue/consume_loop.h"
+#include "tools/queue/consume_names.h"
 
 #define GRACE_NS 2000000000U /* for the reader to take what was begun, when a signal ends the program */
 #define SPARE_FILES 64U
@@ -232,16 +233,15 @@ static int resolve_paths(struct consume *consume)
 static int list_topics(struct consume *consume)
 {
     const struct queue_options *queue = &consume->source.options;
+    struct consume_topic **end = &consume->topics;
 
-    consume->topics = calloc(consume->cli->argument_count, sizeof(*consume->topics));
-    if (consume->topics == NULL)
-        return cli_error(consume->cli, CLI_UNAVAILABLE, "out of memory");
     consume->topic_count = consume->cli->argument_count;
     for (unsigned i = 0; i < consume->topic_count; i++) {
-        struct consume_topic *topic = &consume->topics[i];
+        struct consume_topic *topic = consume_names_add(consume, end, consume->cli->arguments[i]);
 
-        topic->source = consume->source;
-        topic->source.name = topic->name = consume->cli->arguments[i];
+        if (topic == NULL)
+            return cli_error(consume->cli, CLI_UNAVAILABLE, "out of memory");
+        end = &topic->next;
         if (queue_options_have(queue, GROUP_DEAD_LETTER) && job_source_is_own(&topic->source, queue->rules.queue.dead_letter))
             return cli_error(consume->cli, CLI_USAGE, "--dead-letter cannot be '%s', the topic that is consumed",
                              queue->rules.queue.dead_letter);
@@ -252,15 +252,6 @@ static int list_topics(struct consume *consume)
                              consume->output.name);
     }
     return CLI_OK;
-}
-
-static void free_topics(struct consume *consume)
-{
-    for (unsigned i = 0; consume->peek && i < consume->topic_count; i++)
-        for (uint32_t lane = 0; lane < PARTITIONS_MAX; lane++)
-            if (consume->topics[i].lanes[lane].trail.steps.bytes != NULL)
-                trail_free(&consume->topics[i].lanes[lane].trail);
-    free(consume->topics);
 }
 
 static int open_worker(struct consume *consume)
@@ -304,7 +295,8 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     if (status == CLI_OK)
         status = consume_log(consume);
     worker_close(&consume->worker);
-    free_topics(consume);
+    while (consume->topics != NULL)
+        consume_names_remove(consume, &consume->topics);
     return status;
 }
 
@@ -391,6 +383,7 @@ const struct command cmd_consume = {
         "While the log is mounted, several workers of one group share the entries.\n"
         "A partitioned topic is consumed from all partitions in turn; order holds within each. A job then also finds "
         "WALRUS_ENTRY_PARTITION. To consume one partition, name it: TOPIC/3.\n"
+        "If a topic is renamed and a new one takes its name, --follow finishes the old topic and goes on with the new.\n"
         "Without --follow, the command still waits for the entries that it has delayed. It does not wait for entries "
         "that were produced for later, or whose key another worker holds.\n"
         "A job finds WALRUS_ENTRY_TOPIC, WALRUS_ENTRY_SEQUENCE, WALRUS_ENTRY_DELIVERY (1, 2, ... across workers) and "

@@ -74,9 +74,10 @@ static enum walrus_code survey_lanes(struct consume *consume, struct consume_top
 }
 
 /* The first read fails on a node without a majority. A turn would wait once more, and then fail in the same way. */
-static enum walrus_code look_at_replica(const struct consume *consume, struct consume_lane *lane,
+static enum walrus_code look_at_replica(const struct consume *consume, struct consume_topic *topic,
                                         struct walrus_error *error)
 {
+    struct consume_lane *lane = &topic->lanes[0];
     struct walrus_topic_info info;
     struct service_cursor_report report;
     struct walrus_error own;
@@ -94,6 +95,8 @@ static enum walrus_code look_at_replica(const struct consume *consume, struct co
     lane->is_quiet = code == WALRUS_OK && !info.deleted &&
                      service_cursor_find(lane->topic, consume->group, &report, &own) == WALRUS_OK &&
                      shows_nothing_to_do(&report);
+    if (lane->is_quiet)
+        topic->finished_sequence = report.cursor.sequence;
     lane->quiet_ms = lane->is_quiet ? monotonic_ms() : 0;
     return WALRUS_OK;
 }
@@ -111,6 +114,6 @@ enum walrus_code consume_find_quiet_lanes(struct consume *consume, struct consum
     for (uint32_t i = 0; i < topic->set.found.count; i++)
         topic->lanes[i].is_quiet = false;
     if (consume->is_replicated && !consume->peek && topic->set.found.count == 1)
-        return look_at_replica(consume, &topic->lanes[0], error);
+        return look_at_replica(consume, topic, error);
     return WALRUS_OK;
 }

@@ -15,6 +15,8 @@
 
 #define PREDECESSOR_WAIT_MS 60000U /* longer than a server keeps the jobs of a silent client */
 #define PREDECESSOR_POLL_MS 5
+#define OUTPUT_WAIT_MS 3000U
+#define OUTPUT_POLL_MS 20
 #define LATE_TAKE_CHECK_MS 1000U
 
 bool consume_jobs_have_room(const struct consume *consume)
@@ -64,17 +66,28 @@ static bool follow_split(struct output_topic *output, struct service *log)
     return is_split;
 }
 
+/* Results go to the name, and a rotation leaves that free for a moment. Waits a little, and returns true to try again.
+ */
+static bool awaits_output(const struct consume *consume, enum walrus_code code, uint64_t *until_ms)
+{
+    if (code != WALRUS_E_NOT_FOUND || !consume->follow)
+        return false;
+    *until_ms = *until_ms != 0 ? *until_ms : monotonic_ms() + OUTPUT_WAIT_MS;
+    return monotonic_ms() < *until_ms && out_idle(&std_out, OUTPUT_POLL_MS);
+}
+
 static enum walrus_code store_results(struct consume *consume, struct job_source *source, struct walrus_run run,
                                       bool *is_lost, struct walrus_error *error)
 {
     struct output_topic *output = &consume->output;
     enum walrus_code code;
+    uint64_t until_ms = 0;
 
     do {
         code = output_topic_route(output, error);
         if (code == WALRUS_OK)
             code = job_source_finish(source, run, output->results, output->result_count, is_lost, error);
-    } while (consume_repeats(consume, code, error) ||
+    } while (consume_repeats(consume, code, error) || awaits_output(consume, code, &until_ms) ||
              (code != WALRUS_OK && !error_is_outage(error) && follow_split(output, source->service)));
     return code;
 }
@@ -289,6 +302,7 @@ enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error
                                       .subject = consume_subject(consume),
                                       .search = &consume->lane->search};
 
+    shared_group_warn(consume);
     consume_count_entries(consume, worker_start(&consume->worker, &origin, &consume->entries));
     return settle_done(consume, false, error);
 }

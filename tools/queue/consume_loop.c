@@ -1,48 +1,20 @@
 #include "tools/queue/consume_loop.h"
 
-#include <inttypes.h>
-#include <unistd.h>
-
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/outage.h"
 #include "tools/cli/remote_log.h"
 #include "tools/queue/consume_idle.h"
 #include "tools/queue/consume_jobs.h"
+#include "tools/queue/consume_lanes.h"
+#include "tools/queue/consume_names.h"
 #include "tools/report/replay.h"
 
 #define IDLE_POLL_MS 50 /* and a millisecond for each further partition */
 #define JOB_WAIT_MS 1000
 #define MISSED_CHECK_NS 1000000000U /* between two checks for entries that the group has missed */
 
-/* In place of an exit code: with --follow, close the log and look again. Others could not append meanwhile. */
-#define ALONE (-1)
-#define DRAINED (-2) /* likewise: nothing is left to take or to wait for */
-
-static struct consume_topic *topics_end(const struct consume *consume)
-{
-    return consume->topics + consume->topic_count;
-}
-
-static int fail(struct consume *consume, const struct walrus_error *error)
-{
-    if (error->code == WALRUS_E_DELETED && consume->has_retired && consume->lane->consumer == NULL)
-        consume->must_reopen = true;
-    return consume_is_outage(consume, error) ? ALONE : cli_fail(consume->cli, error, NULL);
-}
-
-static void note_missed(struct consume *consume)
-{
-    struct walrus_error error;
-    uint64_t missed = 0;
-
-    consume->lane->missed_checked_ns = monotonic_ns();
-    if (!consume->peek && consume->lane->consumer != NULL &&
-        service_cursor_missed(consumer_cursor(consume->lane->consumer), &missed, &error) == WALRUS_OK && missed > 0)
-        cli_note(consume->cli,
-                 "group '%s' missed %" PRIu64 " %s of '%s', which retention or a trim removed before %s consumed",
-                 consume->group, missed, missed == 1 ? "entry" : "entries", service_topic_name(consume->lane->topic),
-                 missed == 1 ? "it was" : "they were");
-}
+#define DRAINED (-2) /* in place of an exit code: nothing is left to take or to wait for */
 
 /* Nobody writes to the log when a delay ends, so look_again() needs the time. */
 static void note_due(struct consume *consume, const struct consume_lane *lane)
@@ -61,7 +33,7 @@ static bool awaits_delayed_jobs(const struct consume *consume)
 {
     uint64_t now_ns = monotonic_ns();
 
-    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         if (now_ns < topic->source.delayed_until_ns)
             return true;
     }
@@ -94,7 +66,7 @@ static int idle_ms(const struct consume *consume)
 {
     uint32_t lane_count = 0;
 
-    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++)
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
         lane_count += topic->set.found.count;
     return IDLE_POLL_MS + (int)lane_count - 1;
 }
@@ -103,11 +75,15 @@ static int idle_ms(const struct consume *consume)
 static enum walrus_code begin_round(struct consume *consume, struct walrus_error *error)
 {
     consume->round++;
-    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+        if (rotation_rests(&topic->holder))
+            continue;
         enum walrus_code code = consume_find_quiet_lanes(consume, topic, error);
 
         if (code != WALRUS_OK)
             return code;
+        if (topic->holder.is_former && topic->lanes[0].is_quiet)
+            rotation_note_look(&topic->holder, false);
         for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
             if (lane->is_quiet)
                 lane->empty_round = consume->round;
@@ -122,11 +98,11 @@ static int look_at_empty_lanes(struct consume *consume, struct consume_topic *to
     struct walrus_error error = {0};
 
     for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
-        if (lane->consumer == NULL || lane->is_quiet)
+        if (lane->consumer == NULL || lane->is_quiet || (is_served && topic->holder.is_former))
             continue;
         if (service_topic_info(lane->topic, &info, &error) != WALRUS_OK)
-            return fail(consume, &error);
-        if (info.deleted)
+            return consume_fail(consume, &error);
+        if (info.deleted && !topic->holder.is_former && !rotation_is_replaced(&topic->holder, consume->look.log, true))
             return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", topic->name);
         if (!is_served)
             note_due(consume, lane);
@@ -145,23 +121,23 @@ static int wait_for_more(struct consume *consume)
     /* Without a daemon, this look may be the last one before the delay ends. */
     if (!consume->follow && (!is_served || monotonic_ns() >= consume->asks_for_delayed_ns)) {
         consume->asks_for_delayed_ns = monotonic_ns() + ASK_FOR_DELAYED_NS;
-        for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+        for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
             if (!may_have_delayed(consume, topic))
                 topic->source.delayed_until_ns = 0;
         }
     }
     consume->due_ns = 0;
-    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         int status = look_at_empty_lanes(consume, topic, is_served);
 
         if (status != CLI_OK)
             return status;
     }
     if (!is_served)
-        return ALONE;
+        return CONSUME_ALONE;
     worker_reap(&consume->worker);
     out_idle(&std_out, idle_ms(consume));
-    return begin_round(consume, &error) == WALRUS_OK ? CLI_OK : fail(consume, &error);
+    return begin_round(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
 }
 
 /* Jobs run, and there is no room or no entry for another. */
@@ -193,105 +169,6 @@ static int ended(const struct consume *consume)
     return consume->taken == 0 && std_out.error == 0 ? CLI_NOTHING : CLI_OK;
 }
 
-static enum walrus_code inherit_consistency(struct consume *consume, struct service *log, struct walrus_error *error)
-{
-    struct walrus_group_info group;
-    enum walrus_code code = service_group_find(log, consume->group, &group, error);
-
-    if (code == WALRUS_OK)
-        consume->consistency = group.consistency;
-    /* Opening the cursor reports a missing group or an invalid name. */
-    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_INVALID ? WALRUS_OK : code;
-}
-
-static int fail_open(struct consume *consume, const struct walrus_error *error)
-{
-    /* The topic has stayed open since its cursor failed, so its name may stand for a new topic by now. */
-    if (error->code == WALRUS_E_DELETED && consume->has_retired)
-        return fail(consume, error);
-    if (error_is_outage(error) && consume_is_outage(consume, error))
-        return ALONE;
-    return cli_fail_group(consume->cli, error);
-}
-
-static int open_cursor(struct consume *consume, const struct topic_part *part)
-{
-    struct service *log = part->log;
-    struct walrus_error error = {0};
-    struct walrus_topic_info info;
-    struct service_worker worker = service_worker_here((uint32_t)getpid());
-    worker.keeps_keys = consume->source.runs_jobs;
-    const struct consumer_config config = {.service = log,
-                                           .topic = consume->lane->topic,
-                                           .style = CONSUMER_HOLDS,
-                                           .group = consume->group,
-                                           .consistency = &consume->consistency,
-                                           .worker = worker};
-
-    if ((!consume->has_consistency && inherit_consistency(consume, log, &error) != WALRUS_OK) ||
-        service_topic_info(consume->lane->topic, &info, &error) != WALRUS_OK)
-        return fail(consume, &error);
-    consume->lane->printer = topic_part_printer(part, consume->cli, consume->printing.format, info.settings.framing);
-    if (consume->worker.batch_entries > 1 && info.settings.framing == WALRUS_FRAMING_WRITE &&
-        consume->printing.format == NULL && !consume->cli->json)
-        return cli_error(consume->cli, CLI_USAGE,
-                         "--batch needs --format or --json here, because '%s' has no delimiter between its entries",
-                         consume->topic->name);
-    if (consumer_open(&config, &consume->lane->consumer, &error) != WALRUS_OK)
-        return fail_open(consume, &error);
-    if (consume->lane->topic_id != info.id)
-        consume->lane->has_position = false;
-    consume->lane->topic_id = info.id;
-    consume_jobs_await_predecessor(consume);
-    if (!consume->peek)
-        return CLI_OK;
-    if (!consume->lane->has_position) {
-        /* In this order, so that nothing before the cursor is newer. */
-        if (consumer_peek_begin(consume->lane->consumer, &consume->lane->place, &error) != WALRUS_OK ||
-            service_topic_info(consume->lane->topic, &info, &error) != WALRUS_OK)
-            return fail(consume, &error);
-        topic_history_begin(&consume->lane->history, &info);
-        trail_free(&consume->lane->trail);
-    } else {
-        uint64_t sequence = consume->lane->place.position.sequence;
-
-        topic_history_doubt(&consume->lane->history);
-        /* Only a follower comes back, and it had reached the end of the topic. */
-        consume->lane->place = (struct consumer_peek){.position = {.sequence = sequence}, .run = {0, UINT64_MAX}};
-    }
-    consume->lane->has_position = true;
-    return CLI_OK;
-}
-
-/* Makes it the lane's turn. */
-static struct topic_part select_lane(struct consume *consume, struct consume_topic *topic, uint32_t index)
-{
-    const struct topic_part part = topic_set_part(&topic->set, index);
-
-    consume->topic = topic;
-    consume->lane = &topic->lanes[index];
-    consume->lane->topic = part.topic;
-    topic->last_lane = index;
-    cli_set_subject(consume_subject(consume));
-    return part;
-}
-
-/* The same, and opens the lane's cursor if that is still to do. */
-static int enter_lane(struct consume *consume, struct consume_topic *topic, uint32_t index)
-{
-    struct walrus_error error = {0};
-    int status = CLI_OK;
-
-    topic->lanes[index].is_quiet = false;
-    if (topic_set_read(&topic->set, index, &error) != WALRUS_OK)
-        return fail(consume, &error);
-    const struct topic_part part = select_lane(consume, topic, index);
-    if (part.topic != NULL && consume->lane->consumer == NULL)
-        status = open_cursor(consume, &part);
-    job_source_use(&topic->source, part.topic, consume->lane->consumer);
-    return status;
-}
-
 /* The lanes of a topic take turns. This finds the next that was not empty in this round, or in the last `rest_ns`. */
 static bool find_lane(const struct consume *consume, const struct consume_topic *topic, uint64_t rest_ns,
                       uint32_t *index)
@@ -299,6 +176,8 @@ static bool find_lane(const struct consume *consume, const struct consume_topic 
     uint32_t count = topic->set.found.count;
     uint64_t now_ns = monotonic_ns();
 
+    if (rotation_rests(&topic->holder))
+        return false;
     for (uint32_t step = 1; step <= count; step++) {
         *index = (topic->last_lane + step) % count;
         if (topic->lanes[*index].empty_round != consume->round && now_ns - topic->lanes[*index].empty_ns >= rest_ns)
@@ -315,11 +194,11 @@ static struct consume_topic *choose_lane(const struct consume *consume, uint32_t
 {
     uint64_t rest_ns = (uint64_t)idle_ms(consume) * 1000000U;
 
-    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         if (find_lane(consume, topic, topic->set.found.count > 1 ? rest_ns : 0, index))
             return topic;
     }
-    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         if (find_lane(consume, topic, 0, index))
             return topic;
     }
@@ -343,12 +222,15 @@ static enum walrus_code take_turn(struct consume *consume, struct walrus_error *
     else if (error_is_outage(error) && consume->worker.busy_count > 0)
         consume_jobs_retire_cursor(consume); /* also if the worker now stops, because its jobs may run for long */
     if (code == WALRUS_OK && monotonic_ns() - lane->missed_checked_ns >= MISSED_CHECK_NS)
-        note_missed(consume);
+        consume_note_missed(consume);
     if (code == WALRUS_OK && (lane->consumer == NULL || consume->entries.count == 0)) {
         lane->empty_round = consume->round;
         lane->empty_ns = monotonic_ns();
+        consume_names_note_turn(consume, false);
         return WALRUS_OK;
     }
+    if (code == WALRUS_OK)
+        consume_names_note_turn(consume, true);
     if (code == WALRUS_E_DAMAGED && consume->printing.skip_damage)
         code = consume_skip_damage(consume, error);
     else if (code == WALRUS_E_RANGE && consume->peek)
@@ -364,7 +246,7 @@ static enum walrus_code take_turn(struct consume *consume, struct walrus_error *
 
 static enum walrus_code refresh_topics(struct consume *consume, struct walrus_error *error)
 {
-    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++) {
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         enum walrus_code code = topic_set_refresh(&topic->set, error);
 
         if (code != WALRUS_OK)
@@ -384,7 +266,7 @@ static int outlast_outage(struct consume *consume)
     consume->round++;
     if (code == WALRUS_OK || consume_is_outage(consume, &error))
         return CLI_OK;
-    return cli_fail(consume->cli, &error, NULL);
+    return consume_fail(consume, &error);
 }
 
 static int take_or_wait(struct consume *consume, bool awaits_delayed)
@@ -394,17 +276,19 @@ static int take_or_wait(struct consume *consume, bool awaits_delayed)
     uint32_t index = 0;
 
     if (has_room && refresh_topics(consume, &error) != WALRUS_OK)
-        return fail(consume, &error);
+        return consume_fail(consume, &error);
+    int status = has_room && consume->follow ? consume_names_follow(consume) : CLI_OK;
+    if (status != CLI_OK)
+        return status;
     struct consume_topic *topic = has_room ? choose_lane(consume, &index) : NULL;
     if (topic != NULL) {
-        int status = enter_lane(consume, topic, index);
-
+        status = consume_enter_lane(consume, topic, index);
         if (status != CLI_OK)
             return status;
-        return take_turn(consume, &error) == WALRUS_OK ? CLI_OK : fail(consume, &error);
+        return take_turn(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
     }
     if (consume->worker.busy_count > 0)
-        return wait_for_jobs(consume, &error) == WALRUS_OK ? CLI_OK : fail(consume, &error);
+        return wait_for_jobs(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
     return consume->follow || awaits_delayed ? wait_for_more(consume) : DRAINED;
 }
 
@@ -420,7 +304,7 @@ static int take_all(struct consume *consume)
             awaits_delayed = awaits_delayed_jobs(consume);
         round = consume->round;
         status = take_or_wait(consume, awaits_delayed);
-        if (status == ALONE && consume->worker.busy_count > 0 && !consume->must_reopen)
+        if (status == CONSUME_ALONE && consume->worker.busy_count > 0 && !consume->must_reopen)
             status = outlast_outage(consume);
     }
     return status == DRAINED ? CLI_OK : status;
@@ -434,29 +318,13 @@ static int consume_all(struct consume *consume)
     /* Whatever has gone wrong, the running jobs may finish. Only the first failure is reported. */
     while (consume->worker.busy_count > 0) {
         if (consume_jobs_wait(consume, JOB_WAIT_MS, &error) != WALRUS_OK && status == CLI_OK)
-            status = fail(consume, &error);
+            status = consume_fail(consume, &error);
     }
-    if (status == ALONE && consume->printing.count == 0)
+    if (status == CONSUME_ALONE && consume->printing.count == 0)
         return consume->status;
     if (status != CLI_OK)
         return status;
     return consume->status != CLI_OK ? consume->status : ended(consume);
-}
-
-static int close_lanes(struct consume *consume, struct consume_topic *topic, bool has_run, int status)
-{
-    struct walrus_error error = {0};
-
-    for (uint32_t i = 0; i < topic->set.found.count; i++) {
-        (void)select_lane(consume, topic, i);
-        if (has_run)
-            note_missed(consume);
-        if (consumer_close(consume->lane->consumer, &error) != WALRUS_OK && !consume_is_outage(consume, &error) &&
-            (status == CLI_OK || !service_is_cut_off(consume->look.log)))
-            status = cli_fail(consume->cli, &error, NULL);
-        consume->lane->consumer = NULL;
-    }
-    return status;
 }
 
 /* Only --served overrides a time limit. A plain read needs it too: one that times out may still consume entries. */
@@ -467,36 +335,13 @@ static bool outlasts_outages(const struct consume *consume)
     return consume->follow && (consume->served || ((consume->takes || consume->peek) && !has_time_limit));
 }
 
-static int open_topic(struct consume *consume, struct consume_topic *topic)
-{
-    struct walrus_error error = {0};
-    int status = cli_check_topic_name(consume->cli, topic->name);
-
-    if (status == CLI_OK && topic_set_open(&topic->set, consume->look.log, topic->name, 0, NULL, &error) != WALRUS_OK)
-        return error_is_outage(&error) ? fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
-    job_source_begin(&topic->source, consume->look.log);
-    return status;
-}
-
-/* With a cursor in each partition, retention keeps for the group what it has not reached yet. */
-static int open_lanes(struct consume *consume, struct consume_topic *topic)
-{
-    int status = CLI_OK;
-
-    for (uint32_t i = 0; status == CLI_OK && i < topic->set.found.count; i++)
-        status = enter_lane(consume, topic, i);
-    if (status == CLI_OK && !consume->peek)
-        topic->last_lane = topic_set_any(&topic->set);
-    return status;
-}
-
 /* A new one gets NUL framing from an input that has it, because the command will then print that too. */
 static int open_output(struct consume *consume)
 {
-    struct topic_set *input = &consume->topics[0].set;
+    struct topic_set *input = &consume->topics->set;
     struct walrus_topic_info info = {0};
     struct walrus_error error = {0};
-    enum walrus_code code = topic_set_read(input, 0, &error);
+    enum walrus_code code = input->found.count > 0 ? topic_set_read(input, 0, &error) : WALRUS_OK;
 
     if (code == WALRUS_OK && input->topics[0] != NULL)
         code = service_topic_info(input->topics[0], &info, &error);
@@ -507,33 +352,34 @@ static int open_output(struct consume *consume)
                                  &error);
     if (code == WALRUS_OK)
         return CLI_OK;
-    return error_is_outage(&error) ? fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
+    return error_is_outage(&error) ? consume_fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
 }
 
 static int consume_topics(struct consume *consume)
 {
     int status = CLI_OK;
 
+    INVARIANT(consume->topics != NULL);
     consume->has_retired = consume->must_reopen = false;
     consume->is_replicated = consume->follow && cli_log_is_replica(consume->cli, consume->look.log);
     consume->on_cluster = outlasts_outages(consume) && consume->is_replicated;
     consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
     /* All topics first, so that a mistyped name leaves no cursor on the others. */
-    for (unsigned i = 0; status == CLI_OK && i < consume->topic_count; i++)
-        status = open_topic(consume, &consume->topics[i]);
+    for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
+        status = consume_open_topic(consume, topic);
     if (status == CLI_OK && consume->output.name != NULL)
         status = open_output(consume);
-    for (unsigned i = 0; status == CLI_OK && i < consume->topic_count; i++)
-        status = open_lanes(consume, &consume->topics[i]);
+    for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
+        status = consume_open_lanes(consume, topic);
     bool runs = status == CLI_OK;
     consume->round++;
     if (runs)
         status = consume_all(consume);
-    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++)
-        status = close_lanes(consume, topic, runs, status);
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
+        status = consume_close_lanes(consume, topic, runs, status);
     worker_leave_log(&consume->worker);
     output_topic_close(&consume->output);
-    for (struct consume_topic *topic = consume->topics; topic < topics_end(consume); topic++)
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
         topic_set_close(&topic->set);
     return status;
 }
@@ -592,10 +438,10 @@ int consume_log(struct consume *consume)
         if (status == CLI_NOTHING && !consume->follow)
             note_pause(consume);
         if (service_is_cut_off(consume->look.log) && consume->served && consume->follow && consume->printing.count > 0)
-            status = ALONE;
-        if (look_end(&consume->look, &error) != WALRUS_OK && (status == CLI_OK || status == ALONE))
+            status = CONSUME_ALONE;
+        if (look_end(&consume->look, &error) != WALRUS_OK && (status == CLI_OK || status == CONSUME_ALONE))
             status = cli_fail(consume->cli, &error, NULL);
-        if (status == ALONE)
+        if (status == CONSUME_ALONE)
             status = out_idle(&std_out, CONSUME_ALONE_POLL_MS) ? look_again(consume) : ended(consume);
     }
     walrus_entries_free(&consume->entries);

@@ -9,6 +9,7 @@
 #include "tools/queue/output_topic.h"
 #include "tools/queue/worker.h"
 #include "tools/report/look.h"
+#include "tools/report/rotation.h"
 #include "tools/report/trail.h"
 
 #define CONSUME_ALONE_POLL_MS 200 /* between two looks at a log that no daemon serves */
@@ -31,9 +32,13 @@ struct consume_lane {
     uint64_t quiet_ms; /* when the last look at a replica has found it quiet; otherwise 0 */
 };
 
-/* One topic of the command line. */
+/* One topic of the command line. With --follow, each topic that has had its name is another one. */
 struct consume_topic {
+    struct consume_topic *next;
     const char *name;
+    struct name_holder holder;
+    bool is_deleted;            /* a former holder was so before its last turn */
+    uint64_t finished_sequence; /* as far as is known, the group has no work before it */
     struct job_source source;
     struct topic_set set;
     struct consume_lane lanes[PARTITIONS_MAX];
@@ -68,10 +73,10 @@ struct consume {
     bool has_retired;             /* a cursor has failed while jobs ran, and the topics have stayed open */
     bool must_reopen;             /* one of them was deleted, so no job starts until they are opened again */
     bool lacks_reports;           /* the server does not report on topics, or not to this user */
-    struct consume_topic *topics; /* an earlier one has priority */
-    unsigned topic_count;
-    struct consume_topic *topic;                   /* whose turn it is */
-    struct consume_lane *lane;                     /* likewise */
+    struct consume_topic *topics; /* a list; an earlier one has priority */
+    unsigned topic_count;         /* on the command line */
+    struct consume_topic *topic;  /* whose turn it is */
+    struct consume_lane *lane;    /* likewise */
     struct consumer *retired[WORKER_JOBS_MAX + 1]; /* cursors that no lane has any more, but a job still uses */
     unsigned retired_count;
     uint64_t checks_retired_ms; /* when to look for their late takes again */

@@ -4,6 +4,7 @@ tool_sources += files(
   'look.c',
   'repair.c',
   'replay.c',
+  'rotation.c',
   'snapshot.c',
   'top_rows.c',
   'topics.c',

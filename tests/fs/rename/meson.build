@@ -7,6 +7,20 @@ if have_cluster
     'rename with shards': [['WithShards', 'WithShardsWithoutMounts'], ['programs', 'extra']],
   }
 endif
+follower_tests = {
+  'followers': [['Socket', 'WithoutDaemon'], 'programs'],
+  'followers without the socket': [['MountOnly'], ['programs', 'extra']],
+}
+if have_cluster
+  follower_tests += {
+    'followers remotely': [['Remote'], ['programs', 'extra']],
+    'followers on a cluster': [['OnCluster', 'WithShards'], ['programs', 'extra']],
+  }
+endif
+foreach name, entry : follower_tests
+  test('rotation ' + name, python, args: ['-B', files('followers.py'), entry[0]], env: fs_environment,
+    depends: [walrusfs, walrus_tool], suite: entry[1], timeout: 400)
+endforeach
 foreach name, entry : rename_tests
   test('mount ' + name, python, args: ['-B', files('rename.py'), entry[0]], env: fs_environment,
     depends: [walrusfs, walrus_tool], suite: entry[1], timeout: 400)

@@ -267,6 +267,7 @@ class Local(Cases, MountTest):
         consumer = self.spawn(WALRUS, "-D", "data", "consume", "-g", "g", "--follow", self.old, stdout=subprocess.PIPE)
         self.assertEqual(consumer.stdout.readline(), b"1\n")
         self.rotate()
+        self.assertEqual(consumer.stdout.readline(), b"fresh\n")
         self.restart()
         os.write(worker, b"ack\n")
         os.write(writer, b"2\n")
