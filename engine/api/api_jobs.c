@@ -10,6 +10,7 @@
 #include "store/consume/cursor_report.h"
 #include "store/jobs/job_list.h"
 #include "store/jobs/job_steer.h"
+#include "store/retain/letter_hold.h"
 #include "store/state/log_state.h"
 #include "store/topic/topic_faults.h"
 
@@ -59,6 +60,16 @@ void walrus_cursor_set_worker(struct walrus_cursor *cursor, uint32_t pid, const 
     cursor->worker_pid = pid;
     (void)snprintf(cursor->worker_machine, sizeof(cursor->worker_machine), "%s", machine ? machine : "");
     pthread_mutex_unlock(&cursor->shared->lock);
+}
+
+void walrus_cursor_set_away(struct walrus_cursor *cursor, bool is_away)
+{
+    atomic_store(&cursor->is_away, is_away);
+}
+
+bool walrus_topic_has_dead_letters(struct walrus_topic *topic)
+{
+    return letter_hold_has_letters(topic);
 }
 
 enum walrus_code api_check_runs(const struct walrus_run *runs, size_t run_count, struct walrus_error *error)

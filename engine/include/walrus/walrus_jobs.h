@@ -60,6 +60,12 @@ enum walrus_code walrus_jobs_list(struct walrus_topic *topic, const char *group,
 /* Says which process works on the jobs that this handle takes. A longer name of the machine is cut, and NULL is "". */
 void walrus_cursor_set_worker(struct walrus_cursor *cursor, uint32_t pid, const char *machine);
 
+/*
+ * Says that the handle's worker is out of reach, or is back. Meanwhile walrus_cursor_activity() and
+ * walrus_workers_list() leave it out. Nothing else changes. Never waits.
+ */
+void walrus_cursor_set_away(struct walrus_cursor *cursor, bool is_away);
+
 #define WALRUS_RECENT_ANSWERS 16U /* that a cursor remembers */
 
 /*
@@ -76,7 +82,7 @@ struct walrus_activity_info {
     uint32_t workers;
     uint32_t busy_workers;    /* that hold a job, or have just taken one */
     uint32_t recent_answers;  /* the last acknowledgements and failures, up to WALRUS_RECENT_ANSWERS */
-    uint32_t recent_failures; /* among those */
+    uint32_t recent_failures; /* among those; jobs that fail together count once */
     bool has_kafka_members;   /* they have no handles, so they are not among the workers */
 };
 
@@ -134,6 +140,12 @@ enum walrus_code walrus_cursor_reschedule(struct walrus_cursor *cursor, const st
  */
 enum walrus_code walrus_cursor_snooze(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                       uint32_t delay_ms, struct walrus_error *error);
+
+/*
+ * True if the topic has got a dead letter since the log was opened, or if its last entry was one at that time. The
+ * letters may be finished by now. The first call can read that entry.
+ */
+bool walrus_topic_has_dead_letters(struct walrus_topic *topic);
 
 /* The header of a dead letter that says why its job failed, and the most bytes of its value. */
 #define WALRUS_DETAIL "walrus.detail"

@@ -39,7 +39,7 @@ static void note_failure(struct group_cursor *cursor, uint64_t count, uint64_t n
 {
     cursor->activity.failed += count;
     cursor->activity.failed_ns = now_ns;
-    note_answers(cursor, count, true, now_ns);
+    note_answers(cursor, 1, true, now_ns); /* a batch, or the jobs of a killed worker, are one attempt */
 }
 
 /* The set counts them, and the next take or report takes them over. */
@@ -135,6 +135,8 @@ struct walrus_activity_info activity_describe_locked(struct group_cursor *cursor
     if (cursor->handles) /* nobody was there to take a job before that */
         info.quiet_ns = min_u64(info.quiet_ns, time_since(cursor->first_open_ns, now_ns));
     for (const struct walrus_cursor *handle = cursor->handles; handle; handle = handle->open_next) {
+        if (atomic_load(&handle->is_away))
+            continue;
         info.workers++;
         info.busy_workers += is_busy(handle, now_ns);
     }

@@ -243,6 +243,8 @@ static struct copied_worker *copy_workers(struct group_cursor *cursor, size_t *c
     pthread_mutex_lock(&cursor->topic->lock);
     struct copied_worker *copies = calloc((size_t)cursor->handle_count + 1, sizeof(*copies));
     for (const struct walrus_cursor *handle = cursor->handles; copies && handle; handle = handle->open_next) {
+        if (atomic_load(&handle->is_away))
+            continue;
         struct copied_worker *copy = &copies[(*count)++];
         copy->worker = activity_of_worker_locked(handle);
         copy->worker.machine = memcpy(copy->machine, handle->worker_machine, sizeof(copy->machine));

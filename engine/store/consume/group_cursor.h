@@ -229,6 +229,7 @@ struct walrus_cursor {
     struct walrus_cursor *open_next, *open_prev; /* in the cursor's `handles`, under the topic's lock */
     uint64_t took_ns;
     bool takes_jobs;
+    atomic_bool is_away; /* walrus_cursor_set_away() */
 };
 
 /* Only for a holder that is a handle. */

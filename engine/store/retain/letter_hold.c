@@ -39,6 +39,26 @@ static uint64_t end_of_letters(const struct walrus_topic *topic)
     return atomic_load(&topic->letters.was_appended) ? UINT64_MAX : topic->recovered_sequence;
 }
 
+bool letter_hold_has_letters(struct walrus_topic *topic)
+{
+    struct topic_letters *letters = &topic->letters;
+    const uint64_t end = end_of_letters(topic);
+    if (end == 0 || end == UINT64_MAX)
+        return end != 0;
+    if (!atomic_load(&letters->has_read_last)) {
+        struct walrus_entries entries = {0};
+        struct walrus_error error;
+        const enum walrus_code code =
+            topic_read_entries(topic, &(struct walrus_position){.sequence = end - 1},
+                               &(struct walrus_read_limits){.max_entries = 1}, &entries, &error);
+        if (code == WALRUS_OK && entries.count > 0 && metadata_is_dead_letter(metadata_before(entries.items[0].data)))
+            atomic_store(&letters->last_is_letter, true);
+        atomic_store(&letters->has_read_last, code != WALRUS_E_NO_MEMORY && code != WALRUS_E_IO);
+        walrus_entries_free(&entries);
+    }
+    return atomic_load(&letters->last_is_letter);
+}
+
 uint64_t letter_hold_locked(const struct walrus_topic *topic)
 {
     const struct topic_letters *letters = &topic->letters;

@@ -186,7 +186,8 @@ struct topic_expired {
 
 /* What is known of the topic's dead letters (retain/letter_hold.h). */
 struct topic_letters {
-    atomic_bool was_appended; /* one was, since the log was opened; set before that append */
+    atomic_bool was_appended;                  /* one was, since the log was opened; set before that append */
+    atomic_bool has_read_last, last_is_letter; /* of the entries that the log had at its open */
     /* the topic's lock */
     bool is_found;        /* the entry `checked_end` is one */
     uint64_t checked_end; /* no retained entry before it is one */

@@ -80,6 +80,18 @@ static void a_timeout_and_a_lost_worker_are_failures(void **state)
     close_jobs(*state, jobs);
 }
 
+static void a_lost_batch_is_one_attempt(void **state)
+{
+    struct jobs jobs = open_jobs(*state, 9);
+    struct walrus_cursor *worker = open_cursor(jobs.topic, &strict);
+    for (uint64_t sequence = 0; sequence < 9; sequence++)
+        take_job(worker, &plain, sequence, 1);
+    close_cursor(worker);
+    expect_totals(jobs.topic, 0, 9, 0);
+    assert_int_equal(activity_of(jobs.topic).recent_failures, 1);
+    close_jobs(*state, jobs);
+}
+
 static void successes_push_failures_out_of_the_recent_answers(void **state)
 {
     struct jobs jobs = open_jobs(*state, WALRUS_RECENT_ANSWERS + 1);
@@ -158,6 +170,7 @@ int main(void)
     const struct CMUnitTest tests[] = {LOG_TEST(each_end_of_a_job_counts_once),
                                        LOG_TEST(a_job_that_was_not_tried_has_not_failed),
                                        LOG_TEST(a_timeout_and_a_lost_worker_are_failures),
+                                       LOG_TEST(a_lost_batch_is_one_attempt),
                                        LOG_TEST(successes_push_failures_out_of_the_recent_answers),
                                        LOG_TEST(each_open_handle_is_a_worker),
                                        LOG_TEST(workers_that_restart_in_turn_hide_no_stall),
