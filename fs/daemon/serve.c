@@ -24,6 +24,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/backup.h"
+#include "service/core/refusals.h"
 #include "service/core/retention_change.h"
 
 struct daemon {
@@ -429,6 +430,7 @@ int serve(struct fs_options *options)
                             .metrics = {.fd = inherits_socket ? SPAWN_FD_METRICS : -1},
                             .unprepared = extension_next(options, NULL)};
     server_init(&daemon.server, options);
+    refusals_watch(monotonic_ms);
     int code = daemon.mounted != NULL ? mounted_prepare(&mounted, &daemon.server, options->is_successor) : 0;
     if (code == 0) {
         code = prepare_and_confine(&daemon);

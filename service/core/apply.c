@@ -21,6 +21,7 @@
 #include "service/core/apply_cursor.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
+#include "service/core/refusals.h"
 
 #define STACK_BATCH_ENTRIES 128 /* a larger batch over several topics allocates its list */
 
@@ -520,6 +521,8 @@ __attribute__((flatten)) enum walrus_code mutation_apply(struct service *service
     uint64_t affected = 0;
     enum walrus_code code = execute_unless_paused(service, mutation, &affected);
     mutation->result.code = code;
+    if (service->backend->applies_inline) /* on a replica, the submitter notes it */
+        refusals_note(mutation, code, mutation->result.error);
     if (affected > 0)
         tell_affected(service, mutation, affected);
     /* service_append_complete() tells of an append that is still pending. */

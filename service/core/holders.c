@@ -243,6 +243,14 @@ void holders_take_obstacles(struct holder_table *table, struct buffer *sessions)
     pthread_rwlock_unlock(&table->lock);
 }
 
+void holders_mark_away(struct holder_table *table, bool (*is_away)(void *context, uint64_t session), void *context)
+{
+    pthread_rwlock_rdlock(&table->lock);
+    for (struct cursor_handle *holder = table->index; holder != NULL; holder = holder->hh.next)
+        walrus_cursor_set_away(holder->cursor, is_away(context, holder->id.session));
+    pthread_rwlock_unlock(&table->lock);
+}
+
 enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, struct holder_view *view,
                                struct walrus_error *error)
 {

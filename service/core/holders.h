@@ -43,6 +43,12 @@ void holders_note_obstacles(struct holder_table *table, uint64_t topic_id, const
 /* Appends the session of each noted handle as a number, and forgets the notes. */
 void holders_take_obstacles(struct holder_table *table, struct buffer *sessions);
 
+/*
+ * Asks for each handle whether its session is out of reach, so that reports leave its worker out. The handle stays
+ * open, because the worker may only be cut off.
+ */
+void holders_mark_away(struct holder_table *table, bool (*is_away)(void *context, uint64_t session), void *context);
+
 struct holder_view {
     struct walrus_cursor *cursor;
     struct walrus_topic *topic; /* kept open by `cursor` */

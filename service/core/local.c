@@ -14,10 +14,13 @@
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
+#include "service/base/clock.h"
 #include "service/base/disk_space.h"
 #include "service/core/compression.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
+#include "service/core/refusals.h"
+#include "service/core/waiting_jobs.h"
 
 #define LOCAL_SESSION 1
 
@@ -392,7 +395,9 @@ static int report_cursor(const struct walrus_cursor_info *cursor, const struct w
         (void)walrus_cursor_schedule(walk->topic, cursor->group, &walk->report.schedule, NULL);
     }
     walk->report.activity = (struct walrus_activity_info){0};
-    (void)walrus_cursor_activity(walk->topic, cursor->group, &walk->report.activity, NULL);
+    if (walrus_cursor_activity(walk->topic, cursor->group, &walk->report.activity, NULL) == WALRUS_OK)
+        walk->report.cursor.handle_count = walk->report.activity.workers; /* without those that are away */
+    walk->report.ready_ns = waiting_ready_ns(walk->topic, &walk->report);
     find_held_job(walk->topic, &walk->report);
     walk->report.is_paused = false;
     (void)walrus_group_get_paused(walk->service->log, cursor->group, &walk->report.is_paused, NULL);
@@ -474,6 +479,18 @@ static int pass_report(const void *row, void *context)
     return service_give_report(context, row);
 }
 
+/* Completes a report that has its info. */
+static void describe_topic(struct walrus_topic *topic, struct service_topic_report *report)
+{
+    uint32_t unique_ms = 0;
+    walrus_topic_space(topic, &report->space);
+    (void)walrus_topic_unique_info(topic, &report->unique, NULL);
+    (void)walrus_topic_get_unique(topic, &unique_ms, NULL);
+    report->ids_have_expired = report->info.appended_ns + unique_ms * UINT64_C(1000000) < realtime_ns();
+    report->refusal_errno = refusals_errno(report->info.id);
+    report->waiting_letters = waiting_letters(topic, &report->info);
+}
+
 static enum walrus_code topic_reports(struct service *service, char *const *names, size_t count,
                                       const struct service_report_reader *reader, struct walrus_error *error)
 {
@@ -488,8 +505,7 @@ static enum walrus_code topic_reports(struct service *service, char *const *name
             continue;
         code = walrus_topic_info(topic, &report.info, error);
         if (code == WALRUS_OK) {
-            walrus_topic_space(topic, &report.space);
-            (void)walrus_topic_unique_info(topic, &report.unique, NULL);
+            describe_topic(topic, &report);
             reader->topic(names[i], &report, reader->context);
             code = report_cursors(&walk, topic);
         }

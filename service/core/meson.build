@@ -12,6 +12,7 @@ service_sources += files(
   'operation.c',
   'partition_guard.c',
   'points.c',
+  'refusals.c',
   'request.c',
   'retention_change.c',
   'result_list.c',
@@ -24,4 +25,5 @@ service_sources += files(
   'service_rename.c',
   'service_rules.c',
   'topic_history.c',
+  'waiting_jobs.c',
 )

@@ -135,9 +135,10 @@ static const struct row_type row_topic_info_of_report = {
 #define STRUCT struct service_topic_report
 static const struct row_field topic_report_fields[] = {
     NUMBER(space.disk_bytes), NUMBER(space.packed_bytes), NUMBER(space.plain_bytes), NUMBER(space.waiting_bytes),
-    FLAG(info.is_unique),     NUMBER(unique.ids),         NUMBER(unique.repeats),
+    FLAG(info.is_unique),     NUMBER(unique.ids),         NUMBER(unique.repeats),    NUMBER(waiting_letters),
+    NUMBER(refusal_errno),    FLAG(ids_have_expired),
 };
-TABLE(topic_report, 416, .base = &row_topic_info_of_report);
+TABLE(topic_report, 432, .base = &row_topic_info_of_report);
 #undef STRUCT
 
 #define STRUCT struct walrus_unique_info
@@ -272,8 +273,9 @@ static const struct row_field report_fields[] = {
     NUMBER(activity.recent_answers),
     NUMBER(activity.recent_failures),
     FLAG(activity.has_kafka_members),
+    NUMBER(ready_ns),
 };
-TABLE(report, 440);
+TABLE(report, 448);
 #undef STRUCT
 
 #define STRUCT struct service_worker_report

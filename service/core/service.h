@@ -536,6 +536,7 @@ struct service_cursor_report {
     struct service_worker held_worker; /* pid 0: no job is held, or its worker is unknown */
     bool is_paused;
     struct walrus_activity_info activity; /* all 0 from a daemon before 0.2.5 */
+    uint64_t ready_ns; /* as backlog.lag_ns, but without delayed jobs; 0 from a daemon before 0.2.6 */
 };
 
 /* A struct walrus_worker as it travels. */
@@ -627,6 +628,10 @@ struct service_topic_report {
     struct walrus_topic_info info;
     struct walrus_space space; /* all 0 from a daemon before 0.2.4 */
     struct walrus_unique_info unique;
+    /* The rest is 0 from a daemon before 0.2.6, and through the files of a mount. */
+    uint64_t waiting_letters;
+    uint32_t refusal_errno; /* see refusals.h */
+    bool ids_have_expired;  /* all of them, although unique.ids counts them until the next append */
 };
 
 struct service_report_reader {

@@ -19,6 +19,7 @@
 #include "service/base/wait_scope.h"
 #include "service/core/local.h"
 #include "service/core/partition_guard.h"
+#include "service/core/refusals.h"
 
 /* ---- submitting -------------------------------------------------------------------------------------------------- */
 
@@ -63,6 +64,7 @@ static enum walrus_code finish(struct awaited *awaited, bool is_pending, struct 
     while (is_pending && sem_wait(&awaited->completed) != 0) {
     }
     sem_destroy(&awaited->completed);
+    refusals_note(&awaited->mutation, awaited->mutation.result.code, &awaited->error);
     if (awaited->mutation.result.code != WALRUS_OK && error != NULL)
         *error = awaited->error;
     return awaited->mutation.result.code;

@@ -278,7 +278,7 @@ static int pass_report(const void *report, void *context)
 static void report_topic(struct reporting *reporting, const char *name)
 {
     struct service_topic *topic = NULL;
-    struct service_topic_report report;
+    struct service_topic_report report = {0};
     enum walrus_code code = open_topic(reporting->service, name, &topic, reporting->error);
     if (topic != NULL && (fcntl((int)topic->number, F_GETFL) & O_ACCMODE) == O_WRONLY)
         code = WALRUS_E_PERMISSION;

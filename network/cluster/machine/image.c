@@ -242,6 +242,7 @@ static enum walrus_code load_consumers(void *context, struct walrus_error *error
     if (code == WALRUS_OK && has_consumers)
         code = walrus_consumers_import(service->log, loading->consumers.data, loading->consumers.length, error);
     (void)walrus_stamp_use(before);
+    machine_mark_away(loading->machine);
     return code;
 }
 

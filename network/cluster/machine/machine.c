@@ -384,6 +384,31 @@ static enum walrus_code release_claims(struct step *step, uint64_t session)
     return code;
 }
 
+static bool is_own(const struct machine *machine, const struct origin *origin)
+{
+    return origin->session == outbox_origin(machine->outbox)->session;
+}
+
+/* This node is not out of reach for itself, although its session stays released until its next change. */
+static bool is_away(void *context, uint64_t id)
+{
+    struct machine *machine = context;
+    bool is_released = false;
+    pthread_mutex_lock(&machine->mutex);
+    for (size_t i = 0; i < machine->session_count; i++) {
+        const struct session *session = &machine->sessions[i];
+        is_released |=
+            session->origin.session == id && session->state != SESSION_ACTIVE && !is_own(machine, &session->origin);
+    }
+    pthread_mutex_unlock(&machine->mutex);
+    return is_released || sessions_is_released(&machine->clients, id);
+}
+
+void machine_mark_away(struct machine *machine)
+{
+    holders_mark_away(machine->service->holders, is_away, machine);
+}
+
 static enum walrus_code end_session(struct step *step, uint64_t id, enum session_state state)
 {
     struct machine *machine = step->machine;
@@ -395,7 +420,10 @@ static enum walrus_code end_session(struct step *step, uint64_t id, enum session
             machine->sessions[i].state = state;
     }
     pthread_mutex_unlock(&machine->mutex);
-    return state == SESSION_RELEASED ? release_claims(step, id) : close_handles(machine, id, step->result.error);
+    enum walrus_code code =
+        state == SESSION_RELEASED ? release_claims(step, id) : close_handles(machine, id, step->result.error);
+    machine_mark_away(machine);
+    return code;
 }
 
 static enum walrus_code let_client_go(void *context, uint64_t id, bool keeps_handles, struct walrus_error *error)
@@ -421,6 +449,8 @@ static enum walrus_code command_clients(struct step *step, const uint8_t *body, 
     if (!session_command_decode(body, size, &command))
         return service_fail(step->result.error, WALRUS_E_INVALID, EINVAL, "a session command is malformed");
     enum walrus_code code = sessions_command(&step->machine->clients, &command, &effects, step->result.error);
+    if (command.verb == SESSION_RELEASE || command.verb == SESSION_RESUME)
+        machine_mark_away(step->machine);
     return code == WALRUS_OK && command.verb == SESSION_REVOKE ? store_revocations(step) : code;
 }
 
@@ -449,6 +479,8 @@ void machine_apply_level(struct machine *machine)
         walrus_replica_steer_jobs(machine->service->log);
     if (machine->level >= LEVEL_5)
         walrus_replica_enable_level_5(machine->service->log);
+    if (machine->level >= LEVEL_6)
+        walrus_replica_enable_level_6(machine->service->log);
 }
 
 static enum walrus_code command_fence(struct step *step, const uint8_t *body, size_t size)
@@ -568,11 +600,6 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
     }
 }
 
-static bool is_own(const struct machine *machine, const struct origin *origin)
-{
-    return origin->session == outbox_origin(machine->outbox)->session;
-}
-
 static enum walrus_code run_command(struct step step, const uint8_t *command)
 {
     struct machine *machine = step.machine;
@@ -649,6 +676,7 @@ static enum walrus_code admit(struct machine *machine, const struct chunk *chunk
 {
     struct session *session = NULL;
     uint64_t ended = 0;
+    bool is_back = false;
     pthread_mutex_lock(&machine->mutex);
     for (size_t i = 0; i < machine->session_count; i++) {
         if (machine->sessions[i].origin.node == chunk->origin.node)
@@ -666,6 +694,7 @@ static enum walrus_code admit(struct machine *machine, const struct chunk *chunk
     /* A sender repeats its chunks until it sees them applied. Taking only the next one applies each once, in order. */
     if (session != NULL && session->origin.session == chunk->origin.session && session->serial + 1 == chunk->serial) {
         session->serial++;
+        is_back = session->state != SESSION_ACTIVE;
         session->state = SESSION_ACTIVE;
         *accepted = session;
     }
@@ -675,6 +704,8 @@ static enum walrus_code admit(struct machine *machine, const struct chunk *chunk
             ? session->origin.epoch
             : 0;
     pthread_mutex_unlock(&machine->mutex);
+    if (is_back)
+        machine_mark_away(machine);
     if (blocking_epoch != 0)
         outbox_pass_epoch(machine->outbox, blocking_epoch);
     if (begins && session == NULL)

@@ -83,6 +83,9 @@ void machine_final_digests(struct machine *machine, struct digest digests[DIGEST
 /* Appends a block for each open cursor handle of a session (0: of all), with the mutation that opens it again. */
 void machine_save_handles(struct machine *machine, uint64_t session, struct buffer *opens);
 
+/* Leaves the workers of released sessions out of reports. Call it when a session is released or has come back. */
+void machine_mark_away(struct machine *machine);
+
 /* Turns on what the level and the fence ask of the log. Call it when one of the three has changed. */
 void machine_apply_level(struct machine *machine);
 

@@ -12,6 +12,7 @@
 
 #include "service/core/backup.h"
 #include "service/core/holders.h"
+#include "service/core/refusals.h"
 #include "network/remote/gateway/access.h"
 #include "network/remote/gateway/additions.h"
 #include "network/remote/gateway/journal.h"
@@ -251,6 +252,8 @@ static enum walrus_code submit(struct served_call *call, bool *is_pending)
     } else {
         *is_pending = service->backend->submit(service, change) == SUBMIT_PENDING;
         code = *is_pending ? WALRUS_OK : change->result.code;
+        if (!*is_pending)
+            refusals_note(change, code, &call->error);
     }
     client->change_count += code == WALRUS_OK;
     return code;

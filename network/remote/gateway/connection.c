@@ -21,6 +21,7 @@
 #include <utlist.h>
 
 #include "service/base/clock.h"
+#include "service/core/refusals.h"
 
 #define CALLS_MAX 256U
 #define HELLO_BYTES_MAX 4096U
@@ -79,6 +80,7 @@ void client_complete(struct mutation *change)
 {
     struct served_call *call = (struct served_call *)change;
     call->code = change->result.code;
+    refusals_note(change, call->code, &call->error);
     hand_back(call, true);
 }
 

@@ -335,6 +335,8 @@ enum walrus_code journal_command(struct journal *journal, const struct session_c
         stored.number = 0; /* beats are not recorded */
     pthread_rwlock_wrlock(&journal->lock);
     enum walrus_code code = sessions_command(&journal->sessions, command, &journal->effects, error);
+    if (command->verb == SESSION_RELEASE || command->verb == SESSION_RESUME)
+        holders_mark_away(journal->service->holders, sessions_is_released, &journal->sessions);
     bool lacks_file = journal->fd < 0 && journal->retry_ms == 0;
     if (code == WALRUS_OK && command->verb == SESSION_REVOKE) {
         code = store_revocations(journal, error);
@@ -533,6 +535,7 @@ static void replay(struct journal *journal, struct wire_reader opens, struct wir
         if (sessions_has(&journal->sessions, handle.holder.session))
             submit_all(journal, handle.open);
     }
+    holders_mark_away(journal->service->holders, sessions_is_released, &journal->sessions);
     buffer_free(&handles);
 }
 

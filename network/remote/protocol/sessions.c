@@ -473,6 +473,16 @@ bool sessions_has(struct client_sessions *table, uint64_t id)
     return found;
 }
 
+bool sessions_is_released(void *context, uint64_t id)
+{
+    struct client_sessions *table = context;
+    pthread_mutex_lock(&table->mutex);
+    const struct client_session *session = find(table, id);
+    bool is_released = session != NULL && session->token == 0;
+    pthread_mutex_unlock(&table->mutex);
+    return is_released;
+}
+
 void sessions_hear_revocations(struct client_sessions *table, void (*hear)(void *context), void *context)
 {
     pthread_mutex_lock(&table->mutex);

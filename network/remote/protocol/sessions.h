@@ -108,6 +108,9 @@ bool sessions_end_if_silent(struct client_sessions *table, uint64_t id, uint64_t
                             struct session_command *command);
 
 bool sessions_has(struct client_sessions *table, uint64_t id);
+
+/* For holders_mark_away(): true if the client was silent for too long, and has not resumed its session. */
+bool sessions_is_released(void *context, uint64_t id);
 bool sessions_is_revoked(struct client_sessions *table, const char *credential);
 
 /* Each revocation calls `hear` with the table locked. NULL ends that. */

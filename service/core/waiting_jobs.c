@@ -1,0 +1,80 @@
+#include "service/core/waiting_jobs.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include <walrus/walrus_metadata.h>
+
+#include "service/base/clock.h"
+
+#define LOOK_STEPS 256U /* for walrus_job_filter.limit, because every report pays for the look */
+
+struct letter_count {
+    uint64_t jobs; /* that the group "default" has not finished */
+    bool has_default_cursor;
+    bool has_other_cursor;
+    uint64_t seen;
+    uint64_t letters; /* among those seen */
+};
+
+static int note_cursor(const struct walrus_cursor_info *cursor, void *context)
+{
+    struct letter_count *count = context;
+    if (strcmp(cursor->group, "default") != 0) {
+        count->has_other_cursor = true;
+        return 0;
+    }
+    count->has_default_cursor = true;
+    count->jobs = cursor->lag_entries;
+    return 1;
+}
+
+static int count_letter(const struct walrus_job *job, void *context)
+{
+    struct letter_count *count = context;
+    struct walrus_field field;
+    count->seen++;
+    count->letters += job->entry != NULL && walrus_metadata_find(walrus_entry_metadata(job->entry), WALRUS_FIELD_HEADER,
+                                                                 "walrus.reason", &field);
+    return 0;
+}
+
+uint64_t waiting_letters(struct walrus_topic *topic, const struct walrus_topic_info *info)
+{
+    struct letter_count count = {.jobs = info->next_sequence - info->first_sequence};
+    struct walrus_activity_info activity = {0};
+    if (!walrus_topic_has_dead_letters(topic) || walrus_cursor_list(topic, note_cursor, &count, NULL) != WALRUS_OK)
+        return 0;
+    (void)walrus_cursor_activity(topic, NULL, &activity, NULL);
+    /* A topic of retries is a queue like any other. If only other groups work on it, its letters expire. */
+    const bool expires = info->settings.retention.mode == WALRUS_RETAIN_AGE;
+    if (activity.workers > 0 || (expires && count.has_other_cursor && !count.has_default_cursor))
+        return 0;
+    (void)walrus_jobs_list(topic, NULL, &(struct walrus_job_filter){.limit = LOOK_STEPS}, count_letter, &count, NULL,
+                           NULL);
+    /* The jobs beyond the look are taken to be like the first ones. */
+    return count.letters > 0 ? MAX(count.jobs, count.seen) * count.letters / count.seen : 0;
+}
+
+/* The age of a job that has failed before includes its delays. */
+static int note_first_ready(const struct walrus_job *job, void *context)
+{
+    uint64_t *ready_since_ns = context;
+    if (job->deliveries > 0 || job->entry == NULL)
+        return 0;
+    (void)walrus_metadata_not_before(walrus_entry_metadata(job->entry), job->entry->time_ns, ready_since_ns, NULL);
+    *ready_since_ns = MAX(*ready_since_ns, job->entry->time_ns);
+    return 1;
+}
+
+uint64_t waiting_ready_ns(struct walrus_topic *topic, const struct service_cursor_report *report)
+{
+    const struct walrus_job_filter filter = {report->cursor.sequence, LOOK_STEPS, WALRUS_JOB_READY};
+    const uint64_t now_ns = realtime_ns();
+    uint64_t ready_since_ns = now_ns;
+    if (report->backlog.delayed_entries == 0)
+        return report->backlog.lag_ns;
+    if (report->cursor.sequence < report->next_sequence)
+        (void)walrus_jobs_list(topic, report->cursor.group, &filter, note_first_ready, &ready_since_ns, NULL, NULL);
+    return now_ns - MIN(ready_since_ns, now_ns);
+}
