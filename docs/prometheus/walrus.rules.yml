@@ -82,7 +82,7 @@ groups:
           summary: "Group {{ $labels.group }} is still paused, so no job of {{ $labels.topic }} starts."
 
       - alert: WalrusEntriesMissed
-        expr: increase(walrus_group_overtaken_entries[1h]) > 0
+        expr: increase(walrus_group_missed_entries_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Retention removed entries of {{ $labels.topic }} before group {{ $labels.group }} read them."
@@ -98,6 +98,25 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The log on {{ $labels.instance }} refuses appends. Read the reason in /healthz before you restart it."
+
+      - alert: WalrusTopicRefusesAppends
+        expr: walrus_topic_attention{reason="refuses appends"} unless ignoring (reason) walrus_topic_refuses_appends > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Topic {{ $labels.topic }} refuses appends on {{ $labels.instance }}. The daemon's messages say why."
+
+      - alert: WalrusManyIds
+        expr: walrus_topic_attention{reason="many ids"}
+        labels: {severity: warning}
+        annotations:
+          summary: "Topic {{ $labels.topic }} is near its limit of ids, at which appends fail. Shorten its setting unique."
+
+      - alert: WalrusDeadLettersWaiting
+        expr: walrus_topic_attention{reason="dead letters"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Dead letters wait in {{ $labels.topic }}. List them with walrus job ls, then redrive or cancel them."
 
       - alert: WalrusDamage
         expr: walrus_topic_damages > 0 or walrus_damaged_cursors > 0 or walrus_lost_cursors > 0

@@ -26,6 +26,7 @@ void metrics_http_finish(struct metrics_http *metrics)
 
 #include <microhttpd.h>
 
+#include "fs/daemon/data_dir.h"
 #include "fs/daemon/extension.h"
 #include "fs/daemon/remote.h"
 #include "fs/state/access.h"
@@ -36,6 +37,7 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include "service/base/wait_scope.h"
 #include "service/net/address.h"
 #include "service/report/prometheus.h"
+#include "service/report/queue_condition.h"
 
 #define CONNECTIONS_MAX 64U
 #define IDLE_SECONDS 10U
@@ -126,6 +128,15 @@ static json_t *health_json(struct server *server)
     return text;
 }
 
+/* Commands name the log, so that they work in any directory. The URL of a remote log would need its credential too. */
+static void name_program(const struct fs_options *options, struct buffer *program)
+{
+    char path[PATH_MAX];
+    buffer_printf(program, "walrus -D");
+    advice_add_word(program, options->is_remote ? options->mountpoint : data_dir_log_path(&options->log, path));
+    buffer_append(program, "", 1);
+}
+
 /* The health and the nodes are those of this moment, also while the report on the topics waits for a shard. */
 static void render_status(struct metrics_http *metrics, const char *wanted, struct buffer *text)
 {
@@ -141,9 +152,15 @@ static void render_status(struct metrics_http *metrics, const char *wanted, stru
             extension->add_nodes(server, nodes);
         }
     }
-    json_t *log = metrics->status != NULL ? status_watch_json(metrics->status, wanted != NULL ? wanted : "") : NULL;
-    json_add(text, json_pack("{s:s, s:o, s:o, s:o, s:o}", "version", walrus_version(), "machine",
-                             json_name(here.machine), "health", health_json(server), "nodes", nodes, "log", log));
+    struct buffer own = {0};
+    name_program(server->options, &own);
+    const char *program = own.failed ? "walrus" : own.chars;
+    json_t *log =
+        metrics->status != NULL ? status_watch_json(metrics->status, wanted != NULL ? wanted : "", program) : NULL;
+    json_add(text, json_pack("{s:s, s:o, s:o, s:o, s:o, s:o}", "version", walrus_version(), "machine",
+                             json_name(here.machine), "program", json_name(program), "health", health_json(server),
+                             "nodes", nodes, "log", log));
+    buffer_free(&own);
 }
 
 static ssize_t read_page(void *page, uint64_t offset, char *to, size_t size)

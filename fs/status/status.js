@@ -6,7 +6,8 @@ const TIMEOUT_MS = 5000;
 const OLD_MS = 20000; // older figures get a notice
 const POINTS = 60;
 const SVG = 'http://www.w3.org/2000/svg';
-const TONES = {working: 'good', behind: 'warn', paused: 'warn', 'no workers': 'bad', stuck: 'bad', failing: 'bad'};
+const TONES = {working: 'good', behind: 'warn', paused: 'warn', 'no workers': 'bad', stuck: 'bad', failing: 'bad',
+  damaged: 'bad', 'refuses appends': 'bad', 'many ids': 'warn', 'dead letters': 'warn'};
 
 const $ = (selector) => document.querySelector(selector);
 
@@ -97,35 +98,36 @@ function problem(word, tone, subject, reason, command) {
   return element('li', '', badge(word, tone), element('span', '', element('strong', '', ...subject), ' ', reason), advice);
 }
 
-function problemsOfDaemon({health, nodes, log}) {
+function problemsOfDaemon({health, nodes, log, program}) {
   const list = [];
-  const command = nodes.length > 0 ? 'walrus cluster status' : 'walrus stat';
+  const command = `${program} ${nodes.length > 0 ? 'cluster status' : 'stat'}`;
   if (health !== 'ok') list.push(problem('unhealthy', 'bad', [], sentence(health), command));
   for (const node of nodes.filter((node) => !node.answers))
     list.push(problem('node down', 'bad', [`Node ${node.id}`], `does not answer at ${node.address}.`, command));
+  for (const node of nodes.filter((node) => node.answers && node.room_bytes === 0))
+    list.push(problem('node full', 'bad', [`Node ${node.id}`], 'has no room for appends on its disk.', command));
   if (log && !log.complete)
     list.push(problem('incomplete', 'bad', [], 'Some topics are out of reach, and are left out below.', command));
   if (log?.disk && log.disk.free_bytes < log.disk.size_bytes / 10) {
     const reason = `has only ${bytes(log.disk.free_bytes)} free. Appends fail when it is full.`;
-    list.push(problem('disk', 'bad', ['The disk'], reason, 'walrus stat --space'));
+    list.push(problem('disk', 'bad', ['The disk'], reason, `${program} stat --space`));
   }
   return list;
 }
 
-function problemOfTopic(topic) {
-  const reason = topic.damaged ? 'has entries that cannot be read.' : 'refuses appends after a failure of the disk.';
-  return problem(topic.damaged ? 'damaged' : 'refusing', 'bad', [name(topic.topic)], reason, 'walrus check');
+function problemOfTopic({topic, trouble, reason, command}) {
+  return problem(trouble, TONES[trouble], [name(topic)], `${reason}.`, command);
 }
 
 function problemOfQueue(queue) {
   const subject = [name(queue.topic), ' · ', name(queue.group), ':'];
-  if (queue.damaged) return problem('damaged', 'bad', subject, 'Its position is lost.', 'walrus check');
+  if (queue.damaged) return problem('damaged', 'bad', subject, 'Its position is lost.', queue.command);
   const lag = queue.lag > 0 ? ` Lag: ${count(queue.lag)}, oldest ${duration(queue.lag_ns / 1e6)}.` : '';
   return problem(queue.condition, TONES[queue.condition], subject, sentence(queue.reason) + lag, queue.command);
 }
 
 function problemOfGroup({group, command}) {
-  const reason = 'has never had a worker. Until it has, it keeps consumed entries of all topics on the disk.';
+  const reason = 'has never had a worker. Until it has, it keeps consumed entries of all topics on the disk. Start one, or delete the group.';
   return problem('no workers', 'bad', ['Group ', name(group)], reason, command);
 }
 
@@ -166,7 +168,7 @@ function showTotals({taken_ms: time, topics, queues, disk}) {
   if (!disk) return;
   setText('#disk p', bytes(disk.log_bytes));
   setText('#disk small', `${bytes(disk.free_bytes)} free on a disk of ${bytes(disk.size_bytes)}`);
-  $('#disk meter').value = disk.size_bytes > 0 ? 1 - disk.free_bytes / disk.size_bytes : 0;
+  $('#disk meter').value = disk.log_bytes / Math.max(disk.log_bytes + disk.free_bytes, 1);
 }
 
 function queueRow(queue, time) {

@@ -20,14 +20,14 @@ struct topic_row {
     uint64_t disk_bytes;
     uint64_t lag;
     uint64_t appended_ns;
-    bool is_damaged;
-    bool refuses_appends;
+    struct topic_troubles troubles;
 };
 
 struct queue_row {
     const char *topic;
     uint64_t finished;     /* entries that the group is done with */
-    struct buffer command; /* that helps; empty unless it needs attention */
+    struct buffer command; /* the arguments of the one that helps; empty unless it needs attention */
+    bool has_letters;      /* its jobs are dead letters, for which the topic needs attention */
     struct group_report group;
 };
 
@@ -50,6 +50,12 @@ struct status_report {
 
 /* ---- reading ---- */
 
+static void advise_group(struct buffer *command, const char *group)
+{
+    buffer_printf(command, " group describe");
+    advice_add_operand(command, group);
+}
+
 static int add_topic(const char *name, struct topic_report *topic, void *context)
 {
     struct status_report *report = context;
@@ -69,8 +75,7 @@ static int add_topic(const char *name, struct topic_report *topic, void *context
                                                                .disk_bytes = info->block_bytes,
                                                                .lag = last != NULL ? last->cursor.lag_entries : 0,
                                                                .appended_ns = info->appended_ns,
-                                                               .is_damaged = info->damages > 0,
-                                                               .refuses_appends = info->refuses_appends};
+                                                               .troubles = topic->troubles};
     for (size_t i = 0; i < topic->group_count; i++) {
         const struct group_report *group = &topic->groups[i];
         const uint64_t lag = group->cursor.lag_entries;
@@ -78,8 +83,13 @@ static int add_topic(const char *name, struct topic_report *topic, void *context
         struct service_cursor_report cursor = group_report_as_cursor(group);
 
         *queue = (struct queue_row){name, info->next_sequence > lag ? info->next_sequence - lag : 0, .group = *group};
+        queue->has_letters = topic->troubles.letters > 0 && strcmp(group->name, "default") == 0;
         cursor.topic = name;
-        queue_advise(&queue->command, group->condition, &cursor, report->log);
+        if (group->cursor.damaged) {
+            advise_group(&queue->command, group->name);
+        } else {
+            queue_advise(&queue->command, group->condition, &cursor, report->log);
+        }
     }
     unused_groups_note(&report->unused, topic);
     return 0;
@@ -90,16 +100,11 @@ static int descending(uint64_t left, uint64_t right)
     return (left < right) - (left > right);
 }
 
-static bool is_broken(const struct topic_row *topic)
-{
-    return topic->is_damaged || topic->refuses_appends;
-}
-
 static int compare_topics(const void *a, const void *b)
 {
     const struct topic_row *left = a;
     const struct topic_row *right = b;
-    int order = descending(is_broken(left), is_broken(right));
+    int order = descending(topic_troubles_worst(&right->troubles), topic_troubles_worst(&left->troubles));
 
     order = order != 0 ? order : descending(left->appended_ns, right->appended_ns);
     return order != 0 ? order : strcmp(left->name, right->name);
@@ -192,14 +197,25 @@ static json_t *json_of_buffer(struct buffer *text)
 
 static json_t *topic_json(const struct topic_row *topic)
 {
-    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b}", "topic", json_name(topic->name), "partitions",
+    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "topic", json_name(topic->name), "partitions",
                      json_u64(topic->partitions), "groups", json_u64(topic->group_count), "appended",
                      json_u64(topic->appended), "entries", json_u64(topic->entries), "disk_bytes",
-                     json_u64(topic->disk_bytes), "lag", json_u64(topic->lag), "damaged", (int)topic->is_damaged,
-                     "refuses_appends", (int)topic->refuses_appends);
+                     json_u64(topic->disk_bytes), "lag", json_u64(topic->lag));
 }
 
-static json_t *queue_json(const struct queue_row *queue)
+static json_t *trouble_json(const struct topic_row *topic, enum topic_trouble trouble, const char *program)
+{
+    struct buffer reason = {0};
+    struct buffer command = {0};
+
+    topic_trouble_explain(&reason, trouble, &topic->troubles);
+    buffer_printf(&command, "%s", program);
+    topic_trouble_advise(&command, trouble, &topic->troubles, topic->name);
+    return json_pack("{s:o, s:s, s:o, s:o}", "topic", json_name(topic->name), "trouble", topic_trouble_name(trouble),
+                     "reason", json_of_buffer(&reason), "command", json_of_buffer(&command));
+}
+
+static json_t *queue_json(const struct queue_row *queue, const char *program)
 {
     const struct group_report *group = &queue->group;
     const struct service_cursor_report cursor = group_report_as_cursor(group);
@@ -208,6 +224,7 @@ static json_t *queue_json(const struct queue_row *queue)
     struct figures figures;
 
     queue_explain(&reason, group->condition, &cursor);
+    buffer_printf(&command, "%s", queue->command.length > 0 ? program : "");
     buffer_append(&command, queue->command.bytes, queue->command.length);
     figures_from_queue(&figures, &cursor, group->condition);
     return json_with_figures(json_pack("{s:o, s:o, s:o, s:b, s:o, s:o}", "topic", json_name(queue->topic), "group",
@@ -234,10 +251,10 @@ static json_t *list_json(const struct list *list)
     return json_pack("{s:o, s:o}", "count", json_u64(list->count), "rows", list->rows);
 }
 
-static json_t *topics_json(const struct status_report *report, const char *wanted)
+static json_t *topics_json(const struct status_report *report, const char *wanted, const char *program)
 {
     struct list found = {json_array(), ROWS_MAX};
-    struct list broken = {json_array(), ATTENTION_MAX};
+    struct list troubled = {json_array(), ATTENTION_MAX};
     uint64_t appended = 0;
 
     for (const struct topic_row *topic = report->topics; topic < report->topics + report->topic_count; topic++) {
@@ -245,15 +262,25 @@ static json_t *topics_json(const struct status_report *report, const char *wante
         if (strcasestr(topic->name, wanted) != NULL && has_room(&found)) {
             json_array_append_new(found.rows, topic_json(topic));
         }
-        if (is_broken(topic) && has_room(&broken)) {
-            json_array_append_new(broken.rows, topic_json(topic));
+        for (enum topic_trouble trouble = 0; trouble < TROUBLE_COUNT; trouble++) {
+            if (topic->troubles.has[trouble] && has_room(&troubled)) {
+                json_array_append_new(troubled.rows, trouble_json(topic, trouble, program));
+            }
         }
     }
     return json_pack("{s:o, s:o, s:o, s:o}", "count", json_u64(report->topic_count), "appended", json_u64(appended),
-                     "found", list_json(&found), "attention", list_json(&broken));
+                     "found", list_json(&found), "attention", list_json(&troubled));
 }
 
-static json_t *queues_json(const struct status_report *report, const char *wanted)
+static bool needs_attention(const struct queue_row *queue)
+{
+    const enum queue_condition condition = queue->group.condition;
+
+    return queue->group.cursor.damaged ||
+           (queue_needs_attention(condition) && !(condition == QUEUE_NO_WORKERS && queue->has_letters));
+}
+
+static json_t *queues_json(const struct status_report *report, const char *wanted, const char *program)
 {
     struct list found = {json_array(), ROWS_MAX};
     struct list troubled = {json_array(), ATTENTION_MAX};
@@ -267,10 +294,10 @@ static json_t *queues_json(const struct status_report *report, const char *wante
         lag += queue->group.cursor.lag_entries;
         if ((strcasestr(queue->topic, wanted) != NULL || strcasestr(queue->group.name, wanted) != NULL) &&
             has_room(&found)) {
-            json_array_append_new(found.rows, queue_json(queue));
+            json_array_append_new(found.rows, queue_json(queue, program));
         }
-        if ((queue_needs_attention(queue->group.condition) || queue->group.cursor.damaged) && has_room(&troubled)) {
-            json_array_append_new(troubled.rows, queue_json(queue));
+        if (needs_attention(queue) && has_room(&troubled)) {
+            json_array_append_new(troubled.rows, queue_json(queue, program));
         }
     }
     return json_pack("{s:o, s:o, s:o, s:o, s:o}", "count", json_u64(report->queue_count), "finished",
@@ -279,18 +306,19 @@ static json_t *queues_json(const struct status_report *report, const char *wante
 }
 
 /* A topic that is left out may have their cursor. */
-static json_t *unused_groups_json(const struct status_report *report)
+static json_t *unused_groups_json(const struct status_report *report, const char *program)
 {
     struct list unused = {json_array(), ATTENTION_MAX};
 
     for (size_t i = 0; !report->has_left_out && i < report->unused.count; i++) {
-        const struct service_cursor_report queue = {.topic = "TOPIC", .cursor.group = report->unused.items[i].name};
+        const char *group = report->unused.items[i].name;
         struct buffer command = {0};
 
         if (has_room(&unused)) {
-            queue_advise(&command, QUEUE_NO_WORKERS, &queue, NULL);
-            json_array_append_new(unused.rows, json_pack("{s:o, s:o}", "group", json_name(queue.cursor.group),
-                                                         "command", json_of_buffer(&command)));
+            buffer_printf(&command, "%s", program);
+            advise_group(&command, group);
+            json_array_append_new(
+                unused.rows, json_pack("{s:o, s:o}", "group", json_name(group), "command", json_of_buffer(&command)));
         }
     }
     return list_json(&unused);
@@ -305,10 +333,10 @@ static json_t *disk_json(const struct status_report *report)
                      json_u64(report->space.free_bytes), "size_bytes", json_u64(report->space.total_bytes));
 }
 
-json_t *status_report_json(const struct status_report *report, const char *wanted)
+json_t *status_report_json(const struct status_report *report, const char *wanted, const char *program)
 {
     return json_pack("{s:o, s:o, s:b, s:o, s:o, s:o, s:o}", "taken_ms", json_u64(report->taken_ms), "age_ms",
                      json_u64(monotonic_ms() - report->taken_ms), "complete", (int)!report->has_left_out, "disk",
-                     disk_json(report), "topics", topics_json(report, wanted), "queues", queues_json(report, wanted),
-                     "unused_groups", unused_groups_json(report));
+                     disk_json(report), "topics", topics_json(report, wanted, program), "queues",
+                     queues_json(report, wanted, program), "unused_groups", unused_groups_json(report, program));
 }

@@ -20,8 +20,8 @@ void status_report_free(struct status_report *report);
 
 /*
  * An object with the totals, and the most important topics and queues whose name contains `wanted`. It has the same
- * size for any number of topics. NULL without memory.
+ * size for any number of topics. Each command begins with `program`. NULL without memory.
  */
-json_t *status_report_json(const struct status_report *report, const char *wanted);
+json_t *status_report_json(const struct status_report *report, const char *wanted, const char *program);
 
 #endif

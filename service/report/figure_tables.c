@@ -244,6 +244,8 @@ void figures_from_queue(struct figures *figures, const struct service_cursor_rep
               METRIC("group_condition", "1 for the condition that the queue has.")),
         NUMBER("ready", BOTH, queue_ready_jobs(report),
                METRIC("group_ready_entries", "Jobs that a worker could take now.")),
+        DURATION(NULL, 0, queue_ready_jobs(report) > 0 ? report->ready_ns : 0,
+                 METRIC("group_ready_seconds", "Time for which jobs have waited, apart from delayed ones.")),
         NUMBER("workers", BOTH, activity->workers,
                METRIC("group_workers", "Workers and readers that have the cursor open.")),
         NUMBER("busy_workers", BOTH, activity->busy_workers, METRIC("group_busy_workers", "Workers that have a job.")),

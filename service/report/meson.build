@@ -9,5 +9,6 @@ service_sources += files(
   'queue_condition.c',
   'queue_workers.c',
   'topic_report.c',
+  'topic_trouble.c',
   'unused_groups.c',
 )

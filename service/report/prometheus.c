@@ -8,6 +8,7 @@
 #include "service/base/escape.h"
 #include "service/report/figures.h"
 #include "service/report/holds.h"
+#include "service/report/topic_trouble.h"
 
 #define TOPICS_PER_REQUEST 500
 
@@ -25,6 +26,8 @@ struct page {
     struct buffer of_topics[FIGURES_MAX];
     struct buffer of_cursors[FIGURES_MAX];
     struct buffer of_unused_groups[FIGURES_MAX];
+    struct buffer of_troubles;
+    struct buffer of_letters;
     struct buffer of_shard_partitions;
     struct buffer of_used_groups;
 
@@ -145,6 +148,31 @@ static void add_samples(struct buffer lines[FIGURES_MAX], const struct figures *
     buffer_free(&labels);
 }
 
+/* Only a topic that needs attention has these series. */
+static void add_troubles(struct page *page, const char *name, const struct topic_troubles *troubles)
+{
+    struct figure figure = {.key = "reason",
+                            .kind = FIGURE_WORDS,
+                            .metric = "walrus_topic_attention",
+                            .help = "1 for each reason why the topic needs attention."};
+    const struct figure letters = {.number = troubles->letters,
+                                   .metric = "walrus_topic_waiting_dead_letters",
+                                   .help = "Dead letters that wait for a redrive or a cancel."};
+    struct buffer labels = {0};
+    add_label(&labels, "{topic", name);
+    buffer_append(&labels, "}", 1);
+    for (enum topic_trouble trouble = 0; trouble < TROUBLE_COUNT; trouble++) {
+        figure.words = topic_trouble_name(trouble);
+        if (troubles->has[trouble]) {
+            add_to_lines(&page->of_troubles, &figure, &labels);
+        }
+    }
+    if (troubles->letters > 0) {
+        add_to_lines(&page->of_letters, &letters, &labels);
+    }
+    buffer_free(&labels);
+}
+
 static void add_topic(const char *name, const struct service_topic_report *report, void *context)
 {
     const struct walrus_topic_info *info = &report->info;
@@ -155,6 +183,10 @@ static void add_topic(const char *name, const struct service_topic_report *repor
     figures_from_topic(&figures, info, &report->space, &report->unique, &rules);
     page->topic = name;
     add_samples(page->of_topics, &figures, name, NULL);
+    const struct topic_troubles troubles = topic_troubles_of(report);
+    if (topic_troubles_worst(&troubles) != TROUBLE_COUNT) {
+        add_troubles(page, name, &troubles);
+    }
     holds_add_topic(page->holds, name, info);
 }
 
@@ -346,6 +378,8 @@ enum walrus_code prometheus_add_all(struct buffer *text, struct service *service
     }
     holds_destroy(page.holds);
     move_lines(page.of_topics, text);
+    move_text(&page.of_troubles, text);
+    move_text(&page.of_letters, text);
     move_lines(page.of_cursors, text);
     move_lines(page.of_unused_groups, text);
     move_text(&page.of_shard_partitions, text);

@@ -31,12 +31,19 @@ static bool has_hung_job(const struct service_cursor_report *report)
     return report->queue.in_flight > 0 && report->queue.oldest_age_ns > patience_ns(report);
 }
 
+/* The oldest job may be one that nobody is meant to take yet. A daemon before 0.2.6 reports the age of no other. */
+static uint64_t waited_ns(const struct service_cursor_report *report)
+{
+    return report->backlog.delayed_entries > 0 ? report->ready_ns : report->backlog.lag_ns;
+}
+
 /* Workers that are there, but take nothing. The limit on waiting jobs stops them on purpose. */
 static bool has_hung_workers(const struct service_cursor_report *report)
 {
     return report->queue.in_flight == 0 && queue_ready_jobs(report) > 0 && !report->schedule.is_at_limit &&
            (report->activity.workers > 0 || report->activity.has_kafka_members) &&
-           MIN(report->activity.quiet_ns, report->backlog.lag_ns) > patience_ns(report);
+           MIN(report->activity.quiet_ns, report->ready_ns > 0 ? report->ready_ns : report->backlog.lag_ns) >
+               patience_ns(report);
 }
 
 static bool is_failing(const struct walrus_activity_info *activity)
@@ -45,11 +52,9 @@ static bool is_failing(const struct walrus_activity_info *activity)
            activity->last_failure_age_ns < FAILING_FOR_NS;
 }
 
-/* The oldest job may be one that nobody is meant to take yet. Its age then says nothing about the workers. */
 static bool is_behind(const struct service_cursor_report *report)
 {
-    return queue_ready_jobs(report) > 0 && report->backlog.delayed_entries == 0 &&
-           report->backlog.lag_ns > 2 * patience_ns(report);
+    return queue_ready_jobs(report) > 0 && waited_ns(report) > 2 * patience_ns(report);
 }
 
 static bool has_just_worked(const struct walrus_activity_info *activity)
@@ -125,7 +130,7 @@ void queue_explain(struct buffer *text, enum queue_condition condition, const st
         buffer_printf(text, "the group is paused, so no job starts");
         break;
     case QUEUE_NO_WORKERS:
-        buffer_printf(text, "jobs are ready, but no worker is running");
+        buffer_printf(text, "jobs are ready, but no worker is running; start one, as with walrus consume");
         break;
     case QUEUE_STUCK:
         explain_stuck(text, report);
@@ -149,7 +154,7 @@ void queue_explain(struct buffer *text, enum queue_condition condition, const st
 }
 
 /* Any user may choose a name, and an operator may paste the command into a root shell. */
-static void add_word(struct buffer *text, const char *word)
+void advice_add_word(struct buffer *text, const char *word)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:@+,";
     const size_t length = strlen(word);
@@ -166,51 +171,44 @@ static void add_word(struct buffer *text, const char *word)
     }
 }
 
-static void add_operand(struct buffer *text, const char *word)
+void advice_add_operand(struct buffer *text, const char *word)
 {
     if (word[0] == '-')
         buffer_printf(text, " --");
-    add_word(text, word);
+    advice_add_word(text, word);
 }
 
 /* The letters say why their jobs have failed. Only a worker knows a dead-letter topic from its own command line. */
-static void advise_letters(struct buffer *text, struct service *log, const char *group)
+static bool advise_letters(struct buffer *text, struct service *log, const char *group)
 {
     struct group_rules rules;
-    bool is_known = service_group_get_rules(log, group, GROUP_RULES_QUEUE, &rules, READ_STALE, NULL) == WALRUS_OK &&
-                    rules.queue.dead_letter[0] != '\0';
 
-    buffer_printf(text, "walrus job ls");
-    add_operand(text, is_known ? rules.queue.dead_letter : "DEAD_LETTER_TOPIC");
+    if (service_group_get_rules(log, group, GROUP_RULES_QUEUE, &rules, READ_STALE, NULL) != WALRUS_OK ||
+        rules.queue.dead_letter[0] == '\0')
+        return false;
+    buffer_printf(text, " job ls");
+    advice_add_operand(text, rules.queue.dead_letter);
+    return true;
 }
 
 void queue_advise(struct buffer *text, enum queue_condition condition, const struct service_cursor_report *report,
                   struct service *log)
 {
-    static const char *const commands[QUEUE_CONDITION_COUNT] = {
-        [QUEUE_BEHIND] = "walrus consume --follow --exec COMMAND",
-        [QUEUE_FAILING] = "walrus job ls",
-        [QUEUE_STUCK] = "walrus job ls --state held",
-        [QUEUE_NO_WORKERS] = "walrus consume --follow --exec COMMAND",
-        [QUEUE_PAUSED] = "walrus group resume",
-    };
     const char *group = report->cursor.group;
 
-    if (commands[condition] == NULL)
+    if (!queue_needs_attention(condition) ||
+        (condition == QUEUE_FAILING && report->queue.dead_letters > 0 && advise_letters(text, log, group)))
         return;
-    if (condition == QUEUE_FAILING && report->queue.dead_letters > 0) {
-        advise_letters(text, log, group);
-        return;
-    }
-    if (condition == QUEUE_STUCK && report->queue.in_flight == 0) {
-        buffer_printf(text, "walrus group describe");
-        add_operand(text, group);
+    if (condition == QUEUE_PAUSED || condition == QUEUE_BEHIND ||
+        (condition == QUEUE_STUCK && report->queue.in_flight == 0)) {
+        buffer_printf(text, condition == QUEUE_PAUSED ? " group resume" : " group describe");
+        advice_add_operand(text, group);
         return;
     }
-    buffer_printf(text, "%s", commands[condition]);
-    if (condition != QUEUE_PAUSED && strcmp(group, "default") != 0) {
+    buffer_printf(text, condition == QUEUE_STUCK ? " job ls --state held" : " job ls");
+    if (strcmp(group, "default") != 0) {
         buffer_printf(text, " -g");
-        add_word(text, group);
+        advice_add_word(text, group);
     }
-    add_operand(text, condition == QUEUE_PAUSED ? group : report->topic);
+    advice_add_operand(text, report->topic);
 }

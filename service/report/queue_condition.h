@@ -33,8 +33,15 @@ uint64_t queue_ready_jobs(const struct service_cursor_report *report);
 /* Adds a sentence without a full stop. It names nothing, and has no text from a job. */
 void queue_explain(struct buffer *text, enum queue_condition condition, const struct service_cursor_report *report);
 
-/* Adds the shell command that helps, if the queue needs attention. It may ask the log for the group's settings. */
+/*
+ * Adds the arguments of the walrus command that helps, if the queue needs attention. The command has no placeholder, so
+ * that it works when pasted. This may ask the log for the group's settings.
+ */
 void queue_advise(struct buffer *text, enum queue_condition condition, const struct service_cursor_report *report,
                   struct service *log);
+
+/* These add a space, and the word quoted for a shell. An operand is the command's last word. */
+void advice_add_word(struct buffer *text, const char *word);
+void advice_add_operand(struct buffer *text, const char *word);
 
 #endif

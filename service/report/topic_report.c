@@ -202,6 +202,7 @@ static int take_group(const struct service_cursor_report *cursor, void *context)
     group->backlog = cursor->backlog;
     group->schedule = cursor->schedule;
     group->activity = cursor->activity;
+    group->ready_ns = cursor->ready_ns;
     group->condition = queue_condition_of(cursor);
     group->is_paused = cursor->is_paused;
     snprintf(group->name, sizeof(group->name), "%s", cursor->cursor.group);
@@ -290,6 +291,7 @@ static void add_group(struct group_report *sum, const struct group_report *group
     sum->queue.dead_letters += group->queue.dead_letters;
     sum->queue.missed_entries += group->queue.missed_entries;
     sum->backlog.lag_ns = MAX(sum->backlog.lag_ns, group->backlog.lag_ns);
+    sum->ready_ns = MAX(sum->ready_ns, group->ready_ns);
     sum->backlog.delayed_entries += group->backlog.delayed_entries;
     sum->schedule.waiting_for_key += group->schedule.waiting_for_key;
     /* One worker serves its partitions in turn, so only the sum tells whether it is stuck or behind. */
@@ -317,6 +319,7 @@ static void topic_sum_add(struct topic_report *sum, const struct topic_report *p
         add_info(&sum->info, &partition->info);
     }
     add_space(&sum->space, &partition->space);
+    topic_troubles_merge(&sum->troubles, &partition->troubles);
     sum->unique.ids += partition->unique.ids;
     sum->unique.repeats += partition->unique.repeats;
     for (size_t i = 0; i < partition->group_count; i++) {
@@ -370,8 +373,8 @@ static void take_topic(const char *name, const struct service_topic_report *repo
     struct portion *portion = context;
 
     portion->items[portion->count].name = name;
-    portion->items[portion->count++].report =
-        (struct topic_report){.info = report->info, .space = report->space, .unique = report->unique};
+    portion->items[portion->count++].report = (struct topic_report){
+        .info = report->info, .space = report->space, .unique = report->unique, .troubles = topic_troubles_of(report)};
 }
 
 static int take_cursor(const struct service_cursor_report *cursor, void *context)
@@ -558,7 +561,8 @@ struct service_cursor_report group_report_as_cursor(const struct group_report *g
                                            .backlog = group->backlog,
                                            .schedule = group->schedule,
                                            .is_paused = group->is_paused,
-                                           .activity = group->activity};
+                                           .activity = group->activity,
+                                           .ready_ns = group->ready_ns};
 
     report.cursor.group = group->name;
     return report;

@@ -3,6 +3,7 @@
 #define WALRUS_SERVICE_TOPIC_REPORT_H
 
 #include "service/report/json_value.h"
+#include "service/report/topic_trouble.h"
 
 /* Sorted. Given back with topic_names_free(), also after a failure. */
 struct topic_names {
@@ -37,7 +38,8 @@ struct topic_report {
     struct walrus_space space;
     struct walrus_unique_info unique;
     struct topic_rules rules;
-    uint32_t partitions; /* 0: a plain topic, or one partition */
+    struct topic_troubles troubles; /* only from topic_reports_visit() */
+    uint32_t partitions;            /* 0: a plain topic, or one partition */
     struct group_report {
         char name[WALRUS_NAME_COMPONENT_MAX + 1];
         struct walrus_cursor_info cursor; /* but for `group` */
@@ -45,6 +47,7 @@ struct topic_report {
         struct walrus_backlog_info backlog;
         struct walrus_schedule_info schedule;
         struct walrus_activity_info activity;
+        uint64_t ready_ns;
         enum queue_condition condition;
         bool is_paused;
         struct topic_extent {

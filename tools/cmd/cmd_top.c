@@ -95,7 +95,31 @@ static void look(struct top *top)
 
 /* ---- the screen -------------------------------------------------------------------------------------------------- */
 
-/* The queues that need attention may be far down the list. */
+/* Names the topic with the most urgent trouble, and counts the others that have one. */
+static void add_troubles(struct buffer *text, const struct snapshot *now)
+{
+    const struct snapshot_topic *first = NULL;
+    enum topic_trouble worst = TROUBLE_COUNT;
+    size_t count = 0;
+
+    for (size_t i = 0; i < now->topic_count; i++) {
+        const enum topic_trouble trouble = topic_troubles_worst(&now->topics[i].report.troubles);
+
+        count += trouble != TROUBLE_COUNT;
+        if (trouble < worst) {
+            first = &now->topics[i];
+            worst = trouble;
+        }
+    }
+    if (first == NULL)
+        return;
+    if (count > 1)
+        buffer_printf(text, "%zu topics need attention; ", count);
+    buffer_printf(text, "topic '%s' ", first->name);
+    topic_trouble_explain(text, worst, &first->report.troubles);
+}
+
+/* The topics and queues that need attention may be far down the list. */
 static void draw_conditions(const struct top *top)
 {
     const struct snapshot *now = &top->now;
@@ -106,10 +130,14 @@ static void draw_conditions(const struct top *top)
         for (size_t j = 0; j < now->topics[i].report.group_count; j++)
             counts[now->topics[i].report.groups[j].condition]++;
     }
+    add_troubles(&text, now);
+    const char *start = text.length > 0 ? ". Queues:" : "queues:";
     for (int condition = QUEUE_CONDITION_COUNT; condition-- > 0;) {
-        if (counts[condition] > 0)
-            buffer_printf(&text, "%s %" PRIu64 " %s", text.length > 0 ? "," : "queues:", counts[condition],
-                          queue_condition_name((enum queue_condition)condition));
+        if (counts[condition] == 0)
+            continue;
+        buffer_printf(&text, "%s %" PRIu64 " %s", start, counts[condition],
+                      queue_condition_name((enum queue_condition)condition));
+        start = ",";
     }
     for (size_t i = 0; i < top->unused.count && text.length < (size_t)COLS; i++)
         buffer_printf(&text, "%s%s %s", i == 0 && text.length > 0 ? "; " : "", i == 0 ? "no worker yet in group" : ",",

@@ -132,11 +132,12 @@ void top_draw_heading(int y, enum top_column sorted)
 
 static attr_t style_of(const struct top_row *row)
 {
-    const struct walrus_topic_info *info = &row->topic->report.info;
-    if (info->damages > 0 || info->refuses_appends || (row->group != NULL && row->group->cursor.damaged)) {
+    const enum topic_trouble trouble = topic_troubles_worst(&row->topic->report.troubles);
+    if (trouble <= TROUBLE_REFUSING || (row->group != NULL && row->group->cursor.damaged)) {
         return A_BOLD | COLOR_PAIR(TOP_COLOR_BROKEN);
     }
-    bool needs_attention = row->queue != NULL && queue_needs_attention(row->queue->condition);
+    bool needs_attention = (row->group == NULL && trouble != TROUBLE_COUNT) ||
+                           (row->queue != NULL && queue_needs_attention(row->queue->condition));
     return needs_attention ? A_BOLD | COLOR_PAIR(TOP_COLOR_ATTENTION) : A_NORMAL;
 }
 
@@ -162,8 +163,13 @@ void top_draw_row(int y, const struct top_row *row, enum top_column sorted, bool
         cells[TOP_UNSYNCED] = number_text((double)row->unsynced, texts[TOP_UNSYNCED]);
         cells[TOP_DISK] = bytes_text((double)info->block_bytes, texts[TOP_DISK]);
         cells[TOP_WAITING] = bytes_text((double)row->topic->report.space.waiting_bytes, texts[TOP_WAITING]);
-        (void)snprintf(name, sizeof name, "%s%s%s", row->topic->name, info->damages > 0 ? " (damaged)" : "",
-                       info->refuses_appends ? " (refuses appends)" : "");
+        (void)snprintf(name, sizeof name, "%s", row->topic->name);
+        for (enum topic_trouble trouble = 0; trouble < TROUBLE_COUNT; trouble++) {
+            size_t used = strlen(name);
+            if (row->topic->report.troubles.has[trouble]) {
+                (void)snprintf(name + used, sizeof name - used, " (%s)", topic_trouble_name(trouble));
+            }
+        }
     }
     if (row->delayed > 0) {
         size_t used = strlen(name);

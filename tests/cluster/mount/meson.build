@@ -10,3 +10,5 @@ test('cluster commands of jobs', python, args: files('commands.py'), env: python
   depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)
 test('cluster jobs in a stall', python, args: files('stalls.py'), env: python_environment,
   depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)
+test('cluster watching', python, args: files('watching.py'), env: python_environment,
+  depends: node_programs, suite: ['programs', 'threads', 'extra'], timeout: 300)

@@ -26,6 +26,8 @@ FORMER = {'walrus_unused_group_lag_entries{instance="a",group="former"}': "5x90"
 PARTITIONS = {'walrus_shard_partition_cursors{instance="a",topic="t/0",parent="t"}': "1x90",
               'walrus_group_cursor{instance="a",topic="t/0",group="g"}': "1x90",
               'walrus_group_cursor{instance="b",topic="t/1",group="g"}': "1x90"}
+REFUSING = 'walrus_topic_attention{topic="t",reason="refuses appends"}'
+LETTERS = 'walrus_topic_attention{topic="t",reason="dead letters"}'
 ALERTS = {
     "WalrusGroupUnused": (UNUSED, {**UNUSED, **FORMER, 'walrus_shard_copies{instance="a",shard="1"}': "1x90"}),
     "WalrusPartitionsUnread": ({"walrus_missing_cursors": "2x90"}, {"walrus_missing_cursors": "0x50 2x40"}),
@@ -36,8 +38,12 @@ ALERTS = {
                              {**DISK, "walrus_disk_free_bytes": "40x90", "walrus_undo_bytes": "100x90"}),
     "WalrusDiskFilling": ({**DISK, "walrus_disk_free_bytes": "400-2x90"}, {**DISK, "walrus_disk_free_bytes": "220x90"}),
     "WalrusLagGrowing": ({"walrus_group_lag_entries": "0+100x90"}, {"walrus_group_lag_entries": "20000-100x90"}),
-    "WalrusEntriesMissed": ({"walrus_group_overtaken_entries": "0x80 5x10"},
-                            {"walrus_group_overtaken_entries": "5x90"}),
+    "WalrusEntriesMissed": ({"walrus_group_missed_entries_total": "0x80 5x10"},
+                            {"walrus_group_missed_entries_total": "5x90"}),
+    "WalrusTopicRefusesAppends": ({REFUSING: "1x90", 'walrus_topic_refuses_appends{topic="t"}': "0x90"},
+                                  {REFUSING: "1x90", 'walrus_topic_refuses_appends{topic="t"}': "1x90"}),
+    "WalrusManyIds": ({'walrus_topic_attention{reason="many ids"}': "1x90"}, {REFUSING: "1x90"}),
+    "WalrusDeadLettersWaiting": ({LETTERS: "1x90"}, {LETTERS: "_x88 1x2"}),
     "WalrusSyncFailed": ({"walrus_sync_failures_total": "0x89 1"}, {"walrus_sync_failures_total": "0x90"}),
     "WalrusAppendsRefused": ({"walrus_topic_refuses_appends": "0x89 1"}, {"walrus_topic_refuses_appends": "0x90"}),
     "WalrusDamage": ({"walrus_damaged_cursors": "1x90"}, {"walrus_topic_damages": "0x90"}),
@@ -96,6 +102,8 @@ class Server(MetricsTest):
         self.mount_with_lag()
         (self.mnt / ".config" / 'a "b\\').write_text("retention=consumed\n")
         self.walrus("-D", "data", "group", "create", "idle")
+        (self.mnt / "sick").write_text("1\n")
+        self.walrus("-D", "data", "consume", "--dead-letter", "failed", "--exec", "false", "sick")
         with socket.create_connection(("127.0.0.1", self.port)) as stalled:
             stalled.sendall(b"GET /met")
             self.assertEqual(request(self.port, "/healthz"), (200, "ok\n"))

@@ -42,10 +42,12 @@ class Page(StagedTest):
         self.visit()
         browser.await_text("#health", "All is well")
         self.stage()
-        browser.await_text("#health", "3 things need attention")
+        browser.await_text("#health", "4 things need attention")
         for topic, condition in CONDITIONS.items():
             browser.await_text("#queues", f"{topic} {'mailer' if topic == 'held' else 'default'}\t{condition}")
-        self.assertIn("walrus group resume mailer", browser.text("main > section:first-child"))
+        self.assertIn(f"walrus -D {self.log} group resume mailer", browser.text("main > section:first-child"))
+        self.assertIn("failed has 5 dead letters", browser.text("#attention"))
+        self.assertLess(browser.value("document.querySelector('meter').value"), 64e6 / shutil.disk_usage(self.log).free)
         self.assertNotIn(SECRET, browser.value("document.documentElement.outerHTML"))
         self.fill("busy", 1000)
         heights = "new Set([...document.querySelector('#total-in polyline').points].map(point => point.y))"
@@ -60,7 +62,7 @@ class Page(StagedTest):
         browser.press("Tab", TAB)
         self.fill("lonely", 2000)
         browser.await_text("#attention", "Lag: 2.0k")
-        self.assertEqual(browser.value("String(getSelection())"), "walrus job ls failed")
+        self.assertEqual(browser.value("String(getSelection())"), f"walrus -D {self.log} job ls failed")
         self.assert_clean()
 
     def test_names_stay_text(self):

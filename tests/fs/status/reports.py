@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import subprocess
+import time
 
 from staged import CONDITIONS, SECRET, StagedTest
 from support.checks import wait_until
@@ -66,9 +67,108 @@ class Reports(StagedTest):
         self.assertIn(SECRET, self.succeed("job", "ls", "--json", "failed"))
         log = self.await_log(lambda log: log["queues"]["attention"]["count"] == 3)
         self.assertNotIn(SECRET, request(self.port, "/status.json")[1])
-        self.assertEqual([queue["command"] for queue in log["queues"]["attention"]["rows"]],
-                         ["walrus job ls failed", "walrus consume --follow --exec COMMAND lonely",
-                          "walrus group resume mailer"])
+        self.assertEqual([queue["command"].removeprefix(f"walrus -D {self.log} ")
+                          for queue in log["queues"]["attention"]["rows"]],
+                         ["job ls failed", "job ls lonely", "group resume mailer"])
+
+    def paste(self, command):
+        environment = {"PATH": f"{os.path.dirname(WALRUS)}:{os.environ['PATH']}"}
+        done = subprocess.run(["bash", "-c", command], cwd="/", env=os.environ | environment | {"WALRUS_DATA_DIR": "x"},
+                              capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, 0, f"{command}: {done.stderr}")
+        return done.stdout
+
+    def test_commands_work_when_pasted(self):
+        self.succeed("umount", "mnt")
+        self.mount("-o", f"metrics=127.0.0.1:{self.port},key=other")
+        self.addCleanup(self.walrus, "umount", "mnt")
+        self.set_environment(WALRUS_DATA_DIR=str(self.mnt))
+        self.stage()
+        self.succeed("group", "create", "--", "-it's new")
+        self.succeed("group", "create", "$own")
+        self.fill("-a 'b", 2)
+        self.succeed("consume", "-g", "$own", "--dead-letter", "it's dead", "-n", "1", "--exec", "false", "--", "-a 'b")
+        problems = self.problems(self.await_log(lambda log: len(self.problems(log)) == 7))
+        for problem in problems:
+            output = self.paste(problem["command"])
+            if " job ls " in problem["command"]:
+                self.assertIn(SECRET, output, problem)
+        own = re.findall(r"`\$\{program\} ([-a-z ]+)`", request(self.port, "/status.js")[1])
+        self.assertCountEqual(own, ["stat --space"])
+        for words in *own, "stat":
+            self.paste(f"{self.status()['program']} {words}")
+
+    def await_troubles(self, *reasons):
+        log = self.await_log(lambda log: [row["reason"] for row in log["topics"]["attention"]["rows"]] == list(reasons))
+        rows = log["topics"]["attention"]["rows"]
+        self.assertEqual(re.findall(r'^walrus_topic_attention{topic="(.*)",reason="(.*)"} 1$', self.succeed("metrics"),
+                                    re.M), [(row["topic"], row["trouble"]) for row in rows])
+        return log
+
+    def test_dead_letters_need_attention_until_they_are_finished(self):
+        self.fill("jobs", 300)
+        self.succeed("consume", "-n", "1", "jobs")
+        queue = self.worker("jobs")
+        self.succeed("group", "config", "default", "--dead-letter", "failed")
+        for _ in range(3):
+            os.read(queue, 100)
+            os.write(queue, b"fail\n")
+        self.await_troubles("has 3 dead letters; redrive or cancel them")
+        self.succeed("group", "create", "alerts")
+        self.succeed("consume", "-g", "alerts", "failed")
+        self.succeed("job", "cancel", "failed", "1")
+        self.restart()
+        log = self.await_troubles("has 2 dead letters; redrive or cancel them")
+        self.assertNotIn("failed", [row["topic"] for row in log["queues"]["attention"]["rows"]])
+        self.assertIn('walrus_topic_waiting_dead_letters{topic="failed"} 2\n', self.succeed("metrics"))
+        self.succeed("job", "redrive", "--all", "failed")
+        self.await_troubles()
+        self.fill("failed", 1)
+        self.await_log(lambda log: "failed" in [row["topic"] for row in log["queues"]["attention"]["rows"]])
+        self.await_troubles()
+
+    def test_a_topic_of_retries_needs_no_attention(self):
+        self.fill("jobs", 1)
+        self.succeed("consume", "--dead-letter", "retries", "--exec", "false", "jobs")
+        self.succeed("group", "create", "second")
+        self.succeed("consume", "-g", "second", "retries")
+        self.await_troubles("has 1 dead letter; redrive or cancel it")
+        self.succeed("topic", "config", "retries", "retention=age:1d")
+        self.await_troubles()
+
+    def test_refused_appends(self):
+        self.succeed("umount", "mnt")
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m,mode=755", "none", self.log], check=False).returncode != 0:
+            self.skipTest("needs to mount file systems")
+        self.addCleanup(subprocess.run, ["umount", "-l", self.log], check=False)
+        self.mount("-o", f"metrics=127.0.0.1:{self.port},log_file={self.work}/messages")
+        self.addCleanup(self.walrus, "umount", "mnt")
+        self.fill("app", 1)
+        with contextlib.suppress(OSError):
+            (self.log / "filler").write_bytes(bytes(16 << 20))
+        for _ in range(3):
+            self.assertNotEqual(subprocess.run([WALRUS, "produce", "app"], input=os.urandom(4 << 20).hex() + "\n",
+                                               text=True, capture_output=True, check=False).returncode, 0)
+        log = self.await_troubles("refuses appends, because the disk is full")
+        self.paste(self.problems(log)[0]["command"])
+        (self.log / "filler").unlink()
+        self.fill("app", 1)
+        self.await_troubles()
+        self.assertRegex((self.work / "messages").read_text(),
+                         r"\A.*topic 'app' refuses appends: .*No space.*\n.*topic 'app' accepts appends again\n\Z")
+
+    def test_a_job_for_tomorrow_hides_no_wait_of_the_others(self):
+        def ready_seconds():
+            return float(re.findall(r"^walrus_group_ready_seconds\S+ (.*)", self.succeed("metrics"), re.M)[0])
+        self.fill("jobs", 1)
+        os.read(queue := self.worker("jobs"), 100)
+        os.write(queue, b"snooze 1d\n")
+        wait_until(lambda: self.queues()["jobs"]["lag_ns"] > 3e8, "that job is older")
+        self.assertEqual(ready_seconds(), 0)
+        began = time.time()
+        self.fill("jobs", 1)
+        wait_until(lambda: ready_seconds() > 0, "the new job waits")
+        self.assertLess(ready_seconds(), time.time() - began + 0.1)
 
     def test_the_answer_stays_small_and_finds_any_topic(self):
         self.succeed("topic", "create", *(f"topic-{number}" for number in range(300)))
@@ -113,12 +213,15 @@ class Top(StagedTest):
         self.tmux("new-session", "-d", "-x", "100", "-y", "24", f"{WALRUS} top -i 200ms")
         for topic, condition in CONDITIONS.items():
             self.shows(rf" {condition} \w+ +{topic}\b")
+        self.shows(r" failed \(dead letters\)$")
+        self.shows(r"^topic 'failed' has 5 dead letters; redrive or cancel them\. Queues: 1 paused")
+        self.succeed("topic", "rm", "failed")
         self.shows("^queues: 1 paused, 1 no workers, 1 failing, 1 working, 1 waiting, 1 idle$")
         self.tmux("send-keys", "Enter")
         self.shows("^topic busy, group default")
         self.shows(rf"^  pid {os.getpid()} on .*: busy with job 0.*\n  pid {os.getpid()} on .*: idle$")
         self.shows(rf"^ +0  held +1 +-  {SECRET}\n +1  ready")
-        self.tmux("send-keys", "Enter", "Down", "Down", "Down", "Enter")
+        self.tmux("send-keys", "Enter", "Down", "Down", "Enter")
         self.shows("^paused: .*\ntry: walrus group resume mailer$")
         self.succeed("group", "resume", "mailer")
         self.shows("^no workers: ")
@@ -126,7 +229,7 @@ class Top(StagedTest):
         self.succeed("group", "create", "second")
         self.shows("; no worker yet in group second$")
         self.assertEqual(self.await_log(lambda log: log["unused_groups"]["count"])["unused_groups"]["rows"],
-                         [{"group": "second", "command": "walrus consume --follow --exec COMMAND -g second TOPIC"}])
+                         [{"group": "second", "command": f"walrus -D {self.log} group describe second"}])
         self.succeed("consume", "-g", "second", "-n", "1", "busy")
         self.shows(r" working default +busy\n.* no workers second +- busy$")
 

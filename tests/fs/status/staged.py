@@ -52,6 +52,10 @@ class StagedTest(MountTest):
         self.succeed("group", "config", "default", "--dead-letter", "failed")
         self.succeed("consume", "--exec", "cat >&2; false", "sick")
 
+    def problems(self, log):
+        return [row for rows in (log["topics"]["attention"], log["queues"]["attention"], log["unused_groups"])
+                for row in rows["rows"]]
+
     def status(self, query=""):
         return json.loads(request(self.port, f"/status.json{query}")[1])
 

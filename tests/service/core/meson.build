@@ -1,4 +1,4 @@
-foreach name : ['fields', 'gate', 'invariant', 'mutation_codec', 'queue_condition', 'read_modes', 'wait_scope']
+foreach name : ['fields', 'gate', 'invariant', 'mutation_codec', 'queue_condition', 'read_modes', 'refusals', 'wait_scope']
   test('service ' + name, executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 endforeach

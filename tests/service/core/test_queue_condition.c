@@ -53,6 +53,9 @@ static void test_workers_are_stuck_when_they_take_nothing(void **state)
     EXPECT("behind", QUIET_FOR(29), .backlog.lag_ns = SECONDS(61));
     EXPECT("working", QUIET_FOR(999), .backlog.lag_ns = SECONDS(1)); /* the first job after a calm night */
     EXPECT("behind", QUIET_FOR(999), .backlog.lag_ns = SECONDS(999), .schedule.is_at_limit = true);
+#define ONE_IS_DUE_LATER .cursor.lag_entries = 2, .backlog = {SECONDS(999), .delayed_entries = 1}
+    EXPECT("behind", ONE_IS_DUE_LATER, .activity.workers = 1, .ready_ns = SECONDS(61));
+    EXPECT("working", ONE_IS_DUE_LATER, .activity = {.workers = 1, .quiet_ns = SECONDS(999)}, .ready_ns = SECONDS(1));
 }
 
 static void test_failing_needs_many_recent_failures(void **state)
@@ -78,10 +81,10 @@ static void test_names_stay_words_in_a_command(void **state)
 {
     (void)state;
     expect_advice(QUEUE_WORKING, "t", "g", "");
-    expect_advice(QUEUE_PAUSED, "t", "-g", "walrus group resume -- -g");
-    expect_advice(QUEUE_FAILING, "a/b", "default", "walrus job ls a/b");
-    expect_advice(QUEUE_FAILING, "$(reboot)", "a b", "walrus job ls -g 'a b' '$(reboot)'");
-    expect_advice(QUEUE_FAILING, "a';b\n", "default", "walrus job ls $'a\\x27\\x3bb\\x0a'");
+    expect_advice(QUEUE_PAUSED, "t", "-g", " group resume -- -g");
+    expect_advice(QUEUE_FAILING, "a/b", "default", " job ls a/b");
+    expect_advice(QUEUE_FAILING, "$(reboot)", "a b", " job ls -g 'a b' '$(reboot)'");
+    expect_advice(QUEUE_FAILING, "a';b\n", "default", " job ls $'a\\x27\\x3bb\\x0a'");
 }
 
 int main(void)

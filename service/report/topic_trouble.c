@@ -1,0 +1,87 @@
+#include "service/report/topic_trouble.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "service/report/queue_condition.h"
+
+#define MANY_IDS ((uint64_t)WALRUS_UNIQUE_IDS_MAX / 10 * 8)
+
+void topic_troubles_merge(struct topic_troubles *sum, const struct topic_troubles *partition)
+{
+    for (int trouble = 0; trouble < TROUBLE_COUNT; trouble++)
+        sum->has[trouble] |= partition->has[trouble];
+    if (partition->refusal_errno != 0)
+        sum->refusal_errno = partition->refusal_errno;
+    sum->ids = MAX(sum->ids, partition->ids);
+    sum->letters += partition->letters;
+}
+
+struct topic_troubles topic_troubles_of(const struct service_topic_report *report)
+{
+    const uint64_t ids = report->ids_have_expired ? 0 : report->unique.ids;
+
+    return (struct topic_troubles){
+        .has = {[TROUBLE_DAMAGED] = report->info.damages > 0,
+                [TROUBLE_REFUSING] = report->info.refuses_appends || report->refusal_errno != 0,
+                [TROUBLE_MANY_IDS] = ids >= MANY_IDS,
+                [TROUBLE_DEAD_LETTERS] = report->waiting_letters > 0},
+        .refusal_errno = report->info.refuses_appends ? EIO : report->refusal_errno,
+        .ids = ids,
+        .letters = report->waiting_letters};
+}
+
+enum topic_trouble topic_troubles_worst(const struct topic_troubles *troubles)
+{
+    enum topic_trouble trouble = 0;
+
+    while (trouble < TROUBLE_COUNT && !troubles->has[trouble])
+        trouble++;
+    return trouble;
+}
+
+const char *topic_trouble_name(enum topic_trouble trouble)
+{
+    static const char *const names[TROUBLE_COUNT] = {[TROUBLE_DAMAGED] = "damaged",
+                                                     [TROUBLE_REFUSING] = "refuses appends",
+                                                     [TROUBLE_MANY_IDS] = "many ids",
+                                                     [TROUBLE_DEAD_LETTERS] = "dead letters"};
+
+    return names[trouble];
+}
+
+static const char *cause_of_refusal(const struct topic_troubles *troubles)
+{
+    if (troubles->refusal_errno == ENOSPC)
+        return "the disk is full";
+    if (troubles->refusal_errno != EDQUOT)
+        return "the disk has failed, or files of the log are lost";
+    return troubles->has[TROUBLE_MANY_IDS] ? "it has reached its limit of ids" : "a quota is used up";
+}
+
+void topic_trouble_explain(struct buffer *text, enum topic_trouble trouble, const struct topic_troubles *troubles)
+{
+    if (trouble == TROUBLE_DAMAGED)
+        buffer_printf(text, "has entries that cannot be read; stop the daemon, and run walrus check");
+    else if (trouble == TROUBLE_REFUSING)
+        buffer_printf(text, "refuses appends, because %s", cause_of_refusal(troubles));
+    else if (trouble == TROUBLE_MANY_IDS)
+        buffer_printf(text,
+                      "uses %" PRIu64 "%% of its limit of ids, at which appends fail; shorten its setting 'unique'",
+                      troubles->ids * 100 / WALRUS_UNIQUE_IDS_MAX);
+    else
+        buffer_printf(text, "has %" PRIu64 " dead %s; redrive or cancel %s", troubles->letters,
+                      troubles->letters == 1 ? "letter" : "letters", troubles->letters == 1 ? "it" : "them");
+}
+
+void topic_trouble_advise(struct buffer *text, enum topic_trouble trouble, const struct topic_troubles *troubles,
+                          const char *topic)
+{
+    if (trouble == TROUBLE_REFUSING && troubles->refusal_errno == ENOSPC) {
+        buffer_printf(text, " stat --space");
+    } else {
+        buffer_printf(text, trouble == TROUBLE_DEAD_LETTERS ? " job ls" : " topic info");
+        advice_add_operand(text, topic);
+    }
+}

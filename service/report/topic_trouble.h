@@ -1,0 +1,33 @@
+/* topic_trouble.h - why a topic needs attention. The status page, `walrus top` and the metrics all ask here. */
+#ifndef WALRUS_SERVICE_TOPIC_TROUBLE_H
+#define WALRUS_SERVICE_TOPIC_TROUBLE_H
+
+#include "service/base/buffer.h"
+#include "service/core/service.h"
+
+/* The most urgent comes first. */
+enum topic_trouble { TROUBLE_DAMAGED, TROUBLE_REFUSING, TROUBLE_MANY_IDS, TROUBLE_DEAD_LETTERS, TROUBLE_COUNT };
+
+/* All zero: the topic needs no attention. */
+struct topic_troubles {
+    bool has[TROUBLE_COUNT];
+    int refusal_errno;
+    uint64_t ids; /* of the fullest partition, because the limit applies to each */
+    uint64_t letters;
+};
+
+/* Of a plain topic or a partition. */
+struct topic_troubles topic_troubles_of(const struct service_topic_report *report);
+void topic_troubles_merge(struct topic_troubles *sum, const struct topic_troubles *partition);
+
+/* TROUBLE_COUNT if there is none. */
+enum topic_trouble topic_troubles_worst(const struct topic_troubles *troubles);
+
+const char *topic_trouble_name(enum topic_trouble trouble);
+
+/* As queue_explain() and queue_advise(). The sentence continues the topic's name. */
+void topic_trouble_explain(struct buffer *text, enum topic_trouble trouble, const struct topic_troubles *troubles);
+void topic_trouble_advise(struct buffer *text, enum topic_trouble trouble, const struct topic_troubles *troubles,
+                          const char *topic);
+
+#endif
