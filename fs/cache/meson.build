@@ -1,4 +1,8 @@
 fs_sources += files(
+  'askers.c',
+  'node_last_page.c',
+  'node_size.c',
   'page_cache.c',
+  'resizers.c',
   'shared_node.c',
 )

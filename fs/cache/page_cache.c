@@ -1,16 +1,18 @@
 #include "fs/cache/page_cache.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include <linux/fuse.h>
 
+#include "fs/cache/shared_node.h"
 #include "fs/helpers/notify_process.h"
 #include "fs/line/cutter.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
-#include "fs/state/node_size.h"
+#include "fs/cache/node_size.h"
 #include "fs/state/open_files.h"
 #include "fs/state/partition_names.h"
 #include "fs/state/refusal.h"
@@ -126,15 +128,8 @@ static bool read_last_pages(struct request *request, bool may_wait)
     return true;
 }
 
-page_cache_handler *page_cache_begin_read(struct request *request)
-{
-    const uint64_t end = (uint64_t)request->offset + request->size;
-    transport_note_lock_holder(&request->fs->transport);
-    return node_size_begin_read(&request->fs->nodes, request->node_id, end) ? read_last_pages : read_pages;
-}
-
 /* If the file is busy, it only goes on getting deliveries that it does not need. */
-void page_cache_note_plain_read(struct request *request)
+static void note_plain_read(struct request *request)
 {
     struct open_file *file = open_file_of(request);
     file->opener = 0; /* a busy grep must not hold up appends */
@@ -144,11 +139,17 @@ void page_cache_note_plain_read(struct request *request)
     }
 }
 
-void page_cache_note_opener(const struct request *request, struct node *node, unsigned caller_kinds)
+page_cache_handler *page_cache_begin_read(struct request *request)
 {
-    if (view_of(node)->size == NULL && (caller_kinds & CALLER_MAPS_FIRST) != 0) {
-        node->mapper = caller_of(request);
+    if (!page_cache_asks(request)) {
+        if (atomic_load_explicit(&open_file_of(request)->asked_size, memory_order_relaxed) == 0) {
+            note_plain_read(request);
+        }
+        return NULL;
     }
+    const uint64_t end = (uint64_t)request->offset + request->size;
+    transport_note_lock_holder(&request->fs->transport);
+    return node_size_begin_read(&request->fs->nodes, request->node_id, end) ? read_last_pages : read_pages;
 }
 
 bool page_cache_refuses_stat(struct request *request, struct node *node)
@@ -166,7 +167,8 @@ static void store_byte(struct fs *fs, uint64_t node_id, off_t offset, char byte)
     (void)fuse_lowlevel_notify_store(fs->session, node_id, offset, &bytes, 0);
 }
 
-void page_cache_hide_end(struct fs *fs, uint64_t node_id)
+/* Gives the inode of an open control file its large size. */
+static void hide_end(struct fs *fs, uint64_t node_id)
 {
     store_byte(fs, node_id, HIDDEN_END - 1, 0);
 }
@@ -180,7 +182,7 @@ static void keep_end_hidden(struct request *request, const struct node *node)
     if (open_file_of(request) == NULL && node->open_count > 0 &&
         node_size_has_reader(&request->fs->nodes, node->node_id)) {
         (void)fuse_lowlevel_notify_inval_inode(request->fs->session, node->node_id, -1, 0);
-        page_cache_hide_end(request->fs, node->node_id);
+        hide_end(request->fs, node->node_id);
     }
 }
 
@@ -385,6 +387,56 @@ void page_cache_prepare_reader(struct request *request, const struct node *node,
         deliver_size(request, node, file, &delivery);
     }
     node_size_await_resizers(nodes, node->node_id);
+}
+
+static bool opens_to_read(const struct request *request)
+{
+    return (request->file_info.flags & O_ACCMODE) != O_WRONLY;
+}
+
+bool page_cache_open_waits(struct request *request, const struct node *node, unsigned caller_kinds)
+{
+    const bool reader_waits = node_size_note_open(&request->fs->nodes, request->node_id, caller_of(request));
+    return node != NULL && (shared_node_open_waits(node, caller_kinds) || (reader_waits && opens_to_read(request)));
+}
+
+void page_cache_add_file(struct request *request, const struct node *node, struct open_file *file)
+{
+    if ((file->uses & NODE_READS) == 0) {
+        return;
+    }
+    if (view_of(node)->size == NULL) {
+        hide_end(request->fs, node->node_id);
+        return;
+    }
+    file->opener = caller_of(request);
+    node_size_add_reader(&request->fs->nodes, node->node_id, &file->uses, file->opener);
+}
+
+int page_cache_open(struct request *request, struct node *node, const struct open_file *file,
+                    const struct walrus_topic_info *info, unsigned caller_kinds, bool may_wait)
+{
+    if (view_of(node)->size == NULL && (caller_kinds & CALLER_MAPS_FIRST) != 0) {
+        node->mapper = caller_of(request);
+    }
+    const int status = shared_node_admit(request, node, info, caller_kinds);
+    if (status == 0 && may_wait && opens_to_read(request)) {
+        page_cache_prepare_reader(request, node, file, info);
+    }
+    return status;
+}
+
+void page_cache_forget(struct fs *fs, struct open_file *file)
+{
+    if ((file->uses & (NODE_READS | NODE_HAS_READ)) == NODE_READS) {
+        node_size_remove_reader(&fs->nodes, file->node_id, &file->uses);
+    }
+}
+
+void page_cache_tell_created(struct fs *fs, const struct node *node, const struct stat *st)
+{
+    struct size_delivery delivery;
+    (void)node_size_tell(&fs->nodes, node->node_id, (uint64_t)st->st_size, SIZE_FOR_STAT, 0, false, &delivery);
 }
 
 void page_cache_note_sent(struct request *request, uint64_t node_id)

@@ -8,7 +8,7 @@
 
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
-#include "fs/state/node_size.h"
+#include "fs/state/node_base.h"
 #include "fs/transport/request.h"
 #include "fs/views/attributes.h"
 #include "fs/views/tail_name.h"
@@ -158,7 +158,7 @@ int shared_node_check_base(struct request *request, const struct node *node, con
     if (node->view != VIEW_TOPICS || !reads || node->base_offset >= info->first_offset || !begin_retry(request)) {
         return 0;
     }
-    node_size_follow_head(nodes, node->node_id);
+    node_base_follow_head(nodes, node->node_id);
     return ESTALE;
 }
 

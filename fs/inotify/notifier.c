@@ -10,7 +10,7 @@
 
 #include "fs/inotify/tail_events.h"
 #include "fs/state/fs_state.h"
-#include "fs/state/node_size.h"
+#include "fs/cache/node_size.h"
 #include "fs/transport/request.h"
 #include "fs/views/attributes.h"
 #include "fs/views/view.h"

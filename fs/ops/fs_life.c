@@ -1,5 +1,6 @@
 #include "fs/ops/fs_life.h"
 
+#include "fs/cache/page_cache.h"
 #include "fs/state/last_known.h"
 #include "fs/helpers/notify_process.h"
 #include "fs/helpers/output_probe.h"
@@ -23,6 +24,7 @@ void fs_prepare(struct fs *fs)
 int fs_init(struct fs *fs)
 {
     fs->view_name = view_name;
+    fs->forget_file = page_cache_forget;
     fs->abandoning = false;
     file_table_init(&fs->files);
     budget_init(&fs->budget, &fs->options->batch_bytes_max);

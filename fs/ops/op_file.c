@@ -69,15 +69,13 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
     struct open_file *file = open_file_of(request);
     request->requester.cannot_repeat = file->kind == &file_kind_batch;
     remember_reader(request->fs, file);
-    if (file->kind->reads_on_readers || page_cache_asks(request)) {
+    page_cache_handler *for_cache = page_cache_begin_read(request);
+    if (file->kind->reads_on_readers || for_cache != NULL) {
         request->workers = &request->fs->readers;
     }
-    if (page_cache_asks(request)) {
-        operation_run(request, page_cache_begin_read(request));
+    if (for_cache != NULL) {
+        operation_run(request, for_cache);
         return;
-    }
-    if (atomic_load_explicit(&file->asked_size, memory_order_relaxed) == 0) {
-        page_cache_note_plain_read(request);
     }
     if (is_repeated_by_io_uring(request, file, size)) {
         fuse_reply_err(req, refusal(request, NULL, EIO,

@@ -13,7 +13,6 @@
 
 #include "fs/consuming/consuming.h"
 #include "fs/state/access.h"
-#include "fs/state/node_size.h"
 #include "fs/state/partition_names.h"
 #include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
@@ -81,13 +80,8 @@ static void describe_to_kernel(struct request *request, struct open_file *file, 
                         (view_wants_write(file_info->flags) ? NODE_WRITES : 0) | (reads ? NODE_READS : 0));
     if (has_size) {
         file->base_offset = node->base_offset; /* only now, because it stays once the node is open */
-        if (reads) {
-            file->opener = fuse_req_ctx(request->req)->pid;
-            node_size_add_reader(&request->fs->nodes, node->node_id, &file->uses, file->opener);
-        }
-    } else if (reads) {
-        page_cache_hide_end(request->fs, node->node_id);
     }
+    page_cache_add_file(request, node, file);
     file->seen_end = WALRUS_NOWHERE;
     if (file->base_offset != file->first_offset) {
         file->gone_bytes = WALRUS_NOWHERE;
@@ -135,18 +129,14 @@ static void reply_open(struct request *request, struct node *node, const struct 
         file->consuming->may_probe = (caller_kinds & CALLER_PROBES) != 0;
     }
     describe_to_kernel(request, file, node);
-    page_cache_note_opener(request, node, caller_kinds);
     if (!was_open) {
         attributes_withdraw(request->fs, request->node_id);
     }
-    int status = shared_node_admit(request, node, info, caller_kinds);
+    int status = page_cache_open(request, node, file, info, caller_kinds, may_wait);
     if (status != 0) {
         open_files_close(request->fs, file);
         fuse_reply_err(request->req, status);
         return;
-    }
-    if (may_wait && wants_read(request)) {
-        page_cache_prepare_reader(request, node, file, info);
     }
     note_reader(request, file, caller_kinds);
     if ((caller_kinds & CALLER_MAY_FOLLOW) != 0 && file->kind == &file_kind_follow) {
@@ -229,9 +219,7 @@ static bool handle_open(struct request *request, bool may_wait)
     struct open_file *file = NULL;
     struct walrus_topic_info info = {0};
     const unsigned kinds = view_wants_write(request->file_info.flags) ? 0 : caller_kinds_of_opener(request->req);
-    const bool reader_waits =
-        node_size_note_open(&request->fs->nodes, request->node_id, fuse_req_ctx(request->req)->pid);
-    if (node != NULL && !may_wait && (shared_node_open_waits(node, kinds) || (reader_waits && wants_read(request)))) {
+    if (page_cache_open_waits(request, node, kinds) && !may_wait) {
         request->workers = &request->fs->cachers;
         return false;
     }
@@ -310,7 +298,6 @@ static void reply_create(struct request *request, const char *name, struct open_
 {
     struct fs *fs = request->fs;
     struct fuse_entry_param entry = {0};
-    struct size_delivery delivery;
     const struct node_place place = {.kind = WALRUS_NODE_TOPIC,
                                      .id = file->topic_id,
                                      .created_ns = file->topic_created_ns,
@@ -323,8 +310,7 @@ static void reply_create(struct request *request, const char *name, struct open_
         entry.ino = node->node_id;
         node->is_new = true;
         root_lock_note_node(request, node);
-        (void)node_size_tell(&fs->nodes, node->node_id, (uint64_t)entry.attr.st_size, SIZE_FOR_STAT, 0, false,
-                             &delivery);
+        page_cache_tell_created(fs, node, &entry.attr);
         describe_to_kernel(request, file, node);
         topic_uses_add(&fs->uses, file->topic_id, file->topic_created_ns, fuse_req_ctx(request->req)->pid,
                        TOPIC_MADE);

@@ -71,6 +71,8 @@ struct fs {
     atomic_bool names_are_unknown; /* a caller's name could not be read, and that was reported */
     struct notifier *notifier;
     const char *(*view_name)(unsigned view); /* for messages */
+    /* Ends what the higher folders keep about a file that is being closed. No search can find the file any more. */
+    void (*forget_file)(struct fs *fs, struct open_file *file);
     /* Adds further lines in the text format of Prometheus. NULL: none. Set before fs_start(); any thread calls it. */
     void (*add_metrics)(struct buffer *text, void *context);
     void *add_metrics_context;

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "fs/state/node_size.h"
 #include "fs/state/replay.h"
 #include "fs/transport/request.h"
 #include "service/base/clock.h"
@@ -129,9 +128,7 @@ void open_files_close(struct fs *fs, struct open_file *file)
     file_lock_close(&fs->locks, file->handle);
     file_table_remove(&fs->files, file->handle);
     tail_end(&file->tail, &fs->tail_count);
-    if ((file->uses & (NODE_READS | NODE_HAS_READ)) == NODE_READS) {
-        node_size_remove_reader(&fs->nodes, file->node_id, &file->uses);
-    }
+    fs->forget_file(fs, file);
     if (file->node_id != 0) {
         node_table_remove_opener(&fs->nodes, file->node_id, file->uses);
     }

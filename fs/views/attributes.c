@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "fs/state/fs_state.h"
+#include "fs/state/node_base.h"
 #include "fs/state/node_name.h"
-#include "fs/state/node_size.h"
 #include "fs/state/open_files.h"
 #include "fs/state/partition_names.h"
 #include "fs/state/root_cache.h"
@@ -145,7 +145,7 @@ static int find_topic(struct fs *fs, const struct node *node, struct node_place 
     }
     if (*code == WALRUS_OK && node != NULL && node->view == VIEW_TOPICS && node->id == info.id &&
         node->base_offset < info.first_offset) {
-        node_size_move_base(&fs->nodes, node->node_id, info.first_offset);
+        node_base_move(&fs->nodes, node->node_id, info.first_offset);
         place->base_offset = node->base_offset;
     }
     if (*code == WALRUS_OK) {

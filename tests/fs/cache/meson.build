@@ -12,3 +12,8 @@ if get_option('b_sanitize') == 'none'
     args: ['-B', files('killed_daemon.py'), held_reply], env: fs_environment,
     depends: [walrusfs, walrus_tool, held_reply], suite: 'plain', timeout: 180)
 endif
+
+foreach name : ['node_size', 'resizers']
+  test('mount ' + name + ' unit', executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
+    dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
+endforeach

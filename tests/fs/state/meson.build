@@ -8,8 +8,8 @@ mount_tests += {
   'writers': [files('writers.sh'), ['programs', 'threads'], ['programs', 'threads']],
 }
 
-foreach name : ['change_times', 'error_list', 'file_lock', 'file_table', 'known_directories', 'node_size', 'node_table',
-  'resizers', 'tail_arguments', 'topic_uses']
+foreach name : ['change_times', 'error_list', 'file_lock', 'file_table', 'known_directories', 'node_table',
+  'tail_arguments', 'topic_uses']
   test('mount ' + name + ' unit', executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
 endforeach

@@ -1,9 +1,9 @@
-#include "fs/state/resizers.h"
+#include "fs/cache/resizers.h"
 
 #include <sys/param.h>
 
 #include "fs/process/workers.h"
-#include "fs/state/answer_use.h"
+#include "fs/cache/answer_use.h"
 #include "service/base/clock.h"
 
 uint64_t resizers_add_locked(struct node_table *table, struct node_entry *entry, uint64_t size, pid_t caller,

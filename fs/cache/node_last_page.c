@@ -2,10 +2,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "fs/state/answer_use.h"
-#include "fs/state/askers.h"
-#include "fs/state/node_size.h"
-#include "fs/state/resizers.h"
+#include "fs/cache/answer_use.h"
+#include "fs/cache/askers.h"
+#include "fs/cache/node_size.h"
+#include "fs/cache/resizers.h"
 #include "service/base/clock.h"
 
 /* Returns the reader's opener, or 0. */

@@ -1,10 +1,10 @@
-#include "fs/state/askers.h"
+#include "fs/cache/askers.h"
 
 #include <sys/param.h>
 
 #include "fs/process/workers.h"
-#include "fs/state/answer_use.h"
-#include "fs/state/resizers.h"
+#include "fs/cache/answer_use.h"
+#include "fs/cache/resizers.h"
 #include "service/base/clock.h"
 
 void askers_expect_splice_locked(struct node_table *table, struct node_entry *entry, pid_t caller)

@@ -11,7 +11,8 @@
 #include <pthread.h>
 
 #include "fs/process/workers.h"
-#include "fs/state/node_size.h"
+#include "fs/cache/node_size.h"
+#include "fs/state/node_base.h"
 #include "service/base/clock.h"
 
 enum { FIRST = 1, SECOND = 2, THIRD = 3 };

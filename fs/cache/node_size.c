@@ -1,12 +1,12 @@
-#include "fs/state/node_size.h"
+#include "fs/cache/node_size.h"
 
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "fs/helpers/notify_process.h"
-#include "fs/state/answer_use.h"
-#include "fs/state/askers.h"
-#include "fs/state/resizers.h"
+#include "fs/cache/answer_use.h"
+#include "fs/cache/askers.h"
+#include "fs/cache/resizers.h"
 #include "service/base/clock.h"
 
 /* The answer to a SETATTR would undo a later delivery. Its own delivery can take long, and its use begins only then. */
@@ -314,28 +314,4 @@ bool node_size_has_reader(struct node_table *table, uint64_t node_id)
     bool has_reader = entry != NULL && entry->reader_count > 0;
     pthread_mutex_unlock(&table->mutex);
     return has_reader;
-}
-
-void node_size_move_base(struct node_table *table, uint64_t node_id, uint64_t first_offset)
-{
-    pthread_mutex_lock(&table->mutex);
-    struct node_entry *entry = node_entry_find_locked(table, node_id);
-    if (entry != NULL && entry->node.base_offset < first_offset && entry->reader_count == 0 &&
-        (entry->writer_count == 0 || entry->follows_head)) {
-        entry->node.base_offset = first_offset;
-        entry->told_size = entry->peak_size = entry->sure_size = entry->write_end = 0;
-        entry->node.last_write.end = 0;
-        node_entry_keep_locked(entry);
-    }
-    pthread_mutex_unlock(&table->mutex);
-}
-
-void node_size_follow_head(struct node_table *table, uint64_t node_id)
-{
-    pthread_mutex_lock(&table->mutex);
-    struct node_entry *entry = node_entry_find_locked(table, node_id);
-    if (entry != NULL) {
-        entry->follows_head = true;
-    }
-    pthread_mutex_unlock(&table->mutex);
 }

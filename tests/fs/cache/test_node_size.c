@@ -515,8 +515,8 @@ static void test_a_move_to_the_head_forgets_the_last_write(void **state)
 {
     (void)state;
     (void)write_without_a_reader();
-    node_size_follow_head(&table, node_id);
-    node_size_move_base(&table, node_id, 90);
+    node_base_follow_head(&table, node_id);
+    node_base_move(&table, node_id, 90);
     node_table_add_opener(&table, node_id, uses);
     assert_int_equal(end_page(FIRST, 10), SHORT_PAGE_IS_SAFE);
 }

@@ -111,6 +111,8 @@ int node_size_touch(struct node_table *table, uint64_t node_id, int stop_fd);
 
 /* ---- reads through the page cache ---- */
 
+bool node_size_has_reader(struct node_table *table, uint64_t node_id);
+
 /* The open and the close of a file that may read that way. The address of its flags identifies it. */
 void node_size_add_reader(struct node_table *table, uint64_t node_id, const unsigned *uses, pid_t caller);
 void node_size_remove_reader(struct node_table *table, uint64_t node_id, const unsigned *uses);
@@ -171,16 +173,5 @@ enum write_start {
 enum write_start node_size_begin_write(struct node_table *table, uint64_t node_id, uint64_t end, pid_t caller,
                                        bool may_wait, uint64_t *sure_size);
 void node_size_end_write(struct node_table *table, uint64_t node_id);
-
-/* ---- where the file starts ---- */
-
-bool node_size_has_reader(struct node_table *table, uint64_t node_id);
-
-/*
- * A bind mount of a file reaches its node without lookups, so that node must move to the topic's head by itself. It
- * does so while it is not open. After node_size_follow_head(), it also does so while it has only writers.
- */
-void node_size_move_base(struct node_table *table, uint64_t node_id, uint64_t first_offset);
-void node_size_follow_head(struct node_table *table, uint64_t node_id);
 
 #endif
