@@ -56,6 +56,7 @@ FOLDERS = {
     "network/remote": "service/client service/gateway service/router",
     "network/tcp": "service/tcp",
     "fs/cache": "fs/cache fs/views",
+    "fs/callers": "fs/callers fs/queue fs/rename fs/everyday guards",
     "fs/consuming": "fs/queue fs/surroundings guards",
     "fs/daemon": "fs/process fs/control fs/surroundings soak",
     "fs/helpers": "fs/process fs/surroundings",

@@ -11,7 +11,6 @@
 #include "fs/state/node_base.h"
 #include "fs/transport/request.h"
 #include "fs/views/attributes.h"
-#include "fs/views/tail_name.h"
 #include "fs/views/view.h"
 #include "service/base/clock.h"
 
@@ -126,13 +125,11 @@ static void take_name_away(struct fs *fs, const struct node *node)
 
 /* ---- lookups ---- */
 
-int shared_node_find(struct request *request, const struct node *parent, char joined[WALRUS_NAME_MAX + 1],
+int shared_node_find(struct request *request, const struct node *parent, int status, char joined[WALRUS_NAME_MAX + 1],
                      struct node_place *place, struct stat *st)
 {
     struct fs *fs = request->fs;
     char stripped[WALRUS_NAME_MAX + 1];
-    int status = attributes_find(fs, parent, request->name, joined, place, st);
-    status = tail_name_find(request, parent, status, joined, place, st);
     if (status == ENOENT && view_of(parent)->size != NULL && strip_suffix(request, stripped) &&
         view_find(parent, stripped) == VIEW_NONE) {
         status = attributes_find(fs, parent, stripped, joined, place, st);

@@ -20,8 +20,8 @@ struct node;
 struct node_place;
 struct request;
 
-/* As attributes_find() for the request's name. It also fills in what the choice of a node needs. */
-int shared_node_find(struct request *request, const struct node *parent, char joined[WALRUS_NAME_MAX + 1],
+/* After attributes_find() has returned `status` for the request's name. Adds what the choice of a node needs. */
+int shared_node_find(struct request *request, const struct node *parent, int status, char joined[WALRUS_NAME_MAX + 1],
                      struct node_place *place, struct stat *st);
 
 /* Before a topic is opened. ESTALE if entries were freed since the lookup, so that the file would start with them. */

@@ -127,9 +127,9 @@ enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct ta
     enum walrus_code code =
         take_up_to(file, read, bytes > 0 && reads_all(fs, reader, now_ns) ? bytes : 0, entries, error);
     if (code == WALRUS_OK && entries->count > 0) {
-        cut_off_took(&file->consuming->cut_off, entries->items, MAX(file->consuming->batch.count, 1),
+        cut_off_took(&file->consuming->hooks.cut_off, entries->items, MAX(file->consuming->batch.count, 1),
                      consuming_shown_length(file, &entries->items[0]));
-        tail_output_took(&file->consuming->tail_output, file->consuming->last_end, entries->items[0].sequence);
+        tail_output_took(&file->consuming->hooks.tail_output, file->consuming->last_end, entries->items[0].sequence);
     } else if (code == WALRUS_OK) {
         read_pace_found_none(&reader->pace);
         if (reader->reads_all) {
@@ -166,33 +166,15 @@ size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read 
     size = MIN(size, read.size);
     consuming->batch.sent_bytes = MAX(consuming->batch.sent_bytes, start + size);
     consuming->batch.answer_start = start;
-    cut_off_answered(&consuming->cut_off, read.thread_id);
+    cut_off_answered(&consuming->hooks.cut_off, read.thread_id);
     return size;
-}
-
-/*
- * A tail that closes the file and lives on, as after a rotation, will still write what it holds. If another call has
- * the file, the tail only keeps a note that it may not need.
- */
-static void look_at_tail(struct open_file *file, pid_t closer)
-{
-    struct cut_off *cut_off = &file->consuming->cut_off;
-    struct requester_state state;
-    if (pthread_mutex_trylock(&file->mutex) != 0) {
-        return;
-    }
-    if ((tail_is(&file->tail, closer) && requester_read_state(closer, &state) && state.has_memory) ||
-        tail_output_is_complete(&file->consuming->tail_output, file, &cut_off->unwritten)) {
-        cut_off->may_hold = false;
-    }
-    pthread_mutex_unlock(&file->mutex);
 }
 
 /* A copier that closes the file without asking for more has not copied its last entry. A killed one may have. */
 static bool ends_probe(const struct consuming *consuming, pid_t closer)
 {
     struct requester_state state;
-    return consuming->may_probe && closer != 0 && closer == consuming->cut_off.answered &&
+    return consuming->may_probe && closer != 0 && closer == consuming->hooks.cut_off.answered &&
            requester_read_state(closer, &state) && state.has_memory;
 }
 
@@ -203,16 +185,15 @@ static void give_back_probed(struct open_file *file, const struct request *reque
         return;
     }
     if (consumer_unsend(consuming->consumer, consuming->entries.items[0].sequence, 1, NULL) == WALRUS_OK) {
-        cut_off_gave_back_all(&consuming->cut_off);
+        cut_off_gave_back_all(&consuming->hooks.cut_off);
     } else {
-        cut_off_note_failure(&consuming->cut_off, request, true);
+        cut_off_note_failure(&consuming->hooks.cut_off, request, true);
     }
 }
 
 bool cat_batch_flush(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
-    struct cut_off *cut_off = &file->consuming->cut_off;
     if (ends_probe(file->consuming, fuse_req_ctx(request->req)->pid)) {
         if (!may_wait) {
             request->workers = &request->fs->changers; /* this close waits for the log */
@@ -224,13 +205,7 @@ bool cat_batch_flush(struct request *request, bool may_wait)
         give_back_probed(file, request);
         open_file_unlock(file);
     }
-    if (cut_off->is_tail && cut_off->may_hold) {
-        if (!may_wait) {
-            return false;
-        }
-        look_at_tail(file, fuse_req_ctx(request->req)->pid);
-    }
-    if (!cut_off_look_at_closer(cut_off, request, may_wait)) {
+    if (!take_hooks_close(&file->consuming->hooks, request, may_wait)) {
         return false;
     }
     fuse_reply_err(request->req, 0);
@@ -264,7 +239,7 @@ static size_t give_back(struct open_file *file, size_t unsent_bytes)
     if (consumer_unsend(consuming->consumer, items[first].sequence, end - first, NULL) != WALRUS_OK) {
         return unsent_bytes;
     }
-    consuming->cut_off.end = items[first].sequence;
+    consuming->hooks.cut_off.end = items[first].sequence;
     return left_bytes;
 }
 
@@ -291,7 +266,7 @@ static void leave_note(const struct fs *fs, const struct open_file *file, struct
     if (service_topic_reopen(fs->log, &wanted, &topic, READ_NO_WAIT, NULL) == WALRUS_OK) {
         facts.topic = service_topic_name(topic);
     }
-    cut_off_write_note(&file->consuming->cut_off, &facts, &note);
+    cut_off_write_note(&file->consuming->hooks.cut_off, &facts, &note);
     if (note.length > 0) {
         consuming_note(fs, file, EPIPE, "%.*s", (int)note.length, note.chars);
     }
@@ -309,7 +284,7 @@ void cat_batch_close(const struct fs *fs, struct open_file *file)
     uint64_t sent_end = MAX(consuming->last_start + consuming->batch.sent_bytes, atomic_load(&file->read_end));
     size_t unsent_bytes = sent_end < consuming->last_end ? (size_t)(consuming->last_end - sent_end) : 0;
     if (consuming->batch.count > 0) {
-        consuming->cut_off.latest = lowest_of_last_answer(file);
+        consuming->hooks.cut_off.latest = lowest_of_last_answer(file);
         unsent_bytes = give_back(file, unsent_bytes);
     }
     const struct cut_off_facts facts = {.former_name = service_topic_name(file->topic),
@@ -318,7 +293,7 @@ void cat_batch_close(const struct fs *fs, struct open_file *file)
                                         .is_cat = consuming->reader.reads_all || consuming->batch.is_joined,
                                         .writes_to_file = consuming->reader.writes_to_file,
                                         .has_unsent_bytes = unsent_bytes > 0};
-    if (cut_off_note_is_due(&consuming->cut_off, &facts)) {
+    if (cut_off_note_is_due(&consuming->hooks.cut_off, &facts)) {
         leave_note(fs, file, facts);
     }
 }

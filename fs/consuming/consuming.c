@@ -79,7 +79,7 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
         .may_probe = handover_number(record, "may_probe") != 0,
         .piece_active = handover_number(record, "piece_active") != 0,
         .piece_done = handover_number(record, "piece_done")};
-    cut_off_restore(&consuming->cut_off, record);
+    cut_off_restore(&consuming->hooks.cut_off, record);
     file->consuming = consuming;
     fs->consuming_count++;
     if (handover_number(record, "has_entry") != 0 && !restore_entry(file, record)) {
@@ -115,7 +115,7 @@ void consuming_close(struct fs *fs, struct open_file *file)
     }
     walrus_entries_free(&consuming->entries);
     walrus_entries_free(&consuming->spare_entries);
-    tail_output_fini(&consuming->tail_output, file);
+    tail_output_fini(&consuming->hooks.tail_output, file);
     free(consuming);
     file->consuming = NULL;
     fs->consuming_count--;
@@ -149,7 +149,7 @@ void consuming_save(struct open_file *file, struct handover *state)
     if (consuming->may_probe) {
         handover_put_number(state, "may_probe", true);
     }
-    cut_off_save(&consuming->cut_off, state);
+    cut_off_save(&consuming->hooks.cut_off, state);
     consumer_save(consuming->consumer, state);
 }
 

@@ -11,9 +11,8 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
+#include "fs/callers/consumers/take_hooks.h"
 #include "fs/consuming/read_pace.h"
-#include "fs/consuming/cut_off.h"
-#include "fs/consuming/tail_output.h"
 #include "service/consumer/consumer.h"
 
 struct fs;
@@ -49,8 +48,7 @@ struct consuming {
     uint64_t last_end;
     struct batch_reader reader;
     struct batch batch;
-    struct cut_off cut_off;
-    struct tail_output tail_output;
+    struct take_hooks hooks;
     bool may_probe; /* the opener is CALLER_PROBES; constant */
 
     bool take_waited;      /* the last job came after a commit or a sync */

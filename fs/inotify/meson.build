@@ -1,4 +1,3 @@
 fs_sources += files(
   'notifier.c',
-  'tail_events.c',
 )

@@ -8,7 +8,6 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "fs/inotify/tail_events.h"
 #include "fs/state/fs_state.h"
 #include "fs/cache/node_size.h"
 #include "fs/transport/request.h"
@@ -23,6 +22,7 @@
 
 struct notifier {
     struct fs *fs;
+    notifier_hook *hook;
     int wake_fd;
     int stop_fd;
     pthread_t thread;
@@ -162,7 +162,7 @@ static void *notifier_main(void *argument)
         eventfd_t wakes;
         (void)eventfd_read(notifier->wake_fd, &wakes);
         struct node_ids topics = take_changed(notifier);
-        int status = tail_events_raise(notifier->fs, &topics, notifier->stop_fd, &must_repeat);
+        int status = notifier->hook(notifier->fs, &topics, notifier->stop_fd, &must_repeat);
         note_failure(notifier, status);
         goes_on = status != ECANCELED && tell_watchers(notifier, &topics);
         free(topics.items);
@@ -264,13 +264,14 @@ static int listen_and_run(struct notifier *notifier)
     return pthread_create(&notifier->thread, NULL, notifier_main, notifier);
 }
 
-int notifier_start(struct fs *fs, struct notifier **made)
+int notifier_start(struct fs *fs, notifier_hook *hook, struct notifier **made)
 {
     struct notifier *notifier = calloc(1, sizeof *notifier);
     if (notifier == NULL) {
         return ENOMEM;
     }
     notifier->fs = fs;
+    notifier->hook = hook;
     pthread_mutex_init(&notifier->mutex, NULL);
     *made = notifier;
     return listen_and_run(notifier);

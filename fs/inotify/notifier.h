@@ -10,13 +10,18 @@
 #ifndef WALRUSFS_NOTIFIER_H
 #define WALRUSFS_NOTIFIER_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct fs;
+struct node_ids;
 struct notifier;
 
+/* Raises further events before each round, as tail_events_raise() does. */
+typedef int notifier_hook(struct fs *fs, const struct node_ids *changed, int stop_fd, bool *must_repeat);
+
 /* Listens to fs->log. Returns 0, or an errno with no thread running. notifier_free() follows in both cases. */
-int notifier_start(struct fs *fs, struct notifier **made);
+int notifier_start(struct fs *fs, notifier_hook *hook, struct notifier **made);
 
 /* Ends the thread. Changes are still collected, so other threads may go on submitting. */
 void notifier_stop(struct notifier *notifier);

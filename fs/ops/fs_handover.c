@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/callers/callers.h"
 #include "fs/ops/operations.h"
 #include "fs/state/open_files.h"
 #include "fs/state/refusal.h"
@@ -123,7 +124,7 @@ void fs_save_file(struct open_file *file, bool is_lost, struct handover *state)
     }
     handover_put_number(state, "uses_cursor", file->consuming != NULL);
     handover_put_number(state, "consumer_is_noted", file->consumer_is_noted);
-    tail_save(&file->tail, state);
+    callers_save(file, state);
     if (!handover_is_brief(state)) { /* else see replay_keep() */
         replay_save(atomic_load(&file->replay), state);
     }
@@ -200,9 +201,7 @@ static int restore_contents(struct fs *fs, struct open_file *file, const struct 
     file->consumer_is_noted = handover_number(record, "consumer_is_noted") != 0;
     atomic_store(&file->read_end, handover_number(record, "read_end"));
     atomic_store(&file->reader, (pid_t)handover_number(record, "reader"));
-    tail_restore(&file->tail, &fs->tail_count, record);
-    /* A revival may not know the position in a file that consumes nothing, so a tail must get the large size. */
-    file->tail.has_begun = file->kind->has_next == NULL;
+    callers_restore(fs, file, record);
     if (status == 0 && file->kind->restore != NULL) {
         status = file->kind->restore(fs, file, node, record);
     }

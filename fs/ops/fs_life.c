@@ -1,6 +1,9 @@
 #include "fs/ops/fs_life.h"
 
 #include "fs/cache/page_cache.h"
+#include "fs/callers/callers.h"
+#include "fs/callers/tail_events.h"
+#include "fs/ops/fs_revival.h"
 #include "fs/state/last_known.h"
 #include "fs/helpers/notify_process.h"
 #include "fs/helpers/output_probe.h"
@@ -21,10 +24,17 @@ void fs_prepare(struct fs *fs)
     output_probe_start(fs->options->sandbox);
 }
 
+static void forget_file(struct fs *fs, struct open_file *file)
+{
+    callers_forget(fs, file);
+    page_cache_forget(fs, file);
+}
+
 int fs_init(struct fs *fs)
 {
     fs->view_name = view_name;
-    fs->forget_file = page_cache_forget;
+    fs->forget_file = forget_file;
+    fs->keep_file_again = fs_revival_keep_again;
     fs->abandoning = false;
     file_table_init(&fs->files);
     budget_init(&fs->budget, &fs->options->batch_bytes_max);
@@ -73,7 +83,7 @@ int fs_start(struct fs *fs)
     int status = start_workers(fs);
     if (status == 0) {
         status = consuming_listen(fs);
-        if (status == 0 && (status = notifier_start(fs, &fs->notifier)) != 0) {
+        if (status == 0 && (status = notifier_start(fs, tail_events_raise, &fs->notifier)) != 0) {
             consuming_unlisten(fs);
         }
         if (status != 0) {

@@ -13,5 +13,4 @@ fs_sources += files(
   'op_poll.c',
   'op_xattr.c',
   'operations.c',
-  'tail_reader.c',
 )

@@ -16,7 +16,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/remote/root_lock.h"
-#include "fs/ops/tail_reader.h"
+#include "fs/callers/callers.h"
 #include "fs/state/last_known.h"
 #include "fs/helpers/notify_process.h"
 #include "fs/state/node_name.h"
@@ -26,7 +26,6 @@
 #include "fs/views/file_append.h"
 #include "fs/remote/listing_walk.h"
 #include "fs/cache/page_cache.h"
-#include "fs/views/tail_name.h"
 #include "fs/views/view.h"
 #include "service/base/disk_space.h"
 
@@ -48,12 +47,12 @@ static bool reply_attributes(struct request *request, const struct node *node, b
     listing_walk_ask(request);
     int status = attributes_of_request(request, node, &st);
     listing_walk_note(request, status == 0 ? &st : NULL);
-    if (status == 0 && tail_name_tell_replaced(request, node, &st)) {
+    const enum callers_stat told = status == 0 ? callers_stat(request, node, &st, may_wait) : CALLERS_STAT_GOES_ON;
+    if (told == CALLERS_STAT_IS_FINAL) {
         fuse_reply_attr(request->req, &st, 0);
         return true;
     }
-    if (status == 0 &&
-        (!tail_reader_tell_size(request, node, &st, may_wait) || !page_cache_tell_size(request, node, &st, may_wait))) {
+    if (told == CALLERS_STAT_MUST_WAIT || (status == 0 && !page_cache_tell_size(request, node, &st, may_wait))) {
         request->workers = &request->fs->cachers;
         return false;
     }
@@ -94,16 +93,6 @@ static void reply_root(struct request *request, const struct node *root)
     }
 }
 
-/*
- * The question comes with an open file for SEEK_END, not for fstat(2). A view has no size, and tac would take a part of
- * it for the whole. Others are not refused: they may only want to know how much is left, and take an error badly.
- */
-static bool would_be_misled(struct request *request, const struct node *node)
-{
-    return open_file_of(request) != NULL && node->kind == WALRUS_NODE_TOPIC && view_of(node)->size == NULL &&
-           (caller_kinds_of(request->req) & CALLER_READS_BACKWARDS) != 0;
-}
-
 /* The kernel ends an open that has created the topic with a GETATTR. Its failure must not deny the creation. */
 static void note_creation(struct node *node)
 {
@@ -120,7 +109,7 @@ static bool handle_getattr(struct request *request, bool may_wait)
         fuse_reply_err(request->req, ESTALE);
     } else if (view_is_root(node)) {
         reply_root(request, node);
-    } else if (would_be_misled(request, node)) {
+    } else if (open_file_of(request) != NULL && !callers_seek_end(request, node)) {
         /* The caller then reads the whole file and succeeds, so this does not belong in .walrus/errors. */
         fuse_reply_err(request->req, ESPIPE);
     } else if (page_cache_refuses_stat(request, node)) {
@@ -137,9 +126,6 @@ void op_getattr(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_
     struct request *request = operation_begin_on_file(req, node_id, file_info);
     if (request == NULL) {
         return;
-    }
-    if (open_file_of(request) != NULL) {
-        tail_reader_check(request, open_file_of(request));
     }
     operation_look(request, handle_getattr);
 }

@@ -7,7 +7,7 @@
 #include "fs/state/open_files.h"
 #include "fs/remote/late_close.h"
 #include "fs/ops/operations.h"
-#include "fs/ops/tail_reader.h"
+#include "fs/callers/callers.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "fs/views/file_append.h"
@@ -27,37 +27,6 @@ static void run_or(struct request *request, bool (*handler)(struct request *requ
     }
 }
 
-/* Not at the open: bzip2 and zstd open what they are about to replace, to see whether it is there. And for who opened
- * it: threads of his may do the reading. */
-static void remember_reader(struct fs *fs, struct open_file *file)
-{
-    pid_t reader = atomic_load(&file->reader) != 0 ? atomic_exchange(&file->reader, 0) : 0;
-    if (reader != 0) {
-        topic_uses_add(&fs->uses, file->topic_id, file->topic_created_ns, reader, TOPIC_READ);
-    }
-}
-
-/*
- * Kernels such as 6.18 do not advance the position of a read through io_uring. After a short read they ask for exactly
- * the rest at the same offset, and would join the two answers. Failing that request ends the read with the right bytes.
- * A program that relies on the file's position would then ask for that offset for ever, so those reads fail too. In a
- * topic, which programs read at random, the pattern could be chance.
- */
-static bool is_repeated_by_io_uring(struct request *request, struct open_file *file, size_t size)
-{
-    const uint64_t offset = (uint64_t)request->offset;
-    uint32_t last_size = atomic_load_explicit(&file->asked_size, memory_order_relaxed);
-    bool repeats = offset == atomic_load_explicit(&file->asked_offset, memory_order_relaxed) && size < last_size &&
-                   (last_size == UINT32_MAX || offset + last_size - size == file->read_end) && !file->kind->is_stream;
-    if (repeats) {
-        const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
-        repeats = node != NULL && view_of(node)->size == NULL;
-    }
-    atomic_store_explicit(&file->asked_offset, offset, memory_order_relaxed);
-    atomic_store_explicit(&file->asked_size, repeats ? UINT32_MAX : (uint32_t)size, memory_order_relaxed);
-    return repeats;
-}
-
 void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, struct fuse_file_info *file_info)
 {
     struct request *request = operation_begin_on_file(req, node_id, file_info);
@@ -68,22 +37,15 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
     request->offset = offset;
     struct open_file *file = open_file_of(request);
     request->requester.cannot_repeat = file->kind == &file_kind_batch;
-    remember_reader(request->fs, file);
     page_cache_handler *for_cache = page_cache_begin_read(request);
     if (file->kind->reads_on_readers || for_cache != NULL) {
         request->workers = &request->fs->readers;
     }
+    if (callers_read(request, file, size)) {
+        return;
+    }
     if (for_cache != NULL) {
         operation_run(request, for_cache);
-        return;
-    }
-    if (is_repeated_by_io_uring(request, file, size)) {
-        fuse_reply_err(req, refusal(request, NULL, EIO,
-                                    "this kernel repeats bytes in reads through io_uring; use read(2) instead"));
-        return;
-    }
-    if (tail_reader_note_read(request, file)) {
-        fuse_reply_buf(req, NULL, 0);
         return;
     }
     if (atomic_load(&file->polled)) {
@@ -206,7 +168,7 @@ void op_release(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_
     if (request == NULL) {
         return;
     }
-    tail_stop_events(&open_file_of(request)->tail); /* before its next stat(2), which tail_name.h would answer */
+    callers_close(open_file_of(request));
     /* Now, because another worker could answer the caller's next request for the lock first. */
     if (operation_is_far(request)) {
         file_lock_close(&request->fs->locks, request->file->handle);

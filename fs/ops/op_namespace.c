@@ -19,7 +19,7 @@
 #include "fs/cache/page_cache.h"
 #include "fs/remote/late_close.h"
 #include "fs/remote/root_lock.h"
-#include "fs/cache/shared_node.h"
+#include "fs/callers/callers.h"
 #include "fs/transport/queued_calls.h"
 #include "fs/transport/request.h"
 #include "fs/remote/listing_walk.h"
@@ -37,7 +37,7 @@ static void reply_node(struct request *request, struct node *node, struct stat *
                                      .attr = *st,
                                      .attr_timeout = attributes_lookup_timeout(request->fs, node),
                                      .entry_timeout = attributes_timeout(request->fs, node)};
-    if (!may_cache || listing_walk_is_in(node->node_id) || tail_may_wait_for_events(fuse_req_ctx(request->req)->pid)) {
+    if (!may_cache || listing_walk_is_in(node->node_id) || callers_need_fresh_stat(request)) {
         entry.attr_timeout = 0;
     }
     root_lock_note_node(request, node);
@@ -99,9 +99,9 @@ static void reply_name(struct request *request, const struct node *parent)
     struct root_holder holder;
     root_lock_begin(&holder, request);
     const struct late_closes closes = late_close_find(request);
-    int status = shared_node_find(request, parent, name, &place, &st);
+    int status = callers_look_up(request, parent, name, &place, &st);
     if (status == 0 && late_close_await(request, closes, place.id)) {
-        status = shared_node_find(request, parent, name, &place, &st);
+        status = callers_look_up(request, parent, name, &place, &st);
     }
     bool is_kept = request->opcode == FUSE_LOOKUP && is_unanswered(status) && keep_directory(request, &place);
     root_lock_end(&holder, is_kept ? 0 : status);

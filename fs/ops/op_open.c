@@ -11,7 +11,6 @@
 
 #include <linux/fuse.h>
 
-#include "fs/consuming/consuming.h"
 #include "fs/state/access.h"
 #include "fs/state/partition_names.h"
 #include "fs/state/refusal.h"
@@ -20,7 +19,7 @@
 #include "fs/remote/late_close.h"
 #include "fs/ops/operations.h"
 #include "fs/remote/root_lock.h"
-#include "fs/ops/tail_reader.h"
+#include "fs/callers/callers.h"
 #include "fs/cache/shared_node.h"
 #include "fs/state/caller_kind.h"
 #include "fs/transport/request.h"
@@ -97,37 +96,11 @@ static int reply_stream(const struct request *request)
     return fuse_reply_buf(request->req, (const char *)&reply, sizeof reply);
 }
 
-/* When `tail -F` opens a name again, it does not seek to the end, by which the daemon otherwise knows it. */
-static bool may_be_reopened_by_tail(const struct request *request, const struct node *node, unsigned caller_kinds)
-{
-    if (view_of(node)->size != NULL) {
-        return (caller_kinds & CALLER_MAY_FOLLOW) != 0; /* uutils then waits for events */
-    }
-    return (request->file_info.flags & O_NONBLOCK) != 0; /* GNU then reads only if the size says so */
-}
-
-/*
- * The first READ normally shows that the caller has read the topic. But busybox's mv copies with sendfile(2), for which
- * the kernel sends none if the file is empty or cached.
- */
-static void note_reader(const struct request *request, struct open_file *file, unsigned caller_kinds)
-{
-    const pid_t caller = fuse_req_ctx(request->req)->pid;
-    if ((caller_kinds & CALLER_OPENS_SOURCE) != 0) {
-        topic_uses_add(&request->fs->uses, file->topic_id, file->topic_created_ns, caller, TOPIC_READ);
-    } else if (wants_read(request)) {
-        atomic_store(&file->reader, caller);
-    }
-}
-
 static void reply_open(struct request *request, struct node *node, const struct walrus_topic_info *info,
                        unsigned caller_kinds, struct open_file *file, bool may_wait)
 {
     /* The attributes of an open node have no timeout, and a withdrawal could make the kernel ignore a reader's size. */
     const bool was_open = view_of(node)->size != NULL && node->open_count > 0;
-    if (file->kind == &file_kind_drain || file->kind == &file_kind_take) {
-        file->consuming->may_probe = (caller_kinds & CALLER_PROBES) != 0;
-    }
     describe_to_kernel(request, file, node);
     if (!was_open) {
         attributes_withdraw(request->fs, request->node_id);
@@ -138,13 +111,7 @@ static void reply_open(struct request *request, struct node *node, const struct 
         fuse_reply_err(request->req, status);
         return;
     }
-    note_reader(request, file, caller_kinds);
-    if ((caller_kinds & CALLER_MAY_FOLLOW) != 0 && file->kind == &file_kind_follow) {
-        tail_reader_open_follow(request, file);
-    }
-    if (may_be_reopened_by_tail(request, node, caller_kinds)) {
-        tail_reader_check(request, file);
-    }
+    callers_open(request, node, file, caller_kinds);
     if ((file->kind->is_stream ? reply_stream(request) : fuse_reply_open(request->req, &request->file_info)) != 0) {
         open_files_close(request->fs, file);
     }

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "fs/state/fs_state.h"
-#include "fs/state/tail_arguments.h"
 #include "service/base/clock.h"
 
 #define NAMES_MAX 24
@@ -156,17 +155,6 @@ unsigned caller_kinds_of(fuse_req_t req)
 bool caller_reads_all(struct fs *fs, pid_t thread_id)
 {
     return (kinds_of_thread(fs, thread_id) & CALLER_READS_ALL) != 0;
-}
-
-bool caller_follows(struct fs *fs, pid_t thread_id)
-{
-    FILE *file = (kinds_of_thread(fs, thread_id) & CALLER_MAY_FOLLOW) != 0 ? open_command_line(thread_id) : NULL;
-    if (file == NULL) {
-        return false;
-    }
-    bool follows = tail_arguments_follow(file);
-    fclose(file);
-    return follows;
 }
 
 bool caller_has_threads(pid_t thread_id)

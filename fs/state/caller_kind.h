@@ -33,9 +33,6 @@ unsigned caller_kinds_of(fuse_req_t req);
 /* True if the thread is CALLER_READS_ALL. */
 bool caller_reads_all(struct fs *fs, pid_t thread_id);
 
-/* True if the thread is a tail with -f, -F or --follow. */
-bool caller_follows(struct fs *fs, pid_t thread_id);
-
 /* True if the thread is not the only one of its process. */
 bool caller_has_threads(pid_t thread_id);
 

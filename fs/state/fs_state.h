@@ -73,6 +73,7 @@ struct fs {
     const char *(*view_name)(unsigned view); /* for messages */
     /* Ends what the higher folders keep about a file that is being closed. No search can find the file any more. */
     void (*forget_file)(struct fs *fs, struct open_file *file);
+    void (*keep_file_again)(struct open_file *file); /* fs_revival_keep_again() */
     /* Adds further lines in the text format of Prometheus. NULL: none. Set before fs_start(); any thread calls it. */
     void (*add_metrics)(struct buffer *text, void *context);
     void *add_metrics_context;

@@ -20,8 +20,6 @@ fs_sources += files(
   'replay.c',
   'root_cache.c',
   'sized_values.c',
-  'tail_arguments.c',
-  'tail_state.c',
   'topic_uses.c',
   'waiting.c',
 )

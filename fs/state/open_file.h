@@ -94,7 +94,7 @@ struct open_file {
     _Atomic uint64_t seen_end; /* where SEEK_END last found the end, or WALRUS_NOWHERE */
     /* When the job of a .work file times out, by monotonic_ms(). 0: never, or it was answered or reported. */
     _Atomic uint64_t answer_due_ms;
-    /* What the last direct read asked for. The size is UINT32_MAX once io_uring has repeated it (op_file.c). */
+    /* What the last direct read asked for. The size is UINT32_MAX once io_uring has repeated it (callers.c). */
     _Atomic uint64_t asked_offset;
     _Atomic uint32_t asked_size;
     _Atomic pid_t reader;      /* who opened it to read, until a first read has it remembered in fs->uses; else 0 */

@@ -127,7 +127,6 @@ void open_files_close(struct fs *fs, struct open_file *file)
     /* The locks go first, because the next open may get the same handle. */
     file_lock_close(&fs->locks, file->handle);
     file_table_remove(&fs->files, file->handle);
-    tail_end(&file->tail, &fs->tail_count);
     fs->forget_file(fs, file);
     if (file->node_id != 0) {
         node_table_remove_opener(&fs->nodes, file->node_id, file->uses);

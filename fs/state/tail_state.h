@@ -1,4 +1,4 @@
-/* tail_state.h - the part of an open file that a `tail -f` reads. fs/ops/tail_reader.h explains it. */
+/* tail_state.h - the members of an open file that describe a `tail -f`. Only fs/callers changes them. */
 #ifndef WALRUSFS_TAIL_STATE_H
 #define WALRUSFS_TAIL_STATE_H
 
@@ -6,9 +6,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
-
-struct handover;
-struct handover_record;
 
 /* When the tail needs an inotify event. Other versions read these numbers. */
 enum tail_events {
@@ -32,7 +29,7 @@ struct tail_state {
     /* The topic's next sequence plus one: at tail's last fstat(2), and at the last one that a read has followed. */
     _Atomic uint64_t offered_mark;
     _Atomic uint64_t read_mark;
-    /* Of a tail that waits for events (fs/views/tail_name.h). */
+    /* Of a tail that waits for events (fs/callers/tail_name.h). */
     struct watched_name *_Atomic watched; /* the topic's name as the tail knows it; may be NULL */
     atomic_bool follows_name;
     atomic_bool has_seen_other; /* it has called stat(2) on another topic with that name */
@@ -45,34 +42,5 @@ static inline bool tail_is(const struct tail_state *tail, pid_t thread_id)
 {
     return thread_id != 0 && atomic_load_explicit(&tail->thread_id, memory_order_relaxed) == thread_id;
 }
-
-/* `count` has the number of followed files. */
-void tail_start(struct tail_state *tail, atomic_uint *count, pid_t thread_id, enum tail_events events);
-void tail_end(struct tail_state *tail, atomic_uint *count);
-
-/* The tail has closed the file. tail_end() may come much later. */
-void tail_stop_events(struct tail_state *tail);
-
-/* False if the thread is certainly not a tail that waits for events. Takes no lock. */
-bool tail_may_wait_for_events(pid_t thread_id);
-
-/* Without memory, the tail keeps its former name. The second call returns NULL if there is none. */
-void tail_watch_name(struct tail_state *tail, const char *name);
-const char *tail_watched_name(const struct tail_state *tail);
-
-/*
- * A tail that waits for events prints nothing before the end of the file. It loses what it holds if it is killed, or if
- * a read fails. So its rounds are short, and they end before an error.
- *
- * True if a read that would consume at `position` must find the end of the file instead.
- */
-bool tail_round_is_over(struct tail_state *tail, uint64_t position, uint64_t now_ns);
-
-/* Ends the round. True if the tail holds bytes that it prints only once it finds the end of the file. */
-bool tail_end_round(struct tail_state *tail, uint64_t position);
-
-/* For a restart. */
-void tail_save(const struct tail_state *tail, struct handover *state);
-void tail_restore(struct tail_state *tail, atomic_uint *count, const struct handover_record *record);
 
 #endif

@@ -13,7 +13,7 @@
  * The file is a stream, and `read_end` stands in for the position.
  *
  * When nothing is there, .drain ends; the others wait (waiting.h), or with O_NONBLOCK say EAGAIN. A topic that is
- * deleted ends all of them, once its entries are read. A tail that follows never waits (fs/ops/tail_reader.h).
+ * deleted ends all of them, once its entries are read.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -188,11 +188,6 @@ static bool serve(struct waiting_read *read)
     return status != NOTHING_THERE;
 }
 
-static bool is_from_tail(const struct request *request)
-{
-    return tail_is(&open_file_of(request)->tail, fuse_req_ctx(request->req)->pid);
-}
-
 /* False: not without waiting. */
 static bool read_now(struct request *request, struct open_file *file, bool may_wait)
 {
@@ -202,15 +197,11 @@ static bool read_now(struct request *request, struct open_file *file, bool may_w
     if (status == NOT_AT_HAND) {
         return false;
     }
-    bool is_tail = is_from_tail(request);
-    if (status != 0 && is_tail && tail_end_round(&file->tail, (uint64_t)request->offset)) {
-        status = 0; /* an error that lasts comes again at the next read */
-    }
-    if (status == NOTHING_THERE && !is_tail) {
-        cut_off_at_end(&file->consuming->cut_off);
+    if (status != 0 && take_hooks_missed(&file->consuming->hooks, request, status != NOTHING_THERE)) {
+        status = 0;
     }
     if (status == NOTHING_THERE) {
-        status = file->waiting != NULL && !is_tail ? EAGAIN : 0;
+        status = file->waiting != NULL ? EAGAIN : 0;
     }
     if (status != 0) {
         fuse_reply_err(request->req, status);
@@ -226,65 +217,40 @@ static bool overtakes_nobody(const struct open_file *file)
     return !awaits_answer(file) && (file->waiting == NULL || waiting_is_idle(file->waiting));
 }
 
-/* Tells cut_off.h what a read at this offset shows of its reader. False: it would have to wait. */
-static bool note_reader(struct open_file *file, uint64_t offset, bool is_tail, bool may_wait)
+static enum take_place place_of(const struct open_file *file, uint64_t offset)
 {
-    struct cut_off *cut_off = &file->consuming->cut_off;
-    struct tail_output *output = &file->consuming->tail_output;
-    atomic_store_explicit(&cut_off->is_tail, is_tail, memory_order_relaxed);
-    if (!is_tail) {
-        if (offset == file->consuming->last_end) {
-            cut_off_came_back(cut_off, file->waiting != NULL);
-        }
-        return true;
+    if (is_within_last(file, offset)) {
+        return TAKE_WITHIN_LAST;
     }
-    if (tail_output_needs_look(output, file, offset)) {
-        if (!may_wait) {
-            return false;
-        }
-        tail_output_look(output, file, offset, cut_off->may_hold);
-    }
-    if (output->is_broken) {
-        cut_off->has_failed = true;
-    }
-    if (offset == file->consuming->last_end && offset == file->tail.round_start) {
-        cut_off_at_end(cut_off);
-    }
-    return true;
+    return offset == file->consuming->last_end ? TAKE_NEXT : TAKE_ELSEWHERE;
 }
 
 static bool handle_read(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
-    bool is_tail = is_from_tail(request);
-    bool waits_for_entries = file->waiting != NULL && (request->file_info.flags & O_NONBLOCK) == 0 && !is_tail;
     if (!open_file_lock_or_answer(request, may_wait)) {
         return may_wait;
     }
     uint64_t offset = position_of(file, (uint64_t)request->offset);
-    bool takes = !is_within_last(file, offset);
-    bool done = false;
-    if (!note_reader(file, offset, is_tail, may_wait)) {
+    const enum take_place place = place_of(file, offset);
+    const enum take_verdict verdict = take_hooks_read(&file->consuming->hooks, request, offset, place, may_wait);
+    if (verdict == TAKE_IS_ANSWERED || verdict == TAKE_NEEDS_WORKER) {
         open_file_unlock(file);
-        return false;
+        return verdict == TAKE_IS_ANSWERED;
     }
+    const bool waits_for_entries =
+        file->waiting != NULL && (request->file_info.flags & O_NONBLOCK) == 0 && verdict != TAKE_NEVER_WAITS;
+    bool done = false;
     int status = awaits_answer(file) ? held_entries_check_early_read(request, file) : 0;
     if (status != 0) {
         fuse_reply_err(request->req, status);
         done = true;
-    } else if (takes && offset != file->consuming->last_end) {
+    } else if (place == TAKE_ELSEWHERE) {
         fuse_reply_err(request->req, refusal(request, NULL, EINVAL,
                                              "cannot read at another offset: a consuming file can seek only within its "
                                              "last entry; read the topic or .peek instead"));
         done = true;
-    } else if (is_tail && file->consuming->tail_output.is_broken) {
-        fuse_reply_err(request->req, refusal(request, NULL, EPIPE,
-                                             "tail gets no more entries, because it cannot write its output"));
-        done = true;
-    } else if (takes && is_tail && tail_round_is_over(&file->tail, offset, monotonic_ns())) {
-        fuse_reply_buf(request->req, NULL, 0);
-        done = true;
-    } else if (!takes || (may_wait && !waits_for_entries)) {
+    } else if (place == TAKE_WITHIN_LAST || (may_wait && !waits_for_entries)) {
         done = read_now(request, file, true);
     } else if (overtakes_nobody(file)) {
         done = read_now(request, file, false);
@@ -368,10 +334,7 @@ static bool ready(struct request *request, struct open_file *file)
     if (has_next(file) || status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE) {
         return true;
     }
-    /* Another thread may poll while the reader still works on its entry. */
-    if (fuse_req_ctx(request->req)->pid == file->consuming->cut_off.reader && !is_from_tail(request)) {
-        cut_off_came_back(&file->consuming->cut_off, true);
-    }
+    take_hooks_polled(&file->consuming->hooks, request);
     return false;
 }
 

@@ -22,7 +22,6 @@ fs_sources += files(
   'last_line.c',
   'log_report.c',
   'staged_entries.c',
-  'tail_name.c',
   'topic_names.c',
   'view.c',
 )

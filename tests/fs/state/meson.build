@@ -9,7 +9,7 @@ mount_tests += {
 }
 
 foreach name : ['change_times', 'error_list', 'file_lock', 'file_table', 'known_directories', 'node_table',
-  'tail_arguments', 'topic_uses']
+  'topic_uses']
   test('mount ' + name + ' unit', executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
 endforeach

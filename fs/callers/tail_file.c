@@ -1,13 +1,9 @@
-#include "fs/state/tail_state.h"
+#include "fs/callers/tail_file.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "service/core/handover.h"
-
-/* The manual states these. */
-#define ROUND_BYTES ((uint64_t)256 << 10)
-#define ROUND_NS UINT64_C(1000000000)
 
 #define THREAD_SLOTS 1024U
 
@@ -77,22 +73,6 @@ void tail_end(struct tail_state *tail, atomic_uint *count)
     if (atomic_exchange(&tail->thread_id, 0) != 0) {
         atomic_fetch_sub(count, 1);
     }
-}
-
-bool tail_end_round(struct tail_state *tail, uint64_t position)
-{
-    bool holds_bytes = tail->events != TAIL_POLLS && position != tail->round_start;
-    tail->round_start = position;
-    return holds_bytes;
-}
-
-bool tail_round_is_over(struct tail_state *tail, uint64_t position, uint64_t now_ns)
-{
-    if (position == tail->round_start) {
-        tail->round_start_ns = now_ns;
-    }
-    bool is_long = position - tail->round_start >= ROUND_BYTES || now_ns - tail->round_start_ns >= ROUND_NS;
-    return is_long && tail_end_round(tail, position);
 }
 
 void tail_save(const struct tail_state *tail, struct handover *state)

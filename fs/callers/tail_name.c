@@ -1,12 +1,13 @@
-#include "fs/views/tail_name.h"
+#include "fs/callers/tail_name.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/callers/tail_file.h"
 #include "fs/helpers/notify_process.h"
 #include "fs/state/fs_state.h"
-#include "fs/state/tail_arguments.h"
+#include "fs/callers/tail_arguments.h"
 #include "fs/transport/request.h"
 #include "fs/views/attributes.h"
 
@@ -15,24 +16,12 @@ static pid_t caller_of(const struct request *request)
     return fuse_req_ctx(request->req)->pid;
 }
 
-static bool follows_name(pid_t thread_id)
-{
-    char path[48];
-    (void)snprintf(path, sizeof path, "/proc/%ld/cmdline", (long)thread_id);
-    FILE *words = fopen(path, "re");
-    if (words == NULL)
-        return false;
-    enum tail_follows follows = tail_arguments_read(words);
-    (void)fclose(words);
-    return follows == TAIL_FOLLOWS_NAME;
-}
-
 void tail_name_begin(const struct request *request, struct open_file *file)
 {
     const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
     if (node == NULL || file->topic == NULL)
         return;
-    file->tail.follows_name = follows_name(caller_of(request));
+    file->tail.follows_name = tail_arguments_of(caller_of(request)) == TAIL_FOLLOWS_NAME;
     tail_watch_name(&file->tail, node->name);
 }
 

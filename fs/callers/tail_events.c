@@ -1,4 +1,4 @@
-#include "fs/inotify/tail_events.h"
+#include "fs/callers/tail_events.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/callers/tail_file.h"
 #include "fs/helpers/notify_process.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/view.h"

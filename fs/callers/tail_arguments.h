@@ -4,13 +4,14 @@
 
 #include <stdbool.h>
 #include <stdio.h>
-
-/* True if the words ask for following. Each ends with a null byte, as in /proc/PID/cmdline. */
-bool tail_arguments_follow(FILE *words);
+#include <sys/types.h>
 
 enum tail_follows { TAIL_FOLLOWS_NOTHING, TAIL_FOLLOWS_FILE, TAIL_FOLLOWS_NAME };
 
-/* The same, with what it follows. -F and --follow=name win over -f. */
+/* Each word ends with a null byte, as in /proc/PID/cmdline. -F and --follow=name win over -f. */
 enum tail_follows tail_arguments_read(FILE *words);
+
+/* The same for the command line of a thread. */
+enum tail_follows tail_arguments_of(pid_t thread_id);
 
 #endif

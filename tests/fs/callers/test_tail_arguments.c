@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fs/state/tail_arguments.h"
+#include "fs/callers/tail_arguments.h"
 
 static void check(const char *command, enum tail_follows wanted)
 {

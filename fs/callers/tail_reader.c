@@ -1,15 +1,17 @@
-#include "fs/ops/tail_reader.h"
+#include "fs/callers/tail_reader.h"
 
 #include <fcntl.h>
 #include <sys/param.h>
 
+#include "fs/callers/tail_arguments.h"
+#include "fs/callers/tail_file.h"
 #include "fs/consuming/consuming.h"
-#include "fs/ops/fs_revival.h"
 #include "fs/inotify/notifier.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "fs/views/tail_name.h"
+#include "fs/callers/tail_name.h"
+#include "fs/views/kinds.h"
 #include "fs/views/view.h"
 #include "service/base/clock.h"
 
@@ -35,11 +37,17 @@ static bool is_on_control_file(const struct request *request)
     return node != NULL && view_of(node)->size == NULL;
 }
 
+static bool is_following_tail(const struct request *request)
+{
+    return (caller_kinds_of(request->req) & CALLER_MAY_FOLLOW) != 0 &&
+           tail_arguments_of(fuse_req_ctx(request->req)->pid) != TAIL_FOLLOWS_NOTHING;
+}
+
 void tail_reader_check(struct request *request, struct open_file *file)
 {
     struct fs *fs = request->fs;
     pid_t caller = fuse_req_ctx(request->req)->pid;
-    if (!file->only_reads || tail_is(&file->tail, caller) || !caller_follows(fs, caller)) {
+    if (!file->only_reads || tail_is(&file->tail, caller) || !is_following_tail(request)) {
         return;
     }
     bool is_control_file = is_on_control_file(request);
@@ -53,7 +61,7 @@ void tail_reader_check(struct request *request, struct open_file *file)
         tail_name_begin(request, file);
     }
     tail_start(&file->tail, &fs->tail_count, caller, events);
-    fs_revival_keep_again(file);
+    fs->keep_file_again(file);
     if (events == TAIL_REGULARLY || file->tail.follows_name) {
         notifier_note(fs->notifier, file->topic_id);
     }
@@ -67,15 +75,35 @@ static bool is_newer_than(const struct open_file *file, pid_t thread_id)
     return age_ns < now_ns && !requester_started_after(thread_id, now_ns - age_ns);
 }
 
-void tail_reader_open_follow(const struct request *request, struct open_file *file)
+/* `tail -F` finds a new topic only seconds after it took the name, so .follow then starts at the first entry. */
+static void open_follow(const struct request *request, struct open_file *file)
 {
     static _Atomic pid_t earlier_openers[STAT_SLOTS];
     const pid_t caller = fuse_req_ctx(request->req)->pid;
     /* The age alone would not do: a script can create the topic, and then become the tail. */
     const bool has_opened = atomic_exchange(&earlier_openers[(unsigned)caller % STAT_SLOTS], caller) == caller;
     const bool is_retry = (request->file_info.flags & O_NONBLOCK) != 0; /* of GNU, also if its first open has failed */
-    if ((has_opened || is_retry) && caller_follows(request->fs, caller) && is_newer_than(file, caller)) {
+    if ((has_opened || is_retry) && is_following_tail(request) && is_newer_than(file, caller)) {
         file->base_offset = file->first_offset;
+    }
+}
+
+/* When `tail -F` opens a name again, it does not seek to the end, by which the daemon otherwise knows it. */
+static bool may_be_reopened_by_tail(const struct request *request, const struct node *node, unsigned caller_kinds)
+{
+    if (view_of(node)->size != NULL) {
+        return (caller_kinds & CALLER_MAY_FOLLOW) != 0; /* uutils then waits for events */
+    }
+    return (request->file_info.flags & O_NONBLOCK) != 0; /* GNU then reads only if the size says so */
+}
+
+void tail_reader_open(struct request *request, const struct node *node, struct open_file *file, unsigned caller_kinds)
+{
+    if ((caller_kinds & CALLER_MAY_FOLLOW) != 0 && file->kind == &file_kind_follow) {
+        open_follow(request, file);
+    }
+    if (may_be_reopened_by_tail(request, node, caller_kinds)) {
+        tail_reader_check(request, file);
     }
 }
 
@@ -156,7 +184,7 @@ bool tail_reader_tell_size(struct request *request, const struct node *node, str
     uint64_t ahead = 1;
     if (search.locked != NULL) {
         if (search.locked->consuming != NULL) {
-            cut_off_at_end(&search.locked->consuming->cut_off);
+            cut_off_at_end(&search.locked->consuming->hooks.cut_off);
         }
         ahead = may_wait ? bytes_ahead(search.locked) : 0;
         pthread_mutex_unlock(&search.locked->mutex);

@@ -1,4 +1,4 @@
-#include "fs/consuming/cut_off.h"
+#include "fs/callers/consumers/cut_off.h"
 
 #include <ctype.h>
 #include <inttypes.h>

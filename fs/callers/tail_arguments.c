@@ -1,4 +1,4 @@
-#include "fs/state/tail_arguments.h"
+#include "fs/callers/tail_arguments.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -55,7 +55,14 @@ enum tail_follows tail_arguments_read(FILE *words)
     return follows;
 }
 
-bool tail_arguments_follow(FILE *words)
+enum tail_follows tail_arguments_of(pid_t thread_id)
 {
-    return tail_arguments_read(words) != TAIL_FOLLOWS_NOTHING;
+    char path[48];
+    (void)snprintf(path, sizeof path, "/proc/%ld/cmdline", (long)thread_id);
+    FILE *words = fopen(path, "re");
+    if (words == NULL)
+        return TAIL_FOLLOWS_NOTHING;
+    enum tail_follows follows = tail_arguments_read(words);
+    (void)fclose(words);
+    return follows;
 }

@@ -28,11 +28,8 @@ struct request;
 /* Finds out whether the caller is a tail that follows this file. It reads /proc. */
 void tail_reader_check(struct request *request, struct open_file *file);
 
-/*
- * The caller is CALLER_MAY_FOLLOW, and opens .follow. `tail -F` finds a new topic only seconds after it took the name,
- * so the file then starts at the topic's first entry.
- */
-void tail_reader_open_follow(const struct request *request, struct open_file *file);
+/* Call it for each open(2). It checks a caller that may be a tail which has opened this name before. */
+void tail_reader_open(struct request *request, const struct node *node, struct open_file *file, unsigned caller_kinds);
 
 /*
  * Call it for each read(2). It checks the first reader of a control file, and one that has just called stat(2).

@@ -1,4 +1,4 @@
-#include "fs/consuming/tail_output.h"
+#include "fs/callers/consumers/tail_output.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -6,7 +6,7 @@
 
 #include "fs/state/open_file.h"
 
-/* Together they cover the longest round of uutils (tail_state.c), and the output buffers of the others. */
+/* Together they cover the longest round of uutils (take_hooks.c), and the output buffers of the others. */
 #define MARKS 2048U
 #define MARK_SPAN_BYTES 160U
 /* The counts include a header or an error message, which must not pass for entries. */

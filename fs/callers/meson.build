@@ -1,0 +1,11 @@
+fs_sources += files(
+  'callers.c',
+  'consumers/cut_off.c',
+  'consumers/tail_output.c',
+  'consumers/take_hooks.c',
+  'tail_arguments.c',
+  'tail_events.c',
+  'tail_file.c',
+  'tail_name.c',
+  'tail_reader.c',
+)
