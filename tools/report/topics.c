@@ -64,17 +64,19 @@ int topics_fail_group(const struct cli *cli, struct service *log, const char *wo
     struct walrus_error ignored;
     struct location found;
     char below[PATH_MAX];
-    char hint[3 * PATH_MAX];
+    char example[PATH_MAX] = "";
+    char hint[4 * PATH_MAX];
     bool is_path = strchr(word, '/') != NULL && location_find(word, &found, below, &ignored) == WALRUS_OK;
     bool is_topic = !cli->command->creates && (error->code == WALRUS_E_NOT_FOUND || strchr(word, '/') != NULL) &&
                     topic_report_read(log, is_path ? below : word, &report, &ignored) == WALRUS_OK;
 
-    (void)snprintf(
-        hint, sizeof(hint),
-        "'%s' is a topic, but this command takes a group, as in `walrus %s %s`; `walrus topic info %s` lists "
-        "the topic's groups",
-        word, cli->command->name, is_topic && report.group_count > 0 ? report.groups[0].name : "default",
-        is_path ? below : word);
+    /* A guess at the group must not advise to delete it. */
+    if (strcmp(cli->command->name, "group rm") != 0)
+        (void)snprintf(example, sizeof(example), ", as in `walrus %s %s`", cli->command->name,
+                       is_topic && report.group_count > 0 ? report.groups[0].name : "default");
+    (void)snprintf(hint, sizeof(hint),
+                   "'%s' is a topic, but this command takes a group%s; `walrus topic info %s` lists the topic's groups",
+                   word, example, is_path ? below : word);
     topic_report_free(&report);
     return is_topic ? cli_fail(cli, error, hint) : cli_fail_group(cli, error);
 }

@@ -2,7 +2,7 @@
 # The rules for words that hold for every command: paths, settings, completion and advice. The commands and their options
 # come from the help, so a new command fails here until it has a row.
 # shellcheck source=tests/fs/lib.sh
-# shellcheck disable=SC2119,SC2086,SC2016 # start needs no options; a row is split into words; backquotes are text
+# shellcheck disable=SC2119,SC2086,SC2016,SC2317 # start needs no options; a row is split into words; backquotes are text; conditions are called by name
 . "$(dirname "$0")/../../fs/lib.sh"
 : "${WALRUS:?}"
 setup
@@ -156,6 +156,7 @@ produce ./mnt/a retention=all|topic config a retention=all -D $MNT
 -D mnt group pause a|group pause billing -D mnt
 group resume mnt/a|group resume billing -D $MNT
 group describe ./mnt/b|group describe default -D $MNT
+-D mnt group rm a|topic info a -D mnt
 group pause mnt|group ls mnt
 produce mnt|topic ls -D $MNT
 cat mnt/none|topic ls -D $MNT
@@ -178,9 +179,9 @@ refused "--entry-key" walrus produce --key customer7 mnt/jobs
 
 # ---- the mount of a daemon that has died is still no name
 crash
-if mountpoint -q mnt 2>/dev/null || grep -q " $MNT " /proc/self/mountinfo; then
-    [ "$(code_of walrus produce mnt/jobs)" != 0 ] || fail "produce to a dead mount"
-    expect "a log beside a dead mount" "" "$(ls -d wal_files 2>/dev/null)"
-fi
+is_dead() { stat mnt 2>&1 | grep -q 'not connected'; }
+eventually is_dead
+expect "produce to a dead mount" 69 "$(code_of walrus produce mnt/jobs)"
+expect "a log beside a dead mount" "" "$(ls -d wal_files 2>/dev/null)"
 start
 finish
