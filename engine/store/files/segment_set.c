@@ -323,6 +323,15 @@ static uint64_t ahead_bytes_locked(struct segment_set *set, const struct segment
     return round_up(min_u64(segment->used_end / 4, set->reserve_ahead_bytes), BLOCK_ALIGNMENT);
 }
 
+/* After a failure, ext4 keeps all the space that it has found, which no other file could then get. */
+static int allocate_whole(struct io_file *file, uint64_t from, uint64_t bytes)
+{
+    int rc = file->ops->allocate(file, from, bytes);
+    if (io_lacks_room(rc))
+        (void)file->ops->unreserve(file, from, bytes);
+    return rc;
+}
+
 static int reserve_locked(struct segment_set *set, struct segment *segment, uint64_t bytes, uint64_t spare_bytes)
 {
     uint64_t end = segment->used_end + bytes;
@@ -330,14 +339,16 @@ static int reserve_locked(struct segment_set *set, struct segment *segment, uint
         return 0;
     uint64_t ahead = ahead_bytes_locked(set, segment);
     uint64_t from = max_u64(segment->reserved_end, segment->used_end);
-    int rc = check_spare(set, end + ahead - from, max_u64(spare_bytes, ahead > 0 ? set->ahead_spare_bytes : 0));
+    /* Reserving ahead always checks the free space, because a try that fails would fill the disk for a moment. */
+    uint64_t ahead_spare_bytes = ahead > 0 ? max_u64(set->ahead_spare_bytes, BLOCK_ALIGNMENT) : 0;
+    int rc = check_spare(set, end + ahead - from, max_u64(spare_bytes, ahead_spare_bytes));
     if (rc == 0)
-        rc = segment->file->ops->allocate(segment->file, from, end + ahead - from);
+        rc = allocate_whole(segment->file, from, end + ahead - from);
     if (rc < 0 && ahead > 0) { /* also where a quota, or the largest file there may be, leaves no more than that */
         ahead = 0;
         rc = check_spare(set, end - from, spare_bytes);
         if (rc == 0)
-            rc = segment->file->ops->allocate(segment->file, from, end - from);
+            rc = allocate_whole(segment->file, from, end - from);
     }
     if (rc == 0) {
         segment->reserved_end = end + ahead;
