@@ -38,11 +38,11 @@ static enum walrus_code try_to_move(struct walrus_cursor *handle, const char *de
     return code;
 }
 
-/* The ballast is no help against the log's own limits. */
+/* A dead letter gets no ballast below free_bytes_min. */
 static bool lacks_disk_space(struct walrus_log *log, enum walrus_code code, const struct walrus_error *error)
 {
     uint64_t free_bytes = 0;
-    if (code != WALRUS_E_NO_SPACE || log_is_quota_error(error) || atomic_load(&log->syncs.any_failed))
+    if (!api_lacks_disk_space(log, code, error))
         return false;
     return log->options.free_bytes_min == 0 ||
            (log->io->ops->free_bytes(log->io, &free_bytes) == 0 && free_bytes >= log->options.free_bytes_min);
@@ -77,7 +77,7 @@ static enum walrus_code move_to(struct group_cursor *cursor, const char *dead_le
     do
         code = try_to_move(handle, dead_letter, moved, error);
     while (api_retry(log, &wanted, &code, error));
-    if (!log->is_replica && lacks_disk_space(log, code, error))
+    if (lacks_disk_space(log, code, error))
         code = move_with_ballast(handle, dead_letter, moved, error);
     group_cursor_leave(handle);
     return code;

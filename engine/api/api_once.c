@@ -1,4 +1,5 @@
 /* api_once.c - the calls of walrus_once.h. */
+#include <walrus/walrus_compress.h>
 #include <walrus/walrus_once.h>
 
 #include <stdlib.h>
@@ -12,6 +13,7 @@
 #include "store/files/must.h"
 #include "store/consume/ack_commit.h"
 #include "store/consume/letter_readers.h"
+#include "store/retain/retention.h"
 #include "store/state/log_state.h"
 #include "store/topic/topic_faults.h"
 #include "store/write/derived.h"
@@ -289,14 +291,47 @@ enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct
     return code;
 }
 
-static enum walrus_code commit_with_room(struct job_results *call, uint64_t bytes, struct walrus_error *error)
+static void pack_targets(const struct finishing *finishing)
 {
+    for (size_t i = 0; i < finishing->target_count; i++) {
+        struct walrus_topic *topic = finishing->targets[i].topic;
+        struct walrus_packing packing = {0};
+        while (!packing.complete && walrus_compress_step(topic->log, topic, &packing, NULL) == WALRUS_OK)
+            continue;
+    }
+}
+
+/* Draws on the ballast only when nothing else can be freed, and only for jobs that free space. */
+static enum walrus_code commit_or_draw(struct job_results *call, uint64_t bytes, struct walrus_error *error)
+{
+    struct walrus_topic *source = call->handle->shared->topic;
     struct room_wanted wanted = {.bytes = bytes};
     enum walrus_code code;
+    call->may_draw = false;
     do
         code = ack_commit_results(call, error);
-    while (api_retry(call->handle->shared->topic->log, &wanted, &code, error));
-    return code;
+    while (api_retry(source->log, &wanted, &code, error));
+    call->may_draw = api_lacks_disk_space(source->log, code, error) && retention_frees_next(source, call->runs->first);
+    return call->may_draw ? ack_commit_results(call, error) : code;
+}
+
+static enum walrus_code commit_with_room(const struct finishing *finishing, struct job_results *call, uint64_t bytes,
+                                         struct walrus_error *error)
+{
+    struct walrus_log *log = finishing->source->log;
+    enum walrus_code code = commit_or_draw(call, bytes, error);
+    /* A packed input frees less than its results take, until those are packed too. */
+    if (api_lacks_disk_space(log, code, error) && packer_is_on(&log->packer)) {
+        pack_targets(finishing);
+        code = commit_or_draw(call, bytes, error);
+    }
+    if (!api_lacks_disk_space(log, code, error) || call->entry_count == 0)
+        return code;
+    /* This replaces the usual advice to trim topics, because the largest topic is probably the input. */
+    return error_set(error, code, error->system_errno, "store the results: the disk is full%s, and %s",
+                     log->options.free_bytes_min > 0 ? " apart from free_bytes_min" : "",
+                     call->may_draw ? "they need more than the ballast has left"
+                                    : "finishing their jobs would free no space yet");
 }
 
 static bool has_bytes(struct walrus_slice slice, const void *data, size_t length)
@@ -347,7 +382,7 @@ enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct
         return code;
     struct started_finish *started = atomic_exchange(&cursor->started_finish, NULL);
     if (started && is_started_call(started, runs, run_count, results, result_count)) {
-        code = commit_with_room(&started->call, bytes, &own);
+        code = commit_with_room(&started->finishing, &started->call, bytes, &own);
         free_started(started);
         return topic_note_fault(finishing.source, code, &own, error);
     }
@@ -359,7 +394,7 @@ enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct
     code = list_entries(&finishing, &own);
     struct job_results call = {cursor, runs, run_count, finishing.entries, finishing.metadata, finishing.entry_count};
     if (code == WALRUS_OK)
-        code = commit_with_room(&call, bytes, &own);
+        code = commit_with_room(&finishing, &call, bytes, &own);
     end_finishing(&finishing);
     return topic_note_fault(finishing.source, code, &own, error);
 }

@@ -8,6 +8,7 @@
 #include <walrus/walrus.h>
 
 #include "store/retain/room.h"
+#include "store/state/log_state.h"
 
 /*
  * Usage: `do code = call(&own); while (api_retry(log, &wanted, &code, &own));`. Returns whether to call again. With
@@ -17,6 +18,13 @@ static inline bool api_retry(struct walrus_log *log, struct room_wanted *wanted,
                              struct walrus_error *error)
 {
     return *code == WALRUS_E_NO_SPACE && room_make(log, wanted, code, error);
+}
+
+/* The ballast is no help against the log's own limits, and a replica's caller makes room itself. */
+static inline bool api_lacks_disk_space(struct walrus_log *log, enum walrus_code code, const struct walrus_error *error)
+{
+    return code == WALRUS_E_NO_SPACE && !log->is_replica && !log_is_quota_error(error) &&
+           !atomic_load(&log->syncs.any_failed);
 }
 
 #endif

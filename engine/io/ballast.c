@@ -440,7 +440,10 @@ static bool release_locked(struct ballast *ballast, const struct ballast_draw *d
     return ballast->held_bytes < held;
 }
 
-/* Takes back what the write has left, even of the spare bytes: whatever has filled the disk would not leave them. */
+/*
+ * Takes back what the write has left, even of the spare bytes: whatever has filled the disk would not leave them. But
+ * results are appends, which must not use up the spare bytes.
+ */
 static void end_draw(struct ballast_draw *draw)
 {
     struct ballast *ballast = draw->ballast;
@@ -448,7 +451,8 @@ static void end_draw(struct ballast_draw *draw)
     own_draws--;
     pthread_mutex_lock(&ballast->lock);
     if (--ballast->draws == 0) {
-        lengthen_locked(ballast, shares_before(ballast, BALLAST_USES));
+        const uint64_t most = draw->use == BALLAST_FOR_RESULTS ? size_allowed_locked(ballast) : UINT64_MAX;
+        lengthen_locked(ballast, min_u64(shares_before(ballast, BALLAST_USES), most));
         pthread_cond_broadcast(&ballast->drawn);
     }
     pthread_mutex_unlock(&ballast->lock);

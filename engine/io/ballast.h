@@ -27,6 +27,8 @@ enum ballast_use {
     BALLAST_FOR_REMOVAL,  /* trims, deletions, settings, and overwrites that need space */
     BALLAST_FOR_CONSUMER, /* cursors, acknowledgements and expiry */
     BALLAST_FOR_PACK,
+    BALLAST_FOR_NAME,    /* new topics, namespaces and groups, which a rotation or a filter's first run needs */
+    BALLAST_FOR_RESULTS, /* of jobs whose acknowledgement frees their block */
     BALLAST_USES,
 };
 

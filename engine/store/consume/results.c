@@ -30,6 +30,7 @@ struct round {
     struct walrus_batch_entry *entries;
     struct walrus_slice *metadata;
     size_t entry_count;
+    bool may_draw;
     const struct queue_stream *stream;
     struct queue_records records; /* a QUEUE_MOVING for each run of neighbors */
     enum move_state state;
@@ -158,8 +159,8 @@ static enum walrus_code append_results(struct round *round, struct walrus_error 
     enum walrus_code code = checkpoint_ready_data(round->cursor, round->held[round->held_count - 1].run.end, error);
     queue_file_await_compaction(file_of(round));
     if (code == WALRUS_OK)
-        code = log_append_batch(log, round->entries, round->metadata, round->entry_count, &witness, WALRUS_DURABLE,
-                                NULL, error);
+        code = log_append_batch(log, round->entries, round->metadata, round->entry_count, &witness,
+                                WALRUS_DURABLE | (round->may_draw ? APPEND_MAY_DRAW : 0), NULL, error);
     if (round->state == MOVE_ANNOUNCED && code == WALRUS_OK)
         queue_file_commit_move(file_of(round), round->stream, round->records.items, round->records.count, round->place);
     else if (round->state == MOVE_ANNOUNCED) /* the sync has failed, so the results may still appear */
@@ -240,6 +241,7 @@ static enum walrus_code gather_locked(struct round *round, struct job_results *f
         return group_cursor_no_memory(round->cursor->topic, error);
     for (struct job_results *results = first; results != end; results = results->next) {
         results->code = hold_locked(round, results);
+        round->may_draw |= results->may_draw;
         for (size_t i = 0; results->code == WALRUS_OK && i < results->entry_count; i++) {
             round->entries[round->entry_count] = results->entries[i];
             round->metadata[round->entry_count++] = results->metadata[i];

@@ -21,6 +21,7 @@ struct job_results {
     const struct walrus_slice *metadata;
     size_t entry_count;
     struct queued_ack *started; /* NULL unless it was only started */
+    bool may_draw;              /* the results may take their space from the ballast */
     /* the round's */
     struct job_results *prev, *next;
     enum walrus_code code;

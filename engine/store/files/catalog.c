@@ -119,7 +119,7 @@ bool catalog_gap_is_lost(const uint8_t *bytes, uint64_t from, uint64_t to, uint6
 
 /* ---- room ---- */
 
-/* Whether the record may draw on the ballast, and as what. BALLAST_USES: it makes the log grow, and may not. */
+/* As what the record draws on the ballast. */
 static enum ballast_use use_of(enum catalog_record_type type)
 {
     switch (type) {
@@ -137,7 +137,7 @@ static enum ballast_use use_of(enum catalog_record_type type)
     case CATALOG_GROUP_CHANGED:
         return BALLAST_FOR_CONSUMER;
     default:
-        return BALLAST_USES;
+        return BALLAST_FOR_NAME;
     }
 }
 
@@ -174,17 +174,18 @@ static int grow_ahead_locked(struct catalog *catalog, size_t bytes)
 }
 
 /*
- * Succeeds if the record fits afterwards. What is written ahead may have come from the ballast, so a record that makes
- * the log grow must leave it.
+ * Succeeds if the record fits afterwards. What is written ahead is for the more urgent uses, so a record that makes the
+ * log grow must leave it.
  */
 static int make_room_locked(struct catalog *catalog, size_t bytes, enum ballast_use use)
 {
     struct ballast_draw draw = {catalog->io->ballast, use, PAGE_BYTES, 0};
     int rc = grow_ahead_locked(catalog, bytes);
-    if (rc == 0 || use == BALLAST_USES)
+    if (rc == 0)
         return rc;
+    const uint64_t end = catalog->end + bytes + (use == BALLAST_FOR_NAME ? AHEAD_BYTES : 0);
     do
-        rc = catalog->end + bytes > catalog->room_end ? grow_locked(catalog, 1) : 0;
+        rc = end > catalog->room_end ? grow_locked(catalog, round_up(end - catalog->room_end, PAGE_BYTES) / PAGE_BYTES) : 0;
     while (ballast_retry(&draw, io_lacks_room(rc)));
     return rc;
 }
@@ -385,7 +386,7 @@ enum walrus_code catalog_append(struct catalog *catalog, struct catalog_record *
 {
     uint8_t bytes[CATALOG_RECORD_MAX];
     enum ballast_use use = use_of(record->type);
-    if (use == BALLAST_USES)
+    if (use == BALLAST_FOR_NAME)
         ballast_fill(catalog->io->ballast);
     pthread_mutex_lock(&catalog->lock);
     int rc = sync_point_failed(&catalog->sync);
@@ -477,7 +478,12 @@ static int replace_header_locked(struct catalog *catalog, uint32_t features)
 enum walrus_code catalog_require(struct catalog *catalog, uint32_t feature, struct walrus_error *error)
 {
     pthread_mutex_lock(&catalog->lock);
-    int rc = (catalog->features & feature) ? 0 : replace_header_locked(catalog, catalog->features | feature);
+    /* The copy frees the space of its original, so the ballast gets back what it lends. */
+    struct ballast_draw draw = {catalog->io->ballast, BALLAST_FOR_CONSUMER, catalog->room_end, 0};
+    int rc;
+    do
+        rc = (catalog->features & feature) ? 0 : replace_header_locked(catalog, catalog->features | feature);
+    while (ballast_retry(&draw, io_lacks_room(rc) && sync_point_failed(&catalog->sync) == 0));
     pthread_mutex_unlock(&catalog->lock);
     return rc < 0 ? error_system(error, rc, "replace %s", CATALOG_NAME) : WALRUS_OK;
 }

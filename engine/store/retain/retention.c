@@ -198,6 +198,19 @@ static size_t consumed_blocks_locked(const struct walrus_topic *topic, uint64_t 
     return within_limit_locked(topic, keep_by_sequence_locked(topic, consumed));
 }
 
+bool retention_frees_next(struct walrus_topic *topic, uint64_t sequence)
+{
+    pthread_mutex_lock(&topic->lock);
+    bool frees = retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED && may_free_locked(topic);
+    const size_t block = keep_by_sequence_locked(topic, sequence);
+    /* Several workers, or two groups that run side by side, can be a block apart. */
+    if (frees && block > 1)
+        frees = topic->blocks.items[block]->first_offset - topic->blocks.items[0]->first_offset <=
+                topic->log->options.block_bytes_max;
+    pthread_mutex_unlock(&topic->lock);
+    return frees;
+}
+
 /* Returns whether undo decides what the topic keeps. */
 static bool account_locked(struct walrus_topic *topic, uint64_t since_ns, uint64_t hold)
 {

@@ -31,6 +31,12 @@ bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t hori
 /* The sequence at which retention and undo would have the topic begin. Frees nothing. */
 uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns);
 
+/*
+ * Whether consuming from `sequence` on works towards the next blocks that retention can free. It is false far ahead of
+ * the oldest block, because another group or an unfinished job then keeps that block and all later ones.
+ */
+bool retention_frees_next(struct walrus_topic *topic, uint64_t sequence);
+
 /* Sets expired_by_open in the topics that follow the log's retention. Call it before the janitor starts. */
 void retention_measure_open(struct walrus_log *log);
 

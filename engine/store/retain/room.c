@@ -27,6 +27,9 @@
 #define JOBS_BYTES_MAX (16 * MIB)
 #define JOBS_DIVISOR 64U
 #define PACK_DIVISOR 4U
+#define NEW_NAMES_BYTES (8 * KIB)
+#define RESULTS_DIVISOR 8U
+#define RESULTS_PACK_BYTES (128 * KIB) /* to pack the first results when they have used up their own share */
 #define IDS_NOTE_BYTES_MAX (4 * KIB)
 #define PRODUCER_NOTE_BYTES_MAX 168U
 #define FEW_CURSORS 8U /* the cursor file and the catalog are written so far ahead */
@@ -63,6 +66,18 @@ static uint64_t pack_share(struct walrus_log *log)
     if (!packer_is_on(&log->packer) || waiting_bytes <= ROOM_SMALL_LOG_BYTES)
         return 0;
     return min_u64((waiting_bytes - ROOM_SMALL_LOG_BYTES) / PACK_DIVISOR, log->options.block_bytes_max);
+}
+
+/*
+ * A filter frees nothing until it has finished a whole block, so this is for the results of one. The filter may be the
+ * log's first worker, whose share for jobs then comes out of this one.
+ */
+static uint64_t results_share(struct walrus_log *log, uint64_t block_bytes)
+{
+    if (block_bytes <= MODEST_LOG_BYTES)
+        return 0;
+    const uint64_t bytes = min_u64((block_bytes - MODEST_LOG_BYTES) / RESULTS_DIVISOR, log->options.block_bytes_max);
+    return bytes + (expects_jobs(log) ? 0 : jobs_share(log, block_bytes));
 }
 
 /* Keeps four bits, so that a growing log seldom changes the file. */
@@ -118,10 +133,14 @@ static struct ballast_shares all_shares(struct walrus_log *log)
         consumer += jobs_share(log, block_bytes);
     shares.bytes[BALLAST_FOR_REMOVAL] = coarse(removal);
     shares.bytes[BALLAST_FOR_CONSUMER] = coarse(consumer);
-    /* Any use may have to create a file, and can draw on the last share. */
+    /* A more urgent use may have to create a file, and can draw on this share. */
     shares.bytes[BALLAST_FOR_PACK] = coarse(pack_share(log)) + log->room.ballast.io->name_bytes;
     /* In the first share, a lack of this much space would leave nothing for consumers. */
     shares.bytes[BALLAST_FOR_PACK] += ids_bytes;
+    if (packer_is_on(&log->packer) && block_bytes > MODEST_LOG_BYTES)
+        shares.bytes[BALLAST_FOR_PACK] += RESULTS_PACK_BYTES;
+    shares.bytes[BALLAST_FOR_NAME] = NEW_NAMES_BYTES;
+    shares.bytes[BALLAST_FOR_RESULTS] = coarse(results_share(log, block_bytes));
     return shares;
 }
 
@@ -182,7 +201,11 @@ void room_settle(struct walrus_log *log)
 void room_before_growth(struct walrus_log *log, uint64_t bytes)
 {
     atomic_store(&log->room.growth_bytes, bytes);
-    ballast_fill(&log->room.ballast);
+    /* Otherwise new blocks would use up the space that segment files have reserved, and leave the ballast short. */
+    if (io_lacks_room(ballast_fill(&log->room.ballast)) && atomic_load(&log->segments.reserved_bytes) > 0) {
+        segment_set_unreserve(&log->segments);
+        ballast_fill(&log->room.ballast);
+    }
 }
 
 /* Records from Kafka have metadata even without a key or a due time. */

@@ -18,6 +18,7 @@
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_faults.h"
 
+#define DRAWN_BLOCK_BYTES ((uint64_t)64 << 10) /* smaller blocks would waste the ballast, and pack poorly */
 #define FIRST_BLOCK_BYTES 4096u
 #define BATCH_BLOCK_MAX ((uint64_t)64 << 20)
 /* Of a topic whose space is limited: what is freed is whole blocks, and the last one stays. */
@@ -250,9 +251,9 @@ static enum walrus_code keep_to_limit(struct walrus_topic *topic, const struct b
     return WALRUS_OK;
 }
 
-/* A place for the block, which may be shortened to `least` bytes. */
-static enum walrus_code find_space(struct walrus_topic *topic, uint64_t least, uint64_t spare_bytes, struct block *made,
-                                   struct walrus_error *error)
+/* A place for the block, which may be shortened to `least` bytes. `enough` would hold the whole append. */
+static enum walrus_code find_space(struct walrus_topic *topic, uint64_t least, uint64_t enough, uint64_t spare_bytes,
+                                   struct block *made, struct walrus_error *error)
 {
     struct segment_set *segments = &topic->log->segments;
     bool synced = topic_sync_policy(topic).mode == WALRUS_SYNC_EACH;
@@ -262,6 +263,16 @@ static enum walrus_code find_space(struct walrus_topic *topic, uint64_t least, u
         topic->log->before_growth(topic->log, made->bytes);
     enum walrus_code code = segment_set_allocate(segments, lane, made->bytes, spare_bytes, may_wait, &made->segment,
                                                  &made->segment_offset, error);
+    struct ballast_draw draw = {&topic->log->room.ballast, BALLAST_FOR_RESULTS, 0, 0};
+    if (code == WALRUS_E_NO_SPACE && topic->writer.may_draw) {
+        uint64_t offered = ballast_offers(draw.ballast, draw.use) / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT;
+        made->bytes = min_u64(made->bytes, max_u64(enough, DRAWN_BLOCK_BYTES));
+        made->bytes = draw.bytes = max_u64(min_u64(made->bytes, offered), least);
+        /* The block takes only what the ballast has released, so it needs no check of the spare bytes. */
+        while (ballast_retry(&draw, code == WALRUS_E_NO_SPACE && offered >= least))
+            code = segment_set_allocate(segments, lane, made->bytes, 0, may_wait, &made->segment, &made->segment_offset,
+                                        error);
+    }
     if (code == WALRUS_E_NO_SPACE && made->bytes > least) {
         /* Fill the disk to its end with small blocks before refusing. */
         made->bytes = least;
@@ -350,8 +361,8 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
     if (limited && log->options.topic_bytes_max > 0)
         code = keep_to_limit(topic, previous, max_u64(need, want) + overhead, &made->bytes, error);
     if (code == WALRUS_OK)
-        code = find_space(topic, round_up(need + overhead, BLOCK_ALIGNMENT), limited ? log->options.free_bytes_min : 0,
-                          made, error);
+        code = find_space(topic, round_up(need + overhead, BLOCK_ALIGNMENT), round_up(want + overhead, BLOCK_ALIGNMENT),
+                          limited ? log->options.free_bytes_min : 0, made, error);
     if (code != WALRUS_OK) {
         free(made);
         return code;

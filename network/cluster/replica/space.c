@@ -276,6 +276,7 @@ enum walrus_code space_admit(void *context, uint64_t bytes, struct walrus_error 
     if (update_room(replica, space_measure(replica)) >= needed)
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_NO_SPACE, ENOSPC,
-                        "%s full, apart from the cluster's reserve; free some disk space, or trim or remove topics",
+                        "%s full, apart from the cluster's reserve; free some disk space, or trim or remove topics "
+                        "that you no longer need",
                         replica->space.own_room_bytes < needed ? "this node's disk is" : "the disks of most nodes are");
 }

@@ -13,4 +13,5 @@ on_memory += {
   'split_crash': files('test_split_crash.c'),
   'undo_crash': files('test_undo_crash.c'),
   'way_out': files('test_way_out.c'),
+  'work_off': files('test_work_off.c'),
 }

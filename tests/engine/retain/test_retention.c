@@ -320,6 +320,12 @@ static void what_is_read_takes_its_files_along(void **state)
     temp_log_close(temp);
 }
 
+/* On a real disk, log_disk_bytes() leaves out hidden files already. */
+static uint64_t bytes_without_ballast(const struct temp_log *temp)
+{
+    return log_disk_bytes(temp) - (temp->disk ? memory_disk_file_bytes(temp->disk, BALLAST_NAME) : 0);
+}
+
 /* What is reserved for blocks to come goes with a close; the next open still finds the files as the mark has them. */
 static void a_closed_log_reserves_nothing(void **state)
 {
@@ -331,14 +337,14 @@ static void a_closed_log_reserves_nothing(void **state)
     for (uint64_t round = 1; round <= 3; round++) {
         for (int i = 0; i < 30; i++)
             OK(walrus_append(topic, data, BYTES, 0, NULL, &failure));
-        uint64_t block_bytes = info_of(topic).block_bytes, open_bytes = log_disk_bytes(temp);
+        uint64_t block_bytes = info_of(topic).block_bytes, open_bytes = bytes_without_ballast(temp);
         uint64_t reserved_bytes = log_info_of(temp).reserved_bytes;
         topic = reopen(temp, topic);
         assert_true(reserved_bytes > 2 * BYTES);
         assert_true(open_bytes > block_bytes + reserved_bytes);
         assert_true(open_bytes < block_bytes + reserved_bytes + BYTES / 2);
         assert_int_equal(log_info_of(temp).reserved_bytes, 0);
-        assert_true(log_disk_bytes(temp) < block_bytes + BYTES / 2);
+        assert_true(bytes_without_ballast(temp) < block_bytes + BYTES / 2);
         assert_int_equal(log_info_of(temp).recovery_walked_bytes, 0);
         assert_int_equal(log_info_of(temp).recovered_damages, 0);
         assert_int_equal(info_of(topic).next_sequence, 30 * round);

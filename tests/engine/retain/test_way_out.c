@@ -381,7 +381,9 @@ static void the_ballast_is_small_beside_the_log(void **state)
     assert_false(file_exists(temp, BALLAST_NAME));
     for (unsigned i = 0; i < 20; i++)
         OK(append_large(topic, 0));
-    assert_in_range(ballast_bytes(temp), 64 * KIB, 128 * KIB);
+    const uint64_t for_results = ballast_offers(&temp->log->room.ballast, BALLAST_FOR_RESULTS);
+    assert_in_range(for_results, 256 * KIB, 768 * KIB);
+    assert_in_range(ballast_bytes(temp) - for_results, 64 * KIB, 128 * KIB);
     close_with_topic(temp, topic);
 }
 
@@ -393,13 +395,13 @@ static void the_first_worker_of_a_modest_log_finds_its_share(void **state)
     OK(append_large(topic, 0));
     OK(append_large(topic, 0));
     close_with_topic(temp, topic);
-    assert_in_range(ballast_bytes(temp), 48 * KIB, 56 * KIB);
+    assert_in_range(ballast_bytes(temp), 56 * KIB, 64 * KIB);
     temp_log_open(temp);
     take_free_space(temp);
     topic = line_topic(temp, "t");
     struct walrus_cursor *worker = open_cursor(topic, NULL);
     OK(walrus_cursor_set(worker, 1, &failure));
-    assert_in_range(ballast_offers(&temp->log->room.ballast, BALLAST_FOR_CONSUMER), 48 * KIB, 56 * KIB);
+    assert_in_range(ballast_offers(&temp->log->room.ballast, BALLAST_FOR_CONSUMER), 56 * KIB, 64 * KIB);
     close_cursor(worker);
     close_with_topic(temp, topic);
 }

@@ -12,6 +12,9 @@ mount_tests += {
   'records, many readers': [[files('records.sh'), '300', '80'], ['programs', 'extra']],
   'shippers': [files('shippers.sh'), ['programs', 'threads']],
   'views': [files('views.sh'), 'programs', 'programs'],
+  'work_off on ext4': [[files('work_off.sh'), 'ext4'], ['programs', 'extra']],
+  'work_off on tmpfs': [[files('work_off.sh'), 'tmpfs'], 'programs'],
+  'work_off on xfs': [[files('work_off.sh'), 'xfs'], ['programs', 'extra']],
   'write': [files('write.sh'), ['programs', 'threads'], ['programs', 'threads']],
 }
 uring_cat = executable('uring_cat', 'uring_cat.c', dependencies: uring)
