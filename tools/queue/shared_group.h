@@ -9,7 +9,10 @@
 
 #include "tools/queue/consume_turn.h"
 
-/* Call it once the lane's cursor is open, so that the later of two filters sees the other. It warns at most once. */
+/*
+ * Call it once the lane's cursor is open, and again before a job starts, because the log lists no workers until the
+ * group's first take. It warns at most once, and asks nothing after the first job has ended.
+ */
 void shared_group_warn(struct consume *consume);
 
 #endif

@@ -37,5 +37,15 @@ expect "the former leader" whole "$(cat "$WORK/m1/.drain/@slow/jobs")"
 for node in 1 2 3; do
     eventually "node $node has the delays" has "$node" "slow.delayed 3"
 done
+
+# The batch of a killed stage has not failed, so it gets no backoff.
+seq 4 >>"$WORK/m2/numbers"
+stage=("$WALRUS" -D "$WORK/d2" consume -g slow --batch 2 --output copy numbers)
+"${stage[@]}" --exec "touch '$WORK/began'; exec sleep 600" &
+eventually "the stage begins" test -e "$WORK/began"
+kill -9 $!
+wait $! 2>/dev/null
+"${stage[@]}" -- cat
+expect "the order after a kill" "1 2 3 4" "$(on 2 cat copy | xargs)"
 on 2 cluster verify >"$WORK/verified" || fail "the nodes differ: $(cat "$WORK/verified")"
 cluster_finish

@@ -96,6 +96,16 @@ stage 1 --exec 'sed -n p'
 was_silent
 kill $follower
 wait $follower
+# This filter is alone when it starts.
+in=late out=late-out
+touch mnt/late
+"$WALRUS" consume --follow -n 1 --output "$out" "$in" -- cat 2>said &
+eventually has_workers 1
+exec 5<>mnt/.work/late
+echo 1 >>mnt/late
+wait $!
+exec 5>&-
+said "another consumer also reads 'late'"
 
 # ---- a killed batch keeps its place under a backoff, also if the log dies with the worker ----
 w group create patient --backoff 1h --max-deliveries 3 --dead-letter dead

@@ -8,7 +8,7 @@
 
 /* ---- what the level and the fence turn on in the log ---- */
 
-enum feature { PRIVATE = 1, LABELS = 2, SCHEDULES = 4, STEERS = 8, FORWARDS = 16, RULES_OF_5 = 32 };
+enum feature { PRIVATE = 1, LABELS = 2, SCHEDULES = 4, STEERS = 8, FORWARDS = 16, RULES_OF_5 = 32, RULES_OF_6 = 64 };
 
 static unsigned features;
 static _Thread_local uint64_t time_of_log_ns;
@@ -26,6 +26,7 @@ NOTE_FEATURE(walrus_replica_label_dead_letters, LABELS)
 NOTE_FEATURE(walrus_replica_schedule_jobs, SCHEDULES)
 NOTE_FEATURE(walrus_replica_steer_jobs, STEERS)
 NOTE_FEATURE(walrus_replica_enable_level_5, RULES_OF_5)
+NOTE_FEATURE(walrus_replica_enable_level_6, RULES_OF_6)
 NOTE_FEATURE(walrus_replica_forward_dead_letters, FORWARDS)
 
 REPLACE(void, walrus_replica_set_time, struct walrus_log *log, uint64_t now_ns)
@@ -60,19 +61,20 @@ static void a_log_behaves_as_its_level_says_also_after_a_restart(void **state)
 {
     const unsigned of_level_2 = PRIVATE | LABELS;
     const unsigned of_level_4 = of_level_2 | SCHEDULES | STEERS;
-    const unsigned of_level[] = {0, 0, of_level_2, of_level_2 | SCHEDULES, of_level_4, of_level_4 | RULES_OF_5};
+    const unsigned of_level_5 = of_level_4 | RULES_OF_5;
+    const unsigned of_level[] = {0, 0, of_level_2, of_level_2 | SCHEDULES, of_level_4, of_level_5, of_level_5 | RULES_OF_6};
     (void)state;
     features = 0;
     rig_found(LEVEL_1);
-    for (uint64_t level = LEVEL_1; level <= LEVEL_5; level++) {
+    for (uint64_t level = LEVEL_1; level <= LEVEL_6; level++) {
         OK(command_of_peer(COMMAND_LEVEL, level));
         assert_features_outlast_restart(of_level[level]);
         assert_int_equal(machine->level, level);
     }
     command_fence(FENCE_CHOOSE);
-    assert_features_outlast_restart(of_level[LEVEL_5]);
+    assert_features_outlast_restart(of_level[LEVEL_6]);
     command_fence(FENCE_CLOSE);
-    assert_features_outlast_restart(of_level[LEVEL_5] | FORWARDS);
+    assert_features_outlast_restart(of_level[LEVEL_6] | FORWARDS);
 }
 
 /* ---- the state beside the log ---- */
