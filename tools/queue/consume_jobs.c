@@ -233,7 +233,8 @@ void consume_jobs_retire_cursor(struct consume *consume)
 
 /* ---- starting and waiting ---- */
 
-bool consume_jobs_worker_has_ended(const struct service_worker *worker)
+/* Of another machine's worker, nothing is known. This process itself has no job, so it can only have lost a cursor. */
+static bool has_ended(const struct service_worker *worker)
 {
     const struct service_worker self = service_worker_here((uint32_t)getpid());
 
@@ -265,8 +266,7 @@ void consume_jobs_await_predecessor(struct consume *consume)
             continue;
         }
         /* A live worker in another PID namespace can look ended, but it moves on to its next job. */
-        if (!consume_jobs_worker_has_ended(&report.held_worker) ||
-            (awaited != WALRUS_NO_JOB && report.held_sequence != awaited))
+        if (!has_ended(&report.held_worker) || (awaited != WALRUS_NO_JOB && report.held_sequence != awaited))
             return;
         awaited = report.held_sequence;
     } while (monotonic_ms() < until_ms && out_idle(&std_out, PREDECESSOR_POLL_MS));

@@ -30,8 +30,4 @@ enum walrus_code consume_jobs_wait(struct consume *consume, int ms, struct walru
  */
 void consume_jobs_retire_cursor(struct consume *consume);
 
-/* False for a worker of another machine, of which nothing is known. True for this process, which may have lost a
- * cursor. */
-bool consume_jobs_worker_has_ended(const struct service_worker *worker);
-
 #endif

@@ -62,7 +62,8 @@ static void a_log_behaves_as_its_level_says_also_after_a_restart(void **state)
     const unsigned of_level_2 = PRIVATE | LABELS;
     const unsigned of_level_4 = of_level_2 | SCHEDULES | STEERS;
     const unsigned of_level_5 = of_level_4 | RULES_OF_5;
-    const unsigned of_level[] = {0, 0, of_level_2, of_level_2 | SCHEDULES, of_level_4, of_level_5, of_level_5 | RULES_OF_6};
+    const unsigned of_level[] = {
+        0, 0, of_level_2, of_level_2 | SCHEDULES, of_level_4, of_level_5, of_level_5 | RULES_OF_6};
     (void)state;
     features = 0;
     rig_found(LEVEL_1);
