@@ -66,9 +66,9 @@ enum walrus_code walrus_partition_unlink(struct walrus_log *log, const char *nam
                                          bool *restorable, struct walrus_error *error);
 
 /*
- * Like walrus_topic_rename(), but a topic that has `new_name` is removed as by walrus_topic_unlink(), in the same atomic
- * step. So `new_name` always stands for one of the two topics, also after a crash. `restorable` (may be NULL) tells
- * whether a topic was replaced and can be restored.
+ * Like walrus_topic_rename(), but a topic that has `new_name` is removed as by walrus_topic_unlink(), in the same
+ * atomic step. So `new_name` always stands for one of the two topics, also after a crash. `restorable` (may be NULL)
+ * tells whether a topic was replaced and can be restored.
  *
  * WALRUS_E_EXISTS if `new_name` is a namespace, a partitioned topic, or `name` itself. WALRUS_E_BUSY also while a group
  * with a cursor in the replaced topic is reserved.
