@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "service/base/buffer.h"
-#include "tools/cli/location.h"
 #include "tools/cli/remote_log.h"
 
 #define OPENING "`walrus "
@@ -38,17 +37,7 @@ static void add_option(struct buffer *line, const char *option, const char *valu
     buffer_printf(line, "%s", quote);
 }
 
-static void add_log(struct buffer *line, const struct cli *cli)
-{
-    const char *dir = cli->has_paths ? cli_location()->root : cli->data_dir;
-
-    add_option(line, "-D", dir);
-    add_option(line, "-k", cli->instance_key);
-    if (remote_log_credential() != getenv("WALRUS_CREDENTIAL"))
-        add_option(line, "--credential", remote_log_credential());
-}
-
-void advice_print(const struct cli *cli, const char *prefix, const char *text)
+void advice_print(const char *dir, const char *key, const char *prefix, const char *text)
 {
     struct buffer line = {0};
     const char *rest = text;
@@ -59,8 +48,12 @@ void advice_print(const struct cli *cli, const char *prefix, const char *text)
 
         buffer_append(&line, rest, (size_t)(words - rest) + length);
         rest = words + length;
-        if (cli->command != NULL && lacks_log(words, length))
-            add_log(&line, cli);
+        if (!lacks_log(words, length))
+            continue;
+        add_option(&line, "-D", dir);
+        add_option(&line, "-k", key);
+        if (remote_log_credential() != getenv("WALRUS_CREDENTIAL"))
+            add_option(&line, "--credential", remote_log_credential());
     }
     buffer_append(&line, rest, strlen(rest) + 1);
     (void)fprintf(stderr, "%s%s\n", prefix, line.failed ? text : line.chars);

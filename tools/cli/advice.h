@@ -2,12 +2,10 @@
 #ifndef WALRUS_TOOLS_ADVICE_H
 #define WALRUS_TOOLS_ADVICE_H
 
-#include "tools/cli/cli.h"
-
 /*
- * Prints `prefix` and `text` as a line on stderr. If the command line has named the log, each `walrus ...` in the text
- * that needs a log gets the options that name it. Without them it would use the default log.
+ * Prints `prefix` and `text` as a line on stderr. Each `walrus ...` in the text that needs a log gets -D `dir` and
+ * -k `key`, unless they are NULL. Without them it would use the default log.
  */
-void advice_print(const struct cli *cli, const char *prefix, const char *text);
+void advice_print(const char *dir, const char *key, const char *prefix, const char *text);
 
 #endif

@@ -16,9 +16,9 @@
 #include "service/parse/words.h"
 #include "tools/cli/abbreviations.h"
 #include "tools/cli/advice.h"
+#include "tools/cli/location.h"
 #include "tools/cli/remote_log.h"
 #include "tools/cli/rule_options.h"
-#include "tools/cli/setting_words.h"
 
 static atomic_int stop_signal;
 
@@ -82,7 +82,7 @@ static const struct argp short_help_argp = {.options = short_help_options, .pars
 struct parse_input {
     struct cli *cli;
     void *args;
-    unsigned quoted; /* from setting_words_prepare() */
+    unsigned quoted; /* from cli_prepare_settings() */
 };
 
 /* "TOPIC" is "a topic" in a sentence. */
@@ -154,7 +154,7 @@ static error_t parse_command(int key, char *argument, struct argp_state *state)
         return 0;
     case ARGP_KEY_END:
         state->input = input->args;
-        setting_words_take(input->cli, input->quoted, state);
+        cli_take_settings(input->cli, input->quoted, state);
         state->input = input;
         check_arguments(input->cli, state);
         break;
@@ -180,7 +180,7 @@ void cli_parse(struct cli *cli, int argc, char **argv, void *args)
                               .args_doc = cli->command->arguments,
                               .doc = cli->command->doc,
                               .children = children};
-    struct parse_input input = {cli, args, setting_words_prepare(cli->command, argc, argv)};
+    struct parse_input input = {cli, args, cli_prepare_settings(cli->command, argc, argv)};
     struct walrus_error error;
     error_t failed;
 
@@ -274,6 +274,14 @@ void cli_set_subject(const char *name)
     subject = name;
 }
 
+static void print_line(const struct cli *cli, const char *prefix, const char *text)
+{
+    if (cli->command == NULL) /* the text suggests how a command is spelled */
+        fprintf(stderr, "%s%s\n", prefix, text);
+    else
+        advice_print(cli->has_paths ? cli_location()->root : cli->data_dir, cli->instance_key, prefix, text);
+}
+
 static void say(const struct cli *cli, const char *about, const char *format, va_list arguments)
 {
     char *text = NULL;
@@ -284,7 +292,7 @@ static void say(const struct cli *cli, const char *about, const char *format, va
     fprintf(stderr, cli->command != NULL ? "walrus %s: " : "walrus: ", cli->command != NULL ? cli->command->name : "");
     if (about != NULL)
         fprintf(stderr, "%s: ", about);
-    advice_print(cli, "", text != NULL ? text : format);
+    print_line(cli, "", text != NULL ? text : format);
     funlockfile(stderr);
     free(text);
 }
@@ -346,7 +354,7 @@ int cli_fail(const struct cli *cli, const struct walrus_error *error, const char
         hint = default_hint(error->code);
     cli_error(cli, 0, "%s", error->message[0] != '\0' ? error->message : walrus_code_name(error->code));
     if (hint != NULL)
-        advice_print(cli, "  hint: ", hint);
+        print_line(cli, "  hint: ", hint);
     /* The library's refusals on behalf of a topic's permissions. */
     if (error->code == WALRUS_E_INVALID && error->system_errno == EACCES)
         return CLI_PERMISSION;

@@ -59,6 +59,19 @@ enum { CLI_KEY_JSON = 0x1000, CLI_KEY_CREDENTIAL, CLI_KEY_REMOTE_TIMEOUT, CLI_KE
 void cli_parse(struct cli *cli, int argc, char **argv, void *args);
 
 /*
+ * cli_parse() calls this before argp reorders `argv`. Returns the number of words after `--`, if they may be a
+ * command to run. It turns a flag of the wrong table, such as --retention for a group, into a word, so that it gets
+ * the same advice.
+ */
+unsigned cli_prepare_settings(const struct command *command, int argc, char **argv);
+
+/*
+ * Gives NAME=VALUE to the command's parser, whose input must be in `state`, and removes them from cli->arguments. A
+ * setting that belongs to another command ends the process, with a message that names that command.
+ */
+void cli_take_settings(struct cli *cli, unsigned quoted, struct argp_state *state);
+
+/*
  * Replaces paths in the place of topics by the topics' names, and selects the log of their mount, or the one that
  * an argument names. cli_parse() does this. After a failure nothing has changed. WALRUS_E_NOT_FOUND means that the
  * mount may still come.

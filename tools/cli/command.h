@@ -33,7 +33,7 @@ struct command {
     const struct argp_option *options; /* its own, or NULL */
     const struct rule_table *rules;    /* each of these settings adds a flag (rule_options.h); or NULL */
     bool creates;                      /* the flags set up something new, which their help mentions */
-    bool parses_settings;              /* it takes NAME=VALUE of its table itself, instead of setting_words.h */
+    bool parses_settings;              /* it takes NAME=VALUE of its table itself, instead of cli_take_settings() */
     const char *missing_topic_hint;    /* replaces the usual hint if cli_on_topic() finds no such topic; or NULL */
     /* Takes an option of its own; with ARGP_KEY_END says (argp_error) which of them do not go together. state->input is
      * what cli_parse() was given. NULL: there is nothing to take. */

@@ -1,5 +1,9 @@
-#include "tools/cli/setting_words.h"
-
+/*
+ * cli_settings.c - takes an argument NAME=VALUE as the flag --NAME=VALUE, if NAME is a setting of topics or groups.
+ *
+ * `topic config` and `group ls` print settings in this form, so users type it wherever a flag would do. A name may
+ * contain '=' too. So any other word stays an argument, and so does the first one of a command that would have none.
+ */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,6 +12,7 @@
 
 #include "service/rules/group_rules.h"
 #include "service/rules/topic_rules.h"
+#include "tools/cli/cli.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cli/rule_options.h"
 
@@ -84,7 +89,7 @@ static void refuse(struct cli *cli, const char *name, const char *value)
                    strcmp(name, "max-deliveries") == 0 ? " dead-letter=failed" : ""));
 }
 
-unsigned setting_words_prepare(const struct command *command, int argc, char **argv)
+unsigned cli_prepare_settings(const struct command *command, int argc, char **argv)
 {
     static char word[PATH_MAX];
     char name[NAME_BYTES];
@@ -113,7 +118,7 @@ static bool is_word_of_setting(const struct command *command, const char *word)
     return is_setting(name_of(word, name)) || key_of(command, name) != 0;
 }
 
-void setting_words_take(struct cli *cli, unsigned quoted, struct argp_state *state)
+void cli_take_settings(struct cli *cli, unsigned quoted, struct argp_state *state)
 {
     const struct command *command = cli->command;
     unsigned count = cli->argument_count;
