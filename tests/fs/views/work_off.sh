@@ -61,6 +61,7 @@ seq 100000 >>"$MNT/app" || fail "the filter has freed no space"
 fill
 filter copies 'sed "p;p;p"' 2>"$WORK/messages" && fail "results that are larger than their jobs have fitted"
 grep -q "store the results: the disk is full" "$WORK/messages" || fail "the message: $(cat "$WORK/messages")"
+grep -q "hint: keep the input topic" "$WORK/messages" || fail "the hint: $(cat "$WORK/messages")"
 "$WALRUS" -D "$MNT" consume web >/dev/null || fail "consuming after those results"
 rm "$MNT/copies" || fail "deleting after those results"
 stop
