@@ -167,8 +167,10 @@ static void the_ballast_grows_into_reserved_space(void **state)
     while (info_of(backlog.input).block_bytes < 4 * MIB || atomic_load(&temp->log->segments.reserved_bytes) < 900 * KIB)
         OK(walrus_append(backlog.input, line, sizeof(line), 0, NULL, &failure));
     temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
-    assert_true(fill(&backlog));
-    OK(run_filter(&backlog, 20, false));
+    const uint64_t offered_before = offered_bytes(&backlog, BALLAST_FOR_RESULTS);
+    for (uint64_t bytes = 0; bytes < 2 * BLOCK_BYTES + 64 * KIB; bytes += LINE_BYTES)
+        OK(walrus_append(backlog.input, line, sizeof(line), 0, NULL, &failure));
+    assert_true(offered_bytes(&backlog, BALLAST_FOR_RESULTS) > offered_before);
     close_backlog(&backlog);
 }
 
