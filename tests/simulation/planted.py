@@ -100,7 +100,7 @@ BUGS = {
     "early-digest-confirms-copy": ("raft/votes.c", "situations", "        extend_copy(replica);\n", ""),
     "outvoted-log-is-not-kept": ("replica/heal.c", "majorities", "if (replaced_logs_add(",
                                  "if (false && replaced_logs_add("),
-    "early-copy-leads-alone": ("raft/votes.c", "majorities", "RAFT_LEADER && majority_is_unknown(node->replica)",
+    "early-copy-leads-alone": ("raft/votes.c", "situations", "RAFT_LEADER && majority_is_unknown(node->replica)",
                                "RAFT_LEADER && false"),
     "recovery-ignores-election": ("recovery/recovery_plan.c", "majorities", "&& can_elect(&copies))",
                                   "&& can_elect(&copies) && false)"),

@@ -76,42 +76,12 @@ static void restore_copy(struct sim_node *node)
     node->may_refuse_start = true;
 }
 
-static void start_copy_alone(void)
-{
-    restore_copy(first);
-    first->keeps_seeds = true;
-    first->config.seed_count = 0;
-    start_and_await(first);
-    first->keeps_seeds = false;
-    SIM_CHECK(drill_append(first, TOPIC, TOPIC) != WALRUS_OK, "a copy of the only voter acknowledges an append");
-}
-
-/* With one other node, nobody can lead until the copy has heard of that node. */
-static void restore_early_copy(void)
-{
-    begin_topic();
-    take_copy(first);
-    start_and_await(first);
-    for (struct sim_node *node = second; node < sim.nodes + sim.settings.node_count; node++)
-        node_start(node);
-    sim_settle();
-    append(first);
-    sim_settle();
-    FOR_EACH_NODE(node)
-    drill_hold_down(node);
-    start_copy_alone();
-    for (struct sim_node *node = second; node < sim.nodes + sim.settings.node_count; node++)
-        node_start(node);
-    check_entries();
-    sim_count("early copies of the founder");
-}
-
 static void move_only_node(void)
 {
     begin_topic();
     take_copy(first);
-    start_copy_alone();
-    AWAIT(node_request(first, CLUSTER_RECOVER_REQUEST, "", NULL, NULL) == WALRUS_OK, "the operator cannot confirm it");
+    restore_copy(first);
+    start_and_await(first);
     append(first);
     check_entries();
     sim_count("moves of an only node");
@@ -266,9 +236,7 @@ static const struct drill {
     void (*run)(void);
     unsigned first_node_count;
     unsigned node_count;
-} drills[] = {{restore_early_copy, 1, 2},
-              {restore_early_copy, 1, 3},
-              {move_only_node, 1, 1},
+} drills[] = {{move_only_node, 1, 1},
               {move_only_copies, 3, 3},
               {outvote_one, 3, 3},
               {join_through_wrong_node, 2, 3},

@@ -37,15 +37,8 @@ static void print_node(const json_t *node)
 
 static void print_advice(const json_t *status)
 {
-    const json_t *nodes = json_object_get(status, "nodes");
     advise_on_level(status);
-    if (number_of(status, "leader") != 0)
-        return;
-    if (json_array_size(nodes) == 1 && json_is_false(json_object_get(json_array_get(nodes, 0), "votes")))
-        out_printf(&std_out, "\nThis node takes no writes, because its directory may be an old copy.\n"
-                             "If other nodes have joined since, start them. If there are none, run 'walrus cluster "
-                             "recover --yes'.\n");
-    else
+    if (number_of(status, "leader") == 0)
         out_printf(&std_out, "\nThe cluster has no leader. Start every node that can still run.\n"
                              "If a majority is lost for good or has lost its files, run 'walrus cluster recover'.\n");
 }

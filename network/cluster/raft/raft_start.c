@@ -9,6 +9,7 @@
 #include "network/cluster/raft/enroll.h"
 #include "network/cluster/replica/health.h"
 #include "network/cluster/replica/identity_store.h"
+#include "network/cluster/replica/majority.h"
 #include "network/cluster/replica/space.h"
 #include "network/cluster/raft_log/raft_check.h"
 #include "network/cluster/raft_log/raft_files.h"
@@ -54,9 +55,14 @@ static enum walrus_code fall_into_doubt(struct replica *replica, const char *why
                             "with what is left",
                             why, (unsigned long long)replica->group_id);
     (void)replica_note(replica, VOTE_DOUBTED);
-    /* votes.c says what such a node waits for. */
-    if (is_alone(replica))
+    if (is_alone(replica)) {
+        if (!has_lost && !majority_is_unknown(replica))
+            say(SAY_WARN,
+                "%s; this node takes writes as the cluster's only one. If other nodes have joined since the copy was "
+                "made, stop it now, because those writes would be lost",
+                why);
         return replica_store_identity(replica, error);
+    }
     if (has_lost)
         health_count_repair(replica, why);
     say(SAY_WARN, "%s; this node does not vote until it has caught up", why);
@@ -90,9 +96,6 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
     enum walrus_code code = check_owner(replica, &stored, error);
     if (code != WALRUS_OK)
         return code;
-    /* These files are no old copy, so their roster is current. A doubt from an earlier start may have another cause. */
-    if (witness == WITNESS_LOST && !replica_in_doubt(replica) && witness_has_seal(&replica->files))
-        replica->is_confirmed_alone = true;
     uint64_t truncation = node_files_read_truncation(&replica->files);
     int status = truncation != 0 ? raft_files_finish_truncation(path, truncation) : 0;
     /* The first check changes no file. The second one repairs them, after fall_into_doubt() has stored a loss. */

@@ -8,7 +8,6 @@
 #include "network/cluster/replica/health.h"
 #include "network/cluster/replica/identity_store.h"
 #include "network/cluster/replica/majority.h"
-#include "network/remote/router/directory_calls.h"
 
 /* In election timeouts. */
 #define CAUTION_TIMEOUTS 5
@@ -336,15 +335,6 @@ static bool find_highest_term(struct replica *replica, uint64_t *term)
     return all_answer || sound > voters - (voters / 2 + 1);
 }
 
-static void explain_wait(struct replica *replica)
-{
-    if (replica->id != DIRECTORY_SHARD && replica_has_siblings(replica))
-        return; /* the layout usually decides within a moment */
-    replica_complain(replica,
-                     "this node takes no writes, because its directory may be an old copy from before other "
-                     "nodes joined; start those nodes, or run 'walrus cluster recover --yes' if there are none");
-}
-
 /*
  * A node in doubt does not know for whom it has voted. So it stores a vote for itself in the highest term, and then
  * cannot give a second vote in that term or an earlier one.
@@ -355,10 +345,8 @@ static void abstain(struct raft_node *node)
 {
     struct raft *raft = &node->raft;
     uint64_t term = raft->current_term;
-    if (raft_state(raft) != RAFT_LEADER && majority_is_unknown(node->replica)) {
-        explain_wait(node->replica);
+    if (raft_state(raft) != RAFT_LEADER && majority_is_unknown(node->replica))
         return;
-    }
     pthread_mutex_lock(&node->replica->mutex);
     bool wants_own_term = raft_state(raft) != RAFT_LEADER && may_lead_alone_locked(node);
     pthread_mutex_unlock(&node->replica->mutex);

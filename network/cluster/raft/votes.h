@@ -9,7 +9,7 @@
  *
  * A node in doubt that is the only voter leads only after all its standbys have answered, and know of no other voter.
  * If its own roster has another voter, it leads only if all members answer, none is in doubt, and none has a better log
- * or a later state. Then none has the promotion. If it knows no other member, it waits; see majority.h.
+ * or a later state. Then none has the promotion. A shard's only copy also waits for the layout; see majority.h.
  *
  * Some restores leave no trace. So for a moment after any start, a node also supports no candidate whose log is worse
  * than that of a voter that answers.

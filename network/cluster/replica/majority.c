@@ -1,5 +1,7 @@
 #include "network/cluster/replica/majority.h"
 
+#include "network/remote/router/directory_calls.h"
+
 struct majority majority_of_voters(enum majority_subject subject, const uint64_t *ids, unsigned count)
 {
     struct majority majority = {.subject = subject, .voter_count = count};
@@ -91,6 +93,8 @@ bool majority_is_unknown(struct replica *replica)
 {
     const struct roster *roster = &replica->identity.roster;
     if (!replica_in_doubt(replica) || replica->is_confirmed_alone)
+        return false;
+    if (replica->id == DIRECTORY_SHARD || !replica_has_siblings(replica))
         return false;
     pthread_mutex_lock(&replica->mutex);
     const bool is_alone = roster->count == 1 && roster->members[0].id == replica->config.node_id;

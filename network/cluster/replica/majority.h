@@ -46,8 +46,9 @@ bool majority_backs_leader(const struct report *leader, const struct roster *ros
 bool majority_is_present(struct replica *replica);
 
 /*
- * Whether the replica's files may be old, and list no other member. It is a majority of that roster, but other voters
- * may have joined since. It waits for one of them, for the operator's recovery, or for `is_confirmed_alone`.
+ * Whether the files of one of several shards may be old, and list no other member. The replica is a majority of that
+ * roster, but other voters may have joined since. It waits for one of them, for a recovery, or for
+ * `is_confirmed_alone`. The directory and a cluster without shards have no layout to ask, so they do not wait.
  */
 bool majority_is_unknown(struct replica *replica);
 

@@ -149,7 +149,7 @@ struct replica {
     atomic_bool keeps_files;   /* the log is rolled back to the image only in memory; see heal_roll_back() */
     atomic_bool is_full;
     atomic_bool has_backed_leader;  /* in this run, a leader has reported that a majority answers it */
-    atomic_bool is_confirmed_alone; /* the layout or a seal shows that no other node has joined; see majority.h */
+    atomic_bool is_confirmed_alone; /* the layout shows that no other node has joined; see majority.h */
     atomic_bool repair_pending;     /* the applier should look at `repair` */
     atomic_bool awaits_founder;     /* see discover.h */
     atomic_bool has_wrong_clock;

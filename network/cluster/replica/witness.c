@@ -105,16 +105,6 @@ enum witness_state witness_read(const struct node_files *files, struct raft_posi
     return is_original ? WITNESS_SOUND : WITNESS_COPIED;
 }
 
-bool witness_has_seal(const struct node_files *files)
-{
-    int fd = openat(files->shard_fd, NAME, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    const bool has_seal = traits_of(fd).has_seal;
-    close(fd);
-    return has_seal;
-}
-
 static bool write_out(const struct witness *witness)
 {
     const struct raft_position *stored = &witness->stored;

@@ -55,9 +55,6 @@ enum witness_state {
 
 enum witness_state witness_read(const struct node_files *files, struct raft_position *stored);
 
-/* Whether the file has its seal. That shows the original even if its bytes are damaged. */
-bool witness_has_seal(const struct node_files *files);
-
 /* Replaces the file by a new one with witness->stored, durably. */
 enum walrus_code witness_create(struct witness *witness, const struct node_files *files, struct walrus_error *error);
 

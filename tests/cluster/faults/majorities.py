@@ -14,7 +14,7 @@ from support.checks import expect, wait_until
 from support.nodes import Cluster
 from support.programs import WALRUS, noise, run, run_tests
 
-WAITS = "may be an old copy"
+WARNS = "takes writes as the cluster's only one"
 ANCESTORS_KEPT = 8
 
 
@@ -162,16 +162,24 @@ class OldCopies(unittest.TestCase):
                 node.kill()
             restore(first, first.disk / "copy")
             first.start("--write-timeout", "1s")
-            self.assertNotEqual(first.attempt("produce", "other", input="lost\n").returncode, 0)
-            self.assertIn(WAITS, first.messages_of_this_run())
+            insist(first, "produce", "other", input="apart\n")
+            self.assertIn(WARNS, first.messages_of_this_run())
             cluster.start_all(others)
+            if len(others) > 1:
+                insist(others[0], "topic", "create", "elected")
+            first.kill()
+            if len(others) == 1:
+                insist(others[0], "cluster", "recover", "--yes")
+            shutil.rmtree(first.data)
+            first.join = others[0].address
+            first.start()
             await_sound(*others, first)
             self.assertEqual(insist(first, "cat", "t"), "alone\ntogether\n")
 
-    def test_an_early_copy_of_the_first_node_waits_for_the_others(self):
+    def test_an_early_copy_of_the_first_node_does_not_harm_the_others(self):
         self.restore_early_copy(2, 3)
 
-    def test_an_early_copy_hears_of_a_node_that_cannot_lead_without_it(self):
+    def test_an_early_copy_does_not_harm_a_node_that_cannot_lead_without_it(self):
         self.restore_early_copy(2)
 
     def move_only_node(self, shard_count):
@@ -185,47 +193,20 @@ class OldCopies(unittest.TestCase):
             copy_directory(node.data, node.disk / "copy")
             restore(node, node.disk / "copy")
             node.raft_port = cluster.reserve_port()
-            node.launch()
-            wait_until(lambda: WAITS in node.messages_of_this_run(), "the node says what it waits for")
-            node.await_start()
-            node.kill()
-            if not shard_count:
-                self.assertEqual(node.walrus("cat", "t"), "before\n", "the wait has changed the files")
-            node.launch()
-            node.await_start()
-            advice = "walrus cluster recover" + ("" if shard_count else " --yes")
-            wait_until(lambda: advice in node.attempt("cluster", "status").stdout, "the status names the command")
-            node.walrus("cluster", "recover", "--yes")
-            node.walrus("produce", "t", input="after\n")
+            node.start()
+            insist(node, "produce", "t", input="after\n")
+            self.assertIn(WARNS, node.messages_of_this_run())
+            node.walrus("cluster", "recover", "--yes")  # version 0.2.5 asked for this, so scripts may run it
             node.stop()
             node.start()
             self.assertEqual(node.walrus("cat", "t"), "before\nafter\n")
             self.assertEqual(node.status()["cluster"], cluster_id)
 
-    def test_the_operator_confirms_a_copy_of_the_only_node(self):
+    def test_a_copy_of_the_only_node_takes_writes(self):
         self.move_only_node(0)
 
-    def test_the_operator_confirms_a_copy_of_the_only_node_with_shards(self):
+    def test_a_copy_of_the_only_node_with_shards_takes_writes(self):
         self.move_only_node(2)
-
-    def test_a_damaged_witness_makes_the_only_node_no_copy(self):
-        with Cluster(*FLAGS, has_mounts=False) as cluster:
-            node, = cluster.add(1)
-            node.walrus("produce", "t", input="before\n")
-            node.kill()
-            witness = node.data / ".shard-1" / "witness"
-            if witness.stat().st_blocks * 512 < 128 << 10:
-                self.skipTest("the file system reserves no space beyond a file's end")
-            with witness.open("r+b") as file:
-                file.write(b"damaged!")
-            copy_directory(node.data, node.disk / "copy")
-            node.start()
-            node.walrus("produce", "t", input="after\n")
-            self.assertEqual(node.walrus("cat", "t"), "before\nafter\n")
-            node.kill()
-            restore(node, node.disk / "copy")
-            node.launch()
-            wait_until(lambda: WAITS in node.messages_of_this_run(), "the copy of such a directory waits")
 
 
 class Released(unittest.TestCase):

@@ -156,12 +156,14 @@ static void judge_only_voter(void)
     replica->view.members_index = around(roster->index);
     replica->state.vote = VOTE_IN_DOUBT;
     replica->is_confirmed_alone = sim_percent(50);
-    all_answer &= roster->count > 1 || replica->is_confirmed_alone;
+    replica->config.order.is_placed = sim_percent(50);
+    const bool has_layout = replica->id != 0 && replica_has_siblings(replica);
+    all_answer &= roster->count > 1 || replica->is_confirmed_alone || !has_layout;
     RULE(!votes_allow_lead_at_start(&node), "a node in doubt does not lead at its start");
     votes_work(&node, sim_now_ms());
     RULE((node.caution.own_term != 0) ==
              (all_answer && !is_frozen(replica) && replica->view.members_index <= roster->index),
-         "the only voter waits for all members of its log and its roster, and without any for a confirmation");
+         "the only voter waits for all members of its log and its roster, and without any for the layout");
     RULE(node.caution.own_term == 0 || stored_term > highest_term, "the only voter leads in a new term");
 }
 
