@@ -377,6 +377,18 @@ static void note_new_cursor(const struct arguments *arguments, const struct topi
                  arguments->group, part->name, arguments->group, part->name);
 }
 
+/* A producer that adds the job again gets no error, so this is the moment to say it. */
+static void note_kept_ids(const struct cli *cli, const struct topic_part *part)
+{
+    struct walrus_topic_info info;
+
+    if (service_topic_info(part->topic, &info, NULL) == WALRUS_OK && info.is_unique)
+        cli_note(cli,
+                 "'%s' is unique and keeps the id of a cancelled job, so it leaves that job out as a repeat until the "
+                 "id expires; to add the job again, give it a new id with `walrus produce --id ID %s`",
+                 part->name, part->name);
+}
+
 static int steer(const struct topic_part *part, void *args)
 {
     struct arguments *arguments = args;
@@ -405,6 +417,8 @@ static int steer(const struct topic_part *part, void *args)
         print_changed(cli, part, &steering);
     if (arguments->changed == 0 && steering.changed > 0)
         note_new_cursor(arguments, part);
+    if (arguments->changed == 0 && steering.changed > 0 && arguments->action == JOB_CANCEL)
+        note_kept_ids(cli, part);
     arguments->changed += steering.changed;
     if (steering.changed > 0)
         print_notes(cli, &holders);
@@ -457,7 +471,8 @@ const struct command cmd_job_cancel = {
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Finishes jobs for one group without running them, durably. A worker that holds one loses it, and "
-           "`walrus consume` ends its command. Standard error names that worker.\v" SELECTION_HELP
+           "`walrus consume` ends its command. Standard error names that worker. A unique topic keeps the "
+           "job's id, so the same job needs a new id to be added again.\v" SELECTION_HELP
            "--json: one object: topic, group, cancelled.",
     .options = cancel_options,
     .run = run_job_cancel,
