@@ -13,6 +13,16 @@ static bool is_id_header(const struct walrus_field *field)
            memcmp(field->name.data, WALRUS_ID, field->name.length) == 0;
 }
 
+bool entry_id_is_empty(struct walrus_slice metadata)
+{
+    bool is_empty = false;
+    for (struct walrus_field field; metadata.length > 0 && metadata_next(&metadata, &field);) {
+        if (is_id_header(&field))
+            is_empty = field.value.data && field.value.length == 0;
+    }
+    return is_empty;
+}
+
 struct siphash_input entry_id_input(uint64_t log_id, struct walrus_slice payload, struct walrus_slice metadata)
 {
     struct walrus_slice header = {0};

@@ -11,4 +11,7 @@ struct bits128 entry_id(uint64_t log_id, struct walrus_slice payload, struct wal
 /* What the id is the hash of, for siphash_many(). */
 struct siphash_input entry_id_input(uint64_t log_id, struct walrus_slice payload, struct walrus_slice metadata);
 
+/* Whether the header with the id is empty. That is an id like any other in a stored entry, but appends refuse it. */
+bool entry_id_is_empty(struct walrus_slice metadata);
+
 #endif

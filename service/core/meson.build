@@ -3,6 +3,7 @@ service_sources += files(
   'apply_cursor.c',
   'backup.c',
   'compression.c',
+  'empty_id.c',
   'file_check.c',
   'handover.c',
   'holders.c',

@@ -12,7 +12,10 @@ extern "C" {
 
 /* ---- unique entries ---------------------------------------------------------------------------------------------- */
 
-/* The header with an entry's id. If it is missing or null, the id is the entry's key and payload. */
+/*
+ * The header with an entry's id. If it is missing or null, the id is the entry's key and payload. If it is empty, an
+ * append to a unique topic fails with WALRUS_E_INVALID.
+ */
 #define WALRUS_ID "walrus.id"
 
 /* A topic remembers so many ids, in at most 64 bytes of memory each. */

@@ -188,6 +188,21 @@ static enum walrus_code reserve_space(struct walrus_topic *topic, bool finishes_
     return io_lacks_room(rc) && !finishes_jobs ? error_system(error, rc, "reserve space for the ids") : WALRUS_OK;
 }
 
+/*
+ * An empty id mostly comes from a variable that is not set, and would make repeats of all later entries. A replica must
+ * give the result of older versions, so in a cluster the node that is asked refuses it.
+ */
+static bool refuses_empty_id(const struct walrus_topic *topic, const struct unique_offer *offer)
+{
+    if (!offer->metadata || offer->keeps_repeats || topic->log->is_replica)
+        return false;
+    for (size_t i = 0; i < offer->count; i++) {
+        if (entry_id_is_empty(offer->metadata[i]))
+            return true;
+    }
+    return false;
+}
+
 enum walrus_code unique_admit(struct walrus_topic *topic, struct unique_offer *offer, struct walrus_error *error)
 {
     struct topic_ids *ids = ids_of(topic);
@@ -195,6 +210,9 @@ enum walrus_code unique_admit(struct walrus_topic *topic, struct unique_offer *o
     if (!ids)
         return error_system(error, -ENOMEM, "check the ids");
     MUST(ids->admitted_count == 0);
+    if (refuses_empty_id(topic, offer))
+        return error_set(error, WALRUS_E_INVALID, EINVAL,
+                         "the header " WALRUS_ID " is empty; give the entry an id, or leave the header out");
     /* Ids from the future would otherwise stay, and keep all later ones from expiring. */
     if (id_table_newest_ms(&ids->table) > id_time_ms(time_ns) + CLOCK_SLACK_MS)
         id_table_set_back(&ids->table, id_time_ms(time_ns));

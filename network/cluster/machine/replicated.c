@@ -8,6 +8,7 @@
 
 #include "service/base/wait_scope.h"
 #include "network/cluster/machine/replica_handles.h"
+#include "service/core/empty_id.h"
 #include "service/core/holders.h"
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
@@ -247,6 +248,8 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
         code = replica_check_topics(service, mutation);
     if (code == WALRUS_OK)
         code = check_quotas(service, mutation);
+    if (code == WALRUS_OK)
+        code = empty_id_check(service, mutation);
     if (code != WALRUS_OK)
         return refuse(mutation, code);
     mutation_resolve(mutation, realtime_ns());

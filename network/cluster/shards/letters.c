@@ -262,6 +262,11 @@ static enum walrus_code append_once(struct round *round, const struct walrus_ent
     if (walrus_metadata_is_redriven(letter->metadata))
         batch.flags |= WALRUS_REDRIVEN;
     enum walrus_code code = has_results(letter) ? send_batch(&batch, error) : send_letter(round, &batch, error);
+    /* The target refuses an empty id, but the job is finished. Storing the whole list loses nothing. */
+    if (code == WALRUS_E_INVALID && has_results(letter)) {
+        batch.flags |= WALRUS_KEEP_REPEATS;
+        code = send_batch(&batch, error);
+    }
     if (code == WALRUS_E_EXISTS && has_results(letter)) /* a later epoch, which is what a refused number means too */
         code = error->code = SERVICE_E_OUT_OF_ORDER;
     if (code == WALRUS_OK && batch.receipt.sequence == WALRUS_REPEATED)

@@ -82,6 +82,16 @@ class ThreeCopies(Results):
     def test_kills_with_a_unique_target(self):
         self.check_kills("unique", True)
 
+    def test_results_with_an_empty_id_arrive(self):
+        """Their shard cannot refuse them, because it does not know that the target is unique."""
+        node = self.nodes[0]
+        self.prepare("empty", 3)
+        node.walrus("topic", "config", self.target, "unique=1h")
+        with open(node.mount / ".work" / self.source, "r+b", buffering=0) as queue:
+            for _ in self.jobs:
+                queue.write(f"@header\twalrus.id=\nemit {self.target}\t{queue.read(100).decode()}ack\n".encode())
+        wait_until(lambda: insist(node, "cat", self.target) == "".join(self.jobs), "the results have arrived")
+
     def test_equal_results_meet_in_one_partition(self):
         node = self.nodes[0]
         self.prepare("spread", 30)

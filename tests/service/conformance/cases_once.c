@@ -121,8 +121,15 @@ void test_unique_batches(void **state)
         OK(service_batch_complete(&numbered, &error));
         assert_int_equal(numbered.receipt.sequence == WALRUS_REPEATED, number == 1);
     }
-    expect_stream(unique, "a\na\nc\nd\ne\nf\n");
-    expect_stream(plain, "c\n");
+    /* An empty id would make repeats of different entries. Other topics store the header. */
+    const struct walrus_slice empty[] = {{0}, with_id("", room[0]), with_id("", room[1])};
+    const struct service_batch_entry mixed[] = {{unique, "g", 1}, {plain, "g", 1}, {unique, "h", 1}};
+    FAILS(WALRUS_E_INVALID,
+          service_append_with_metadata(unique, &(struct walrus_slice){"g", 1}, empty + 1, 1, 0, receipts, &error));
+    FAILS(WALRUS_E_INVALID, service_append_topics_with_metadata(service, mixed, empty, 3, 0, receipts, &error));
+    OK(service_append_topics_with_metadata(service, mixed, empty, 2, 0, receipts, &error));
+    expect_stream(unique, "a\na\nc\nd\ne\nf\ng\n");
+    expect_stream(plain, "c\ng\n");
     service_topic_close(unique);
     service_topic_close(plain);
 }

@@ -4,6 +4,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "service/core/empty_id.h"
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
 
@@ -49,6 +50,9 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     struct timespec now;
     if (mutation_must_not_wait(mutation))
         return SUBMIT_WOULD_WAIT;
+    mutation->result.code = empty_id_check(service, mutation);
+    if (mutation->result.code != WALRUS_OK)
+        return SUBMIT_DONE;
     clock_gettime(CLOCK_REALTIME, &now);
     mutation_resolve(mutation, (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec);
     struct command *command = malloc(sizeof *command + mutation_encoded_size(mutation));

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/core/empty_id.h"
 #include "service/core/holders.h"
 #include "service/base/clock.h"
 #include "network/remote/client/client.h"
@@ -93,6 +94,8 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
         return SUBMIT_PENDING;
     }
     mutation->result.code = barrier(service, BARRIER_NAMES, mutation->result.error);
+    if (mutation->result.code == WALRUS_OK)
+        mutation->result.code = empty_id_check(service, mutation);
     if (mutation->result.code == WALRUS_OK)
         apply(shard, mutation);
     return SUBMIT_DONE;

@@ -34,5 +34,48 @@ expect "a file is complete" "$(tail -n 1 part)" "$(w cat complete | tail -n 1)"
 head -c 8192 all | w produce plain
 expect "a topic that is not unique" "0 $(tail -n 1 part)" "$? $(w cat plain | tail -n 1)"
 
+# ---- the same through the mount ----
+fresh appended
+refused "Operation canceled" sh -c 'head -c 8192 all >>mnt/appended'
+# In a process with threads, any of them can be the one that closes the file.
+for threads in 0 0 8 8 8; do
+    python3 - $threads >>mnt/appended <<'END' &
+import os, sys, threading, time
+for _ in range(int(sys.argv[1])):
+    threading.Thread(target=time.sleep, args=(600,)).start()
+os.write(1, b"charge-0500 125")
+os.kill(os.getpid(), 9)
+END
+    wait $! 2>/dev/null
+done
+cat all >>mnt/appended
+same "after the repeat" all mnt/appended
+cp mnt/.walrus/errors said
+said "appended: dropped an unfinished last line of 15 bytes"
+printf x >>mnt/appended
+sh -c 'printf "y\nz"' >>mnt/appended
+expect "last lines without an end" "x y z" "$(tail -n 3 mnt/appended | xargs)"
+
+# ---- an empty id ----
+fresh ids
+echo job >>mnt/jobs
+# shellcheck disable=SC2317 # refused calls it
+by_emit() { { read -r _ <&5 && printf '@header\twalrus.id=\nemit ids\ta\n' >&5 && echo ack >&5; } 5<>mnt/.work/jobs; }
+refused "walrus.id is empty" w produce --header walrus.id= ids <<<a
+refused "walrus.id is empty" w batch <<<$'@header\twalrus.id=\nids\ta'
+refused "Invalid argument" bash -c "printf '@header\twalrus.id=\nids\ta\nCOMMIT\n' >mnt/.batch"
+expect "reasons for .batch" 1 "$(grep -c 'walrus.id is empty' mnt/.walrus/errors)"
+refused "Invalid argument" by_emit
+expect "reasons for emit" 2 "$(grep -c 'walrus.id is empty' mnt/.walrus/errors)"
+expect "nothing is stored, and the job is unfinished" job "$(cat mnt/ids && w consume jobs)"
+w produce --header walrus.id= plain <<<a || fail "a topic that is not unique refuses an empty id"
+
+# ---- a cancel ----
+echo job >>mnt/ids
+w job cancel --all ids >/dev/null 2>said
+said "keeps the id of a cancelled job"
+w job cancel --all plain >/dev/null 2>said
+expect "a cancel in another topic" "" "$(cat said)"
+
 stop
 finish
