@@ -90,6 +90,16 @@ for archive in "$here"/fixtures/{0.2.4-kafka*,0.2.5-kafka,0.2.5-kafka-closed}.ta
     walrus -D log check >check.txt || fail "$name: check fails after its jobs: $(cat check.txt)"
 done
 
+# The log remembers an empty id. It still does, but a further one is refused and is no repeat.
+unpack "$here/fixtures/0.2.5-remains.tar.gz"
+FAKETIME=$(printf %+d $((written + 600 - EPOCHSECONDS)))
+export FAKETIME
+./shifted -D log produce --header walrus.id= charges <<<second 2>produce.txt || true
+same "an empty id is refused" <(echo 1) <(grep -c 'walrus.id is empty' produce.txt)
+./shifted -D log produce charges <<<first
+same "the stored id is not that of the payload" <(echo first first) <(walrus -D log cat charges | xargs)
+same "ids" <(echo 2) <(./shifted -D log topic info --json charges | jq .unique_ids)
+
 for name in 0.2.4-unlinked 0.2.5-unlinked; do
     unpack "$here/fixtures/$name.tar.gz"
     FAKETIME=$(printf %+d $((written + 600 - EPOCHSECONDS)))
