@@ -236,12 +236,8 @@ static const struct drill {
     void (*run)(void);
     unsigned first_node_count;
     unsigned node_count;
-} drills[] = {{move_only_node, 1, 1},
-              {move_only_copies, 3, 3},
-              {outvote_one, 3, 3},
-              {join_through_wrong_node, 2, 3},
-              {recover_in_slow_election, 3, 3},
-              {boot_beside_lone_leader, 5, 5}};
+} drills[] = {{move_only_node, 1, 1},          {move_only_copies, 3, 3},         {outvote_one, 3, 3},
+              {join_through_wrong_node, 2, 3}, {recover_in_slow_election, 3, 3}, {boot_beside_lone_leader, 5, 5}};
 
 static const struct drill *chosen_drill(void)
 {
