@@ -54,13 +54,6 @@ foreach kind : have_cluster and have_raft_allocation ? ['ext4', 'xfs'] : []
     suite: ['plain', 'extra'], timeout: 300, args: [files('former_leader.py'), meson.project_build_root(), kind, '8192', 'frozen'])
 endforeach
 
-known_bugs += {'another program at a btrfs quota takes the ballast': {
-  'command': [python.full_path()] + full_disk_rig + ['--seed', '400', '--fs', 'quota', 'through=library', 'filler=greedy',
-    'meanwhile=killed', 'topics=300', 'groups=12'],
-  'shows': 'FINDING.*(Disk quota exceeded|finished jobs are back|files shrink)',
-  'depends': full_disk_programs, 'suite': 'extra', 'timeout': 300,
-}}
-
 foreach kind : have_cluster ? ['ext4', 'xfs', 'btrfs', 'quota'] : []
   test('full disks, seeds on ' + kind, python, args: full_disk_rig + ['--fs', kind, '--seeds', '12'],
     depends: full_disk_programs, suite: ['plain', 'slow'], timeout: 900)

@@ -44,7 +44,7 @@ def choose(seed, file_system, wishes):
     if file_system == "quota" and shape.through == "node" and "through" not in wishes:
         shape.through = "mount"  # this quota can refuse even an overwrite of the Raft log, which stops the node
     if file_system == "quota" and shape.filler == "greedy" and "filler" not in wishes:
-        shape.filler = "once"  # each overwrite would cost ballast: see the known bug in meson.build
+        shape.filler = "once"  # each overwrite would cost ballast: a limit that engine/io/ballast.h states
     if (file_system, shape.copy, shape.meanwhile, shape.filler) == ("btrfs", "sparse", "closed", "greedy"):
         shape.meanwhile = "killed"  # the first open of a copy releases the whole ballast for a moment
     if shape.way_out.startswith("pack"):
