@@ -11,7 +11,8 @@ walrus\_cursor\_finish\_start, walrus\_letter\_next\_result - store entries and 
 # DESCRIPTION
 
 A unique topic leaves out repeats, so a producer can repeat any append whose outcome it does not know. An entry's id is
-its header WALRUS\_ID ("walrus.id"), or else its key and payload. A repeat does not extend the time for which its id is
+its header WALRUS\_ID ("walrus.id"), or else its key and payload. An empty header fails the append with
+WALRUS\_E\_INVALID. A repeat does not extend the time for which its id is
 remembered. A topic remembers up to WALRUS\_UNIQUE\_IDS\_MAX (10,000,000) ids, in at most 64 bytes of memory each.
 
 The receipt of a repeat has WALRUS\_REPEATED as its sequence and its offset. So has the receipt for a whole batch if any
