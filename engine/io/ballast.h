@@ -6,7 +6,8 @@
  * what the write leaves is taken back. Everything that makes the log grow fills the ballast first.
  *
  * At a btrfs quota even shortening a file can be refused, and only a removal needs no space. So on btrfs the first
- * bytes of "the file" lie in small files of their own, and a draw that a kill interrupts loses only some of them.
+ * bytes of "the file" lie in small files of their own, and a draw that a kill interrupts loses only some of them. It
+ * is a limit that a program which keeps writing under that quota gets much of each draw, and so uses the ballast up.
  *
  * The file has no content, so its loss harms no data. All calls are thread-safe, and accept NULL for the ballast. They
  * take no lock of the store.
