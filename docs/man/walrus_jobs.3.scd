@@ -3,7 +3,7 @@ walrus_jobs(3)
 # NAME
 
 walrus\_jobs\_list, walrus\_cursor\_set\_worker, walrus\_cursor\_activity, walrus\_workers\_list,
-walrus\_cursor\_keep\_keys, walrus\_cursor\_cancel,
+walrus\_cursor\_set\_away, walrus\_topic\_has\_dead\_letters, walrus\_cursor\_keep\_keys, walrus\_cursor\_cancel,
 walrus\_cursor\_reschedule, walrus\_cursor\_snooze, walrus\_cursor\_fail, walrus\_cursor\_reject\_with\_detail,
 walrus\_cursor\_redrive, walrus\_cursor\_redrive\_runs, walrus\_metadata\_is\_redriven, walrus\_entries\_hide\_redrive,
 walrus\_group\_set\_paused, walrus\_group\_get\_paused - see and steer

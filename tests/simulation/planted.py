@@ -40,7 +40,7 @@ BUGS = {
     "trimmed-append-is-repeated": ("../remote/gateway/intents.c", "remote",
                                    "return trace != TRACE_ABSENT;", "return trace == TRACE_FOUND;"),
     "repeated-deletion-hits-successor": ("../remote/gateway/intents.c", "remote",
-                                         "before == 0 || now == before", "before == 0 || now != 0"),
+                                         "if (now == before || (", "if ((creates(kind) ? now == before : now != 0) || ("),
     "journal-outlasts-reboot": ("../remote/gateway/journal.c", "remote",
                                 " && strcmp(boot_id, journal->boot_id) == 0", ""),
     "ended-session-keeps-handles": ("../remote/gateway/journal.c", "remote",

@@ -36,7 +36,6 @@ MISTAKES = [
     (lambda: os.open("t", os.O_WRONLY | os.O_TRUNC), "EPERM", "t", ">>"),
     (lambda: os.open("dir/t", os.O_RDWR), "EPERM", "dir/t", "O_APPEND"),
     (lambda: os.truncate("t", 0), "EPERM", "t", "walrus trim"),
-    (lambda: os.rename("t", "dir/t"), "EPERM", "t", "use rm first"),
     (lambda: os.rename("dir", "other"), "EPERM", "dir", "with mv"),
     (lambda: os.link("t", "link"), "EPERM", "t", "outside the mount"),
     (lambda: os.symlink("t", "dir/link"), "EPERM", "dir/link", "elsewhere"),

@@ -212,7 +212,7 @@ static enum walrus_code change_name(const struct lag *lag, unsigned kind, const 
         change.partitions = 2;
     char new_name[PATH_BYTES + sizeof "-new"];
     (void)snprintf(new_name, sizeof new_name, "%s-new", name);
-    if (kind == MUTATION_TOPIC_RENAME)
+    if (mutation_renames(kind))
         change.other_name = new_name;
     if (kind == MUTATION_TOPIC_CREATE)
         change.flags = WALRUS_CREATE;

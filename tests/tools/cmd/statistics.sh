@@ -17,7 +17,7 @@ walrus compress >/dev/null # else the packer could change the sizes between two 
 
 walrus metrics >"$WORK/of-command"
 cat "$MNT/.walrus/metrics" >"$WORK/of-mount"
-of_topics() { grep -a 'topic=' "$1" | sed '/^walrus_group_lag_seconds/s/ [0-9.]*$//'; } # that one grows
+of_topics() { grep -a 'topic=' "$1" | sed -E '/^walrus_group_(lag|ready)_seconds/s/ [0-9.]*$//'; } # those two grow
 expect "metrics" "$(of_topics "$WORK/of-command")" "$(of_topics "$WORK/of-mount")"
 grep -qxF 'walrus_topic_entries{topic="café \"\\\\xff\\xc2\\x9b"} 5' "$WORK/of-mount" || fail "the label is not escaped"
 for metric in topic_next_sequence topic_durable_sequence group_overtaken_entries group_dead_letters_total \
