@@ -392,6 +392,9 @@ static void report(struct search *search, const char *moved_to)
         cli_note(holder->cli, "topic '%s' was deleted and created again; continuing at its first entry", holder->name);
     if (!holder->is_between)
         report_doubts(search);
+    /* Rotations delete the oldest first. If the holder has left no trace, only a gap in the ids hints at others. */
+    if (moved_to[0] == '\0' && search->next.id != holder->id + 1)
+        cli_note(holder->cli, "other topics may have had the name '%s' meanwhile, and been deleted too", holder->name);
     if (search->between != NULL)
         cli_note(holder->cli, "also reading '%s', which had the name '%s' meanwhile", search->between, holder->name);
 }

@@ -112,6 +112,7 @@ class Steps:
 
 class Cases(Steps):
     unseen_seconds = 0  # for how long a reader must have been away to have doubts
+    note_of_loss = "meanwhile, and was deleted unread"
 
     def test_readers_finish_the_old_topic_and_outlive_it(self):
         self.start_readers()
@@ -166,6 +167,15 @@ class Cases(Steps):
         for reader in self.readers:
             reader.await_that(lambda r=reader: "unread" in r.lines() or "entries 1 to 1 were" in r.err.read_text(),
                               "accounts for the entry")
+
+    def test_the_deletion_of_a_topic_in_between_is_reported(self):
+        self.start_readers()
+        self.each(Follower.stop)
+        for text in "lost", "replaced", "new":
+            self.rotate(0, text)
+        self.each(Follower.resume)
+        self.expect("first replaced new")
+        self.each(Follower.await_note, self.note_of_loss)
 
     def test_without_a_new_topic_a_deletion_ends_the_readers(self):
         self.start_readers()
@@ -341,16 +351,6 @@ class Socket(Cases, Remounts, MountTest):
         self.mount()
         self.client = [WALRUS, "-D", self.log]
 
-    def test_a_topic_in_between_that_was_deleted_is_reported(self):
-        self.start_readers()
-        self.each(Follower.stop)
-        self.rotate(0, "unread")
-        self.rotate(1, "new")
-        self.remove(".1")
-        self.each(Follower.resume)
-        self.expect("first new")
-        self.each(Follower.await_note, f"'{self.name}.1' had the name '{self.name}' meanwhile, and was deleted unread")
-
     def test_a_name_with_a_number_keeps_to_its_own_topics(self):
         self.name = "web1"
         self.start_readers()
@@ -388,6 +388,7 @@ class Socket(Cases, Remounts, MountTest):
 class MountOnly(Cases, Remounts, MountTest):
     options = {"user": USER, "group": USER, "extra_groups": [], "cwd": "/"}
     unseen_seconds = 2
+    note_of_loss = "meanwhile, and been deleted too"  # the user may not list deleted topics
 
     def setUp(self):
         super().setUp()
