@@ -144,6 +144,16 @@ class Cases(Steps):
         for reader in self.readers[:3]:
             self.assertEqual(reader.lines(), "first behind second third fourth".split())
 
+    def test_topics_in_between_come_in_the_order_of_their_creation(self):
+        self.start_readers()
+        self.each(Follower.stop)
+        for text, day in zip("abcde", (29, 30, 1, 31, 2)):
+            self.move("", f"-{day}")
+            self.append(text)
+        self.each(Follower.resume)
+        self.expect("first a b c d e")
+        self.assertEqual(self.readers[1].lines(), "first a b c d e".split())
+
     def test_a_topic_that_may_have_had_the_name_is_reported(self):
         self.start_readers()
         self.each(Follower.stop)
