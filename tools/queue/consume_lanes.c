@@ -200,12 +200,33 @@ int consume_open_topic(struct consume *consume, struct consume_topic *topic)
     return CLI_OK;
 }
 
+/*
+ * A cursor exists from its first take, which a busy earlier topic can put off for good. Until then no report would show
+ * the lag. So this takes a job and releases it, which counts no delivery. If the release fails, the lease ends soon.
+ */
+static void create_cursor(struct consume *consume)
+{
+    const uint32_t lease_ms = 10000;
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct service_cursor *cursor = consumer_cursor(consume->lane->consumer);
+    struct service_cursor_report report;
+
+    if (service_cursor_find(consume->lane->topic, consume->group, &report, NULL) == WALRUS_E_NOT_FOUND &&
+        service_cursor_take(cursor, &one, 0, lease_ms, &consume->entries, NULL) == WALRUS_OK &&
+        consume->entries.count > 0)
+        (void)service_cursor_release(cursor, consume->entries.items[0].sequence, 1, NULL);
+}
+
 int consume_open_lanes(struct consume *consume, struct consume_topic *topic)
 {
     int status = CLI_OK;
+    const bool may_starve = topic != consume->topics && consume->follow && consume->takes;
 
-    for (uint32_t i = 0; status == CLI_OK && i < topic->set.found.count; i++)
+    for (uint32_t i = 0; status == CLI_OK && i < topic->set.found.count; i++) {
         status = consume_enter_lane(consume, topic, i);
+        if (status == CLI_OK && may_starve && consume->lane->consumer != NULL)
+            create_cursor(consume);
+    }
     if (status == CLI_OK && !consume->peek && topic->set.found.count > 0)
         topic->last_lane = topic_set_any(&topic->set);
     return status;

@@ -157,6 +157,15 @@ class Reports(StagedTest):
         self.assertRegex((self.work / "messages").read_text(),
                          r"\A.*topic 'app' refuses appends: .*No space.*\n.*topic 'app' accepts appends again\n\Z")
 
+    def test_a_topic_that_its_worker_has_not_reached_is_a_queue(self):
+        self.fill("urgent", 2)
+        self.fill("usual", 3)
+        self.spawn(WALRUS, "consume", "--follow", "--exec", "exec sleep 600", "urgent", "usual")
+        wait_until(lambda: self.queues().get("urgent", {}).get("in_flight"), "the worker has a job")
+        self.assertEqual([self.queues().get("usual", {}).get(key) for key in ("lag", "workers")], [3, 1])
+        self.assertEqual([(job["state"], job["deliveries"]) for job in self.objects("job", "ls", "usual")],
+                         [("ready", 0)] * 3)
+
     def test_a_job_for_tomorrow_hides_no_wait_of_the_others(self):
         def ready_seconds():
             return float(re.findall(r"^walrus_group_ready_seconds\S+ (.*)", self.succeed("metrics"), re.M)[0])
