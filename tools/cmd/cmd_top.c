@@ -147,11 +147,19 @@ static void draw_conditions(const struct top *top)
     buffer_free(&text);
 }
 
+static void name_log(const struct top *top, char log[PATH_MAX])
+{
+    struct walrus_options options = {0};
+    struct walrus_error error = {0};
+
+    (void)cli_read_options(top->cli, &options, &error);
+    snprintf(log, PATH_MAX, "%s%s%s", options.data_dir != NULL ? options.data_dir : "",
+             options.instance_key != NULL ? "/" : "", options.instance_key != NULL ? options.instance_key : "");
+}
+
 static void draw_head(const struct top *top)
 {
     const struct walrus_log_info *info = &top->now.log;
-    struct walrus_options options = {0};
-    struct walrus_error error = {0};
     struct log_rates rates;
     char time[TIME_TEXT_MAX];
     char texts[7][NUMBER_TEXT_MAX];
@@ -160,10 +168,8 @@ static void draw_head(const struct top *top)
     char log[PATH_MAX];
     char state[96];
 
-    (void)cli_read_options(top->cli, &options, &error);
+    name_log(top, log);
     time_text(realtime_ns(), time);
-    snprintf(log, sizeof(log), "%s%s%s", options.data_dir != NULL ? options.data_dir : "",
-             options.instance_key != NULL ? "/" : "", options.instance_key != NULL ? options.instance_key : "");
     snprintf(state, sizeof(state), "%.19sZ  every %s  %s%s", time, duration_text(top->interval_ns, texts[0]),
              look_is_served(&top->look) ? "served by a mount" : "not mounted", top->paused ? "  PAUSED" : "");
     top_draw_title(log, state);
@@ -323,6 +329,7 @@ static void open_queue(struct top *top)
     const struct top_row *row = &top->rows[top->chosen];
     snprintf(top->queue.topic, sizeof(top->queue.topic), "%s", row->topic->name);
     snprintf(top->queue.group, sizeof(top->queue.group), "%s", row->queue->name);
+    name_log(top, top->queue.log);
     top->queue_scrolled = 0;
     top->help = false;
     /* A new look would take the rates from the moment since the last one. */

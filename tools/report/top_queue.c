@@ -36,7 +36,8 @@ static void add_summary(struct top_queue *queue, struct service *log, const stru
     queue_explain(text, group->condition, &report);
     end_line(queue);
     if (queue_needs_attention(group->condition)) {
-        buffer_printf(text, "try: walrus");
+        buffer_printf(text, "try: walrus -D");
+        advice_add_word(text, queue->log);
         queue_advise(text, group->condition, &report, log);
         end_line(queue);
     }

@@ -2,12 +2,15 @@
 #ifndef WALRUS_TOOLS_TOP_QUEUE_H
 #define WALRUS_TOOLS_TOP_QUEUE_H
 
+#include <limits.h>
+
 #include "tools/report/snapshot.h"
 
 /* Zero-initialize it, and end it with top_queue_free(). */
 struct top_queue {
     char topic[WALRUS_NAME_MAX + 1]; /* empty while no queue is shown */
     char group[WALRUS_NAME_COMPONENT_MAX + 1];
+    char log[PATH_MAX];  /* for -D in the command that helps */
     struct buffer lines; /* each ends with a NUL */
     size_t line_count;
 };

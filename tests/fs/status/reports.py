@@ -138,7 +138,7 @@ class Reports(StagedTest):
 
     def test_refused_appends(self):
         self.succeed("umount", "mnt")
-        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m,mode=755", "none", self.log], check=False).returncode != 0:
+        if subprocess.call(["mount", "-t", "tmpfs", "-o", "size=16m,mode=755", "none", self.log]) != 0:
             self.skipTest("needs to mount file systems")
         self.addCleanup(subprocess.run, ["umount", "-l", self.log], check=False)
         self.mount("-o", f"metrics=127.0.0.1:{self.port},log_file={self.work}/messages")
@@ -231,7 +231,7 @@ class Top(StagedTest):
         self.shows(rf"^  pid {os.getpid()} on .*: busy with job 0.*\n  pid {os.getpid()} on .*: idle$")
         self.shows(rf"^ +0  held +1 +-  {SECRET}\n +1  ready")
         self.tmux("send-keys", "Enter", "Down", "Down", "Enter")
-        self.shows("^paused: .*\ntry: walrus group resume mailer$")
+        self.shows(f"^paused: .*\ntry: walrus -D {re.escape(str(self.log))} group resume mailer$")
         self.succeed("group", "resume", "mailer")
         self.shows("^no workers: ")
         self.tmux("send-keys", "Enter")
