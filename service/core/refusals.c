@@ -116,8 +116,12 @@ static void note_topic(const struct service_topic *topic, const struct walrus_er
         if (is_over_locked(refusal, now_ms))
             end_locked(refusal, now_ms);
     }
-    while (table.topics != NULL && is_over_locked(table.topics, now_ms))
-        end_locked(table.topics, now_ms);
+    struct refusal *next;
+    for (refusal = table.topics; table.topics != NULL && refusal != NULL && is_over_locked(refusal, now_ms);
+         refusal = next) {
+        next = refusal->hh.next;
+        end_locked(refusal, now_ms);
+    }
     table.has_refusals = table.topics != NULL;
     pthread_mutex_unlock(&table.lock);
 }
