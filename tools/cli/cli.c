@@ -114,6 +114,8 @@ static void check_arguments(const struct cli *cli, struct argp_state *state)
         argp_error(state, "missing argument: expected %s", argument_noun(command));
     if (command->arguments_max == 0 && cli->argument_count > 0)
         argp_error(state, "unexpected argument '%s'", cli->arguments[0]);
+    if (cli->argument_count > command->arguments_max && cli->data_dir == NULL && cli_is_mount_point(cli->arguments[0]))
+        argp_error(state, "too many arguments: to select the log, write -D %s", cli->arguments[0]);
     if (cli->argument_count > command->arguments_max && command->arguments_max == 1)
         argp_error(state, "too many arguments: expected one %s", strchr(argument_noun(command), ' ') + 1);
     if (cli->argument_count > command->arguments_max) {

@@ -132,6 +132,7 @@ int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const 
 
 /* True if the directory is, or would be created, inside a mount. `log_dir` is then the log that is mounted there. */
 bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX]);
+bool cli_is_mount_point(const char *word);
 
 /*
  * The library's defaults, the environment, then -D and -k. A mount stands for the log that is mounted there. If nothing

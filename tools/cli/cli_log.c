@@ -138,16 +138,45 @@ bool cli_log_is_replica(const struct cli *cli, const struct service *log)
            (client_is_url(options.data_dir) || log_has_file(&options, "replica"));
 }
 
-/* Scripts may write to a second log on purpose, so this cannot refuse. It says so each time that a mistake is likely.
- */
-static void note_other_log(const struct cli *cli, const struct walrus_options *options, bool is_new)
+static bool may_mean_entry_key(const struct cli *cli, const struct walrus_options *options)
 {
     const struct walrus_options without_key = {.data_dir = options->data_dir};
-    const char *key = options->instance_key;
+
+    return cli->instance_key != NULL && cli->instance_key[0] != '\0' && cli_has_option(cli, "entry-key") &&
+           log_has_file(&without_key, "catalog");
+}
+
+/* An interactive shell puts each command into its own process group. The commands of a script share the script's. */
+static bool is_typed_at_prompt(void)
+{
+    return tcgetpgrp(STDERR_FILENO) == getpgrp() && getpgid(getppid()) != getpgrp();
+}
+
+/* Once a stray log exists, later commands use it too. Scripts may create one on purpose, so they only get a note. */
+static int refuse_second_log(const struct cli *cli, const struct walrus_options *options)
+{
     char other[PATH_MAX];
 
-    if (cli->instance_key != NULL && key != NULL && key[0] != '\0' && cli_has_option(cli, "entry-key") &&
-        log_has_file(&without_key, "catalog"))
+    if (!is_typed_at_prompt())
+        return CLI_OK;
+    if (may_mean_entry_key(cli, options))
+        return cli_error(cli, CLI_USAGE,
+                         "--key would create a separate log in '%s/%s'; for a message key, write --entry-key %s, or "
+                         "create that log first with `topic create --key`",
+                         options->data_dir, cli->instance_key, cli->instance_key);
+    if (cli_find_other_log(cli, true, other))
+        return cli_error(cli, CLI_USAGE,
+                         "no log is named; add -D %s for the one there, or -D %s to create a second log", other,
+                         options->data_dir);
+    return CLI_OK;
+}
+
+static void note_other_log(const struct cli *cli, const struct walrus_options *options, bool is_new)
+{
+    const char *key = cli->instance_key;
+    char other[PATH_MAX];
+
+    if (may_mean_entry_key(cli, options))
         cli_note(cli, "for a message key, write --entry-key %s; --key sends the entries to the separate log in '%s/%s'",
                  key, options->data_dir, key);
     if (cli_find_other_log(cli, is_new, other))
@@ -248,6 +277,8 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct se
         options.lock_wait_ms = 0;
     bool is_new = create && !log_has_file(&options, "catalog");
     bool is_second = is_new && log_is_new_beside_another(&options);
+    if (is_new && cli_location()->root[0] == '\0' && (status = refuse_second_log(cli, &options)) != CLI_OK)
+        return status;
     if (cli_connect(&options, false, log, &error) == WALRUS_OK) {
         if (!options.quiet && create)
             note_other_log(cli, &options, is_new);

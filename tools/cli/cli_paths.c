@@ -16,8 +16,7 @@
 #define USUAL_DATA_DIR "data" /* of `walrus serve`, and of the manual */
 
 static struct location location; /* a process uses one log */
-/* The arguments have selected the log. Not if they are topics with ./, beside which an option has always been a name.
- */
+/* The arguments have selected the log, but not as topics with ./, beside which an option is a name. */
 static bool takes_unmarked_options;
 
 const struct location *cli_location(void)
@@ -385,6 +384,15 @@ bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX])
 
     snprintf(log_dir, PATH_MAX, "%s", is_inside ? found.data_dir : "");
     return is_inside;
+}
+
+bool cli_is_mount_point(const char *word)
+{
+    struct walrus_error not_mounted;
+    struct location found;
+    char name[PATH_MAX];
+
+    return location_find(word, &found, name, &not_mounted) == WALRUS_OK && name[0] == '\0';
 }
 
 bool cli_find_other_log(const struct cli *cli, bool looks_everywhere, char dir[PATH_MAX])

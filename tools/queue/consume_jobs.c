@@ -66,8 +66,7 @@ static bool follow_split(struct output_topic *output, struct service *log)
     return is_split;
 }
 
-/* Results go to the name, and a rotation leaves that free for a moment. Waits a little, and returns true to try again.
- */
+/* Results go to the name, which a rotation leaves free for a moment. Waits, and returns true to try again. */
 static bool awaits_output(const struct consume *consume, enum walrus_code code, uint64_t *until_ms)
 {
     if (code != WALRUS_E_NOT_FOUND || !consume->follow)

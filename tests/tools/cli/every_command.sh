@@ -166,6 +166,20 @@ expect "no log" 66 "$(code_of walrus stat)"
 grep -q -- '-D mnt' said || fail "stat does not lead to the mount: $(<said)"
 expect "stray logs" "" "$(ls -d wal_files 2>/dev/null)"
 
+refused "-D mnt" walrus backup mnt copy
+
+# ---- a typed command creates no second log; job control makes a shell start commands as at a prompt
+if command -v script >/dev/null || leave_out "typed commands, which need script"; then
+    for typed in 'topic create web|add -D mnt' '-D data produce --key customer7 jobs|--entry-key customer7'; do
+        SHELL=$BASH script -qec "set -m; '$WALRUS' ${typed%|*} </dev/null; exit \$?" screen </dev/null >/dev/null
+        expect "typed ${typed%|*}" 64 $?
+        tail -n +2 screen | grep -q -- "${typed#*|}" || fail "no advice: $(<screen)"
+    done
+    expect "logs of typed commands" "" "$(ls -d wal_files data/customer7 2>/dev/null)"
+    SHELL=$BASH script -qec "'$WALRUS' topic create web; exit \$?" screen </dev/null >/dev/null
+    expect "a script on a terminal" "0 wal_files" "$? $(ls -d wal_files)"
+fi
+
 # ---- a script may use a second log, but each write says so
 for _ in 1 2; do
     expect "the default log" 0 "$(code_of walrus produce jobs)"
