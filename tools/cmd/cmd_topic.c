@@ -458,7 +458,9 @@ static int remove_names(struct service *log, void *args)
     for (unsigned i = 0; i < cli->argument_count; i++) {
         struct walrus_error error = {0};
 
-        if (remove_name(log, cli->arguments[i], &error) != WALRUS_OK)
+        if (cli->arguments[i][0] == '\0' && cli->has_paths)
+            failed = cli_check_topic_name(cli, cli->arguments[i]);
+        else if (remove_name(log, cli->arguments[i], &error) != WALRUS_OK)
             failed = cli_fail(cli, &error, NULL);
         else if (cli->json)
             out_json(&std_out, json_pack("{s:o, s:b}", "topic", json_name(cli->arguments[i]), "removed", 1));
