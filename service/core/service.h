@@ -57,7 +57,6 @@ enum read_mode {
 enum walrus_code service_open_local(const struct walrus_options *options, struct service **service,
                                     struct walrus_error *error);
 enum walrus_code service_close(struct service *service, struct walrus_error *error);
-enum walrus_code service_sync(struct service *service, struct walrus_error *error);
 enum walrus_code service_log_info(struct service *service, struct walrus_log_info *info, struct walrus_error *error);
 enum walrus_code service_log_configure(struct service *service, const struct walrus_sync_policy *sync,
                                        const struct walrus_retention *retention, struct walrus_error *error);
@@ -335,9 +334,6 @@ enum walrus_code service_append(struct service_topic *topic, const void *data, s
 enum walrus_code service_append_batch(struct service_topic *topic, const struct walrus_slice *entries,
                                       size_t entry_count, unsigned flags, struct walrus_receipt *receipt,
                                       struct walrus_error *error);
-enum walrus_code service_append_batch_topics(struct service *service, const struct service_batch_entry *entries,
-                                             size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
-                                             struct walrus_error *error);
 
 /* The same with `metadata` (walrus_metadata.h), which is NULL or has an element for each entry. */
 enum walrus_code service_append_with_metadata(struct service_topic *topic, const struct walrus_slice *entries,
@@ -454,8 +450,6 @@ enum walrus_code service_cursor_acknowledge(struct service_cursor *cursor, uint6
 bool service_cursor_acknowledge_start(struct service_cursor *cursor, uint64_t sequence, uint64_t count);
 enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                           struct walrus_error *error);
-enum walrus_code service_cursor_skip_damage(struct service_cursor *cursor, uint64_t *skipped_entries,
-                                            struct walrus_error *error);
 enum walrus_code service_cursor_get(struct service_cursor *cursor, uint64_t *sequence, struct walrus_error *error);
 enum walrus_code service_cursor_find_run(struct service_cursor *cursor, enum walrus_run_kind kind, uint64_t from,
                                          struct walrus_run *run, struct walrus_error *error);
@@ -473,16 +467,8 @@ enum walrus_code service_cursor_take_jobs(struct service_cursor *cursor, const s
                                           unsigned flags, const struct walrus_queue_settings *settings,
                                           struct walrus_entries *entries, uint64_t *dead_letters,
                                           struct walrus_error *error);
-enum walrus_code service_cursor_reject(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
-                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
-                                       struct walrus_error *error);
-enum walrus_code service_cursor_delay(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
-                                      uint32_t delay_ms, const struct walrus_queue_settings *settings,
-                                      uint64_t *dead_letters, struct walrus_error *error);
 enum walrus_code service_cursor_extend(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                        uint32_t job_timeout_ms, struct walrus_error *error);
-enum walrus_code service_cursor_dead_letter(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,
-                                            struct walrus_error *error);
 enum walrus_code service_cursor_deliveries(struct service_cursor *cursor, uint64_t sequence, uint32_t *deliveries,
                                            struct walrus_error *error);
 enum walrus_code service_cursor_release(struct service_cursor *cursor, uint64_t sequence, uint64_t count,

@@ -224,11 +224,6 @@ static void set_attributes(struct mutation *mutation, const struct walrus_attrib
 
 /* ---- log and names ----------------------------------------------------------------------------------------------- */
 
-enum walrus_code service_sync(struct service *service, struct walrus_error *error)
-{
-    return service_submit(service, &(struct mutation){.kind = MUTATION_SYNC}, error);
-}
-
 enum walrus_code service_log_configure(struct service *service, const struct walrus_sync_policy *sync,
                                        const struct walrus_retention *retention, struct walrus_error *error)
 {
@@ -463,13 +458,6 @@ enum walrus_code service_batch_complete(struct service_batch *batch, struct walr
     return service_append_complete(batch->topic, &batch->pending, error);
 }
 
-enum walrus_code service_append_batch_topics(struct service *service, const struct service_batch_entry *entries,
-                                             size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
-                                             struct walrus_error *error)
-{
-    return service_append_topics_with_metadata(service, entries, NULL, entry_count, flags, receipts, error);
-}
-
 enum walrus_code service_append_topics_with_metadata(struct service *service, const struct service_batch_entry *entries,
                                                      const struct walrus_slice *metadata, size_t entry_count,
                                                      unsigned flags, struct walrus_receipt *receipts,
@@ -648,14 +636,6 @@ enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_
 enum walrus_code service_cursor_set(struct service_cursor *cursor, uint64_t sequence, struct walrus_error *error)
 {
     return service_submit_held(cursor, &(struct mutation){.kind = MUTATION_CURSOR_SET, .sequence = sequence}, error);
-}
-
-enum walrus_code service_cursor_skip_damage(struct service_cursor *cursor, uint64_t *skipped_entries,
-                                            struct walrus_error *error)
-{
-    struct mutation skip = {.kind = MUTATION_CURSOR_SKIP};
-    skip.result.number = skipped_entries;
-    return service_submit_held(cursor, &skip, error);
 }
 
 enum walrus_code service_cursor_delete(struct service_topic *topic, const char *group, struct walrus_error *error)

@@ -90,20 +90,6 @@ enum walrus_code service_cursor_reject_with_detail(struct service_cursor *cursor
     return submit_return(cursor, &reject, settings, dead_letters, error);
 }
 
-enum walrus_code service_cursor_reject(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
-                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
-                                       struct walrus_error *error)
-{
-    return service_cursor_reject_with_detail(cursor, sequence, count, NULL, settings, NULL, dead_letters, error);
-}
-
-enum walrus_code service_cursor_delay(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
-                                      uint32_t delay_ms, const struct walrus_queue_settings *settings,
-                                      uint64_t *dead_letters, struct walrus_error *error)
-{
-    return service_cursor_reject_with_detail(cursor, sequence, count, &delay_ms, settings, NULL, dead_letters, error);
-}
-
 enum walrus_code service_cursor_extend(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                        uint32_t job_timeout_ms, struct walrus_error *error)
 {
@@ -117,12 +103,6 @@ enum walrus_code service_cursor_release(struct service_cursor *cursor, uint64_t 
 {
     struct mutation release = {.kind = MUTATION_RELEASE, .sequence = sequence, .count = count};
     return service_submit_held(cursor, &release, error);
-}
-
-enum walrus_code service_cursor_dead_letter(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,
-                                            struct walrus_error *error)
-{
-    return service_cursor_fail(cursor, sequence, dead_letter, NULL, error);
 }
 
 enum walrus_code service_cursor_fail(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,

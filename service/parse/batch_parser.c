@@ -618,15 +618,6 @@ enum batch_event batch_parser_last_command(const struct batch_parser *parser)
     return event == BATCH_COMMIT && parser->metadata_length > 0 ? BATCH_MORE : event;
 }
 
-enum batch_event batch_parser_finish(struct batch_parser *parser)
-{
-    enum batch_event event = batch_parser_last_command(parser);
-    if (event == BATCH_ABORT) {
-        abort_batch(parser);
-    }
-    return event;
-}
-
 const char *batch_parser_missed_commit(const struct batch_parser *parser)
 {
     static const char word[] = "COMMIT";

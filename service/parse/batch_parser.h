@@ -127,9 +127,6 @@ static inline bool batch_parser_is_between_lines(const struct batch_parser *pars
 /* The command on a last line that has no newline yet, or BATCH_MORE. Changes nothing. */
 enum batch_event batch_parser_last_command(const struct batch_parser *parser);
 
-/* The input has ended: returns that command as an event, as batch_parser_feed() would. */
-enum batch_event batch_parser_finish(struct batch_parser *parser);
-
 /* For a batch that was never committed: says why, if its COMMIT became part of a payload. Else NULL. */
 const char *batch_parser_missed_commit(const struct batch_parser *parser);
 

@@ -172,7 +172,7 @@ static void check_end(const char *text, enum batch_event wanted, const char *cau
     struct transcript seen = {0};
     batch_parser_init(&parser, &limits);
     assert_true(feed(&parser, &seen, text, strlen(text)));
-    assert_int_equal(batch_parser_finish(&parser), wanted);
+    assert_int_equal(batch_parser_last_command(&parser), wanted);
     const char *found = batch_parser_missed_commit(&parser);
     assert_true(cause == NULL ? found == NULL : found != NULL && strstr(found, cause) != NULL);
     batch_parser_fini(&parser);
