@@ -4,7 +4,8 @@
  * The calls of service.h take no deadline. A front end enters a scope instead, and each wait for another machine, or
  * for a lock that is held during such a wait, obeys it. Threads that help with the request enter the same scope.
  *
- * A scope says nothing about how fresh a read is or whether it may block. Each call says that (enum read_mode).
+ * Each call says whether it may block, and whether it needs current data (enum read_mode). The scope can relax that:
+ * `fresh_ns` lets an answer from earlier in the request count as current, and `stays_local` skips other nodes.
  */
 #ifndef WALRUS_BASE_WAIT_SCOPE_H
 #define WALRUS_BASE_WAIT_SCOPE_H
