@@ -5,14 +5,14 @@ tool_tests += {
   'bench without memory': [files('no_memory.sh'), ['plain', 'extra']],
 }
 
-fake_rocksdb = shared_module('fake-rocksdb', 'fake-peers/rocksdb.c', name_prefix: '', dependencies: threads)
-peers_environment = environment()
-peers_environment.set('WALRUS', walrus_tool.full_path())
-peers_environment.set('FAKE_ROCKSDB', fake_rocksdb.full_path())
-test('tools peers', find_program('bash'), args: [files('peers.sh')], env: peers_environment, depends: [walrus_tool, fake_rocksdb],
-  suite: ['plain', 'slow'], timeout: 120)
-test('tools peers, real', find_program('bash'), args: [files('peers.sh'), '--real'], env: peers_environment, depends: walrus_tool,
-  suite: ['plain', 'slow'], timeout: 120)
+rocksdb_faults = []
+peers_environment = environment({'WALRUS': walrus_tool.full_path()})
+if meson.get_compiler('c').has_header('rocksdb/c.h')
+  rocksdb_faults = shared_module('rocksdb-faults', 'rocksdb_faults.c', name_prefix: '', override_options: 'b_sanitize=none')
+  peers_environment.set('ROCKSDB_FAULTS', rocksdb_faults.full_path())
+endif
+test('tools peers', find_program('bash'), args: [files('peers.sh')], env: peers_environment, depends: [walrus_tool, rocksdb_faults],
+  suite: ['plain', 'extra'], timeout: 120)
 if get_option('mount')
   test('mount bench', bash, args: [files('mount.sh'), have_cluster ? ['--cluster'] : []],
     env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path()],

@@ -1,6 +1,6 @@
 #!/bin/bash
-# `walrus bench peers` against peers that only pretend (fake-peers/), so that what goes over the wire is tested where none is
-# installed. With --real: against those that are installed.
+# `walrus bench peers` against the real Redis, NATS and RocksDB. PEER_FAULT makes one of them refuse writes, report another
+# count than it acknowledged, or fail to start.
 . "$(dirname "$0")/../lib.sh"
 mkdir "$tmp/bench"
 few=(--threads 1,2 --runs 1 --entries 300 --batch 20 --duration 20s --dir "$tmp/bench")
@@ -12,27 +12,37 @@ left_over() {
     [ -z "$(ls -A "$tmp/bench")" ] || fail "bench peers left $(ls "$tmp/bench")"
 }
 
-if [ "${1-}" = --real ]; then
-    real=()
-    command -v redis-server >/dev/null && real+=(redis)
-    { command -v nats-server || [ -x /usr/sbin/nats-server ]; } >/dev/null && real+=(nats)
-    ls /usr/lib/*/librocksdb.so.7.8 >/dev/null 2>&1 && real+=(rocksdb)
-    [ ${#real[@]} -gt 0 ] || { echo "skipped: none of the peers is installed (tools/install-packages peers)" >&2; exit 77; }
-    [ ${#real[@]} = 3 ] || echo "skipped: all peers but ${real[*]} (tools/install-packages peers)" >&2
-    for peer in "${real[@]}"; do
-        expect 0 "$WALRUS" bench peers "${few[@]}" --peer "$peer" --json
-        json 'all(row["entries_per_second"] > 0 and row["max_ns"] > 0 for row in o)'
-        json 'len([row for row in o if "ratio" in row]) >= 4'
-        expect 0 env -C "$tmp" "$WALRUS" bench peers "${few[@]}" -t 1 --fsync none --peer "$peer" --dir bench
-    done
-    left_over
-    finish
+if ! REAL_REDIS=$(command -v redis-server) || ! REAL_NATS=$(PATH=$PATH:/usr/sbin command -v nats-server) ||
+    [ -z "${ROCKSDB_FAULTS-}" ]; then
+    echo "skipped: a peer was not installed when the build was configured (tools/install-packages peers)" >&2
+    exit 77
 fi
 
-fakes=$(cd "$(dirname "$0")/fake-peers" && pwd)
-ln -s "${FAKE_ROCKSDB:?the module that pretends to be RocksDB}" "$tmp/librocksdb.so.7.8"
-export LD_LIBRARY_PATH=$tmp FAKE_PEER_LOG=$tmp/log-of-fakes
-path=$fakes:$PATH
+mkdir "$tmp/bin"
+cat >"$tmp/bin/redis-server" <<'END'
+#!/bin/bash
+case ${PEER_FAULT-} in
+refuse) set -- "$@" --maxmemory 1 ;;
+lose) set -- "$@" --rename-command XLEN OLD_XLEN --rename-command EXISTS XLEN ;;
+exit) set -- "$@" --no-such-option ;;
+esac
+[[ $* =~ --appendfsync\ ([a-z]+) ]] && sync=${BASH_REMATCH[1]}
+[[ $* =~ --appendonly\ ([a-z]+) ]] && echo "redis $sync ${BASH_REMATCH[1]}" >>"$PEER_LOG"
+exec "$REAL_REDIS" "$@"
+END
+cat >"$tmp/bin/nats-server" <<'END'
+#!/bin/bash
+case ${PEER_FAULT-} in
+refuse) setting='jetstream { max_file_store: 1KB }' ;;
+lose) setting='mappings { "$JS.API.STREAM.INFO.topic-0": "$JS.API.INFO" }' ;;
+exit) setting='no_such_option: 1' ;;
+esac
+printf '%s\n' 'ping_interval: "1ms"' 'ping_max: 1000000' "${setting-}" >"$0.conf"
+exec "$REAL_NATS" "$@" -c "$0.conf"
+END
+chmod +x "$tmp"/bin/*
+export REAL_REDIS REAL_NATS LD_PRELOAD=$ROCKSDB_FAULTS PEER_LOG=$tmp/durability
+path=$tmp/bin:$PATH
 
 # ---- each takes part in every scenario, with the durability that is asked for
 expect 0 env PATH="$path" "$WALRUS" bench peers "${few[@]}" --csv "$tmp/csv" --json
@@ -48,9 +58,10 @@ for threads in 1 2; do
             "Redis XADD, pipelined, $always" "${nats[@]:1:1}"
     done
 done | grep -v ': $' | diff - "$tmp/sides" >&2 || fail "the sides are others"
-json 'all(row["entries_per_second"] > 0 for row in o) and all(row["side"].startswith("walrus") != ("ratio" in row) for row in o)'
+json 'all(row["entries_per_second"] > 0 and row["max_ns"] > 0 for row in o)'
+json 'all(row["side"].startswith("walrus") != ("ratio" in row) for row in o)'
 [ "$(grep -c '^#summary,peers' "$tmp/csv")" = 28 ] || fail "--csv: $(grep -c '^#summary' "$tmp/csv") summaries"
-sort "$tmp/log-of-fakes" | uniq -c | sed 's/^ *//' | diff - <(printf '%s\n' "4 redis always yes" "4 redis everysec yes" \
+sort "$tmp/durability" | uniq -c | sed 's/^ *//' | diff - <(printf '%s\n' "4 redis always yes" "4 redis everysec yes" \
     "4 rocksdb no sync" "4 rocksdb sync") >&2 || fail "the peers were told another durability"
 left_over
 
@@ -60,14 +71,17 @@ long=$tmp/$(printf '%0120d' 0)
 mkdir "$long"
 expect 0 env -C "$long" -u TMPDIR PATH="$path" "$WALRUS" bench peers -t 1 --runs 1 --entries 20 --fsync none
 expect 0 env PATH="$path" "$WALRUS" bench peers "${few[@]}" --fsync none --peer redis --dir "$long"
+declare -A refusal=([rocksdb]="not today" [redis]="OOM command not allowed" [nats]="insufficient resources")
+declare -A held=([rocksdb]=297 [redis]=1 [nats]=0)
 for peer in rocksdb redis nats; do
-    expect 74 env PATH="$path" FAKE_PEER=refuse "$WALRUS" bench peers "${few[@]}" --peer $peer --fsync none
-    err_has "not today"
-    expect 65 env PATH="$path" FAKE_PEER=lose "$WALRUS" bench peers "${few[@]}" --peer $peer --fsync none
-    err_has "acknowledged 300 entries but holds 297"
+    expect 0 env -C "$tmp" "$WALRUS" bench peers "${few[@]}" --fsync none --peer $peer --dir bench
+    expect 74 env PATH="$path" PEER_FAULT=refuse "$WALRUS" bench peers "${few[@]}" --peer $peer --fsync none
+    err_has "${refusal[$peer]}"
+    expect 65 env PATH="$path" PEER_FAULT=lose "$WALRUS" bench peers "${few[@]}" --peer $peer --fsync none
+    err_has "acknowledged 300 entries but holds ${held[$peer]}"
     code=69
     [ $peer != rocksdb ] || code=74
-    expect $code env PATH="$path" FAKE_PEER=ends "$WALRUS" bench peers "${few[@]}" --peer $peer --fsync none
+    expect $code env PATH="$path" PEER_FAULT=exit "$WALRUS" bench peers "${few[@]}" --peer $peer --fsync none
     left_over
 done
 
