@@ -6,7 +6,10 @@
 #include "network/cluster/shards/node_calls.h"
 #include "service/report/json_value.h"
 #include "tests/cluster/node/mock_node.h"
-#include "tests/cluster/node/stand_in.h"
+#include "tests/support/stand_in.h"
+
+/* A stand-in needs few of its parameters. */
+#pragma GCC diagnostic ignored "-Wunused-parameter"
 
 /* NOLINTBEGIN(misc-unused-parameters,readability-non-const-parameter) */
 

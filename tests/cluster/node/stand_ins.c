@@ -17,7 +17,10 @@
 #include "network/cluster/shards/shared_retention.h"
 #include "network/remote/router/router.h"
 #include "tests/cluster/node/mock_node.h"
-#include "tests/cluster/node/stand_in.h"
+#include "tests/support/stand_in.h"
+
+/* A stand-in needs few of its parameters. */
+#pragma GCC diagnostic ignored "-Wunused-parameter"
 
 /* NOLINTBEGIN(misc-unused-parameters,readability-non-const-parameter) */
 

@@ -5,6 +5,7 @@
 
 #include "network/cluster/machine/replicated.h"
 #include "network/cluster/monitor/discover.h"
+#include "network/cluster/monitor/refound_check.h"
 #include "network/cluster/raft/enroll.h"
 
 static struct replica *const replica = &rig.replica;

@@ -5,7 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "network/cluster/calls/peer_port.h"
 #include "network/cluster/machine/replicated.h"
+#include "network/cluster/monitor/status.h"
 #include "tests/cluster/scripted_node.h"
 
 #define HOUR_MS 3600000
@@ -26,6 +28,8 @@ STAND_IN(int, fdatasync, int fd)
     (void)fd;
     return 0;
 }
+
+int UvOsIoDestroy(unsigned long context); /* private to libraft */
 
 /* libraft's io_destroy() waits about 25 ms each time. The exit frees all contexts at once. */
 STAND_IN(int, UvOsIoDestroy, unsigned long context)
@@ -79,13 +83,13 @@ STAND_IN(enum walrus_code, status_fetch, struct replica *replica, const char *ad
     return peer->is_silent ? service_fail(error, WALRUS_E_IO, ECONNREFUSED, "no answer") : WALRUS_OK;
 }
 
-STAND_IN(struct replica *, peer_port_borrow, void *port, uint64_t shard_id, void *visit)
+STAND_IN(struct replica *, peer_port_borrow, struct peer_port *port, uint64_t shard_id, struct peer_visit *visit)
 {
     (void)port, (void)visit;
     return shard_id == rig.replica.id ? &rig.replica : NULL;
 }
 
-STAND_IN(void, peer_port_return, void *port, void *visit)
+STAND_IN(void, peer_port_return, struct peer_port *port, struct peer_visit *visit)
 {
     (void)port, (void)visit;
 }

@@ -15,16 +15,12 @@
 #include <cmocka.h>
 
 #include "network/cluster/replica/peer.h"
+#include "tests/support/stand_in.h"
 
 #define RIG_GROUP 7
 #define RIG_NODES_MAX 6
 #define RIG_TEST(name) cmocka_unit_test_setup_teardown(name, rig_set_up, rig_tear_down)
 #define COUNT_OF(array) (sizeof(array) / sizeof(array)[0])
-
-/* Defines the function that the linker calls in place of `name`. meson.build lists the names. */
-#define STAND_IN(type, name, ...)                                                                                      \
-    type __wrap_##name(__VA_ARGS__);                                                                                   \
-    type __wrap_##name(__VA_ARGS__)
 
 /* What status_fetch() gets from a node. */
 struct rig_peer {

@@ -1,4 +1,5 @@
 /* A start of Raft on files that are incomplete, mixed or new. The scripted node writes the files. */
+#include "network/cluster/monitor/discover.h"
 #include "network/cluster/replica/identity_store.h"
 #include "tests/cluster/promises/rig.h"
 

@@ -1,6 +1,7 @@
 /* Whom a recovery asks, what it makes of the answers, and how a node answers it. */
 #include "tests/cluster/promises/rig.h"
 
+#include "network/cluster/replica/generation.h"
 #include "service/base/parallel.h"
 #include "network/cluster/monitor/status.h"
 #include "network/cluster/recovery/survey.h"

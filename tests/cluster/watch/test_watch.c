@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "network/cluster/monitor/status.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "tests/cluster/watch/watch.h"

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "network/cluster/replica/peer.h"
+#include "tests/support/stand_in.h"
 
 #define NODE_COUNT 6
 #define GROUP_ID 7
@@ -19,11 +20,6 @@
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 #define WATCH_TEST(name) cmocka_unit_test_setup_teardown(name, rig_set_up, rig_tear_down)
-
-/* Declares the stand-in for a function that meson.build lists, and begins its definition. */
-#define STAND_IN(type, name, ...)                                                                                      \
-    type __wrap_##name(__VA_ARGS__);                                                                                   \
-    type __wrap_##name(__VA_ARGS__)
 
 /* What a call to the address "nodeN" gives. */
 struct fake_peer {

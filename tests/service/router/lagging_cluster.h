@@ -9,13 +9,9 @@
 
 #include "network/cluster/shards/node_state.h"
 #include "tests/service/conformance/cases.h"
+#include "tests/support/stand_in.h"
 
 #define LAGGING_SHARDS 2
-
-/* Begins the function that the linker calls in place of `name`. meson.build lists these names. */
-#define STAND_IN(type, name, ...)                                                                                      \
-    type __wrap_##name(__VA_ARGS__);                                                                                   \
-    type __wrap_##name(__VA_ARGS__)
 
 struct lagging_copy {
     struct replica replica; /* has only its id, its service, its fence and its count of mutations */

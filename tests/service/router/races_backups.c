@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "races.h"
+#include "network/cluster/shards/node_calls.h"
 #include "service/base/parallel.h"
 #include "network/cluster/shards/backup_cut.h"
 #include "network/cluster/shards/backup_points.h"

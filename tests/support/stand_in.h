@@ -2,9 +2,7 @@
 #ifndef WALRUS_TESTS_STAND_IN_H
 #define WALRUS_TESTS_STAND_IN_H
 
-/* A stand-in needs few of its parameters. */
-#pragma GCC diagnostic ignored "-Wunused-parameter"
-
+/* Include the header of `name` first, so that the compiler checks the stand-in against its prototype. */
 #define STAND_IN(type, name, ...)                                                                                      \
     __typeof__(name) __wrap_##name, __real_##name;                                                                     \
     type __wrap_##name(__VA_ARGS__)
