@@ -17,6 +17,7 @@
 
 #include "service/base/signals.h"
 #include "service/control/socket_calls.h"
+#include "service/host/replace_file.h"
 #include "service/parse/config_file.h"
 #include "network/remote/client/mistaken_url.h"
 
@@ -89,9 +90,7 @@ static int choose_ports(struct local_nodes *local, unsigned count)
         unsigned port = *port_at(local, i, key);
         written = dprintf(fd, "%s = %u\n", key, port) > 0;
     }
-    written = written && fsync(fd) == 0 &&
-              renameat(local->directory_fd, NEW_PORTS_FILE, local->directory_fd, PORTS_FILE) == 0 &&
-              fsync(local->directory_fd) == 0;
+    written = written && replace_file(local->directory_fd, fd, NEW_PORTS_FILE, PORTS_FILE) == REPLACE_DONE;
     int status = written ? CLI_OK : fail(local, "save the ports in", local->directory);
     if (fd >= 0) {
         close(fd);

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "io/replace.h"
 #include "store/files/must.h"
 #include "format/cursor_slot.h"
 #include "format/file_header.h"
@@ -260,21 +261,16 @@ static int install(struct io *io, const uint8_t *bytes, size_t size)
     struct io_file *file = NULL;
     struct file_header header;
     MUST(size >= FILE_HEADER_BYTES && file_header_decode(bytes, FILE_CATALOG, &header) == FILE_HEADER_OK);
-    int rc = io->ops->unlink(io, CATALOG_NEW_NAME);
-    rc = rc == -ENOENT ? 0 : rc;
-    if (rc == 0)
-        rc = io->ops->open(io, CATALOG_NEW_NAME, IO_CREATE, &file);
+    int rc = replace_begin(io, CATALOG_NEW_NAME, &file);
     if (rc < 0)
         return rc;
     rc = io_full_write_bytes(file, bytes, size, 0);
     if (rc == 0)
         rc = catalog_add_room(file, size);
     if (rc == 0)
-        rc = file->ops->sync(file);
+        rc = replace_finish(io, file, CATALOG_NEW_NAME, CATALOG_NAME);
     file->ops->close(file);
-    if (rc == 0)
-        rc = io->ops->rename(io, CATALOG_NEW_NAME, CATALOG_NAME);
-    return rc == 0 ? io->ops->sync_directory(io) : rc;
+    return rc;
 }
 
 enum walrus_code repair_write_catalog(struct repair *repair, struct walrus_error *error)

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "io/ballast.h"
+#include "io/replace.h"
 
 #define CATALOG_BYTES_MAX ((uint64_t)1 << 32)
 #define SECTOR_BYTES 512u
@@ -37,10 +38,7 @@ static void set_up(struct catalog *catalog, struct io *io, struct io_file *file,
 static int create_new_file(struct io *io, uint64_t log_id, uint64_t created_ns, uint32_t features,
                            struct io_file **file)
 {
-    int rc = io->ops->unlink(io, CATALOG_NEW_NAME); /* one that a crash left */
-    if (rc < 0 && rc != -ENOENT)
-        return rc;
-    rc = io->ops->open(io, CATALOG_NEW_NAME, IO_CREATE, file);
+    int rc = replace_begin(io, CATALOG_NEW_NAME, file);
     if (rc < 0)
         return rc;
     uint8_t header[FILE_HEADER_BYTES];
@@ -58,15 +56,6 @@ static int create_new_file(struct io *io, uint64_t log_id, uint64_t created_ns, 
     return rc;
 }
 
-/* Content before name: a crash shows the old file or the whole new one. */
-static int install_new_file(struct io *io, struct io_file *file)
-{
-    int rc = file->ops->sync(file);
-    if (rc == 0)
-        rc = io->ops->rename(io, CATALOG_NEW_NAME, CATALOG_NAME);
-    return rc == 0 ? io->ops->sync_directory(io) : rc;
-}
-
 static int write_first_record(struct io_file *file, uint64_t log_id, struct catalog_record *record)
 {
     uint8_t bytes[CATALOG_RECORD_MAX];
@@ -82,7 +71,7 @@ enum walrus_code catalog_create(struct io *io, uint64_t log_id, uint32_t feature
     if (rc == 0) {
         rc = first ? write_first_record(file, log_id, first) : 0;
         if (rc == 0)
-            rc = install_new_file(io, file);
+            rc = replace_finish(io, file, CATALOG_NEW_NAME, CATALOG_NAME);
         file->ops->close(file);
     }
     return rc < 0 ? error_system(error, rc, "create %s", CATALOG_NAME) : WALRUS_OK;
@@ -502,7 +491,7 @@ enum walrus_code catalog_rewrite(struct catalog *catalog, uint32_t features,
     set_up(&fresh, catalog->io, file, catalog->log_id, catalog->sync.figures);
     enum walrus_code code = emit(&fresh, context, error);
     if (code == WALRUS_OK) {
-        rc = install_new_file(catalog->io, file);
+        rc = replace_finish(catalog->io, file, CATALOG_NEW_NAME, CATALOG_NAME);
         if (rc < 0)
             code = error_system(error, rc, "replace %s", CATALOG_NAME);
     }

@@ -12,6 +12,7 @@
 #include "base/random.h"
 #include "format/file_header.h"
 #include "format/mark_record.h"
+#include "io/replace.h"
 #include "store/state/log_state.h"
 #include "store/topic/topic_table.h"
 #include "store/files/sabotage.h"
@@ -272,9 +273,7 @@ enum walrus_code clean_mark_write(struct walrus_log *log, bool clean, struct wal
     int broken = atomic_load(&log->syncs.broken);
     if (broken) /* what was called durable may not be, so the next open is to look for itself */
         return error_system(error, broken, "write %s: %s", MARK_NAME, sync_figures_refusal(&log->syncs));
-    int rc = io->ops->unlink(io, MARK_NEW_NAME); /* one that a crash left */
-    if (rc == 0 || rc == -ENOENT)
-        rc = io->ops->open(io, MARK_NEW_NAME, IO_CREATE, &writer.file);
+    int rc = replace_begin(io, MARK_NEW_NAME, &writer.file);
     if (rc < 0)
         return error_system(error, rc, "create %s", MARK_NEW_NAME);
     enum walrus_code code = fill(&writer, clean, error);

@@ -15,6 +15,7 @@
 #include "service/base/crc.h"
 #include "network/cluster/machine/replicated.h"
 #include "network/cluster/replica/space_draw.h"
+#include "service/host/replace_file.h"
 
 #define IDENTITY_VERSION 1
 #define IDENTITY_VERSION_RECOVERED 2 /* an older node would ignore the recovery, so it must not start */
@@ -170,12 +171,7 @@ static enum walrus_code write_file(const struct node_files *files, const char *n
     do
         file = write_temporary(files, temporary, bytes);
     while (draw.replica != NULL && files->retry(&draw, file == NULL && space_is_lacking(errno)));
-    /*
-     * The sync comes before the rename, or a power cut could leave the name on an empty file. The sync of the folder
-     * makes the new name durable before the caller relies on it.
-     */
-    bool written = file != NULL && fsync(fileno(file)) == 0 &&
-                   renameat(files->shard_fd, temporary, files->shard_fd, name) == 0 && fsync(files->shard_fd) == 0;
+    bool written = file != NULL && replace_file(files->shard_fd, fileno(file), temporary, name) == REPLACE_DONE;
     enum walrus_code code = written ? WALRUS_OK : node_files_failed("write", name, error);
     if (file != NULL)
         (void)fclose(file);

@@ -29,6 +29,7 @@
 #include "service/core/mutation_codec.h"
 #include "network/remote/gateway/intents.h"
 #include "network/remote/protocol/revocations.h"
+#include "service/host/replace_file.h"
 
 #define NEW_NAME JOURNAL_NAME ".new"
 #define VERSION 1
@@ -281,15 +282,15 @@ static enum walrus_code start_file(struct journal *journal, struct walrus_error 
     if (status == 0 && geteuid() == 0 && fstat(journal->directory_fd, &directory) == 0 && directory.st_uid != 0 &&
         fchown(fd, directory.st_uid, directory.st_gid) != 0)
         status = errno;
-    if (status == 0 &&
-        (fdatasync(fd) != 0 || renameat(journal->directory_fd, NEW_NAME, journal->directory_fd, JOURNAL_NAME) != 0))
+    enum replace_result result =
+        status == 0 ? replace_file(journal->directory_fd, fd, NEW_NAME, JOURNAL_NAME) : REPLACE_FAILED;
+    if (status == 0 && result != REPLACE_DONE)
         status = errno;
-    int unused = status == 0 ? journal->fd : fd;
-    if (status == 0) {
+    int unused = result != REPLACE_FAILED ? journal->fd : fd;
+    if (result != REPLACE_FAILED) {
         journal->fd = fd;
         journal->retry_ms = 0;
         journal->end = journal->table_bytes = record.length;
-        status = fsync(journal->directory_fd) == 0 ? 0 : errno;
     } else {
         (void)unlinkat(journal->directory_fd, NEW_NAME, 0);
     }

@@ -72,12 +72,13 @@ ssize_t __wrap_pwrite64(int fd, const void *bytes, size_t size, off_t at)
 /* No test cuts the power, so syncs would only cost time. */
 int __wrap_fdatasync(int fd)
 {
-    return is_journal(fd) && strikes() ? -1 : 0;
+    (void)fd;
+    return 0;
 }
 
 int __wrap_fsync(int fd)
 {
-    return is_in_journal && fd == server.directory_fd && strikes() ? -1 : 0;
+    return (is_journal(fd) || (is_in_journal && fd == server.directory_fd)) && strikes() ? -1 : 0;
 }
 
 int __wrap_renameat(int from_fd, const char *from, int to_fd, const char *to)
