@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 
@@ -217,14 +218,8 @@ const struct manifest_topic *manifest_find_topic(const struct manifest *manifest
 
 const struct manifest_range *manifest_ranges_of(const struct manifest *manifest, uint64_t segment, size_t *count)
 {
-    size_t low = 0, high = manifest->range_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (manifest->ranges[middle].segment < segment)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, manifest->range_count, manifest->ranges[i].segment < segment);
+    size_t high = low;
     while (high < manifest->range_count && manifest->ranges[high].segment == segment)
         high++;
     *count = high - low;

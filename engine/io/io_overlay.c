@@ -89,15 +89,7 @@ static int note_range(struct overlay_file *file, enum change_kind kind, uint64_t
 /* The number of the first one that ends behind the offset. */
 static size_t patch_at(const struct overlay_file *file, uint64_t offset)
 {
-    size_t low = 0, high = file->patch_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (file->patches[middle].to <= offset)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, file->patch_count, file->patches[i].to <= offset);
 }
 
 /* Lays a patch over those that are there, of which two at most stick out. */

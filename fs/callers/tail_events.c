@@ -10,6 +10,7 @@
 #include "fs/helpers/notify_process.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/view.h"
+#include "service/base/array.h"
 #include "service/base/wait_scope.h"
 
 /* A tail that waits for events. */
@@ -38,21 +39,6 @@ static bool has_id(const struct node_ids *ids, uint64_t id)
     return false;
 }
 
-static bool make_room(struct search *search)
-{
-    if (search->count < search->capacity) {
-        return true;
-    }
-    size_t capacity = 2 * search->capacity + 1;
-    struct waiter *waiters = reallocarray(search->waiters, capacity, sizeof *waiters);
-    if (waiters == NULL) {
-        return false;
-    }
-    search->waiters = waiters;
-    search->capacity = capacity;
-    return true;
-}
-
 static bool add_if_waiting(struct open_file *file, void *context)
 {
     struct search *search = context;
@@ -64,7 +50,7 @@ static bool add_if_waiting(struct open_file *file, void *context)
     bool is_due = events == TAIL_REGULARLY || has_id(search->changed, file->topic_id);
     bool follows_name = file->tail.follows_name && watched != NULL;
     search->must_repeat |= events == TAIL_REGULARLY || follows_name;
-    if ((is_due || follows_name) && make_room(search)) {
+    if ((is_due || follows_name) && ARRAY_RESERVE(&search->waiters, &search->capacity, search->count + 1)) {
         struct waiter *waiter = &search->waiters[search->count++];
         *waiter = (struct waiter){.node_id = file->node_id, .is_due = is_due, .follows_name = follows_name};
         (void)snprintf(waiter->watched, sizeof waiter->watched, "%s", watched != NULL ? watched : "");

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/array.h"
 #include "service/base/invariant.h"
 #include "service/host/budget.h"
 
@@ -25,14 +26,9 @@ static bool reserve(const struct cutter *cutter, struct line_start *start, size_
 
 static bool add_entry(struct cutter *cutter, const void *data, size_t length)
 {
-    if (cutter->entry_count == cutter->entry_capacity) {
-        size_t capacity = cutter->entry_capacity > 0 ? cutter->entry_capacity * 2 : ENTRIES_FIRST_COUNT;
-        struct walrus_slice *entries = realloc(cutter->entries, capacity * sizeof *entries);
-        if (entries == NULL) {
-            return false;
-        }
-        cutter->entries = entries;
-        cutter->entry_capacity = capacity;
+    size_t needed = cutter->entry_capacity > 0 ? cutter->entry_count + 1 : ENTRIES_FIRST_COUNT;
+    if (!ARRAY_RESERVE(&cutter->entries, &cutter->entry_capacity, needed)) {
+        return false;
     }
     cutter->entries[cutter->entry_count++] = (struct walrus_slice){.data = data, .length = length};
     return true;

@@ -13,6 +13,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "service/base/array.h"
 #include "service/base/say.h"
 #include "service/core/handover.h"
 
@@ -233,17 +234,7 @@ static int scan(void)
 /* The place of the first block that is not before this type and key. */
 static size_t search(uint32_t type, uint64_t key)
 {
-    size_t low = 0;
-    size_t high = ledger.found_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (compare_names(ledger.found[middle], type, key) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return LOWER_BOUND(i, ledger.found_count, compare_names(ledger.found[i], type, key) < 0);
 }
 
 struct ledger_block *const *ledger_found(enum ledger_type type, size_t *count)

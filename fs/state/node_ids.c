@@ -2,17 +2,11 @@
 
 #include <stdlib.h>
 
+#include "service/base/array.h"
+
 bool node_ids_reserve(struct node_ids *ids, size_t capacity)
 {
-    if (capacity > ids->capacity) {
-        uint64_t *items = realloc(ids->items, capacity * sizeof *items);
-        if (items == NULL) {
-            return false;
-        }
-        ids->items = items;
-        ids->capacity = capacity;
-    }
-    return true;
+    return ARRAY_RESERVE(&ids->items, &ids->capacity, capacity);
 }
 
 bool node_ids_add(struct node_ids *ids, uint64_t id)

@@ -1,4 +1,4 @@
-/* array.h - makes room in an array that grows. It is the twin of engine/base/array.h, which is private. */
+/* array.h - grows and searches arrays. It is the twin of engine/base/array.h, which is private. */
 #ifndef WALRUS_SERVICE_ARRAY_H
 #define WALRUS_SERVICE_ARRAY_H
 
@@ -40,5 +40,23 @@ __attribute__((warn_unused_result)) static inline bool array_reserve(void *array
 
 /* The same for a typed pointer, which gives the size of an item. */
 #define ARRAY_RESERVE(array, capacity, needed) array_reserve(array, capacity, needed, sizeof(**(array)))
+
+/*
+ * A binary search of the indexes below `count`. Returns the first one for which the expression `is_below` is false, or
+ * `count` if there is none. `is_below` reads the index under the name `index`, and must be false for all later ones
+ * too.
+ */
+#define LOWER_BOUND(index, count, is_below)                                                                            \
+    __extension__({                                                                                                    \
+        size_t low_ = 0;                                                                                               \
+        for (size_t high_ = (count); low_ < high_;) {                                                                  \
+            const size_t index = low_ + (high_ - low_) / 2; /* NOLINT(bugprone-macro-parentheses) */                   \
+            if (is_below)                                                                                              \
+                low_ = (index) + 1;                                                                                    \
+            else                                                                                                       \
+                high_ = (index);                                                                                       \
+        }                                                                                                              \
+        low_;                                                                                                          \
+    })
 
 #endif

@@ -3,6 +3,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "service/base/array.h"
+
 #define SPARE_ROWS 256U    /* so that pruning is rare */
 #define ROWS_PER_CHANGE 2U /* a run inside a row splits it */
 #define STEPS_PER_TIMEOUT 32U
@@ -28,15 +30,7 @@ static bool are_equal(struct held_terms one, struct held_terms other)
 /* The index of the first row that ends after `sequence`. */
 static size_t row_from(const struct terms_table *table, uint64_t sequence)
 {
-    size_t low = 0;
-    for (size_t high = table->count; low < high;) {
-        size_t middle = low + (high - low) / 2;
-        if (table->rows[middle].end > sequence)
-            high = middle;
-        else
-            low = middle + 1;
-    }
-    return low;
+    return LOWER_BOUND(i, table->count, table->rows[i].end <= sequence);
 }
 
 static bool reserve(struct terms_table *table, size_t count, bool exceeds_share)

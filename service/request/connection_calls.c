@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "service/base/array.h"
 #include "service/released/released_calls.h"
 #include "service/request/reply.h"
 
@@ -89,13 +90,8 @@ static enum walrus_code get_entries(struct connection *connection, const struct 
     struct wire_reader *reply = &connection->reply;
     const struct buffer body = connection->body;
     size_t count = (size_t)row_get_bounded(reply, WALRUS_BATCH_ENTRIES_MAX);
-    if (count > entries->items_capacity) {
-        struct walrus_entry *items = reallocarray(entries->items, count, sizeof *items);
-        if (items == NULL)
-            return connection_break(connection, ENOMEM, error);
-        entries->items = items;
-        entries->items_capacity = count;
-    }
+    if (!ARRAY_RESERVE(&entries->items, &entries->items_capacity, count))
+        return connection_break(connection, ENOMEM, error);
     const uint8_t *row = wire_take(reply, count * REPLY_ENTRY_ROW_BYTES);
     for (size_t i = 0; i < count && !reply->failed; i++, row += REPLY_ENTRY_ROW_BYTES) {
         struct walrus_entry *entry = &entries->items[i];

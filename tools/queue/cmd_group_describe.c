@@ -94,18 +94,7 @@ static void find_partitions(struct describe *describe)
 
 static size_t first_row_of(const struct describe *describe, const char *group)
 {
-    size_t low = 0;
-    size_t high = describe->count;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (strcmp(describe->rows[middle]->report.cursor.group, group) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, describe->count, strcmp(describe->rows[i]->report.cursor.group, group) < 0);
 }
 
 static json_t *last_consumer_json(const struct service_last_consumer *last)

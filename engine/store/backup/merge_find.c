@@ -136,14 +136,8 @@ static void put_in_order(struct array *blocks)
 struct merge_blocks merge_blocks_of(const struct array *blocks, uint64_t topic_id)
 {
     struct merge_block *all = blocks->items;
-    size_t low = 0, high = blocks->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (all[middle].topic_id < topic_id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, blocks->count, all[i].topic_id < topic_id);
+    size_t high = low;
     while (high < blocks->count && all[high].topic_id == topic_id)
         high++;
     return (struct merge_blocks){high > low ? all + low : NULL, high - low};

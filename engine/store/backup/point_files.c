@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "store/files/segment_set.h"
 #include "store/log/log.h"
@@ -32,14 +33,7 @@ struct point_file {
 /* The first range that ends after the offset, or NULL. */
 static const struct manifest_range *range_from(const struct point_file *file, uint64_t offset)
 {
-    size_t low = 0, high = file->range_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (file->ranges[middle].offset + file->ranges[middle].length <= offset)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, file->range_count, file->ranges[i].offset + file->ranges[i].length <= offset);
     return low < file->range_count ? &file->ranges[low] : NULL;
 }
 

@@ -9,28 +9,12 @@
 /* The first gap that ends at or behind the sequence. */
 static size_t find(const struct gap_list *list, uint64_t sequence)
 {
-    size_t low = 0, high = list->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (list->items[middle].next_sequence < sequence)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, list->count, list->items[i].next_sequence < sequence);
 }
 
 static size_t find_offset(const struct gap_list *list, uint64_t offset)
 {
-    size_t low = 0, high = list->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (list->items[middle].next_offset <= offset)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, list->count, list->items[i].next_offset <= offset);
 }
 
 bool gaps_add(struct gap_list *list, const struct entry_gap *gap)

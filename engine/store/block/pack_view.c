@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "format/record_header.h"
 
@@ -235,16 +236,8 @@ int pack_view_is_whole(struct pack_view *view)
 /* The first frame that ends after the place, or the number of frames. */
 static uint32_t frame_at(const struct pack_contents *contents, uint64_t place)
 {
-    uint32_t low = 0;
-    uint32_t high = contents->frame_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (contents->frames[middle].place + contents->frames[middle].plain_bytes <= place)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return (uint32_t)LOWER_BOUND(i, contents->frame_count,
+                                 contents->frames[i].place + contents->frames[i].plain_bytes <= place);
 }
 
 size_t pack_view_clip(struct pack_view *view, uint64_t place, size_t size)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "store/block/frame_cache.h"
 
@@ -93,16 +94,8 @@ void block_map_free(struct block_map *map)
 /* The last frame that begins at or before the place. */
 static const struct pack_frame *frame_at(const struct block_map *map, uint64_t place)
 {
-    uint32_t low = 0;
-    uint32_t high = map->header.pack.frame_count;
-    while (high - low > 1) {
-        uint32_t middle = low + (high - low) / 2;
-        if (map->frames[middle].place <= place)
-            low = middle;
-        else
-            high = middle;
-    }
-    return &map->frames[low];
+    size_t after = LOWER_BOUND(i, map->header.pack.frame_count, map->frames[i].place <= place);
+    return &map->frames[after > 0 ? after - 1 : 0];
 }
 
 struct file_extent block_map_extent(const struct block_map *map, uint64_t place, uint64_t bytes)

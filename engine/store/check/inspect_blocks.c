@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/metadata.h"
@@ -94,13 +95,8 @@ static int load_payload(struct inspection *inspection, struct block_scan *scan, 
 {
     size_t extension = record_extension_bytes(header);
     size_t needed = METADATA_LENGTH_BYTES + extension + header->payload_bytes;
-    if (inspection->payload_capacity < needed) {
-        uint8_t *grown = realloc(inspection->payload, needed);
-        if (!grown)
-            return -ENOMEM;
-        inspection->payload = grown;
-        inspection->payload_capacity = needed;
-    }
+    if (!array_reserve(&inspection->payload, &inspection->payload_capacity, needed, 1))
+        return -ENOMEM;
     uint8_t *payload = (uint8_t *)inspection->payload + METADATA_LENGTH_BYTES + extension;
     int rc = block_scan_copy(scan, place + RECORD_HEADER_BYTES, payload - extension, extension + header->payload_bytes);
     if (rc < 0)

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/catalog_record.h"
@@ -49,14 +50,8 @@ struct names {
 
 static void *pile_add(struct pile *pile, size_t size)
 {
-    if (pile->used + size > pile->capacity) {
-        size_t capacity = max_u64(pile->capacity * 2, PIECE_BYTES);
-        uint8_t *grown = realloc(pile->bytes, capacity);
-        if (!grown)
-            return NULL;
-        pile->bytes = grown;
-        pile->capacity = capacity;
-    }
+    if (!ARRAY_RESERVE(&pile->bytes, &pile->capacity, max_u64(pile->used + size, PIECE_BYTES)))
+        return NULL;
     pile->used += size;
     return pile->bytes + pile->used - size;
 }

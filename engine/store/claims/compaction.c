@@ -74,16 +74,7 @@ void compaction_merge(struct compaction *compaction)
 /* The index of the first finished run that ends after `sequence`. */
 static size_t done_from(const struct compaction *compaction, uint64_t sequence)
 {
-    size_t low = 0;
-    size_t high = compaction->done_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (compaction->done[middle].end <= sequence)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, compaction->done_count, compaction->done[i].end <= sequence);
 }
 
 static bool replace(struct outstanding *set, uint64_t first, uint64_t end, const struct queue_record *record)

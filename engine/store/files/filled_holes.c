@@ -36,17 +36,7 @@ void filled_holes_note_block(struct segment *segment, uint64_t segment_offset, u
 bool filled_holes_has_no_block_at(const struct segment *segment, uint64_t offset)
 {
     const struct found_space *found = &segment->found;
-    size_t low = 0;
-    size_t high = found->hole_count;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (found->holes[middle].end <= offset)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, found->hole_count, found->holes[i].end <= offset);
     if (low < found->hole_count)
         return found->holes[low].from <= offset;
     return offset >= max_u64(found->end, SEGMENT_FIRST_BLOCK);

@@ -511,14 +511,7 @@ void segment_set_try_punching(struct segment_set *set, struct segment *segment)
 /* The first segment with an id above `id`; NULL: none. By id and not by place: segments leave the list meanwhile. */
 static struct segment *next_segment_locked(const struct segment_set *set, uint64_t id)
 {
-    size_t low = 0, high = set->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (set->segments[middle]->id <= id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, set->count, set->segments[i]->id <= id);
     return low < set->count ? set->segments[low] : NULL;
 }
 

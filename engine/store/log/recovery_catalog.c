@@ -15,15 +15,7 @@
 /* Where the id stands among the expected ones, or would. */
 static size_t place_of_segment(const struct recovery *recovery, uint64_t id)
 {
-    size_t low = 0, high = recovery->expected_segment_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (recovery->expected_segments[middle].id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, recovery->expected_segment_count, recovery->expected_segments[i].id < id);
 }
 
 bool recovery_expect_segment(struct recovery *recovery, uint64_t id)

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
@@ -398,15 +399,9 @@ const struct marked_segment *recovery_marked_segment(const struct recovery *reco
 const struct marked_block *recovery_marked_blocks(const struct recovery *recovery, uint64_t segment_id, size_t *count)
 {
     const struct recovery_mark *mark = &recovery->mark;
-    size_t low = 0, high = mark->block_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (mark->blocks[middle].record.segment_id < segment_id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    for (high = low; high < mark->block_count && mark->blocks[high].record.segment_id == segment_id;)
+    size_t low = LOWER_BOUND(i, mark->block_count, mark->blocks[i].record.segment_id < segment_id);
+    size_t high = low;
+    while (high < mark->block_count && mark->blocks[high].record.segment_id == segment_id)
         high++;
     *count = high - low;
     return mark->blocks ? mark->blocks + low : NULL;

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "store/read/read.h"
 
 void entries_reset(struct walrus_entries *entries)
@@ -27,13 +28,8 @@ bool entries_reserve(struct walrus_entries *entries, size_t more_bytes)
 
 bool entries_grow_items(struct walrus_entries *entries)
 {
-    size_t capacity = entries->items_capacity ? entries->items_capacity * 2 : 16;
-    struct walrus_entry *grown = realloc(entries->items, capacity * sizeof(*grown));
-    if (!grown)
-        return false;
-    entries->items = grown;
-    entries->items_capacity = capacity;
-    return true;
+    return ARRAY_RESERVE(&entries->items, &entries->items_capacity,
+                         entries->items_capacity ? entries->items_capacity + 1 : 16);
 }
 
 bool entries_add_copy(struct walrus_entries *entries, const struct walrus_entry *entry)

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "io/lock_file.h"
 #include "store/block/pack_view.h"
@@ -28,16 +29,8 @@ struct piece {
 /* The last frame that begins at or before the offset, which is relative to the block's. */
 static uint32_t frame_of_offset(const struct pack_contents *contents, uint64_t offset)
 {
-    uint32_t low = 0;
-    uint32_t high = contents->frame_count;
-    while (high - low > 1) {
-        uint32_t middle = low + (high - low) / 2;
-        if (contents->frames[middle].stream_offset <= offset)
-            low = middle;
-        else
-            high = middle;
-    }
-    return low;
+    size_t after = LOWER_BOUND(i, contents->frame_count, contents->frames[i].stream_offset <= offset);
+    return after > 0 ? (uint32_t)after - 1 : 0;
 }
 
 /* False if a later block has taken the place of some of the frame's entries. */

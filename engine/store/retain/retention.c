@@ -1,5 +1,6 @@
 #include "store/retain/retention.h"
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/consume/group_cursor.h"
@@ -125,29 +126,17 @@ static enum walrus_code age_tail(struct walrus_topic *topic, uint64_t now_ns, st
 /* The last block that begins at or before the sequence. */
 static size_t keep_by_sequence_locked(const struct walrus_topic *topic, uint64_t sequence)
 {
-    size_t low = 0, high = topic->blocks.count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (topic->blocks.items[middle]->first_sequence <= sequence)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, topic->blocks.count, topic->blocks.items[i]->first_sequence <= sequence);
     return low > 0 ? low - 1 : 0;
 }
 
 /* The last block that has at least `bytes` of the stream from its beginning to the end. */
 static size_t keep_by_bytes_locked(const struct walrus_topic *topic, uint64_t bytes)
 {
-    size_t low = 0, high = topic->blocks.count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        uint64_t first = topic->blocks.items[middle]->first_offset;
-        if (first <= topic->visible.offset && topic->visible.offset - first >= bytes)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    struct block *const *blocks = topic->blocks.items;
+    uint64_t end = topic->visible.offset;
+    size_t low =
+        LOWER_BOUND(i, topic->blocks.count, blocks[i]->first_offset <= end && end - blocks[i]->first_offset >= bytes);
     return low > 0 ? low - 1 : 0;
 }
 

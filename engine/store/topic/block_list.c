@@ -30,16 +30,7 @@ bool topic_blocks_reserve(struct topic_blocks *blocks, size_t more)
 
 size_t topic_blocks_from_index(const struct topic_blocks *blocks, uint64_t index)
 {
-    size_t low = 0;
-    size_t high = blocks->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (blocks->items[middle]->index < index)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, blocks->count, blocks->items[i]->index < index);
 }
 
 static void add_to_sums(uint64_t *of_topic, _Atomic uint64_t *of_log, uint64_t bytes, bool came)

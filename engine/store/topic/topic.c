@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -551,14 +552,7 @@ bool topic_find_block(struct walrus_topic *topic, uint64_t sequence, struct bloc
     bool lingers = topic->linger.blocks.count > 0 && sequence < topic->blocks.items[0]->first_sequence;
     const struct topic_blocks *blocks = lingers ? &topic->linger.blocks : &topic->blocks;
     uint64_t list_end = lingers ? topic->blocks.items[0]->first_sequence : UINT64_MAX;
-    size_t low = 0, high = blocks->count; /* first block that begins behind `sequence` */
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (blocks->items[middle]->first_sequence <= sequence)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, blocks->count, blocks->items[i]->first_sequence <= sequence);
     if (low > 0) {
         *block = blocks->items[low - 1];
         atomic_fetch_add_explicit(&(*block)->references, 1, memory_order_relaxed);
@@ -582,14 +576,7 @@ bool topic_find_block_by_offset(struct walrus_topic *topic, uint64_t offset, str
     pthread_mutex_lock(&topic->lock);
     bool lingers = topic->linger.blocks.count > 0 && offset < topic->blocks.items[0]->first_offset;
     const struct topic_blocks *blocks = lingers ? &topic->linger.blocks : &topic->blocks;
-    size_t low = 0, high = blocks->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (blocks->items[middle]->first_offset <= offset)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    size_t low = LOWER_BOUND(i, blocks->count, blocks->items[i]->first_offset <= offset);
     if (low > 0) {
         *block = blocks->items[low - 1];
         atomic_fetch_add_explicit(&(*block)->references, 1, memory_order_relaxed);
@@ -602,16 +589,10 @@ bool topic_find_block_by_time(struct walrus_topic *topic, uint64_t time_ns, stru
                               struct topic_end_of_stream *end)
 {
     pthread_mutex_lock(&topic->lock);
-    size_t low = 0, high = topic->blocks.count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        /* A merge of 0.2.4 can have left a block without a time. */
-        uint64_t before_ns = middle > 0 ? topic->blocks.items[middle - 1]->created_ns : 0;
-        if (max_u64(before_ns, topic->blocks.items[middle]->created_ns) < time_ns)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    struct block *const *items = topic->blocks.items;
+    /* A merge of 0.2.4 can have left a block without a time. */
+    size_t low = LOWER_BOUND(i, topic->blocks.count,
+                             max_u64(i > 0 ? items[i - 1]->created_ns : 0, items[i]->created_ns) < time_ns);
     if (low > 0) {
         *block = topic->blocks.items[low - 1];
         atomic_fetch_add_explicit(&(*block)->references, 1, memory_order_relaxed);

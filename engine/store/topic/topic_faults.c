@@ -28,15 +28,7 @@ static struct topic_faults *faults_locked(struct walrus_topic *topic)
 
 static size_t place_of(const struct topic_faults *faults, uint64_t sequence)
 {
-    size_t low = 0, high = faults->damaged_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (faults->damaged[middle] < sequence)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, faults->damaged_count, faults->damaged[i] < sequence);
 }
 
 static bool learn_locked(struct walrus_topic *topic, uint64_t sequence)

@@ -380,15 +380,7 @@ static int compare_keys(const void *a, const void *b)
 
 static size_t first_key_of(const struct loading *loading, uint64_t topic_id)
 {
-    size_t low = 0;
-    for (size_t high = loading->count; low < high;) {
-        const size_t middle = low + (high - low) / 2;
-        if (loading->keys[middle].first < topic_id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return LOWER_BOUND(i, loading->count, loading->keys[i].first < topic_id);
 }
 
 static enum walrus_code load_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)

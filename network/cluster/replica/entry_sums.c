@@ -7,6 +7,7 @@
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_undo.h>
 
+#include "service/base/array.h"
 #include "service/base/clock.h"
 #include "service/base/crc.h"
 #include "network/cluster/machine/digest.h"
@@ -27,15 +28,9 @@ struct listing {
 static int add_topic(struct listing *listing, uint64_t id, const char *name)
 {
     struct topic_list *list = listing->list;
-    if (list->count == list->capacity) {
-        size_t capacity = MAX(2 * list->capacity, 16);
-        struct listed_topic *grown = reallocarray(list->items, capacity, sizeof *grown);
-        if (grown == NULL) {
-            listing->lacks_memory = true;
-            return 1;
-        }
-        list->items = grown;
-        list->capacity = capacity;
+    if (!ARRAY_RESERVE(&list->items, &list->capacity, list->count + 1)) {
+        listing->lacks_memory = true;
+        return 1;
     }
     char *copy = name != NULL ? strdup(name) : NULL;
     list->items[list->count++] = (struct listed_topic){.id = id, .name = copy};
