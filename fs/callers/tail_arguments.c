@@ -4,6 +4,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "service/host/proc.h"
+
 /* --follow[=HOW], or any abbreviation: no other option begins with an f. */
 static bool is_long_follow(const char *word)
 {
@@ -57,9 +59,7 @@ enum tail_follows tail_arguments_read(FILE *words)
 
 enum tail_follows tail_arguments_of(pid_t thread_id)
 {
-    char path[48];
-    (void)snprintf(path, sizeof path, "/proc/%ld/cmdline", (long)thread_id);
-    FILE *words = fopen(path, "re");
+    FILE *words = proc_fopen(thread_id, "cmdline");
     if (words == NULL)
         return TAIL_FOLLOWS_NOTHING;
     enum tail_follows follows = tail_arguments_read(words);

@@ -14,9 +14,9 @@
 #include "fs/helpers/notify_sandbox.h"
 #include "fs/process/answer.h"
 #include "service/base/clock.h"
+#include "service/host/proc.h"
 
 #define ANSWER_MS 1000
-#define EXIT_STATUS_FIELD 52U /* of /proc/PID/stat */
 
 enum question { IS_FILE, EXIT_STATUS, COUNTS };
 
@@ -46,14 +46,6 @@ static bool writes_to_file(pid_t thread_id)
     return S_ISREG(st.stx_mode) || S_ISCHR(st.stx_mode) || S_ISBLK(st.stx_mode);
 }
 
-static int exit_status_in(const char *text)
-{
-    const char *at = strrchr(text, ')'); /* ends the second field */
-    for (unsigned field = 2; at != NULL && field < EXIT_STATUS_FIELD; field++)
-        at = strchr(at + 1, ' ');
-    return at != NULL ? (int)strtol(at, NULL, 10) : 0;
-}
-
 static bool find_count(const char *text, const char *label, uint64_t *count)
 {
     const char *at = strstr(text, label);
@@ -70,7 +62,7 @@ static int64_t look(struct packet *packet, int fd)
     if (pread(fd, text, sizeof text - 1, 0) <= 0)
         return 0;
     if (packet->question == EXIT_STATUS)
-        return exit_status_in(text);
+        return (int)proc_field_in(text, PROC_EXIT_CODE, 0);
     return find_count(text, "rchar:", &packet->counts.read_bytes) &&
            find_count(text, "\nsyscw:", &packet->counts.write_count) &&
            find_count(text, "\nwchar:", &packet->counts.written_bytes);
@@ -131,16 +123,9 @@ bool output_probe_is_file(pid_t thread_id)
     return ask(&(struct packet){.question = IS_FILE, .thread_id = thread_id}, -1) != 0;
 }
 
-static int open_in_proc(pid_t thread_id, const char *name)
-{
-    char path[48];
-    (void)snprintf(path, sizeof path, "/proc/%ld/%s", (long)thread_id, name);
-    return open(path, O_RDONLY | O_CLOEXEC);
-}
-
 int output_probe_exit_status(pid_t thread_id)
 {
-    int fd = open_in_proc(thread_id, "stat");
+    int fd = proc_open(thread_id, "stat");
     if (fd < 0)
         return 0;
     int status = (int)ask(&(struct packet){.question = EXIT_STATUS}, fd);
@@ -150,7 +135,7 @@ int output_probe_exit_status(pid_t thread_id)
 
 int output_probe_open_counts(pid_t thread_id)
 {
-    return open_in_proc(thread_id, "io");
+    return proc_open(thread_id, "io");
 }
 
 bool output_probe_read_counts(int counts_fd, struct output_counts *counts)

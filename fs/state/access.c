@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/host/proc.h"
 #include "service/request/permission.h"
 
 _Static_assert(ACCESS_READ == R_OK && ACCESS_WRITE == W_OK && ACCESS_EXECUTE == X_OK, "they are passed on as such");
@@ -33,9 +34,8 @@ int caller_init(struct caller *caller, fuse_req_t req)
 
 void caller_read_umask(struct caller *caller, fuse_req_t req)
 {
-    char path[64], line[256];
-    snprintf(path, sizeof path, "/proc/%ld/status", (long)fuse_req_ctx(req)->pid);
-    FILE *status = fopen(path, "re");
+    char line[256];
+    FILE *status = proc_fopen(fuse_req_ctx(req)->pid, "status");
     unsigned umask;
     while (status != NULL && fgets(line, sizeof line, status) != NULL) {
         if (sscanf(line, "Umask: %o", &umask) == 1) {

@@ -10,6 +10,7 @@
 
 #include "fs/state/fs_state.h"
 #include "service/base/clock.h"
+#include "service/host/proc.h"
 
 #define NAMES_MAX 24
 
@@ -58,17 +59,10 @@ static void note_unknown_names(struct fs *fs)
 
 static void read_name(struct fs *fs, pid_t thread_id, char *name, size_t size)
 {
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%ld/comm", (long)thread_id);
-    FILE *file = fopen(path, "re");
-    if (file == NULL || fgets(name, (int)size, file) == NULL) {
-        name[0] = '\0';
+    if (!proc_read(thread_id, "comm", name, size)) {
         note_unknown_names(fs);
     }
     name[strcspn(name, "\n")] = '\0';
-    if (file != NULL) {
-        fclose(file);
-    }
 }
 
 /*
@@ -117,23 +111,14 @@ static const char *last_component(const char *path)
     return slash != NULL ? slash + 1 : path;
 }
 
-static FILE *open_command_line(pid_t thread_id)
-{
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%ld/cmdline", (long)thread_id);
-    return fopen(path, "re");
-}
-
 /* A multi-call binary runs the command that argv[0] names, or argv[1] if argv[0] is the binary's own name. */
 static unsigned kinds_of_command(pid_t thread_id, const char *binary)
 {
     char words[PATH_MAX] = {0};
-    FILE *file = open_command_line(thread_id);
-    if (file == NULL) {
+    /* The last two bytes end the first two words. */
+    if (!proc_read(thread_id, "cmdline", words, sizeof words - 1)) {
         return 0;
     }
-    (void)!fread(words, 1, sizeof words - 2, file); /* the last two bytes end the first two words */
-    fclose(file);
     const char *command = last_component(words);
     return kinds_of_name(strcmp(command, binary) == 0 ? words + strlen(words) + 1 : command);
 }

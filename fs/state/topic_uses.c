@@ -14,6 +14,7 @@
 #include "service/base/clock.h"
 #include "service/base/signals.h"
 #include "service/core/handover.h"
+#include "service/host/proc.h"
 
 #define USES_MAX (1u << 16) /* then the oldest go */
 #define NS_PER_SECOND UINT64_C(1000000000)
@@ -164,23 +165,8 @@ size_t topic_uses_count(struct topic_uses *uses)
 /* Since the machine started. Later than now where it cannot be read, so that no use counts. */
 static uint64_t start_of_ns(pid_t process)
 {
-    char path[64], line[1024];
-    unsigned long long ticks;
-    snprintf(path, sizeof path, "/proc/%ld/stat", (long)process);
-    FILE *file = fopen(path, "re");
-    size_t length = file != NULL ? fread(line, 1, sizeof line - 1, file) : 0;
-    if (file != NULL) {
-        fclose(file);
-    }
-    line[length] = '\0';
-    /* The name, in parentheses, may have anything in it. */
-    const char *behind_name = strrchr(line, ')');
-    if (behind_name == NULL ||
-        sscanf(behind_name, ") %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu",
-               &ticks) != 1) {
-        return UINT64_MAX;
-    }
-    return ticks * (NS_PER_SECOND / (uint64_t)sysconf(_SC_CLK_TCK));
+    uint64_t ticks = proc_field(process, PROC_START_TICKS, UINT64_MAX);
+    return ticks == UINT64_MAX ? ticks : ticks * (NS_PER_SECOND / (uint64_t)sysconf(_SC_CLK_TCK));
 }
 
 bool topic_uses_has(struct topic_uses *uses, uint64_t topic_id, uint64_t created_ns, pid_t caller,

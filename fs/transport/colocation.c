@@ -16,6 +16,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/host/proc.h"
 
 
 #define SECOND_NS UINT64_C(1000000000)
@@ -104,17 +105,10 @@ static nlink_t count_threads(void)
     return stat("/proc/self/task", &st) == 0 ? st.st_nlink : 0;
 }
 
-/* Where it ran last: field 39 of its stat (proc(5)). -1: not known. */
+/* Where it ran last. -1: not known. */
 static int cpu_of(pid_t thread_id)
 {
-    char path[64], text[1024];
-    snprintf(path, sizeof path, "/proc/%d/stat", (int)thread_id);
-    read_text(path, text, sizeof text);
-    const char *at = strrchr(text, ')'); /* the end of field 2, its name */
-    for (unsigned field = 3; at != NULL && field <= 39; field++) {
-        at = strchr(at + 1, ' ');
-    }
-    return at != NULL ? (int)strtol(at, NULL, 10) : -1;
+    return (int)proc_field(thread_id, PROC_LAST_CPU, UINT64_MAX);
 }
 
 /* Wherever the watch may, which calls this. */

@@ -11,11 +11,9 @@
 
 #include "fs/process/workers.h"
 #include "service/base/clock.h"
+#include "service/host/proc.h"
 
 #define INTERRUPTS_KEPT 1024U
-#define FLAGS_FIELD 9U /* these three are in /proc/PID/stat */
-#define START_TIME_FIELD 22U
-#define EXIT_CODE_FIELD 52U
 #define FLAG_EXITING 4U      /* the kernel's PF_EXITING */
 #define FLAG_SIGNALED 0x400U /* PF_SIGNALED, which the other threads of a process also get at its exit(3) */
 #define ENOUGH_CPU_NS 100000U
@@ -49,8 +47,7 @@ bool requester_read_state(pid_t thread_id, struct requester_state *state)
     char line[256];
     uint64_t pending = 0;
     uint64_t blocked = 0;
-    (void)snprintf(line, sizeof line, "/proc/%d/status", (int)thread_id);
-    FILE *status = fopen(line, "re");
+    FILE *status = proc_fopen(thread_id, "status");
     if (status == NULL) {
         return false;
     }
@@ -85,14 +82,7 @@ static uint64_t runnable_time_ns(pid_t thread_id, struct requester_state *state)
     if (!requester_read_state(thread_id, state) || !state->is_runnable) {
         return 0;
     }
-    (void)snprintf(line, sizeof line, "/proc/%d/schedstat", (int)thread_id);
-    FILE *file = fopen(line, "re");
-    if (file == NULL) {
-        return 0;
-    }
-    line[fread(line, 1, sizeof line - 1, file)] = '\0';
-    (void)fclose(file);
-    return strtoull(line, NULL, 10);
+    return proc_read(thread_id, "schedstat", line, sizeof line) ? strtoull(line, NULL, 10) : 0;
 }
 
 /* The kernel adds to the time only at a tick or a switch, so the first increase may be for time before this call. */
@@ -117,59 +107,36 @@ enum progress requester_await_progress(pid_t thread_id, uint64_t end_ms)
     return first_ns != 0 ? PROGRESS_AWAITED : PROGRESS_NOT_NEEDED;
 }
 
-/* False if /proc does not show the thread. */
-static bool read_stat_field(pid_t thread_id, unsigned wanted, uint64_t *value)
-{
-    char line[1024];
-    (void)snprintf(line, sizeof line, "/proc/%d/stat", (int)thread_id);
-    FILE *file = fopen(line, "re");
-    if (file == NULL) {
-        return false;
-    }
-    line[fread(line, 1, sizeof line - 1, file)] = '\0';
-    (void)fclose(file);
-    const char *at = strrchr(line, ')'); /* ends the second field */
-    for (unsigned field = 2; at != NULL && field < wanted; field++) {
-        at = strchr(at + 1, ' ');
-    }
-    *value = at != NULL ? strtoull(at, NULL, 10) : 0;
-    return at != NULL;
-}
-
 bool requester_started_after(pid_t thread_id, uint64_t boot_ns)
 {
-    uint64_t ticks = 0;
-    return read_stat_field(thread_id, START_TIME_FIELD, &ticks) &&
-           (ticks + 1) * (1000000000 / (uint64_t)sysconf(_SC_CLK_TCK)) > boot_ns;
+    uint64_t ticks = proc_field(thread_id, PROC_START_TICKS, UINT64_MAX);
+    return ticks != UINT64_MAX && (ticks + 1) * (1000000000 / (uint64_t)sysconf(_SC_CLK_TCK)) > boot_ns;
 }
 
 bool requester_is_exiting(pid_t thread_id)
 {
-    uint64_t flags = 0;
-    return read_stat_field(thread_id, FLAGS_FIELD, &flags) && (flags & FLAG_EXITING) != 0;
+    return (proc_field(thread_id, PROC_FLAGS, 0) & FLAG_EXITING) != 0;
 }
 
 /* /proc/PID/stat waits for an exec, which may be waiting for this daemon to answer a close. The status does not. */
 bool requester_was_killed(pid_t thread_id)
 {
     struct requester_state state;
-    uint64_t flags = 0;
     if (!requester_read_state(thread_id, &state) || state.has_memory || state.process != thread_id) {
         return false;
     }
-    return read_stat_field(thread_id, FLAGS_FIELD, &flags) && (flags & FLAG_SIGNALED) != 0;
+    return (proc_field(thread_id, PROC_FLAGS, 0) & FLAG_SIGNALED) != 0;
 }
 
 /* Any thread can be the last one, which closes the files. /proc shows the exit code only to its user and to root. */
 bool requester_is_dying(pid_t thread_id)
 {
     struct requester_state state;
-    uint64_t code = 0;
     if (!requester_read_state(thread_id, &state) || state.has_memory) {
         return false;
     }
-    return (read_stat_field(thread_id, EXIT_CODE_FIELD, &code) && WIFSIGNALED((int)code)) ||
-           requester_was_killed(thread_id);
+    int code = (int)proc_field(thread_id, PROC_EXIT_CODE, 0);
+    return WIFSIGNALED(code) || requester_was_killed(thread_id);
 }
 
 static bool wants_to_end(const struct requester *requester)

@@ -3,4 +3,5 @@ service_sources += files(
   'caller_mounts.c',
   'log_features.c',
   'mount_table.c',
+  'proc.c',
 )

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/host/proc.h"
+
 #define SHOWN_MAX 8U
 #define PROC_PATH_BYTES 64
 
@@ -39,15 +41,9 @@ static bool uses_mount(long pid, const char *mountpoint)
 
 static void add_process(struct buffer *text, long pid)
 {
-    char path[PROC_PATH_BYTES];
-    char name[32] = "";
+    char name[32];
 
-    (void)snprintf(path, sizeof(path), "/proc/%ld/comm", pid);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)!read(fd, name, sizeof(name) - 1);
-        close(fd);
-    }
+    (void)proc_read((pid_t)pid, "comm", name, sizeof(name));
     buffer_printf(text, "%ld (%.*s)", pid, (int)strcspn(name, "\n"), name);
 }
 

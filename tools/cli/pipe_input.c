@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/host/proc.h"
 
 #define KEPT_BYTES_MAX ((uint64_t)1 << 30)
 #define LOOK_AGAIN_MS 20
@@ -244,21 +245,6 @@ static int give_up(struct pipe_input *input, const struct cli *cli, struct servi
 
 /* ---- whose log it is --------------------------------------------------------------------------------------------- */
 
-static pid_t parent_of(pid_t process)
-{
-    char path[64];
-    int parent = 0;
-    FILE *file;
-
-    snprintf(path, sizeof(path), "/proc/%d/stat", (int)process);
-    file = fopen(path, "re");
-    if (file != NULL && fscanf(file, "%*d (%*[^)]) %*c %d", &parent) != 1)
-        parent = 0;
-    if (file != NULL)
-        fclose(file);
-    return parent;
-}
-
 /* Whether the holder will end before we do: a process of the same pipeline, but none that waits for us (--exec). */
 static bool comes_before_us(pid_t holder)
 {
@@ -268,7 +254,7 @@ static bool comes_before_us(pid_t holder)
         return true; /* it has ended, and lets go of the log in a moment */
     if (group != getpgrp())
         return false;
-    for (pid_t ancestor = getppid(); ancestor > 1; ancestor = parent_of(ancestor))
+    for (pid_t ancestor = getppid(); ancestor > 1; ancestor = (pid_t)proc_field(ancestor, PROC_PARENT, 0))
         if (ancestor == holder)
             return false;
     return true;

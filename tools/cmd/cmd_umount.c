@@ -24,6 +24,7 @@
 #include "service/control/socket_calls.h"
 #include "service/host/mount_table.h"
 #include "network/remote/client/client_nodes.h"
+#include "service/host/proc.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cli/unmount.h"
 #include "tools/cmd/commands.h"
@@ -155,16 +156,8 @@ static void find_daemon(struct umount *umount)
 
 static bool is_stopped(pid_t process)
 {
-    char path[64], state = 0;
-    FILE *file;
+    uint64_t state = proc_field(process, PROC_STATE, 0);
 
-    snprintf(path, sizeof(path), "/proc/%d/stat", (int)process);
-    file = fopen(path, "re");
-    if (file != NULL) {
-        if (fscanf(file, "%*d (%*[^)]) %c", &state) != 1) /* its name has no brackets */
-            state = 0;
-        fclose(file);
-    }
     return state == 'T' || state == 't';
 }
 

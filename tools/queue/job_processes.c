@@ -15,11 +15,9 @@
 
 #include "service/base/invariant.h"
 #include "service/base/signals.h"
+#include "service/host/proc.h"
 
 #define KILL_POLL_MS 5
-
-/* Fields of /proc/PID/stat, numbered as in proc(5). */
-enum { FIELD_PARENT = 4, FIELD_SESSION = 6, FIELD_THREADS = 20, FIELD_START = 22 };
 
 struct job_process {
     struct job_process *next;
@@ -32,28 +30,17 @@ struct job_process {
 
 static bool read_process(pid_t pid, struct job_process *process)
 {
-    unsigned long long fields[FIELD_START + 1];
-    char text[1024];
+    char stat[PROC_STAT_BYTES];
 
-    snprintf(text, sizeof(text), "/proc/%d/stat", (int)pid);
-    int fd = open(text, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
+    if (!proc_read(pid, "stat", stat, sizeof(stat)))
         return false;
-    ssize_t length = read(fd, text, sizeof(text) - 1);
-    close(fd);
-    text[length > 0 ? length : 0] = '\0';
-    char *at = strrchr(text, ')');
-    if (at == NULL || strlen(at) < 4)
-        return false;
-    char state = at[2];
-    at += 3;
-    for (int field = FIELD_PARENT; field <= FIELD_START; field++)
-        fields[field] = strtoull(at, &at, 10);
-    *process = (struct job_process){.pid = pid,
-                                    .parent = (pid_t)fields[FIELD_PARENT],
-                                    .session = (pid_t)fields[FIELD_SESSION],
-                                    .start = fields[FIELD_START],
-                                    .running = (state != 'Z' && state != 'X') || fields[FIELD_THREADS] > 1};
+    uint64_t state = proc_field_in(stat, PROC_STATE, 0);
+    *process =
+        (struct job_process){.pid = pid,
+                             .parent = (pid_t)proc_field_in(stat, PROC_PARENT, 0),
+                             .session = (pid_t)proc_field_in(stat, PROC_SESSION, 0),
+                             .start = proc_field_in(stat, PROC_START_TICKS, 0),
+                             .running = (state != 'Z' && state != 'X') || proc_field_in(stat, PROC_THREADS, 0) > 1};
     return true;
 }
 
@@ -64,8 +51,7 @@ static bool has_mark(pid_t pid, const char *mark)
     size_t capacity = 0;
     bool found = false;
 
-    snprintf(text, sizeof(text), "/proc/%d/environ", (int)pid);
-    FILE *environment = fopen(text, "re");
+    FILE *environment = proc_fopen(pid, "environ");
     if (environment == NULL)
         return false;
     snprintf(text, sizeof(text), JOB_MARK_VARIABLE "=%s", mark);

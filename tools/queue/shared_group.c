@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/host/proc.h"
+
 #define ADVICE                                                                                                         \
     "Each entry goes to only one consumer of a group, so give each filter its own: run `walrus group create NAME`, "   \
     "and add `-g NAME`. `-g default` turns this warning off"
@@ -18,14 +20,12 @@ struct rival_search {
 /* Whether the process runs, and has the topic in none of its arguments, not even at the end of an option or a path. */
 static bool runs_without(uint32_t pid, const char *topic)
 {
-    char path[sizeof("/proc/4294967295/cmdline")];
     char *word = NULL;
     size_t capacity = 0;
     bool is_named = false;
     bool is_running = false;
 
-    (void)snprintf(path, sizeof(path), "/proc/%" PRIu32 "/cmdline", pid);
-    FILE *words = fopen(path, "re");
+    FILE *words = proc_fopen((pid_t)pid, "cmdline");
     if (words == NULL)
         return false;
     while (!is_named && getdelim(&word, &capacity, '\0', words) > 0) {
