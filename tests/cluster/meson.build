@@ -21,8 +21,8 @@ test('cluster recovery plan',
   executable('test_recovery_plan', 'test_recovery_plan.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster digest', executable('test_digest', 'test_digest.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster census', executable('test_census', 'test_census.c', dependencies: [service_dep, cmocka]), suite: 'unit')
-test('cluster steward',
-  executable('test_steward_step', 'test_steward_step.c', dependencies: [service_dep, cmocka]), suite: 'unit')
+test('cluster runner',
+  executable('test_runner_step', 'test_runner_step.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 pause_at_identity = shared_module('pause_at_identity', 'pause_at_identity.c', override_options: ['b_sanitize=none'])
 test('cluster raft check', executable('test_raft_check', 'test_raft_check.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 

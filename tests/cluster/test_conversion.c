@@ -1,4 +1,4 @@
-/* A steward frees the first shard's replica as soon as nobody has borrowed it, for example after a removal. */
+/* A runner frees the first shard's replica as soon as nobody has borrowed it, for example after a removal. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

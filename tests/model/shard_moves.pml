@@ -1,5 +1,5 @@
 /*
- * shard_moves.pml - the moves of one shard: network/cluster/shards/steward.c and duties.c, and change_members() in
+ * shard_moves.pml - the moves of one shard: network/cluster/runner/replica_runner.c and duties.c, and change_members() in
  * network/cluster/raft/leader.c.
  *
  * Raft is assumed: the members change one at a time, and only while a majority of the voters runs. The layout may
@@ -84,7 +84,7 @@ inline delete_files(node)
 #define IS_DROPPED(node) \
     (LEADS_AND_REMOVES(0, node) || LEADS_AND_REMOVES(1, node) || LEADS_AND_REMOVES(2, node) || LEADS_AND_REMOVES(3, node))
 
-/* A node's steward, and what the shard's leader does about that node. */
+/* A node's runner, and what the shard's leader does about that node. */
 active [NODES] proctype node()
 {
 #define RUNS HAS(running, _pid)

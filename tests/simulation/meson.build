@@ -71,7 +71,7 @@ simulation_sources = files(
   'situations/removals.c',
   'situations/sessions.c',
   'situations/situations.c',
-  'situations/steward.c',
+  'situations/runner.c',
   'situations/takeover.c',
   'situations/upkeep.c',
   'situations/votes.c',

@@ -10,7 +10,7 @@
 #include "tests/simulation/shard_faults.h"
 #include "tests/simulation/shard_names.h"
 
-#define HIDDEN_MS 800 /* longer than a steward's first pause */
+#define HIDDEN_MS 800 /* longer than a runner's first pause */
 
 static unsigned first_shard_count;
 static unsigned first_copies;

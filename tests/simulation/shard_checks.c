@@ -3,9 +3,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "network/cluster/steward/balancer_step.h"
-#include "network/cluster/steward/steward_facts.h"
-#include "network/cluster/steward/steward_step.h"
+#include "network/cluster/runner/balancer_step.h"
+#include "network/cluster/runner/runner_facts.h"
+#include "network/cluster/runner/runner_step.h"
 #include "tests/simulation/groups.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_faults.h"
@@ -214,30 +214,30 @@ static uint64_t find_unfit(const struct replica *replica)
 
 static uint64_t unfit_before_facts[SIM_NODES_MAX + 1][SIM_SHARDS_MAX + 1];
 
-REPLACE(void, steward_facts_of_replica, struct replica *replica, struct replica_facts *facts)
+REPLACE(void, runner_facts_of_replica, struct replica *replica, struct replica_facts *facts)
 {
     unfit_before_facts[replica->config.node_id][replica->id] = find_unfit(replica);
-    REAL(steward_facts_of_replica)(replica, facts);
+    REAL(runner_facts_of_replica)(replica, facts);
 }
 
-/* A report can arrive while the steward gathers its facts, so only a member that was unfit before and after counts. */
-REPLACE(const struct steward_action *, steward_step, struct steward_state *state, const struct steward_event *event,
+/* A report can arrive while the runner gathers its facts, so only a member that was unfit before and after counts. */
+REPLACE(const struct runner_action *, runner_step, struct runner_state *state, const struct runner_event *event,
         uint64_t now_ms)
 {
-    const struct steward_action *action = REAL(steward_step)(state, event, now_ms);
+    const struct runner_action *action = REAL(runner_step)(state, event, now_ms);
     const struct sim_node *node = sim_own_node();
     const struct layout_shard *place = &event->facts.place;
     if (situation_is_running())
         return action;
     if (event->code != WALRUS_OK)
         shard_faults_follow_advice(&event->error);
-    if (action->verb == STEWARD_CLAIM && layout_generation == 0)
+    if (action->verb == RUNNER_CLAIM && layout_generation == 0)
         shard_faults_delay_claim();
-    if (action->verb == STEWARD_FOUND)
+    if (action->verb == RUNNER_FOUND)
         shard_faults_interrupt_founding(state->shard);
     if (action->call.operation != CALL_REMOVE)
         return action;
-    if (action->verb == STEWARD_CHANGE_MEMBER)
+    if (action->verb == RUNNER_CHANGE_MEMBER)
         shard_checks_excuse_jobs(&sim.nodes[action->call.arguments[0] - 1]);
     uint64_t unfit =
         unfit_before_facts[node->id][state->shard] & find_unfit(shard_checks_replica(node, state->shard)->replica);

@@ -24,7 +24,7 @@ FOLDERS = {
                 "report", "jobs", "control", "mounted"],
     "network": ["remote/protocol", "remote/gateway", "remote/client", "remote/router",
                 "cluster/machine", "cluster/replica", "cluster/monitor", "cluster/raft_log", "cluster/raft",
-                "cluster/calls", "cluster/placement", "cluster/recovery", "cluster/shards", "cluster/steward",
+                "cluster/calls", "cluster/placement", "cluster/recovery", "cluster/shards", "cluster/runner",
                 "cluster/node", "tcp", "kafka/wire", "kafka/groups", "kafka/server"],
     "fs": ["line", "process", "helpers", "revive", "transport", "state", "callers/consumers", "consuming", "views",
            "jobs", "cache", "inotify", "callers", "remote", "ops", "status", "", "daemon", "main.c"],

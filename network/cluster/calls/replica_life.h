@@ -2,7 +2,7 @@
  * replica_life.h - the replicated back end of the service. docs/internals/cluster.md explains the design.
  *
  * A shard is one Raft group, with one walrus log on each of its nodes. The folders calls/, raft/ and replica/ run one
- * replica of one shard, and call its Raft group a cluster. network/cluster/steward runs the replicas of a node.
+ * replica of one shard, and call its Raft group a cluster. network/cluster/runner runs the replicas of a node.
  */
 #ifndef WALRUS_CALLS_REPLICA_LIFE_H
 #define WALRUS_CALLS_REPLICA_LIFE_H

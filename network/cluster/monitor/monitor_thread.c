@@ -264,7 +264,7 @@ static void *run(void *argument)
     struct monitor_thread *thread = argument;
     struct replica *replica = thread->monitor.replica;
     pthread_t seed_check;
-    /* The seeds of a shard come from the steward, not from the operator. */
+    /* The seeds of a shard come from the runner, not from the operator. */
     bool checks_seeds = (!replica->config.order.is_placed || replica->id == DIRECTORY_SHARD) &&
                         replica->config.order.group_id == 0 &&
                         replica_start_thread(&seed_check, "walrus-seeds", check_seeds, replica, NULL) == WALRUS_OK;

@@ -10,11 +10,11 @@
 #include "service/report/json_value.h"
 #include "network/remote/router/router.h"
 #include "network/cluster/shards/backup_cut.h"
-#include "network/cluster/steward/balancer.h"
+#include "network/cluster/runner/balancer.h"
 #include "network/cluster/shards/census.h"
 #include "network/cluster/shards/conversion.h"
-#include "network/cluster/steward/steward.h"
-#include "network/cluster/steward/manager.h"
+#include "network/cluster/runner/replica_runner.h"
+#include "network/cluster/runner/manager.h"
 #include "network/cluster/shards/node_calls.h"
 #include "network/cluster/node/node_requests.h"
 #include "network/cluster/replica/replica_files.h"
@@ -94,9 +94,9 @@ static enum walrus_code stop(void *context, struct walrus_error *error)
         pthread_join(node->threads[--node->thread_count], NULL);
     gateway_stop(node->gateway);
     for (unsigned id = FIRST_SHARD; id <= SHARDS_MAX; id++) {
-        enum walrus_code closed = steward_free(node->stewards[id], code == WALRUS_OK ? error : NULL);
+        enum walrus_code closed = runner_free(node->runners[id], code == WALRUS_OK ? error : NULL);
         code = code != WALRUS_OK ? code : closed;
-        node->stewards[id] = NULL;
+        node->runners[id] = NULL;
     }
     conversion_close_directory(node);
     node->has_stopped = true;
@@ -135,8 +135,8 @@ static enum walrus_code recover_shard(struct cluster_node *node, struct walrus_e
             return WALRUS_OK;
         if (files.identity.group_id != wanted)
             continue;
-        enum walrus_code code = steward_create(node, id, error);
-        return code == WALRUS_OK ? steward_recover(node->stewards[id], error) : code;
+        enum walrus_code code = runner_create(node, id, error);
+        return code == WALRUS_OK ? runner_recover(node->runners[id], error) : code;
     }
     if (wanted != 0)
         say(SAY_WARN, "ignoring --recover: this node has no replica in the Raft group %016" PRIx64, wanted);
@@ -177,9 +177,9 @@ static enum walrus_code open_first(struct cluster_node *node, bool *is_sharded, 
     *is_sharded = replica_files_are_marked(node->dir) || has_only_directory || placed != 0;
     if (*is_sharded)
         return WALRUS_OK;
-    enum walrus_code code = steward_create(node, FIRST_SHARD, error);
+    enum walrus_code code = runner_create(node, FIRST_SHARD, error);
     if (code == WALRUS_OK)
-        code = steward_open_first(node->stewards[FIRST_SHARD], error);
+        code = runner_open_first(node->runners[FIRST_SHARD], error);
     if (code == WALRUS_OK || error->system_errno != EXDEV)
         return code;
     replica_files_examine(node->dir, FIRST_SHARD, &files);

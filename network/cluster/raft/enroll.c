@@ -27,7 +27,7 @@ enum walrus_code enroll_identify(struct replica *replica, struct origin *origin,
     enum walrus_code code = node_files_read_identity(&replica->files, identity, &is_damaged, error);
     if (code != WALRUS_OK)
         return code;
-    /* The steward's mark of an unfinished founding stays on disk until the real identity replaces it. */
+    /* The runner's mark of an unfinished founding stays on disk until the real identity replaces it. */
     if (config->order.founds && identity->is_founder && !identity->joined)
         *identity = (struct identity){0};
     if (identity->group_id != 0 && identity->node_id != config->node_id)
@@ -222,7 +222,7 @@ static enum walrus_code begin(struct replica *replica, struct walrus_error *erro
         return refuse_log(replica, error);
     /*
      * A node that has lost its identity was a member somewhere, so founding would start a second cluster beside its
-     * own. The steward decides whether a placed replica founds its shard.
+     * own. The runner decides whether a placed replica founds its shard.
      */
     bool had_cluster = replica->has_lost_identity || replica->false_start.group_id != 0;
     bool may_found = !replica->config.must_join && !had_cluster && !order->is_placed;

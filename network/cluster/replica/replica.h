@@ -323,7 +323,7 @@ bool replica_next_chunk(struct replica *replica, struct buffer *bytes);
 
 /*
  * Whether the node was given up before it had joined. It has taken the generation of a given-up peer, and has nothing
- * of its own, so it begins again instead of stopping. For the copy of a shard, the steward does that.
+ * of its own, so it begins again instead of stopping. For the copy of a shard, the runner does that.
  */
 bool replica_has_false_start(struct replica *replica);
 

@@ -285,7 +285,7 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
         replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
     uint64_t own = node->directory != NULL ? node->directory->group_id : files.identity.group_id;
     bool is_unfinished = files.has_log && !files.was_member;
-    /* The node was removed from the cluster, and the first shard's steward stops it. */
+    /* The node was removed from the cluster, and the first shard's runner stops it. */
     if (node->has_left_directory && replica_has_failed(first))
         return WALRUS_OK;
     /* A replica that has failed is opened again in the next step. */

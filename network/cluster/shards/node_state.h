@@ -1,7 +1,7 @@
 /*
  * node_state.h - what the parts of a cluster node share. docs/internals/shards.md explains the design.
  *
- * The manager's thread follows the layout and the conversion. Each replica other than the directory's has a steward,
+ * The manager's thread follows the layout and the conversion. Each replica other than the directory's has a runner,
  * with a thread of its own. The balancer's thread works only on the directory's leader.
  */
 #ifndef WALRUS_SHARDS_NODE_STATE_H
@@ -13,7 +13,7 @@
 #include "network/cluster/recovery/recovery_calls.h"
 #include "network/cluster/shards/neighbors.h"
 
-struct steward;
+struct replica_runner;
 
 #define NODE_REQUEST_COUNT 11
 
@@ -54,10 +54,10 @@ struct cluster_node {
     atomic_bool has_new_layout; /* in the directory's log */
     _Atomic unsigned replica_count;
     _Atomic unsigned last_located;
-    atomic_bool has_tried_copy[SHARDS_MAX + 1]; /* the steward has opened the shard's folder, or cannot now */
+    atomic_bool has_tried_copy[SHARDS_MAX + 1]; /* the runner has opened the shard's folder, or cannot now */
     atomic_bool awaits_layout[SHARDS_MAX + 1];  /* it keeps the folder closed until a current layout names its group */
     struct name_counts names;
-    struct steward *stewards[SHARDS_MAX + 1]; /* the manager's */
+    struct replica_runner *runners[SHARDS_MAX + 1]; /* the manager's */
     pthread_t threads[2];
     unsigned thread_count;
 

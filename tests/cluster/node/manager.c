@@ -1,9 +1,9 @@
-/* manager.c - stewards act only on a current layout of this cluster, and the janitor's notes follow its work. */
-#include "network/cluster/steward/manager.h"
+/* manager.c - runners act only on a current layout of this cluster, and the janitor's notes follow its work. */
+#include "network/cluster/runner/manager.h"
 
 #include "network/cluster/shards/registration.h"
-#include "network/cluster/steward/janitor_rounds.h"
-#include "network/cluster/steward/own_copies.h"
+#include "network/cluster/runner/janitor_rounds.h"
+#include "network/cluster/runner/own_copies.h"
 #include "tests/cluster/node/mock_node.h"
 
 #define DIRECTORY_NOTE "create registered/2-0000000000000007"
@@ -45,9 +45,9 @@ static void only_a_current_layout_of_this_directory_starts_a_copy(void **state)
         mock_fail(i == UNREADABLE ? "read layout" : NULL);
         manage();
         assert_int_equal(has_current_layout(), i == CURRENT);
-        assert_int_equal(mock.node->stewards[2] != NULL, i == CURRENT);
+        assert_int_equal(mock.node->runners[2] != NULL, i == CURRENT);
         assert_int_equal(mock_count("save image"), i == CURRENT);
-        assert_null(mock.node->stewards[1]);
+        assert_null(mock.node->runners[1]);
         assert_int_equal(mock_count("update layout"), 0);
     }
 }
@@ -99,7 +99,7 @@ static void end_failure(void)
     mock_fail(NULL);
 }
 
-static void a_steward_that_could_not_start_is_started_again(void **state)
+static void a_runner_that_could_not_start_is_started_again(void **state)
 {
     (void)state;
     begin_without_layout();
@@ -111,7 +111,7 @@ static void a_steward_that_could_not_start_is_started_again(void **state)
     assert_int_equal(mock_count("start walrus-steward"), 2);
 }
 
-static void each_folder_is_listed_and_gets_a_steward_without_a_layout(void **state)
+static void each_folder_is_listed_and_gets_a_runner_without_a_layout(void **state)
 {
     struct own_copy own;
     (void)state;
@@ -119,7 +119,7 @@ static void each_folder_is_listed_and_gets_a_steward_without_a_layout(void **sta
     directory->has_begun = false;
     mock_make_member(1, GROUP_OF(1));
     OK(manager_prepare(mock.node, &mock.error));
-    assert_non_null(mock.node->stewards[1]);
+    assert_non_null(mock.node->runners[1]);
 
     /* A folder that appears later is not the node's own. */
     mock_make_member(2, OTHER_GROUP);
@@ -267,8 +267,8 @@ int run_manager_tests(void)
         cmocka_unit_test(a_replayed_layout_never_counts_as_current),
         cmocka_unit_test(a_layout_becomes_current_without_a_further_change),
         cmocka_unit_test(the_layout_never_goes_back),
-        cmocka_unit_test(a_steward_that_could_not_start_is_started_again),
-        cmocka_unit_test(each_folder_is_listed_and_gets_a_steward_without_a_layout),
+        cmocka_unit_test(a_runner_that_could_not_start_is_started_again),
+        cmocka_unit_test(each_folder_is_listed_and_gets_a_runner_without_a_layout),
         cmocka_unit_test(a_restored_directory_waits_for_the_parts_of_its_backup),
         cmocka_unit_test(a_restored_directory_gives_its_shards_up_only_once),
         cmocka_unit_test(a_restored_directory_needs_a_sound_label_and_its_whole_log),

@@ -17,6 +17,6 @@ if not get_option('b_lto')
     node_wraps += '-Wl,--wrap=' + name
   endforeach
   test('cluster node', executable('test_node', 'test_node.c', 'mock_node.c', 'stand_ins.c', 'stand_in_peers.c',
-    'conversion.c', 'manager.c', 'placement.c', 'requests.c', 'start.c', 'steward.c', 'stored.c', link_args: node_wraps,
+    'conversion.c', 'manager.c', 'placement.c', 'requests.c', 'start.c', 'runner.c', 'stored.c', link_args: node_wraps,
     dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
 endif

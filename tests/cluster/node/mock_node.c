@@ -9,7 +9,7 @@
 
 #include "network/cluster/node/node_requests.h"
 #include "network/cluster/replica/replica_files.h"
-#include "network/cluster/steward/steward.h"
+#include "network/cluster/runner/replica_runner.h"
 
 #define STEPS_MAX 128
 #define STEP_BYTES 80
@@ -300,7 +300,7 @@ int mock_end(void **state)
     is_running = false;
     script.has_ended = true;
     for (uint64_t id = FIRST_SHARD; id <= SHARDS_MAX; id++)
-        (void)steward_free(mock.node->stewards[id], NULL);
+        (void)runner_free(mock.node->runners[id], NULL);
     free(mock.node);
     assert_int_equal(nftw(mock.dir, remove_one, 8, FTW_DEPTH | FTW_PHYS), 0);
     for (uint64_t id = 0; id <= MOCK_SHARDS; id++)

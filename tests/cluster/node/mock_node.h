@@ -143,7 +143,7 @@ int run_manager_tests(void);
 int run_placement_tests(void);
 int run_request_tests(void);
 int run_start_tests(void);
-int run_steward_tests(void);
+int run_runner_tests(void);
 int run_stored_tests(void);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include "network/cluster/node/shards_status.h"
 #include "network/cluster/shards/node_calls.h"
-#include "network/cluster/steward/balancer.h"
+#include "network/cluster/runner/balancer.h"
 #include "service/core/rows.h"
 #include "tests/cluster/node/mock_node.h"
 

@@ -8,7 +8,7 @@ int main(void)
     int failures = run_start_tests();
     failures += run_conversion_tests();
     failures += run_manager_tests();
-    failures += run_steward_tests();
+    failures += run_runner_tests();
     failures += run_placement_tests();
     failures += run_request_tests();
     failures += run_stored_tests();

@@ -4,7 +4,7 @@
 #include "races.h"
 #include "network/cluster/shards/directory.h"
 #include "network/cluster/shards/janitor.h"
-#include "network/cluster/steward/janitor_rounds.h"
+#include "network/cluster/runner/janitor_rounds.h"
 #include "service/core/broker.h"
 
 static const char *name;

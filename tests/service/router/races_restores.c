@@ -11,7 +11,7 @@
 #include "network/cluster/shards/directory.h"
 #include "network/cluster/shards/janitor.h"
 #include "network/cluster/shards/restored_part.h"
-#include "network/cluster/steward/janitor_rounds.h"
+#include "network/cluster/runner/janitor_rounds.h"
 #include "service/core/backup.h"
 
 #define LOST_TOPICS 8

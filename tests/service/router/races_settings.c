@@ -1,7 +1,7 @@
 /* Races of a user who changes settings with the janitor who copies them to shard 1. */
 #include "races.h"
 #include "network/cluster/shards/janitor.h"
-#include "network/cluster/steward/janitor_rounds.h"
+#include "network/cluster/runner/janitor_rounds.h"
 #include "tests/service/sample_settings.h"
 
 #define GROUP "g"

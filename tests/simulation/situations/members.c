@@ -71,7 +71,7 @@ static void judge_change(void)
              "only a node that answers and has the cluster's level joins");
         judge_request(&change, &event);
     }
-    /* A steward deletes its copy on this answer. */
+    /* A runner deletes its copy on this answer. */
     if (action.kind == CHANGE_REPLY && action.code == WALRUS_OK && call.operation != CALL_TRANSFER)
         RULE(view->role == ROLE_LEADER && view->membership_settled && call.operation == CALL_REMOVE &&
                  view_member(view, id) == NULL,

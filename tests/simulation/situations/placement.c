@@ -1,5 +1,5 @@
 /* placement.c - the conversion to shards, and the rounds of the balancer on made-up layouts and facts. */
-#include "network/cluster/steward/balancer_step.h"
+#include "network/cluster/runner/balancer_step.h"
 #include "tests/simulation/situations/situations.h"
 
 #define SHARD_COUNT 3

@@ -218,7 +218,7 @@ static const char *run_all(void)
         situations_of_outages();
         situations_of_takeover();
         situations_of_sessions();
-        situations_of_steward();
+        situations_of_runner();
         situations_of_placement();
         situations_of_lost_shards();
         situations_of_removals();

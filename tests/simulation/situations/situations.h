@@ -56,7 +56,7 @@ void situations_of_clocks(void);
 void situations_of_outages(void);
 void situations_of_takeover(void);
 void situations_of_sessions(void);
-void situations_of_steward(void);
+void situations_of_runner(void);
 void situations_of_placement(void);
 void situations_of_lost_shards(void);
 void situations_of_removals(void);

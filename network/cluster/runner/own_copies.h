@@ -5,8 +5,8 @@
  * copies outside their folders, in the file `.sharded`. A folder that an operator has brought from elsewhere is not in
  * that list. The list has a little-endian u64 for each shard, which is 0 without a copy.
  */
-#ifndef WALRUS_STEWARD_OWN_COPIES_H
-#define WALRUS_STEWARD_OWN_COPIES_H
+#ifndef WALRUS_RUNNER_OWN_COPIES_H
+#define WALRUS_RUNNER_OWN_COPIES_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -22,12 +22,12 @@ struct own_copy {
     bool is_unknown; /* the list cannot be read */
 };
 
-/* Makes the list from the folders that exist, unless there is one. Call it before any steward uses the layout. */
+/* Makes the list from the folders that exist, unless there is one. Call it before any runner uses the layout. */
 enum walrus_code own_copies_begin(const char *dir, struct walrus_error *error);
 
 enum walrus_code own_copies_read(const char *dir, uint64_t shard, struct own_copy *copy, struct walrus_error *error);
 
-/* Durable on return. It does nothing without a list. Only the shard's steward may call it. */
+/* Durable on return. It does nothing without a list. Only the shard's runner may call it. */
 enum walrus_code own_copies_note(const char *dir, uint64_t shard, uint64_t group_id, struct walrus_error *error);
 
 #endif

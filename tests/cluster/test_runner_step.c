@@ -1,4 +1,4 @@
-/* The steward's decisions about real files that the simulation cannot produce. */
+/* The runner's decisions about real files that the simulation cannot produce. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,13 +12,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "network/cluster/steward/steward_step.h"
+#include "network/cluster/runner/runner_step.h"
 
 #define SHARD 2
 #define GROUP_ID 77
 
 static const struct cluster_config config = {.node_id = 1};
-static struct steward_event event;
+static struct runner_event event;
 static char dir[64];
 
 /* The folder of a replica, which the layout wants on another node. */
@@ -26,14 +26,14 @@ static void make_folder(const struct identity *identity)
 {
     char log_dir[PATH_MAX];
     struct node_files files;
-    (void)snprintf(dir, sizeof dir, "/tmp/walrus-steward.XXXXXX");
+    (void)snprintf(dir, sizeof dir, "/tmp/walrus-runner.XXXXXX");
     assert_non_null(mkdtemp(dir));
     replica_files_log_dir(dir, SHARD, log_dir);
     assert_int_equal(node_files_open(&files, dir, SHARD, log_dir, NULL), WALRUS_OK);
     if (identity != NULL)
         assert_int_equal(node_files_write_identity(&files, identity, NULL), WALRUS_OK);
     node_files_close(&files);
-    event.facts = (struct steward_facts){
+    event.facts = (struct runner_facts){
         .is_marked = true, .has_place = true, .place = {.group_id = GROUP_ID, .wanted_count = 1, .wanted = {2}}};
 }
 
@@ -54,11 +54,11 @@ static void examine_with_free_descriptors(unsigned count)
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
 }
 
-static enum steward_verb first_verb(void)
+static enum runner_verb first_verb(void)
 {
-    struct steward_state state;
-    steward_state_init(&state, &config, SHARD, false);
-    return steward_step(&state, &event, 1)->verb;
+    struct runner_state state;
+    runner_state_init(&state, &config, SHARD, false);
+    return runner_step(&state, &event, 1)->verb;
 }
 
 static void a_lack_of_descriptors_deletes_no_member(void **state)
@@ -67,10 +67,10 @@ static void a_lack_of_descriptors_deletes_no_member(void **state)
     make_folder(&(struct identity){.group_id = GROUP_ID, .node_id = 1, .joined = true});
     for (unsigned count = 0; count < 4; count++) {
         examine_with_free_descriptors(count);
-        assert_int_not_equal(first_verb(), STEWARD_DELETE);
+        assert_int_not_equal(first_verb(), RUNNER_DELETE);
     }
     replica_files_examine(dir, SHARD, &event.facts.files);
-    assert_int_equal(first_verb(), STEWARD_RESUME);
+    assert_int_equal(first_verb(), RUNNER_RESUME);
 }
 
 static void an_empty_folder_is_deleted(void **state)
@@ -78,7 +78,7 @@ static void an_empty_folder_is_deleted(void **state)
     (void)state;
     make_folder(NULL);
     replica_files_examine(dir, SHARD, &event.facts.files);
-    assert_int_equal(first_verb(), STEWARD_DELETE);
+    assert_int_equal(first_verb(), RUNNER_DELETE);
 }
 
 /* Version 0.2.3 does not update the list, so it can lack a copy. */
@@ -88,9 +88,9 @@ static void a_recovered_copy_opens_with_a_stale_list(void **state)
     make_folder(&(struct identity){.group_id = GROUP_ID + 1, .former_id = GROUP_ID, .node_id = 1, .joined = true});
     replica_files_examine(dir, SHARD, &event.facts.files);
     event.facts.own = (struct own_copy){.has_list = true};
-    assert_int_equal(first_verb(), STEWARD_RESUME);
+    assert_int_equal(first_verb(), RUNNER_RESUME);
     event.facts.place.group_id = GROUP_ID + 2;
-    assert_int_equal(first_verb(), STEWARD_SET_ASIDE);
+    assert_int_equal(first_verb(), RUNNER_SET_ASIDE);
 }
 
 static void the_layout_stands_in_for_an_unreadable_list(void **state)
@@ -99,12 +99,12 @@ static void the_layout_stands_in_for_an_unreadable_list(void **state)
     make_folder(&(struct identity){.group_id = GROUP_ID, .node_id = 1, .joined = true});
     replica_files_examine(dir, SHARD, &event.facts.files);
     event.facts.own = (struct own_copy){.is_unknown = true};
-    assert_int_equal(first_verb(), STEWARD_RESUME);
+    assert_int_equal(first_verb(), RUNNER_RESUME);
     event.facts.place.group_id = GROUP_ID + 1;
-    assert_int_equal(first_verb(), STEWARD_WAIT);
+    assert_int_equal(first_verb(), RUNNER_WAIT);
     event.facts.has_place = false;
     event.facts.place = (struct layout_shard){0};
-    assert_int_equal(first_verb(), STEWARD_WAIT);
+    assert_int_equal(first_verb(), RUNNER_WAIT);
 }
 
 static void create_file(int dir_fd, const char *name)

@@ -1,4 +1,4 @@
-#include "network/cluster/steward/janitor_rounds.h"
+#include "network/cluster/runner/janitor_rounds.h"
 
 #include "network/cluster/shards/directory.h"
 #include "network/cluster/shards/janitor.h"

@@ -1,4 +1,4 @@
-#include "network/cluster/steward/manager.h"
+#include "network/cluster/runner/manager.h"
 
 #include <stdlib.h>
 
@@ -7,8 +7,8 @@
 #include "network/cluster/placement/backup_part.h"
 #include "network/cluster/replica/applier.h"
 #include "network/cluster/shards/conversion.h"
-#include "network/cluster/steward/own_copies.h"
-#include "network/cluster/steward/steward.h"
+#include "network/cluster/runner/own_copies.h"
+#include "network/cluster/runner/replica_runner.h"
 #include "network/cluster/replica/replica_files.h"
 
 #define BUSY_TICK_MS 20
@@ -54,7 +54,7 @@ static void adopt_if_founder(struct replica *directory)
         (void)layout_update(directory->service, adopt_layout, &adoption, NULL);
 }
 
-/* A steward that joins or founds a shard adds to the list, so the list must not be made while it does. */
+/* A runner that joins or founds a shard adds to the list, so the list must not be made while it does. */
 static void list_own_copies(struct cluster_node *node)
 {
     struct walrus_error error;
@@ -70,7 +70,7 @@ static bool read_layout(struct cluster_node *node)
         list_own_copies(node);
     struct layout *layout = malloc(sizeof *layout);
     /*
-     * Stewards delete and found copies by a current layout. Until a command of this run is applied, the directory may
+     * Runners delete and found copies by a current layout. Until a command of this run is applied, the directory may
      * still be replaying old layouts. So this is read before the layout.
      */
     bool has_begun = outbox_has_begun(directory->outbox);
@@ -97,10 +97,10 @@ static bool read_layout(struct cluster_node *node)
     return is_current;
 }
 
-static enum walrus_code start_steward(struct cluster_node *node, uint64_t id, struct walrus_error *error)
+static enum walrus_code start_runner(struct cluster_node *node, uint64_t id, struct walrus_error *error)
 {
-    enum walrus_code code = node->stewards[id] == NULL ? steward_create(node, id, error) : WALRUS_OK;
-    return code == WALRUS_OK ? steward_start(node->stewards[id], error) : code;
+    enum walrus_code code = node->runners[id] == NULL ? runner_create(node, id, error) : WALRUS_OK;
+    return code == WALRUS_OK ? runner_start(node->runners[id], error) : code;
 }
 
 static bool start_wanted(struct cluster_node *node)
@@ -108,7 +108,7 @@ static bool start_wanted(struct cluster_node *node)
     struct layout_shard place;
     struct walrus_error error;
     for (uint64_t id = FIRST_SHARD; node_place(node, id, &place); id++) {
-        if (layout_wants(&place, node->config.node_id) && start_steward(node, id, &error) != WALRUS_OK) {
+        if (layout_wants(&place, node->config.node_id) && start_runner(node, id, &error) != WALRUS_OK) {
             replica_complain(node->directory, "%s", error.message);
             return false;
         }
@@ -125,7 +125,7 @@ enum walrus_code manager_prepare(struct cluster_node *node, struct walrus_error 
         struct replica_files files;
         replica_files_examine(node->dir, id, &files);
         if (files.has_folder)
-            code = start_steward(node, id, error);
+            code = start_runner(node, id, error);
     }
     return code;
 }

@@ -1,4 +1,4 @@
-#include "network/cluster/steward/duties.h"
+#include "network/cluster/runner/duties.h"
 
 #include <inttypes.h>
 
@@ -14,18 +14,18 @@
 struct turn {
     const struct cluster_config *config;
     struct duties *duties;
-    const struct steward_facts *facts;
+    const struct runner_facts *facts;
     uint64_t now_ms;
-    struct steward_action *action;
+    struct runner_action *action;
 };
 
-static bool act(const struct turn *turn, enum steward_verb verb)
+static bool act(const struct turn *turn, enum runner_verb verb)
 {
-    *turn->action = (struct steward_action){verb};
+    *turn->action = (struct runner_action){verb};
     return true;
 }
 
-static bool leads(const struct steward_facts *facts)
+static bool leads(const struct runner_facts *facts)
 {
     const struct replica_view *view = &facts->replica.view;
     return view->role == ROLE_LEADER && !view->stale && view->health == HEALTH_OK;
@@ -34,7 +34,7 @@ static bool leads(const struct steward_facts *facts)
 /* ---- members ---- */
 
 /* A voter that is in doubt or unsound may lack entries, so its copy cannot replace another one. */
-static bool has_all_wanted(const struct steward_facts *facts, uint64_t own_id)
+static bool has_all_wanted(const struct runner_facts *facts, uint64_t own_id)
 {
     const struct replica_facts *replica = &facts->replica;
     for (unsigned i = 0; i < facts->place.wanted_count; i++) {
@@ -49,7 +49,7 @@ static bool has_all_wanted(const struct steward_facts *facts, uint64_t own_id)
 }
 
 /* The leader checks this number itself, so nodes with different layouts cannot remove too many between them. */
-static uint64_t count_copies_to_keep(const struct steward_facts *facts)
+static uint64_t count_copies_to_keep(const struct runner_facts *facts)
 {
     unsigned most = facts->copies < facts->node_count ? facts->copies : facts->node_count;
     return facts->place.wanted_count > most ? facts->place.wanted_count : most;
@@ -59,7 +59,7 @@ static uint64_t count_copies_to_keep(const struct steward_facts *facts)
  * A node that was removed from the cluster can still answer for a moment, and then stops for good. It goes before any
  * other member, or the shard could be left with a majority that needs it.
  */
-static bool waits_for_removed_voter(const struct steward_facts *facts, uint64_t id)
+static bool waits_for_removed_voter(const struct runner_facts *facts, uint64_t id)
 {
     const struct replica_view *view = &facts->replica.view;
     const struct roster *nodes = &facts->neighbors.roster;
@@ -74,7 +74,7 @@ static bool waits_for_removed_voter(const struct steward_facts *facts, uint64_t 
  * A replica that leaves is deleted. So each wanted node must have a sound copy first, and enough voters must remain for
  * the cluster's number of copies.
  */
-bool duties_may_leave(const struct steward_state *state, const struct steward_facts *facts)
+bool duties_may_leave(const struct runner_state *state, const struct runner_facts *facts)
 {
     const struct replica_view *view = &facts->replica.view;
     const uint64_t own_id = state->config->node_id;
@@ -88,7 +88,7 @@ bool duties_may_leave(const struct steward_state *state, const struct steward_fa
     return view->leader != 0 && others >= count_copies_to_keep(facts);
 }
 
-struct peer_call duties_removal(const struct steward_facts *facts, uint64_t member)
+struct peer_call duties_removal(const struct runner_facts *facts, uint64_t member)
 {
     return (struct peer_call){CALL_REMOVE, {member, count_copies_to_keep(facts)}};
 }
@@ -96,14 +96,14 @@ struct peer_call duties_removal(const struct steward_facts *facts, uint64_t memb
 /* A member that runs removes itself, after its node has stopped using it. The leader acts only for silent ones. */
 static bool change_silent_member(const struct turn *turn)
 {
-    const struct steward_facts *facts = turn->facts;
+    const struct runner_facts *facts = turn->facts;
     const struct replica_view *view = &facts->replica.view;
     while (leads(facts) && turn->duties->next_member < view->member_count) {
         const struct member *member = &view->members[turn->duties->next_member++];
         const struct roster_member *known = roster_find(&facts->neighbors.roster, member->id);
         if (member->silent_ms < SILENT_ELECTIONS * turn->config->election_timeout_ms)
             continue;
-        *turn->action = (struct steward_action){STEWARD_CHANGE_MEMBER, .call = duties_removal(facts, member->id)};
+        *turn->action = (struct runner_action){RUNNER_CHANGE_MEMBER, .call = duties_removal(facts, member->id)};
         if (known != NULL && strcmp(known->address, member->address) != 0 && member->id != view->id) {
             turn->action->call.operation = CALL_MOVE;
             memcpy(turn->action->call.address, known->address, ADDRESS_MAX);
@@ -139,7 +139,7 @@ static bool search_leader(const struct turn *turn)
         const uint64_t id = neighbors->roster.members[index].id;
         if (!neighbors->answers[index] || id == turn->config->node_id)
             continue;
-        *turn->action = (struct steward_action){STEWARD_ASK_MEMBER, .node_id = id};
+        *turn->action = (struct runner_action){RUNNER_ASK_MEMBER, .node_id = id};
         memcpy(turn->action->call.address, neighbors->roster.members[index].address, ADDRESS_MAX);
         return true;
     }
@@ -151,38 +151,38 @@ static bool search_leader(const struct turn *turn)
 /* Until its first command is applied, the replica may have been removed without knowing it. */
 static bool attach(const struct turn *turn)
 {
-    return turn->facts->replica.has_begun && !turn->duties->has_failed_to_leave && act(turn, STEWARD_ATTACH);
+    return turn->facts->replica.has_begun && !turn->duties->has_failed_to_leave && act(turn, RUNNER_ATTACH);
 }
 
 static bool start_helpers(const struct turn *turn)
 {
-    return leads(turn->facts) && turn->facts->directory.is_ready && act(turn, STEWARD_START_HELPERS);
+    return leads(turn->facts) && turn->facts->directory.is_ready && act(turn, RUNNER_START_HELPERS);
 }
 
 /* ---- the directory ---- */
 
 static bool align_levels(const struct turn *turn)
 {
-    const struct steward_facts *facts = turn->facts;
+    const struct runner_facts *facts = turn->facts;
     return leads(facts) && facts->replica.view.level != facts->directory.level &&
-           turn->now_ms >= turn->duties->levels_at_ms && act(turn, STEWARD_ALIGN_LEVELS);
+           turn->now_ms >= turn->duties->levels_at_ms && act(turn, RUNNER_ALIGN_LEVELS);
 }
 
 static bool end_conversion(const struct turn *turn)
 {
-    const struct steward_facts *facts = turn->facts;
+    const struct runner_facts *facts = turn->facts;
     return leads(facts) && !facts->directory.is_stalled && !facts->directory.is_ready &&
-           act(turn, STEWARD_END_CONVERSION);
+           act(turn, RUNNER_END_CONVERSION);
 }
 
-static bool follows_directory(const struct steward_facts *facts)
+static bool follows_directory(const struct runner_facts *facts)
 {
     return leads(facts) && !facts->directory.is_stalled && facts->directory.is_ready;
 }
 
 static bool copy_settings(const struct turn *turn)
 {
-    const struct steward_facts *facts = turn->facts;
+    const struct runner_facts *facts = turn->facts;
     struct duties *duties = turn->duties;
     if (!follows_directory(facts))
         return false;
@@ -197,20 +197,20 @@ static bool copy_settings(const struct turn *turn)
         return false;
     duties->settings_at_ms = turn->now_ms + SETTINGS_PAUSE_MS;
     duties->settings_version = version;
-    return act(turn, STEWARD_COPY_SETTINGS);
+    return act(turn, RUNNER_COPY_SETTINGS);
 }
 
 /* A new shard takes names only once it has the cluster's settings and all its copies. */
 static bool admit_names(const struct turn *turn)
 {
-    const struct steward_facts *facts = turn->facts;
+    const struct runner_facts *facts = turn->facts;
     return follows_directory(facts) && !facts->place.takes_names && turn->duties->settings_version != 0 &&
-           has_all_wanted(facts, turn->config->node_id) && act(turn, STEWARD_ADMIT_NAMES);
+           has_all_wanted(facts, turn->config->node_id) && act(turn, RUNNER_ADMIT_NAMES);
 }
 
 static bool check_names(const struct turn *turn)
 {
-    return follows_directory(turn->facts) && turn->duties->checks_names && act(turn, STEWARD_CHECK_NAMES);
+    return follows_directory(turn->facts) && turn->duties->checks_names && act(turn, RUNNER_CHECK_NAMES);
 }
 
 /* ---- a turn ---- */
@@ -241,8 +241,8 @@ void duties_begin_turn(struct duties *duties)
     duties->has_failed_to_leave = false;
 }
 
-bool duties_next(struct steward_state *state, const struct steward_facts *facts, uint64_t now_ms,
-                 struct steward_action *action)
+bool duties_next(struct runner_state *state, const struct runner_facts *facts, uint64_t now_ms,
+                 struct runner_action *action)
 {
     struct duties *duties = &state->duties;
     const struct turn turn = {state->config, duties, facts, now_ms, action};
@@ -267,26 +267,26 @@ static void retry_soon(struct duties *duties, uint64_t now_ms)
         duties->names_at_ms = now_ms + SETTINGS_PAUSE_MS;
 }
 
-void duties_take_result(struct steward_state *state, bool has_succeeded, uint64_t now_ms)
+void duties_take_result(struct runner_state *state, bool has_succeeded, uint64_t now_ms)
 {
-    const struct steward_action *action = &state->action;
+    const struct runner_action *action = &state->action;
     struct duties *duties = &state->duties;
-    if (action->verb == STEWARD_ASK_MEMBER)
+    if (action->verb == RUNNER_ASK_MEMBER)
         duties->search_at_ms = now_ms + ELECTIONS_PER_SEARCH * state->config->election_timeout_ms;
-    if (action->verb == STEWARD_CHANGE_MEMBER && action->call.operation == CALL_REMOVE && has_succeeded)
+    if (action->verb == RUNNER_CHANGE_MEMBER && action->call.operation == CALL_REMOVE && has_succeeded)
         say(SAY_INFO, "removed node %" PRIu64 ", which does not answer; the wanted nodes have their copies",
             action->call.arguments[0]);
-    if (action->verb == STEWARD_ALIGN_LEVELS && !has_succeeded)
+    if (action->verb == RUNNER_ALIGN_LEVELS && !has_succeeded)
         duties->levels_at_ms = now_ms + LEVELS_PAUSE_MS;
-    if (action->verb == STEWARD_COPY_SETTINGS && !has_succeeded)
+    if (action->verb == RUNNER_COPY_SETTINGS && !has_succeeded)
         duties->settings_version = 0;
-    if (action->verb == STEWARD_CHECK_NAMES)
+    if (action->verb == RUNNER_CHECK_NAMES)
         duties->names_at_ms = now_ms + RETENTION_INTERVALS_PER_CHECK * state->config->retention_interval_ms;
-    if (action->verb >= STEWARD_END_CONVERSION && !has_succeeded)
+    if (action->verb >= RUNNER_END_CONVERSION && !has_succeeded)
         retry_soon(duties, now_ms);
 }
 
-bool duties_are_pending(const struct steward_facts *facts)
+bool duties_are_pending(const struct runner_facts *facts)
 {
     const struct replica_view *view = &facts->replica.view;
     return view->leader == 0 || !facts->place.takes_names || view->member_count != facts->place.wanted_count ||

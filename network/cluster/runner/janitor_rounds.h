@@ -1,6 +1,6 @@
 /* janitor_rounds.h - the calls of janitor.h in the order in which a shard's leader makes them. */
-#ifndef WALRUS_STEWARD_JANITOR_ROUNDS_H
-#define WALRUS_STEWARD_JANITOR_ROUNDS_H
+#ifndef WALRUS_RUNNER_JANITOR_ROUNDS_H
+#define WALRUS_RUNNER_JANITOR_ROUNDS_H
 
 #include "network/cluster/shards/node_state.h"
 

@@ -1,4 +1,4 @@
-#include "network/cluster/steward/balancer_step.h"
+#include "network/cluster/runner/balancer_step.h"
 
 #include <inttypes.h>
 

@@ -1,14 +1,14 @@
-/* steward.c - the life of one copy, while its files, its members and the layout change at random. */
-#include "network/cluster/steward/steward_step.h"
+/* runner.c - the life of one copy, while its files, its members and the layout change at random. */
+#include "network/cluster/runner/runner_step.h"
 #include "tests/simulation/situations/situations.h"
 
 #define STEPS 40
 #define OTHER_GROUP (SITUATION_GROUP + 1)
 
 static struct cluster_config config;
-static struct steward_state state;
-static struct steward_event event;
-static struct steward_facts *const facts = &event.facts;
+static struct runner_state state;
+static struct runner_event event;
+static struct runner_facts *const facts = &event.facts;
 static struct layout layout;
 
 /* What has happened since the replica was opened. */
@@ -115,26 +115,26 @@ static bool may_be_own(void)
     return listed_id == identity->group_id || listed_id == identity->former_id;
 }
 
-static void judge_while_closed(enum steward_verb verb)
+static void judge_while_closed(enum runner_verb verb)
 {
     const struct identity *identity = &facts->files.identity;
     const struct layout_shard *place = &facts->place;
     const bool is_replaced = identity->given_up_by != 0 || (identity->joined && place->former_id == identity->group_id);
     const bool has_part = facts->files.has_log && !facts->files.was_member;
     const bool is_first = place->wanted_count > 0 && place->wanted[0] == config.node_id;
-    RULE(verb != STEWARD_DELETE || past.is_removed || !identity->joined, "only a removal deletes a member's copy");
-    RULE(verb != STEWARD_SET_ASIDE || is_replaced || past.is_replaced || (!may_be_own() && facts->has_place),
+    RULE(verb != RUNNER_DELETE || past.is_removed || !identity->joined, "only a removal deletes a member's copy");
+    RULE(verb != RUNNER_SET_ASIDE || is_replaced || past.is_replaced || (!may_be_own() && facts->has_place),
          "only a replaced copy is set aside, or one that neither the node nor a current layout knows");
-    RULE(verb != STEWARD_SET_ASIDE || is_replaced || past.is_replaced || !facts->own.is_unknown,
+    RULE(verb != RUNNER_SET_ASIDE || is_replaced || past.is_replaced || !facts->own.is_unknown,
          "no copy counts as a stranger while the list cannot be read");
-    RULE(verb == STEWARD_WAIT || verb == STEWARD_SET_ASIDE || past.is_removed || may_be_own(),
+    RULE(verb == RUNNER_WAIT || verb == RUNNER_SET_ASIDE || past.is_removed || may_be_own(),
          "a stranger's folder is neither opened nor deleted");
-    RULE(verb != STEWARD_RESUME || (identity->joined && !is_replaced), "a replaced copy never runs again");
-    RULE(verb != STEWARD_JOIN || layout_wants(place, config.node_id), "only a wanted node joins");
-    RULE(verb != STEWARD_FOUND || (is_first && !has_part), "the first wanted node founds a shard, on no backup");
-    RULE(verb != STEWARD_FOUND_ON_PART || is_first || (place->awaits_restore && has_part),
+    RULE(verb != RUNNER_RESUME || (identity->joined && !is_replaced), "a replaced copy never runs again");
+    RULE(verb != RUNNER_JOIN || layout_wants(place, config.node_id), "only a wanted node joins");
+    RULE(verb != RUNNER_FOUND || (is_first && !has_part), "the first wanted node founds a shard, on no backup");
+    RULE(verb != RUNNER_FOUND_ON_PART || is_first || (place->awaits_restore && has_part),
          "only a missing shard is founded on another node's backup");
-    RULE(verb != STEWARD_WAIT || state.phase != STEWARD_CLOSED || state.ends_turn || !identity->joined ||
+    RULE(verb != RUNNER_WAIT || state.phase != RUNNER_CLOSED || state.ends_turn || !identity->joined ||
              state.pause_ms > 0 || !may_be_own(),
          "a member opens without a layout");
 }
@@ -156,26 +156,25 @@ static bool has_wanted_copies(void)
     return count > 0 && count == facts->place.wanted_count;
 }
 
-static void judge_while_open(const struct steward_action *action)
+static void judge_while_open(const struct runner_action *action)
 {
     const struct replica_facts *replica = &facts->replica;
-    const enum steward_verb verb = action->verb;
+    const enum runner_verb verb = action->verb;
     const uint64_t *arguments = action->call.arguments;
-    RULE(verb != STEWARD_CLAIM || may_claim(&facts->place), "only a founder or a recovered group claims a shard");
-    RULE(verb != STEWARD_CHECK_EMPTY || (replica->is_founder && replica->former_id == 0 && !may_claim(&facts->place)),
+    RULE(verb != RUNNER_CLAIM || may_claim(&facts->place), "only a founder or a recovered group claims a shard");
+    RULE(verb != RUNNER_CHECK_EMPTY || (replica->is_founder && replica->former_id == 0 && !may_claim(&facts->place)),
          "only a founder that has come second may drop its group");
-    RULE(verb != STEWARD_CHECK_EMPTY || replica->has_begun,
+    RULE(verb != RUNNER_CHECK_EMPTY || replica->has_begun,
          "a copy counts as empty only after its Raft log is replayed");
-    RULE(verb < STEWARD_CHANGE_MEMBER || !replica->view.stale,
-         "a leader without a majority does nothing for its shard");
-    RULE(verb < STEWARD_END_CONVERSION || !facts->directory.is_stalled, "no shard follows a stale directory");
-    RULE(verb != STEWARD_ADMIT_NAMES || (has_wanted_copies() && past.has_settings),
+    RULE(verb < RUNNER_CHANGE_MEMBER || !replica->view.stale, "a leader without a majority does nothing for its shard");
+    RULE(verb < RUNNER_END_CONVERSION || !facts->directory.is_stalled, "no shard follows a stale directory");
+    RULE(verb != RUNNER_ADMIT_NAMES || (has_wanted_copies() && past.has_settings),
          "a shard takes names once it has its copies and the settings");
     if (action->call.operation != CALL_REMOVE)
         return;
     RULE(has_wanted_copies() && (arguments[1] >= facts->copies || arguments[1] >= facts->node_count),
          "a removal keeps the number of copies");
-    RULE(verb == STEWARD_LEAVE || view_member(&replica->view, arguments[0])->silent_ms > 0,
+    RULE(verb == RUNNER_LEAVE || view_member(&replica->view, arguments[0])->silent_ms > 0,
          "the leader removes only a silent member");
 }
 
@@ -183,11 +182,11 @@ static void judge_while_open(const struct steward_action *action)
 static void judge_claim(void)
 {
     struct layout_shard *place = &layout.shards[FIRST_SHARD];
-    struct steward_claim claim = {FIRST_SHARD, config.node_id, &facts->replica};
+    struct runner_claim claim = {FIRST_SHARD, config.node_id, &facts->replica};
     *place = facts->place;
     place->group_id = sim_percent(30) ? OTHER_GROUP + 1 : place->group_id;
     const struct layout_shard before = *place;
-    const bool wins = steward_claim_shard(&layout, &claim, NULL) == WALRUS_OK;
+    const bool wins = runner_claim_shard(&layout, &claim, NULL) == WALRUS_OK;
     RULE(wins == may_claim(&before), "only the first claim of a shard wins");
     RULE(!wins || (place->group_id == SITUATION_GROUP && place->former_id == before.group_id && !place->awaits_restore),
          "a claim names the new group and the replaced one");
@@ -196,44 +195,44 @@ static void judge_claim(void)
          "a recovered or restored shard is wanted where its copy is");
 }
 
-static void judge_cancel(const struct steward_action *action)
+static void judge_cancel(const struct runner_action *action)
 {
     struct layout_shard place = facts->place;
-    RULE(!steward_cancels_open(&state, &place), "an open goes on while the layout stays");
-    if (action->verb == STEWARD_JOIN && sim_percent(50)) {
+    RULE(!runner_cancels_open(&state, &place), "an open goes on while the layout stays");
+    if (action->verb == RUNNER_JOIN && sim_percent(50)) {
         place.wanted_count = 0;
     } else {
         place.former_id = action->group_id;
         place.group_id = OTHER_GROUP + 1;
     }
-    RULE(steward_cancels_open(&state, &place), "an open ends when the layout has no use for the copy");
+    RULE(runner_cancels_open(&state, &place), "an open ends when the layout has no use for the copy");
 }
 
 /* ---- the driver ---- */
 
-static void carry_out(const struct steward_action *action)
+static void carry_out(const struct runner_action *action)
 {
-    const enum steward_verb verb = action->verb;
-    const bool succeeds = sim_percent(75) || verb == STEWARD_WAIT;
+    const enum runner_verb verb = action->verb;
+    const bool succeeds = sim_percent(75) || verb == RUNNER_WAIT;
     event.code = succeeds ? WALRUS_OK : WALRUS_E_IO;
-    if (verb == STEWARD_RESUME || verb == STEWARD_JOIN)
+    if (verb == RUNNER_RESUME || verb == RUNNER_JOIN)
         judge_cancel(action);
-    if (verb == STEWARD_CLAIM)
+    if (verb == RUNNER_CLAIM)
         judge_claim();
-    if (verb >= STEWARD_RESUME && verb <= STEWARD_SET_ASIDE) {
+    if (verb >= RUNNER_RESUME && verb <= RUNNER_SET_ASIDE) {
         past = (struct past){0};
-        facts->is_open = succeeds && verb <= STEWARD_FOUND_ON_PART;
-        facts->end = verb == STEWARD_RESUME && !succeeds ? (enum run_end)sim_below(RUN_REMOVED + 1) : RUN_GOES_ON;
+        facts->is_open = succeeds && verb <= RUNNER_FOUND_ON_PART;
+        facts->end = verb == RUNNER_RESUME && !succeeds ? (enum run_end)sim_below(RUN_REMOVED + 1) : RUN_GOES_ON;
         past.is_removed = facts->end == RUN_REMOVED;
     }
-    if (verb == STEWARD_COPY_SETTINGS)
+    if (verb == RUNNER_COPY_SETTINGS)
         past.has_settings = succeeds;
-    if (verb == STEWARD_ATTACH || verb == STEWARD_DETACH || verb == STEWARD_CLOSE ||
-        (verb == STEWARD_HAND_OVER && succeeds))
-        facts->is_attached = facts->is_served = verb == STEWARD_ATTACH;
-    facts->is_open &= verb != STEWARD_CLOSE;
-    past.is_removed |= succeeds && (verb == STEWARD_LEAVE || verb == STEWARD_CHECK_EMPTY);
-    past.is_replaced |= !succeeds && verb == STEWARD_CHECK_EMPTY;
+    if (verb == RUNNER_ATTACH || verb == RUNNER_DETACH || verb == RUNNER_CLOSE ||
+        (verb == RUNNER_HAND_OVER && succeeds))
+        facts->is_attached = facts->is_served = verb == RUNNER_ATTACH;
+    facts->is_open &= verb != RUNNER_CLOSE;
+    past.is_removed |= succeeds && (verb == RUNNER_LEAVE || verb == RUNNER_CHECK_EMPTY);
+    past.is_replaced |= !succeeds && verb == RUNNER_CHECK_EMPTY;
     if (facts->is_open && facts->end == RUN_GOES_ON && sim_percent(5)) {
         facts->end = sim_percent(50) ? RUN_FAILED : RUN_REMOVED;
         past.is_removed |= facts->end == RUN_REMOVED;
@@ -242,10 +241,10 @@ static void carry_out(const struct steward_action *action)
 
 static void begin(bool is_open)
 {
-    event = (struct steward_event){.facts.is_open = is_open};
+    event = (struct runner_event){.facts.is_open = is_open};
     past = (struct past){0};
     choose_facts();
-    steward_state_init(&state, &config, FIRST_SHARD, is_open);
+    runner_state_init(&state, &config, FIRST_SHARD, is_open);
 }
 
 static void judge_life(void)
@@ -256,14 +255,14 @@ static void judge_life(void)
         const uint64_t former_id = facts->place.former_id;
         past.is_replaced |= facts->is_open && former_id != 0 &&
                             (former_id == facts->replica.group_id || former_id == facts->replica.former_id);
-        const struct steward_action *action = steward_step(&state, &event, now_ms);
+        const struct runner_action *action = runner_step(&state, &event, now_ms);
         if (facts->is_open)
             judge_while_open(action);
         else
             judge_while_closed(action->verb);
-        now_ms = action->verb == STEWARD_WAIT ? action->until_ms : now_ms;
+        now_ms = action->verb == RUNNER_WAIT ? action->until_ms : now_ms;
         carry_out(action);
-        if (sim_percent(action->verb == STEWARD_WAIT ? 70 : 10))
+        if (sim_percent(action->verb == RUNNER_WAIT ? 70 : 10))
             choose_facts();
     }
 }
@@ -280,8 +279,8 @@ static void judge_search(void)
     facts->place.wanted[0] = sim_percent(50) ? other : config.node_id;
     facts->replica.view.role = ROLE_CANDIDATE;
     facts->replica.view.leader = 0;
-    for (const struct steward_action *action; (action = steward_step(&state, &event, now_ms))->node_id != other;) {
-        now_ms = action->verb == STEWARD_WAIT ? action->until_ms : now_ms + 1;
+    for (const struct runner_action *action; (action = runner_step(&state, &event, now_ms))->node_id != other;) {
+        now_ms = action->verb == RUNNER_WAIT ? action->until_ms : now_ms + 1;
         RULE(now_ms < sim_now_ms() + 20 * SITUATION_ELECTION_MS,
              "a copy without a leader asks every node whether it is still a member");
     }
@@ -294,13 +293,13 @@ static void judge_refused_leave(void)
     uint64_t removed_id = 0;
     bool checks_names = false;
     config.node_id = 1;
-    event = (struct steward_event){0};
-    *facts = (struct steward_facts){.is_marked = true,
-                                    .has_place = true,
-                                    .copies = 1,
-                                    .node_count = 2,
-                                    .directory.is_ready = true,
-                                    .is_open = true};
+    event = (struct runner_event){0};
+    *facts = (struct runner_facts){.is_marked = true,
+                                   .has_place = true,
+                                   .copies = 1,
+                                   .node_count = 2,
+                                   .directory.is_ready = true,
+                                   .is_open = true};
     facts->place = (struct layout_shard){.group_id = SITUATION_GROUP, .wanted_count = 1, .wanted = {2}};
     facts->replica = (struct replica_facts){.group_id = SITUATION_GROUP, .has_begun = true};
     *view = (struct replica_view){.id = 1, .leader = 1, .role = ROLE_LEADER, .health = HEALTH_OK, .member_count = 3};
@@ -308,14 +307,14 @@ static void judge_refused_leave(void)
         view->members[i] = (struct member){.id = i + 1, .is_voter = true};
     view->members[2].silent_ms = 3 * config.election_timeout_ms;
     facts->replica.health[1] = (struct member_health){.answers = true, .is_sound = true};
-    steward_state_init(&state, &config, FIRST_SHARD, true);
+    runner_state_init(&state, &config, FIRST_SHARD, true);
     for (unsigned i = 0; i < STEPS; i++) {
-        const struct steward_action *action = steward_step(&state, &event, sim_now_ms());
-        RULE(action->verb != STEWARD_ATTACH, "a copy that waits to leave takes no clients");
-        if (action->verb == STEWARD_CHANGE_MEMBER)
+        const struct runner_action *action = runner_step(&state, &event, sim_now_ms());
+        RULE(action->verb != RUNNER_ATTACH, "a copy that waits to leave takes no clients");
+        if (action->verb == RUNNER_CHANGE_MEMBER)
             removed_id = action->call.arguments[0];
-        checks_names |= action->verb == STEWARD_CHECK_NAMES;
-        event.code = action->verb == STEWARD_LEAVE ? WALRUS_E_INVALID : WALRUS_OK;
+        checks_names |= action->verb == RUNNER_CHECK_NAMES;
+        event.code = action->verb == RUNNER_LEAVE ? WALRUS_E_INVALID : WALRUS_OK;
     }
     RULE(removed_id == 3 && checks_names,
          "a leader that cannot leave removes silent members, and does its other duties");
@@ -328,8 +327,8 @@ static unsigned find_removals(uint64_t removed_id)
     struct roster *roster = &facts->neighbors.roster;
     unsigned removals = 0;
     config.node_id = 1;
-    event = (struct steward_event){0};
-    *facts = (struct steward_facts){.is_marked = true, .has_place = true, .copies = 1, .is_open = true};
+    event = (struct runner_event){0};
+    *facts = (struct runner_facts){.is_marked = true, .has_place = true, .copies = 1, .is_open = true};
     facts->place = (struct layout_shard){.group_id = SITUATION_GROUP, .wanted_count = 1, .wanted = {2}};
     facts->replica = (struct replica_facts){.group_id = SITUATION_GROUP, .has_begun = true};
     *view = (struct replica_view){.id = 1, .leader = 1, .role = ROLE_LEADER, .health = HEALTH_OK, .member_count = 4};
@@ -341,9 +340,9 @@ static unsigned find_removals(uint64_t removed_id)
     }
     facts->node_count = roster->count;
     view->members[3].silent_ms = 3 * config.election_timeout_ms;
-    steward_state_init(&state, &config, FIRST_SHARD, true);
+    runner_state_init(&state, &config, FIRST_SHARD, true);
     for (unsigned i = 0; i < STEPS; i++) {
-        const struct steward_action *action = steward_step(&state, &event, sim_now_ms());
+        const struct runner_action *action = runner_step(&state, &event, sim_now_ms());
         if (action->call.operation == CALL_REMOVE)
             removals |= 1U << action->call.arguments[0];
         event.code = action->call.operation == CALL_REMOVE ? WALRUS_E_WOULD_BLOCK : WALRUS_OK;
@@ -358,7 +357,7 @@ static void judge_removed_voter(void)
     RULE(find_removals(4) == 1U << 4, "a removed node goes first");
 }
 
-void situations_of_steward(void)
+void situations_of_runner(void)
 {
     judge_life();
     judge_search();

@@ -1,6 +1,6 @@
-#include "network/cluster/steward/steward_facts.h"
+#include "network/cluster/runner/runner_facts.h"
 
-void steward_facts_of_node(struct cluster_node *node, uint64_t shard, struct steward_facts *facts)
+void runner_facts_of_node(struct cluster_node *node, uint64_t shard, struct runner_facts *facts)
 {
     facts->is_stopping = node->stopping;
     facts->has_place = node_place(node, shard, &facts->place);
@@ -24,7 +24,7 @@ void steward_facts_of_node(struct cluster_node *node, uint64_t shard, struct ste
     node_neighbors(node, &facts->neighbors);
 }
 
-void steward_facts_of_replica(struct replica *replica, struct replica_facts *facts)
+void runner_facts_of_replica(struct replica *replica, struct replica_facts *facts)
 {
     facts->group_id = replica->group_id;
     facts->generation_id = replica->recovery.generation_id;

@@ -1,4 +1,4 @@
-#include "network/cluster/steward/own_copies.h"
+#include "network/cluster/runner/own_copies.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -52,7 +52,7 @@ enum walrus_code own_copies_begin(const char *dir, struct walrus_error *error)
     if (code != WALRUS_OK)
         return code;
     /*
-     * An earlier sync may have failed, and a second one stores only a page that was written again. The stewards may be
+     * An earlier sync may have failed, and a second one stores only a page that was written again. The runners may be
      * changing their slots, so this writes the one that no shard uses.
      */
     if (first.has_list)

@@ -1,31 +1,31 @@
-#include "network/cluster/steward/steward_invariants.h"
+#include "network/cluster/runner/runner_invariants.h"
 
 #include "service/base/invariant.h"
 
-static bool is_in_use(const struct steward_facts *facts)
+static bool is_in_use(const struct runner_facts *facts)
 {
     return facts->is_attached || facts->is_served;
 }
 
-static bool has_placed_group(const struct steward_facts *facts)
+static bool has_placed_group(const struct runner_facts *facts)
 {
     return facts->has_place && facts->place.group_id == facts->replica.group_id;
 }
 
-static void check_phase(const struct steward_state *state, const struct steward_facts *facts)
+static void check_phase(const struct runner_state *state, const struct runner_facts *facts)
 {
-    enum steward_verb verb = state->action.verb;
-    bool has_ended = state->phase == STEWARD_ENDED || state->phase == STEWARD_DISCARDING;
-    INVARIANT(facts->is_open == (state->phase == STEWARD_RUNNING || state->phase == STEWARD_ENDED));
+    enum runner_verb verb = state->action.verb;
+    bool has_ended = state->phase == RUNNER_ENDED || state->phase == RUNNER_DISCARDING;
+    INVARIANT(facts->is_open == (state->phase == RUNNER_RUNNING || state->phase == RUNNER_ENDED));
     INVARIANT(has_ended == (state->end != RUN_GOES_ON));
     INVARIANT(facts->is_open || !is_in_use(facts));
     /* Files change only while no replica runs on them. */
-    INVARIANT(verb <= STEWARD_EXIT || facts->is_open == (verb >= STEWARD_CLOSE));
+    INVARIANT(verb <= RUNNER_EXIT || facts->is_open == (verb >= RUNNER_CLOSE));
     /* A replica whose run has ended speaks for its shard no more. */
-    INVARIANT(verb <= STEWARD_STOP_NODE || state->phase == STEWARD_RUNNING);
+    INVARIANT(verb <= RUNNER_STOP_NODE || state->phase == RUNNER_RUNNING);
 }
 
-static void check_deletion(const struct steward_state *state, const struct steward_facts *facts)
+static void check_deletion(const struct runner_state *state, const struct runner_facts *facts)
 {
     const struct replica_files *files = &facts->files;
     if (state->end == RUN_REMOVED)
@@ -41,23 +41,23 @@ static void check_deletion(const struct steward_state *state, const struct stewa
 }
 
 /* A second Raft group of one shard would take writes that the first one never sees. */
-static void check_founding(const struct steward_state *state, const struct steward_facts *facts)
+static void check_founding(const struct runner_state *state, const struct runner_facts *facts)
 {
     INVARIANT(facts->has_place && facts->place.group_id == 0);
     INVARIANT(facts->files.identity.group_id == 0);
-    INVARIANT(state->action.verb == STEWARD_FOUND_ON_PART || !facts->place.awaits_restore);
+    INVARIANT(state->action.verb == RUNNER_FOUND_ON_PART || !facts->place.awaits_restore);
     INVARIANT(facts->files.has_log || layout_wants(&facts->place, state->config->node_id));
 }
 
 /* A replica that joins replaces whatever its folder holds. */
-static void check_joining(const struct steward_state *state, const struct steward_facts *facts)
+static void check_joining(const struct runner_state *state, const struct runner_facts *facts)
 {
     INVARIANT(state->action.group_id != 0 && state->action.group_id == facts->place.group_id);
     INVARIANT(!facts->files.identity.joined);
     INVARIANT(!facts->files.has_log || facts->files.was_member);
 }
 
-static void check_removal(const struct steward_state *state, const struct steward_facts *facts)
+static void check_removal(const struct runner_state *state, const struct runner_facts *facts)
 {
     const struct layout_shard *place = &facts->place;
     const struct replica_facts *replica = &facts->replica;
@@ -73,51 +73,51 @@ static void check_removal(const struct steward_state *state, const struct stewar
     }
 }
 
-static void check_leading(const struct steward_state *state, const struct steward_facts *facts)
+static void check_leading(const struct runner_state *state, const struct runner_facts *facts)
 {
-    enum steward_verb verb = state->action.verb;
+    enum runner_verb verb = state->action.verb;
     INVARIANT(has_placed_group(facts));
     /* A damaged or outdated copy would make the janitor retire names that exist. */
     INVARIANT(facts->replica.view.role == ROLE_LEADER && facts->replica.view.health == HEALTH_OK);
     /* The settings flow to the directory until the conversion ends, and from the directory afterwards. */
-    INVARIANT(verb < STEWARD_END_CONVERSION || facts->directory.is_ready == (verb != STEWARD_END_CONVERSION));
+    INVARIANT(verb < RUNNER_END_CONVERSION || facts->directory.is_ready == (verb != RUNNER_END_CONVERSION));
     /* Without the cluster's groups, a new shard would free entries that they have not read. */
-    INVARIANT(verb != STEWARD_ADMIT_NAMES || state->duties.settings_version != 0);
+    INVARIANT(verb != RUNNER_ADMIT_NAMES || state->duties.settings_version != 0);
 }
 
-void steward_check_invariants(const struct steward_state *state, const struct steward_facts *facts)
+void runner_check_invariants(const struct runner_state *state, const struct runner_facts *facts)
 {
-    const struct steward_action *action = &state->action;
+    const struct runner_action *action = &state->action;
     check_phase(state, facts);
-    if (action->verb >= STEWARD_CHANGE_MEMBER)
+    if (action->verb >= RUNNER_CHANGE_MEMBER)
         check_leading(state, facts);
     if (action->call.operation == CALL_REMOVE)
         check_removal(state, facts);
     switch (action->verb) {
-    case STEWARD_DELETE:
+    case RUNNER_DELETE:
         check_deletion(state, facts);
         break;
-    case STEWARD_FOUND:
-    case STEWARD_FOUND_ON_PART:
+    case RUNNER_FOUND:
+    case RUNNER_FOUND_ON_PART:
         check_founding(state, facts);
         break;
-    case STEWARD_JOIN:
+    case RUNNER_JOIN:
         check_joining(state, facts);
         break;
-    case STEWARD_CLOSE:
+    case RUNNER_CLOSE:
         /* Before the conversion, the replica's folder is the whole node. */
         INVARIANT(facts->is_marked);
         break;
-    case STEWARD_ATTACH:
+    case RUNNER_ATTACH:
         INVARIANT(has_placed_group(facts) && facts->replica.has_begun);
         break;
-    case STEWARD_LEAVE:
+    case RUNNER_LEAVE:
         INVARIANT(has_placed_group(facts) && !is_in_use(facts));
         break;
-    case STEWARD_CLAIM:
+    case RUNNER_CLAIM:
         INVARIANT(!facts->place.awaits_restore || facts->replica.roster_count != 1 || state->has_raised_floor);
         break;
-    case STEWARD_CHECK_EMPTY:
+    case RUNNER_CHECK_EMPTY:
         /* The copy is deleted if it is empty, so it must stay empty, and no other node may depend on it. */
         INVARIANT(!has_placed_group(facts) && !is_in_use(facts) && facts->replica.roster_count == 1);
         INVARIANT(facts->replica.has_begun);

@@ -1,12 +1,12 @@
-/* steward_state.h - the state, the events and the actions of steward_step(). */
-#ifndef WALRUS_STEWARD_STEWARD_STATE_H
-#define WALRUS_STEWARD_STEWARD_STATE_H
+/* runner_state.h - the state, the events and the actions of runner_step(). */
+#ifndef WALRUS_RUNNER_RUNNER_STATE_H
+#define WALRUS_RUNNER_RUNNER_STATE_H
 
 #include "network/cluster/placement/layout.h"
 #include "network/cluster/replica/peer_message.h"
 #include "network/cluster/replica/replica_files.h"
 #include "network/cluster/shards/neighbors.h"
-#include "network/cluster/steward/own_copies.h"
+#include "network/cluster/runner/own_copies.h"
 
 /* Why a replica's run has ended. */
 enum run_end { RUN_GOES_ON, RUN_FAILED, RUN_REMOVED, RUN_REPLACED /* by another Raft group */ };
@@ -37,7 +37,7 @@ struct directory_facts {
     uint64_t settings_version;
 };
 
-struct steward_facts {
+struct runner_facts {
     bool is_stopping;
     bool is_marked;
     bool has_directory; /* and has not been removed from it */
@@ -56,63 +56,63 @@ struct steward_facts {
     struct own_copy own;          /* likewise */
 };
 
-struct steward_event {
+struct runner_event {
     enum walrus_code code; /* of the last action */
     struct walrus_error error;
-    struct steward_facts facts;
+    struct runner_facts facts;
 };
 
 /* The groups are in this order, because ranges of verbs are compared. */
-enum steward_verb {
-    STEWARD_WAIT, /* until `until_ms`, or until the node has news */
-    STEWARD_EXIT,
+enum runner_verb {
+    RUNNER_WAIT, /* until `until_ms`, or until the node has news */
+    RUNNER_EXIT,
     /* For a closed replica. */
-    STEWARD_RESUME,        /* open the member of `group_id` */
-    STEWARD_JOIN,          /* copy the group `group_id`, and become its member */
-    STEWARD_FOUND,         /* found a new shard */
-    STEWARD_FOUND_ON_PART, /* found a missing shard on its part of a backup, or on an empty log */
-    STEWARD_OFFER_PART,    /* mark the shard as missing if no node has a copy */
-    STEWARD_REFUSE_LOG,    /* fail, because the folder holds a log that belongs to nothing */
-    STEWARD_DELETE,
-    STEWARD_SET_ASIDE, /* keep the folder under the name of `group_id` */
+    RUNNER_RESUME,        /* open the member of `group_id` */
+    RUNNER_JOIN,          /* copy the group `group_id`, and become its member */
+    RUNNER_FOUND,         /* found a new shard */
+    RUNNER_FOUND_ON_PART, /* found a missing shard on its part of a backup, or on an empty log */
+    RUNNER_OFFER_PART,    /* mark the shard as missing if no node has a copy */
+    RUNNER_REFUSE_LOG,    /* fail, because the folder holds a log that belongs to nothing */
+    RUNNER_DELETE,
+    RUNNER_SET_ASIDE, /* keep the folder under the name of `group_id` */
     /* For an open replica. */
-    STEWARD_CLOSE,
-    STEWARD_STOP_NODE,
-    STEWARD_ATTACH,
-    STEWARD_DETACH,
-    STEWARD_HAND_OVER,  /* detach, unless the node's consumers would lose their jobs */
-    STEWARD_LEAVE,      /* send `call` to the leader */
-    STEWARD_ASK_MEMBER, /* ask the node `node_id` at `call.address` whether this node is still a member */
+    RUNNER_CLOSE,
+    RUNNER_STOP_NODE,
+    RUNNER_ATTACH,
+    RUNNER_DETACH,
+    RUNNER_HAND_OVER,  /* detach, unless the node's consumers would lose their jobs */
+    RUNNER_LEAVE,      /* send `call` to the leader */
+    RUNNER_ASK_MEMBER, /* ask the node `node_id` at `call.address` whether this node is still a member */
     /* For a replica whose Raft group the layout does not name. */
-    STEWARD_RAISE_FLOOR,
-    STEWARD_CLAIM,       /* update the layout with steward_claim_shard() */
-    STEWARD_CHECK_EMPTY, /* succeed if the log has no topic, not even a deleted one; either result ends the run */
-    STEWARD_WARN_OF_GROUP,
+    RUNNER_RAISE_FLOOR,
+    RUNNER_CLAIM,       /* update the layout with runner_claim_shard() */
+    RUNNER_CHECK_EMPTY, /* succeed if the log has no topic, not even a deleted one; either result ends the run */
+    RUNNER_WARN_OF_GROUP,
     /* For the shard's leader. */
-    STEWARD_CHANGE_MEMBER, /* send `call` to the leader */
-    STEWARD_START_HELPERS, /* the courier and the shared retention */
-    STEWARD_ALIGN_LEVELS,
-    STEWARD_END_CONVERSION,
-    STEWARD_COPY_SETTINGS,
-    STEWARD_ADMIT_NAMES, /* update the layout with steward_admit_names() */
-    STEWARD_CHECK_NAMES
+    RUNNER_CHANGE_MEMBER, /* send `call` to the leader */
+    RUNNER_START_HELPERS, /* the courier and the shared retention */
+    RUNNER_ALIGN_LEVELS,
+    RUNNER_END_CONVERSION,
+    RUNNER_COPY_SETTINGS,
+    RUNNER_ADMIT_NAMES, /* update the layout with runner_admit_names() */
+    RUNNER_CHECK_NAMES
 };
 
-struct steward_action {
-    enum steward_verb verb;
+struct runner_action {
+    enum runner_verb verb;
     uint64_t until_ms;
     uint64_t group_id;
     uint64_t node_id;
-    bool awaits_layout; /* STEWARD_WAIT: the folder opens only if a current layout names its group */
+    bool awaits_layout; /* RUNNER_WAIT: the folder opens only if a current layout names its group */
     struct peer_call call;
 };
 
-enum steward_phase {
-    STEWARD_CLOSED,
-    STEWARD_PAUSED, /* closed, after a failure */
-    STEWARD_RUNNING,
-    STEWARD_ENDED,     /* still open, but its run has ended */
-    STEWARD_DISCARDING /* closed; the files go next */
+enum runner_phase {
+    RUNNER_CLOSED,
+    RUNNER_PAUSED, /* closed, after a failure */
+    RUNNER_RUNNING,
+    RUNNER_ENDED,     /* still open, but its run has ended */
+    RUNNER_DISCARDING /* closed; the files go next */
 };
 
 /* The timers of duties.h. They start zeroed whenever the replica opens. */
@@ -130,12 +130,12 @@ struct duties {
     uint64_t generation_ids[2]; /* of the directory and of the shard, at the last check of the names */
 };
 
-struct steward_state {
+struct runner_state {
     const struct cluster_config *config; /* the node's */
     uint64_t shard;
-    enum steward_phase phase;
+    enum runner_phase phase;
     enum run_end end;
-    struct steward_action action; /* the last one */
+    struct runner_action action; /* the last one */
     bool ends_turn;
     bool has_raised_floor;   /* in this turn */
     uint64_t group_id;       /* of the replica whose run has ended */

@@ -1,9 +1,9 @@
-#include "network/cluster/steward/balancer.h"
+#include "network/cluster/runner/balancer.h"
 
 #include "service/base/clock.h"
 #include "network/cluster/replica/peer.h"
 #include "network/cluster/shards/census.h"
-#include "network/cluster/steward/balancer_step.h"
+#include "network/cluster/runner/balancer_step.h"
 
 static struct balancer_event observe(struct cluster_node *node, enum walrus_code code, uint64_t seen_news)
 {

@@ -6,9 +6,9 @@ if have_cluster
     'janitor_rounds.c',
     'manager.c',
     'own_copies.c',
-    'steward.c',
-    'steward_facts.c',
-    'steward_invariants.c',
-    'steward_step.c',
+    'replica_runner.c',
+    'runner_facts.c',
+    'runner_invariants.c',
+    'runner_step.c',
   )
 endif

@@ -3,8 +3,8 @@
  *
  * It reads no clock, takes no lock and does no I/O. Each step returns one action, which balancer.c carries out.
  */
-#ifndef WALRUS_STEWARD_BALANCER_STEP_H
-#define WALRUS_STEWARD_BALANCER_STEP_H
+#ifndef WALRUS_RUNNER_BALANCER_STEP_H
+#define WALRUS_RUNNER_BALANCER_STEP_H
 
 #include "network/cluster/placement/placement.h"
 

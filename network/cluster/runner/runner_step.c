@@ -1,12 +1,12 @@
-#include "network/cluster/steward/steward_step.h"
+#include "network/cluster/runner/runner_step.h"
 
 #include <errno.h>
 #include <inttypes.h>
 
 #include "service/base/invariant.h"
 #include "service/base/say.h"
-#include "network/cluster/steward/duties.h"
-#include "network/cluster/steward/steward_invariants.h"
+#include "network/cluster/runner/duties.h"
+#include "network/cluster/runner/runner_invariants.h"
 
 #define BUSY_TICK_MS 100
 #define IDLE_TICK_MS 1000
@@ -19,32 +19,32 @@ static const char NOT_LISTED[] = "this node does not list it as its own, and eit
 static const char LIST_UNKNOWN[] = "this node cannot read the file .sharded, which lists its own copies, and the shard "
                                    "directory has not confirmed this one";
 
-static struct steward_action wait_until(uint64_t until_ms)
+static struct runner_action wait_until(uint64_t until_ms)
 {
-    return (struct steward_action){STEWARD_WAIT, .until_ms = until_ms};
+    return (struct runner_action){RUNNER_WAIT, .until_ms = until_ms};
 }
 
-static bool is_wanted(const struct steward_state *state, const struct steward_facts *facts)
+static bool is_wanted(const struct runner_state *state, const struct runner_facts *facts)
 {
     return layout_wants(&facts->place, state->config->node_id);
 }
 
 /* ---- a closed replica ---- */
 
-static struct steward_action wait_while_closed(const struct steward_state *state, const struct steward_facts *facts,
-                                               uint64_t now_ms)
+static struct runner_action wait_while_closed(const struct runner_state *state, const struct runner_facts *facts,
+                                              uint64_t now_ms)
 {
     return wait_until(now_ms + (is_wanted(state, facts) ? BUSY_TICK_MS : PAUSE_MAX_MS));
 }
 
-static struct steward_action set_aside(uint64_t group_id)
+static struct runner_action set_aside(uint64_t group_id)
 {
-    return (struct steward_action){STEWARD_SET_ASIDE, .group_id = group_id};
+    return (struct runner_action){RUNNER_SET_ASIDE, .group_id = group_id};
 }
 
 /* The shard has no Raft group: it is new, missing or abandoned. */
-static struct steward_action found_if_due(const struct steward_state *state, const struct steward_facts *facts,
-                                          bool has_part, uint64_t now_ms)
+static struct runner_action found_if_due(const struct runner_state *state, const struct runner_facts *facts,
+                                         bool has_part, uint64_t now_ms)
 {
     const struct layout_shard *place = &facts->place;
     /*
@@ -54,11 +54,11 @@ static struct steward_action found_if_due(const struct steward_state *state, con
     bool is_first = place->wanted_count > 0 && place->wanted[0] == state->config->node_id;
     if (!is_first && !(place->awaits_restore && has_part))
         return wait_while_closed(state, facts, now_ms);
-    return (struct steward_action){place->awaits_restore || has_part ? STEWARD_FOUND_ON_PART : STEWARD_FOUND};
+    return (struct runner_action){place->awaits_restore || has_part ? RUNNER_FOUND_ON_PART : RUNNER_FOUND};
 }
 
 /* A copy that was refounded with --recover has a new group, and the layout names its former one until its claim. */
-static bool is_named_by_layout(const struct steward_facts *facts)
+static bool is_named_by_layout(const struct runner_facts *facts)
 {
     const struct identity *identity = &facts->files.identity;
     const uint64_t group_id = facts->place.group_id;
@@ -66,7 +66,7 @@ static bool is_named_by_layout(const struct steward_facts *facts)
 }
 
 /* Whether a replica has run in the folder, and neither the node's list nor a current layout says that it is its own. */
-static bool is_stranger(const struct steward_facts *facts)
+static bool is_stranger(const struct runner_facts *facts)
 {
     const struct identity *identity = &facts->files.identity;
     const uint64_t own_id = facts->own.group_id;
@@ -83,20 +83,19 @@ static bool is_stranger(const struct steward_facts *facts)
     return own_id == 0 || own_id != identity->former_id;
 }
 
-static struct steward_action keep_closed(struct steward_state *state, const struct steward_facts *facts,
-                                         const char *reason, uint64_t now_ms)
+static struct runner_action keep_closed(struct runner_state *state, const struct runner_facts *facts,
+                                        const char *reason, uint64_t now_ms)
 {
     if (state->told_reason != reason)
         say(SAY_WARN, "the folder .shard-%" PRIu64 " stays closed for now, because %s", state->shard, reason);
     state->told_reason = reason;
-    struct steward_action action = wait_while_closed(state, facts, now_ms);
+    struct runner_action action = wait_while_closed(state, facts, now_ms);
     action.awaits_layout = !facts->has_place;
     return action;
 }
 
 /* A member opens without a layout, so that it votes at once. */
-static struct steward_action open_if_due(struct steward_state *state, const struct steward_facts *facts,
-                                         uint64_t now_ms)
+static struct runner_action open_if_due(struct runner_state *state, const struct runner_facts *facts, uint64_t now_ms)
 {
     const struct replica_files *files = &facts->files;
     const struct identity *identity = &files->identity;
@@ -113,42 +112,42 @@ static struct steward_action open_if_due(struct steward_state *state, const stru
         return keep_closed(state, facts, LIST_UNKNOWN, now_ms);
     /* A member runs even if the layout does not want it, because its Raft group counts on it until its removal. */
     if (identity->joined)
-        return (struct steward_action){STEWARD_RESUME, .group_id = identity->group_id};
+        return (struct runner_action){RUNNER_RESUME, .group_id = identity->group_id};
     if (!facts->has_place)
         return wait_while_closed(state, facts, now_ms);
     bool wanted = is_wanted(state, facts);
     bool has_part = files->has_log && !files->was_member;
     /* This copy never finished joining or founding. It has served no client, so it has no entry of its own. */
     if (identity->group_id != 0 && (!wanted || identity->group_id != place->group_id))
-        return (struct steward_action){STEWARD_DELETE};
+        return (struct runner_action){RUNNER_DELETE};
     if (place->group_id == 0)
         return found_if_due(state, facts, has_part, now_ms);
     /* A part of a backup waits, untouched, until the shard has no copy left. */
     if (has_part)
-        return (struct steward_action){STEWARD_OFFER_PART};
+        return (struct runner_action){RUNNER_OFFER_PART};
     if (wanted)
-        return (struct steward_action){STEWARD_JOIN, .group_id = place->group_id};
+        return (struct runner_action){RUNNER_JOIN, .group_id = place->group_id};
     /* This log has lost its identity. It may be the last copy of its entries, so only the operator may remove it. */
     if (files->has_log)
-        return (struct steward_action){STEWARD_REFUSE_LOG};
+        return (struct runner_action){RUNNER_REFUSE_LOG};
     /* A folder that cannot be read, as without free descriptors, only looks empty. */
     if (files->has_folder && !files->is_unreadable)
-        return (struct steward_action){STEWARD_DELETE};
+        return (struct runner_action){RUNNER_DELETE};
     return wait_while_closed(state, facts, now_ms);
 }
 
-bool steward_cancels_open(const struct steward_state *state, const struct layout_shard *place)
+bool runner_cancels_open(const struct runner_state *state, const struct layout_shard *place)
 {
-    const struct steward_action *action = &state->action;
-    if (action->verb == STEWARD_JOIN)
+    const struct runner_action *action = &state->action;
+    if (action->verb == RUNNER_JOIN)
         return place->group_id != action->group_id || !layout_wants(place, state->config->node_id);
-    return action->verb == STEWARD_RESUME && action->group_id != 0 && place->former_id == action->group_id;
+    return action->verb == RUNNER_RESUME && action->group_id != 0 && place->former_id == action->group_id;
 }
 
-static void begin_pause(struct steward_state *state, const struct steward_facts *facts, const char *reason,
+static void begin_pause(struct runner_state *state, const struct runner_facts *facts, const char *reason,
                         uint64_t now_ms)
 {
-    state->phase = STEWARD_PAUSED;
+    state->phase = RUNNER_PAUSED;
     state->pause_ms = state->pause_ms < PAUSE_MIN_MS ? PAUSE_MIN_MS : 2 * state->pause_ms;
     if (state->pause_ms > PAUSE_MAX_MS)
         state->pause_ms = PAUSE_MAX_MS;
@@ -158,13 +157,13 @@ static void begin_pause(struct steward_state *state, const struct steward_facts 
 }
 
 /* The pause ends early if the shard has become missing or has a new Raft group, because the attempt may now succeed. */
-static struct steward_action continue_pause(struct steward_state *state, const struct steward_facts *facts,
-                                            uint64_t now_ms)
+static struct runner_action continue_pause(struct runner_state *state, const struct runner_facts *facts,
+                                           uint64_t now_ms)
 {
     bool has_new_group = facts->has_place && facts->place.group_id != state->tried_group_id;
     if (now_ms < state->until_ms && !has_new_group)
         return wait_until(state->until_ms);
-    state->phase = STEWARD_CLOSED;
+    state->phase = RUNNER_CLOSED;
     return wait_until(now_ms + BUSY_TICK_MS);
 }
 
@@ -175,9 +174,9 @@ static bool may_claim(const struct layout_shard *place, const struct replica_fac
     return place->group_id == 0 ? replica->is_founder : place->group_id == replica->former_id;
 }
 
-enum walrus_code steward_claim_shard(struct layout *layout, void *context, struct walrus_error *error)
+enum walrus_code runner_claim_shard(struct layout *layout, void *context, struct walrus_error *error)
 {
-    const struct steward_claim *claim = context;
+    const struct runner_claim *claim = context;
     struct layout_shard *place = &layout->shards[claim->shard];
     (void)error;
     INVARIANT(claim->replica->group_id != 0);
@@ -195,9 +194,9 @@ enum walrus_code steward_claim_shard(struct layout *layout, void *context, struc
     return WALRUS_OK;
 }
 
-enum walrus_code steward_admit_names(struct layout *layout, void *context, struct walrus_error *error)
+enum walrus_code runner_admit_names(struct layout *layout, void *context, struct walrus_error *error)
 {
-    const struct steward_claim *claim = context;
+    const struct runner_claim *claim = context;
     (void)error;
     if (layout->shards[claim->shard].takes_names)
         return WALRUS_E_EXISTS;
@@ -205,38 +204,38 @@ enum walrus_code steward_admit_names(struct layout *layout, void *context, struc
     return WALRUS_OK;
 }
 
-static void end_run(struct steward_state *state, const struct steward_facts *facts, enum run_end end, uint64_t now_ms)
+static void end_run(struct runner_state *state, const struct runner_facts *facts, enum run_end end, uint64_t now_ms)
 {
-    state->phase = STEWARD_ENDED;
+    state->phase = RUNNER_ENDED;
     state->end = end;
     state->group_id = facts->replica.group_id;
     state->until_ms = now_ms + state->config->write_timeout_ms;
 }
 
 /* A node that was down during the conversion hears that it has left the first shard before it hears why. */
-static struct steward_action close_once_marked(struct steward_state *state, const struct steward_facts *facts,
-                                               uint64_t now_ms)
+static struct runner_action close_once_marked(struct runner_state *state, const struct runner_facts *facts,
+                                              uint64_t now_ms)
 {
     if (facts->is_marked)
-        return (struct steward_action){STEWARD_CLOSE};
+        return (struct runner_action){RUNNER_CLOSE};
     if (facts->has_directory && now_ms < state->until_ms)
         return wait_until(now_ms + BUSY_TICK_MS);
     if (state->end == RUN_REMOVED && !state->ends_turn)
-        return (struct steward_action){STEWARD_STOP_NODE};
+        return (struct runner_action){RUNNER_STOP_NODE};
     return wait_until(now_ms + IDLE_TICK_MS);
 }
 
-static struct steward_action handle_unknown_group(struct steward_state *state, const struct steward_facts *facts,
-                                                  uint64_t now_ms)
+static struct runner_action handle_unknown_group(struct runner_state *state, const struct runner_facts *facts,
+                                                 uint64_t now_ms)
 {
     const struct layout_shard *place = &facts->place;
     const struct replica_facts *replica = &facts->replica;
     if (facts->is_attached || facts->is_served)
-        return (struct steward_action){STEWARD_DETACH};
+        return (struct runner_action){RUNNER_DETACH};
     if (may_claim(place, replica)) {
         /* The lost group may have retired any ticket, so the new group must refuse them all before it serves. */
         bool is_restored = place->awaits_restore && replica->roster_count == 1;
-        return (struct steward_action){is_restored && !state->has_raised_floor ? STEWARD_RAISE_FLOOR : STEWARD_CLAIM};
+        return (struct runner_action){is_restored && !state->has_raised_floor ? RUNNER_RAISE_FLOOR : RUNNER_CLAIM};
     }
     if (place->former_id != 0 && (place->former_id == replica->group_id || place->former_id == replica->former_id)) {
         end_run(state, facts, RUN_REPLACED, now_ms);
@@ -248,23 +247,23 @@ static struct steward_action handle_unknown_group(struct steward_state *state, c
      */
     bool is_alone = replica->is_founder && replica->roster_count == 1 && replica->former_id == 0;
     if (is_alone && replica->has_begun)
-        return (struct steward_action){STEWARD_CHECK_EMPTY};
-    return (struct steward_action){STEWARD_WARN_OF_GROUP};
+        return (struct runner_action){RUNNER_CHECK_EMPTY};
+    return (struct runner_action){RUNNER_WARN_OF_GROUP};
 }
 
 /* ---- an open replica ---- */
 
-static struct steward_action wait_while_open(struct steward_state *state, const struct steward_facts *facts,
-                                             bool is_busy, uint64_t now_ms)
+static struct runner_action wait_while_open(struct runner_state *state, const struct runner_facts *facts, bool is_busy,
+                                            uint64_t now_ms)
 {
     if (!is_busy && facts->is_attached)
         state->pause_ms = 0;
     return wait_until(now_ms + (is_busy ? BUSY_TICK_MS : IDLE_TICK_MS));
 }
 
-static struct steward_action tend(struct steward_state *state, const struct steward_facts *facts, uint64_t now_ms)
+static struct runner_action tend(struct runner_state *state, const struct runner_facts *facts, uint64_t now_ms)
 {
-    struct steward_action action;
+    struct runner_action action;
     if (!facts->has_place)
         return wait_while_open(state, facts, facts->has_directory, now_ms);
     if (state->ends_turn)
@@ -275,8 +274,8 @@ static struct steward_action tend(struct steward_state *state, const struct stew
     if (!state->duties.has_failed_to_leave && duties_may_leave(state, facts)) {
         /* The clients go first, because a replica that is removed cannot complete their requests. */
         if (facts->is_attached || facts->is_served)
-            return (struct steward_action){STEWARD_HAND_OVER};
-        return (struct steward_action){STEWARD_LEAVE, .call = duties_removal(facts, state->config->node_id)};
+            return (struct runner_action){RUNNER_HAND_OVER};
+        return (struct runner_action){RUNNER_LEAVE, .call = duties_removal(facts, state->config->node_id)};
     }
     if (duties_next(state, facts, now_ms, &action))
         return action;
@@ -285,133 +284,131 @@ static struct steward_action tend(struct steward_state *state, const struct stew
 
 /* ---- the result of the last action ---- */
 
-static void take_failure(struct steward_state *state, const struct steward_event *event, uint64_t now_ms)
+static void take_failure(struct runner_state *state, const struct runner_event *event, uint64_t now_ms)
 {
     begin_pause(state, &event->facts, event->error.system_errno != EINTR ? event->error.message : NULL, now_ms);
 }
 
-static void take_opening(struct steward_state *state, const struct steward_event *event, uint64_t now_ms)
+static void take_opening(struct runner_state *state, const struct runner_event *event, uint64_t now_ms)
 {
     state->duties = (struct duties){0};
     if (event->code == WALRUS_OK) {
-        state->phase = STEWARD_RUNNING;
-    } else if (state->action.verb == STEWARD_RESUME && event->facts.end == RUN_REMOVED) {
-        state->phase = STEWARD_DISCARDING;
+        state->phase = RUNNER_RUNNING;
+    } else if (state->action.verb == RUNNER_RESUME && event->facts.end == RUN_REMOVED) {
+        state->phase = RUNNER_DISCARDING;
         state->end = RUN_REMOVED;
     } else {
         take_failure(state, event, now_ms);
     }
 }
 
-static void take_closing(struct steward_state *state, const struct steward_facts *facts, uint64_t now_ms)
+static void take_closing(struct runner_state *state, const struct runner_facts *facts, uint64_t now_ms)
 {
-    state->phase = STEWARD_DISCARDING;
+    state->phase = RUNNER_DISCARDING;
     if (state->end == RUN_REMOVED)
         say(SAY_INFO, "this node has left the shard, and deletes its copy");
     if (state->end == RUN_FAILED)
         begin_pause(state, facts, "this node's replica has stopped", now_ms);
 }
 
-static void begin_turn(struct steward_state *state, const struct steward_facts *facts)
+static void begin_turn(struct runner_state *state, const struct runner_facts *facts)
 {
     state->ends_turn = false;
     state->has_raised_floor = false;
     duties_begin_turn(&state->duties);
-    if (state->phase != STEWARD_PAUSED)
+    if (state->phase != RUNNER_PAUSED)
         state->tried_group_id = facts->place.group_id;
 }
 
-static void take_result(struct steward_state *state, const struct steward_event *event, uint64_t now_ms)
+static void take_result(struct runner_state *state, const struct runner_event *event, uint64_t now_ms)
 {
-    const struct steward_facts *facts = &event->facts;
+    const struct runner_facts *facts = &event->facts;
     bool has_succeeded = event->code == WALRUS_OK;
     switch (state->action.verb) {
-    case STEWARD_WAIT:
+    case RUNNER_WAIT:
         begin_turn(state, facts);
         break;
-    case STEWARD_RESUME:
-    case STEWARD_JOIN:
-    case STEWARD_FOUND:
-    case STEWARD_FOUND_ON_PART:
+    case RUNNER_RESUME:
+    case RUNNER_JOIN:
+    case RUNNER_FOUND:
+    case RUNNER_FOUND_ON_PART:
         take_opening(state, event, now_ms);
         break;
-    case STEWARD_OFFER_PART:
-    case STEWARD_REFUSE_LOG:
-    case STEWARD_DELETE:
-    case STEWARD_SET_ASIDE:
-        state->phase = STEWARD_CLOSED;
+    case RUNNER_OFFER_PART:
+    case RUNNER_REFUSE_LOG:
+    case RUNNER_DELETE:
+    case RUNNER_SET_ASIDE:
+        state->phase = RUNNER_CLOSED;
         state->ends_turn = true;
         if (!has_succeeded)
             take_failure(state, event, now_ms);
         break;
-    case STEWARD_CLOSE:
+    case RUNNER_CLOSE:
         take_closing(state, facts, now_ms);
         break;
-    case STEWARD_HAND_OVER:
+    case RUNNER_HAND_OVER:
         state->duties.has_failed_to_leave = !has_succeeded;
         break;
-    case STEWARD_LEAVE:
+    case RUNNER_LEAVE:
         /* Only a committed removal lets the copy be deleted. After a failure the group may still count on its vote. */
         state->ends_turn = has_succeeded;
         state->duties.has_failed_to_leave = !has_succeeded;
         if (has_succeeded)
             end_run(state, facts, RUN_REMOVED, now_ms);
         break;
-    case STEWARD_CHECK_EMPTY:
+    case RUNNER_CHECK_EMPTY:
         end_run(state, facts, has_succeeded ? RUN_REMOVED : RUN_REPLACED, now_ms);
         break;
-    case STEWARD_RAISE_FLOOR:
+    case RUNNER_RAISE_FLOOR:
         state->has_raised_floor = has_succeeded;
         state->ends_turn = !has_succeeded;
         break;
-    case STEWARD_CLAIM:
-    case STEWARD_WARN_OF_GROUP:
-    case STEWARD_STOP_NODE:
+    case RUNNER_CLAIM:
+    case RUNNER_WARN_OF_GROUP:
+    case RUNNER_STOP_NODE:
         state->ends_turn = true;
         break;
     default:
         duties_take_result(state, has_succeeded, now_ms);
     }
-    if (state->phase == STEWARD_RUNNING && facts->end != RUN_GOES_ON)
+    if (state->phase == RUNNER_RUNNING && facts->end != RUN_GOES_ON)
         end_run(state, facts, facts->end, now_ms);
-    if (state->phase == STEWARD_CLOSED || state->phase == STEWARD_PAUSED)
+    if (state->phase == RUNNER_CLOSED || state->phase == RUNNER_PAUSED)
         state->end = RUN_GOES_ON;
 }
 
 /* ---- the step ---- */
 
-static struct steward_action choose_action(struct steward_state *state, const struct steward_facts *facts,
-                                           uint64_t now_ms)
+static struct runner_action choose_action(struct runner_state *state, const struct runner_facts *facts, uint64_t now_ms)
 {
-    if (facts->is_stopping && state->phase != STEWARD_DISCARDING)
-        return (struct steward_action){STEWARD_EXIT};
+    if (facts->is_stopping && state->phase != RUNNER_DISCARDING)
+        return (struct runner_action){RUNNER_EXIT};
     switch (state->phase) {
-    case STEWARD_CLOSED:
+    case RUNNER_CLOSED:
         return state->ends_turn ? wait_while_closed(state, facts, now_ms) : open_if_due(state, facts, now_ms);
-    case STEWARD_PAUSED:
+    case RUNNER_PAUSED:
         return continue_pause(state, facts, now_ms);
-    case STEWARD_RUNNING:
+    case RUNNER_RUNNING:
         return tend(state, facts, now_ms);
-    case STEWARD_ENDED:
+    case RUNNER_ENDED:
         return close_once_marked(state, facts, now_ms);
     default:
         /* Only a removal ends the need for a copy. A replaced copy may have entries that no other has. */
-        return state->end == RUN_REMOVED ? (struct steward_action){STEWARD_DELETE} : set_aside(state->group_id);
+        return state->end == RUN_REMOVED ? (struct runner_action){RUNNER_DELETE} : set_aside(state->group_id);
     }
 }
 
-void steward_state_init(struct steward_state *state, const struct cluster_config *config, uint64_t shard, bool is_open)
+void runner_state_init(struct runner_state *state, const struct cluster_config *config, uint64_t shard, bool is_open)
 {
     INVARIANT(shard >= FIRST_SHARD && shard <= SHARDS_MAX);
-    *state = (struct steward_state){config, shard, .phase = is_open ? STEWARD_RUNNING : STEWARD_CLOSED};
+    *state = (struct runner_state){config, shard, .phase = is_open ? RUNNER_RUNNING : RUNNER_CLOSED};
 }
 
-const struct steward_action *steward_step(struct steward_state *state, const struct steward_event *event,
-                                          uint64_t now_ms)
+const struct runner_action *runner_step(struct runner_state *state, const struct runner_event *event, uint64_t now_ms)
 {
-    INVARIANT(state->action.verb != STEWARD_EXIT);
+    INVARIANT(state->action.verb != RUNNER_EXIT);
     take_result(state, event, now_ms);
     state->action = choose_action(state, &event->facts, now_ms);
-    steward_check_invariants(state, &event->facts);
+    runner_check_invariants(state, &event->facts);
     return &state->action;
 }

@@ -1,8 +1,8 @@
-/* steward.c - the steward's thread with its files: what it opens, serves, deletes and keeps. */
-#include "network/cluster/steward/steward.h"
+/* runner.c - the runner's thread with its files: what it opens, serves, deletes and keeps. */
+#include "network/cluster/runner/replica_runner.h"
 
 #include "network/cluster/replica/replica_files.h"
-#include "network/cluster/steward/own_copies.h"
+#include "network/cluster/runner/own_copies.h"
 #include "tests/cluster/node/mock_node.h"
 
 #define SHARD 2
@@ -32,12 +32,12 @@ static void begin_as_leader(void)
     mock_lead(SHARD);
 }
 
-static void run_steward(void)
+static void run_runner(void)
 {
     mock_publish_layout();
     mock_forget_steps();
-    OK(steward_create(mock.node, SHARD, NULL));
-    OK(steward_start(mock.node->stewards[SHARD], NULL));
+    OK(runner_create(mock.node, SHARD, NULL));
+    OK(runner_start(mock.node->runners[SHARD], NULL));
     mock_run_last_thread(WAIT_COUNT);
     assert_false(copy->is_open);
     assert_int_equal(mock.node->replica_count, 0);
@@ -71,12 +71,12 @@ static void a_copy_is_listed_durably_before_it_joins(void **state)
     (void)state;
     begin_empty("123");
     mock_before("open 2", check_join);
-    run_steward();
+    run_runner();
     assert_true(mock_in_order("fsync", "open 2") && mock.node->has_tried_copy[SHARD]);
 
     begin_empty("123");
     mock_fail("fsync");
-    run_steward();
+    run_runner();
     assert_true(mock_in_order("wait", "open 2") || mock_count("open 2") == 0);
 }
 
@@ -87,7 +87,7 @@ static void a_shard_takes_no_recovery_or_retention_from_the_command_line(void **
     mock.node->config.recover_from = GROUP_OF(SHARD);
     mock.node->config.log.retention = (struct walrus_retention){.mode = WALRUS_RETAIN_ALL};
     mock.node->config.must_join = mock.node->config.lists_self = true;
-    run_steward();
+    run_runner();
     assert_true(copy->config.recover_from == 0 && !copy->config.must_join && !copy->config.lists_self);
     assert_int_equal(copy->config.log.retention.mode, WALRUS_RETAIN_INHERIT);
 }
@@ -111,7 +111,7 @@ static void a_new_shard_has_the_rules_of_the_directory(void **state)
     model->rules.batch_entries_max = 77;
     model->segments.size = 55;
     mock_before("open 2", check_founder_is_recognizable);
-    run_steward();
+    run_runner();
     assert_true(place->group_id == NEW_GROUP && listed_group() == NEW_GROUP);
     assert_true(copy->config.level == LEVEL_2 && copy->config.segment_entries == 55);
     assert_true(copy->config.log.batch_entries_max == 77 && copy->config.log.consistency.mode == WALRUS_AT_LEAST_ONCE);
@@ -135,7 +135,7 @@ static void a_part_serves_only_after_every_step_of_its_restore(void **state)
         const bool succeeds = i == COUNT_OF(steps);
         begin_with_part();
         mock_fail(succeeds ? NULL : steps[i]);
-        run_steward();
+        run_runner();
         assert_int_equal(mock_count("serve 2"), succeeds);
         assert_int_equal(place->group_id == NEW_GROUP, succeeds);
         assert_true(mock_has_file(".shard-2/log/catalog") && mock_count("skip ids") <= 1);
@@ -151,7 +151,7 @@ static void a_part_that_waits_for_its_restore_stays_a_part(void **state)
     (void)state;
     begin_with_part();
     mock_fail("prepare part");
-    run_steward();
+    run_runner();
     replica_files_examine(mock.dir, SHARD, &files);
     assert_true(files.has_log && !files.was_member);
     assert_true(mock_count("prepare part") > 1 && mock_count("prepare empty log") == 0);
@@ -178,7 +178,7 @@ static void each_restore_skips_ids_anew(void **state)
     layout_give_up_copies(place);
     mock_fail("prepare part");
     mock_before("wait", restore_elsewhere);
-    run_steward();
+    run_runner();
     assert_int_equal(mock_count("skip ids"), 2);
 }
 
@@ -191,17 +191,17 @@ static void a_copy_serves_only_when_it_answers_every_request(void **state)
     for (size_t i = 0; i < COUNT_OF(steps); i++) {
         begin_as_member("123");
         mock_fail(steps[i]);
-        run_steward();
+        run_runner();
         assert_true(mock_count(steps[i]) > 1 && mock_count("attach 2") == 0);
     }
     begin_as_member("123");
     mock_fail("attach 2");
-    run_steward();
+    run_runner();
     assert_true(mock_count("attach 2") > 1 && mock_count("serve 2") == 1);
 
     begin_as_member("123");
     copy->has_begun = false;
-    run_steward();
+    run_runner();
     assert_int_equal(mock_count("serve 2"), 0);
 }
 
@@ -219,7 +219,7 @@ static void a_copy_is_deleted_only_after_its_consumers_and_its_vote_are_gone(voi
         begin_as_leader();
         mock_before("wait", move_shard_away);
         mock_fail(succeeds ? NULL : steps[i]);
-        run_steward();
+        run_runner();
         assert_int_equal(mock_has_file(".shard-2"), !succeeds);
         assert_int_equal(listed_group(), succeeds ? 0 : GROUP_OF(SHARD));
         assert_int_equal(mock_count("remove 1 from 2") > 0, i > 0);
@@ -240,7 +240,7 @@ static void a_copy_stays_until_the_wanted_ones_are_sound(void **state)
         copy->replica.view.leader = i == NO_LEADER ? 0 : 2;
         for (uint64_t id = 2; id <= 3; id++)
             directory->replica.reports[id].answers = false;
-        run_steward();
+        run_runner();
         assert_true(mock_count("remove 1 from 2") == 0 && mock_count("attach 2") == 1);
     }
 }
@@ -255,7 +255,7 @@ static void a_failed_copy_opens_again_with_its_files(void **state)
     (void)state;
     begin_as_leader();
     mock_before("wait", fail_replica);
-    run_steward();
+    run_runner();
     assert_true(mock_count("open 2") == 2 && mock_count("attach 2") == 2 && mock_has_file(".shard-2/log/catalog"));
     assert_int_equal(mock_count("node fails"), 0);
     /* The copy may have gone back in time, so the janitor begins anew. */
@@ -276,7 +276,7 @@ static void a_second_founder_deletes_only_an_empty_copy(void **state)
         copy->topic_count = i == HAS_TOPIC;
         copy->deleted_count = i == HAS_DELETED_TOPIC;
         mock_fail(failures[i]);
-        run_steward();
+        run_runner();
         assert_true(!mock_has_file(".shard-2") && listed_group() == 0 && mock_count("serve 2") == 0);
         assert_int_equal(mock_has_file(".shard-2.0000000000000102/log/catalog"), i != EMPTY);
     }
@@ -288,7 +288,7 @@ static void a_copy_that_others_may_need_outlasts_an_unknown_group(void **state)
     begin_as_member("23");
     place->group_id = OTHER_GROUP;
     copy->replica.identity.is_founder = true;
-    run_steward();
+    run_runner();
     assert_true(mock_has_file(".shard-2") && mock_count("serve 2") == 0);
 }
 
@@ -298,7 +298,7 @@ static void a_stranger_stays_closed_without_a_layout(void **state)
     begin_empty("123");
     mock_make_member(SHARD, OTHER_GROUP);
     mock.layout.shard_count = 1;
-    run_steward();
+    run_runner();
     assert_true(mock_count("open 2") == 0 && mock_has_file(".shard-2"));
     assert_true(mock.node->has_tried_copy[SHARD] && mock.node->awaits_layout[SHARD]);
 }
@@ -314,9 +314,9 @@ static void remove_from_first_shard(void)
 static void open_first_shard(void)
 {
     mock_begin();
-    OK(steward_create(mock.node, FIRST_SHARD, NULL));
-    OK(steward_open_first(mock.node->stewards[FIRST_SHARD], NULL));
-    OK(steward_start(mock.node->stewards[FIRST_SHARD], NULL));
+    OK(runner_create(mock.node, FIRST_SHARD, NULL));
+    OK(runner_open_first(mock.node->runners[FIRST_SHARD], NULL));
+    OK(runner_start(mock.node->runners[FIRST_SHARD], NULL));
 }
 
 static void a_node_without_shards_ends_with_its_replica(void **state)
@@ -366,7 +366,7 @@ static void each_change_of_a_setting_reaches_the_shard(void **state)
     (void)state;
     begin_as_leader();
     mock_before("wait", change_setting_twice);
-    run_steward();
+    run_runner();
     assert_true(mock_count("copy settings to 2") == 3 && mock_count("check names") == 1);
     assert_true(mock_count("send letters") > 1 && mock_count("tend retention") > 1);
 }
@@ -393,18 +393,18 @@ static void a_duty_that_fails_is_repeated_soon(void **state)
     (void)state;
     begin_as_leader();
     mock_before("wait", change_setting_and_fail);
-    run_steward();
+    run_runner();
     assert_int_equal(mock_count("copy settings to 2"), 3);
 
     begin_as_leader();
     fail_once("check names");
-    run_steward();
+    run_runner();
     assert_int_equal(mock_count("check names"), 2);
 
     begin_as_leader();
     place->takes_names = false;
     fail_once("copy settings to 2");
-    run_steward();
+    run_runner();
     assert_true(mock_in_order("wait", "check names") && mock_in_order("wait", "update layout") && place->takes_names);
 }
 
@@ -424,7 +424,7 @@ static void the_names_are_compared_at_once_after_a_recovery(void **state)
     for (int is_of_shard = 0; is_of_shard <= 1; is_of_shard++) {
         begin_as_leader();
         mock_before("wait", is_of_shard ? recover_shard : recover_directory);
-        run_steward();
+        run_runner();
         assert_true(mock_count("check names") == 2 && mock_count("create registered/2-0000000000000007") == 1);
         assert_int_equal(mock_count("skip ids"), is_of_shard);
     }
@@ -435,13 +435,13 @@ static void no_shard_follows_a_stalled_or_unfinished_directory(void **state)
     (void)state;
     begin_as_leader();
     directory->is_stalled = true;
-    run_steward();
+    run_runner();
     assert_int_equal(mock_count("copy settings to 2") + mock_count("check names"), 0);
 
     begin_as_leader();
     mock.layout.is_ready = false;
     mock_fail("convert names");
-    run_steward();
+    run_runner();
     assert_int_equal(mock_count("copy settings to 2") + mock_count("send letters"), 0);
 }
 
@@ -450,13 +450,13 @@ static void the_directory_asks_its_nodes_before_it_follows_a_shard_to_a_level(vo
     (void)state;
     begin_as_leader();
     directory->replica.machine.level = LEVEL_2;
-    run_steward();
+    run_runner();
     assert_true(mock_count("upgrade 0") > 0 && mock_count("commit level 0") + mock_count("commit level 2") == 0);
 
     begin_as_leader();
     directory->replica.machine.level = LEVEL_2 + 1;
     copy->replica.machine.level = LEVEL_2;
-    run_steward();
+    run_runner();
     assert_true(copy->replica.machine.level == LEVEL_2 + 1 && mock_count("upgrade 0") == 0);
 }
 
@@ -468,7 +468,7 @@ static void a_silent_member_gets_the_address_that_the_directory_has(void **state
         begin_as_leader();
         member->address[0] = 'x';
         member->silent_ms = is_silent ? 10000 : 100;
-        run_steward();
+        run_runner();
         assert_int_equal(mock_count("move 3 to node3:1") > 0, is_silent);
     }
 }
@@ -492,7 +492,7 @@ static void the_list_counts_as_stored_only_after_a_sync(void **state)
     assert_int_equal(listed_group(), GROUP_OF(SHARD));
 }
 
-int run_steward_tests(void)
+int run_runner_tests(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_copy_is_listed_durably_before_it_joins),
@@ -518,5 +518,5 @@ int run_steward_tests(void)
         cmocka_unit_test(a_silent_member_gets_the_address_that_the_directory_has),
         cmocka_unit_test(the_list_counts_as_stored_only_after_a_sync),
     };
-    return cmocka_run_group_tests_name("steward", tests, NULL, mock_end);
+    return cmocka_run_group_tests_name("runner", tests, NULL, mock_end);
 }
