@@ -1,9 +1,9 @@
 /*
  * shard_names.pml - the assignment of a name to a shard: network/cluster/machine/fence.c, network/cluster/shards/directory.c and
- * janitor_names.c, and network/remote/router/creation.c.
+ * reconciler_names.c, and network/remote/router/creation.c.
  *
  * Raft is assumed, so each change of the directory or of a shard is one step. Any time may pass between two steps of a
- * process, which covers delayed requests and janitors that lead no more. The model follows one name. Other names
+ * process, which covers delayed requests and reconcilers that lead no more. The model follows one name. Other names
  * matter only because their retirement raises a shard's floor.
  *
  * What must hold:
@@ -16,10 +16,10 @@
 #ifndef CHANGES
 #define CHANGES 2 /* deletions, purges and retirements of other names, together */
 #endif
-#ifndef JANITORS
-#define JANITORS 2
+#ifndef RECONCILERS
+#define RECONCILERS 2
 #endif
-#define ATTEMPTS_MAX (CREATORS + JANITORS + CHANGES)
+#define ATTEMPTS_MAX (CREATORS + RECONCILERS + CHANGES)
 #define NONE 9
 
 /* The directory. */
@@ -122,8 +122,8 @@ assign: /* assign() in directory.c */
     }
 }
 
-/* janitor_check_names(). It spares young assignments only to save work, so the model spares none. */
-active [JANITORS] proctype janitor()
+/* reconciler_check_names(). It spares young assignments only to save work, so the model spares none. */
+active [RECONCILERS] proctype reconciler()
 {
     byte shard, named, old;
     bool was_held, is_busy;

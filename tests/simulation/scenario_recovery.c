@@ -478,7 +478,7 @@ static void check(void)
                   "shard %" PRIu64 " is given up, though a survivor has a copy", shard);
 }
 
-/* A shard that was behind may bring a name back that another shard has by now. Its janitor then sets it aside. */
+/* A shard that was behind may bring a name back that another shard has by now. Its reconciler then sets it aside. */
 static const char *find_unsettled(void)
 {
     if (stage != RECOVERED)

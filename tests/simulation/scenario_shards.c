@@ -211,7 +211,7 @@ static void configure(void)
     settings->changes_members = sim_percent(60);
     settings->first_node_count = settings->changes_members ? 3 + (unsigned)sim_below(2) : 4;
     settings->node_count = settings->changes_members ? 5 : 4;
-    settings->config.retention_interval_ms = sim_election_ms(); /* the janitors check the names more often */
+    settings->config.retention_interval_ms = sim_election_ms(); /* the reconcilers check the names more often */
     settings->config.segment_entries = 0;
     settings->fault_ms = 30 * sim_election_ms();
     settings->fault_gap_ms = sim_election_ms() * (1 + sim_below(3));

@@ -14,7 +14,7 @@
 
 #include "service/base/crc.h"
 #include "network/cluster/replica/replica_files.h"
-#include "network/cluster/shards/janitor.h"
+#include "network/cluster/shards/reconciler.h"
 #include "tests/simulation/drills.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/shard_checks.h"
@@ -252,7 +252,7 @@ static void set_name_aside(struct sim_node *node, void *name)
     is_renaming = true;
     sim_spawn_fault(run_user, node);
     struct replica *replica = peer_port_borrow(node->node->port, FIRST_SHARD, &visit);
-    if (janitor_set_aside(node->node, replica, name, &error) == WALRUS_OK)
+    if (reconciler_set_aside(node->node, replica, name, &error) == WALRUS_OK)
         sim_count("stray names set aside");
     peer_port_return(node->node->port, &visit);
     is_renaming = false;
@@ -264,10 +264,10 @@ static void find_either_name(struct sim_node *node, void *argument)
     (void)argument;
     DRILL_AWAIT(service_lookup(node->service, "stray", &found, NULL) == WALRUS_OK ||
                     service_lookup(node->service, "stray.recovered", &found, NULL) == WALRUS_OK,
-                10 * sim_election_ms(), "the janitor has deleted a topic that it should set aside");
+                10 * sim_election_ms(), "the reconciler has deleted a topic that it should set aside");
 }
 
-/* A user turns undo off while the janitor renames a topic. */
+/* A user turns undo off while the reconciler renames a topic. */
 static void check_stray_name(void)
 {
     drill_begin();

@@ -266,7 +266,7 @@ void shard_names_run_client(void)
 
 /* ---- slow threads ---- */
 
-/* The floor protects against threads that stand still for several rounds of a janitor, which others rarely do. */
+/* The floor protects against threads that stand still for several rounds of a reconciler, which others rarely do. */
 static void hold_up(unsigned percent)
 {
     if (!sim.is_calm && sim_percent(percent))
@@ -282,7 +282,7 @@ REPLACE(enum walrus_code, directory_assign, struct service *directory, const str
     return code;
 }
 
-/* Between the janitor's look at its shard and the retirement. */
+/* Between the reconciler's look at its shard and the retirement. */
 REPLACE(enum walrus_code, directory_retire, struct service *directory, struct service *shard, const char *unit,
         uint64_t ticket, uint64_t *least_ticket, struct walrus_error *error)
 {
@@ -434,7 +434,7 @@ const char *shard_names_find_double(void)
     return NULL;
 }
 
-/* A janitor may still be registering a name, so a wrong answer counts only if it lasts. */
+/* A reconciler may still be registering a name, so a wrong answer counts only if it lasts. */
 static void look_up(struct sim_node *node, void *argument)
 {
     const uint64_t deadline_ms = sim_now_ms() + sim.settings.settle_ms;

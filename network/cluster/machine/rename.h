@@ -1,9 +1,9 @@
 /*
  * rename.h - COMMAND_RENAME, which gives a topic another name in one step.
  *
- * It is for the janitor, which must also work at level 4, before MUTATION_TOPIC_RENAME. It renames by an unlink and a
- * restore. As two commands, they would lose the topic if undo were turned off before the first, or if the second never
- * came.
+ * It is for the reconciler, which must also work at level 4, before MUTATION_TOPIC_RENAME. It renames by an unlink and
+ * a restore. As two commands, they would lose the topic if undo were turned off before the first, or if the second
+ * never came.
  */
 #ifndef WALRUS_MACHINE_RENAME_H
 #define WALRUS_MACHINE_RENAME_H

@@ -3,7 +3,7 @@ if have_cluster
     'balancer.c',
     'balancer_step.c',
     'duties.c',
-    'janitor_rounds.c',
+    'reconciler_rounds.c',
     'manager.c',
     'own_copies.c',
     'replica_runner.c',

@@ -14,8 +14,8 @@
 #include "network/cluster/shards/backup_points.h"
 #include "network/cluster/replica/majority.h"
 #include "network/cluster/shards/folder_aside.h"
-#include "network/cluster/shards/janitor.h"
-#include "network/cluster/runner/janitor_rounds.h"
+#include "network/cluster/shards/reconciler.h"
+#include "network/cluster/runner/reconciler_rounds.h"
 #include "network/cluster/shards/letter_courier.h"
 #include "network/cluster/shards/levels.h"
 #include "network/cluster/shards/lost_shards.h"
@@ -39,7 +39,7 @@ struct replica_runner {
     bool is_attached;
     bool is_served;
     bool has_skipped_ids; /* in the restored log that it is preparing */
-    uint64_t old_ticket;  /* of the janitor */
+    uint64_t old_ticket;  /* of the reconciler */
     struct courier *courier;
     struct shared_retention retention;
     enum walrus_code close_code;
@@ -444,14 +444,14 @@ static enum walrus_code act_while_open(struct replica_runner *runner, const stru
     case RUNNER_ALIGN_LEVELS:
         return levels_align(node->directory, replica, error);
     case RUNNER_END_CONVERSION:
-        return janitor_end_conversion(node, replica, &runner->old_ticket, error);
+        return reconciler_end_conversion(node, replica, &runner->old_ticket, error);
     case RUNNER_COPY_SETTINGS:
-        return janitor_copy_settings(node->directory->service, replica->service, error);
+        return reconciler_copy_settings(node->directory->service, replica->service, error);
     case RUNNER_ADMIT_NAMES:
         return update_layout(runner, runner_admit_names, error);
     default:
         INVARIANT(action->verb == RUNNER_CHECK_NAMES);
-        return janitor_run_round(node, replica, runner->state.duties.generation_ids, &runner->old_ticket, error);
+        return reconciler_run_round(node, replica, runner->state.duties.generation_ids, &runner->old_ticket, error);
     }
 }
 

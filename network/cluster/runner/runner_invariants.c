@@ -77,7 +77,7 @@ static void check_leading(const struct runner_state *state, const struct runner_
 {
     enum runner_verb verb = state->action.verb;
     INVARIANT(has_placed_group(facts));
-    /* A damaged or outdated copy would make the janitor retire names that exist. */
+    /* A damaged or outdated copy would make the reconciler retire names that exist. */
     INVARIANT(facts->replica.view.role == ROLE_LEADER && facts->replica.view.health == HEALTH_OK);
     /* The settings flow to the directory until the conversion ends, and from the directory afterwards. */
     INVARIANT(verb < RUNNER_END_CONVERSION || facts->directory.is_ready == (verb != RUNNER_END_CONVERSION));

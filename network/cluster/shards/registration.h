@@ -2,7 +2,7 @@
  * registration.h - which shards have compared themselves with the directory since a recovery.
  *
  * A directory that was recovered from a lagging copy may lack the assignments of names that exist. So it calls no name
- * missing, and assigns none, until every shard's janitor has registered its names and left a note.
+ * missing, and assigns none, until every shard's reconciler has registered its names and left a note.
  */
 #ifndef WALRUS_SHARDS_REGISTRATION_H
 #define WALRUS_SHARDS_REGISTRATION_H

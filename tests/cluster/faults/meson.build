@@ -98,7 +98,7 @@ foreach each : [
   ['shard_moves.py', 'crashes in the conversion', 'CrashInConversion', 'plain'],
   ['shard_moves.py', 'crashes in a move', 'CrashInMove', 'plain'],
   ['shard_outages.py', 'names', 'Names', 'plain'],
-  ['shard_outages.py', 'janitors', 'EagerJanitors', 'programs'],
+  ['shard_outages.py', 'reconcilers', 'EagerReconcilers', 'programs'],
   ['shard_outages.py', 'outage', 'ShardDown', 'plain'],
   ['shard_outages.py', 'repairs', 'Repairs', 'plain'],
   ['shard_outages.py', 'recovery', 'Recovery', 'plain'],

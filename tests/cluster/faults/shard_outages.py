@@ -76,7 +76,7 @@ class Names(unittest.TestCase):
             self.assertEqual([where[name], where[f"{name}-back"]], [shard] * 2)
 
     def end_an_assignment(self):
-        """Waits until a name that is gone for good comes back on another shard, which shows that janitors have run."""
+        """Waits until a name that is gone for good comes back on another shard, which shows that reconcilers have run."""
         def has_moved():
             seen.add(current_places(self.one)[name])
             self.one.walrus("topic", "rm", name)
@@ -105,7 +105,7 @@ class Names(unittest.TestCase):
                 self.assertEqual(list(pool.map(create, 2 * self.cluster.nodes)).count(0), 1)
                 self.assertIn("contested", current_places(self.one))
                 self.two.walrus("topic", "rm", "contested")
-                time.sleep(turn / 10)  # the janitor retires the name at some point in this range
+                time.sleep(turn / 10)  # the reconciler retires the name at some point in this range
 
     def test_groups_and_retention_reach_every_shard(self):
         self.two.walrus("group", "create", "late")
@@ -138,9 +138,9 @@ class Names(unittest.TestCase):
         self.assertIn("duplicate node id", self.cluster.prepare(1).refusal())
 
 
-class EagerJanitors(unittest.TestCase):
+class EagerReconcilers(unittest.TestCase):
     def test_a_removed_partitioned_topic_stays_removed(self):
-        """The janitors end the assignments of its partitions while its removal is under way."""
+        """The reconcilers end the assignments of its partitions while its removal is under way."""
         with Cluster(*FLAGS, WALRUS_MONITOR_CHECK_MS="1") as cluster:
             one, two, three = cluster.found()
             convert(cluster, 3, "--copies", 1)

@@ -1,8 +1,8 @@
-/* manager.c - runners act only on a current layout of this cluster, and the janitor's notes follow its work. */
+/* manager.c - runners act only on a current layout of this cluster, and the reconciler's notes follow its work. */
 #include "network/cluster/runner/manager.h"
 
 #include "network/cluster/shards/registration.h"
-#include "network/cluster/runner/janitor_rounds.h"
+#include "network/cluster/runner/reconciler_rounds.h"
 #include "network/cluster/runner/own_copies.h"
 #include "tests/cluster/node/mock_node.h"
 
@@ -190,7 +190,7 @@ static void a_recovered_directory_keeps_its_shards(void **state)
     assert_true(mock.layout.shards[1].group_id == GROUP_OF(1) && mock.layout.shards[1].wanted_count == 2);
 }
 
-/* ---- the janitor's rounds ---- */
+/* ---- the reconciler's rounds ---- */
 
 static void a_conversion_ends_only_after_everything_is_copied(void **state)
 {
@@ -201,7 +201,7 @@ static void a_conversion_ends_only_after_everything_is_copied(void **state)
         mock_begin_sharded();
         mock.layout.is_ready = false;
         mock_fail(i < COUNT_OF(steps) ? steps[i] : NULL);
-        (void)janitor_end_conversion(mock.node, &mock.copies[FIRST_SHARD].replica, &old_ticket, &mock.error);
+        (void)reconciler_end_conversion(mock.node, &mock.copies[FIRST_SHARD].replica, &old_ticket, &mock.error);
         assert_int_equal(mock.layout.is_ready, i == COUNT_OF(steps));
     }
 }
@@ -210,7 +210,7 @@ static void a_conversion_ends_only_after_everything_is_copied(void **state)
 static enum walrus_code run_round(void)
 {
     uint64_t old_ticket = 0;
-    return janitor_run_round(mock.node, &mock.copies[2].replica, (uint64_t[2]){7, 9}, &old_ticket, &mock.error);
+    return reconciler_run_round(mock.node, &mock.copies[2].replica, (uint64_t[2]){7, 9}, &old_ticket, &mock.error);
 }
 
 static void a_failed_round_leaves_no_note_for_work_that_is_not_done(void **state)

@@ -3,8 +3,8 @@ if not get_option('b_lto')
   node_wraps = []
   foreach name : ['applier_save', 'backup_part_check', 'backup_points_offer', 'backup_points_revoke_again',
       'client_create', 'clock_gettime', 'courier_end', 'courier_send', 'directory_find', 'directory_offer', 'fsync',
-      'gateway_add_shard', 'gateway_remove_shard', 'gateway_start', 'janitor_check_names',
-      'janitor_copy_missing_groups', 'janitor_copy_revocations', 'janitor_copy_settings', 'layout_read',
+      'gateway_add_shard', 'gateway_remove_shard', 'gateway_start', 'reconciler_check_names',
+      'reconciler_copy_missing_groups', 'reconciler_copy_revocations', 'reconciler_copy_settings', 'layout_read',
       'layout_update', 'nanosleep', 'outbox_has_begun', 'outbox_is_stalled', 'outbox_stall', 'outbox_stop',
       'overview_commit_level', 'overview_upgrade', 'parallel_run', 'peer_call', 'peer_call_leader', 'peer_dial',
       'peer_dial_briefly', 'peer_port_borrow', 'peer_port_return', 'peer_port_start', 'points_leave_log',

@@ -258,7 +258,7 @@ static void a_failed_copy_opens_again_with_its_files(void **state)
     run_runner();
     assert_true(mock_count("open 2") == 2 && mock_count("attach 2") == 2 && mock_has_file(".shard-2/log/catalog"));
     assert_int_equal(mock_count("node fails"), 0);
-    /* The copy may have gone back in time, so the janitor begins anew. */
+    /* The copy may have gone back in time, so the reconciler begins anew. */
     assert_true(mock_count("old ticket 0") == 2 && mock_count("copy settings to 2") == 2);
 }
 

@@ -11,7 +11,7 @@
 #include "network/cluster/shards/backup_points.h"
 #include "network/cluster/shards/directory.h"
 #include "network/cluster/shards/directory_requests.h"
-#include "network/cluster/shards/janitor.h"
+#include "network/cluster/shards/reconciler.h"
 #include "network/cluster/shards/letter_courier.h"
 #include "network/cluster/shards/restored_part.h"
 #include "network/cluster/shards/shared_retention.h"
@@ -329,24 +329,25 @@ STAND_IN(enum walrus_code, service_lookup_with, struct service *service, const c
 
 /* ---- the helpers of a shard ---- */
 
-STAND_IN(enum walrus_code, janitor_copy_settings, struct service *from, struct service *to, struct walrus_error *error)
+STAND_IN(enum walrus_code, reconciler_copy_settings, struct service *from, struct service *to,
+         struct walrus_error *error)
 {
     return step_of("copy settings to", to, error);
 }
 
-STAND_IN(enum walrus_code, janitor_copy_missing_groups, struct service *from, struct service *to,
+STAND_IN(enum walrus_code, reconciler_copy_missing_groups, struct service *from, struct service *to,
          struct walrus_error *error)
 {
     return step_of("copy groups to", to, error);
 }
 
-STAND_IN(enum walrus_code, janitor_copy_revocations, struct replica *from, struct replica *to,
+STAND_IN(enum walrus_code, reconciler_copy_revocations, struct replica *from, struct replica *to,
          struct walrus_error *error)
 {
     return step_of("copy revocations to", to->service, error);
 }
 
-STAND_IN(enum walrus_code, janitor_check_names, struct cluster_node *node, struct replica *replica, bool converts,
+STAND_IN(enum walrus_code, reconciler_check_names, struct cluster_node *node, struct replica *replica, bool converts,
          uint64_t *old_ticket, struct walrus_error *error)
 {
     (void)mock_step(NULL, "old ticket %" PRIu64, (*old_ticket)++);

@@ -50,7 +50,7 @@ class ThreeShards(unittest.TestCase):
         self.anchors = name_on_each_shard(self.node, "anchor")
 
     def create_on(self, shard, name, content):
-        """Repeats until the janitor has ended the name's former assignment."""
+        """Repeats until the reconciler has ended the name's former assignment."""
         insist(self.node, "topic", "create", "--retention", "all", "--with", self.anchors[shard], name)
         self.node.walrus("produce", name, input=content)
 

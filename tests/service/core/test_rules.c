@@ -11,7 +11,7 @@
 #include "service/core/mutation_codec.h"
 #include "tests/service/sample_settings.h"
 #ifdef TEST_SHARDS
-#include "network/cluster/shards/janitor.h"
+#include "network/cluster/shards/reconciler.h"
 #endif
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
@@ -326,7 +326,7 @@ static void test_tagged_operations(void **state)
 static void expect_copy_equals(const struct group_rules *wanted)
 {
     struct group_rules copied;
-    OK(janitor_copy_settings(logs[0], logs[1], &error));
+    OK(reconciler_copy_settings(logs[0], logs[1], &error));
     OK(service_group_get_rules(logs[1], "g", GROUP_RULES_ALL, &copied, READ_FRESH, &error));
     assert_int_equal(rules_differing(&group_rule_table, &copied, wanted), 0);
 }

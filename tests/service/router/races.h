@@ -28,12 +28,12 @@ const char *read_letters(struct service *from, const char *name);
 
 /* races_names.c */
 void test_two_nodes_create_one_name(void **state);
-void test_the_janitor_retires_only_unused_names(void **state);
+void test_the_reconciler_retires_only_unused_names(void **state);
 void test_a_name_moves_to_another_shard(void **state);
 void test_a_deleted_topic_keeps_its_shard(void **state);
 void test_a_namespace_goes_while_it_gets_a_topic(void **state);
 void test_a_partition_comes_while_its_topic_goes(void **state);
-void test_the_janitor_spares_new_partitions(void **state);
+void test_the_reconciler_spares_new_partitions(void **state);
 void test_a_removed_topic_stays_removed(void **state);
 void test_a_stray_keeps_its_entries(void **state);
 void test_a_recovered_directory_waits_for_the_names(void **state);
@@ -42,17 +42,17 @@ void test_a_namespace_gets_partitions_while_it_gets_a_topic(void **state);
 void test_a_deleted_topic_stays_at_its_home(void **state);
 
 /* races_settings.c */
-void test_the_janitor_undoes_no_setting(void **state);
-void test_the_janitor_revives_no_group(void **state);
-void test_the_janitor_keeps_a_group_that_is_created(void **state);
+void test_the_reconciler_undoes_no_setting(void **state);
+void test_the_reconciler_revives_no_group(void **state);
+void test_the_reconciler_keeps_a_group_that_is_created(void **state);
 void test_a_late_conversion_undoes_no_setting(void **state);
 void test_a_recovered_shard_gives_the_directory_only_what_it_lacks(void **state);
-void test_the_janitor_copies_each_log_setting(void **state);
-void test_the_janitor_copies_each_group_setting(void **state);
+void test_the_reconciler_copies_each_log_setting(void **state);
+void test_the_reconciler_copies_each_group_setting(void **state);
 
 /* races_directory.c */
 void test_a_round_that_succeeds_has_registered_its_names(void **state);
-void test_the_janitor_registers_every_kind_of_name(void **state);
+void test_the_reconciler_registers_every_kind_of_name(void **state);
 void test_an_unused_assignment_lasts_for_one_round(void **state);
 void test_strays_get_a_free_name_even_without_undo(void **state);
 void test_a_stray_keeps_a_name_that_nobody_else_uses(void **state);

@@ -1,16 +1,16 @@
-/* The directory and the janitor of shard 1, in states that a conversion, a crash or a recovery leaves. */
+/* The directory and the reconciler of shard 1, in states that a conversion, a crash or a recovery leaves. */
 #include <string.h>
 
 #include "races.h"
 #include "network/cluster/shards/directory.h"
-#include "network/cluster/shards/janitor.h"
+#include "network/cluster/shards/reconciler.h"
 #include "service/core/broker.h"
 
 static uint64_t old_ticket;
 
 static enum walrus_code check_names(bool converts)
 {
-    return janitor_check_names(&near->node, &near->copies[1].replica, converts, &old_ticket, &error);
+    return reconciler_check_names(&near->node, &near->copies[1].replica, converts, &old_ticket, &error);
 }
 
 static void first_round(bool converts)
@@ -78,8 +78,8 @@ void test_a_round_that_succeeds_has_registered_its_names(void **state)
     race_run((struct race){MISHAP_PAUSE, set_up_deleted_topic, register_names, restore_topic, judge_registered});
 }
 
-/* One name for each round, because the janitor registers several with threads. */
-void test_the_janitor_registers_every_kind_of_name(void **state)
+/* One name for each round, because the reconciler registers several with threads. */
+void test_the_reconciler_registers_every_kind_of_name(void **state)
 {
     struct service *shard = copy_of(far, 1);
     (void)state;

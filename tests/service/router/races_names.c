@@ -1,10 +1,10 @@
-/* Races of routers and janitors over one name. Every node must find each acknowledged entry under that name. */
+/* Races of routers and reconcilers over one name. Every node must find each acknowledged entry under that name. */
 #include <string.h>
 
 #include "races.h"
 #include "network/cluster/shards/directory.h"
-#include "network/cluster/shards/janitor.h"
-#include "network/cluster/runner/janitor_rounds.h"
+#include "network/cluster/shards/reconciler.h"
+#include "network/cluster/runner/reconciler_rounds.h"
 #include "service/core/broker.h"
 
 static const char *name;
@@ -12,7 +12,7 @@ static const char *top; /* its first component */
 static char acknowledged[8];
 static bool is_removed;
 
-/* ---- users and janitors ---- */
+/* ---- users and reconcilers ---- */
 
 static void begin(const char *topic_name, const char *top_name)
 {
@@ -35,7 +35,7 @@ static void tidy_shard(struct lagging_node *node, uint64_t shard)
 {
     uint64_t old_ticket = TICKET_MAX;
     struct walrus_error ignored;
-    (void)janitor_check_names(&node->node, &node->copies[shard].replica, false, &old_ticket, &ignored);
+    (void)reconciler_check_names(&node->node, &node->copies[shard].replica, false, &old_ticket, &ignored);
 }
 
 static void tidy_first(struct lagging_node *node)
@@ -136,7 +136,7 @@ static void set_up_outdated_ticket(void)
     OK(directory_retire(copy_of(far, DIRECTORY_SHARD), copy_of(far, 1), "other", other.ticket, NULL, &error));
 }
 
-void test_the_janitor_retires_only_unused_names(void **state)
+void test_the_reconciler_retires_only_unused_names(void **state)
 {
     (void)state;
     race_run((struct race){MISHAP_ANY, set_up_unused_name, tidy_first, write_entry, judge_entries});
@@ -243,7 +243,7 @@ static void judge_partition(void)
     assert_string_not_equal(acknowledged, "");
 }
 
-void test_the_janitor_spares_new_partitions(void **state)
+void test_the_reconciler_spares_new_partitions(void **state)
 {
     (void)state;
     race_run((struct race){MISHAP_PAUSE, set_up_home, write_entry, tidy, judge_partition});
@@ -300,7 +300,7 @@ static void register_shard(struct lagging_node *node, uint64_t shard)
 {
     uint64_t old_ticket = 0;
     struct walrus_error ignored;
-    (void)janitor_run_round(&node->node, &node->copies[shard].replica, generation_ids, &old_ticket, &ignored);
+    (void)reconciler_run_round(&node->node, &node->copies[shard].replica, generation_ids, &old_ticket, &ignored);
 }
 
 static void register_first(struct lagging_node *node)

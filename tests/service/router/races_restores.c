@@ -9,9 +9,9 @@
 #include "network/cluster/machine/rename.h"
 #include "network/cluster/shards/backup_points.h"
 #include "network/cluster/shards/directory.h"
-#include "network/cluster/shards/janitor.h"
+#include "network/cluster/shards/reconciler.h"
 #include "network/cluster/shards/restored_part.h"
-#include "network/cluster/runner/janitor_rounds.h"
+#include "network/cluster/runner/reconciler_rounds.h"
 #include "service/core/backup.h"
 
 #define LOST_TOPICS 8
@@ -40,7 +40,7 @@ static void run_round(struct lagging_node *node)
     const uint64_t generation_ids[2] = {0, 7};
     uint64_t old_ticket = 0;
     struct walrus_error ignored;
-    (void)janitor_run_round(&node->node, &node->copies[1].replica, generation_ids, &old_ticket, &ignored);
+    (void)reconciler_run_round(&node->node, &node->copies[1].replica, generation_ids, &old_ticket, &ignored);
 }
 
 /* Open handles and inode numbers still have the lost ids. */
@@ -141,8 +141,8 @@ static void restore_revocations(int failing_command)
     assert_int_equal(rmdir(folder), 0); /* the list is gone */
 
     commands_before_timeout = failing_command;
-    FAILS(WALRUS_E_TIMED_OUT, janitor_copy_revocations(directory, shard, &error));
-    OK(janitor_copy_revocations(directory, shard, &error));
+    FAILS(WALRUS_E_TIMED_OUT, reconciler_copy_revocations(directory, shard, &error));
+    OK(reconciler_copy_revocations(directory, shard, &error));
 
     for (size_t i = 0; i < REVOKED_COUNT; i++) {
         assert_true(sessions_is_revoked(&directory->machine.clients, revoked_names[i]));

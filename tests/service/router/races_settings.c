@@ -1,7 +1,7 @@
-/* Races of a user who changes settings with the janitor who copies them to shard 1. */
+/* Races of a user who changes settings with the reconciler who copies them to shard 1. */
 #include "races.h"
-#include "network/cluster/shards/janitor.h"
-#include "network/cluster/runner/janitor_rounds.h"
+#include "network/cluster/shards/reconciler.h"
+#include "network/cluster/runner/reconciler_rounds.h"
 #include "tests/service/sample_settings.h"
 
 #define GROUP "g"
@@ -14,7 +14,7 @@ static bool is_acknowledged;
 static void copy_settings(struct lagging_node *node)
 {
     struct walrus_error ignored;
-    (void)janitor_copy_settings(copy_of(node, DIRECTORY_SHARD), copy_of(node, 1), &ignored);
+    (void)reconciler_copy_settings(copy_of(node, DIRECTORY_SHARD), copy_of(node, 1), &ignored);
 }
 
 static bool has_group(uint64_t shard)
@@ -75,7 +75,7 @@ static void judge_settings(void)
     assert_int_equal(find_changes(1), find_changes(DIRECTORY_SHARD));
 }
 
-void test_the_janitor_undoes_no_setting(void **state)
+void test_the_reconciler_undoes_no_setting(void **state)
 {
     (void)state;
     race_run((struct race){MISHAP_PAUSE, set_up_group, copy_settings, change_settings, judge_settings});
@@ -105,7 +105,7 @@ static void judge_deletion(void)
         assert_true(has_group(DIRECTORY_SHARD) || !has_group(shard));
 }
 
-void test_the_janitor_revives_no_group(void **state)
+void test_the_reconciler_revives_no_group(void **state)
 {
     (void)state;
     race_run_both_ways((struct race){MISHAP_ANY, set_up_missed_group, copy_settings, delete_group, judge_deletion});
@@ -118,7 +118,7 @@ static void judge_creation(void)
     assert_int_equal(find_changes(1), find_changes(DIRECTORY_SHARD));
 }
 
-void test_the_janitor_keeps_a_group_that_is_created(void **state)
+void test_the_reconciler_keeps_a_group_that_is_created(void **state)
 {
     (void)state;
     race_run((struct race){MISHAP_ANY, set_up_missed_group, copy_settings, change_settings, judge_creation});
@@ -132,7 +132,7 @@ void test_a_late_conversion_undoes_no_setting(void **state)
     set_up_group();
     far->copies[1].is_cut_off = true;
     change_settings(far);
-    OK(janitor_end_conversion(&near->node, &near->copies[1].replica, &old_ticket, &error));
+    OK(reconciler_end_conversion(&near->node, &near->copies[1].replica, &old_ticket, &error));
     assert_int_equal(find_changes(DIRECTORY_SHARD), ALL_CHANGES);
 }
 
@@ -148,7 +148,7 @@ void test_a_recovered_shard_gives_the_directory_only_what_it_lacks(void **state)
     OK(service_group_delete(directory, "lost", &error));
     far->copies[1].is_cut_off = true;
     change_settings(far);
-    OK(janitor_copy_missing_groups(copy_of(near, 1), copy_of(near, DIRECTORY_SHARD), &error));
+    OK(reconciler_copy_missing_groups(copy_of(near, 1), copy_of(near, DIRECTORY_SHARD), &error));
 
     assert_int_equal(find_changes(DIRECTORY_SHARD), ALL_CHANGES);
     FAILS(WALRUS_E_NOT_FOUND, service_group_find(directory, "temporary", &group, &error));
@@ -178,12 +178,12 @@ static void expect_same_log(struct service *directory, struct service *shard)
     assert_memory_equal(&roots[1].attributes, &roots[0].attributes, sizeof roots[0].attributes);
 }
 
-static void expect_janitor_to_copy(void)
+static void expect_reconciler_to_copy(void)
 {
     struct service *directory = copy_of(far, DIRECTORY_SHARD);
     struct group_rules wanted;
     struct group_rules has;
-    OK(janitor_copy_settings(copy_of(near, DIRECTORY_SHARD), copy_of(near, 1), &error));
+    OK(reconciler_copy_settings(copy_of(near, DIRECTORY_SHARD), copy_of(near, 1), &error));
     expect_same_log(directory, copy_of(far, 1));
     OK(service_group_get_rules(directory, GROUP, GROUP_RULES_ALL, &wanted, READ_FRESH, &error));
     OK(service_group_get_rules(copy_of(far, 1), GROUP, GROUP_RULES_ALL, &has, READ_FRESH, &error));
@@ -191,7 +191,7 @@ static void expect_janitor_to_copy(void)
 }
 
 /* In each list, an item differs from the one before it in a single member, where that is possible. */
-void test_the_janitor_copies_each_log_setting(void **state)
+void test_the_reconciler_copies_each_log_setting(void **state)
 {
     static const struct walrus_retention retentions[] = {
         {WALRUS_RETAIN_CONSUMED},     {WALRUS_RETAIN_DEFAULT},          {WALRUS_RETAIN_ALL},
@@ -204,20 +204,20 @@ void test_the_janitor_copies_each_log_setting(void **state)
     set_up_group();
     for (size_t i = 0; i < sizeof retentions / sizeof *retentions; i++) {
         OK(service_log_configure(directory, NULL, &retentions[i], &error));
-        expect_janitor_to_copy();
+        expect_reconciler_to_copy();
     }
     for (size_t i = 0; i < sizeof undos / sizeof *undos; i++) {
         OK(service_undo_configure(directory, &undos[i], &error));
-        expect_janitor_to_copy();
+        expect_reconciler_to_copy();
     }
     for (size_t i = 0; i < sizeof owners / sizeof *owners; i++) {
         OK(service_change_attributes(directory, "", 0, &owners[i], WALRUS_SET_MODE | WALRUS_SET_UID | WALRUS_SET_GID,
                                      &error));
-        expect_janitor_to_copy();
+        expect_reconciler_to_copy();
     }
 }
 
-void test_the_janitor_copies_each_group_setting(void **state)
+void test_the_reconciler_copies_each_group_setting(void **state)
 {
     struct service *directory = copy_of(far, DIRECTORY_SHARD);
     struct group_rules rules = {0};
@@ -228,9 +228,9 @@ void test_the_janitor_copies_each_group_setting(void **state)
         const struct rule *rule = &group_rule_table.rows[row];
         OK(rule_parse(rule, rule->name, sample_text(rule), &rules, &error));
         OK(service_group_set_rules(directory, GROUP, &rules, group_rules_with_companions(RULE_BIT(row)), &error));
-        expect_janitor_to_copy();
+        expect_reconciler_to_copy();
     }
 
     OK(service_group_set_rules(directory, GROUP, &(struct group_rules){0}, GROUP_RULES_ALL, &error));
-    expect_janitor_to_copy();
+    expect_reconciler_to_copy();
 }

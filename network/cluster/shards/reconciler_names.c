@@ -1,5 +1,5 @@
-/* janitor_names.c - compares the names that a shard holds with those that the directory has assigned to it. */
-#include "network/cluster/shards/janitor.h"
+/* reconciler_names.c - compares the names that a shard holds with those that the directory has assigned to it. */
+#include "network/cluster/shards/reconciler.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -114,9 +114,9 @@ static void list_shard(struct check *check)
 /* ---- what the directory says ---- */
 
 /*
- * Whether the janitor should retire an assignment. Only its own shard can tell that the unit is unused. A ticket that
- * is newer than the last round is spared, because its router is probably about to create the name and would have to ask
- * again. The listing may be out of date, so the shard checks again when it applies the retirement.
+ * Whether the reconciler should retire an assignment. Only its own shard can tell that the unit is unused. A ticket
+ * that is newer than the last round is spared, because its router is probably about to create the name and would have
+ * to ask again. The listing may be out of date, so the shard checks again when it applies the retirement.
  */
 static bool is_abandoned(const struct check *check, const char *name, const struct assignment *assignment)
 {
@@ -251,7 +251,7 @@ static enum walrus_code settle_stray(struct cluster_node *node, const struct che
                           : directory_look_on(node, now.shard, unit->name, &other, READ_FRESH, check->error);
     if (code != WALRUS_OK || now.shard == wish.shard || !still_holds(check, unit))
         return code;
-    return janitor_set_aside(node, check->replica, unit->name, check->error);
+    return reconciler_set_aside(node, check->replica, unit->name, check->error);
 }
 
 static void settle_strays(struct cluster_node *node, struct check *check)
@@ -264,8 +264,8 @@ static void settle_strays(struct cluster_node *node, struct check *check)
     }
 }
 
-enum walrus_code janitor_check_names(struct cluster_node *node, struct replica *replica, bool converts,
-                                     uint64_t *old_ticket, struct walrus_error *error)
+enum walrus_code reconciler_check_names(struct cluster_node *node, struct replica *replica, bool converts,
+                                        uint64_t *old_ticket, struct walrus_error *error)
 {
     struct replica *directory = node->directory;
     struct check check = {directory, replica, .old_ticket = *old_ticket, .mutex = PTHREAD_MUTEX_INITIALIZER,

@@ -1,11 +1,11 @@
 /*
- * janitor_settings.c - copies groups, settings and revoked credentials between the directory and a shard.
+ * reconciler_settings.c - copies groups, settings and revoked credentials between the directory and a shard.
  *
  * A user may change a setting during the copy. That change goes to the directory first, and then to the shard. So the
- * janitor reads its target first and its source second. In the other order, it could read the old value from the
+ * reconciler reads its target first and its source second. In the other order, it could read the old value from the
  * directory and the new one from the shard, take that for a difference, and undo the change on the shard.
  */
-#include "network/cluster/shards/janitor.h"
+#include "network/cluster/shards/reconciler.h"
 
 #include "service/base/invariant.h"
 #include "service/core/rows.h"
@@ -19,7 +19,7 @@ struct copy {
 
 static enum walrus_code change(struct copy *copy, struct mutation mutation)
 {
-    /* A group's cursors go with it, so the janitor may delete only the group that it has just created. */
+    /* A group's cursors go with it, so the reconciler may delete only the group that it has just created. */
     if (mutation.kind == MUTATION_GROUP_DELETE)
         INVARIANT(copy->created_group != NULL && strcmp(copy->created_group, mutation.name) == 0);
     mutation.ticket = TICKET_FOR_SETTINGS;
@@ -132,7 +132,7 @@ static int put_group(const struct walrus_group_info *group, void *names)
     return 0;
 }
 
-enum walrus_code janitor_copy_settings(struct service *from, struct service *to, struct walrus_error *error)
+enum walrus_code reconciler_copy_settings(struct service *from, struct service *to, struct walrus_error *error)
 {
     struct copy copy = {from, to, error};
     struct buffer names = {0};
@@ -152,7 +152,7 @@ enum walrus_code janitor_copy_settings(struct service *from, struct service *to,
     return code;
 }
 
-enum walrus_code janitor_copy_missing_groups(struct service *from, struct service *to, struct walrus_error *error)
+enum walrus_code reconciler_copy_missing_groups(struct service *from, struct service *to, struct walrus_error *error)
 {
     struct buffer names = {0};
     enum walrus_code code = service_group_list(from, put_group, &names, error);
@@ -177,7 +177,7 @@ static void put_name(const char *name, void *names)
     row_put_text(names, name);
 }
 
-enum walrus_code janitor_copy_revocations(struct replica *from, struct replica *to, struct walrus_error *error)
+enum walrus_code reconciler_copy_revocations(struct replica *from, struct replica *to, struct walrus_error *error)
 {
     struct buffer names = {0};
     sessions_list_revoked(&from->machine.clients, put_name, &names);

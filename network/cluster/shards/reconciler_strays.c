@@ -1,9 +1,9 @@
 /*
- * janitor_strays.c - settles a name that the shard holds, and that the directory has assigned to another shard.
+ * reconciler_strays.c - settles a name that the shard holds, and that the directory has assigned to another shard.
  *
  * Only a recovery from a lagging copy causes that. restored_names.c does the same for a log that is not running.
  */
-#include "network/cluster/shards/janitor.h"
+#include "network/cluster/shards/reconciler.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -24,7 +24,8 @@ struct stray {
     struct replica *replica;
     char top[NAME_BYTES]; /* its new top-level name */
     uint64_t ticket;      /* of that name */
-    bool keeps_unlinked; /* before level 4: this janitor has widened the undo settings, which a user can still change */
+    bool keeps_unlinked; /* before level 4: this reconciler has widened the undo settings, which a user can still change
+                          */
     struct walrus_error *error;
 };
 
@@ -117,8 +118,8 @@ static enum walrus_code move(const struct stray *stray, const char *name)
 }
 
 /* Before level 4, a topic is renamed by an unlink and a restore, so undo must keep it whatever its size. */
-enum walrus_code janitor_set_aside(struct cluster_node *node, struct replica *replica, const char *unit,
-                                   struct walrus_error *error)
+enum walrus_code reconciler_set_aside(struct cluster_node *node, struct replica *replica, const char *unit,
+                                      struct walrus_error *error)
 {
     struct stray stray = {node, replica, .error = error};
     struct walrus_undo_info before;
