@@ -15,7 +15,7 @@
 #include "network/cluster/monitor/refound_check.h"
 #include "network/cluster/replica/replica_files.h"
 #include "network/cluster/monitor/status.h"
-#include "network/remote/gateway/journal.h"
+#include "network/remote/gateway/session_file.h"
 #include "network/remote/protocol/revocations.h"
 #include "network/remote/router/directory_calls.h"
 
@@ -93,7 +93,7 @@ static enum walrus_code take_revocations(struct replica *replica, struct walrus_
     struct walrus_log *log = replica->service->log;
     enum walrus_code code = WALRUS_OK;
     if (replica->has_single_log)
-        code = journal_pass_revocations(replica->files.data_fd, log, error);
+        code = session_file_pass_revocations(replica->files.data_fd, log, error);
     return code == WALRUS_OK ? revocations_load(&replica->machine.clients, log, NULL, error) : code;
 }
 

@@ -15,7 +15,7 @@
 #include "service/core/refusals.h"
 #include "network/remote/gateway/access.h"
 #include "network/remote/gateway/additions.h"
-#include "network/remote/gateway/journal.h"
+#include "network/remote/gateway/session_file.h"
 #include "service/request/reply.h"
 
 #define ENTRIES_MAX ((size_t)1 << 20)        /* of an append, as for a write to a mount */
@@ -247,8 +247,8 @@ static enum walrus_code submit(struct served_call *call, bool *is_pending)
     if (code != WALRUS_OK)
         return code;
     call->awaits_result = true;
-    if (client->shard->journal != NULL) {
-        code = journal_change(client->shard->journal, change, &call->error);
+    if (client->shard->session_file != NULL) {
+        code = session_file_change(client->shard->session_file, change, &call->error);
     } else {
         *is_pending = service->backend->submit(service, change) == SUBMIT_PENDING;
         code = *is_pending ? WALRUS_OK : change->result.code;

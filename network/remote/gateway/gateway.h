@@ -49,7 +49,7 @@ struct gateway_config {
     /* The id of a sharded cluster, or 0. May be NULL. */
     uint64_t (*cluster_id)(void *context);
     void *context;
-    int directory_fd;             /* of the log, for the journal of a server without a cluster */
+    int directory_fd;             /* of the log, for the session file of a server without a cluster */
     const atomic_bool *read_only; /* clients then have only the right to read */
     bool lacks_key;               /* it serves only peers, so there is no credential to revoke */
     uint64_t claim_timeout_ms;

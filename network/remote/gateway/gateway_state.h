@@ -25,8 +25,8 @@ struct served_shard {
     struct service *service;
     struct gateway_cluster cluster;
     struct client_sessions *sessions;
-    struct journal *journal; /* NULL on a cluster */
-    uint64_t run;            /* random; the history of a single server, which cannot know what it has lost */
+    struct session_file *session_file; /* NULL on a cluster */
+    uint64_t run;                      /* random; the history of a single server, which cannot know what it has lost */
     unsigned user_count;
     pthread_t upkeep;
     atomic_bool stopping;

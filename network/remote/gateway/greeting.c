@@ -92,7 +92,7 @@ static void put_greeting(struct served_call *call, uint64_t wishes)
     wire_put_number(&call->reply, credential->uid);
     wire_put_number(&call->reply, credential->gid);
     wire_put_number(&call->reply, MIN(client->gateway->config.claim_timeout_ms / 4, PING_MS_MAX));
-    wire_put_number(&call->reply, client->shard->journal == NULL);
+    wire_put_number(&call->reply, client->shard->session_file == NULL);
     if ((wishes & GATEWAY_NAMES_LOG) != 0)
         put_names(call);
     if ((wishes & GATEWAY_NAMES_GENERATIONS) != 0)

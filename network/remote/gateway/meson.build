@@ -6,7 +6,7 @@ service_sources += files(
   'gateway_life.c',
   'greeting.c',
   'intents.c',
-  'journal.c',
+  'session_file.c',
   'notices.c',
   'positions.c',
   'served_shard.c',

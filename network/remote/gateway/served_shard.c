@@ -14,7 +14,7 @@
 #include "service/base/random_id.h"
 #include "service/base/say.h"
 #include "service/core/holders.h"
-#include "network/remote/gateway/journal.h"
+#include "network/remote/gateway/session_file.h"
 #include "network/remote/gateway/session_upkeep.h"
 #include "network/remote/protocol/revocations.h"
 
@@ -23,8 +23,8 @@ enum walrus_code served_shard_command(struct served_shard *shard, const struct s
 {
     const struct gateway_cluster *cluster = &shard->cluster;
     struct buffer bytes = {0};
-    if (shard->journal != NULL)
-        return journal_command(shard->journal, command, error);
+    if (shard->session_file != NULL)
+        return session_file_command(shard->session_file, command, error);
     session_command_encode(command, &bytes);
     enum walrus_code code =
         bytes.failed ? service_fail_memory(error, "send a command") : cluster->send(cluster->context, &bytes, error);
@@ -36,7 +36,7 @@ struct gateway_names served_shard_names(const struct served_shard *shard)
 {
     const struct gateway_cluster *cluster = &shard->cluster;
     struct gateway_names names = {0};
-    if (shard->journal != NULL && shard->service->log != NULL)
+    if (shard->session_file != NULL && shard->service->log != NULL)
         names = (struct gateway_names){.log = walrus_log_id(shard->service->log), .history = shard->run};
     else if (cluster->names != NULL)
         names = cluster->names(cluster->context);
@@ -77,7 +77,7 @@ void served_shard_put_addresses(struct served_shard *shard, struct buffer *to)
 {
     const struct gateway_cluster *cluster = &shard->cluster;
     struct buffer all = {0};
-    if (shard->journal == NULL)
+    if (shard->session_file == NULL)
         sessions_list_addresses(shard->sessions, copy_address, &all);
     for (struct wire_reader from = {.at = all.bytes, .left = all.length}; from.left > 0 && !from.failed;) {
         uint64_t node = wire_number(&from);
@@ -109,7 +109,7 @@ static void report_heard(struct served_shard *shard)
 static enum node_standing update_standing(struct served_shard *shard)
 {
     const struct gateway_cluster *cluster = &shard->cluster;
-    enum node_standing standing = shard->journal != NULL ? NODE_LEADING : cluster->standing(cluster->context);
+    enum node_standing standing = shard->session_file != NULL ? NODE_LEADING : cluster->standing(cluster->context);
     shard->standing = standing;
     return standing;
 }
@@ -158,7 +158,8 @@ static void *keep_up(void *argument)
     struct session_upkeep upkeep = {.sessions = shard->sessions,
                                     .claim_timeout_ms = shard->gateway->config.claim_timeout_ms,
                                     .node = shard->cluster.node,
-                                    .client_address = shard->journal == NULL ? shard->cluster.client_address : NULL,
+                                    .client_address =
+                                        shard->session_file == NULL ? shard->cluster.client_address : NULL,
                                     .must_catch_up = shard->id == GATEWAY_DIRECTORY_SHARD};
     struct session_action action = {.kind = SESSIONS_WAIT};
     (void)pthread_setname_np(pthread_self(), "walrus-sessions");
@@ -172,7 +173,7 @@ static void *keep_up(void *argument)
 
 /* ---- starting and stopping ---- */
 
-/* Versions before 0.2.5 kept the names only in the journal. A full disk must not keep the server from starting. */
+/* Versions before 0.2.5 kept the names only in the session file. A full disk must not keep the server from starting. */
 static void store_old_revocations(struct served_shard *shard)
 {
     struct walrus_error error;
@@ -198,10 +199,11 @@ enum walrus_code served_shard_start(struct gateway *gateway, uint64_t id, struct
                                   .standing = NODE_WAITING,
                                   .mutex = PTHREAD_MUTEX_INITIALIZER,
                                   .stopped = PTHREAD_COND_INITIALIZER};
-    enum walrus_code code =
-        made->sessions == NULL ? journal_open(service, gateway->config.directory_fd, &made->journal, error) : WALRUS_OK;
-    if (made->journal != NULL) {
-        made->sessions = journal_sessions(made->journal);
+    enum walrus_code code = made->sessions == NULL
+                                ? session_file_open(service, gateway->config.directory_fd, &made->session_file, error)
+                                : WALRUS_OK;
+    if (made->session_file != NULL) {
+        made->sessions = session_file_sessions(made->session_file);
         store_old_revocations(made);
     }
     if (code == WALRUS_OK)
@@ -235,7 +237,7 @@ void served_shard_stop(struct served_shard *shard)
 
 void served_shard_free(struct served_shard *shard)
 {
-    journal_close(shard->journal);
+    session_file_close(shard->session_file);
     pthread_cond_destroy(&shard->stopped);
     pthread_mutex_destroy(&shard->mutex);
     free(shard);

@@ -2,8 +2,8 @@
  * sessions.h - the sessions of remote clients, the revoked credentials, and the nodes' client addresses.
  *
  * This is a state machine: the same commands and changes give the same table. A cluster replicates them, and a single
- * server writes them to a journal. No command runs beside another command or a change, and the changes of one session
- * run one at a time. Any thread may call the other functions.
+ * server writes them to a session file. No command runs beside another command or a change, and the changes of one
+ * session run one at a time. Any thread may call the other functions.
  */
 #ifndef WALRUS_PROTOCOL_SESSIONS_H
 #define WALRUS_PROTOCOL_SESSIONS_H

@@ -121,7 +121,7 @@ class FullDisk(Case):
     def test_a_crash_repeats_no_append_that_the_server_could_not_note(self):
         self.check_unnoted_append(lambda: None)
 
-    def test_nor_does_a_server_that_misses_the_mode_of_the_journal(self):
+    def test_nor_does_a_server_that_misses_the_mode_of_the_session_file(self):
         """Version 0.2.2 is one."""
         def tidy_up():
             (self.server.disk / "filler").unlink()
@@ -135,7 +135,7 @@ class FullDisk(Case):
         writer = self.open(remote.mount / "old", APPEND)
         self.fill()
         wait_until(lambda: os.chmod(remote.mount / "jobs", 0o644) or
-                   not (self.server.data / ".sessions").stat().st_mode & 0o200, "the journal is full")
+                   not (self.server.data / ".sessions").stat().st_mode & 0o200, "the session file is full")
         way.loses_replies = True
         writing = self.pool.submit(os.write, writer, b"once\n")
         wait_until(lambda: "once" in (self.server.mount / "old").read_text(), "the append is applied")

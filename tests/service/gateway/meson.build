@@ -11,14 +11,14 @@ foreach name, arguments : {
     depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: name in ['addresses', 'guards', 'permissions'] ? 'programs' : ['programs', 'extra'], timeout: 300)
 endforeach
 
-# The linker makes the journal's writes fail. That does not work across link-time optimization.
+# The linker makes the session file's writes fail. That does not work across link-time optimization.
 if not get_option('b_lto')
-  journal_wraps = []
+  session_file_wraps = []
   foreach name : ['clock_gettime', 'fdatasync', 'fsync', 'pwrite64', 'renameat']
-    journal_wraps += '-Wl,--wrap=' + name
+    session_file_wraps += '-Wl,--wrap=' + name
   endforeach
   test('gateway single server', executable('test_single_server', 'test_single_server.c', 'single_server.c',
-    'single_access.c', 'single_disk.c', 'single_intents.c', 'single_replies.c', link_args: journal_wraps,
+    'single_access.c', 'single_disk.c', 'single_intents.c', 'single_replies.c', link_args: session_file_wraps,
     dependencies: [service_dep, cmocka]),
     suite: 'unit', timeout: 300)
 endif

@@ -1,4 +1,4 @@
-/* A disk that fails the journal may end sessions. It never makes the server apply a change twice. */
+/* A disk that fails the session file may end sessions. It never makes the server apply a change twice. */
 #include <fcntl.h>
 #include <sched.h>
 #include <stdio.h>
@@ -41,7 +41,7 @@ static bool append_through_fault(struct disk_fault fault)
 
     const bool has_session = server_attach(SESSION_RESUME) == WALRUS_OK;
     assert_true(has_session || fault.number != EIO);
-    assert_true(!is_revoked || sessions_is_revoked(journal_sessions(server.journal), "other"));
+    assert_true(!is_revoked || sessions_is_revoked(session_file_sessions(server.session_file), "other"));
     for (uint64_t serial = 1; serial <= APPENDS; serial++) {
         assert_true(codes[serial] == WALRUS_OK || fault.number == EIO);
         assert_int_equal(local_count("a", serial), codes[serial] == WALRUS_OK);
@@ -80,9 +80,9 @@ static void a_chmod_does_not_bring_an_incomplete_file_back(void **state)
     disk_fault = (struct disk_fault){ENOSPC, .passes = true};
     OK(server_append(1, "a"));
     server_kill();
-    assert_int_equal(fchmodat(server.directory_fd, JOURNAL_NAME, 0600, 0), 0);
+    assert_int_equal(fchmodat(server.directory_fd, SESSION_FILE_NAME, 0600, 0), 0);
     server_start();
-    assert_true(sessions_is_revoked(journal_sessions(server.journal), "other"));
+    assert_true(sessions_is_revoked(session_file_sessions(server.session_file), "other"));
     /* On a slow machine, the server may have written a new file already. */
     if (server_attach(SESSION_RESUME) == WALRUS_OK)
         OK(server_append(1, "a"));
@@ -134,7 +134,7 @@ static void sessions_are_safe_again_once_the_disk_has_room(void **state)
 static void flip_byte(uint64_t at)
 {
     uint8_t byte = 0;
-    int fd = openat(server.directory_fd, JOURNAL_NAME, O_RDWR | O_CLOEXEC);
+    int fd = openat(server.directory_fd, SESSION_FILE_NAME, O_RDWR | O_CLOEXEC);
     assert_int_equal(pread(fd, &byte, 1, (off_t)at), 1);
     byte ^= 1;
     assert_int_equal(pwrite(fd, &byte, 1, (off_t)at), 1);
@@ -147,7 +147,7 @@ static void a_damaged_result_is_not_sent(void **state)
     OK(server_append(1, "a"));
     const uint64_t receipt_end = wire_load64(server.reply.bytes + server.reply.length - sizeof(uint64_t));
     server_kill();
-    flip_byte(journal_bytes() - 1);
+    flip_byte(session_file_bytes() - 1);
     server_return();
     OK(server_append(1, "a"));
     assert_int_equal(wire_load64(server.reply.bytes + server.reply.length - sizeof(uint64_t)), receipt_end);
@@ -158,9 +158,9 @@ static void a_damaged_table_does_not_undo_a_revocation(void **state)
     (void)state;
     OK(revoke_name("other"));
     server_kill();
-    for (uint64_t at = 0; at < journal_bytes(); at++) {
+    for (uint64_t at = 0; at < session_file_bytes(); at++) {
         flip_byte(at);
-        assert_int_equal(journal_open(server.service, server.directory_fd, &server.journal, &server.error),
+        assert_int_equal(session_file_open(server.service, server.directory_fd, &server.session_file, &server.error),
                          WALRUS_E_DAMAGED);
         flip_byte(at);
     }
@@ -174,8 +174,8 @@ static void a_revocation_in_the_log_ends_the_sessions_of_the_file(void **state)
     server_kill();
     OK(walrus_revocation_add(server.service->log, "other", &server.error));
     server_return();
-    assert_true(sessions_is_revoked(journal_sessions(server.journal), "other"));
-    assert_false(sessions_has(journal_sessions(server.journal), SESSION + 1));
+    assert_true(sessions_is_revoked(session_file_sessions(server.session_file), "other"));
+    assert_false(sessions_has(session_file_sessions(server.session_file), SESSION + 1));
 }
 
 /* Long records bring the file quickly to the size at which a change renews it. */
@@ -186,10 +186,10 @@ static void the_renewal_of_a_long_file_keeps_its_results(void **state)
     uint64_t serial = 0;
     (void)state;
     memset(address, 'a', sizeof address - 1);
-    while (journal_bytes() < limit_bytes - 4096)
+    while (session_file_bytes() < limit_bytes - 4096)
         OK(server_command((struct session_command){SESSION_ADDRESS, 1, .text = address}));
-    while (journal_bytes() > limit_bytes / 2) {
-        assert_true(journal_bytes() < limit_bytes + 4096);
+    while (session_file_bytes() > limit_bytes / 2) {
+        assert_true(session_file_bytes() < limit_bytes + 4096);
         OK(server_append(++serial, "a"));
     }
     OK(server_append(serial + 1, "a"));

@@ -241,7 +241,7 @@ static bool rival_gets_job(void)
 }
 
 /* A revocation writes the whole table anew. */
-static void rewrite_journal(void)
+static void rewrite_session_file(void)
 {
     OK(server_command((struct session_command){SESSION_REVOKE, .text = "other"}));
 }
@@ -256,7 +256,7 @@ static void repeat_claim(enum mutation_kind kind, bool is_in_table)
     OK(server_append(serial - GATEWAY_SLOTS, "b"));
     OK(server_change(serial, NULL, on_handle(kind, 1)));
     if (is_in_table)
-        rewrite_journal();
+        rewrite_session_file();
     server_kill();
     server_return();
 
@@ -291,7 +291,7 @@ static void a_restart_opens_exactly_the_open_handles(void **state)
     (void)state;
     OK(server_change(1, "a", on_handle(MUTATION_CURSOR_OPEN, 1)));
     OK(server_change(2, "b", on_handle(MUTATION_CURSOR_OPEN, 2)));
-    rewrite_journal();
+    rewrite_session_file();
     OK(server_change(3, "c", on_handle(MUTATION_CURSOR_OPEN, 3)));
     OK(server_change(4, NULL, on_handle(MUTATION_CURSOR_CLOSE, 1)));
     struct mutation refused = on_handle(MUTATION_CURSOR_OPEN, 5);
@@ -311,12 +311,12 @@ static void a_silent_client_loses_its_job_and_later_its_session(void **state)
     local_append("a", 0);
     OK(server_change(1, "a", on_handle(MUTATION_CURSOR_OPEN, 1)));
     OK(server_change(2, NULL, on_handle(MUTATION_CURSOR_TAKE, 1)));
-    sessions_tick(journal_sessions(server.journal), SESSION_EXPIRY_FACTOR);
-    assert_true(sessions_find_due(journal_sessions(server.journal), 1, 0, &due));
+    sessions_tick(session_file_sessions(server.session_file), SESSION_EXPIRY_FACTOR);
+    assert_true(sessions_find_due(session_file_sessions(server.session_file), 1, 0, &due));
     OK(server_command(due));
     assert_true(rival_gets_job() && has_handle("a"));
 
-    assert_true(sessions_find_due(journal_sessions(server.journal), 1, 0, &due));
+    assert_true(sessions_find_due(session_file_sessions(server.session_file), 1, 0, &due));
     OK(server_command(due));
     server_kill();
     server_start();
@@ -328,8 +328,8 @@ static void a_refused_release_has_no_effect_after_a_restart(void **state)
 {
     struct session_command due;
     (void)state;
-    sessions_tick(journal_sessions(server.journal), 1);
-    assert_true(sessions_find_due(journal_sessions(server.journal), 1, 0, &due));
+    sessions_tick(session_file_sessions(server.session_file), 1);
+    assert_true(sessions_find_due(session_file_sessions(server.session_file), 1, 0, &due));
     OK(server_append(1, "a"));
     assert_int_equal(server_command(due), WALRUS_E_BUSY);
     OK(server_append(2, "a"));

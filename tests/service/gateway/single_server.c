@@ -17,7 +17,7 @@ struct disk_fault disk_fault;
 static char directory[PATH_MAX];
 
 /* The log's own threads must not see these. */
-static _Thread_local bool is_in_journal;
+static _Thread_local bool is_in_session_file;
 static _Thread_local uint64_t skipped_ms;
 
 /* ---- the disk and the clock ---- */
@@ -30,9 +30,9 @@ static bool has_name(int fd, const char *name)
            opened.st_ino == named.st_ino;
 }
 
-static bool is_journal(int fd)
+static bool is_session_file(int fd)
 {
-    return is_in_journal && (has_name(fd, JOURNAL_NAME) || has_name(fd, JOURNAL_NAME ".new"));
+    return is_in_session_file && (has_name(fd, SESSION_FILE_NAME) || has_name(fd, SESSION_FILE_NAME ".new"));
 }
 
 static bool strikes(void)
@@ -61,7 +61,7 @@ int __wrap_clock_gettime(clockid_t clock, struct timespec *time);
 /* A record that fails leaves its first half behind. */
 ssize_t __wrap_pwrite64(int fd, const void *bytes, size_t size, off_t at)
 {
-    if (!is_journal(fd) || !strikes())
+    if (!is_session_file(fd) || !strikes())
         return __real_pwrite64(fd, bytes, size, at);
     if (at > 0)
         (void)__real_pwrite64(fd, bytes, size / 2, at);
@@ -78,18 +78,18 @@ int __wrap_fdatasync(int fd)
 
 int __wrap_fsync(int fd)
 {
-    return (is_journal(fd) || (is_in_journal && fd == server.directory_fd)) && strikes() ? -1 : 0;
+    return (is_session_file(fd) || (is_in_session_file && fd == server.directory_fd)) && strikes() ? -1 : 0;
 }
 
 int __wrap_renameat(int from_fd, const char *from, int to_fd, const char *to)
 {
-    return strcmp(to, JOURNAL_NAME) == 0 && strikes() ? -1 : __real_renameat(from_fd, from, to_fd, to);
+    return strcmp(to, SESSION_FILE_NAME) == 0 && strikes() ? -1 : __real_renameat(from_fd, from, to_fd, to);
 }
 
 int __wrap_clock_gettime(clockid_t clock, struct timespec *time)
 {
     int status = __real_clock_gettime(clock, time);
-    if (clock == CLOCK_MONOTONIC && is_in_journal)
+    if (clock == CLOCK_MONOTONIC && is_in_session_file)
         time->tv_sec += (time_t)(skipped_ms / 1000);
     return status;
 }
@@ -100,10 +100,10 @@ void server_skip_ms(uint64_t ms)
     skipped_ms += ms;
 }
 
-uint64_t journal_bytes(void)
+uint64_t session_file_bytes(void)
 {
     struct stat file;
-    assert_int_equal(fstatat(server.directory_fd, JOURNAL_NAME, &file, 0), 0);
+    assert_int_equal(fstatat(server.directory_fd, SESSION_FILE_NAME, &file, 0), 0);
     return (uint64_t)file.st_size;
 }
 
@@ -122,8 +122,8 @@ static void open_log(void)
 
 void server_kill(void)
 {
-    journal_close(server.journal);
-    server.journal = NULL;
+    session_file_close(server.session_file);
+    server.session_file = NULL;
     OK(service_close(server.service, &server.error));
     open_log();
 }
@@ -133,7 +133,7 @@ void server_kill_before_result(void)
     uint8_t header[RECORD_HEADER_BYTES];
     off_t last = 0;
     server_kill();
-    int fd = openat(server.directory_fd, JOURNAL_NAME, O_RDWR | O_CLOEXEC);
+    int fd = openat(server.directory_fd, SESSION_FILE_NAME, O_RDWR | O_CLOEXEC);
     for (off_t at = 0; pread(fd, header, sizeof header, at) > 0; at += (off_t)(sizeof header + wire_load64(header)))
         last = at;
     assert_int_equal(ftruncate(fd, last), 0);
@@ -142,9 +142,9 @@ void server_kill_before_result(void)
 
 void server_start(void)
 {
-    is_in_journal = true;
-    OK(journal_open(server.service, server.directory_fd, &server.journal, &server.error));
-    is_in_journal = false;
+    is_in_session_file = true;
+    OK(session_file_open(server.service, server.directory_fd, &server.session_file, &server.error));
+    is_in_session_file = false;
 }
 
 void server_return(void)
@@ -157,7 +157,7 @@ int server_set_up(void **state)
 {
     const char *temporary = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp";
     (void)state;
-    (void)snprintf(directory, sizeof directory, "%s/walrus-journal-XXXXXX", temporary);
+    (void)snprintf(directory, sizeof directory, "%s/walrus-sessions-XXXXXX", temporary);
     assert_non_null(mkdtemp(directory));
     server = (struct single_server){.directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
     disk_fault = (struct disk_fault){0};
@@ -179,7 +179,7 @@ static int remove_file(const char *path, const struct stat *file, int kind, stru
 int server_tear_down(void **state)
 {
     (void)state;
-    journal_close(server.journal);
+    session_file_close(server.session_file);
     OK(service_close(server.service, &server.error));
     buffer_free(&server.reply);
     close(server.directory_fd);
@@ -190,9 +190,9 @@ int server_tear_down(void **state)
 
 enum walrus_code server_command(struct session_command command)
 {
-    is_in_journal = true;
-    enum walrus_code code = journal_command(server.journal, &command, &server.error);
-    is_in_journal = false;
+    is_in_session_file = true;
+    enum walrus_code code = session_file_command(server.session_file, &command, &server.error);
+    is_in_session_file = false;
     return code;
 }
 
@@ -210,14 +210,15 @@ enum walrus_code server_change(uint64_t serial, const char *topic, struct mutati
     change.session = server.token | server.change_count++;
     change.serial = serial;
     change.result.error = &server.error;
-    is_in_journal = true;
-    OK(journal_change(server.journal, &change, &server.error));
-    is_in_journal = false;
+    is_in_session_file = true;
+    OK(session_file_change(server.session_file, &change, &server.error));
+    is_in_session_file = false;
     if (topic != NULL)
         service_topic_close(change.topic);
 
     buffer_clear(&server.reply);
-    if (sessions_recall(journal_sessions(server.journal), server.token, serial, &code, &server.reply) != RECALL_KEPT)
+    if (sessions_recall(session_file_sessions(server.session_file), server.token, serial, &code, &server.reply) !=
+        RECALL_KEPT)
         return WALRUS_E_INVALID;
     return code;
 }

@@ -1,4 +1,4 @@
-/* single_server.h - a log and its journal of sessions, with one client. The tests kill it, and make its disk fail. */
+/* single_server.h - a log and its session file, with one client. The tests kill it, and make its disk fail. */
 #ifndef WALRUS_TESTS_GATEWAY_SINGLE_SERVER_H
 #define WALRUS_TESTS_GATEWAY_SINGLE_SERVER_H
 
@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "service/core/broker.h"
-#include "network/remote/gateway/journal.h"
+#include "network/remote/gateway/session_file.h"
 #include "network/remote/protocol/protocol.h"
 
 #define SESSION (CLIENT_SESSION_BIT | 1)
@@ -19,7 +19,7 @@
 
 struct single_server {
     struct service *service;
-    struct journal *journal; /* NULL while only a local program has the log */
+    struct session_file *session_file; /* NULL while only a local program has the log */
     int directory_fd;
     uint64_t token;
     uint64_t change_count; /* of that token */
@@ -27,7 +27,7 @@ struct single_server {
     struct walrus_error error;
 };
 
-/* The writes, syncs and renames of the journal fail from the n-th on. */
+/* The writes, syncs and renames of the session file fail from the n-th on. */
 struct disk_fault {
     int number;          /* the errno; 0: none */
     unsigned good_count; /* of the calls before that */
@@ -45,7 +45,7 @@ int server_tear_down(void **state);
 /* Afterwards the log is open as for a local program. */
 void server_kill(void);
 
-/* Likewise, as if the kill had come before the journal's last record. */
+/* Likewise, as if the kill had come before the session file's last record. */
 void server_kill_before_result(void);
 
 void server_start(void);
@@ -54,7 +54,7 @@ void server_start(void);
 void server_return(void);
 
 void server_skip_ms(uint64_t ms);
-uint64_t journal_bytes(void);
+uint64_t session_file_bytes(void);
 
 enum walrus_code server_attach(enum session_verb verb);
 enum walrus_code server_command(struct session_command command);

@@ -136,7 +136,7 @@ def crc64(data):
 
 
 def cut_last_record(server):
-    """Leaves the journal as a crash would between applying a change and noting its result."""
+    """Leaves the session file as a crash would between applying a change and noting its result."""
     path = os.path.join(server.data, ".sessions")
     os.truncate(path, sum(map(len, records(path)[:-1])) + 20)
 
@@ -321,7 +321,7 @@ class Single(Case):
         client.connect(server.start()).call(OPERATE, request)
         server.kill()
         cut_last_record(server)
-        # The journal announces an append that this log lacks, and somebody else appends the same bytes.
+        # The session file announces an append that this log lacks, and somebody else appends the same bytes.
         os.replace(os.path.join(server.data, ".sessions"), os.path.join(self.work, "before", ".sessions"))
         server.data = self.servers.root / "before"
         self.assertEqual(server.attempt("produce", "t", input="same\n" * 2).returncode, 0)

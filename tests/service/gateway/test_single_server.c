@@ -1,4 +1,4 @@
-/* The parts of a gateway that need only a local log: its journal of sessions, and its checks of access. */
+/* The parts of a gateway that need only a local log: its session file, and its checks of access. */
 #include "tests/service/gateway/single_server.h"
 
 int main(void)

@@ -28,7 +28,7 @@ enum server_stop {
     STOP_NOWHERE,
     STOP_BEFORE_CHANGE,
     STOP_AFTER_INTENT, /* of an append; the log does not have it yet */
-    STOP_AFTER_CHANGE, /* the journal does not have its result yet */
+    STOP_AFTER_CHANGE, /* the session file does not have its result yet */
     STOP_KINDS
 };
 
@@ -41,7 +41,7 @@ void server_start_local(void);
 void server_stop_at(enum server_stop stop);
 bool server_has_stopped(void);
 
-/* After a kill: the machine has another boot id, and the journal has lost the records that were not synced. */
+/* After a kill: the machine has another boot id, and the session file has lost the records that were not synced. */
 void server_reboot(void);
 
 #endif

@@ -16,7 +16,7 @@ static struct sim_node *server;
 static struct caller *caller;
 static struct caller *other; /* its link does not fail */
 
-/* It replaces the journal's file. */
+/* It replaces the session file. */
 static enum walrus_code revoke_credential(struct task *task)
 {
     return service_request(task->service, GATEWAY_REVOKE_REQUEST,

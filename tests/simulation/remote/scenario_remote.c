@@ -51,7 +51,7 @@ static void finish(void)
     drill_hold_down(node);
 
     struct sim_node *server = server_create();
-    sim.settings.loses_unsynced_writes = true; /* for the checks of the journal's syncs */
+    sim.settings.loses_unsynced_writes = true; /* for the checks of the session file's syncs */
     server_start();
     admin = caller_start(server);
     drill_any_host(server, admin);

@@ -8,7 +8,7 @@
 
 #include "service/base/crc.h"
 #include "service/net/listener.h"
-#include "network/remote/gateway/journal.h"
+#include "network/remote/gateway/session_file.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/remote/remote.h"
 
@@ -19,7 +19,7 @@
 static struct sim_node *const machine = &sim.nodes[SIM_NODES_MAX - 1];
 static enum server_stop next_stop;
 static bool has_stopped;
-static const struct walrus_announcer *journal_announcer;
+static const struct walrus_announcer *session_file_announcer;
 
 /* ---- stops ---- */
 
@@ -39,7 +39,7 @@ static void hear_change(const struct mutation *mutation, void *context)
 static enum walrus_code announce(const struct walrus_append_place *place, void *context, struct walrus_error *error)
 {
     (void)context;
-    enum walrus_code code = journal_announcer->announce(place, journal_announcer->context, error);
+    enum walrus_code code = session_file_announcer->announce(place, session_file_announcer->context, error);
     if (place->is_last)
         pass(STOP_AFTER_INTENT);
     return code;
@@ -50,7 +50,7 @@ REPLACE(const struct walrus_announcer *, walrus_announcer_use, const struct walr
     static const struct walrus_announcer stopping = {announce};
     if (announcer == NULL || next_stop != STOP_AFTER_INTENT)
         return REAL(walrus_announcer_use)(announcer);
-    journal_announcer = announcer;
+    session_file_announcer = announcer;
     return REAL(walrus_announcer_use)(&stopping);
 }
 
@@ -153,12 +153,12 @@ struct sim_node *server_create(void)
 void server_reboot(void)
 {
     static uint8_t bytes[TABLE_BYTES_MAX];
-    char path[sizeof machine->dir + sizeof "/" JOURNAL_NAME];
-    (void)snprintf(path, sizeof path, "%s/" JOURNAL_NAME, machine->dir);
+    char path[sizeof machine->dir + sizeof "/" SESSION_FILE_NAME];
+    (void)snprintf(path, sizeof path, "%s/" SESSION_FILE_NAME, machine->dir);
     int fd = open(path, O_RDWR | O_CLOEXEC);
-    SIM_CHECK(read(fd, bytes, sizeof bytes) > AT_BOOT_ID, "the server has no journal");
+    SIM_CHECK(read(fd, bytes, sizeof bytes) > AT_BOOT_ID, "the server has no session file");
     const size_t size = RECORD_HEADER_BYTES + wire_load64(bytes);
-    SIM_CHECK(size <= sizeof bytes, "the journal's table is too large");
+    SIM_CHECK(size <= sizeof bytes, "the session file's table is too large");
     bytes[AT_BOOT_ID] = '!';
     wire_store64(bytes + 8, crc64_sum(0, bytes + RECORD_HEADER_BYTES, size - RECORD_HEADER_BYTES));
     SIM_CHECK(pwrite(fd, bytes, size, 0) == (ssize_t)size && ftruncate(fd, (off_t)size) == 0, "cannot change %s", path);

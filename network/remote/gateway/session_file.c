@@ -1,6 +1,6 @@
 /*
- * journal.c - the file starts with the whole table, which is synced. Records follow for each command, and before and
- * after each change. These are not synced: they outlive a crash of the process, as the log's own writes do. After a
+ * session_file.c - the file starts with the whole table, which is synced. Records follow for each command, and before
+ * and after each change. These are not synced: they outlive a crash of the process, as the log's own writes do. After a
  * restart of the machine they prove nothing, so all sessions have then expired and only the revocations remain.
  *
  * The log stores the revocations. The file has them too, because versions before 0.2.5 look nowhere else.
@@ -11,7 +11,7 @@
  *
  * Changes share the lock. A command or a new file takes it alone, so no change is between its two records then.
  */
-#include "network/remote/gateway/journal.h"
+#include "network/remote/gateway/session_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -31,7 +31,7 @@
 #include "network/remote/protocol/revocations.h"
 #include "service/host/replace_file.h"
 
-#define NEW_NAME JOURNAL_NAME ".new"
+#define NEW_NAME SESSION_FILE_NAME ".new"
 #define VERSION 1
 #define RECORDS_BYTES_MAX ((uint64_t)16 << 20)
 #define RECORD_HEADER_BYTES 16 /* the length and the CRC-64 of what follows */
@@ -45,7 +45,7 @@ enum record_kind {
     RECORD_RESULT = 4   /* token, serial, code, the reply; and the change if it opens or closes a cursor */
 };
 
-struct journal {
+struct session_file {
     struct service *service;
     struct client_sessions sessions;
     struct session_effects effects;
@@ -59,9 +59,9 @@ struct journal {
     _Atomic uint64_t end;
 };
 
-struct client_sessions *journal_sessions(struct journal *journal)
+struct client_sessions *session_file_sessions(struct session_file *stored)
 {
-    return &journal->sessions;
+    return &stored->sessions;
 }
 
 /* ---- the log ---- */
@@ -92,34 +92,33 @@ static int put_handle(const struct mutation *open, struct walrus_cursor *cursor,
     return 0;
 }
 
-static void put_handles(struct journal *journal, uint64_t session, struct buffer *to)
+static void put_handles(struct session_file *stored, uint64_t session, struct buffer *to)
 {
-    (void)holders_list(journal->service->holders, put_handle,
-                       &(struct handles){session, journal->service->session, to});
+    (void)holders_list(stored->service->holders, put_handle, &(struct handles){session, stored->service->session, to});
 }
 
 /* A handle whose topic or group is gone stays closed, and its client gets WALRUS_E_DELETED. */
-static void submit_all(struct journal *journal, struct wire_reader mutations)
+static void submit_all(struct session_file *stored, struct wire_reader mutations)
 {
     while (mutations.left > 0 && !mutations.failed) {
         struct decoded_mutation decoded;
         struct walrus_slice bytes = wire_block(&mutations);
         if (mutation_decode(bytes.data, bytes.length, &decoded, NULL) != WALRUS_OK)
             continue;
-        (void)service_submit(journal->service, &decoded.mutation, NULL);
+        (void)service_submit(stored->service, &decoded.mutation, NULL);
         decoded_mutation_free(&decoded);
     }
 }
 
 static enum walrus_code let_go(void *context, uint64_t id, bool keeps_handles, struct walrus_error *error)
 {
-    struct journal *journal = context;
+    struct session_file *stored = context;
     struct buffer opens = {0};
     if (keeps_handles)
-        put_handles(journal, id, &opens);
+        put_handles(stored, id, &opens);
     enum walrus_code code =
-        service_submit(journal->service, &(struct mutation){.kind = MUTATION_END_SESSION, .holder.session = id}, error);
-    submit_all(journal, (struct wire_reader){.at = opens.bytes, .left = opens.length});
+        service_submit(stored->service, &(struct mutation){.kind = MUTATION_END_SESSION, .holder.session = id}, error);
+    submit_all(stored, (struct wire_reader){.at = opens.bytes, .left = opens.length});
     buffer_free(&opens);
     return code;
 }
@@ -165,7 +164,7 @@ static bool is_full(int number)
 static enum walrus_code fail(int number, struct walrus_error *error)
 {
     return service_fail(error, is_full(number) ? WALRUS_E_NO_SPACE : WALRUS_E_IO, number,
-                        "the server cannot use its file '" JOURNAL_NAME "': %s", strerror(number));
+                        "the server cannot use its file '" SESSION_FILE_NAME "': %s", strerror(number));
 }
 
 static struct buffer begin_record(enum record_kind kind)
@@ -209,14 +208,14 @@ static int make_read_only(int fd)
  * Version 0.2.2 ignores the mode, and a chmod can undo it. A replay would then repeat appends. The change lies within
  * the file's first sector, so a power cut keeps all or none of it. It may fail on a file system that copies on write.
  */
-static void erase_boot_id(struct journal *journal)
+static void erase_boot_id(struct session_file *stored)
 {
     struct buffer bytes = {0};
     struct wire_reader table;
-    int fd = journal->fd;
+    int fd = stored->fd;
     if (fd < 0)
-        fd = openat(journal->directory_fd, JOURNAL_NAME, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (fd >= 0 && read_file(journal->directory_fd, JOURNAL_NAME, &bytes) == 0 &&
+        fd = openat(stored->directory_fd, SESSION_FILE_NAME, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (fd >= 0 && read_file(stored->directory_fd, SESSION_FILE_NAME, &bytes) == 0 &&
         next_record(&(struct wire_reader){bytes.bytes, bytes.length}, &table)) {
         const size_t size = table.left;
         (void)wire_take(&table, 2 * sizeof(uint64_t)); /* the kind and the version */
@@ -228,71 +227,71 @@ static void erase_boot_id(struct journal *journal)
             (void)!pwrite(fd, bytes.bytes, at + 1, 0);
         }
     }
-    if (fd >= 0 && fd != journal->fd)
+    if (fd >= 0 && fd != stored->fd)
         close(fd);
     buffer_free(&bytes);
 }
 
 /* Needs the mutex, or the lock alone. Returns 0 or an errno. */
-static int mark_incomplete(struct journal *journal)
+static int mark_incomplete(struct session_file *stored)
 {
-    if (journal->retry_ms == 0)
-        erase_boot_id(journal);
-    int fd = openat(journal->directory_fd, JOURNAL_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (stored->retry_ms == 0)
+        erase_boot_id(stored);
+    int fd = openat(stored->directory_fd, SESSION_FILE_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     int status = fd >= 0 ? make_read_only(fd) : errno;
     if (fd >= 0)
         close(fd);
     if (status != 0 && status != ENOENT)
         return status;
-    if (journal->fd >= 0)
-        close(journal->fd);
-    journal->fd = -1;
-    journal->retry_ms = monotonic_ms() + RETRY_MS;
+    if (stored->fd >= 0)
+        close(stored->fd);
+    stored->fd = -1;
+    stored->retry_ms = monotonic_ms() + RETRY_MS;
     return 0;
 }
 
 /* Frees the record. The next one overwrites what a failure leaves. */
-static enum walrus_code add_record(struct journal *journal, struct buffer *record, struct walrus_error *error)
+static enum walrus_code add_record(struct session_file *stored, struct buffer *record, struct walrus_error *error)
 {
-    pthread_mutex_lock(&journal->mutex);
+    pthread_mutex_lock(&stored->mutex);
     int status = 0;
-    if (journal->retry_ms == 0) {
-        status = write_record(journal->fd, record, journal->end);
-        journal->end += status == 0 ? record->length : 0;
+    if (stored->retry_ms == 0) {
+        status = write_record(stored->fd, record, stored->end);
+        stored->end += status == 0 ? record->length : 0;
     }
     if (is_full(status))
-        status = mark_incomplete(journal);
-    pthread_mutex_unlock(&journal->mutex);
+        status = mark_incomplete(stored);
+    pthread_mutex_unlock(&stored->mutex);
     buffer_free(record);
     return status == 0 ? WALRUS_OK : fail(status, error);
 }
 
 /* Needs the lock alone. The file gets the directory's owner, who may run the next server. */
-static enum walrus_code start_file(struct journal *journal, struct walrus_error *error)
+static enum walrus_code start_file(struct session_file *stored, struct walrus_error *error)
 {
     struct stat directory;
     struct buffer record = begin_record(RECORD_TABLE);
     wire_put_number(&record, VERSION);
-    row_put_text(&record, journal->boot_id);
-    sessions_save(&journal->sessions, &record);
-    put_handles(journal, 0, &record);
-    (void)unlinkat(journal->directory_fd, NEW_NAME, 0);
-    int fd = openat(journal->directory_fd, NEW_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    row_put_text(&record, stored->boot_id);
+    sessions_save(&stored->sessions, &record);
+    put_handles(stored, 0, &record);
+    (void)unlinkat(stored->directory_fd, NEW_NAME, 0);
+    int fd = openat(stored->directory_fd, NEW_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     int status = fd >= 0 ? write_record(fd, &record, 0) : errno;
-    if (status == 0 && geteuid() == 0 && fstat(journal->directory_fd, &directory) == 0 && directory.st_uid != 0 &&
+    if (status == 0 && geteuid() == 0 && fstat(stored->directory_fd, &directory) == 0 && directory.st_uid != 0 &&
         fchown(fd, directory.st_uid, directory.st_gid) != 0)
         status = errno;
     enum replace_result result =
-        status == 0 ? replace_file(journal->directory_fd, fd, NEW_NAME, JOURNAL_NAME) : REPLACE_FAILED;
+        status == 0 ? replace_file(stored->directory_fd, fd, NEW_NAME, SESSION_FILE_NAME) : REPLACE_FAILED;
     if (status == 0 && result != REPLACE_DONE)
         status = errno;
-    int unused = result != REPLACE_FAILED ? journal->fd : fd;
+    int unused = result != REPLACE_FAILED ? stored->fd : fd;
     if (result != REPLACE_FAILED) {
-        journal->fd = fd;
-        journal->retry_ms = 0;
-        journal->end = journal->table_bytes = record.length;
+        stored->fd = fd;
+        stored->retry_ms = 0;
+        stored->end = stored->table_bytes = record.length;
     } else {
-        (void)unlinkat(journal->directory_fd, NEW_NAME, 0);
+        (void)unlinkat(stored->directory_fd, NEW_NAME, 0);
     }
     if (unused >= 0)
         close(unused);
@@ -300,55 +299,55 @@ static enum walrus_code start_file(struct journal *journal, struct walrus_error 
     return status == 0 ? WALRUS_OK : fail(status, error);
 }
 
-static bool needs_new_file(const struct journal *journal)
+static bool needs_new_file(const struct session_file *stored)
 {
-    uint64_t retry_ms = journal->retry_ms;
+    uint64_t retry_ms = stored->retry_ms;
     if (retry_ms != 0)
         return monotonic_ms() >= retry_ms;
-    return journal->end - journal->table_bytes > MAX(RECORDS_BYTES_MAX, journal->table_bytes);
+    return stored->end - stored->table_bytes > MAX(RECORDS_BYTES_MAX, stored->table_bytes);
 }
 
 /* As start_file(), but a full disk is no failure. */
-static enum walrus_code renew_file(struct journal *journal, struct walrus_error *error)
+static enum walrus_code renew_file(struct session_file *stored, struct walrus_error *error)
 {
-    enum walrus_code code = start_file(journal, error);
-    return code == WALRUS_E_NO_SPACE && mark_incomplete(journal) == 0 ? WALRUS_OK : code;
+    enum walrus_code code = start_file(stored, error);
+    return code == WALRUS_E_NO_SPACE && mark_incomplete(stored) == 0 ? WALRUS_OK : code;
 }
 
 /* Needs the lock alone. The file is renewed even if the log fails, so that the next start can still find the name. */
-static enum walrus_code store_revocations(struct journal *journal, struct walrus_error *error)
+static enum walrus_code store_revocations(struct session_file *stored, struct walrus_error *error)
 {
-    enum walrus_code code = revocations_store(&journal->sessions, journal->service->log, error);
+    enum walrus_code code = revocations_store(&stored->sessions, stored->service->log, error);
     if (code == WALRUS_OK)
-        return renew_file(journal, error);
-    (void)renew_file(journal, NULL);
+        return renew_file(stored, error);
+    (void)renew_file(stored, NULL);
     return code;
 }
 
-enum walrus_code journal_command(struct journal *journal, const struct session_command *command,
-                                 struct walrus_error *error)
+enum walrus_code session_file_command(struct session_file *stored, const struct session_command *command,
+                                      struct walrus_error *error)
 {
-    struct session_command stored = *command;
+    struct session_command recorded = *command;
     bool is_touch = command->verb == SESSION_TOUCH;
     if (is_touch) /* it has no effect and adds no session, so it need not wait for changes */
-        return sessions_command(&journal->sessions, command, &journal->effects, error);
+        return sessions_command(&stored->sessions, command, &stored->effects, error);
     if (command->verb == SESSION_RELEASE || command->verb == SESSION_END)
-        stored.number = 0; /* beats are not recorded */
-    pthread_rwlock_wrlock(&journal->lock);
-    enum walrus_code code = sessions_command(&journal->sessions, command, &journal->effects, error);
+        recorded.number = 0; /* beats are not recorded */
+    pthread_rwlock_wrlock(&stored->lock);
+    enum walrus_code code = sessions_command(&stored->sessions, command, &stored->effects, error);
     if (command->verb == SESSION_RELEASE || command->verb == SESSION_RESUME)
-        holders_mark_away(journal->service->holders, sessions_is_released, &journal->sessions);
-    bool lacks_file = journal->fd < 0 && journal->retry_ms == 0;
+        holders_mark_away(stored->service->holders, sessions_is_released, &stored->sessions);
+    bool lacks_file = stored->fd < 0 && stored->retry_ms == 0;
     if (code == WALRUS_OK && command->verb == SESSION_REVOKE) {
-        code = store_revocations(journal, error);
-    } else if (code == WALRUS_OK && (lacks_file || needs_new_file(journal))) {
-        code = renew_file(journal, error);
+        code = store_revocations(stored, error);
+    } else if (code == WALRUS_OK && (lacks_file || needs_new_file(stored))) {
+        code = renew_file(stored, error);
     } else if (code == WALRUS_OK) {
         struct buffer record = begin_record(RECORD_COMMAND);
-        session_command_encode(&stored, &record);
-        code = add_record(journal, &record, error);
+        session_command_encode(&recorded, &record);
+        code = add_record(stored, &record, error);
     }
-    pthread_rwlock_unlock(&journal->lock);
+    pthread_rwlock_unlock(&stored->lock);
     return code;
 }
 
@@ -360,20 +359,20 @@ static struct buffer begin_change_record(enum record_kind kind, const struct mut
     return record;
 }
 
-static enum walrus_code add_name_intent(struct journal *journal, const struct mutation *change,
+static enum walrus_code add_name_intent(struct session_file *stored, const struct mutation *change,
                                         struct walrus_error *error)
 {
     struct buffer record = begin_change_record(RECORD_INTENT, change);
     size_t length = record.length;
-    intent_put_name(journal->service, change, &record);
+    intent_put_name(stored->service, change, &record);
     if (record.length > length || record.failed)
-        return add_record(journal, &record, error);
+        return add_record(stored, &record, error);
     buffer_free(&record);
     return WALRUS_OK;
 }
 
 struct append_intent {
-    struct journal *journal;
+    struct session_file *stored;
     const struct mutation *change;
     struct buffer record;
 };
@@ -386,34 +385,34 @@ static enum walrus_code add_place(const struct walrus_append_place *place, void 
         intent_put_append(intent->change, place->time_ns, &intent->record);
     }
     intent_put_place(place, &intent->record);
-    return place->is_last ? add_record(intent->journal, &intent->record, error) : WALRUS_OK;
+    return place->is_last ? add_record(intent->stored, &intent->record, error) : WALRUS_OK;
 }
 
 /* The log applies the change on this thread. It recognizes the repeat of a producer's batch by itself. */
 static enum walrus_code apply(void *context, struct mutation *change)
 {
-    struct journal *journal = context;
+    struct session_file *stored = context;
     struct walrus_error *error = change->result.error;
     if ((operation_of(change->kind)->results & RESULT_RECEIPTS) == 0 || change->has_producer) {
-        enum walrus_code code = add_name_intent(journal, change, error);
-        return code == WALRUS_OK ? service_submit(journal->service, change, error) : code;
+        enum walrus_code code = add_name_intent(stored, change, error);
+        return code == WALRUS_OK ? service_submit(stored->service, change, error) : code;
     }
-    struct append_intent intent = {journal, change};
+    struct append_intent intent = {stored, change};
     const struct walrus_announcer announcer = {add_place, &intent};
     const struct walrus_announcer *before = walrus_announcer_use(&announcer);
-    enum walrus_code code = service_submit(journal->service, change, error);
+    enum walrus_code code = service_submit(stored->service, change, error);
     (void)walrus_announcer_use(before);
     buffer_free(&intent.record);
     return code;
 }
 
 /* A failure here does not undo the change, so the client gets its result anyway. */
-static void add_result(struct journal *journal, const struct mutation *change)
+static void add_result(struct session_file *stored, const struct mutation *change)
 {
     struct buffer reply = {0};
     enum walrus_code code = WALRUS_OK;
     if (session_change_grants_claims(change->kind) || /* claims end with the process */
-        sessions_recall(&journal->sessions, change->session, change->serial, &code, &reply) != RECALL_KEPT)
+        sessions_recall(&stored->sessions, change->session, change->serial, &code, &reply) != RECALL_KEPT)
         return;
     struct buffer record = begin_change_record(RECORD_RESULT, change);
     wire_put_number(&record, code);
@@ -421,24 +420,24 @@ static void add_result(struct journal *journal, const struct mutation *change)
     record.failed |= reply.failed;
     if (code == WALRUS_OK && (change->kind == MUTATION_CURSOR_OPEN || change->kind == MUTATION_CURSOR_CLOSE))
         put_mutation(&record, change);
-    (void)add_record(journal, &record, NULL);
+    (void)add_record(stored, &record, NULL);
     buffer_free(&reply);
 }
 
-enum walrus_code journal_change(struct journal *journal, struct mutation *change, struct walrus_error *error)
+enum walrus_code session_file_change(struct session_file *stored, struct mutation *change, struct walrus_error *error)
 {
-    pthread_rwlock_rdlock(&journal->lock);
-    bool is_new = sessions_recall(&journal->sessions, change->session, change->serial, NULL, NULL) == RECALL_NEW;
-    enum walrus_code code = sessions_change(&journal->sessions, change, &journal->effects, error);
+    pthread_rwlock_rdlock(&stored->lock);
+    bool is_new = sessions_recall(&stored->sessions, change->session, change->serial, NULL, NULL) == RECALL_NEW;
+    enum walrus_code code = sessions_change(&stored->sessions, change, &stored->effects, error);
     if (code == WALRUS_OK && is_new)
-        add_result(journal, change);
-    bool is_due = needs_new_file(journal);
-    pthread_rwlock_unlock(&journal->lock);
+        add_result(stored, change);
+    bool is_due = needs_new_file(stored);
+    pthread_rwlock_unlock(&stored->lock);
     if (is_due) {
-        pthread_rwlock_wrlock(&journal->lock);
-        if (needs_new_file(journal))
-            (void)renew_file(journal, NULL);
-        pthread_rwlock_unlock(&journal->lock);
+        pthread_rwlock_wrlock(&stored->lock);
+        if (needs_new_file(stored))
+            (void)renew_file(stored, NULL);
+        pthread_rwlock_unlock(&stored->lock);
     }
     return code;
 }
@@ -476,7 +475,7 @@ static void note_handles(struct buffer *handles, struct wire_reader mutations)
     }
 }
 
-static void replay_result(struct journal *journal, struct wire_reader record, struct buffer *handles)
+static void replay_result(struct session_file *stored, struct wire_reader record, struct buffer *handles)
 {
     struct buffer reply = {0};
     uint64_t token = wire_number(&record);
@@ -485,33 +484,33 @@ static void replay_result(struct journal *journal, struct wire_reader record, st
     struct walrus_slice bytes = wire_block(&record);
     if (bytes.length > 0)
         buffer_append(&reply, bytes.data, bytes.length);
-    sessions_keep(&journal->sessions, token, serial, code, &reply);
+    sessions_keep(&stored->sessions, token, serial, code, &reply);
     note_handles(handles, record);
 }
 
-static void settle_intent(struct journal *journal, struct wire_reader record)
+static void settle_intent(struct session_file *stored, struct wire_reader record)
 {
     struct buffer reply = {0};
     enum walrus_code code = WALRUS_OK;
     uint64_t token = wire_number(&record);
     uint64_t serial = wire_number(&record);
-    if (sessions_recall(&journal->sessions, token, serial, NULL, NULL) == RECALL_NEW &&
-        intent_settle(journal->service, record, &code, &reply))
-        sessions_keep(&journal->sessions, token, serial, code, &reply);
+    if (sessions_recall(&stored->sessions, token, serial, NULL, NULL) == RECALL_NEW &&
+        intent_settle(stored->service, record, &code, &reply))
+        sessions_keep(&stored->sessions, token, serial, code, &reply);
     buffer_free(&reply);
 }
 
 /* Intents are settled before each command, because that may replace their token. */
-static void settle_intents(struct journal *journal, struct wire_reader *records, const uint8_t *end)
+static void settle_intents(struct session_file *stored, struct wire_reader *records, const uint8_t *end)
 {
     struct wire_reader record;
     while (records->at < end && next_record(records, &record)) {
         if (wire_number(&record) == RECORD_INTENT)
-            settle_intent(journal, record);
+            settle_intent(stored, record);
     }
 }
 
-static void replay(struct journal *journal, struct wire_reader opens, struct wire_reader file)
+static void replay(struct session_file *stored, struct wire_reader opens, struct wire_reader file)
 {
     struct buffer handles = {0};
     struct wire_reader unsettled = file;
@@ -523,20 +522,20 @@ static void replay(struct journal *journal, struct wire_reader opens, struct wir
     for (; next_record(&file, &record); end = file.at) {
         uint64_t kind = wire_number(&record);
         if (kind == RECORD_RESULT)
-            replay_result(journal, record, &handles);
+            replay_result(stored, record, &handles);
         if (kind == RECORD_COMMAND && session_command_decode(record.at, record.left, &command)) {
-            settle_intents(journal, &unsettled, end);
-            (void)sessions_command(&journal->sessions, &command, &journal->effects, &error);
+            settle_intents(stored, &unsettled, end);
+            (void)sessions_command(&stored->sessions, &command, &stored->effects, &error);
         }
     }
-    settle_intents(journal, &unsettled, end);
+    settle_intents(stored, &unsettled, end);
     for (size_t at = 0; at < handles.length; at += sizeof(struct open_handle)) {
         struct open_handle handle;
         memcpy(&handle, handles.bytes + at, sizeof handle);
-        if (sessions_has(&journal->sessions, handle.holder.session))
-            submit_all(journal, handle.open);
+        if (sessions_has(&stored->sessions, handle.holder.session))
+            submit_all(stored, handle.open);
     }
-    holders_mark_away(journal->service->holders, sessions_is_released, &journal->sessions);
+    holders_mark_away(stored->service->holders, sessions_is_released, &stored->sessions);
     buffer_free(&handles);
 }
 
@@ -547,34 +546,36 @@ static enum walrus_code load_table(struct client_sessions *sessions, struct wire
     bool is_whole = next_record(file, table) && wire_number(table) == RECORD_TABLE;
     if (is_whole && wire_number(table) != VERSION)
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
-                            "the file '" JOURNAL_NAME "' needs a newer version of walrus");
+                            "the file '" SESSION_FILE_NAME "' needs a newer version of walrus");
     *boot_id = is_whole ? row_get_text(table) : "";
     if (!is_whole || !sessions_load(sessions, table))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
-                            "the file '" JOURNAL_NAME "' in the data directory is damaged; delete it, and revoke again "
+                            "the file '" SESSION_FILE_NAME
+                            "' in the data directory is damaged; delete it, and revoke again "
                             "the credentials that a version before 0.2.5 has revoked");
     return WALRUS_OK;
 }
 
-static enum walrus_code load(struct journal *journal, struct wire_reader file, struct walrus_error *error)
+static enum walrus_code load(struct session_file *stored, struct wire_reader file, struct walrus_error *error)
 {
     struct wire_reader table;
     struct stat status;
     const char *boot_id = "";
-    bool is_complete = fstatat(journal->directory_fd, JOURNAL_NAME, &status, 0) == 0 && (status.st_mode & S_IWUSR) != 0;
-    enum walrus_code code = load_table(&journal->sessions, &file, &table, &boot_id, error);
+    bool is_complete =
+        fstatat(stored->directory_fd, SESSION_FILE_NAME, &status, 0) == 0 && (status.st_mode & S_IWUSR) != 0;
+    enum walrus_code code = load_table(&stored->sessions, &file, &table, &boot_id, error);
     if (code != WALRUS_OK)
         return code;
-    if (is_complete && boot_id[0] != '\0' && strcmp(boot_id, journal->boot_id) == 0) {
-        sessions_drop_claims(&journal->sessions);
-        replay(journal, table, file);
+    if (is_complete && boot_id[0] != '\0' && strcmp(boot_id, stored->boot_id) == 0) {
+        sessions_drop_claims(&stored->sessions);
+        replay(stored, table, file);
     } else {
-        sessions_drop_all(&journal->sessions);
+        sessions_drop_all(&stored->sessions);
     }
     return WALRUS_OK;
 }
 
-enum walrus_code journal_pass_revocations(int directory_fd, struct walrus_log *log, struct walrus_error *error)
+enum walrus_code session_file_pass_revocations(int directory_fd, struct walrus_log *log, struct walrus_error *error)
 {
     struct buffer bytes = {0};
     struct client_sessions sessions;
@@ -582,7 +583,7 @@ enum walrus_code journal_pass_revocations(int directory_fd, struct walrus_log *l
     const char *boot_id = "";
     enum walrus_code code = WALRUS_OK;
     sessions_init(&sessions);
-    int status = read_file(directory_fd, JOURNAL_NAME, &bytes);
+    int status = read_file(directory_fd, SESSION_FILE_NAME, &bytes);
     if (status == 0)
         code = load_table(&sessions, &(struct wire_reader){bytes.bytes, bytes.length}, &table, &boot_id, error);
     else if (status != ENOENT)
@@ -594,25 +595,25 @@ enum walrus_code journal_pass_revocations(int directory_fd, struct walrus_log *l
     return code;
 }
 
-enum walrus_code journal_open(struct service *service, int directory_fd, struct journal **journal,
-                              struct walrus_error *error)
+enum walrus_code session_file_open(struct service *service, int directory_fd, struct session_file **stored,
+                                   struct walrus_error *error)
 {
     struct buffer bytes = {0};
     pthread_rwlockattr_t fair;
-    struct journal *made = malloc(sizeof *made);
+    struct session_file *made = malloc(sizeof *made);
     if (made == NULL)
         return service_fail_memory(error, "start the server");
-    *made = (struct journal){.service = service,
-                             .effects = {.apply = apply, .let_go = let_go, .context = made},
-                             .directory_fd = directory_fd,
-                             .fd = -1};
+    *made = (struct session_file){.service = service,
+                                  .effects = {.apply = apply, .let_go = let_go, .context = made},
+                                  .directory_fd = directory_fd,
+                                  .fd = -1};
     sessions_init(&made->sessions);
     pthread_mutex_init(&made->mutex, NULL);
     pthread_rwlockattr_init(&fair);
     pthread_rwlockattr_setkind_np(&fair, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
     pthread_rwlock_init(&made->lock, &fair);
     walrus_boot_name(made->boot_id);
-    int status = read_file(directory_fd, JOURNAL_NAME, &bytes);
+    int status = read_file(directory_fd, SESSION_FILE_NAME, &bytes);
     enum walrus_code code = WALRUS_OK;
     if (status == 0)
         code = load(made, (struct wire_reader){bytes.bytes, bytes.length}, error);
@@ -625,20 +626,20 @@ enum walrus_code journal_open(struct service *service, int directory_fd, struct 
     if (code == WALRUS_OK && status == 0)
         (void)renew_file(made, NULL);
     if (code == WALRUS_OK)
-        *journal = made;
+        *stored = made;
     else
-        journal_close(made);
+        session_file_close(made);
     return code;
 }
 
-void journal_close(struct journal *journal)
+void session_file_close(struct session_file *stored)
 {
-    if (journal == NULL)
+    if (stored == NULL)
         return;
-    if (journal->fd >= 0)
-        close(journal->fd);
-    sessions_fini(&journal->sessions);
-    pthread_rwlock_destroy(&journal->lock);
-    pthread_mutex_destroy(&journal->mutex);
-    free(journal);
+    if (stored->fd >= 0)
+        close(stored->fd);
+    sessions_fini(&stored->sessions);
+    pthread_rwlock_destroy(&stored->lock);
+    pthread_mutex_destroy(&stored->mutex);
+    free(stored);
 }
