@@ -142,19 +142,19 @@ static void check_doubt(struct sim_replica *own, struct group *group)
     *doubted_at = 0;
 }
 
-/* What the file keeper has done in one run of a replica. */
-struct keeper_record {
+/* What the disk worker has done in one run of a replica. */
+struct worker_record {
     uint64_t run;
     unsigned doubtful_rounds; /* in a row that began with a doubt which was not stored */
     bool has_failed_to_store;
 };
 
-static struct keeper_record *keeper_record_of(const struct replica *replica)
+static struct worker_record *worker_record_of(const struct replica *replica)
 {
-    static struct keeper_record records[SIM_NODES_MAX + 1][SIM_SHARDS_MAX + 1];
-    struct keeper_record *record = &records[replica->config.node_id][replica->id];
+    static struct worker_record records[SIM_NODES_MAX + 1][SIM_SHARDS_MAX + 1];
+    struct worker_record *record = &records[replica->config.node_id][replica->id];
     if (record->run != outbox_origin(replica->outbox)->session)
-        *record = (struct keeper_record){.run = outbox_origin(replica->outbox)->session};
+        *record = (struct worker_record){.run = outbox_origin(replica->outbox)->session};
     return record;
 }
 
@@ -162,15 +162,15 @@ REPLACE(enum walrus_code, replica_store_identity, struct replica *replica, struc
 {
     enum walrus_code code = REAL(replica_store_identity)(replica, error);
     if (code != WALRUS_OK && replica->outbox != NULL)
-        keeper_record_of(replica)->has_failed_to_store = true;
+        worker_record_of(replica)->has_failed_to_store = true;
     return code;
 }
 
-/* check_doubt() excuses a doubt until it is stored, so that must happen in the file keeper's next round. */
+/* check_doubt() excuses a doubt until it is stored, so that must happen in the disk worker's next round. */
 REPLACE(void, space_check, struct replica *replica)
 {
     if (replica_is_running(replica)) {
-        struct keeper_record *record = keeper_record_of(replica);
+        struct worker_record *record = worker_record_of(replica);
         const bool is_unstored = replica_in_doubt(replica) && !replica->stored_identity.in_doubt;
         record->doubtful_rounds = is_unstored ? record->doubtful_rounds + 1 : 0;
         SIM_CHECK(record->doubtful_rounds <= 1 || record->has_failed_to_store,

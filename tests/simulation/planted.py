@@ -325,7 +325,7 @@ BUGS = {
                               "(void)mark_as_copy;"),
     "quick-return-is-released-again": ("monitor/upkeep.c", "situations", "origin.node)->was_released = true;",
                                        "origin.node)->was_released = false;"),
-    "running-node-keeps-doubt-in-memory": ("monitor/file_keeper.c", "rollback", "    store_identity(keeper);", ""),
+    "running-node-keeps-doubt-in-memory": ("monitor/disk_worker.c", "rollback", "    store_identity(worker);", ""),
     "unstored-term-is-witnessed": ("raft/votes.c", "situations", "stored.term = node->replica->term;",
                                    "stored.term = raft->current_term;"),
     "lost-promotion-elects-nobody": ("raft/votes.c", "members", "|| (has_lost_promotion_locked(node) &&",

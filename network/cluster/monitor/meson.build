@@ -2,7 +2,7 @@ if have_cluster
   service_sources += files(
     'agreement.c',
     'discover.c',
-    'file_keeper.c',
+    'disk_worker.c',
     'monitor.c',
     'monitor_thread.c',
     'refound_check.c',

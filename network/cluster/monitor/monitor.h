@@ -5,7 +5,7 @@
  * roster up to date, judges this node's digests and clock by those reports, and notices a stalled disk.
  *
  * It is a step function, which reads no clock and waits for nothing. monitor_thread.h drives it: after each step, it
- * passes the work on files to file_keeper.h and sends the probes.
+ * passes the work on files to disk_worker.h and sends the probes.
  */
 #ifndef WALRUS_MONITOR_MONITOR_H
 #define WALRUS_MONITOR_MONITOR_H
@@ -61,8 +61,8 @@ struct monitor_actions {
     uint32_t probed_slots; /* a bit for each slot whose `probe` must be sent */
     uint32_t unused_slots; /* a bit for each slot that needs no connection */
     struct probe inquiry;  /* if its id is not 0, fetch that node's status for monitor_check_membership() */
-    /* The rest is for file_keeper_take(). */
-    bool checks_files; /* a round of the keeper is due */
+    /* The rest is for disk_worker_take(). */
+    bool checks_files; /* a round of the worker is due */
     bool follows;      /* this replica is a survivor of `generation` */
     struct generation generation;
     bool gives_up;

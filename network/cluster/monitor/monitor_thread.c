@@ -11,7 +11,7 @@
 #include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "network/cluster/replica/clocks.h"
-#include "network/cluster/monitor/file_keeper.h"
+#include "network/cluster/monitor/disk_worker.h"
 #include "network/cluster/monitor/monitor.h"
 #include "network/cluster/monitor/status.h"
 #include "network/remote/router/directory_calls.h"
@@ -54,7 +54,7 @@ struct monitor_thread {
     int ended_fd; /* an eventfd that the threads of the lines signal */
     struct line lines[MEMBERS_MAX];
     struct inquiry inquiry;
-    struct file_keeper *keeper;
+    struct disk_worker *worker;
 };
 
 /* ---- one line ---- */
@@ -185,7 +185,7 @@ static void step(struct monitor_thread *thread, const struct monitor_event *even
 {
     struct monitor_actions actions;
     monitor_step(&thread->monitor, event, clocks_own(), &actions);
-    file_keeper_take(thread->keeper, &actions);
+    disk_worker_take(thread->worker, &actions);
     for (unsigned slot = 0; slot < MEMBERS_MAX; slot++) {
         if ((actions.unused_slots & (1U << slot)) != 0)
             disconnect(&thread->lines[slot]);
@@ -205,7 +205,7 @@ static void end_probe(struct monitor_thread *thread, unsigned slot)
     if (line->outcome != MONITOR_ANSWER)
         disconnect(line);
     /* A report of a new generation counts only after this replica has stored that generation. */
-    if (line->outcome == MONITOR_ANSWER && file_keeper_owes_generation(thread->keeper))
+    if (line->outcome == MONITOR_ANSWER && disk_worker_owes_generation(thread->worker))
         line->outcome = MONITOR_SILENCE;
     line->state = LINE_IDLE;
     step(thread, &(struct monitor_event){.kind = line->outcome, .slot = slot, .report = &report, .roster = &roster});
@@ -290,7 +290,7 @@ static void free_thread(struct monitor_thread *thread)
         disconnect(line);
     }
     join_inquiry(&thread->inquiry);
-    file_keeper_stop(thread->keeper);
+    disk_worker_stop(thread->worker);
     if (thread->ended_fd >= 0)
         close(thread->ended_fd);
     free(thread);
@@ -306,7 +306,7 @@ enum walrus_code monitor_start(struct replica *replica, struct monitor_thread **
         made->lines[slot].owner = made;
     made->ended_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     enum walrus_code code = made->ended_fd >= 0
-                                ? file_keeper_start(replica, &made->keeper, error)
+                                ? disk_worker_start(replica, &made->worker, error)
                                 : service_fail(error, WALRUS_E_IO, errno, "cannot start the node: %s", strerror(errno));
     if (code == WALRUS_OK)
         code = replica_start_thread(&made->thread, "walrus-monitor", run, made, error);

@@ -6,9 +6,9 @@
 #include "network/cluster/monitor/status.h"
 #include "network/cluster/replica/majority.h"
 
-#define WITNESSES_MAX (CLUSTER_SEEDS_MAX + 4 * MEMBERS_MAX)
+#define ASKED_PEERS_MAX (CLUSTER_SEEDS_MAX + 4 * MEMBERS_MAX)
 
-struct witness {
+struct asked_peer {
     char address[ADDRESS_MAX];
     bool answers; /* as a replica of this group */
     bool in_doubt;
@@ -19,23 +19,23 @@ struct inquiry {
     uint64_t generation_number;
     struct roster latest; /* the members may have changed while this node was stopped */
     unsigned count;
-    struct witness witnesses[WITNESSES_MAX];
+    struct asked_peer peers[ASKED_PEERS_MAX];
 };
 
-static const struct witness *find_witness(const struct inquiry *inquiry, const char *address)
+static const struct asked_peer *find_peer(const struct inquiry *inquiry, const char *address)
 {
     for (unsigned i = 0; i < inquiry->count; i++) {
-        if (strcmp(inquiry->witnesses[i].address, address) == 0)
-            return &inquiry->witnesses[i];
+        if (strcmp(inquiry->peers[i].address, address) == 0)
+            return &inquiry->peers[i];
     }
     return NULL;
 }
 
-static void add_witness(struct inquiry *inquiry, const char *address)
+static void add_peer(struct inquiry *inquiry, const char *address)
 {
-    if (inquiry->count < WITNESSES_MAX && strcmp(address, inquiry->replica->config.address) != 0 &&
-        find_witness(inquiry, address) == NULL)
-        (void)snprintf(inquiry->witnesses[inquiry->count++].address, ADDRESS_MAX, "%s", address);
+    if (inquiry->count < ASKED_PEERS_MAX && strcmp(address, inquiry->replica->config.address) != 0 &&
+        find_peer(inquiry, address) == NULL)
+        (void)snprintf(inquiry->peers[inquiry->count++].address, ADDRESS_MAX, "%s", address);
 }
 
 static void take_roster(struct inquiry *inquiry, const struct roster *roster)
@@ -44,7 +44,7 @@ static void take_roster(struct inquiry *inquiry, const struct roster *roster)
         inquiry->latest = *roster;
     for (unsigned i = 0; i < roster->count; i++) {
         if (roster->members[i].id != inquiry->replica->config.node_id)
-            add_witness(inquiry, roster->members[i].address);
+            add_peer(inquiry, roster->members[i].address);
     }
 }
 
@@ -68,10 +68,10 @@ static enum walrus_code check_report(const struct inquiry *inquiry, const char *
     return WALRUS_OK;
 }
 
-static enum walrus_code ask(struct inquiry *inquiry, struct witness *witness, struct walrus_error *error)
+static enum walrus_code ask(struct inquiry *inquiry, struct asked_peer *peer, struct walrus_error *error)
 {
     struct replica *replica = inquiry->replica;
-    const char *address = witness->address;
+    const char *address = peer->address;
     struct report report;
     struct roster roster;
     struct walrus_error own;
@@ -96,8 +96,8 @@ static enum walrus_code ask(struct inquiry *inquiry, struct witness *witness, st
     /* A seed can be an empty node, or this node under another name. */
     if (code != WALRUS_OK || group_id != replica->group_id || report.id == replica->config.node_id)
         return WALRUS_OK;
-    witness->answers = true;
-    witness->in_doubt = report.in_doubt;
+    peer->answers = true;
+    peer->in_doubt = report.in_doubt;
     take_roster(inquiry, &roster);
     return check_report(inquiry, address, &report, error);
 }
@@ -108,9 +108,9 @@ static enum walrus_code check_no_majority(const struct inquiry *inquiry, struct 
     const struct roster *roster = &inquiry->latest;
     struct majority live = majority_of_roster(MAJORITY_ON_LEADER, roster);
     for (unsigned i = 0; i < roster->count; i++) {
-        const struct witness *witness = find_witness(inquiry, roster->members[i].address);
-        if (witness != NULL && witness->answers)
-            majority_add(&live, roster->members[i].id, &(struct report){.in_doubt = witness->in_doubt});
+        const struct asked_peer *peer = find_peer(inquiry, roster->members[i].address);
+        if (peer != NULL && peer->answers)
+            majority_add(&live, roster->members[i].id, &(struct report){.in_doubt = peer->in_doubt});
     }
     if (!majority_confirms(&live))
         return WALRUS_OK;
@@ -128,7 +128,7 @@ static void begin(struct inquiry *inquiry, struct replica *replica)
     take_roster(inquiry, &replica->identity.roster);
     pthread_mutex_unlock(&replica->mutex);
     for (unsigned i = 0; i < replica->config.seed_count; i++)
-        add_witness(inquiry, replica->config.seeds[i]);
+        add_peer(inquiry, replica->config.seeds[i]);
 }
 
 enum walrus_code refound_check(struct replica *replica, struct walrus_error *error)
@@ -137,7 +137,7 @@ enum walrus_code refound_check(struct replica *replica, struct walrus_error *err
     enum walrus_code code = WALRUS_OK;
     begin(&inquiry, replica);
     for (unsigned i = 0; code == WALRUS_OK && i < inquiry.count; i++)
-        code = ask(&inquiry, &inquiry.witnesses[i], error);
+        code = ask(&inquiry, &inquiry.peers[i], error);
     return code == WALRUS_OK ? check_no_majority(&inquiry, error) : code;
 }
 
@@ -146,6 +146,6 @@ void refound_find_nodes(struct replica *directory, struct roster *nodes)
     struct inquiry inquiry;
     begin(&inquiry, directory);
     for (unsigned i = 0; i < inquiry.count; i++)
-        (void)ask(&inquiry, &inquiry.witnesses[i], NULL);
+        (void)ask(&inquiry, &inquiry.peers[i], NULL);
     *nodes = inquiry.latest;
 }

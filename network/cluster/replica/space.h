@@ -31,7 +31,7 @@ bool space_truncation_draws(struct replica *replica);
 enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uint64_t now_ms);
 void space_change_ballast(struct replica *replica, enum ballast_action action);
 
-/* These three in turn, for the start and then for the monitor's file keeper. */
+/* These three in turn, for the start and then for the monitor's disk worker. */
 void space_check(struct replica *replica);
 
 /* Makes room for a segment of the Raft log, as far as the ballast reaches. */

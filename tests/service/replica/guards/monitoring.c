@@ -6,7 +6,7 @@
 
 #include "rig.h"
 #include "service/base/clock.h"
-#include "network/cluster/monitor/file_keeper.h"
+#include "network/cluster/monitor/disk_worker.h"
 #include "network/cluster/monitor/monitor_thread.h"
 #include "network/cluster/monitor/status.h"
 #include "tests/support/comes_true.h"
@@ -16,14 +16,14 @@
 static const struct monitor_actions round_of_files = {.checks_files = true};
 static const struct monitor_actions giving_up = {.gives_up = true, .given_up_by = 30};
 
-/* ---- the file keeper ---- */
+/* ---- the disk worker ---- */
 
-static struct file_keeper *start_keeper(const struct monitor_actions *work)
+static struct disk_worker *start_worker(const struct monitor_actions *work)
 {
-    struct file_keeper *keeper = NULL;
-    OK(file_keeper_start(replica, &keeper, &error));
-    file_keeper_take(keeper, work);
-    return keeper;
+    struct disk_worker *worker = NULL;
+    OK(disk_worker_start(replica, &worker, &error));
+    disk_worker_take(worker, work);
+    return worker;
 }
 
 static void await(bool (*is_reached_locked)(void))
@@ -48,10 +48,10 @@ static void a_replica_whose_files_were_deleted_stops(void **state)
 {
     (void)state;
     replica->config.log.data_dir = rig.directory;
-    file_keeper_stop(start_keeper(&round_of_files));
+    disk_worker_stop(start_worker(&round_of_files));
     assert_int_equal(rig.failure_count, 0);
     assert_int_equal(rmdir(replica->files.raft_path), 0);
-    file_keeper_stop(start_keeper(&round_of_files));
+    disk_worker_stop(start_worker(&round_of_files));
     assert_int_equal(rig.failure_count, 1);
 }
 
@@ -59,7 +59,7 @@ static void a_lost_file_of_the_log_is_damage(void **state)
 {
     (void)state;
     assert_int_equal(unlink(path_of("catalog")), 0);
-    file_keeper_stop(start_keeper(&round_of_files));
+    disk_worker_stop(start_worker(&round_of_files));
     assert_int_equal(rig.failure_count, 0);
     assert_true(replica->repair_pending);
 }
@@ -74,7 +74,7 @@ static void a_replica_whose_directory_was_replaced_stops(void **state)
     assert_int_equal(mkdir(rig.directory, 0700), 0);
     assert_int_equal(mknod(path_of("catalog"), S_IFREG | 0600, 0), 0);
     assert_int_equal(rename(aside, path_of("former")), 0);
-    file_keeper_stop(start_keeper(&round_of_files));
+    disk_worker_stop(start_worker(&round_of_files));
     assert_int_equal(rig.failure_count, 1);
     replica_unload(replica->service); /* its close would fail */
 }
@@ -84,11 +84,11 @@ static void an_identity_that_could_not_be_stored_is_stored_at_the_stop(void **st
     (void)state;
     replica->identity.epoch = 9;
     assert_int_equal(mkdir(path_of(OBSTACLE), 0700), 0);
-    struct file_keeper *keeper = start_keeper(&round_of_files);
+    struct disk_worker *worker = start_worker(&round_of_files);
     await(has_complained);
     assert_false(replica_identity_is_stored(replica));
     assert_int_equal(rmdir(path_of(OBSTACLE)), 0);
-    file_keeper_stop(keeper);
+    disk_worker_stop(worker);
     assert_int_equal(replica->stored_identity.epoch, 9);
 }
 
@@ -96,13 +96,13 @@ static void a_generation_is_owed_until_it_is_stored(void **state)
 {
     (void)state;
     pthread_mutex_lock(&replica->identity_mutex); /* the disk stalls */
-    struct file_keeper *keeper = start_keeper(&giving_up);
-    const bool is_owed_at_once = file_keeper_owes_generation(keeper);
+    struct disk_worker *worker = start_worker(&giving_up);
+    const bool is_owed_at_once = disk_worker_owes_generation(worker);
     await(is_given_up);
-    const bool is_owed_meanwhile = file_keeper_owes_generation(keeper);
+    const bool is_owed_meanwhile = disk_worker_owes_generation(worker);
     pthread_mutex_unlock(&replica->identity_mutex);
-    assert_true(COMES_TRUE(!file_keeper_owes_generation(keeper)));
-    file_keeper_stop(keeper);
+    assert_true(COMES_TRUE(!disk_worker_owes_generation(worker)));
+    disk_worker_stop(worker);
     assert_true(is_owed_at_once && is_owed_meanwhile);
     assert_int_equal(replica->stored_identity.given_up_by, giving_up.given_up_by);
 }
@@ -113,9 +113,9 @@ static void a_stop_does_not_drop_a_generation(void **state)
     (void)state;
     replica->identity.promised = 1;
     replica_begin_stop(replica);
-    struct file_keeper *keeper = start_keeper(&following);
-    file_keeper_take(keeper, &round_of_files);
-    file_keeper_stop(keeper);
+    struct disk_worker *worker = start_worker(&following);
+    disk_worker_take(worker, &round_of_files);
+    disk_worker_stop(worker);
     assert_int_equal(replica->stored_identity.generation.id, 30);
 }
 

@@ -1,4 +1,4 @@
-#include "network/cluster/monitor/file_keeper.h"
+#include "network/cluster/monitor/disk_worker.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -14,7 +14,7 @@
 #define STORE_RETRY_MS 1000
 #define LOG_CHECK_MS 2000
 
-struct file_keeper {
+struct disk_worker {
     struct replica *replica;
     pthread_t thread;
     uint64_t store_at_ms; /* of the identity, after a failure; the thread's own */
@@ -32,14 +32,14 @@ static bool changes_generation(const struct monitor_actions *work)
     return work->follows || work->gives_up;
 }
 
-static void store_identity(struct file_keeper *keeper)
+static void store_identity(struct disk_worker *worker)
 {
-    struct replica *replica = keeper->replica;
+    struct replica *replica = worker->replica;
     struct walrus_error error;
-    if (monotonic_ms() < keeper->store_at_ms || replica_identity_is_stored(replica) ||
+    if (monotonic_ms() < worker->store_at_ms || replica_identity_is_stored(replica) ||
         replica_store_identity(replica, &error) == WALRUS_OK)
         return;
-    keeper->store_at_ms = monotonic_ms() + STORE_RETRY_MS;
+    worker->store_at_ms = monotonic_ms() + STORE_RETRY_MS;
     replica_complain(replica, "%s", error.message);
 }
 
@@ -56,22 +56,22 @@ static enum walrus_code check_log(struct replica *replica, struct walrus_error *
 }
 
 /* The Raft log lies beside the log, and is not the engine's. */
-static enum walrus_code find_lost_files(struct file_keeper *keeper, struct walrus_error *loss)
+static enum walrus_code find_lost_files(struct disk_worker *worker, struct walrus_error *loss)
 {
-    if (node_files_are_gone(&keeper->replica->files))
+    if (node_files_are_gone(&worker->replica->files))
         return service_fail(loss, WALRUS_E_IO, ENOENT, "the files of the Raft log were deleted");
-    if (monotonic_ms() < keeper->check_at_ms)
+    if (monotonic_ms() < worker->check_at_ms)
         return WALRUS_OK;
-    keeper->check_at_ms = monotonic_ms() + LOG_CHECK_MS;
-    return check_log(keeper->replica, loss);
+    worker->check_at_ms = monotonic_ms() + LOG_CHECK_MS;
+    return check_log(worker->replica, loss);
 }
 
-static void check_files(struct file_keeper *keeper)
+static void check_files(struct disk_worker *worker)
 {
-    struct replica *replica = keeper->replica;
+    struct replica *replica = worker->replica;
     struct walrus_error loss;
     struct walrus_error error;
-    if (find_lost_files(keeper, &loss) != WALRUS_OK) {
+    if (find_lost_files(worker, &loss) != WALRUS_OK) {
         (void)service_fail(&error, WALRUS_E_IO, ENOENT,
                            "%s: %s; start the node again, and it copies what it lacks from its peers",
                            replica->config.log.data_dir, loss.message);
@@ -79,59 +79,59 @@ static void check_files(struct file_keeper *keeper)
         return;
     }
     space_check(replica);
-    store_identity(keeper);
+    store_identity(worker);
 }
 
 /* False if the thread must end. */
-static bool await_work(struct file_keeper *keeper, struct monitor_actions *work)
+static bool await_work(struct disk_worker *worker, struct monitor_actions *work)
 {
-    pthread_mutex_lock(&keeper->mutex);
-    keeper->stores_generation = false;
-    while (!keeper->waiting.checks_files && !changes_generation(&keeper->waiting) && !keeper->is_stopping)
-        pthread_cond_wait(&keeper->asked, &keeper->mutex);
-    *work = keeper->waiting;
-    keeper->waiting = (struct monitor_actions){0};
-    keeper->stores_generation = changes_generation(work);
-    pthread_mutex_unlock(&keeper->mutex);
+    pthread_mutex_lock(&worker->mutex);
+    worker->stores_generation = false;
+    while (!worker->waiting.checks_files && !changes_generation(&worker->waiting) && !worker->is_stopping)
+        pthread_cond_wait(&worker->asked, &worker->mutex);
+    *work = worker->waiting;
+    worker->waiting = (struct monitor_actions){0};
+    worker->stores_generation = changes_generation(work);
+    pthread_mutex_unlock(&worker->mutex);
     return work->checks_files || changes_generation(work);
 }
 
 static void *run(void *argument)
 {
-    struct file_keeper *keeper = argument;
+    struct disk_worker *worker = argument;
     struct monitor_actions work;
-    while (await_work(keeper, &work)) {
+    while (await_work(worker, &work)) {
         if (work.follows)
-            (void)generation_follow(keeper->replica, &work.generation, NULL);
+            (void)generation_follow(worker->replica, &work.generation, NULL);
         if (work.gives_up)
-            generation_give_up(keeper->replica, work.given_up_by);
-        if (work.checks_files && !replica_is_stopping(keeper->replica))
-            check_files(keeper);
+            generation_give_up(worker->replica, work.given_up_by);
+        if (work.checks_files && !replica_is_stopping(worker->replica))
+            check_files(worker);
     }
     return NULL;
 }
 
-enum walrus_code file_keeper_start(struct replica *replica, struct file_keeper **keeper, struct walrus_error *error)
+enum walrus_code disk_worker_start(struct replica *replica, struct disk_worker **worker, struct walrus_error *error)
 {
-    struct file_keeper *made = malloc(sizeof *made);
+    struct disk_worker *made = malloc(sizeof *made);
     if (made == NULL)
         return service_fail_memory(error, "start the node");
     *made =
-        (struct file_keeper){.replica = replica, .mutex = PTHREAD_MUTEX_INITIALIZER, .asked = PTHREAD_COND_INITIALIZER};
+        (struct disk_worker){.replica = replica, .mutex = PTHREAD_MUTEX_INITIALIZER, .asked = PTHREAD_COND_INITIALIZER};
     enum walrus_code code = replica_start_thread(&made->thread, "walrus-files", run, made, error);
     if (code == WALRUS_OK)
-        *keeper = made;
+        *worker = made;
     else
         free(made);
     return code;
 }
 
-void file_keeper_take(struct file_keeper *keeper, const struct monitor_actions *actions)
+void disk_worker_take(struct disk_worker *worker, const struct monitor_actions *actions)
 {
-    struct monitor_actions *waiting = &keeper->waiting;
+    struct monitor_actions *waiting = &worker->waiting;
     if (!actions->checks_files && !actions->follows && !actions->gives_up)
         return;
-    pthread_mutex_lock(&keeper->mutex);
+    pthread_mutex_lock(&worker->mutex);
     waiting->checks_files |= actions->checks_files;
     if (actions->follows) {
         waiting->follows = true;
@@ -141,28 +141,28 @@ void file_keeper_take(struct file_keeper *keeper, const struct monitor_actions *
         waiting->gives_up = true;
         waiting->given_up_by = actions->given_up_by;
     }
-    pthread_mutex_unlock(&keeper->mutex);
-    pthread_cond_signal(&keeper->asked);
+    pthread_mutex_unlock(&worker->mutex);
+    pthread_cond_signal(&worker->asked);
 }
 
-bool file_keeper_owes_generation(struct file_keeper *keeper)
+bool disk_worker_owes_generation(struct disk_worker *worker)
 {
-    pthread_mutex_lock(&keeper->mutex);
-    bool owes = keeper->stores_generation || changes_generation(&keeper->waiting);
-    pthread_mutex_unlock(&keeper->mutex);
+    pthread_mutex_lock(&worker->mutex);
+    bool owes = worker->stores_generation || changes_generation(&worker->waiting);
+    pthread_mutex_unlock(&worker->mutex);
     return owes;
 }
 
-void file_keeper_stop(struct file_keeper *keeper)
+void disk_worker_stop(struct disk_worker *worker)
 {
-    if (keeper == NULL)
+    if (worker == NULL)
         return;
-    pthread_mutex_lock(&keeper->mutex);
-    keeper->is_stopping = true;
-    pthread_cond_signal(&keeper->asked);
-    pthread_mutex_unlock(&keeper->mutex);
-    pthread_join(keeper->thread, NULL);
-    if (!replica_identity_is_stored(keeper->replica))
-        (void)replica_store_identity(keeper->replica, NULL);
-    free(keeper);
+    pthread_mutex_lock(&worker->mutex);
+    worker->is_stopping = true;
+    pthread_cond_signal(&worker->asked);
+    pthread_mutex_unlock(&worker->mutex);
+    pthread_join(worker->thread, NULL);
+    if (!replica_identity_is_stored(worker->replica))
+        (void)replica_store_identity(worker->replica, NULL);
+    free(worker);
 }
