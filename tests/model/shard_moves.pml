@@ -1,6 +1,6 @@
 /*
- * shard_moves.pml - the moves of one shard: network/cluster/runner/replica_runner.c and duties.c, and change_members() in
- * network/cluster/raft/leader.c.
+ * shard_moves.pml - the moves of one shard: network/cluster/runner/replica_runner.c and duties.c, and
+ * change_members() in network/cluster/raft/leader.c.
  *
  * Raft is assumed: the members change one at a time, and only while a majority of the voters runs. The layout may
  * replace a wanted node at any time, also during a move. Each node learns of layouts and of members late, and a request

@@ -550,9 +550,8 @@ static enum walrus_code load_table(struct client_sessions *sessions, struct wire
     *boot_id = is_whole ? row_get_text(table) : "";
     if (!is_whole || !sessions_load(sessions, table))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
-                            "the file '" SESSION_FILE_NAME
-                            "' in the data directory is damaged; delete it, and revoke again "
-                            "the credentials that a version before 0.2.5 has revoked");
+                            "the file '" SESSION_FILE_NAME "' in the data directory is damaged; delete it, and "
+                            "revoke again the credentials that a version before 0.2.5 has revoked");
     return WALRUS_OK;
 }
 

@@ -76,7 +76,7 @@ class Names(unittest.TestCase):
             self.assertEqual([where[name], where[f"{name}-back"]], [shard] * 2)
 
     def end_an_assignment(self):
-        """Waits until a name that is gone for good comes back on another shard, which shows that reconcilers have run."""
+        """Waits until a name that is gone for good comes back on another shard, so the reconcilers have run."""
         def has_moved():
             seen.add(current_places(self.one)[name])
             self.one.walrus("topic", "rm", name)
