@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "service/core/compression.h"
+#include "service/host/proc.h"
 #include "service/mounted/mounted.h"
 #include "service/parse/words.h"
 #include "service/base/escape.h"
@@ -146,10 +147,17 @@ static bool may_mean_entry_key(const struct cli *cli, const struct walrus_option
            log_has_file(&without_key, "catalog");
 }
 
-/* An interactive shell puts each command into its own process group. The commands of a script share the script's. */
+/*
+ * An interactive shell puts each command into its own process group. The commands of a script share the script's. But
+ * sudo gives its command a group too, and `ssh -t` a whole session, even when a script calls them.
+ */
 static bool is_typed_at_prompt(void)
 {
-    return tcgetpgrp(STDERR_FILENO) == getpgrp() && getpgid(getppid()) != getpgrp();
+    char parent[32];
+
+    (void)proc_read(getppid(), "comm", parent, sizeof(parent));
+    return tcgetpgrp(STDERR_FILENO) == getpgrp() && getpgid(getppid()) != getpgrp() && getsid(0) != getpid() &&
+           strncmp(parent, "sudo", strlen("sudo")) != 0;
 }
 
 /* Once a stray log exists, later commands use it too. Scripts may create one on purpose, so they only get a note. */

@@ -178,6 +178,9 @@ if command -v script >/dev/null || leave_out "typed commands, which need script"
     expect "logs of typed commands" "" "$(ls -d wal_files data/customer7 2>/dev/null)"
     SHELL=$BASH script -qec "'$WALRUS' topic create web; exit \$?" screen </dev/null >/dev/null
     expect "a script on a terminal" "0 wal_files" "$? $(ls -d wal_files)"
+    rm -r wal_files
+    SHELL=$BASH script -qec "exec '$WALRUS' topic create web" screen </dev/null >/dev/null
+    expect "the only command of a terminal, as with ssh -t" "0 wal_files" "$? $(ls -d wal_files)"
 fi
 
 # ---- a script may use a second log, but each write says so
