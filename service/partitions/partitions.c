@@ -313,15 +313,6 @@ enum walrus_code partitions_imitate(const struct partitions *partitions, uint32_
     return code == WALRUS_E_EXISTS ? impose(partitions, index, &model, error) : code;
 }
 
-enum walrus_code partitions_create(struct service *service, const char *name, uint32_t count,
-                                   const struct walrus_topic_settings *settings, struct walrus_error *error)
-{
-    struct topic_template template;
-
-    topic_template_from_settings(&template, settings, NULL);
-    return partitions_create_from(service, name, count, &template, error);
-}
-
 enum walrus_code partitions_create_from(struct service *service, const char *name, uint32_t count,
                                         const struct topic_template *template, struct walrus_error *error)
 {

@@ -44,13 +44,10 @@ enum walrus_code partitions_open(const struct partitions *partitions, uint32_t i
                                  struct service_topic **topic, struct walrus_error *error);
 
 /*
- * Creates the missing namespaces above `name`, the directory, and `count` partitions with `settings`. The result is a
+ * Creates the missing namespaces above `name`, the directory, and `count` partitions from `template`. The result is a
  * directory even if `count` is 1. WALRUS_E_EXISTS if the name is taken, unless by an unfinished topic of that count.
+ * A cluster whose level refuses the settings keeps no directory.
  */
-enum walrus_code partitions_create(struct service *service, const char *name, uint32_t count,
-                                   const struct walrus_topic_settings *settings, struct walrus_error *error);
-
-/* Likewise, with all settings. A cluster whose level refuses them keeps no directory. */
 enum walrus_code partitions_create_from(struct service *service, const char *name, uint32_t count,
                                         const struct topic_template *template, struct walrus_error *error);
 

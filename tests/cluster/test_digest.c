@@ -26,7 +26,7 @@ static uint64_t digest_with_order(struct walrus_log *log, bool is_ordered)
 {
     uint64_t digest = 0;
     assert_int_equal(walrus_group_set_ordered(log, "workers", is_ordered, NULL), WALRUS_OK);
-    assert_int_equal(digest_log(log, &digest, NULL), WALRUS_OK);
+    assert_int_equal(digest_log(log, NULL, &digest, NULL), WALRUS_OK);
     return digest;
 }
 
@@ -89,7 +89,7 @@ static void each_topic_is_progress(void **state)
     (void)state;
     (void)digest_after_split(log, "one", 0);
     (void)digest_after_split(log, "two", 0);
-    assert_int_equal(digest_log_with_progress(log, &progress, &digest, NULL), WALRUS_OK);
+    assert_int_equal(digest_log(log, &progress, &digest, NULL), WALRUS_OK);
     assert_int_equal(progress, 2);
     remove_log(log, path);
 }

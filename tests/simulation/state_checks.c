@@ -44,7 +44,7 @@ static size_t count_handle_bytes(struct machine *machine, uint64_t session)
 static uint64_t sum_of_state(struct machine *machine, bool with_log)
 {
     uint64_t sum = 0;
-    if (with_log && digest_log(machine->service->log, &sum, NULL) != WALRUS_OK)
+    if (with_log && digest_log(machine->service->log, NULL, &sum, NULL) != WALRUS_OK)
         return 0;
     sum = DIGEST_OF(sum, machine->input_sum, machine->time_ns, machine->policy_version, machine->level,
                     sessions_digest(&machine->clients), machine->fence.floor, machine->fence.directory_id,

@@ -3,6 +3,7 @@
 #define WALRUS_TESTS_SHORT_CALLS_H
 
 #include "service/core/backend.h"
+#include "service/partitions/partitions.h"
 
 static inline enum walrus_code service_append_batch_topics(struct service *service,
                                                            const struct service_batch_entry *entries,
@@ -43,6 +44,15 @@ static inline enum walrus_code service_cursor_skip_damage(struct service_cursor 
 static inline enum walrus_code service_sync(struct service *service, struct walrus_error *error)
 {
     return service_submit(service, &(struct mutation){.kind = MUTATION_SYNC}, error);
+}
+
+static inline enum walrus_code partitions_create(struct service *service, const char *name, uint32_t count,
+                                                 const struct walrus_topic_settings *settings,
+                                                 struct walrus_error *error)
+{
+    struct topic_template template;
+    topic_template_from_settings(&template, settings, NULL);
+    return partitions_create_from(service, name, count, &template, error);
 }
 
 #endif

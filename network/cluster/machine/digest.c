@@ -173,13 +173,8 @@ static int add_group(const struct walrus_group_info *group, void *context)
     return walk->code != WALRUS_OK;
 }
 
-enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct walrus_error *error)
-{
-    return digest_log_with_progress(log, NULL, digest, error);
-}
-
-enum walrus_code digest_log_with_progress(struct walrus_log *log, _Atomic uint64_t *progress, uint64_t *digest,
-                                          struct walrus_error *error)
+enum walrus_code digest_log(struct walrus_log *log, _Atomic uint64_t *progress, uint64_t *digest,
+                            struct walrus_error *error)
 {
     struct walk walk = {.log = log, .progress = progress, .error = error};
     enum walrus_code code = walrus_list_topics(log, add_topic, &walk, error);

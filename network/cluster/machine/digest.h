@@ -6,13 +6,10 @@
 
 /*
  * Covers the names, settings and bounds of the topics, the groups, and the cursors. It reads no entry. What it covers
- * may change only with a new cluster level.
+ * may change only with a new cluster level. It adds 1 to `progress` for each topic, unless that is NULL.
  */
-enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct walrus_error *error);
-
-/* The same. It adds 1 to `progress` for each topic, unless that is NULL. */
-enum walrus_code digest_log_with_progress(struct walrus_log *log, _Atomic uint64_t *progress, uint64_t *digest,
-                                          struct walrus_error *error);
+enum walrus_code digest_log(struct walrus_log *log, _Atomic uint64_t *progress, uint64_t *digest,
+                            struct walrus_error *error);
 
 /*
  * Covers the times of splits, which decide the ids of Kafka topics. Use it only from level 4 on. Version 0.2.3 can

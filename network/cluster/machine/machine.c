@@ -520,8 +520,7 @@ static enum walrus_code note_digest(struct step *step)
     struct machine *machine = step->machine;
     uint64_t sum = 0;
     uint64_t of_splits = 0;
-    enum walrus_code code =
-        digest_log_with_progress(machine->service->log, machine->progress, &sum, step->result.error);
+    enum walrus_code code = digest_log(machine->service->log, machine->progress, &sum, step->result.error);
     if (code == WALRUS_OK && machine->level >= LEVEL_4)
         code = digest_splits(machine->service->log, &of_splits, step->result.error);
     if (code != WALRUS_OK)

@@ -122,7 +122,7 @@ static enum kafka_error create_topic(struct kafka_client *client, struct kafka_r
     enum kafka_error error = kafka_topic_find(request, name, topic);
     if (error == KAFKA_E_INVALID_TOPIC)
         return refuse(failure, error, "the name is invalid, or belongs to a directory or a partition");
-    /* For a directory, partitions_create() decides, because it also finishes a creation that was interrupted. */
+    /* For a directory, partitions_create_from() decides, because it also finishes an interrupted creation. */
     if (error == KAFKA_E_NONE && (client->only_validates || !topic->is_directory || partitions == 1))
         return refuse(failure, KAFKA_E_TOPIC_ALREADY_EXISTS, "the topic already exists");
     if (error != KAFKA_E_NONE && error != KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION)

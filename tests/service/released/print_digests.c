@@ -29,7 +29,7 @@ static void print_after(const struct rig *rig, const char *step, enum walrus_cod
     uint64_t digest = 0;
     if (code != WALRUS_OK)
         fail_msg("the step '%s' failed with code %d", step, code);
-    assert_int_equal(digest_log(rig->log, &digest, NULL), WALRUS_OK);
+    assert_int_equal(digest_log(rig->log, NULL, &digest, NULL), WALRUS_OK);
     fprintf(rig->out, "digest after %s: %016" PRIx64 "\n", step, digest);
 }
 

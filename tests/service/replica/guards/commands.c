@@ -389,10 +389,10 @@ static void the_digest_of_a_log_shows_each_kind_of_change(void **state)
     changes[2].flags = WALRUS_SET_GID;
     set_undo(true);
     OK(change(open_of(worker)));
-    OK(digest_log(replica->service->log, &before, &error));
+    OK(digest_log(replica->service->log, NULL, &before, &error));
     for (size_t i = 0; i < COUNT_OF(changes); i++, before = after) {
         OK(change(changes[i]));
-        OK(digest_log(replica->service->log, &after, &error));
+        OK(digest_log(replica->service->log, NULL, &after, &error));
         if (after == before)
             fail_msg("the digest does not show change %zu: %s", i, mutation_name(changes[i].kind));
     }
