@@ -13,7 +13,7 @@
 #include "fuzz.h"
 #include "service/core/local.h"
 #include "network/remote/gateway/gateway.h"
-#include "network/remote/gateway/journal.h"
+#include "network/remote/gateway/session_file.h"
 #include "network/remote/protocol/protocol.h"
 
 #define INPUT_BYTES_MAX 8192 /* fits into the socket with its headers */
@@ -107,17 +107,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                           .claim_timeout_ms = 600000,
                                           .request_timeout_ms = 600000};
     struct gateway *gateway = NULL;
-    struct journal *journal = NULL;
+    struct session_file *sessions = NULL;
     struct walrus_error error;
     MUST(gateway_start(&config, &gateway, &error) == WALRUS_OK);
     converse(gateway, data, size);
     gateway_stop(gateway);
-    /* A restart must accept whatever the client has left in the journal. */
-    MUST(journal_open(config.service, config.directory_fd, &journal, &error) == WALRUS_OK);
-    journal_close(journal);
+    /* A restart must accept whatever the client has left in the session file. */
+    MUST(session_file_open(config.service, config.directory_fd, &sessions, &error) == WALRUS_OK);
+    session_file_close(sessions);
     (void)service_close(config.service, &error);
     gateway_free(gateway);
-    MUST(unlinkat(config.directory_fd, JOURNAL_NAME, 0) == 0 && close(config.directory_fd) == 0 &&
+    MUST(unlinkat(config.directory_fd, SESSION_FILE_NAME, 0) == 0 && close(config.directory_fd) == 0 &&
          rmdir(directory) == 0);
     memory_disk_destroy(disk);
     return 0;
