@@ -22,10 +22,12 @@ zstd = dependency('libzstd', version: '>=1.4')
 
 # Optional libraries of the two programs. A build of the library alone does not look for them.
 with_programs = get_option('mount') or get_option('tools')
+with_network = get_option('network')
+not_needed = dependency('', required: false)
 cluster_option = get_option('cluster').disable_auto_if(not with_programs)
-raft = dependency('raft', version: '>=0.22.1', required: cluster_option)
-uv = dependency('libuv', version: '>=1.44', required: cluster_option)
-openssl = dependency('openssl', version: '>=3.0', required: cluster_option)
+raft = with_network ? dependency('raft', version: '>=0.22.1', required: cluster_option) : not_needed
+uv = with_network ? dependency('libuv', version: '>=1.44', required: cluster_option) : not_needed
+openssl = with_network ? dependency('openssl', version: '>=3.0', required: cluster_option) : not_needed
 have_cluster = raft.found() and uv.found() and openssl.found()
 raft_version = raft.version()
 
@@ -49,10 +51,10 @@ if have_cluster and not get_option('static_raft').disabled()
 endif
 
 microhttpd = dependency('libmicrohttpd', required: get_option('metrics_http').disable_auto_if(not get_option('mount')))
-editline = dependency('libedit', required: get_option('line_editing').disable_auto_if(not get_option('tools')))
-have_kafka = true
+editline = with_network ? dependency('libedit', required: get_option('line_editing').disable_auto_if(not get_option('tools'))) : not_needed
+have_kafka = with_network
 kafka_libraries = []
-foreach name : ['zlib', 'liblz4', 'libzstd', 'snappy', 'openssl']
+foreach name : with_network ? ['zlib', 'liblz4', 'libzstd', 'snappy', 'openssl'] : []
   kafka_libraries += dependency(name, required: get_option('kafka'))
   have_kafka = have_kafka and kafka_libraries[-1].found()
 endforeach
@@ -78,7 +80,9 @@ meson.override_dependency('walrus', declare_dependency(include_directories: engi
   link_with: get_option('default_library') == 'shared' ? walrus_shared : walrus_static))
 if with_programs or with_tests
   subdir('service')
-  subdir('network')
+  if with_network
+    subdir('network')
+  endif
   service = static_library('walrus-service', service_sources, include_directories: project_root, dependencies: service_dependencies)
   service_dep = declare_dependency(link_with: service, include_directories: project_root, dependencies: service_dependencies)
 endif

@@ -34,7 +34,7 @@ fs_arguments = seccomp.found() ? ['-DWALRUSFS_SECCOMP'] : []
 fs_parts = static_library('walrus-fs', fs_sources, c_args: fs_arguments, dependencies: fs_dependencies)
 fs_dep = declare_dependency(link_with: fs_parts, compile_args: fs_arguments, dependencies: fs_dependencies)
 walrusfs = executable('walrusfs', 'main.c', objects: fs_parts.extract_all_objects(recursive: false), c_args: fs_arguments,
-  dependencies: [fs_dependencies, raft_crc, raft_allocation], install: true)
+  dependencies: [fs_dependencies, with_network ? [raft_crc, raft_allocation] : []], install: true)
 
 # For mount(8), which looks in /sbin only; and for systemd, which looks in both of these prefixes.
 prefix = get_option('prefix')
@@ -52,9 +52,11 @@ mount_helper = configure_file(input: 'mount.walrusfs.in', output: 'mount.walrusf
   install: true, install_dir: helper_dir, install_mode: 'rwxr-xr-x')
 systemd_unit = configure_file(input: 'walrusfs@.service.in', output: 'walrusfs@.service', configuration: installed_paths,
   install: true, install_dir: prefix / 'lib/systemd/system')
-configure_file(input: 'walrusfs-remote@.service.in', output: 'walrusfs-remote@.service', configuration: installed_paths,
-  install: true, install_dir: prefix / 'lib/systemd/system')
-if get_option('tools')
+if with_network
+  configure_file(input: 'walrusfs-remote@.service.in', output: 'walrusfs-remote@.service', configuration: installed_paths,
+    install: true, install_dir: prefix / 'lib/systemd/system')
+endif
+if with_network and get_option('tools')
   configure_file(input: 'walrus-node@.service.in', output: 'walrus-node@.service', configuration: installed_paths,
     install: true, install_dir: prefix / 'lib/systemd/system')
 endif

@@ -1,5 +1,5 @@
 service_sources = []
-service_dependencies = [walrus_dep, threads]
+service_dependencies = [walrus_dep, threads, dependency('jansson', version: '>=2.14')]
 subdir('base')
 subdir('host')
 subdir('rules')

@@ -162,6 +162,8 @@ def matching(tests, word, everything):
 
 def runs_in(step, test, everything, is_named):
     suites = suites_of(test)
+    if step == "local":
+        return "lint" not in suites
     if step == "tsan":
         return "threads" in suites
     if everything or step == "lint" or "lint" in suites:
@@ -202,7 +204,7 @@ def write_lines(path, lines):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--all", action="store_true")
-    parser.add_argument("--step", action="append", required=True, choices=("plain", "asan", "tsan", "lint"))
+    parser.add_argument("--step", action="append", required=True, choices=("plain", "asan", "tsan", "lint", "local"))
     parser.add_argument("words", nargs="*", metavar="FOLDER|NAME")
     arguments = parser.parse_args()
     builds = {step: load(TOP / f"build-{step}") for step in arguments.step}

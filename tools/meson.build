@@ -37,5 +37,7 @@ benchmark('bench all', walrus_tool, args: ['bench', 'all', '--output', meson.pro
 install_data('../docs/grafana/walrus.json', install_dir: get_option('datadir') / 'walrus' / 'grafana')
 install_data('trace/sync-latency.bt', 'trace/slow-calls.bt', install_dir: get_option('datadir') / 'walrus' / 'trace', install_mode: 'rwxr-xr-x')
 
-subdir('client')
+if with_network
+  subdir('client')
+endif
 subdir('completion')

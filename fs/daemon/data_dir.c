@@ -12,8 +12,7 @@
 
 #include "service/base/say.h"
 #include "service/net/address_list.h"
-#include "network/remote/client/client_nodes.h"
-#include "network/remote/client/mistaken_url.h"
+#include "service/net/log_url.h"
 
 /* How long to wait for the lock of a predecessor that is still closing the log after its mount is gone. */
 #define LOCK_WAIT_MS 3000

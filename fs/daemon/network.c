@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "fs/daemon/kafka.h"
+#include "fs/daemon/network_options.h"
 #include "fs/node_options.h"
 #include "fs/process/workers.h"
 #include "fs/reclaim.h"

@@ -15,6 +15,7 @@
 
 #include "fs/ops/fs_interim.h"
 #include "fs/reclaim.h"
+#include "fs/daemon/network_options.h"
 #include "fs/daemon/remote_outage.h"
 #include "fs/revive/ledger.h"
 #include "fs/transport/requester.h"
@@ -313,7 +314,7 @@ static void finish(struct server *server)
 const struct extension remote_extension = {
     .name = "a remote log",
     .allows_successor = true,
-    .options = (const char *const[]){"credential", "remote_timeout", NULL},
+    .options = remote_option_names,
     .is_enabled = is_enabled,
     .check_build = check_options,
     .prepare = prepare,

@@ -12,37 +12,6 @@
 #define HOUR_MS UINT64_C(3600000)
 #define ZONE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
-const char *const serve_option_names[] = {"serve",
-                                          "client-host",
-                                          "client-port",
-                                          "max-connections",
-                                          "idle-timeout",
-                                          "request-timeout",
-                                          "cluster-key",
-                                          "insecure",
-                                          "require-credential",
-                                          "node-id",
-                                          "join",
-                                          "initial-peer",
-                                          "raft-host",
-                                          "raft-port",
-                                          "raft-advertise-host",
-                                          "election-timeout",
-                                          "write-timeout",
-                                          "claim-timeout",
-                                          "recover",
-                                          "raft-log-bytes",
-                                          "scrub-interval",
-                                          "zone",
-                                          "move-rate",
-                                          "kafka-port",
-                                          "kafka-host",
-                                          "kafka-advertise-host",
-                                          "kafka-cert",
-                                          "kafka-key",
-                                          "kafka-partitions",
-                                          NULL};
-
 enum unit { UNIT_COUNT, UNIT_BYTES, UNIT_SECONDS, UNIT_MS }; /* of a bare number; times are stored in ms */
 
 struct number {

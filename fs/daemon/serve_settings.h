@@ -6,9 +6,6 @@
 #include "network/cluster/replica/cluster_config.h"
 #include "network/tcp/text_server.h"
 
-/* Ends with NULL. */
-extern const char *const serve_option_names[];
-
 struct kafka_settings {
     char address[ADDRESS_MAX]; /* to listen on; empty without --kafka-port */
     const char *host;

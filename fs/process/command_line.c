@@ -9,7 +9,7 @@
 
 #include "fs/process/option_values.h"
 #include "service/base/say.h"
-#include "network/remote/client/client.h"
+#include "service/net/log_url.h"
 #include "service/parse/config_file.h"
 #include "service/parse/words.h"
 

@@ -4,6 +4,7 @@ service_sources += files(
   'credential.c',
   'link.c',
   'listener.c',
+  'log_url.c',
   openssl.found() ? 'tls.c' : 'tls_missing.c',
 )
 if openssl.found()

@@ -30,13 +30,18 @@ example_pages = {
   'docs/undo': 4,
   'docs/upgrading': 1,
 }
-page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
+page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}
+page_programs = [walrusfs, walrus_tool]
+if with_network
+  page_environment += {'WALRUS_CLI': walrus_cli.full_path()}
+  page_programs += walrus_cli
+endif
 page_flags = have_cluster and have_kafka and microhttpd.found() ? [] : ['--no-servers']
 foreach page, count : example_pages
   # This page damages the plain block that it has just written, so it keeps the default delay under --pack-at-once.
   delay = page == 'docs/durability' ? {'WALRUS_COMPRESS_DELAY': '10s'} : {}
   test('mount page ' + page, python, args: [files('pages.py', '../../' + page + '.md'), count.to_string(), page_flags],
-    env: page_environment + delay, depends: [walrusfs, walrus_tool, walrus_cli], suite: 'plain', timeout: 300)
+    env: page_environment + delay, depends: page_programs, suite: 'plain', timeout: 300)
 endforeach
 # These two read with sendfile or splice. tests/systems/campaign.py runs all examples with them.
 foreach name, cat : {'busybox': 'busybox', 'uutils': '/usr/lib/cargo/bin/coreutils/cat'}

@@ -14,16 +14,20 @@ fuzzers = {
   'control': [files('fuzz_control.c'), []],
   'request': [files('fuzz_request.c'), []],
   'manifest': [files('fuzz_manifest.c'), []],
-  'tcp': [files('fuzz_tcp.c'), []],
-  'chunks': [files('fuzz_machine.c'), []],
-  'image': [files('fuzz_machine.c'), ['-DFUZZ_IMAGE']],
-  'gateway': [files('fuzz_gateway.c'), []],
   'metadata': [files('fuzz_metadata.c'), []],
   'mutation': [files('fuzz_mutation.c'), []],
   'pack': [files('fuzz_pack.c'), []],
   'queue': [files('fuzz_queue.c'), []],
   'text': [files('fuzz_text.c'), []],
 }
+if with_network
+  fuzzers += {
+    'tcp': [files('fuzz_tcp.c'), []],
+    'chunks': [files('fuzz_machine.c'), []],
+    'image': [files('fuzz_machine.c'), ['-DFUZZ_IMAGE']],
+    'gateway': [files('fuzz_gateway.c'), []],
+  }
+endif
 if have_cluster
   fuzzers += {'peer': [files('fuzz_peer.c'), []]}
 endif

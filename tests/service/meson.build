@@ -3,8 +3,12 @@ subdir('text')
 subdir('control')
 subdir('conformance')
 subdir('core')
-subdir('released')
 subdir('consumer')
+if not with_network
+  subdir_done()
+endif
+
+subdir('released')
 subdir('router')
 subdir('replica')
 if have_cluster

@@ -48,11 +48,16 @@ bench_sources = files(
   'space/space_reads.c',
   'space/space_sizes.c',
 )
-bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c', 'cluster/nodes.c', 'cluster/servers.c',
-  'cluster/clients.c', 'cluster/relay.c', 'cluster/remote.c', 'cluster/spread.c', 'cluster/workers.c',
+# The benchmarks of mounts and of disk space start their daemons with these.
+bench_sources += files('cluster/clients.c', 'cluster/nodes.c', 'cluster/servers.c', 'kafka/librdkafka.c', 'kafka/server.c',
   have_cluster ? 'cluster/bare_raft.c' : 'cluster/bare_raft_missing.c')
-
-subdir('kafka')
+if with_network
+  bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c', 'cluster/relay.c', 'cluster/remote.c',
+    'cluster/spread.c', 'cluster/workers.c', 'kafka/cmd_bench_kafka.c', 'kafka/rates.c',
+    have_kafka ? 'kafka/memory.c' : 'kafka/memory_missing.c')
+else
+  bench_sources += files('commands_missing.c')
+endif
 
 # commands.c here takes the place of walrus's table, so the linker leaves walrus's other commands in the archive.
 # The wrapper is the simulated clock of space/space_quiet.c.

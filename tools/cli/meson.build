@@ -15,7 +15,7 @@ tool_sources += abbreviation_sources + files(
   'overview.c',
   'pipe_input.c',
   'progress.c',
-  'remote_log.c',
+  with_network ? 'remote_log.c' : 'network_missing.c',
   'rule_options.c',
   'shared_options.c',
   'suggest.c',

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "service/net/credential.h"
+#include "network/remote/client/client.h"
 #include "network/remote/router/remote_router.h"
 
 /* After a signal to stop, a command still needs a moment to acknowledge what it has finished. */

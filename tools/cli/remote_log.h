@@ -2,8 +2,8 @@
 #ifndef WALRUS_TOOLS_REMOTE_LOG_H
 #define WALRUS_TOOLS_REMOTE_LOG_H
 
-#include "network/remote/client/client.h"
-#include "network/remote/client/mistaken_url.h"
+#include "service/core/service.h"
+#include "service/net/log_url.h"
 
 /* Take the values of --credential and --remote-timeout. The texts must outlive the process's use of the log. */
 void remote_log_set_credential(const char *path);

@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "network/remote/client/client.h"
+#include "service/net/log_url.h"
 #include "service/control/socket_backend.h"
 #include "service/host/mount_table.h"
 #include "service/mounted/request_file.h"

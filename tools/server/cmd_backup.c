@@ -6,9 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "network/remote/client/client.h"
 #include "service/core/backup.h"
-#include "network/remote/client/mistaken_url.h"
+#include "service/net/log_url.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
 #include "tools/server/backup_shards.h"

@@ -19,7 +19,7 @@
 #include "service/control/socket_calls.h"
 #include "service/host/replace_file.h"
 #include "service/parse/config_file.h"
-#include "network/remote/client/mistaken_url.h"
+#include "service/net/log_url.h"
 
 #define PORTS_FILE "ports"
 #define NEW_PORTS_FILE "ports.new"

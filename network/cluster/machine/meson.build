@@ -11,4 +11,3 @@ service_sources += files(
   'segments.c',
   'view.c',
 )
-service_dependencies += dependency('jansson', version: '>=2.14')

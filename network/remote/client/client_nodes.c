@@ -6,11 +6,6 @@
 #include "service/core/rows.h"
 #include "service/net/address_list.h"
 
-bool client_is_url(const char *text)
-{
-    return text != NULL && strncmp(text, CLIENT_SCHEME, strlen(CLIENT_SCHEME)) == 0;
-}
-
 static void add(struct client_nodes *nodes, const char *address)
 {
     for (unsigned i = 0; i < nodes->count; i++) {

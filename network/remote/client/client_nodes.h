@@ -4,8 +4,8 @@
 
 #include "service/base/wire.h"
 #include "service/net/address.h"
+#include "service/net/log_url.h"
 
-#define CLIENT_SCHEME "walrus://"
 #define CLIENT_NODES_MAX 64U /* half of them may come from the URL */
 
 struct client_nodes {
@@ -15,8 +15,6 @@ struct client_nodes {
     unsigned next;
     unsigned redirect_count;
 };
-
-bool client_is_url(const char *text);
 
 /* WALRUS_E_INVALID unless the text is a list of addresses after the scheme. Resolves nothing. */
 enum walrus_code client_check_url(const char *url, struct walrus_error *error);

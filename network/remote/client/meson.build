@@ -11,5 +11,4 @@ service_sources += files(
   'client_stream.c',
   'client_topics.c',
   'client_traffic.c',
-  'mistaken_url.c',
 )

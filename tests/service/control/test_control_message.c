@@ -11,7 +11,9 @@
 
 #include <cmocka.h>
 
+#ifdef TEST_PEERS
 #include "network/cluster/replica/peer_message.h"
+#endif
 #include "service/core/rows.h"
 
 static void structures_survive(void **state)
@@ -107,6 +109,7 @@ static void a_failure_has_a_valid_errno(void **state)
     }
 }
 
+#ifdef TEST_PEERS
 static void a_failure_of_a_peer_has_an_errno(void **state)
 {
     (void)state;
@@ -118,6 +121,7 @@ static void a_failure_of_a_peer_has_an_errno(void **state)
     assert_int_equal(error.system_errno, EIO);
     buffer_free(&reply);
 }
+#endif
 
 int main(void)
 {
@@ -126,7 +130,9 @@ int main(void)
         cmocka_unit_test(structures_grow),
         cmocka_unit_test(texts_are_texts),
         cmocka_unit_test(a_failure_has_a_valid_errno),
+#ifdef TEST_PEERS
         cmocka_unit_test(a_failure_of_a_peer_has_an_errno),
+#endif
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

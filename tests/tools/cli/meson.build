@@ -16,10 +16,11 @@ foreach self : [[], ['--self']]
     depends: walrus_tool, suite: self == [] ? 'programs' : ['programs', 'extra'], timeout: 180)
 endforeach
 
-test('tools abbreviations', python, args: [files('abbreviations.py', '../../../tools/cli/option_history.c'), walrus_cli],
-  env: tool_environment, depends: walrus_tool, suite: 'programs', timeout: 120)
-
-test('tools client replies', python, args: [files('client_replies.py'), walrus_cli], suite: 'programs', timeout: 120)
+if with_network
+  test('tools abbreviations', python, args: [files('abbreviations.py', '../../../tools/cli/option_history.c'), walrus_cli],
+    env: tool_environment, depends: walrus_tool, suite: 'programs', timeout: 120)
+  test('tools client replies', python, args: [files('client_replies.py'), walrus_cli], suite: 'programs', timeout: 120)
+endif
 
 if get_option('mount')
   test('tools first steps', bash, args: files('first_steps.sh'), depends: [walrus_tool, walrusfs],

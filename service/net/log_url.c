@@ -1,4 +1,4 @@
-#include "network/remote/client/mistaken_url.h"
+#include "service/net/log_url.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
@@ -12,6 +12,11 @@
 
 #include "service/core/service.h"
 #include "service/net/address_list.h"
+
+bool client_is_url(const char *text)
+{
+    return text != NULL && strncmp(text, CLIENT_SCHEME, strlen(CLIENT_SCHEME)) == 0;
+}
 
 static bool is_ip_or_localhost(const char *text, size_t length)
 {

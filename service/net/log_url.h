@@ -1,10 +1,17 @@
-/* mistaken_url.h - finds a server's address that was given where a directory would be created. */
-#ifndef WALRUS_SERVICE_MISTAKEN_URL_H
-#define WALRUS_SERVICE_MISTAKEN_URL_H
+/* log_url.h - tells the address of a remote log from a directory, also if the address is mistyped. */
+#ifndef WALRUS_SERVICE_LOG_URL_H
+#define WALRUS_SERVICE_LOG_URL_H
 
 #include <stdbool.h>
 
 #include <walrus/walrus.h>
+
+#define CLIENT_SCHEME "walrus://"
+
+/* The reason that a build with -Dnetwork=false gives for each refusal. */
+#define NETWORK_MISSING "walrus was built without network support; build it with -Dnetwork=true"
+
+bool client_is_url(const char *text);
 
 /* What else speaks for a server. Each level also suspects what the ones before it do. */
 enum url_suspicion {
