@@ -29,6 +29,13 @@ if [ -w /dev/fuse ]; then
         expect 0 "$WALRUS" bench cluster "${few[@]}" jobs-single
         json '[row["threads"] for row in o if row["side"].startswith("NATS") and row["ratio"] > 0] == [1, 8, 64]'
     fi
+    expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats --retries live
+    json '[row["threads"] for row in o if row["side"] == "walrus .work"] == [2, 16, 128]'
+    json 'all(row["entries_per_second"] > 0 and row["scenario"].endswith("with retries") for row in o)'
+    [ $redis_rows = 0 ] || err_has "redis-server is Redis server v="
+    expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats --consistency=at-least-once:1000 --workers=3 jobs-single
+    json 'all(row["threads"] == 3 and row["scenario"].endswith("at-least-once:1000") for row in o)'
+    json 'all(row["side"].endswith("everysec") for row in o[1:])'
     { printf '\nack\nwith\ta tab\r\n%032767d\n' 0; seq 500; printf 'no end'; } >"$tmp/lines"
     expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats --lines="$tmp/lines" results
     json '[row["threads"] for row in o if row["side"] == "walrus .work"] == [1, 8, 64]'
@@ -47,6 +54,8 @@ expect 64 "$WALRUS" bench cluster --delay=2ms single
 expect 64 "$WALRUS" bench cluster --delay=2s remote
 expect 64 "$WALRUS" bench cluster --csv="$tmp/both.csv" scale jobs-single
 expect 64 "$WALRUS" bench cluster --lines="$0" jobs-single
+expect 64 "$WALRUS" bench cluster --retries single
+expect 64 "$WALRUS" bench cluster --workers=65 live
 expect 64 "$WALRUS" bench cluster nonsense
 expect 69 "$WALRUS" bench cluster "${few[@]}" --election-timeout=1ms --no-nats failover
 err_has "a server exited"

@@ -13,7 +13,7 @@ for line in open(sys.argv[1]):
 PY
 expect "rows of the CSV file" 32 "$(wc -l <"$WORK/csv")"
 expect "walrus alone" 3 "$("$WALRUS" --json bench mount --peer=none --runs=1 --duration=10ms --size=1M --dir="$WORK" write each10x1 | wc -l)"
-expect "the sides that run commands" 2 "$("$WALRUS" --json bench mount --runs=1 --size=2K --dir="$WORK" commands | wc -l)"
+expect "the sides that run commands" 4 "$("$WALRUS" --json bench mount --runs=1 --size=2K --dir="$WORK" commands commands-retries | wc -l)"
 seq 300 >"$WORK/lines"
 rows=(cat-drain sed-drain)
 [ "${1:-}" != --cluster ] || rows+=(cat-drain-follower cat-drain-remote)

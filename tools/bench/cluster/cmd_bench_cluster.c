@@ -9,10 +9,11 @@
 #include "tools/bench/common/gnuplot.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/cli/bench_program.h"
+#include "tools/cli/shared_options.h"
 
 #define THREADS 4u
-#define WORKERS 64u
 #define SCALE_SHARDS_MAX 96u
+#define DEFAULT_SYNC_MS 200u /* of the daemon */
 #define DELAY_NS_MAX 1000000000u
 #define MIB ((double)(1u << 20))
 
@@ -23,6 +24,7 @@ struct cluster_bench {
     uint64_t memory_bytes;
     uint64_t delay_ns;      /* of a round trip, for the row remote */
     const char *lines_path; /* for the row results; NULL: made-up jobs */
+    unsigned worker_count;  /* on a single server; 0: 1, 8 and 64 */
     bool with_nats;
     unsigned node_count; /* these are for the row scale */
     unsigned shard_count;
@@ -309,11 +311,16 @@ static int run_jobs(struct cluster_bench *cluster)
 static int run_jobs_single(struct cluster_bench *cluster)
 {
     if (access("/dev/fuse", W_OK) != 0)
-        return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "the rows jobs-single and results need /dev/fuse");
-    int status = workers_against_peers(&cluster->bench, cluster->with_nats, &cluster->bars);
+        return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "the rows jobs-single, results and live need /dev/fuse");
+    const struct walrus_sync_policy each = cluster->bench.sync;
+    if (cluster->options.consistency != NULL) /* then Redis does not wait for syncs either */
+        cluster->bench.sync = (struct walrus_sync_policy){WALRUS_SYNC_EVERY, DEFAULT_SYNC_MS};
+    int status = workers_against_peers(&cluster->bench, cluster->worker_count, cluster->with_nats, &cluster->bars);
+    cluster->bench.sync = each;
     return bars_end(cluster->bench.cli, status, cluster->options.csv_path, cluster->options.plot_path,
-                    cluster->with_nats ? "Jobs taken and acknowledged (longer is better)"
-                                       : "Jobs taken and durably acknowledged (longer is better)",
+                    cluster->with_nats || cluster->options.consistency != NULL
+                        ? "Jobs taken and acknowledged (longer is better)"
+                        : "Jobs taken and durably acknowledged (longer is better)",
                     &cluster->bars);
 }
 
@@ -335,6 +342,14 @@ static int run_results(struct cluster_bench *cluster)
     return status;
 }
 
+static int run_live(struct cluster_bench *cluster)
+{
+    cluster->options.has_producers = true;
+    int status = run_jobs_single(cluster);
+    cluster->options.has_producers = false;
+    return status;
+}
+
 /* ---- the rows ---- */
 
 static const struct row {
@@ -342,15 +357,21 @@ static const struct row {
     unsigned threads;
     int (*run)(struct cluster_bench *cluster);
 } rows[] = {
-    {"batches", THREADS, run_batches}, {"pipelined", THREADS, run_pipelined},
-    {"single", 1, run_single},         {"failover", 1, run_failover},
-    {"memory", THREADS, run_memory},   {"listing", 1, run_listing},
-    {"remote", 1, run_remote},         {"scale", 1, run_scale},
-    {"jobs", WORKERS, run_jobs},       {"jobs-single", WORKERS, run_jobs_single},
-    {"results", WORKERS, run_results},
+    {"batches", THREADS, run_batches},
+    {"pipelined", THREADS, run_pipelined},
+    {"single", 1, run_single},
+    {"failover", 1, run_failover},
+    {"memory", THREADS, run_memory},
+    {"listing", 1, run_listing},
+    {"remote", 1, run_remote},
+    {"scale", 1, run_scale},
+    {"jobs", WORKERS_MAX, run_jobs},
+    {"jobs-single", WORKERS_MAX, run_jobs_single},
+    {"results", WORKERS_MAX, run_results},
+    {"live", 2 * WORKERS_MAX, run_live},
 };
 #define ROW_COUNT (sizeof(rows) / sizeof(rows[0]))
-#define DEFAULT_ROW_COUNT (ROW_COUNT - 4)
+#define DEFAULT_ROW_COUNT (ROW_COUNT - 5)
 
 static const struct row *find_row(const char *name)
 {
@@ -391,31 +412,40 @@ enum {
     KEY_NO_NATS,
     KEY_NODES,
     KEY_SHARDS,
+    KEY_RETRIES,
+    KEY_WORKERS,
 };
+
+static bool is_named(const struct cli *cli, const char *row)
+{
+    for (unsigned i = 0; i < cli->argument_count; i++) {
+        if (strcmp(cli->arguments[i], row) == 0)
+            return true;
+    }
+    return false;
+}
 
 static void check_rows(const struct cluster_bench *cluster, struct argp_state *state)
 {
     const struct cli *cli = cluster->bench.cli;
-    bool has_scale = false;
-    bool has_jobs_single = false;
-    bool has_results = false;
-    bool has_remote = cli->argument_count == 0;
+    int single_rows = is_named(cli, "jobs-single") + is_named(cli, "results") + is_named(cli, "live");
 
     for (unsigned i = 0; i < cli->argument_count; i++) {
         if (find_row(cli->arguments[i]) == NULL)
             argp_error(state, "unknown row '%s'; --help lists the rows", cli->arguments[i]);
-        has_scale = has_scale || strcmp(cli->arguments[i], "scale") == 0;
-        has_jobs_single = has_jobs_single || strcmp(cli->arguments[i], "jobs-single") == 0;
-        has_results = has_results || strcmp(cli->arguments[i], "results") == 0;
-        has_remote = has_remote || strcmp(cli->arguments[i], "remote") == 0;
     }
-    if (!has_remote && cluster->delay_ns != 0)
+    if (cli->argument_count > 0 && !is_named(cli, "remote") && cluster->delay_ns != 0)
         argp_error(state, "--delay needs the row remote");
-    if (!has_results && cluster->lines_path != NULL)
+    if (!is_named(cli, "results") && cluster->lines_path != NULL)
         argp_error(state, "--lines needs the row results");
-    if (has_scale + has_jobs_single + has_results != 1 &&
+    if (single_rows == 0 && cluster->worker_count != 0)
+        argp_error(state, "--workers needs one of the rows jobs-single, results and live");
+    if (single_rows == 0 && !is_named(cli, "jobs") &&
+        (cluster->options.has_retries || cluster->options.consistency != NULL))
+        argp_error(state, "--retries and --consistency need one of the rows jobs, jobs-single, results and live");
+    if (is_named(cli, "scale") + single_rows != 1 &&
         (cluster->options.csv_path != NULL || cluster->options.plot_path != NULL))
-        argp_error(state, "--csv and --plot need exactly one of the rows scale, jobs-single and results");
+        argp_error(state, "--csv and --plot need exactly one of the rows scale, jobs-single, results and live");
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -460,6 +490,17 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_SHARDS:
         valid = cli_parse_u64(argument, &number) && number > 0 && number <= SCALE_SHARDS_MAX;
         cluster->shard_count = (unsigned)number;
+        break;
+    case KEY_RETRIES:
+        cluster->options.has_retries = true;
+        break;
+    case CLI_KEY_CONSISTENCY:
+        shared_parse_consistency(argument, state, &cluster->bench.consistency);
+        cluster->options.consistency = cluster->bench.consistency.mode == WALRUS_STRICTLY_AT_ONCE ? NULL : argument;
+        break;
+    case KEY_WORKERS:
+        valid = cli_parse_u64(argument, &number) && number > 0 && number <= WORKERS_MAX;
+        cluster->worker_count = (unsigned)number;
         break;
     case BENCH_KEY_CSV:
         cluster->options.csv_path = argument;
@@ -526,8 +567,12 @@ static const struct argp_option bench_cluster_options[] = {
     {"no-nats", KEY_NO_NATS, NULL, 0, "do not measure NATS, even if it is installed", 0},
     {"nodes", KEY_NODES, "N", 0, "the largest cluster of the row scale, 3 to 15 (default 9)", 0},
     {"shards", KEY_SHARDS, "N", 0, "shards of the row scale, 1 to 96 (default 12)", 0},
+    {"retries", KEY_RETRIES, NULL, 0, "give the workers' group " BENCH_RETRIES, 0},
+    {"consistency", CLI_KEY_CONSISTENCY, "HOW", 0,
+     "of the workers' group: strict (the default), or at-least-once:N, for which Redis gets appendfsync everysec", 0},
+    {"workers", KEY_WORKERS, "N", 0, "run jobs-single, results and live only with N workers, 1 to 64", 0},
     BENCH_CSV_OPTION(
-        "write the busiest node's costs in the row scale, or the rates of jobs-single or results, to FILE"),
+        "write the busiest node's costs in the row scale, or the rates of jobs-single, results or live, to FILE"),
     BENCH_PLOT_OPTION,
     BENCH_DIR_OPTION,
     {0},
@@ -556,13 +601,15 @@ const struct command cmd_bench_cluster = {
         "stored bytes, written bytes and CPU time with the ideal, which is 3/N of the figure for three nodes. It also "
         "compares one shard with none, and measures the memory and the idle CPU of a node with a third more shards "
         "than --shards.\n\n"
-        "The rows jobs, jobs-single and results also run only when they are named. Each thread is a strict worker that "
+        "The rows jobs, jobs-single, results and live also run only when they are named. Each thread is a worker that "
         "reads one job of 100 bytes from .work and acknowledges it. jobs compares 64 workers with 64 writers of single "
         "lines, on the leader and on a follower. jobs-single compares 1, 8 and 64 workers on a single server with "
         "XREADGROUP and XACK of Redis with appendfsync always, and with a pull consumer of NATS, which does not sync, "
         "if they are installed. results does the same without NATS, but "
         "each job also stores its line as a result: with emit and ack in one write, and with XADD and XACK in one "
-        "MULTI. Afterwards there must be one result for each job that was done.\n\n"
+        "MULTI. Afterwards there must be one result for each job that was done. live starts with an empty queue, and "
+        "gives each worker a producer that adds one job at a time, at most two ahead of it. Strict workers have "
+        "producers that wait for the sync. PATH decides which Redis and NATS are measured.\n\n"
         "The libraft loop has no client and stores only its Raft log. It packs the payloads into entries of 256 KiB "
         "and "
         "keeps four in flight. walrus and the loop sync before they acknowledge; NATS does not.\n\n"

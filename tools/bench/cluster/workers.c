@@ -99,6 +99,19 @@ static int create_results(struct bench *bench)
     return fd >= 0 && close(fd) == 0 ? CLI_OK : fail_in_mount(bench, "create the topic of the results");
 }
 
+/* Sets the group up with the command that a user would run. */
+static int configure_group(struct bench *bench)
+{
+    const struct bench_options *options = bench->options;
+    char walrus[PATH_MAX];
+
+    (void)program_find("walrus", "..", BINDIR_FROM_PRIVATE_DIR, walrus);
+    return clients_run(bench, "\"$2\" -D \"$1\" group config default $3 ${4:+--consistency \"$4\"}",
+                       (const char *[4]){mounted(bench)->mount, walrus, options->has_retries ? BENCH_RETRIES : "",
+                                         options->consistency},
+                       NULL);
+}
+
 static void close_files(struct bench *bench)
 {
     for (unsigned i = 0; i < bench->threads; i++) {
@@ -117,9 +130,15 @@ static int open_files(struct bench *bench, int status, bool are_workers)
         status = fill_queue(bench, are_workers ? jobs_queued(bench) : 0);
     if (status == CLI_OK && bench->options->has_results)
         status = create_results(bench);
+    if (status == CLI_OK && (bench->options->has_retries || bench->options->consistency != NULL))
+        status = configure_group(bench);
+    jobs_begin_live(bench);
     for (unsigned i = 0; status == CLI_OK && i < bench->threads; i++) {
-        bench->files[i] = are_workers ? open_in_mount(bench, ".work/jobs", O_RDWR)
-                                      : open_in_mount(bench, "jobs", O_WRONLY | O_APPEND);
+        bool is_producer = jobs_is_producer(bench, i);
+        int durably = is_producer && bench->sync.mode == WALRUS_SYNC_EACH ? O_DSYNC : 0;
+
+        bench->files[i] = are_workers && !is_producer ? open_in_mount(bench, ".work/jobs", O_RDWR)
+                                                      : open_in_mount(bench, "jobs", O_WRONLY | O_APPEND | durably);
         if (bench->files[i] < 0)
             status = fail_in_mount(bench, "open the queue");
     }
@@ -177,12 +196,12 @@ static int append_line(struct bench_load *load, uint64_t *bytes)
 
 static int run_worker(struct bench_load *load)
 {
-    return jobs_work(load, take_and_acknowledge);
+    return jobs_work(load, take_and_acknowledge, append_line);
 }
 
 static int run_writer(struct bench_load *load)
 {
-    return jobs_work(load, append_line);
+    return jobs_work(load, append_line, NULL);
 }
 
 /* ---- checking ---- */
@@ -215,7 +234,7 @@ static int finish_with(struct bench *bench, int status)
 static int finish_workers(struct bench *bench)
 {
     uint64_t done = peer_acknowledged(bench);
-    int status = check_stat(bench, ".stat/jobs", "\ngroup.default.lag ", jobs_queued(bench) - done);
+    int status = check_stat(bench, ".stat/jobs", "\ngroup.default.lag ", jobs_added(bench) - done);
 
     if (status == CLI_OK && bench->options->has_results)
         status = check_stat(bench, ".stat/results", "\nentries ", done);
@@ -271,11 +290,14 @@ static int compare(struct bench *bench, const char *name, unsigned node, int (*p
                    const struct bench_side *others, unsigned other_count, struct bars *bars)
 {
     static struct bench_scenario scenario;
+    static char title[128];
     const struct bench_options *given = bench->options;
     struct bench_options options = *given;
     struct servers *servers = bench->context;
 
-    scenario = (struct bench_scenario){.name = name, .latency_of = "job", .duration_ns = given->write_duration_ns};
+    snprintf(title, sizeof(title), "%s%s%s%s", name, given->has_retries ? ", with retries" : "",
+             given->consistency != NULL ? ", " : "", given->consistency != NULL ? given->consistency : "");
+    scenario = (struct bench_scenario){.name = title, .latency_of = "job", .duration_ns = given->write_duration_ns};
     scenario.sides[scenario.side_count++] =
         (struct bench_side){.name = "walrus .work", .prepare = prepare, .work = run_worker, .finish = finish_workers};
     for (unsigned i = 0; i < other_count; i++)
@@ -287,27 +309,37 @@ static int compare(struct bench *bench, const char *name, unsigned node, int (*p
         status = bench_scenario_run(bench, &scenario);
     bench->options = given;
     if (status == CLI_OK && bars != NULL)
-        add_bars(bars, bench->threads, given->runs, &scenario);
+        add_bars(bars, given->has_producers ? bench->threads / 2 : bench->threads, given->runs, &scenario);
     return status;
 }
 
-int workers_against_peers(struct bench *bench, bool with_nats, struct bars *bars)
+int workers_against_peers(struct bench *bench, unsigned only_workers, bool with_nats, struct bars *bars)
 {
     const bool has_results = bench->options->has_results;
-    const char *name = has_results ? "jobs with results, one server" : "jobs, one server";
+    const bool is_live = bench->options->has_producers;
+    const char *name = is_live       ? "live jobs, a producer for each worker"
+                       : has_results ? "jobs with results, one server"
+                                     : "jobs, one server";
     const unsigned most = bench->threads;
     struct bench_side peers[PEER_COUNT];
     unsigned peer_count = 0;
     int status = CLI_OK;
 
-    if (peer_redis_is_there())
-        peers[peer_count++] = jobs_redis_side(has_results);
-    else
+    if (peer_redis_is_there()) {
+        peer_note_version(bench, PEER_REDIS);
+        peers[peer_count++] = jobs_redis_side(bench);
+    } else {
         cli_note(bench->cli, "redis is not installed (apt-get install redis-server); skipping it");
-    if (with_nats && !has_results)
+    }
+    if (with_nats && !has_results && !is_live) {
+        peer_note_version(bench, PEER_NATS);
         peers[peer_count++] = jobs_nats_side();
-    for (bench->threads = 1; status == CLI_OK && bench->threads <= most; bench->threads *= 8)
+    }
+    const unsigned last = only_workers != 0 ? only_workers : WORKERS_MAX;
+    for (unsigned workers = only_workers != 0 ? only_workers : 1; status == CLI_OK && workers <= last; workers *= 8) {
+        bench->threads = is_live ? 2 * workers : workers;
         status = compare(bench, name, 0, prepare_single, peers, peer_count, bars);
+    }
     bench->threads = most;
     return status;
 }

@@ -66,6 +66,9 @@ struct bench_options {
     const char *jobs; /* the lines that fill a queue, over and over; see jobs.h */
     size_t jobs_bytes;
     bool has_results; /* a worker stores each job's line as its result */
+    bool has_retries; /* the workers' group has a backoff, a delivery limit and a dead-letter topic */
+    bool has_producers; /* the queue starts empty, and every second thread adds jobs */
+    const char *consistency; /* of the workers' group; NULL: strict */
 };
 
 /* One thread's share of a side, and what came of it. */

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 
 #include "service/base/clock.h"
 #include "tools/bench/compare/peers.h"
@@ -81,6 +82,25 @@ int peer_exchange(struct bench_load *load, uint64_t window, const struct peer_pr
             histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     return CLI_OK;
+}
+
+void peer_note_version(const struct bench *bench, enum peer server)
+{
+    char program[BENCH_PATH_BYTES];
+    char path[BENCH_PATH_BYTES + 16];
+    char version[256];
+    pid_t pid;
+
+    snprintf(path, sizeof(path), "%s/version", bench->dir);
+    if (!wire_find_program(peer_packages[server], program, sizeof(program)) ||
+        wire_start((char *[]){program, "--version", NULL}, path, &pid) != 0 || waitpid(pid, NULL, 0) < 0)
+        return;
+    FILE *output = fopen(path, "re");
+    if (output == NULL)
+        return;
+    if (fgets(version, sizeof(version), output) != NULL)
+        cli_note(bench->cli, "%s is %.*s", program, (int)strcspn(version, "\n"), version);
+    fclose(output);
 }
 
 int bench_peers_look(struct bench *bench)

@@ -1,7 +1,8 @@
 /*
  * jobs.h - the workload "take one job and acknowledge it". A side fills one queue before a run. Each thread is then a
  * worker, until the time is over or the queue is empty. With options->has_results, the acknowledgement also stores
- * the job's line in a second topic.
+ * the job's line in a second topic. With options->has_producers, the queue is live: it starts empty, and each worker
+ * has a producer beside it that adds one job at a time. Only finished jobs are counted.
  */
 #ifndef WALRUS_BENCH_JOBS_H
 #define WALRUS_BENCH_JOBS_H
@@ -17,16 +18,29 @@ static inline uint64_t jobs_queued(const struct bench *bench)
     const uint64_t most = 5000000;
     uint64_t count = bench->options->write_duration_ns / 10000;
 
-    return (count < most ? count : most) + bench->threads;
+    return bench->options->has_producers ? 0 : (count < most ? count : most) + bench->threads;
 }
 
-/* Runs `job` for the thread's share of the queue. It adds its size to *bytes, returns an exit code, and fills
- * load->error. */
-int jobs_work(struct bench_load *load, int (*job)(struct bench_load *load, uint64_t *bytes));
+/* Does or adds one job. It adds the job's size to *bytes, returns an exit code, and fills load->error. */
+typedef int jobs_step(struct bench_load *load, uint64_t *bytes);
+
+/* Repeats `job` for the thread's share of the queue. A producer of a live queue repeats `add` instead. */
+int jobs_work(struct bench_load *load, jobs_step *job, jobs_step *add);
+
+/* Call this before each run of a live queue. */
+void jobs_begin_live(const struct bench *bench);
+
+/* All jobs that the queue has had in this run. */
+uint64_t jobs_added(const struct bench *bench);
+
+static inline bool jobs_is_producer(const struct bench *bench, unsigned thread)
+{
+    return bench->options->has_producers && thread % 2 == 1;
+}
 
 /* peer_redis.c: XREADGROUP and XACK on a stream with a consumer group. A result is an XADD in one MULTI with the XACK.
  */
-struct bench_side jobs_redis_side(bool has_results);
+struct bench_side jobs_redis_side(const struct bench *bench);
 
 /* peer_nats.c: a durable pull consumer, with confirmed acknowledgements that are not synced. It stores no results. */
 struct bench_side jobs_nats_side(void);

@@ -366,7 +366,7 @@ static int take_and_acknowledge(struct bench_load *load, uint64_t *bytes)
 static int run_worker(struct bench_load *load)
 {
     char answer[PEER_ANSWER_BYTES];
-    int status = jobs_work(load, take_and_acknowledge);
+    int status = jobs_work(load, take_and_acknowledge, NULL);
 
     if (status != CLI_OK || load->wire->put_used == 0)
         return status;

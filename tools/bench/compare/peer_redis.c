@@ -244,7 +244,7 @@ static const char *fill_stream(struct bench_load *load, uint64_t count)
     }
     if (wrong != NULL)
         return wrong;
-    const char *reply = ask(load->wire, wire_queuef(load->wire, "XGROUP CREATE topic-0 workers 0\r\n"));
+    const char *reply = ask(load->wire, wire_queuef(load->wire, "XGROUP CREATE topic-0 workers 0 MKSTREAM\r\n"));
     return strcmp(reply, "+OK") == 0 ? NULL : reply;
 }
 
@@ -253,6 +253,7 @@ static int prepare_jobs(struct bench *bench)
     int status = prepare(bench);
     const char *wrong = status == CLI_OK ? fill_stream(&bench->loads[0], jobs_queued(bench)) : NULL;
 
+    jobs_begin_live(bench);
     if (wrong != NULL) {
         status = cli_error(bench->cli, CLI_IO, "cannot fill the stream of Redis: %s", wrong);
         clean_up(bench);
@@ -263,10 +264,12 @@ static int prepare_jobs(struct bench *bench)
 /* Commands are arrays, as every client library sends them. Redis takes longer to parse a line of words. */
 static bool put_xreadgroup(struct bench_load *load)
 {
+    bool waits = load->bench->options->has_producers;
+
     return wire_queuef(load->wire,
-                       "*9\r\n$10\r\nXREADGROUP\r\n$5\r\nGROUP\r\n$7\r\nworkers\r\n$4\r\nw%03u\r\n"
+                       "*%u\r\n$10\r\nXREADGROUP\r\n$5\r\nGROUP\r\n$7\r\nworkers\r\n$4\r\nw%03u\r\n%s"
                        "$5\r\nCOUNT\r\n$1\r\n1\r\n$7\r\nSTREAMS\r\n$7\r\ntopic-0\r\n$1\r\n>\r\n",
-                       load->index);
+                       waits ? 11 : 9, load->index, waits ? "$5\r\nBLOCK\r\n$1\r\n0\r\n" : "");
 }
 
 static bool put_xack(struct wire *wire, const char *id)
@@ -333,10 +336,19 @@ static int take_and_acknowledge(struct bench_load *load, uint64_t *bytes)
     return CLI_OK;
 }
 
+static int add_job(struct bench_load *load, uint64_t *bytes)
+{
+    if (!put_entry(load->wire, 0, load->bench->options->jobs, JOB_BYTES - 1) || !wire_send(load->wire))
+        return bench_system_error(load, "cannot add a job to Redis");
+    const char *wrong = take_id(load, NULL);
+    *bytes += JOB_BYTES;
+    return wrong == NULL ? CLI_OK : peer_error(load, "Redis", wrong);
+}
+
 static int run_worker(struct bench_load *load)
 {
     struct wire *wire = load->wire;
-    int status = jobs_work(load, take_and_acknowledge);
+    int status = jobs_work(load, take_and_acknowledge, add_job);
 
     if (status != CLI_OK || wire->put_used == 0)
         return status;
@@ -352,10 +364,13 @@ static int finish_jobs(struct bench *bench)
     return CLI_OK;
 }
 
-struct bench_side jobs_redis_side(bool has_results)
+struct bench_side jobs_redis_side(const struct bench *bench)
 {
+    static const char *const names[2][2] = {{"Redis XREADGROUP, XACK, everysec", "Redis XREADGROUP, XACK, always"},
+                                            {"Redis MULTI, XADD, XACK, everysec", "Redis MULTI, XADD, XACK, always"}};
+
     return (struct bench_side){
-        .name = has_results ? "Redis MULTI, XADD, XACK, always" : "Redis XREADGROUP, XACK, always",
+        .name = names[bench->options->has_results][bench->sync.mode == WALRUS_SYNC_EACH],
         .prepare = prepare_jobs,
         .work = run_worker,
         .finish = finish_jobs};

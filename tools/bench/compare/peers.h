@@ -17,6 +17,9 @@ bool peer_rocksdb_is_there(void);
 bool peer_redis_is_there(void);
 bool peer_nats_is_there(void);
 
+/* Tells the user which version of a server is measured. */
+void peer_note_version(const struct bench *bench, enum peer server);
+
 /* bench->sync says whether each append is to be durable; `many`: options->batch_entries at a time. */
 struct bench_side peer_rocksdb_side(const struct bench *bench, bool many);
 struct bench_side peer_redis_side(const struct bench *bench, bool many);

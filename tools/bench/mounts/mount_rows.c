@@ -120,6 +120,20 @@
             {.name = "walrus, without unique", .options = DEFAULTS, .script = writer " " NUMBERED " >>\"$DIR/t1\""}},  \
     }
 
+#define COMMANDS(row, settings, configure)                                                                             \
+    {                                                                                                                  \
+        .name = (row), .title = "Run a command that does nothing for each line, four at a time", .what = "commands",   \
+        .before = FILL_DURABLY configure, .count = 5000, .side_count = 2,                                              \
+        .sides = {{.name = "walrus consume -j 4",                                                                      \
+                   .options = DEFAULTS,                                                                                \
+                   .script = "\"$WALRUS\" -D \"$DATA\" consume -j 4 t0 -- true {} && " NOTHING_IS_LEFT,                \
+                   .label = "walrus consume -j 4, " settings},                                                         \
+                  {.name = "xargs -P 4 -n 1",                                                                          \
+                   .server = SERVER_NONE,                                                                              \
+                   .script = "xargs -P 4 -n 1 true <\"$F\"",                                                           \
+                   .label = "xargs -P 4 -n 1"}},                                                                       \
+    }
+
 struct mount_row all_rows[] = {
     WRITES("write", "One program calls write() for each line", 1, true),
     WRITES("write10", "Ten threads write to ten topics", 10, false),
@@ -165,20 +179,10 @@ struct mount_row all_rows[] = {
                 .script = "\"$WALRUS\" -D \"$DATA\" consume t0 >/dev/null",
                 .label = UNSYNCED},
                {.name = "a plain file, cat", .server = SERVER_NONE, .script = "cat \"$F\" >/dev/null"}}},
-    {.name = "commands",
-     .title = "Run a command that does nothing for each line, four at a time",
-     .what = "commands",
-     .before = FILL_DURABLY,
-     .count = 5000,
-     .side_count = 2,
-     .sides = {{.name = "walrus consume -j 4",
-                .options = DEFAULTS,
-                .script = "\"$WALRUS\" -D \"$DATA\" consume -j 4 t0 -- true {} && " NOTHING_IS_LEFT,
-                .label = "walrus consume -j 4, default settings"},
-               {.name = "xargs -P 4 -n 1",
-                .server = SERVER_NONE,
-                .script = "xargs -P 4 -n 1 true <\"$F\"",
-                .label = "xargs -P 4 -n 1"}}},
+    COMMANDS("commands", "default settings", ""),
+    COMMANDS("commands-retries", "with retries",
+             " && if [ -d \"$DATA\" ]; then \"$WALRUS\" -D \"$DATA\" group config default " BENCH_RETRIES
+             " >/dev/null; fi"),
     FILTER("filter-cheap", "Run sed between two topics", CHEAP_FILTER, 500000),
     FILTER("filter-costly", "Run jq, or else awk, between two topics", COSTLY_FILTER, 50000),
     UNIQUE("unique-cat", "Append a large file of distinct lines", "cat", 5000000),
