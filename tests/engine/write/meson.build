@@ -9,6 +9,7 @@ on_backends += {
 }
 on_memory += {
   'flags': files('test_flags.c'),
+  'flusher': files('test_flusher.c'),
   'metadata': files('test_metadata.c'),
   'producers': files('test_producers.c'),
   'unique_space': files('test_unique_space.c'),
