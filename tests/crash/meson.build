@@ -80,7 +80,8 @@ sabotaged_explorer = executable('crash_explorer_sabotaged', crash_switches, obje
   link_with: support, link_args: explorer_wraps, kwargs: sabotaged)
 foreach broken : ['sync', 'sync-first', 'dirsync', 'commit-mark', 'sync-order', 'reorder', 'shared-ring', 'shared-sync', 'clean-state-kept',
     'mark-before-sync', 'group', 'taken', 'read-errors']
-  test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--break', broken, '--seed', '1'], suite: ['plain', 'slow'], timeout: 60)
+  test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--break', broken, '--seed', '1'],
+    suite: broken == 'sync' ? 'plain' : ['plain', 'slow'], timeout: 60)
 endforeach
 foreach broken : ['gaps', 'move', 'counts']
   test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--queue', '--break', broken, '--seed', '1'], suite: ['plain', 'slow'],
@@ -119,24 +120,29 @@ if nbdkit.found()
   volatile_module += shared_module('volatile_disk', 'volatile_disk.c', name_prefix: '', dependencies: [nbdkit])
 endif
 cut_daemon = get_option('mount') ? [walrusfs] : []
-test('power cuts', power_cut, args: ['--cuts', '90', '--seconds', '12'], depends: cut_daemon, suite: 'plain',
-  timeout: 120)
+test('power cuts', power_cut, args: ['--cuts', '60'], depends: cut_daemon, suite: 'plain', timeout: 200)
+test('power cuts, 2000', power_cut, args: ['--cuts', '2000'], depends: cut_daemon, suite: ['plain', 'slow'], timeout: 900)
 # It has a bound on time, so no other test may keep the disk busy.
-test('power cuts, with syncs in time', power_cut, args: ['--sync', 'every', '--timely', '--cuts', '60', '--seconds', '12'],
+test('power cuts, with syncs in time', power_cut, args: ['--sync', 'every', '--timely', '--cuts', '200'],
   depends: cut_daemon, suite: ['plain', 'slow'], is_parallel: false, timeout: 120)
-test('kills', power_cut, args: ['--disk', 'kill', '--cuts', '60', '--seconds', '8'], depends: cut_daemon,
+test('kills', power_cut, args: ['--disk', 'kill', '--cuts', '45'], depends: cut_daemon,
   suite: 'plain', timeout: 120)
 test('kills, with nothing to kill', bash, suite: 'plain',
-  args: ['-c', '"$0" --disk kill --through mount --daemon /dev/null/none --seconds 1 >/dev/null; [ $? = 77 ]', power_cut])
-test('power cuts of a volatile disk', power_cut, args: ['--disk', 'volatile', '--cuts', '30', '--seconds', '6'],
-  depends: cut_daemon + volatile_module, suite: ['plain', 'extra'], timeout: 120)
+  args: ['-c', '"$0" --disk kill --through mount --daemon /dev/null/none >/dev/null; [ $? = 77 ]', power_cut])
+test('power cuts of a volatile disk', power_cut, args: ['--disk', 'volatile', '--cuts', '30'],
+  depends: cut_daemon + volatile_module, suite: ['plain', 'extra'], timeout: 200)
 foreach broken : [['sync', 'library', 'ext4'], ['sync-first', 'library', 'xfs'], ['commit-mark', 'library', 'ext4'],
     ['preload-sync', 'mount', 'ext4'], ['lazy-cursors', 'mount', 'kill'], ['sync-retry', 'library', 'volatile'],
-    ['positions-lost', 'mount', 'kill'], ['reserve-unagreed', 'mount', 'ext4'], ['positions-trusted', 'library', 'ext4']]
+    ['positions-lost', 'mount', 'kill'], ['reserve-unagreed', 'mount', 'ext4'], ['positions-trusted', 'library', 'ext4'],
+    ['disk-lies', 'library', 'volatile']]
   test('@0@, control, broken @1@'.format(broken[2] == 'kill' ? 'kills' : 'power cuts', broken[0]), sabotaged_power_cut,
     args: ['--break', broken[0], '--through', broken[1], '--disk', broken[2], '--cuts', '600', '--seed', '1'],
-    depends: cut_daemon + [no_sync] + volatile_module, suite: ['plain', 'slow'], timeout: 120)
+    depends: cut_daemon + [no_sync] + volatile_module, suite: broken[0] == 'sync' ? 'plain' : ['plain', 'slow'], timeout: 120)
 endforeach
+# Few lives outlast the bound on time, so all cuts go to the policy that has one.
+test('power cuts, control, broken flusher', power_cut,
+  args: ['--break', 'flusher', '--sync', 'every', '--through', 'library', '--cuts', '2000', '--seed', '1'],
+  suite: ['plain', 'slow'], is_parallel: false, timeout: 300)
 
 # The rigs of tests/support/real_disk.py. What their controls preload has no place before a sanitizer's library.
 real_disk_programs = get_option('mount') and get_option('tools') and get_option('b_sanitize') == 'none' ? [walrusfs, walrus_tool] : []

@@ -3,7 +3,7 @@
  * the process is killed, while threads write, sync and consume; what is there afterwards is compared with what was
  * acknowledged (cut_verify.h).
  *
- *   power_cut [--cuts N] [--seconds T] [--seed S] [--disk ext4|xfs|volatile|kill] [--through library|mount]
+ *   power_cut [--cuts N] [--seed S] [--disk ext4|xfs|volatile|kill] [--through library|mount]
  *             [--sync each|every|none] [--way io_uring|posix|mmap] [--daemon WALRUSFS] [--dir DIRECTORY]
  *             [--fail-writes] [--fail-flushes] [--timely] [--break WHAT]
  *
@@ -16,7 +16,7 @@
  * --timely also demands that `every` has synced all entries older than its interval plus about half a second. A busy
  * disk can miss that bound. Without it, the entries that must survive are those that the log has reported as durable.
  *
- * SIGTERM and SIGINT end it early, with its counts.
+ * SIGTERM and SIGINT end it early, with its counts and exit status 1.
  *
  * Exit status 1: a finding (with --break: none), 2: usage, 77: no root, no loop device, no file system.
  */
@@ -44,7 +44,6 @@
 
 struct plan {
     uint64_t cuts, seed;
-    double seconds;
     const char *disk, *through, *sync, *way, *broken, *directory;
     bool writes_fail, flushes_fail, is_timely;
     char daemon[PATH_MAX], preload[PATH_MAX];
@@ -92,7 +91,6 @@ static void parse(struct plan *plan, int argc, char **argv)
 {
     static const struct option options[] = {
         {"cuts", required_argument, NULL, 'n'},
-        {"seconds", required_argument, NULL, 't'},
         {"seed", required_argument, NULL, 's'},
         {"disk", required_argument, NULL, 'k'},
         {"through", required_argument, NULL, 'T'},
@@ -119,8 +117,6 @@ static void parse(struct plan *plan, int argc, char **argv)
             *text = optarg;
         else if (option == 'n')
             plan->cuts = number(optarg);
-        else if (option == 't')
-            plan->seconds = (double)number(optarg);
         else if (option == 's')
             plan->seed = number(optarg);
         else if (option == 'f' || option == 'W')
@@ -167,14 +163,14 @@ static size_t list_cases(const struct plan *plan, struct cut_disk *disks, size_t
     return count;
 }
 
-/* Takes turns among the cases until the cuts are made or the time is up. False: a finding. */
+/* Takes turns among the cases until the cuts are made, and each case has had one. False: a finding. */
 static bool run_cases(struct cut_run *run, const struct plan *plan, struct cut_case *cases, size_t case_count)
 {
-    double begun = now_s(), end = begun + plan->seconds;
+    double begun = now_s();
     char name[80];
-    for (uint64_t made = 0; made < plan->cuts && !stopped && now_s() < end;) {
-        for (size_t i = 0; i < case_count && made < plan->cuts && !stopped && now_s() < end; i++) {
-            uint64_t share = (plan->cuts - made + case_count - i - 1) / (case_count - i);
+    for (uint64_t made = 0; made < plan->cuts && !stopped;) {
+        for (size_t i = 0; i < case_count && (made < plan->cuts || cases[i].cuts == 0) && !stopped; i++) {
+            uint64_t share = made < plan->cuts ? (plan->cuts - made + case_count - i - 1) / (case_count - i) : 1;
             uint64_t before = cases[i].cuts;
             if (!cut_case_run(run, &cases[i], (unsigned)(share < TURN_CUTS ? share : TURN_CUTS))) {
                 printf("FINDING after %" PRIu64 " cuts (%s): %s\n", made + cases[i].cuts - before,
@@ -272,14 +268,13 @@ static int run_plan(struct plan *plan, const char *directory, bool *keep)
         skip("nothing of what was chosen can be run");
     if (plan->broken && fine)
         printf("the loss was NOT found although %s is broken\n", plan->broken);
-    return fine != (plan->broken != NULL) ? 0 : 1;
+    return fine != (plan->broken != NULL) && !stopped ? 0 : 1;
 }
 
 int main(int argc, char **argv)
 {
     const char *temporary = getenv("TMPDIR");
-    struct plan plan = {
-        .cuts = 240, .seconds = 1e9, .seed = test_seed(), .directory = temporary ? temporary : "/tmp"};
+    struct plan plan = {.cuts = 240, .seed = test_seed(), .directory = temporary ? temporary : "/tmp"};
     find_programs(&plan);
     parse(&plan, argc, argv);
     if (plan.broken && !cut_break(plan.broken)) {
