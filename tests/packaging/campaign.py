@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Builds and installs walrus on a stock Debian 12, and runs the commands of installing.md, running.md and
-cluster.md there, and the guides' units. On new machines, it then upgrades the packages of 0.2.4 while they are in use.
+cluster.md there, and the guides' units. On new machines, it then upgrades the last release while it is in use.
 
 It needs root, debootstrap, systemd-container and a Debian mirror. The commands are read from the pages, and a section
 of the last two pages whose commands no step has run fails the campaign. The trees stay in the cache directory with
@@ -368,8 +368,8 @@ def main():
     parser.add_argument("--packages", type=pathlib.Path, metavar="DIRECTORY",
                         help="install the packages in DIRECTORY, and do not build these sources")
     parser.add_argument("--released", type=pathlib.Path, metavar="DIRECTORY",
-                        help="upgrade from the packages of 0.2.4 in DIRECTORY (default: build them from the git "
-                             "history, on this machine)")
+                        help="upgrade from the packages of the last release in DIRECTORY (default: build them from the "
+                             "git history, on this machine)")
     parser.add_argument("--only", choices=PARTS, help="run one part")
     arguments = parser.parse_args()
     if os.geteuid() != 0 or not all(map(shutil.which, ("debootstrap", "systemd-nspawn", "ip"))):

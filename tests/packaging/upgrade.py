@@ -1,4 +1,4 @@
-"""Upgrades the packages of 0.2.4 as upgrading.md says, while programs use them.
+"""Upgrades the packages of the last release as upgrading.md says, while programs use them.
 
 Each machine has a mount, a cluster node and a remote mount of that cluster, all under their units. The machines upgrade
 in turn, so the first has a new client with old nodes, and the last an old client with new nodes.
@@ -11,7 +11,7 @@ import shutil
 from machines import Shell, kept_tree, run, wait_for
 from steps import TOP, Page, daemon_pid, edit_unit, expect, main_pid, on_all, share_cluster_key, start_node_units, step
 
-COMMIT, VERSION = "e0a24877", "0.2.4"
+COMMIT, VERSION = "a802b989", "0.2.5"
 LOCAL, NODE, REMOTE = "/srv/walrus/orders", "/srv/walrus/main", "/srv/walrus/far"
 MOUNT_UNITS, NODE_UNIT = ("walrusfs@orders", "walrusfs-remote@far"), "walrus-node@main"
 ON_CLUSTER = "WALRUS_DATA_DIR=/var/lib/walrus/main"
@@ -230,10 +230,12 @@ def try_upgrade(machines):
         go_on()
 
     step("upgrading.md: the cluster's level")
-    for command in ("topic config jobs-1 unique=1h", "topic create --unique 1h once", "topic rename jobs-1 other"):
-        refusal = first.sh(f"! {ON_CLUSTER} walrus {command}")
-        expect(f"'{refusal}' names the remedy", True, "cluster upgrade" in refusal)
+    replace = f"{ON_CLUSTER} walrus topic rename --replace newer older"
+    first.sh(f"cd {NODE}; echo new >>newer; echo old >>older")
+    refusal = first.sh(f"! {replace}")
+    expect(f"'{refusal}' names the remedy", True, "cluster upgrade" in refusal)
     first.sh(raise_level)
+    expect("the replaced topic", "new", first.sh(f"{replace}; {ON_CLUSTER} walrus cat older"))
     expect("the new level", 6, cluster_status(first)["level"])
     go_on()
 

@@ -65,8 +65,9 @@ endforeach
 foreach each : [
   ['upgrade.py', 'upgrade', ['From022.test_without_shards'], 'plain'],
   ['upgrade.py', 'upgrade with shards', ['From022.test_with_shards'], 'plain'],
-  ['upgrade.py', 'upgrade from 0.2.4', ['From024.test_without_shards'], 'plain'],
-  ['upgrade.py', 'upgrade from 0.2.4 with shards', ['From024.test_with_shards'], 'plain'],
+  ['upgrade.py', 'upgrade from 0.2.5', ['From025.test_without_shards'], 'plain'],
+  ['upgrade.py', 'upgrade from 0.2.5 with shards', ['From025.test_with_shards'], 'plain'],
+  ['upgrade.py', 'upgrade from 0.2.4', ['From024'], 'plain'],
   ['upgrade.py', 'upgrade from 0.2.3', ['From023'], 'plain'],
   ['upgrade.py', 'upgrade from 0.2.1', ['From021'], 'plain'],
   ['levels.py', 'levels with shards', ['Levels.test_a_mixed_cluster_gets_shards_at_its_level'], 'plain'],

@@ -127,7 +127,8 @@ class From022(unittest.TestCase):
             insist(node, "cluster", "verify")
             restart(node, WALRUS, Node.stop)
         self.assertEqual(first.status()["level"], self.level)
-        self.assertIn("before cluster level 5", first.attempt("topic", "rename", files[0].topic, "renamed").stderr)
+        held = files[0].topic.replace("open", "held")
+        self.assertIn("before cluster level", first.attempt("topic", "rename", "--replace", files[0].topic, held).stderr)
         answer = insist(last, "cluster", "upgrade")
         if self.level < NEWEST_LEVEL:
             self.assertEqual(answer, f"the cluster is now at level {NEWEST_LEVEL}\n")
@@ -170,6 +171,10 @@ class From023(From022):
 
 class From024(From022):
     version, level = "0.2.4", 4
+
+
+class From025(From022):
+    version, level = "0.2.5", 5
 
 
 class From021(unittest.TestCase):
