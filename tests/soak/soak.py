@@ -411,7 +411,11 @@ class Soak:
         for client in self.clients:
             client.start()
         self.running.set()
-        self.fill_disk()  # so that even the shortest run has one
+        # Even the shortest run has a full disk and a kill.
+        self.fill_disk()
+        self.stop('kill -9')
+        self.start()
+        self.resume()
         begin = time.monotonic()
         self.troubles(begin + self.duration / 3, False)
         self.troubles(begin + self.duration * 2 / 3, True)

@@ -55,17 +55,16 @@ static void the_backoff_doubles_up_to_a_limit(void **state)
     assert_int_equal(walrus_backoff_delay_ms(UINT32_MAX, UINT32_MAX, 1), UINT32_MAX);
 }
 
-static void a_delay_outlasts_its_handle_and_wakes_the_next(void **state)
+/* Returns false if the delay has ended before the close, so that nothing was left to wake the next handle for. */
+static bool outlast_a_handle(struct temp_log *temp, uint32_t delay_ms)
 {
-    struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 3);
     take_expect(jobs.cursor, 2, 0, 0, 2);
     FAILS(WALRUS_E_RANGE, walrus_cursor_delay(jobs.cursor, 1, 2, 1, NULL, NULL, &failure));
     delay(jobs.cursor, 0, HOUR_MS);
-    uint64_t earliest_end_ns = clock_monotonic_ns() + 200 * MS_NS;
-    delay(jobs.cursor, 1, 200);
+    uint64_t earliest_end_ns = clock_monotonic_ns() + delay_ms * MS_NS;
+    delay(jobs.cursor, 1, delay_ms);
     close_cursor(jobs.cursor);
-    /* On a busy machine the delay can end before the close, and then nothing is left to wake the next handle for. */
     bool has_outlasted = clock_monotonic_ns() < earliest_end_ns;
     _Atomic unsigned wakes = 0;
     struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
@@ -80,6 +79,13 @@ static void a_delay_outlasts_its_handle_and_wakes_the_next(void **state)
     delay(jobs.cursor, 1, 1);
     OK(walrus_topic_delete(temp->log, "jobs", &failure));
     close_jobs(temp, jobs);
+    return has_outlasted;
+}
+
+static void a_delay_outlasts_its_handle_and_wakes_the_next(void **state)
+{
+    for (uint32_t delay_ms = 200; !outlast_a_handle(*state, delay_ms);)
+        delay_ms *= 2;
 }
 
 static void delay_one_hold_one_and_die(struct temp_log *temp, void *context)

@@ -311,7 +311,9 @@ class Splices(Case):
 
     def follow(self, reader, writer, step):
         """Splices each byte once, while a child repeats the step with the same two descriptors."""
-        script = f"import os, time\nend = time.monotonic() + {ROUNDS / 100}\nwhile time.monotonic() < end: {step}"
+        # The count ensures some steps on a busy machine, and the time allows many more on an idle one.
+        script = (f"import os, time\nrounds, end = 0, time.monotonic() + {ROUNDS / 100}\n"
+                  f"while (rounds := rounds + 1) <= {ROUNDS // 2} or time.monotonic() < end: {step}")
         child = self.spawn(sys.executable, "-c", script, stdin=reader, stdout=writer)
         with tempfile.TemporaryFile() as sink:
             at = 0

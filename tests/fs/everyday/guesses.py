@@ -76,8 +76,8 @@ class Names(MountTest):
 
         def gets_batches():
             """Even cat gets single entries for its first 20 ms, and after each pause."""
-            end = time.monotonic() + 0.1
-            while time.monotonic() < end:
+            rounds, end = 0, time.monotonic() + 0.1
+            while (rounds := rounds + 1) <= 10 or time.monotonic() < end:
                 with open(self.topic, "a") as topic:
                     topic.write("entry\n" * 100)
                 if any(queue.read(4096).count(b"\n") > 1 for _ in range(50)):

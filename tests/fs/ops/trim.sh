@@ -137,7 +137,7 @@ expect "tail -f" "2001 2002 2003" "$(xargs <"$WORK/follow")"
 
 # While entries come and go right in front of a reader, it sees whole ones only, whatever place its reads end at.
 python3 - <<'PY' || fail "a reader right behind whoever trims"
-import ctypes, os, threading, time, zlib
+import ctypes, os, threading, zlib
 libc = ctypes.CDLL(None, use_errno=True)
 w = os.open('race', os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
 stop = False
@@ -159,8 +159,7 @@ for thread in threads:
     thread.start()
 lines = 0
 torn = []
-end = time.monotonic() + 60
-while lines < 100000 and time.monotonic() < end:
+while lines < 100000:
     f = os.open('race', os.O_RDONLY)
     rest = b''
     for _ in range(300):
@@ -171,7 +170,6 @@ while lines < 100000 and time.monotonic() < end:
 stop = True
 for thread in threads:
     thread.join()
-assert lines > 1000, lines
 assert not torn, (len(torn), torn[0])
 PY
 

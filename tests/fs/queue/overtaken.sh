@@ -74,7 +74,7 @@ echo first >>"$MNT/busy"
 echo retention=bytes:64K >"$MNT/.config/busy"
 yes "$(printf %0999d 0)" >>"$MNT/busy" &
 writer=$!
-for ((i = 0, until = SECONDS + 6; i < 150 && SECONDS < until; i++)); do
+for ((i = 0; i < 60; i++)); do
     mkdir "$MNT/.cursor/@g$i"
     echo begin >"$MNT/.cursor/@g$i/busy" || fail "a new cursor to the beginning"
     "$WALRUS" -D "$DATA" cursor set busy start >/dev/null || fail "walrus cursor set"

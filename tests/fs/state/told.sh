@@ -94,21 +94,31 @@ PY
 done
 
 # Looking for watchers must not make the kernel discard the size that fstat(2) fetches. The event itself can do that,
-# but it comes at least 100 ms after a topic's first append, so each topic is judged only until then.
+# but it comes at least 100 ms after a topic's first append, so each topic is judged only until then. A topic
+# counts only if its last judged call was late in that time.
 python3 - <<'PY' || fail "sendfile while the daemon looks for watchers"
-import os, time
+import itertools, os, time
+from support.checks import wait_until
 null = os.open('/dev/null', os.O_WRONLY)
-for number in range(40):
+numbers = itertools.count()
+def judge_a_topic():
+    number = next(numbers)
     writer = os.open(f'sent.{number}', os.O_WRONLY | os.O_APPEND | os.O_CREAT)
     reader = os.open(f'sent.{number}', os.O_RDONLY)
-    size, end = 0, time.monotonic() + 0.095
-    while time.monotonic() < end:
+    size, judged_seconds, began = 0, 0, time.monotonic()
+    while True:
         size += os.write(writer, b'x\n')
         os.fstat(reader)
         sent = os.sendfile(null, reader, size - 2, 2)
-        assert sent == 2 or time.monotonic() >= end, number
+        if (seconds := time.monotonic() - began) >= 0.095:
+            break
+        assert sent == 2, number
+        judged_seconds = seconds
     os.close(reader)
     os.close(writer)
+    return judged_seconds > 0.07
+for _ in range(30):
+    wait_until(judge_a_topic, 'a topic is judged for 70 ms')
 PY
 
 # --- inotify ---

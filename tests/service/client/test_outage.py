@@ -638,8 +638,8 @@ def write_with_alarms(descriptor):
 
 
 class Shards(Case):
-    def check_a_pause_fails_no_call(self, process, silent_topic, healthy_topic):
-        """An election is such a pause. A slow machine can make it an outage, which may fail these calls."""
+    def judge_a_pause(self, process, silent_topic, healthy_topic):
+        """No call fails in a pause, such as an election. Returns False if a slow machine has made it an outage."""
         writer = self.open(silent_topic, APPEND)
         began = time.monotonic()
         process.send_signal(signal.SIGSTOP)
@@ -648,8 +648,9 @@ class Shards(Case):
                  Call(self, create, healthy_topic).await_block(12)]
         process.send_signal(signal.SIGCONT)
         outcomes = [call.outcome() for call in calls]
-        if time.monotonic() < began + FAILOVER_SECONDS:
+        if is_short := time.monotonic() < began + FAILOVER_SECONDS:
             self.assertEqual(outcomes, ["ok", "EEXIST", "ok"])
+        return is_short
 
     def test_a_silent_shard_holds_up_no_other(self):
         self.begin("--election-timeout", "500ms", "--write-timeout", "600s")
@@ -661,7 +662,8 @@ class Shards(Case):
         silent = next(shard for shard, node in place.items() if node.id != status["leader"])
         healthy = next(shard for shard, node in place.items() if node is not place[silent])
         mount = place[healthy].mount  # its calls to the silent shard wait for the write timeout
-        self.check_a_pause_fails_no_call(place[silent].process, mount / names[silent], mount / names[healthy])
+        wait_until(lambda: self.judge_a_pause(place[silent].process, mount / names[silent], mount / names[healthy]),
+                   "a pause is shorter than an outage")
         place[silent].freeze()
         stuck = Call(self, create, mount / names[silent]).await_block(20)
         self.assertEqual(Call(self, lambda: (mount / names[healthy]).read_text() == "").outcome(), "ok")
