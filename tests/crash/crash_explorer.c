@@ -128,7 +128,7 @@ int main(int argc, char **argv)
     uint64_t scripts = 0;
     uint64_t operations = 0;
     uint64_t calls = 0;
-    double seconds = 3600;
+    double seconds = 1e9;
     __typeof__(script_run) *run_script = script_run;
     int option;
     keep_freed_memory();
