@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 void request_set_operation(struct operation_request *request, unsigned number)
 {
@@ -290,10 +291,11 @@ enum walrus_code request_end(struct operation_source *source, struct operation_r
                             entries_max(source));
     if (appends && arguments->count > 0 && arguments->slices == NULL && arguments->batch == NULL)
         return request_fail_memory(error);
-    if (arguments->limits.max_bytes > REQUEST_READ_BYTES_MAX)
-        arguments->limits.max_bytes = REQUEST_READ_BYTES_MAX;
-    if (arguments->limits.max_entries > WALRUS_BATCH_ENTRIES_MAX)
-        arguments->limits.max_entries = WALRUS_BATCH_ENTRIES_MAX;
+    struct walrus_read_limits *limits = &arguments->limits;
+    bool is_large = request->number == MUTATION_TAKE_JOBS && !request->is_released &&
+                    limits->max_entries > WALRUS_BATCH_ENTRIES_MAX && limits->max_entries <= REQUEST_TAKE_ENTRIES_MAX;
+    limits->max_bytes = MIN(limits->max_bytes, is_large ? REQUEST_TAKE_BYTES_MAX : REQUEST_READ_BYTES_MAX);
+    limits->max_entries = MIN(limits->max_entries, is_large ? REQUEST_TAKE_ENTRIES_MAX : WALRUS_BATCH_ENTRIES_MAX);
     return WALRUS_OK;
 }
 

@@ -13,6 +13,13 @@
 #define REQUEST_READ_BYTES_MAX ((uint64_t)1 << 20) /* payload that one read returns, unless one entry is larger */
 
 /*
+ * A take of jobs that asks for more than WALRUS_BATCH_ENTRIES_MAX entries, but for no more than this, may also return
+ * more bytes. A daemon before 0.2.6 or a cluster before level 6 applies the usual limits instead.
+ */
+#define REQUEST_TAKE_ENTRIES_MAX (1U << 17)
+#define REQUEST_TAKE_BYTES_MAX ((uint64_t)4 << 20)
+
+/*
  * RESULT_ENTRIES has each payload after its metadata and the length of that, in so many bytes. The engine keeps entries
  * in this layout, and walrus_entry_metadata() relies on it, so neither side converts them.
  */

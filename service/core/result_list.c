@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "service/base/failure.h"
 #include "service/base/wire.h"
@@ -40,7 +41,7 @@ static struct walrus_slice get_slice(struct wire_reader *from)
     return (struct walrus_slice){data, data != NULL ? (size_t)length : 0};
 }
 
-/* Returns the list's own pointer for that name. */
+/* Returns the list's own pointer for that name. The number of names is limited, because each is searched for. */
 static const char *get_topic(struct wire_reader *from, struct result_list *list)
 {
     const uint8_t *end = from->left > 0 ? memchr(from->at, '\0', from->left) : NULL;
@@ -51,6 +52,8 @@ static const char *get_topic(struct wire_reader *from, struct result_list *list)
         if (strcmp(*known, name) == 0)
             return *known;
     }
+    if (list->topic_count == WALRUS_BATCH_ENTRIES_MAX)
+        return NULL;
     list->topics[list->topic_count++] = name;
     return name;
 }
@@ -81,11 +84,12 @@ static enum walrus_code get_runs(struct wire_reader *from, struct result_list *l
 static enum walrus_code get_results(struct wire_reader *from, struct result_list *list, struct walrus_error *error)
 {
     const uint64_t count = wire_varint(from);
-    if (count > WALRUS_BATCH_ENTRIES_MAX)
-        return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "cannot store more than %u results at once",
-                            WALRUS_BATCH_ENTRIES_MAX);
+    if (count > RESULTS_MAX)
+        return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "cannot store more than %u results at once", RESULTS_MAX);
+    if (count > from->left)
+        return refuse(error);
     list->results = calloc(count + 1, sizeof *list->results);
-    list->topics = (const char **)calloc(count + 1, sizeof *list->topics);
+    list->topics = (const char **)calloc(MIN(count, WALRUS_BATCH_ENTRIES_MAX) + 1, sizeof *list->topics);
     if (list->results == NULL || list->topics == NULL)
         return service_fail_memory(error, "store results");
     const char *topic = NULL;

@@ -13,6 +13,7 @@
 #include "service/core/mutation.h"
 
 #define RESULT_RUNS_MAX (1U << 20) /* a run takes eight times as many bytes in memory as in the list */
+#define RESULTS_MAX (1U << 20)     /* as in a write to a mount. Before cluster level 6, WALRUS_BATCH_ENTRIES_MAX */
 
 void result_list_put(struct buffer *to, const struct walrus_run *runs, size_t run_count,
                      const struct walrus_result *results, size_t result_count);

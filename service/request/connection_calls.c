@@ -89,7 +89,7 @@ static enum walrus_code get_entries(struct connection *connection, const struct 
 {
     struct wire_reader *reply = &connection->reply;
     const struct buffer body = connection->body;
-    size_t count = (size_t)row_get_bounded(reply, WALRUS_BATCH_ENTRIES_MAX);
+    size_t count = (size_t)row_get_bounded(reply, REQUEST_TAKE_ENTRIES_MAX);
     if (!ARRAY_RESERVE(&entries->items, &entries->items_capacity, count))
         return connection_break(connection, ENOMEM, error);
     const uint8_t *row = wire_take(reply, count * REPLY_ENTRY_ROW_BYTES);

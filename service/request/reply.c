@@ -9,7 +9,7 @@ static void put_entries(const struct reply *reply)
 {
     const struct walrus_entries *entries = reply->entries;
     struct buffer *to = reply->bytes;
-    assert(entries->count <= WALRUS_BATCH_ENTRIES_MAX); /* the client would drop entries that are consumed */
+    assert(entries->count <= REQUEST_TAKE_ENTRIES_MAX); /* the client would drop entries that are consumed */
     wire_put_number(to, entries->count);
     size_t rows = to->length;
     (void)buffer_extend(to, entries->count * REPLY_ENTRY_ROW_BYTES);

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "service/core/compression.h"
+#include "service/core/result_list.h"
 #include "service/host/proc.h"
 #include "service/mounted/mounted.h"
 #include "service/parse/words.h"
@@ -81,6 +82,7 @@ int cli_options_or_url(const struct cli *cli, struct walrus_options *options)
 static enum walrus_code open_here_or_served(const struct walrus_options *options, struct service **log,
                                             struct walrus_error *error)
 {
+    struct walrus_options own = *options;
     struct compression_options compression;
     struct service *opened;
     enum walrus_code code = compression_read_environment(&compression, error);
@@ -88,7 +90,8 @@ static enum walrus_code open_here_or_served(const struct walrus_options *options
     if (code != WALRUS_OK)
         return code;
     const bool before = walrus_compress_new_logs(compression.setting != WALRUS_COMPRESSION_OFF);
-    code = service_open(options, &opened, error);
+    own.batch_entries_max = RESULTS_MAX; /* as in a daemon; the commands limit their other batches themselves */
+    code = service_open(&own, &opened, error);
     (void)walrus_compress_new_logs(before);
     if (code != WALRUS_OK)
         return code;

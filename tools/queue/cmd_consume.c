@@ -334,7 +334,7 @@ static const struct argp_option consume_options[] = {
      1},
     {"output", KEY_OUTPUT, "TOPIC", 0,
      "append each line that a job prints to TOPIC, in one step with the job's acknowledgement, so exactly once. A job "
-     "may print up to 2,000 lines and 64 MiB. Give each filter of a topic its own --group, or they divide its entries",
+     "may print up to 64 MiB. Give each filter of a topic its own --group, or they divide its entries",
      1},
     {"batch", KEY_BATCH, "N", 0,
      "give each job up to N entries that are ready, at most 2,000; it never waits for more. Exit code 0 "

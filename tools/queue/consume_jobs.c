@@ -11,6 +11,7 @@
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
 #include "service/consumer/late_take.h"
+#include "service/core/result_list.h"
 #include "tools/queue/shared_group.h"
 
 #define PREDECESSOR_WAIT_MS 60000U /* longer than a server keeps the jobs of a silent client */
@@ -142,8 +143,9 @@ static enum walrus_code finish_with_output(struct consume *consume, struct worke
             return code;
         (void)snprintf(why, sizeof(why), "its output is too large: %.200s", error->message);
     } else if (verdict == OUTPUT_TOO_MANY_LINES) {
-        (void)snprintf(why, sizeof(why), "the command printed more than the limit of %u lines (--output)",
-                       WALRUS_BATCH_ENTRIES_MAX);
+        (void)snprintf(why, sizeof(why), "the command printed more than the limit of %u lines", RESULTS_MAX);
+    } else if (verdict == OUTPUT_NO_MEMORY) {
+        return service_fail_memory(error, "store results");
     } else {
         (void)snprintf(
             why, sizeof(why),

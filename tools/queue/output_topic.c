@@ -1,7 +1,10 @@
 #include "tools/queue/output_topic.h"
 
+#include <stdlib.h>
 #include <string.h>
 
+#include "service/base/array.h"
+#include "service/core/result_list.h"
 #include "service/parse/binary.h"
 #include "tools/cli/cli.h"
 
@@ -24,6 +27,9 @@ enum walrus_code output_topic_open(struct output_topic *output, struct service *
 void output_topic_close(struct output_topic *output)
 {
     topic_set_close(&output->set);
+    free(output->results);
+    output->results = NULL;
+    output->result_capacity = 0;
 }
 
 enum output_verdict output_topic_add(struct output_topic *output, const struct buffer *lines)
@@ -43,8 +49,10 @@ enum output_verdict output_topic_add(struct output_topic *output, const struct b
         const char *line = lines->chars + start;
         const char *end = is_binary ? NULL : memchr(line, output->delimiter, lines->length - start);
 
-        if (count == WALRUS_BATCH_ENTRIES_MAX)
+        if (count == RESULTS_MAX)
             return OUTPUT_TOO_MANY_LINES;
+        if (!ARRAY_RESERVE(&output->results, &output->result_capacity, count + 1))
+            return OUTPUT_NO_MEMORY;
         length = end != NULL ? (size_t)(end + 1 - line) : lines->length - start;
         output->results[count++] = (struct walrus_result){.payload = {line, length - (end != NULL && !is_raw)}};
     }

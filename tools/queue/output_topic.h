@@ -13,8 +13,8 @@ struct output_topic {
     uint32_t turn; /* the partition that has had the last results */
 
     /* They point into the output of their jobs. */
-    struct walrus_result results[WALRUS_BATCH_ENTRIES_MAX];
-    size_t result_count;
+    struct walrus_result *results;
+    size_t result_count, result_capacity;
 };
 
 /* Creates the topic if it is missing, with `framing`. */
@@ -25,6 +25,7 @@ void output_topic_close(struct output_topic *output);
 enum output_verdict {
     OUTPUT_ADDED,
     OUTPUT_TOO_MANY_LINES,
+    OUTPUT_NO_MEMORY,
     OUTPUT_BINARY,      /* a delimiter at its end would damage it */
     OUTPUT_BINARY_FILE, /* the same for a known format, such as gzip */
 };

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <semaphore.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <walrus/walrus_replica.h>
 
@@ -210,10 +211,19 @@ static enum walrus_code check_space(struct service *service, const struct mutati
     return config->check_space(config->context, bytes, mutation->result.error);
 }
 
-static enum walrus_code check_level(const struct service *service, const struct mutation *mutation)
+/* Before level 6, a member may be unable to keep the reply to a large take, or to apply a long list of results. */
+static enum walrus_code fit_to_level(const struct service *service, struct mutation *mutation)
 {
     const _Atomic uint64_t *level = config_of(service)->level;
-    return level != NULL ? mutation_check_level(mutation, *level, mutation->result.error) : WALRUS_OK;
+    if (level == NULL)
+        return WALRUS_OK;
+    if (*level < LEVEL_6 && mutation->kind == MUTATION_TAKE_JOBS)
+        mutation->limits.max_entries = MIN(mutation->limits.max_entries, WALRUS_BATCH_ENTRIES_MAX);
+    if (*level < LEVEL_6 && mutation->kind == MUTATION_FINISH && count_results(mutation) > WALRUS_BATCH_ENTRIES_MAX)
+        return service_fail(mutation->result.error, WALRUS_E_TOO_MANY, E2BIG,
+                            "cannot store more than %u results before cluster level 6; run 'walrus cluster upgrade'",
+                            WALRUS_BATCH_ENTRIES_MAX);
+    return mutation_check_level(mutation, *level, mutation->result.error);
 }
 
 static enum submit_outcome refuse(struct mutation *mutation, enum walrus_code code)
@@ -243,7 +253,7 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     if (mutation->kind == MUTATION_OFFSETS_COMMIT && outbox_is_stalled(outbox))
         return refuse(mutation, service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
                                              "this node reaches no majority; the commit was not applied"));
-    enum walrus_code code = check_level(service, mutation);
+    enum walrus_code code = fit_to_level(service, mutation);
     if (code == WALRUS_OK)
         code = replica_check_topics(service, mutation);
     if (code == WALRUS_OK)

@@ -196,15 +196,21 @@ static uint64_t producer_id(const struct round *round, uint64_t lane)
 /*
  * A list takes a number for each of its results, so its sequence cannot be its number. It is the first batch of an
  * epoch instead. A target remembers one epoch of a producer, so WINDOW producers take turns.
- * `slices` has room for two batches.
+ * Returns the memory of the batch, which the caller frees, or NULL.
  */
-static void unpack_results(const struct round *round, const struct walrus_entry *entry, struct walrus_slice *slices,
-                           struct service_batch *batch)
+static struct walrus_slice *unpack_results(const struct round *round, const struct walrus_entry *entry,
+                                           struct service_batch *batch)
 {
-    struct walrus_slice *metadata = slices + WALRUS_BATCH_ENTRIES_MAX;
     struct walrus_slice rest = {entry->data, entry->length};
     struct walrus_result result;
-    for (batch->count = 0; batch->count < WALRUS_BATCH_ENTRIES_MAX && walrus_letter_next_result(&rest, &result);) {
+    size_t count = 0;
+    for (struct walrus_slice uncounted = rest; walrus_letter_next_result(&uncounted, &result);)
+        count++;
+    struct walrus_slice *slices = reallocarray(NULL, 2 * count + 1, sizeof *slices);
+    if (slices == NULL)
+        return NULL;
+    struct walrus_slice *metadata = slices + count;
+    for (batch->count = 0; walrus_letter_next_result(&rest, &result);) {
         slices[batch->count] = result.payload;
         metadata[batch->count++] = result.metadata;
     }
@@ -212,6 +218,7 @@ static void unpack_results(const struct round *round, const struct walrus_entry 
     batch->metadata = metadata;
     batch->producer = (struct service_producer){.id = producer_id(round, entry->sequence % WINDOW),
                                                 .epoch = (uint32_t)(entry->sequence / WINDOW) & NUMBER_MASK};
+    return slices;
 }
 
 static enum walrus_code send_batch(struct service_batch *batch, struct walrus_error *error)
@@ -251,13 +258,9 @@ static enum walrus_code append_once(struct round *round, const struct walrus_ent
         .flags = WALRUS_DURABLE,
         .has_producer = true,
         .producer = {.id = producer_id(round, 0), .first_number = (uint32_t)entry->sequence & NUMBER_MASK}};
-    struct walrus_slice *slices = NULL;
-    if (has_results(letter)) {
-        slices = reallocarray(NULL, (size_t)2 * WALRUS_BATCH_ENTRIES_MAX, sizeof *slices);
-        if (slices == NULL)
-            return service_fail_memory(error, "forward results");
-        unpack_results(round, entry, slices, &batch);
-    }
+    struct walrus_slice *slices = has_results(letter) ? unpack_results(round, entry, &batch) : NULL;
+    if (has_results(letter) && slices == NULL)
+        return service_fail_memory(error, "forward results");
     /* A shard before level 4 would give the job to all groups. It refuses this flag, so the job waits. */
     if (walrus_metadata_is_redriven(letter->metadata))
         batch.flags |= WALRUS_REDRIVEN;

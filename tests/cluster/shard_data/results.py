@@ -118,6 +118,12 @@ class OneCopy(Results):
     def holder_of(self, shard):
         return node_of(self.cluster, min(holders(await_sound(self.cluster), shard)))
 
+    def test_one_job_with_many_results(self):
+        self.prepare("many", 1)
+        self.nodes[0].walrus("consume", "--output", self.target, self.source, "--", "seq", 100000)
+        wait_until(lambda: insist(self.nodes[0], "cat", self.target), "the results have arrived")
+        self.assertEqual(insist(self.nodes[0], "cat", self.target).split(), [str(n + 1) for n in range(100000)])
+
     def test_target_is_down(self):
         """A worker that has opened its output goes on, and its results wait in transit."""
         self.prepare("down", 200)

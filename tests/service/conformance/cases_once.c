@@ -298,6 +298,14 @@ void test_malformed_results(void **state)
     /* A run of two bytes takes sixteen in the memory of every replica. */
     wire_put_varint(&many, RESULT_RUNS_MAX + 1);
     FAILS(WALRUS_E_TOO_MANY, submit_list(&stage, many.bytes, many.length));
+    buffer_clear(&many);
+
+    /* Each name is searched for among the earlier ones. */
+    buffer_append(&many, "\1\0\1", 3);
+    wire_put_varint(&many, WALRUS_BATCH_ENTRIES_MAX + 1);
+    for (unsigned i = 0; i <= WALRUS_BATCH_ENTRIES_MAX; i++)
+        buffer_printf(&many, "\1n/%u%c%c%c", i, 0, 0, 0);
+    FAILS(WALRUS_E_INVALID, submit_list(&stage, many.bytes, many.length));
     buffer_free(&many);
 
     expect_stream(stage.plain, "");

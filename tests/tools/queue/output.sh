@@ -110,13 +110,16 @@ said 'grep -a PATTERN || [ $? = 1 ]'
 stage 0 --batch 3 --exec 'grep x || [ $? = 1 ]'
 has "" 0
 fresh much 2
-stage 69 -- seq 2001
-said "limit of 2000 lines"
+stage 69 -- seq 1048577
+said "limit of 1048576 lines"
 stage 69 -- yes
 said "limit of 64 MiB"
 has "" 2
-stage 0 --batch 2 --exec 'while read -r _; do seq 2000; done'
-expect "a batch with too much output is halved" 4000 "$(wc -l <"mnt/$out")"
+stage 0 --batch 2 --exec 'while read -r _; do seq 600000; done'
+expect "a batch with too much output is halved" "$({ seq 600000 && seq 600000; } | cksum)" "$(cksum <"mnt/$out")"
+echo 1 | w -D alone produce much
+w -D alone consume --output many much -- seq 5000
+expect "many results without a daemon" 5000 "$(w -D alone cat many | wc -l)"
 
 # ---- output that is cut short is not stored, even if the command exits with 0 ----
 fresh child 2
