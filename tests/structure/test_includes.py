@@ -46,7 +46,7 @@ FUSE_USERS = ("fs/", "tools/bench/mounts/")
 HANDLE_USERS = ("engine/", "service/", "network/", "tools/bench/", "tools/import/", "tools/cmd/cmd_check.",
                 "tools/cmd/cmd_dump.", "tools/report/repair.")
 # Only the daemon chooses a back end. The rest of the mount must work with each of them, through service.h.
-ROUTER_USERS_IN_FS = "fs/daemon/"
+NETWORK_USERS_IN_FS = "fs/daemon/"
 
 INCLUDE = re.compile(r'^\s*#\s*include\s+["<]([^">]+)[">]', re.M)
 COMMENT_OR_STRING = re.compile(r'/\*.*?\*/|//[^\n]*|\'(?:\\.|[^\'\\])*\'|"(?:\\.|[^"\\])*"', re.S)
@@ -93,12 +93,12 @@ def check_direction(includes):
                 yield source, f"includes {target}, which {block}/ must not see"
 
 
-def check_router(includes):
+def check_network(includes):
     for source, targets in includes.items():
-        if source.startswith("fs/") and not source.startswith(ROUTER_USERS_IN_FS):
+        if source.startswith("fs/") and not source.startswith(NETWORK_USERS_IN_FS):
             for target in targets:
-                if target.startswith("network/remote/router/"):
-                    yield source, f"includes {target}; the mount must not know the router, so use service.h"
+                if target.startswith("network/"):
+                    yield source, f"includes {target}; only fs/daemon may know network/, so use service.h"
 
 
 def shortest_cycle(graph, start):
@@ -151,7 +151,7 @@ def check_handles(tree):
 
 def violations(tree):
     includes = includes_of(tree)
-    return sorted([*check_direction(includes), *check_router(includes), *check_cycles(includes), *check_fuse(tree),
+    return sorted([*check_direction(includes), *check_network(includes), *check_cycles(includes), *check_fuse(tree),
                    *check_handles(tree)])
 
 
@@ -168,8 +168,8 @@ def self_test(tree):
         ("not in FOLDERS", {"service/planted/a.c": ""}),
         ("include cycle", {"fs/ops/planted.c": '#include "planted_too.h"', "fs/ops/planted.h": "",
                            "fs/ops/planted_too.c": '#include "fs/ops/planted.h"', "fs/ops/planted_too.h": ""}),
-        ("know the router", {"fs/views/planted.c": '#include "network/remote/router/router.h"'}),
-        ("know the router", {"fs/ops/planted.c": '#include "network/remote/router/router.h"'}),
+        ("may know network/", {"fs/views/planted.c": '#include "network/remote/router/router.h"'}),
+        ("may know network/", {"fs/ops/planted.c": '#include "network/tcp/a.h"', "network/tcp/a.h": ""}),
         ("knows FUSE", {"service/core/planted.c": "#include <fuse_lowlevel.h>"}),
         ("handles", {"fs/views/planted.c": "int f(void *t) { return walrus_append(t, 0, 0, 0, 0, 0); }"}),
         ("handles", {"tools/cmd/planted.h": "struct walrus_log *log;"}),
