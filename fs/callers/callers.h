@@ -2,7 +2,7 @@
  * callers.h - the hooks for programs that mean something else by a call than a topic does, such as tail, mv and tac.
  *
  * Each operation calls one hook, which does nothing for most programs. A consuming file has further hooks under its
- * lock (consumers/take_hooks.h). docs/internals/mount.md lists every guess about a caller.
+ * lock (fs/callers/consumers/take_hooks.h). docs/internals/mount.md lists every guess about a caller.
  */
 #ifndef WALRUSFS_CALLERS_H
 #define WALRUSFS_CALLERS_H

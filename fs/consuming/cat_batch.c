@@ -127,9 +127,8 @@ enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct ta
     enum walrus_code code =
         take_up_to(file, read, bytes > 0 && reads_all(fs, reader, now_ns) ? bytes : 0, entries, error);
     if (code == WALRUS_OK && entries->count > 0) {
-        cut_off_took(&file->consuming->hooks.cut_off, entries->items, MAX(file->consuming->batch.count, 1),
-                     consuming_shown_length(file, &entries->items[0]));
-        tail_output_took(&file->consuming->hooks.tail_output, file->consuming->last_end, entries->items[0].sequence);
+        take_hooks_took(&file->consuming->hooks, entries->items, MAX(file->consuming->batch.count, 1),
+                        file->consuming->last_end, consuming_shown_length(file, &entries->items[0]));
     } else if (code == WALRUS_OK) {
         read_pace_found_none(&reader->pace);
         if (reader->reads_all) {

@@ -80,6 +80,13 @@ enum take_verdict take_hooks_read(struct take_hooks *hooks, struct request *requ
     return TAKE_GOES_ON;
 }
 
+void take_hooks_took(struct take_hooks *hooks, const struct walrus_entry *entries, size_t count, uint64_t position,
+                     size_t bytes)
+{
+    cut_off_took(&hooks->cut_off, entries, count, bytes);
+    tail_output_took(&hooks->tail_output, position, entries[0].sequence);
+}
+
 bool take_hooks_missed(struct take_hooks *hooks, const struct request *request, bool has_error)
 {
     if (is_from_tail(request)) {

@@ -2,7 +2,7 @@
  * take_hooks.h - the hooks of a consuming file for the program that reads it.
  *
  * They find out whether the reader may have lost entries (cut_off.h, tail_output.h). They also give a `tail -f` the
- * ends of the file that it needs (fs/callers/tail_reader.h). The first two need the file's lock.
+ * ends of the file that it needs (fs/callers/tail_reader.h). The first three need the file's lock.
  */
 #ifndef WALRUSFS_TAKE_HOOKS_H
 #define WALRUSFS_TAKE_HOOKS_H
@@ -29,6 +29,10 @@ enum take_verdict {
 /* Call before each read. */
 enum take_verdict take_hooks_read(struct take_hooks *hooks, struct request *request, uint64_t offset,
                                   enum take_place place, bool may_wait);
+
+/* A read has consumed `count` entries. They show as `bytes`, from `position` of the file on. */
+void take_hooks_took(struct take_hooks *hooks, const struct walrus_entry *entries, size_t count, uint64_t position,
+                     size_t bytes);
 
 /* The read gets no bytes, because there is no entry or because of an error. True: answer with the end of the file. */
 bool take_hooks_missed(struct take_hooks *hooks, const struct request *request, bool has_error);
