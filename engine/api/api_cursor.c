@@ -293,7 +293,8 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
         return entries_outcome(entries,
                                error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
     unsigned before_last = log_has_level_5(topic->log) ? WALRUS_BEFORE_LAST : 0;
-    enum walrus_code code = api_check_flags(flags, WALRUS_NONBLOCK | before_last, error);
+    unsigned at_hand = topic->log->is_replica ? 0 : WALRUS_AT_HAND;
+    enum walrus_code code = api_check_flags(flags, WALRUS_NONBLOCK | at_hand | before_last, error);
     if (code == WALRUS_OK)
         code = resolve_settings(cursor, &settings, &stored, &terms.max_deliveries, error);
     if (code != WALRUS_OK)

@@ -22,6 +22,8 @@ enum {
 #define KIND_RESCHEDULED 6U
 /* The stored kind of a QUEUE_MOVING with results. */
 #define KIND_RESULTS 7U
+/* A QUEUE_RESERVED is stored as totals of epoch 0, which older versions accept and ignore. Its epoch is in AT_SMALL. */
+#define EPOCH_RESERVED 0U
 /* In place of the time of a delay's record. */
 #define MARK_LAST 1U
 
@@ -40,7 +42,14 @@ void queue_record_encode(const struct queue_record *record, uint64_t log_id, uin
     store_le64(bytes + AT_GROUP_ID, record->key.group_id);
     bool is_rescheduled = record->kind == QUEUE_DELIVERIES && record->range.is_rescheduled;
     store_le32(bytes + AT_KIND, is_rescheduled ? KIND_RESCHEDULED : record->kind);
-    if (record->kind == QUEUE_TOTALS) {
+    if (record->kind == QUEUE_RESERVED) {
+        store_le32(bytes + AT_EPOCH, EPOCH_RESERVED);
+        store_le32(bytes + AT_KIND, QUEUE_TOTALS);
+        store_le32(bytes + AT_SMALL, (uint32_t)record->key.epoch);
+        store_le64(bytes + AT_A, record->range.first);
+        store_le64(bytes + AT_B, record->range.end);
+        store_le64(bytes + AT_C, record->range.cache_id);
+    } else if (record->kind == QUEUE_TOTALS) {
         store_le64(bytes + AT_A, record->totals.redeliveries);
         store_le64(bytes + AT_B, record->totals.dead_letters);
         store_le64(bytes + AT_C, record->totals.missed);
@@ -83,6 +92,14 @@ bool queue_record_decode(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_i
     *record = (struct queue_record){
         .key = {load_le64(bytes + AT_TOPIC_ID), load_le64(bytes + AT_GROUP_ID), load_le32(bytes + AT_EPOCH)},
         .kind = kind};
+    if (kind == QUEUE_TOTALS && record->key.epoch == EPOCH_RESERVED && small != 0) {
+        record->kind = QUEUE_RESERVED;
+        record->key.epoch = small;
+        record->range.first = a;
+        record->range.end = b;
+        record->range.cache_id = c;
+        return a <= b;
+    }
     if (kind == QUEUE_TOTALS) {
         record->totals = (struct queue_totals){a, b, c, load_le64(bytes + AT_D)};
         return true;

@@ -13,6 +13,7 @@ enum queue_record_kind {
     QUEUE_TOTALS,     /* `totals` replaces the earlier ones */
     QUEUE_MOVING,     /* `move` is about to be appended; the next record is reserved for its outcome */
     QUEUE_MOVED,      /* like QUEUE_DONE, and counts one dead letter */
+    QUEUE_RESERVED,   /* entries of `range` may be delivered once while only the page cache `cache_id` has that count */
 };
 
 /* Whose record it is. A record counts only while the cursor's slot has the same epoch. */
@@ -52,7 +53,10 @@ struct queue_record {
             uint64_t first, end;
             uint32_t deliveries;
             uint64_t due_ns;     /* since the epoch; 0: not delayed */
-            uint64_t written_ns; /* of a delay: the time of the record */
+            union {
+                uint64_t written_ns; /* of a delay: the time of the record */
+                uint64_t cache_id;   /* of QUEUE_RESERVED (io/cache_id.h); 0: that cache is known to be lost */
+            };
             bool is_rescheduled; /* of QUEUE_DELIVERIES: the entries' own due times no longer count */
             bool is_last; /* without a delay: their last delivery has begun, bound for the group's dead-letter topic */
         } range;

@@ -8,6 +8,7 @@
 
 #include "sample_metadata.h"
 #include "cursor_state.h"
+#include "store/state/log_state.h"
 #include "format/file_header.h"
 #include "store/state/log_state.h"
 #include "store/state/topic_state.h"
@@ -325,6 +326,7 @@ static void verify_claims(struct walrus_cursor *cursor, const struct expected_lo
                           const char *name, struct finding *finding)
 {
     uint64_t repeated = 0;
+    bool has_had_cut = cursor->shared->topic->log->io->cache_id > 1; /* see memory_disk_open() */
     bool was_set = seen->sequence == wanted->set_to && (seen->sequence < wanted->low || seen->sequence > wanted->high);
     if (seen->next > count)
         finding_set(finding, "topic %s: a cursor has handed out entries past the end", name);
@@ -335,6 +337,8 @@ static void verify_claims(struct walrus_cursor *cursor, const struct expected_lo
             wrong = judge_entry(expected, wanted->model, sequence, state, &repeated);
         else if (state.finished != (wanted->seen && is_finished(wanted->seen, sequence)))
             wrong = state.finished ? "is LOST" : "CAME BACK";
+        if (state.uncertain && !has_had_cut)
+            wrong = "has a delivery TOO MANY without a power cut";
         if (wrong)
             finding_set(finding, "topic %s: entry %llu above the cursor %s", name, (unsigned long long)sequence, wrong);
     }

@@ -3,13 +3,15 @@
 #define WALRUS_TESTS_CURSOR_STATE_H
 
 #include "store/consume/checkpoint.h"
+#include "store/consume/first_delivery.h"
 #include "store/consume/group_cursor.h"
 
 struct entry_state {
     bool finished;
-    uint32_t deliveries;
+    uint32_t deliveries; /* 1 if it is uncertain */
     bool delayed;
     bool rescheduled;
+    bool uncertain; /* a power cut may have lost its first delivery */
 };
 
 /* The first entry that was never handed out. */
@@ -30,6 +32,8 @@ static inline struct entry_state cursor_state_of(struct walrus_cursor *handle, u
     struct entry_state state = {!outstanding && sequence < claims->position.sequence,
                                 outstanding ? range->deliveries : 0, outstanding && outstanding_is_delayed(range),
                                 outstanding && range->is_rescheduled};
+    state.uncertain = !state.finished && first_delivery_is_uncertain_locked(handle->shared, sequence);
+    state.deliveries += state.uncertain;
     pthread_mutex_unlock(&handle->shared->lock);
     return state;
 }

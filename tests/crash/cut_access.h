@@ -73,6 +73,8 @@ struct cut_access_ops {
     bool (*consume)(struct cut_access *access, unsigned consumer, size_t most, uint64_t *first, size_t *count,
                     char why[200]);
     bool (*acknowledge)(struct cut_access *access, unsigned consumer, uint64_t first, uint64_t count, char why[200]);
+    /* Of an entry that the consumer which acknowledges has taken, under a limit. */
+    bool (*deliveries)(struct cut_access *access, uint64_t sequence, uint32_t *deliveries, char why[200]);
     /* What recovery met that no crash explains: "" if nothing. */
     void (*damage)(struct cut_access *access, char text[200]);
 };

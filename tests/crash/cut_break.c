@@ -9,7 +9,7 @@ const char *const cut_break_names = "sync, sync-first, sync-retry, flusher, lazy
                                     "positions-lost, reserve-unagreed"
 #ifdef WALRUS_SABOTAGE
                                     ", commit-mark, sync-order, cursor-before-data, shared-ring, shared-sync, "
-                                    "mark-before-sync, taken, positions-trusted"
+                                    "mark-before-sync, taken, positions-trusted, reservation"
 #endif
     ;
 
@@ -98,6 +98,7 @@ bool cut_break(const char *what)
         {"mark-before-sync", &store_sabotage.mark_before_sync},
         {"taken", &store_sabotage.taken_is_done},
         {"positions-trusted", &store_sabotage.positions_outlive_cache},
+        {"reservation", &store_sabotage.deliveries_unreserved},
 #endif
     };
     for (size_t i = 0; i < sizeof(known) / sizeof(*known); i++) {

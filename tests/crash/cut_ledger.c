@@ -70,6 +70,7 @@ void cut_life_promise(struct cut_ledger *ledger, struct cut_life *promise, bool 
         promise->consumers[i].begin = now->consumers[i].begin;
         promise->consumers[i].margin = now->consumers[i].margin;
         promise->consumers[i].done = atomic_load(&now->consumers[i].done);
+        promise->consumers[i].taken_end = atomic_load(&now->consumers[i].taken_end);
     }
     for (unsigned i = 0; i < CUT_NAMES_MAX; i++)
         promise->names[i] = atomic_load(&now->names[i]);

@@ -39,6 +39,7 @@ struct cut_consumer {
     uint64_t margin;        /* it may fall behind `done` by so much, but not behind `begin` */
     _Atomic uint64_t done;  /* handed out, or acknowledged, before this sequence */
     _Atomic uint64_t limit; /* no call asked for more than to here */
+    _Atomic uint64_t taken_end;    /* this life or an earlier one has taken the entries before it */
     _Atomic uint64_t reserved_end; /* a power cut, but no kill, may also leave it up to here */
 };
 

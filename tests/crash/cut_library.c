@@ -135,8 +135,10 @@ static bool library_consume(struct cut_access *access, unsigned consumer, size_t
     struct walrus_cursor *cursor = of(access)->cursors[consumer];
     const struct walrus_read_limits limits = {.max_bytes = 1 << 20, .max_entries = most};
     unsigned flags = access->setup->reserves ? WALRUS_RESERVE : 0;
-    enum walrus_code code = consumer == CUT_ACKNOWLEDGE ? walrus_cursor_take(cursor, &limits, 0, 0, &entries, &error)
-                                                        : walrus_cursor_read(cursor, &limits, flags, &entries, &error);
+    static const struct walrus_queue_settings limited = {.max_deliveries = UINT32_MAX, .dead_letter = "unused"};
+    enum walrus_code code = consumer == CUT_ACKNOWLEDGE
+                                ? walrus_cursor_take_jobs(cursor, &limits, 0, &limited, &entries, NULL, &error)
+                                : walrus_cursor_read(cursor, &limits, flags, &entries, &error);
     *count = entries.count;
     *first = code == WALRUS_OK && entries.count > 0 ? entries.items[0].sequence : CUT_NOT_TOLD;
     walrus_entries_free(&entries);
@@ -148,6 +150,13 @@ static bool library_acknowledge(struct cut_access *access, unsigned consumer, ui
 {
     struct walrus_error error;
     return fine(walrus_cursor_acknowledge(of(access)->cursors[consumer], first, count, &error), &error, why);
+}
+
+static bool library_deliveries(struct cut_access *access, uint64_t sequence, uint32_t *deliveries, char why[200])
+{
+    struct walrus_error error;
+    struct walrus_cursor *cursor = of(access)->cursors[CUT_ACKNOWLEDGE];
+    return fine(walrus_cursor_deliveries(cursor, sequence, deliveries, &error), &error, why);
 }
 
 static void library_damage(struct cut_access *access, char text[200])
@@ -175,6 +184,7 @@ static const struct cut_access_ops library_ops = {
     .cursor = library_cursor,
     .consume = library_consume,
     .acknowledge = library_acknowledge,
+    .deliveries = library_deliveries,
     .damage = library_damage,
 };
 

@@ -169,6 +169,23 @@ static void *syncer(void *context)
 
 /* ---- consumers ---- */
 
+/* A job that an earlier life has taken must not count as a first delivery. */
+static bool check_deliveries(struct worker *worker, struct cut_consumer *consumer, uint64_t first, uint64_t count)
+{
+    char why[200];
+    for (uint64_t job = first; job < first + count && job < atomic_load(&consumer->taken_end); job++) {
+        uint32_t deliveries = 0;
+        if (!worker->access->ops->deliveries(worker->access, job, &deliveries, why)) {
+            stopped(worker, "deliveries", why);
+            return false;
+        }
+        if (deliveries < 2)
+            cut_finding(worker->ledger, "job %" PRIu64 " was taken before, but this is its first delivery", job);
+    }
+    cut_raise(&consumer->taken_end, first + count);
+    return true;
+}
+
 /* Acknowledges what was taken, in up to three calls. */
 static bool acknowledge(struct worker *worker, struct cut_consumer *consumer, uint64_t first, uint64_t count)
 {
@@ -232,7 +249,7 @@ static void *consumer(void *context)
                         first, at);
             break;
         }
-        if (acknowledges && !acknowledge(worker, state, at, count))
+        if (acknowledges && !(check_deliveries(worker, state, at, count) && acknowledge(worker, state, at, count)))
             break;
         at += count;
         cut_raise(&state->done, at);

@@ -153,6 +153,8 @@ static bool check_consumer(struct cut_ledger *ledger, struct cut_access *access,
     now->begin = stands;
     now->done = stands;
     now->limit = stands;
+    uint64_t count = ledger->found.counts[cut_consumer_topic(consumer)];
+    now->taken_end = promised->taken_end < count ? promised->taken_end : count;
     now->margin = access->setup->margins[consumer];
     return !atomic_load(&ledger->finding_taken);
 }

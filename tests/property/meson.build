@@ -29,7 +29,8 @@ endif
 # Against an engine with one guarantee broken, the model must find the difference.
 sabotaged_model = executable('model_test_sabotaged', 'model_test.c', objects: model_test.extract_objects(model_sources),
   link_with: support, link_args: job_clock, kwargs: sabotaged)
-foreach broken : [['gaps', 'CAME BACK', '5'], ['counts', 'lost deliveries', '4'], ['positions', 'the cursor is at', '4']]
+foreach broken : [['gaps', 'CAME BACK', '5'], ['counts', 'lost deliveries', '4'], ['positions', 'the cursor is at', '4'],
+    ['reservation', 'lost deliveries', '4']]
   test('model, control, broken ' + broken[0], bash, suite: ['plain', 'slow'], timeout: 120,
     args: ['-c', '"$0" --backend memory --ops 200000 --seed "$3" --break "$1" | grep "$2"', sabotaged_model] + broken)
 endforeach

@@ -120,6 +120,7 @@ void model_cursor_forget(struct model_cursor *cursor)
     cursor->position = cursor->overtaken = cursor->durable = 0;
     cursor->reserving_reads = cursor->reserved_end = 0;
     cursor->taken_count = cursor->promise_count = 0;
+    cursor->uncertain = (struct walrus_run){0};
 }
 
 uint64_t model_held(const struct model_cursor *cursor)

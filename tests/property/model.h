@@ -63,6 +63,10 @@ struct handle {
     struct walrus_consistency own;
 };
 
+struct model_cursor;
+/* How often an entry that the cursor has not passed counts as delivered. */
+uint32_t model_presumed_deliveries(const struct model_cursor *cursor, uint64_t sequence);
+
 struct model_cursor {
     bool exists;
     uint64_t position; /* the next entry that was never handed out; may lie before the topic's first */
@@ -71,6 +75,7 @@ struct model_cursor {
     uint64_t durable;      /* it is at least there, as far as was seen */
     uint64_t reserving_reads; /* in this session: it may reserve as many entries */
     uint64_t reserved_end;    /* a power cut, but no kill, may leave it up to here */
+    struct walrus_run uncertain; /* new entries that count as delivered once, because of a power cut */
     size_t taken_count;
     struct taken taken[TAKEN_MAX]; /* by growing sequence */
     struct promise promises[PROMISES_MAX]; /* the newest ones */

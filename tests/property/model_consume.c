@@ -246,6 +246,13 @@ static struct handout check_handout(struct run *run, struct grip *grip, const st
     return handout;
 }
 
+static void add_new_taken(struct model_cursor *cursor)
+{
+    uint32_t earlier = model_presumed_deliveries(cursor, cursor->position);
+    cursor->taken[cursor->taken_count++] =
+        (struct taken){.sequence = cursor->position++, .deliveries = earlier, .written = earlier, .synced = earlier};
+}
+
 static void remove_taken(struct model_cursor *cursor, size_t from, size_t count)
 {
     cursor->taken_count -= count;
@@ -374,7 +381,7 @@ static void take_by(struct run *run, struct grip grip)
     if (!handout.again) {
         handout.waiting = grip.cursor->taken_count;
         for (size_t i = 0; i < entries.count; i++)
-            grip.cursor->taken[grip.cursor->taken_count++] = (struct taken){.sequence = grip.cursor->position++};
+            add_new_taken(grip.cursor);
     }
     for (size_t i = 0; i < entries.count; i++) {
         struct taken *taken = &grip.cursor->taken[handout.waiting + i];
@@ -530,7 +537,7 @@ void dead_letter(struct run *run)
 /* A limit that no entry has reached, and that makes the next delivery the last for those with the highest count. */
 static uint32_t tight_limit(const struct model_cursor *cursor)
 {
-    uint32_t highest = 0;
+    uint32_t highest = cursor->uncertain.end > cursor->position;
     for (size_t i = 0; i < cursor->taken_count; i++) {
         if (cursor->taken[i].available && cursor->taken[i].deliveries > highest)
             highest = cursor->taken[i].deliveries;
@@ -554,7 +561,7 @@ static struct taken *take_one_job(struct run *run, struct grip *grip, const stru
     if (is_empty)
         return NULL;
     if (!handout.again)
-        grip->cursor->taken[grip->cursor->taken_count++] = (struct taken){.sequence = grip->cursor->position++};
+        add_new_taken(grip->cursor);
     struct taken *taken = &grip->cursor->taken[handout.waiting];
     uint32_t deliveries = taken->deliveries + 1;
     *taken = (struct taken){taken->sequence, grip->number, false, deliveries, deliveries, deliveries};

@@ -68,6 +68,7 @@ void set_cursor(struct run *run)
     cursor->exists = true;
     cursor->position = target;
     cursor->taken_count = cursor->promise_count = 0;
+    cursor->uncertain = (struct walrus_run){0};
     cursor->durable = 0;
     if (back)
         lower_limit(run, topic, target > topic->first ? target : topic->first);

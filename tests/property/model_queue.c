@@ -22,6 +22,11 @@ static bool is_promised(const struct model_cursor *cursor, uint64_t sequence)
     return false;
 }
 
+uint32_t model_presumed_deliveries(const struct model_cursor *cursor, uint64_t sequence)
+{
+    return sequence >= cursor->uncertain.first && sequence < cursor->uncertain.end;
+}
+
 static uint32_t promised_deliveries(const struct run *run, const struct taken *taken)
 {
     if (run->ended == ENDS_CLOSED)
@@ -36,6 +41,7 @@ static void compare_entry(struct run *run, const struct model_topic *topic, unsi
     const struct model_cursor *cursor = &topic->cursors[group];
     bool finished = !taken && sequence < cursor->position;
     bool is_delayed = taken && taken->holder == NOBODY && !taken->available;
+    bool was_cut = run->ended == ENDS_CUT;
     const char *wrong = NULL;
     if (found.finished && !finished)
         wrong = "is LOST: nobody finished it";
@@ -45,6 +51,10 @@ static void compare_entry(struct run *run, const struct model_topic *topic, unsi
         wrong = "has lost deliveries";
     else if (taken && run->ended != ENDS_CUT && found.deliveries > taken->deliveries)
         wrong = "has more deliveries than it had";
+    else if (!taken && !finished && found.deliveries < model_presumed_deliveries(cursor, sequence))
+        wrong = "has lost deliveries that it may have had";
+    else if (!taken && !finished && found.deliveries > model_presumed_deliveries(cursor, sequence) + was_cut)
+        wrong = "has deliveries though it was never taken";
     else if (found.delayed && !is_delayed)
         wrong = "is delayed, though nobody asked for that";
     else if (is_delayed && !found.delayed && run->ended != ENDS_CUT)
@@ -77,14 +87,15 @@ void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, 
     size_t next = 0;
     must(run, walrus_cursor_open(topic->handle, group_names[group], NULL, &handle, &error), &error, "open cursor");
     found.position = cursor_state_position(handle);
-    uint64_t end = found.position > cursor->position ? found.position : cursor->position;
-    for (uint64_t sequence = at; sequence < end && sequence < topic->count; sequence++) {
+    for (uint64_t sequence = at; sequence < topic->count; sequence++) {
         struct entry_state state = cursor_state_of(handle, sequence);
         while (next < cursor->taken_count && cursor->taken[next].sequence < sequence)
             next++;
         bool is_taken = next < cursor->taken_count && cursor->taken[next].sequence == sequence;
         if (sequence >= first_now(run, topic))
             compare_entry(run, topic, group, sequence, is_taken ? &cursor->taken[next] : NULL, state);
+        if (state.uncertain && sequence >= found.position)
+            found.uncertain = (struct walrus_run){found.uncertain.end ? found.uncertain.first : sequence, sequence + 1};
         if (state.finished || sequence >= found.position)
             continue;
         fits = fits && found.taken_count < TAKEN_MAX;

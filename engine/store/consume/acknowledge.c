@@ -8,6 +8,7 @@
 #include "format/not_before.h"
 #include "store/consume/activity.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/first_delivery.h"
 #include "store/consume/kept.h"
 #include "store/consume/overdue.h"
 #include "store/consume/queue_state.h"
@@ -55,14 +56,18 @@ static bool hold_run_locked(struct walrus_cursor *handle, const struct cursor_ru
     return true;
 }
 
-/* Under a limit, repeated entries come alone, so all of a run have one count. */
+/* Uncertain entries come alone, and so do repeated ones under a limit. So the first entry speaks for its run. */
+static uint32_t earlier_deliveries_locked(const struct group_cursor *cursor, const struct cursor_run *run)
+{
+    if (first_delivery_is_uncertain_locked(cursor, run->first))
+        return 1;
+    return run->again ? outstanding_from(&cursor->claims.outstanding, run->first)->deliveries : 0;
+}
+
 static bool is_last_delivery_locked(const struct group_cursor *cursor, const struct cursor_run *run,
                                     const struct take_terms *terms)
 {
-    if (terms->max_deliveries == 0)
-        return false;
-    uint32_t earlier = run->again ? outstanding_from(&cursor->claims.outstanding, run->first)->deliveries : 0;
-    return earlier >= terms->max_deliveries - 1;
+    return terms->max_deliveries > 0 && earlier_deliveries_locked(cursor, run) >= terms->max_deliveries - 1;
 }
 
 static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struct cursor_run *run,
@@ -83,9 +88,10 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     /* An open delays nothing on a replica. */
     bool is_spared = backoff_ms != 0 && !cursor->topic->log->is_replica && delay_spares_held_locked(handle);
     enum delivery_mark mark = is_marked ? DELIVERY_LAST : is_spared ? DELIVERY_DUE : DELIVERY_PLAIN;
+    const int counted = first_delivery_is_uncertain_locked(cursor, first) ? 2 : 1;
     if (terms->as_jobs || backoff_ms != 0)
-        code = queue_state_save_deliveries_locked(cursor, first, end, 1, mark, error);
-    struct claim_terms claim = claim_of(handle, terms->lease_ms, terms->as_jobs, 1);
+        code = queue_state_save_deliveries_locked(cursor, first, end, counted, mark, error);
+    struct claim_terms claim = claim_of(handle, terms->lease_ms, terms->as_jobs, counted);
     claim.backoff_ms = is_last ? 0 : backoff_ms; /* after its last delivery an entry only moves, so it need not wait */
     claim.is_last = is_marked;
     if (code == WALRUS_OK && !hold_run_locked(handle, run, entries, &claim))
@@ -121,13 +127,19 @@ static enum walrus_code end_reservation_locked(struct group_cursor *cursor, bool
     return nonblock ? would_block(cursor, error) : checkpoint_write_back_locked(cursor, error);
 }
 
+static enum walrus_code fetch_one_locked(struct group_cursor *cursor, struct walrus_entries *entries,
+                                         struct cursor_run *run, struct walrus_error *error)
+{
+    run->again = true; /* so that a run that was fetched already is not kept */
+    return cursor_fetch_locked(cursor, &(struct walrus_read_limits){.max_entries = 1}, entries, run, error);
+}
+
 /* Under a limit, a job that kills its worker must not use up the deliveries of its neighbors. So entries that come
  * again come alone. */
 static enum walrus_code fetch_limited_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,
                                              struct walrus_entries *entries, struct cursor_run *run,
                                              struct walrus_error *error)
 {
-    static const struct walrus_read_limits one = {.max_entries = 1};
     const struct outstanding *set = &cursor->claims.outstanding;
     const struct outstanding_range *again = group_cursor_again_locked(cursor);
     /* Outstanding entries may never have been delivered. Older replicas hand those out alone too. */
@@ -138,13 +150,25 @@ static enum walrus_code fetch_limited_locked(struct group_cursor *cursor, const 
             (looks_at_counts && outstanding_delivered(set, run->first, run->after.sequence) == 0))
             return code;
     }
-    run->again = true;
-    return cursor_fetch_locked(cursor, &one, entries, run, error);
+    return fetch_one_locked(cursor, entries, run, error);
 }
 
+static enum walrus_code fetch_jobs_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,
+                                          bool limited, struct walrus_entries *entries, struct cursor_run *run,
+                                          struct walrus_error *error)
+{
+    const struct walrus_run uncertain = cursor->first_deliveries.uncertain;
+    enum walrus_code code = limited ? fetch_limited_locked(cursor, limits, entries, run, error)
+                                    : cursor_fetch_locked(cursor, limits, entries, run, error);
+    if (code == WALRUS_OK && entries->count > 1 && run->first < uncertain.end && uncertain.first < run->after.sequence)
+        code = fetch_one_locked(cursor, entries, run, error);
+    return code;
+}
+
+/* `*needs_sync`: the caller must sync the counts before it hands the entries out. */
 static enum walrus_code take_locked(struct walrus_cursor *handle, const struct walrus_read_limits *limits,
                                     unsigned flags, const struct take_terms *terms, struct walrus_entries *entries,
-                                    uint64_t *exhausted, struct walrus_error *error)
+                                    uint64_t *exhausted, bool *needs_sync, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     struct cursor_run run = {.purpose = RUN_TAKE};
@@ -160,16 +184,19 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
             return code;
         if (cursor->topic->log->is_replica)
             group_cursor_expire_locked(cursor);
-        code = limited ? fetch_limited_locked(cursor, limits, entries, &run, error)
-                       : cursor_fetch_locked(cursor, limits, entries, &run, error);
+        code = fetch_jobs_locked(cursor, limits, limited, entries, &run, error);
     } while (code == WALRUS_OK && cursor_search_goes_on_locked(handle, &run, flags, &code, error));
     if (code == WALRUS_OK && !atomic_load(&cursor->exists))
         code = nonblock ? would_block(cursor, error) : create_locked(cursor, error);
     if (code != WALRUS_OK || entries->count == 0)
         return code;
-    if (stores_counts && nonblock && (limited || !cursor->checkpoint.stream))
+    const bool is_last = is_last_delivery_locked(cursor, &run, terms);
+    const bool may_reserve = limited && !is_last && earlier_deliveries_locked(cursor, &run) == 0;
+    const bool is_reserved = may_reserve && first_delivery_is_reserved_locked(cursor, run.first, run.after.sequence);
+    *needs_sync = limited && !is_reserved;
+    if (stores_counts && nonblock && (*needs_sync || !cursor->checkpoint.stream))
         return would_block(cursor, error);
-    if (terms->stops_before_last && is_last_delivery_locked(cursor, &run, terms))
+    if (terms->stops_before_last && is_last)
         return error_set(error, WALRUS_E_BUSY, EBUSY, "entry %" PRIu64 " of '%s' has at most one delivery left",
                          run.first, cursor->topic->name);
     if (limited && run.again &&
@@ -178,15 +205,21 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
         entries_reset(entries);
         return WALRUS_OK;
     }
-    return deliver_locked(handle, &run, terms, entries, backoff_ms, error);
+    code = deliver_locked(handle, &run, terms, entries, backoff_ms, error);
+    if (code == WALRUS_OK && may_reserve)
+        first_delivery_reserve_locked(cursor, run.first, run.after.sequence, cursor_ack_consistency(handle));
+    return code;
 }
 
-/* Whether a take needs no I/O: its one entry was read ahead and is ready, and no count has to be stored. */
-static bool is_at_hand_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits)
+/* Whether a take reads nothing from the disk, because its one entry was read ahead and is ready. */
+static bool is_at_hand_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,
+                              const struct take_terms *terms)
 {
     if (limits->max_entries != 1 || group_cursor_again_locked(cursor) || schedule_needs_search_locked(cursor) ||
-        atomic_load(&cursor->group->backoff_ms) != 0 || group_is_paused(cursor->group) ||
-        cursor->ahead_next >= cursor->ahead.count)
+        group_is_paused(cursor->group) || cursor->ahead_next >= cursor->ahead.count)
+        return false;
+    const bool stores_counts = terms->as_jobs || atomic_load(&cursor->group->backoff_ms) != 0;
+    if (stores_counts && !queue_file_is_at_hand(&log_groups(cursor->topic->log)->queue))
         return false;
     const struct walrus_entry *next = &cursor->ahead.items[cursor->ahead_next];
     /* A caller that cannot wait cannot ask for the missed entries either. */
@@ -195,8 +228,8 @@ static bool is_at_hand_locked(struct group_cursor *cursor, const struct walrus_r
 }
 
 /*
- * Under a limit, a job is handed out only when its count is durable. The caller has given up the lock, so that takes
- * share this sync with each other and with acknowledgements.
+ * Under a limit, a job is handed out only when its count is durable or reserved. The caller has given up the lock, so
+ * that takes share this sync with each other and with acknowledgements.
  */
 static enum walrus_code sync_counts(struct walrus_cursor *handle, const struct walrus_entries *entries,
                                     struct walrus_error *error)
@@ -221,12 +254,13 @@ enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_r
     enum walrus_code code = cursor_lock(handle, flags, error);
     if (code != WALRUS_OK)
         return code;
-    if (at_hand && !is_at_hand_locked(handle->shared, &bounded))
+    bool needs_sync = false;
+    if (at_hand && !is_at_hand_locked(handle->shared, &bounded, terms))
         code = would_block(handle->shared, error);
     else
-        code = take_locked(handle, &bounded, flags, terms, entries, exhausted, error);
+        code = take_locked(handle, &bounded, flags, terms, entries, exhausted, &needs_sync, error);
     group_cursor_unlock(handle->shared);
-    if (code == WALRUS_OK && entries->count > 0 && terms->max_deliveries > 0)
+    if (code == WALRUS_OK && entries->count > 0 && needs_sync)
         code = sync_counts(handle, entries, error);
     return code;
 }

@@ -197,14 +197,28 @@ static bool visit_later_locked(struct cursor_worker *worker)
     return true;
 }
 
+/* A failure is final, so the next take reports it. False: nobody has asked for a sync. */
+static bool sync_queue_locked(struct cursor_worker *worker)
+{
+    struct queue_file *file = worker->unsynced;
+    if (!file)
+        return false;
+    worker->unsynced = NULL;
+    pthread_mutex_unlock(&worker->thread.lock);
+    (void)queue_file_sync(file, NULL);
+    pthread_mutex_lock(&worker->thread.lock);
+    return true;
+}
+
 static void *run(void *argument)
 {
     struct cursor_worker *worker = argument;
     uint64_t next_ns;
     pthread_mutex_lock(&worker->thread.lock);
     for (;;) {
+        bool has_synced = sync_queue_locked(worker);
         bool has_visited = visit_later_locked(worker);
-        if (work_locked(worker, &next_ns) || has_visited)
+        if (work_locked(worker, &next_ns) || has_visited || has_synced)
             continue;
         if (worker->thread.ending)
             break;
@@ -243,6 +257,19 @@ void cursor_worker_fini(struct cursor_worker *worker)
 }
 
 /* ---- asking ---- */
+
+bool cursor_worker_ask_sync(struct walrus_log *log, struct queue_file *file)
+{
+    struct cursor_worker *worker = log_cursor_worker(log);
+    pthread_mutex_lock(&worker->thread.lock);
+    bool asked = worker_thread_ready_locked(&worker->thread, run, worker);
+    if (asked) {
+        worker->unsynced = file;
+        wake_locked(worker);
+    }
+    pthread_mutex_unlock(&worker->thread.lock);
+    return asked;
+}
 
 bool cursor_worker_ask_checkpoint(struct group_cursor *cursor, cursor_worker_task *task)
 {

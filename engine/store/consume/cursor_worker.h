@@ -16,6 +16,7 @@
 #include "base/thread.h"
 
 struct group_cursor;
+struct queue_file;
 struct system_clock;
 struct walrus_log;
 
@@ -34,6 +35,7 @@ struct cursor_worker {
     struct group_cursor *later; /* wait for `visit` until `later_ns`; with references as in the queue */
     cursor_worker_visit *visit;
     uint64_t later_ns;
+    struct queue_file *unsynced; /* waits for a sync, or NULL */
     struct group_cursor *leases;
     _Atomic bool asked; /* something was put into the queue since the worker looked; read without the lock */
     uint64_t wake_ns;   /* when it means to look at the leases again */
@@ -53,6 +55,9 @@ bool cursor_worker_ask_checkpoint(struct group_cursor *cursor, cursor_worker_tas
 
 /* Has `visit` called for the cursor within 50 ms. Ask again only after that call has begun. Otherwise as above. */
 bool cursor_worker_ask_later(struct group_cursor *cursor, cursor_worker_visit *visit);
+
+/* Has the log's queue file synced soon. False: nobody is there to do it. */
+bool cursor_worker_ask_sync(struct walrus_log *log, struct queue_file *file);
 
 /* When the cursor's next lease ends (NO_LEASE: it has none). Needs the cursor's lock. */
 void cursor_worker_note_lease(struct group_cursor *cursor, uint64_t lease_end_ns);

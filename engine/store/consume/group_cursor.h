@@ -87,6 +87,16 @@ static inline void reservation_end(struct reservation *reservation)
     reservation->older = reservation->newer = (struct slot_version){0};
 }
 
+/* Which first deliveries need no sync (first_delivery.h). Guarded by the cursor's lock. */
+struct first_deliveries {
+    struct walrus_run reserved; /* durably */
+    uint64_t written_end;       /* of the newest reservation; if it is beyond reserved.end, it awaits a sync */
+    uint64_t ticket;            /* of that write */
+    bool has_asked_worker;      /* for that sync */
+    bool is_stored;             /* the queue file has a reservation, which a close must end */
+    struct walrus_run uncertain; /* reserved before a power cut */
+};
+
 /* The work queue's totals, and what the queue file lacks so far (queue_state.h). Guarded by the cursor's lock. */
 struct cursor_queue {
     uint64_t redeliveries;
@@ -187,6 +197,7 @@ struct group_cursor {
     struct cursor_checkpoint checkpoint;
     struct reservation reservation;
     struct cursor_queue queue;
+    struct first_deliveries first_deliveries;
     struct cursor_schedule schedule;
     struct lost_jobs lost_jobs;
     struct cursor_activity activity;

@@ -13,6 +13,7 @@ store_sources += files(
   'cursor_worker.c',
   'dead_letter.c',
   'delay.c',
+  'first_delivery.c',
   'group_cursor.c',
   'group_table.c',
   'kept.c',

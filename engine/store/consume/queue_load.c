@@ -28,11 +28,15 @@ static enum walrus_code has_copy(const struct queue_move *move, void *log, bool 
     return dead_letter_find_copy(log, move, found, error);
 }
 
-static void restore(const struct queue_key *key, const struct claims *claims, const struct queue_totals *totals,
-                    uint64_t unloaded_end, void *log)
+static void restore(const struct queue_key *key, const struct queue_loaded *loaded, void *log)
 {
+    const struct claims *claims = loaded->claims;
+    const struct queue_totals *totals = loaded->totals;
     struct group_cursor *cursor = cursor_of(log, key);
-    cursor->queue.unloaded_end = unloaded_end;
+    cursor->queue.unloaded_end = loaded->unloaded_end;
+    cursor->first_deliveries.is_stored = loaded->has_reservation;
+    if (!cursor->topic->log->is_replica) /* it must count as the other replicas do */
+        cursor->first_deliveries.uncertain = loaded->uncertain;
     cursor->claims.outstanding = claims->outstanding;
     if (claims->position.sequence > cursor->claims.position.sequence)
         cursor->claims.position = claims->position;

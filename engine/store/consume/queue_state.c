@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/first_delivery.h"
 #include "store/consume/unsaved.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
@@ -405,7 +406,11 @@ enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct
     enum walrus_code code =
         has_changed ? save_claims(cursor, error) : store_done(cursor, &(struct queue_records){0}, error);
     /* Also for the records that were only written. */
-    return code == WALRUS_OK ? queue_state_unless_full(cursor, queue_file_sync(file_of(cursor), error)) : code;
+    if (code == WALRUS_OK)
+        code = queue_file_sync(file_of(cursor), error);
+    if (code == WALRUS_OK)
+        code = first_delivery_end_locked(cursor, error);
+    return queue_state_unless_full(cursor, code);
 }
 
 /* Covers the finished jobs that the files may lack. */
@@ -480,6 +485,9 @@ static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place
 {
     struct piece_writer writer = {.cursor = cursor, .floor = place.sequence, .restates = part.is_required};
     enum walrus_code code = write_part(&writer, part, error);
+    struct walrus_run uncertain = cursor->first_deliveries.uncertain;
+    uncertain = (struct walrus_run){max_u64(uncertain.first, part.first), min_u64(uncertain.end, part.end)};
+    queue_records_add_range(&writer.records, QUEUE_RESERVED, uncertain.first, uncertain.end, 0);
     if (has_totals(totals))
         add_totals(&writer.records, totals);
     if (code == WALRUS_OK)
@@ -499,6 +507,7 @@ static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place
     cursor->queue.finished = (struct walrus_run){0, full ? UINT64_MAX : 0};
     cursor->queue.saved_missed = full ? 0 : totals.missed;
     cursor->queue.unloaded_end = 0;
+    cursor->first_deliveries = (struct first_deliveries){.uncertain = uncertain};
     if (full)
         unsaved_note_cursor_locked(cursor);
     return WALRUS_OK;
@@ -543,6 +552,7 @@ void queue_state_forget_locked(struct group_cursor *cursor)
     struct cursor_queue *queue = &cursor->queue;
     queue_stream_close(file_of(cursor), cursor->checkpoint.stream);
     cursor->checkpoint.stream = NULL;
+    cursor->first_deliveries = (struct first_deliveries){0};
     forget_unsaved(queue);
     queue->redeliveries = queue->dead_letters = 0;
     queue->missed = queue->saved_missed = 0;

@@ -35,6 +35,7 @@ struct store_sabotage {
     bool positions_outlive_cache; /* an open after a power cut trusts the position file */
     bool reserves_too_much;       /* a reservation is twice as large as the reader's pace allows */
     bool reserves_jobs;           /* a job is taken while the slot is ahead of it */
+    bool deliveries_unreserved;   /* first deliveries go unsynced although no record reserves them */
     bool pack_before_data;        /* a block is packed without making its entries durable */
     bool pack_header_early;       /* a pack's header is written before the rest is durable */
     bool pack_unsynced;           /* a plain block is freed before its pack's header is durable */

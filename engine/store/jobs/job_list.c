@@ -7,6 +7,7 @@
 #include "format/not_before.h"
 #include "store/claims/key_order.h"
 #include "store/consume/cursor_table.h"
+#include "store/consume/first_delivery.h"
 #include "store/consume/schedule.h"
 #include "store/state/log_state.h"
 
@@ -30,6 +31,7 @@ struct claim_view {
     uint32_t worker_pid;
     char worker_machine[WALRUS_MACHINE_MAX + 1];
     uint64_t first_of_key;
+    bool is_uncertain; /* first_delivery.h */
 };
 
 static const struct outstanding_range new_job = {.lease_end_ns = NO_LEASE, .available = true};
@@ -93,6 +95,7 @@ static bool view_claim(struct group_cursor *cursor, uint64_t sequence, uint64_t 
         view->worker_pid = handle->worker_pid;
         memcpy(view->worker_machine, handle->worker_machine, sizeof(view->worker_machine));
     }
+    view->is_uncertain = first_delivery_is_uncertain_locked(cursor, sequence);
     view->first_of_key = first_of_key(&cursor->claims.outstanding, key);
     pthread_mutex_unlock(&cursor->lock);
     return is_job;
@@ -163,7 +166,7 @@ static enum walrus_code describe_job(struct walk *walk, struct claim_view *view,
         return WALRUS_OK;
     if (!note_key(walk, key, view->first_of_key, job))
         return group_cursor_no_memory(topic, error);
-    job->deliveries = view->range.deliveries;
+    job->deliveries = view->is_uncertain ? 1 : view->range.deliveries;
     set_state(topic->log, view, audience, job);
     return WALRUS_OK;
 }

@@ -118,6 +118,12 @@ static int write_more(struct queue_records *records, void *context)
     return queue_io_write(compact->to, compact->log_id, &pass->writing->key, records->items, records->count, place);
 }
 
+static int write_reservation(struct pass *pass, struct walrus_run run, uint64_t cache_id)
+{
+    struct queue_record record = {.kind = QUEUE_RESERVED, .range = {run.first, run.end, .cache_id = cache_id}};
+    return run.first < run.end ? write_more(&(struct queue_records){.items = &record, .count = 1}, pass) : 0;
+}
+
 static int write_stream(struct pass *pass, struct queue_stream *stream)
 {
     struct queue_record totals = {.kind = QUEUE_TOTALS, .totals = stream->totals};
@@ -127,6 +133,10 @@ static int write_stream(struct pass *pass, struct queue_stream *stream)
     int rc = compaction_list(&stream->compaction, write_more, pass);
     if (rc == 0 && pass->is_first && !bytes_are_zero(&totals.totals, sizeof(totals.totals)))
         rc = write_more(&(struct queue_records){.items = &totals, .count = 1}, pass);
+    if (rc == 0 && pass->is_first)
+        rc = write_reservation(pass, stream->reservations.uncertain, 0);
+    if (rc == 0 && pass->is_first)
+        rc = write_reservation(pass, stream->reservations.newest, stream->reservations.cache_id);
     return rc;
 }
 
@@ -141,6 +151,7 @@ int queue_compact(struct queue_compact *compact)
     for (struct queue_stream *stream = compact->streams; stream; stream = stream->hh.next) {
         stream->compaction = (struct compaction){.floor = atomic_load(&stream->floor), .ranges_max = ranges_max};
         stream->totals = (struct queue_totals){0};
+        stream->reservations = (struct queue_reservations){0};
     }
     int rc = 0;
     bool has_more = true;

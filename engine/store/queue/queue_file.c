@@ -272,7 +272,10 @@ static int replace_locked(struct queue_file *file)
     file->file = fresh;
     file->size = size;
     note_compact_locked(file, end, joined_end);
+    const uint64_t ticket = atomic_load(&file->sync.written);
     sync_point_init(&file->sync, fresh, file->figures);
+    atomic_store(&file->sync.written, ticket);
+    atomic_store(&file->sync.synced, ticket);
     /* A crash may bring the old file back until this succeeds, so no record in the new one may count as durable. */
     rc = sync_figures_note_error(file->figures, io->ops->sync_directory(io));
     atomic_store(&file->sync.failed, rc);
@@ -550,6 +553,33 @@ enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *e
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "sync %s", QUEUE_FILE_NAME);
 }
 
+uint64_t queue_file_ticket(struct queue_file *file)
+{
+    pthread_mutex_lock(&file->lock);
+    uint64_t ticket = atomic_load(&file->sync.written);
+    pthread_mutex_unlock(&file->lock);
+    return ticket;
+}
+
+bool queue_file_is_durable(struct queue_file *file, uint64_t ticket)
+{
+    pthread_mutex_lock(&file->lock);
+    bool is_durable = sync_point_failed(&file->sync) == 0 && sync_point_is_durable(&file->sync, ticket);
+    pthread_mutex_unlock(&file->lock);
+    return is_durable;
+}
+
+bool queue_file_is_at_hand(struct queue_file *file)
+{
+    if (pthread_rwlock_tryrdlock(&file->replace_lock) != 0)
+        return false;
+    pthread_mutex_lock(&file->lock);
+    bool is_at_hand = file->file && file->grow_wait == 0 && file->end + QUEUE_RECORD_BYTES < file->compact_at;
+    pthread_mutex_unlock(&file->lock);
+    pthread_rwlock_unlock(&file->replace_lock);
+    return is_at_hand;
+}
+
 void queue_file_hold(struct queue_file *file)
 {
     pthread_rwlock_rdlock(&file->replace_lock);
@@ -558,6 +588,16 @@ void queue_file_hold(struct queue_file *file)
 void queue_file_release(struct queue_file *file)
 {
     pthread_rwlock_unlock(&file->replace_lock);
+}
+
+static void blank_reservations(const struct queue_file *file, uint8_t *bytes, uint64_t size)
+{
+    struct queue_record record;
+    for (uint64_t at = FILE_HEADER_BYTES; at + QUEUE_RECORD_BYTES <= size; at += QUEUE_RECORD_BYTES) {
+        if (queue_record_decode(bytes + at, file->log_id, &record) && record.kind == QUEUE_RESERVED &&
+            record.range.cache_id != 0 && record.range.cache_id == file->io->cache_id)
+            memset(bytes + at, 0, QUEUE_RECORD_BYTES);
+    }
 }
 
 int queue_file_copy(struct queue_file *file, uint8_t **bytes, uint64_t *size)
@@ -573,6 +613,7 @@ int queue_file_copy(struct queue_file *file, uint8_t **bytes, uint64_t *size)
         free(copy);
         return rc;
     }
+    blank_reservations(file, copy, wanted);
     *bytes = copy;
     *size = wanted;
     return 0;

@@ -71,11 +71,19 @@ void queue_file_drop_room(struct queue_file *file);
 void queue_file_hold(struct queue_file *file);
 void queue_file_release(struct queue_file *file);
 
-/* The held file without most of its unused space, which the caller frees. Returns 0 or a negated errno. */
+/* The held file without most of its unused space, which the caller frees. Returns 0 or a negated errno.
+ * The copy has every count, so it leaves out the present reservations. */
 int queue_file_copy(struct queue_file *file, uint8_t **bytes, uint64_t *size);
 
 /* Makes all records durable. */
 enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *error);
+
+/* The ticket of the newest write, and whether the writes up to a ticket are durable. Neither call syncs. */
+uint64_t queue_file_ticket(struct queue_file *file);
+bool queue_file_is_durable(struct queue_file *file, uint64_t ticket);
+
+/* Whether the next few records can be written without waiting for a compaction or for space. */
+bool queue_file_is_at_hand(struct queue_file *file);
 
 /* Starts a stream. key.epoch 0 picks an unused epoch. `floor` is the cursor's durable sequence. NULL: out of memory. */
 struct queue_stream *queue_stream_open(struct queue_file *file, struct queue_key key, uint64_t floor);

@@ -33,6 +33,36 @@ int queue_io_scan(struct io_file *from, uint64_t log_id, uint64_t first, uint64_
     return rc;
 }
 
+static void add_uncertain(struct queue_stream *stream, struct walrus_run run)
+{
+    struct walrus_run *all = &stream->reservations.uncertain;
+    if (run.end <= max_u64(run.first, atomic_load(&stream->floor)))
+        return;
+    all->first = all->end == 0 ? run.first : min_u64(all->first, run.first);
+    all->end = max_u64(all->end, run.end);
+}
+
+void queue_io_fold_cache(struct queue_stream *stream, uint64_t cache_id)
+{
+    struct queue_reservations *reservations = &stream->reservations;
+    if (cache_id == reservations->cache_id)
+        return;
+    add_uncertain(stream, reservations->newest);
+    reservations->newest = (struct walrus_run){0};
+    reservations->cache_id = cache_id;
+}
+
+static void fold_reservation(struct queue_stream *stream, const struct queue_record *record)
+{
+    const struct walrus_run run = {record->range.first, record->range.end};
+    if (record->range.cache_id == 0) {
+        add_uncertain(stream, run);
+        return;
+    }
+    queue_io_fold_cache(stream, record->range.cache_id);
+    stream->reservations.newest = run;
+}
+
 struct queue_stream *queue_io_fold_totals(struct queue_stream *streams, const struct queue_record *record)
 {
     struct queue_stream *stream = record ? queue_io_find_stream(streams, &record->key) : NULL;
@@ -40,6 +70,10 @@ struct queue_stream *queue_io_fold_totals(struct queue_stream *streams, const st
         return NULL;
     if (record->kind == QUEUE_TOTALS) {
         stream->totals = record->totals;
+        return NULL;
+    }
+    if (record->kind == QUEUE_RESERVED) {
+        fold_reservation(stream, record);
         return NULL;
     }
     stream->totals.dead_letters += record->kind == QUEUE_MOVED;

@@ -11,6 +11,13 @@
 #include "io/io.h"
 #include "store/claims/compaction.h"
 
+/* What a stream's QUEUE_RESERVED records say together. */
+struct queue_reservations {
+    struct walrus_run newest;
+    uint64_t cache_id;           /* of the newest */
+    struct walrus_run uncertain; /* covers the reservations that a power cut has ended */
+};
+
 struct queue_stream {
     struct queue_key key;
     _Atomic uint64_t floor;
@@ -22,13 +29,17 @@ struct queue_stream {
     struct claims claims;
     struct compaction compaction;
     struct queue_totals totals;
+    struct queue_reservations reservations;
     uint64_t records_end; /* no record names an entry from here on */
     bool is_too_large;    /* its claims did not fit into memory */
 };
 
 struct queue_stream *queue_io_find_stream(struct queue_stream *streams, const struct queue_key *key);
 
-/* Adds the record to the totals of its stream. Returns that stream if the record has a range, or else NULL. */
+/* Notes that the page cache is `cache_id` from here on. A reservation in another one has met a power cut. */
+void queue_io_fold_cache(struct queue_stream *stream, uint64_t cache_id);
+
+/* Adds the record to the totals or reservations of its stream. Returns that stream if the record changes its claims. */
 struct queue_stream *queue_io_fold_totals(struct queue_stream *streams, const struct queue_record *record);
 
 /* `record` is NULL for bytes that are neither a record nor blank. */

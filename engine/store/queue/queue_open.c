@@ -35,6 +35,7 @@ static int fold(struct queue_file *file)
     for (struct queue_stream *stream = file->streams; stream; stream = stream->hh.next) {
         stream->claims = (struct claims){.position.sequence = atomic_load(&stream->floor)};
         stream->totals = (struct queue_totals){0};
+        stream->reservations = (struct queue_reservations){0};
     }
     return queue_io_scan(file->file, file->log_id, FILE_HEADER_BYTES, file->end, fold_record, file->streams);
 }
@@ -239,8 +240,13 @@ enum walrus_code queue_file_load(struct queue_file *file, struct io *io, uint64_
     enum walrus_code code = check_file(&loading);
     estimate_compact_size(file);
     for (struct queue_stream *stream = file->streams; code == WALRUS_OK && stream; stream = stream->hh.next) {
-        uint64_t unloaded_end = stream->is_too_large ? stream->records_end : 0;
-        loader->restore(&stream->key, &stream->claims, &stream->totals, unloaded_end, loader->context);
+        queue_io_fold_cache(stream, io->cache_id);
+        const struct queue_loaded loaded = {.claims = &stream->claims,
+                                            .totals = &stream->totals,
+                                            .unloaded_end = stream->is_too_large ? stream->records_end : 0,
+                                            .uncertain = stream->reservations.uncertain,
+                                            .has_reservation = stream->reservations.newest.end != 0};
+        loader->restore(&stream->key, &loaded, loader->context);
         stream->claims = (struct claims){0};
         stream->was_loaded = true;
     }

@@ -4,18 +4,23 @@
 
 #include "store/queue/queue_file.h"
 
+/* What the file says about one cursor. */
+struct queue_loaded {
+    const struct claims *claims;
+    const struct queue_totals *totals;
+    uint64_t unloaded_end; /* if not 0, the state of the entries before it did not fit into memory, so claims is empty */
+    struct walrus_run uncertain; /* a power cut may have lost the first delivery of these entries */
+    bool has_reservation;        /* a kill has left one */
+};
+
 /* What loading asks about the recovered topics. */
 struct queue_loader {
     /* The next sequence of the stream's topic. */
     uint64_t (*topic_end)(const struct queue_key *key, void *context);
     /* Whether the dead-letter topic has the copy. */
     enum walrus_code (*has_copy)(const struct queue_move *move, void *context, bool *found, struct walrus_error *error);
-    /*
-     * Receives the stored state of each stream, and owns the ranges of `claims` from then on. If `unloaded_end` is not
-     * 0, the state of the entries before it did not fit into memory, and `claims` is empty.
-     */
-    void (*restore)(const struct queue_key *key, const struct claims *claims, const struct queue_totals *totals,
-                    uint64_t unloaded_end, void *context);
+    /* Receives the stored state of each stream, and owns the ranges of its claims from then on. */
+    void (*restore)(const struct queue_key *key, const struct queue_loaded *loaded, void *context);
     void *context;
 };
 

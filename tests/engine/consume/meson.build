@@ -20,6 +20,7 @@ on_memory += {
   'ack_commit': files('test_ack_commit.c'),
   'deadlines': files('test_deadlines.c'),
   'due_later': files('test_due_later.c'),
+  'first_delivery': files('test_first_delivery.c'),
   'full_queue': files('test_full_queue.c'),
   'job_accounts': files('test_job_accounts.c'),
   'many_passed': files('test_many_passed.c'),

@@ -245,7 +245,7 @@ static void take_next(struct crew *crew)
 
 static void takes_go_on_while_a_delivery_count_is_synced(void **state)
 {
-    const struct walrus_queue_settings limited = {.max_deliveries = 3, .dead_letter = "dead"};
+    const struct walrus_queue_settings limited = {.max_deliveries = 1, .dead_letter = "dead"};
     struct walrus_entries entries = {0};
     struct crew crew;
     open_crew(&crew, *state, true, 0);
