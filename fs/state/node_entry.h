@@ -65,6 +65,7 @@ struct node_entry {
     uint64_t new_reader_count;   /* readers that have not called read(2), and so may be about to splice */
     uint64_t write_opens;        /* ever */
     uint64_t last_lookup_ns;
+    uint64_t last_close_ns;
     pid_t last_caller;
     struct node_rights rights; /* the first that the kernel got */
     bool has_other_rights;     /* it got others since, and may have either */

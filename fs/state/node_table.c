@@ -20,6 +20,8 @@
 #define ABOUT_TO_OPEN_NS (5u * 1000 * 1000)
 /* The same where a wrong guess costs more than speed. */
 #define MAY_STILL_OPEN_NS (1000u * 1000 * 1000)
+/* For so long after a lookup or a close, the caller itself may be why the kernel keeps the node. */
+#define STILL_IN_USE_NS (50u * 1000 * 1000)
 
 static struct file_key key_of(const struct node_place *place)
 {
@@ -568,8 +570,9 @@ static void remove_opener_locked(struct node_table *table, struct node_entry *en
         entry->gone_bytes = WALRUS_NOWHERE;
     }
     if (atomic_fetch_sub(&entry->node.open_count, 1) == 1) {
+        entry->last_close_ns = table->clock_ns();
         if (entry->has_many_askers || entry->awaits_stat) {
-            entry->contested_until_ms = table->clock_ns() / 1000000 + SIZE_USE_MS;
+            entry->contested_until_ms = entry->last_close_ns / 1000000 + SIZE_USE_MS;
         }
         if (entry->node.file->home == entry && !entry->is_watched) {
             entry->node.file->home = NULL;
@@ -626,12 +629,15 @@ bool node_table_retire(struct node_table *table, uint64_t node_id)
     return retires;
 }
 
-/* A topic has one home. The first stays, unless no lookup can get it, or only the new one is certainly watched. */
-static void offer_home_locked(struct node_entry *entry)
+/* A topic has one home. The first stays, unless no lookup can get it, or the new one is more likely to be watched. */
+static void offer_home_locked(struct node_entry *entry, bool is_surely_watched)
 {
     const struct node_entry *home = entry->node.file->home;
+    /* A reader keeps the home alive after its watch has ended, or if a busy writer made it pass for watched. */
+    const bool is_better =
+        home == NULL || (entry->is_watched && !home->is_watched) || (is_surely_watched && home->reader_count > 0);
     if (home == NULL || home->is_retired || home->node.base_offset < entry->node.base_offset ||
-        (home->node.base_offset == entry->node.base_offset && entry->is_watched && !home->is_watched)) {
+        (home->node.base_offset == entry->node.base_offset && is_better)) {
         entry->node.file->home = entry;
         node_entry_keep_locked(entry);
     }
@@ -643,7 +649,7 @@ void node_table_note_crowd(struct node_table *table, uint64_t node_id)
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
         entry->was_crowded = true;
-        offer_home_locked(entry);
+        offer_home_locked(entry, false);
     }
     pthread_mutex_unlock(&table->mutex);
 }
@@ -652,10 +658,13 @@ void node_table_note_pinned(struct node_table *table, uint64_t node_id)
 {
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
-    if (entry != NULL && entry->node.view == VIEW_TOPICS && entry->node.open_count == 0 &&
-        entry->node.file->named != entry) {
-        entry->is_watched = true;
-        offer_home_locked(entry);
+    if (entry != NULL && entry->node.view == VIEW_TOPICS && !entry->is_retired) {
+        const bool is_unused = entry->node.open_count == 0 && entry->node.file->named != entry;
+        const uint64_t unused_ns = table->clock_ns() - MAX(entry->last_lookup_ns, entry->last_close_ns);
+        entry->is_watched = entry->is_watched || is_unused;
+        if (entry->is_watched || entry->was_crowded) { /* also if it is open, because another home may have gone */
+            offer_home_locked(entry, is_unused && unused_ns > STILL_IN_USE_NS);
+        }
     }
     pthread_mutex_unlock(&table->mutex);
 }

@@ -355,6 +355,14 @@ static void test_the_name_returns_to_a_crowded_node(void **state)
     /* One at a time, so that concurrent writers need not repeat their opens. */
     assert_int_equal(look_up(&table, 7, 5)->node_id, home_id);
     assert_int_not_equal(look_up(&table, 7, 6)->node_id, home_id);
+    /* A watched node is preferred, but only while it exists. */
+    const uint64_t watched_id = look_up(&table, 7, 8)->node_id;
+    (void)look_up(&table, 7, 9);
+    wait_until_nobody_is_about_to_open();
+    node_table_note_pinned(&table, watched_id);
+    assert_int_equal(look_up(&table, 7, 8)->node_id, watched_id);
+    node_table_forget(&table, watched_id, 2);
+    node_table_note_pinned(&table, home_id);
     restart(&table);
     node_table_add_opener(&table, home_id, NODE_READS);
     assert_int_equal(look_up(&table, 7, 7)->node_id, home_id);
@@ -384,6 +392,29 @@ static void test_only_a_watch_takes_the_name_from_a_reader(void **state)
     node_table_fini(&table);
 }
 
+static void test_a_watch_takes_the_name_from_a_node_that_only_seemed_watched(void **state)
+{
+    (void)state;
+    struct node_table table;
+    table_init(&table);
+    const uint64_t busy_id = look_up(&table, 7, 1)->node_id;
+    const uint64_t watched_id = look_up(&table, 7, 2)->node_id;
+    node_table_note_pinned(&table, busy_id); /* by a writer that is about to open it */
+    wait_until_nobody_is_about_to_open();
+    assert_int_equal(look_up(&table, 7, 3)->node_id, busy_id);
+    node_table_add_opener(&table, busy_id, NODE_READS);
+    /* Right after a close, the pin proves too little to take the name from a home. */
+    node_table_add_opener(&table, watched_id, NODE_WRITES);
+    node_table_remove_opener(&table, watched_id, NODE_WRITES);
+    node_table_note_pinned(&table, watched_id);
+    assert_int_equal(look_up(&table, 7, 3)->node_id, busy_id);
+    wait_until_nobody_is_about_to_open();
+    node_table_note_pinned(&table, watched_id);
+    node_table_note_pinned(&table, busy_id);
+    assert_int_equal(look_up(&table, 7, 3)->node_id, watched_id);
+    node_table_fini(&table);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -400,6 +431,7 @@ int main(void)
         cmocka_unit_test(test_a_restart_keeps_the_name_with_its_node),
         cmocka_unit_test(test_the_name_returns_to_a_crowded_node),
         cmocka_unit_test(test_only_a_watch_takes_the_name_from_a_reader),
+        cmocka_unit_test(test_a_watch_takes_the_name_from_a_node_that_only_seemed_watched),
         cmocka_unit_test(test_forgetting),
         cmocka_unit_test(test_many_writers),
     };
