@@ -373,8 +373,8 @@ static void note_replaced(struct fs *fs, const char *name, uint64_t id, const st
     char remedy[100] = "the topic cannot be restored";
     char text[ERROR_TEXT_BYTES];
     if (restorable) {
-        (void)snprintf(remedy, sizeof remedy, "to get it back, run: walrus topic restore --id %" PRIu64 " --as NAME",
-                       id);
+        (void)snprintf(remedy, sizeof remedy,
+                       "to get it back, run in the mount: walrus topic restore --id %" PRIu64 " --as NAME", id);
     } else {
         note_final_deletion(fs, name);
     }

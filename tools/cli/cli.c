@@ -367,7 +367,7 @@ int cli_fail_group(const struct cli *cli, const struct walrus_error *error)
 {
     return cli_fail(cli, error,
                     error->code == WALRUS_E_NOT_FOUND
-                        ? "`walrus group ls` lists the groups; `walrus group create` creates one"
+                        ? "`walrus group ls` lists the groups; `walrus group create NAME` creates one"
                         : NULL);
 }
 

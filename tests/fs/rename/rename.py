@@ -183,7 +183,7 @@ class Cases:
         self.assertEqual(os.listdir((self.there / self.new).parent), ["new"])
         note = [line for line in (self.here / ".walrus/errors").read_text().splitlines() if "replaced" in line][-1]
         self.assertIn(f"{self.new}: a rename replaced the topic before group 'default' had finished 2 ", note)
-        self.command(*note.partition("run: walrus ")[2].replace("NAME", self.old).split())
+        run(WALRUS, *note.partition("run in the mount: walrus ")[2].replace("NAME", self.old).split(), cwd=self.here)
         self.assertEqual((self.there / ".drain" / self.old).read_text(), "2\n3\n")
 
     def test_replacing_a_finished_topic_leaves_no_note(self):

@@ -30,6 +30,7 @@ expect 66 "$WALRUS" group config nobody --consistency strict
 # ---- consuming: to each group its own
 expect 66 "$WALRUS" consume -g nobody events
 err_has "no group 'nobody'"
+err_has 'walrus group create NAME'
 expect 0 "$WALRUS" consume -g billing -n 3 events
 printf 'one\ntwo\nthree\n' >"$tmp/wanted"
 out_is "$tmp/wanted"
