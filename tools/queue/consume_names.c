@@ -124,8 +124,12 @@ static int follow_name(struct consume *consume, struct consume_topic *topic)
 
 int consume_names_follow(struct consume *consume)
 {
+    static bool has_begun;
     int status = CLI_OK;
 
+    for (const struct consume_topic *topic = consume->topics; !has_begun && topic != NULL; topic = topic->next)
+        rotation_report_left(&topic->holder, consume->look.log, consume->group);
+    has_begun = true;
     for (struct consume_topic **link = &consume->topics; status == CLI_OK && *link != NULL;) {
         struct consume_topic *topic = *link;
 

@@ -490,3 +490,36 @@ void rotation_report_unread(const struct name_holder *holder, struct service *lo
                  " were finished; `walrus topic restore` brings it back",
                  deletion.name, sequence, deletion.next_sequence - 1);
 }
+
+/* It looks up only numbered names, because a listing would slow down every start in a large log. */
+void rotation_report_left(const struct name_holder *holder, struct service *log, const char *group)
+{
+    char name[WALRUS_NAME_MAX + 16];
+    uint64_t entries = 0;
+    uint64_t left_entries = 0; /* the topics that are older than the group's oldest cursor do not count */
+    unsigned oldest = 0;
+
+    for (unsigned number = 1;; number++) {
+        struct service_topic *topic = NULL;
+        struct service_cursor_report report;
+        struct walrus_topic_info info;
+
+        (void)snprintf(name, sizeof(name), "%s.%u", holder->name, number);
+        if (service_topic_open(log, name, 0, NULL, &topic, NULL) != WALRUS_OK)
+            break;
+        if (service_cursor_find(topic, group, &report, NULL) == WALRUS_OK) {
+            entries += report.cursor.lag_entries;
+            oldest = entries > left_entries ? number : oldest;
+            left_entries = entries;
+        } else if (service_topic_info(topic, &info, NULL) == WALRUS_OK) {
+            entries += info.next_sequence - info.first_sequence;
+        }
+        service_topic_close(topic);
+    }
+    cli_set_subject(NULL);
+    if (left_entries > 0)
+        cli_note(holder->cli,
+                 "group '%s' has not finished %" PRIu64 " of the entries in the rotated topics up to '%s.%u'; "
+                 "following '%s' does not read them, so consume each of them too",
+                 group, left_entries, holder->name, oldest, holder->name);
+}

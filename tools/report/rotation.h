@@ -60,4 +60,7 @@ bool rotation_rests(const struct name_holder *holder);
 void rotation_report_unread(const struct name_holder *holder, struct service *log, struct service_topic *topic,
                             uint64_t sequence);
 
+/* At a consumer's start: tells the user what the group has left in NAME.1, NAME.2 and so on, which it will not read. */
+void rotation_report_left(const struct name_holder *holder, struct service *log, const char *group);
+
 #endif

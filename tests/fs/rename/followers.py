@@ -215,6 +215,27 @@ class Cases(Steps):
         self.append("last")
         self.expect("first new last")
 
+    def test_a_new_consumer_names_what_its_group_has_left_behind(self):
+        def notes_of(group):
+            self.append(word := f"word{next(NUMBERS)}")
+            reader = Follower(self, "consume", "--follow", "-g", group, self.name)
+            reader.await_lines(word)
+            reader.process.terminate()
+            reader.process.wait(PATIENCE_SECONDS)
+            return reader.notes()
+
+        self.append("before the group's time")
+        self.rotate(0, "done\nleft")
+        self.command("group", "create", group := f"group{next(NUMBERS)}", other := f"group{next(NUMBERS)}")
+        self.command("consume", "-g", group, "-n", 1, self.name)
+        self.rotate(1, "never\nseen")
+        self.rotate(2, "new")
+        self.assertEqual(notes_of(other), [])
+        self.assertRegex("".join(notes_of(group)), f"has not finished 3 of .* up to '{self.name}.2'")
+        rest = self.command("consume", "-g", group, self.name + ".2", self.name + ".1")
+        self.assertEqual(rest.split(), ["left", "never", "seen"])
+        self.assertEqual(notes_of(group), [])
+
     def test_a_job_outlives_the_deletion_of_its_topic(self):
         self.append("slow")
         gate = self.work / "gate"
