@@ -5,6 +5,7 @@ import os
 import pathlib
 import signal
 import subprocess
+import unittest
 
 from support.checks import wait_until
 from support.plain_mount import WALRUSFS, MountTest, run_mount_tests
@@ -47,6 +48,7 @@ class LogFile(MountTest):
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
         wait_until(lambda: not any(map(is_running, processes)), "all processes exit")
 
+    @unittest.skipIf(os.environ.get("WALRUS_HAS_NETWORK") == "0", "this build has no walrus serve")
     def test_walrus_serve_with_a_relative_path(self):
         self.spawn(WALRUS, "serve", "-D", "data", "--port", "0", "--log-file", "logs/messages", "-o", "config=none")
         wait_until(lambda: self.path.exists() and "serving" in self.path.read_text(), "the server starts")

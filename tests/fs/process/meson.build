@@ -91,8 +91,10 @@ endforeach
 
 test('mount metrics_pages unit', executable('test_metrics_pages', 'test_metrics_pages.c', include_directories: test_includes,
   dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
+process_environment = fs_environment
+process_environment.set('WALRUS_HAS_NETWORK', with_network ? '1' : '0')
 foreach name : ['log_file', 'refusals', 'settings', 'successor_names']
-  test('mount ' + name, python, args: ['-B', files(name + '.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
+  test('mount ' + name, python, args: ['-B', files(name + '.py')], env: process_environment, depends: [walrusfs, walrus_tool],
     suite: 'programs', timeout: 180)
 endforeach
 test('mount compress', python, args: ['-B', files('compress.py')], env: fs_environment, depends: [walrusfs, walrus_tool],

@@ -28,5 +28,6 @@ if get_option('mount')
   test('tools every command', bash, args: files('every_command.sh'), depends: [walrus_tool, walrusfs],
     env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 180)
   test('tools paths', bash, args: files('paths.sh'), depends: [walrus_tool, walrusfs],
-    env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)
+    env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_HAS_NETWORK': with_network ? '1' : '0'},
+    suite: 'programs', timeout: 120)
 endif

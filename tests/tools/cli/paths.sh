@@ -83,10 +83,11 @@ private 660 0:6000 77 77 77
 closed/t 666 0:0 77 77 77
 TABLE
 for command in "group config loose --max-deliveries 1 --dead-letter x" "group create mine" "group rm loose" check dump \
-    "topic purge --all" "topic ls --deleted" "cursor rm jobs" "topic create mine" "cluster status"; do
+    "topic purge --all" "topic ls --deleted" "cursor rm jobs" "topic create mine"; do
     # shellcheck disable=SC2086
     expect "$command" 77 "$(code_of other -D mnt $command)"
 done
+[ "${WALRUS_HAS_NETWORK-}" = 0 ] || expect "cluster status" 77 "$(code_of other -D mnt cluster status)"
 expect "the data directory" 77 "$(code_of other -D data -k second cat jobs)"
 grep -qF -- "-D $MNT" said || fail "no word of the mount: $(cat said)"
 expect "topics in reports" "jobs new/space/t open readable team" \
