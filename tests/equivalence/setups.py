@@ -63,6 +63,8 @@ class Side(Cluster):
         node.serve_kafka()
         if not self.is_reference and os.environ.get("WALRUS_TEST_PACKS") == "1":
             node.environment["WALRUS_COMPRESS_DELAY"] = "0"
+        if not self.is_reference and os.environ.get("WALRUS_TEST_CONTROL") == "1":
+            node.environment["LOSE_TRIMS"] = "1"  # for note_operations.c
         if number is None:
             run("mount", "-t", "tmpfs", "-o", f"size={SERVER_DISK},mode=755", "tmpfs", node.disk)
             self.callback(subprocess.run, ["umount", "-l", node.disk])

@@ -44,9 +44,9 @@ LEAD_LINES = 600  # how far the producer may be ahead of the last stage
 class Pipeline(contextlib.ExitStack):
     """The producer and the workers. The file `begun` has a line for each batch that begins, and for each fault."""
 
-    def __init__(self, cluster, topics):
+    def __init__(self, cluster, topics, is_control):
         super().__init__()
-        self.cluster, self.topics = cluster, topics
+        self.cluster, self.topics, self.is_control = cluster, topics, is_control
         self.begun = cluster.root / "events-begun"
         self.begun.touch()
         self.journal, self.unfinished_line = self.enter_context(open(self.begun)), ""
@@ -81,7 +81,8 @@ class Pipeline(contextlib.ExitStack):
     def write(self, number, node):
         """True if the chunk is durable. Neither command creates a file if nothing is mounted."""
         path = node.mount / self.topics[0]
-        command = ([WALRUS, "produce", "--sync", "--id", f"chunk-{number}", path] if number % 2 else
+        chunk_id = f"try-{time.monotonic_ns()}" if self.is_control else f"chunk-{number}"
+        command = ([WALRUS, "produce", "--sync", "--id", chunk_id, path] if number % 2 else
                    ["dd", f"of={path}", "bs=1M", "iflag=fullblock", "oflag=append", "conv=nocreat,notrunc,fsync"])
         with self.power:
             self.writer = subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
@@ -232,12 +233,12 @@ def set_up(cluster, has_shards):
     return topics
 
 
-def run_round(has_shards, seed, count, done):
+def run_round(has_shards, seed, count, done, is_control):
     random.seed(seed)
     faults = CLUSTER_FAULTS if has_shards else MACHINE_FAULTS
     plan = itertools.chain.from_iterable(random.sample(faults, len(faults)) for _ in itertools.count())
     with Cluster(*(shard_campaign.FLAGS if has_shards else []), isolated=True) as cluster, \
-            Pipeline(cluster, set_up(cluster, has_shards)) as pipeline:
+            Pipeline(cluster, set_up(cluster, has_shards), is_control) as pipeline:
         number, start = 0, time.monotonic()
         while number < count or len(pipeline.hits) < count / 4:
             expect(number < 4 * count + 20, f"only {len(pipeline.hits)} of {number} faults have hit a batch")
@@ -260,6 +261,7 @@ def main():
     parser.add_argument("--faults", type=int, default=14, help="at least so many (default: %(default)s)")
     parser.add_argument("--cluster", action="store_true", help="use a cluster with shards")
     parser.add_argument("--round", type=int, default=250, help="faults on one log (default: %(default)s)")
+    parser.add_argument("--control", action="store_true", help="give each repeat a new id, which must be a finding")
     parser.add_argument("--seed", type=int, default=SEED)
     arguments = parser.parse_args()
     if not (os.access("/dev/fuse", os.W_OK) and campaign.can_isolate() and shutil.which("jq")):
@@ -273,7 +275,7 @@ def main():
     done = collections.Counter()
     for seed, start in enumerate(range(0, arguments.faults, arguments.round), arguments.seed):
         print(f"--seed {seed}", flush=True)
-        run_round(arguments.cluster, seed, min(arguments.round, arguments.faults - start), done)
+        run_round(arguments.cluster, seed, min(arguments.round, arguments.faults - start), done, arguments.control)
     print_counts(done)
     return 0
 
