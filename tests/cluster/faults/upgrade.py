@@ -128,7 +128,8 @@ class From022(unittest.TestCase):
             restart(node, WALRUS, Node.stop)
         self.assertEqual(first.status()["level"], self.level)
         held = files[0].topic.replace("open", "held")
-        self.assertIn("before cluster level", first.attempt("topic", "rename", "--replace", files[0].topic, held).stderr)
+        refusal = first.attempt("topic", "rename", "--replace", files[0].topic, held)
+        self.assertIn("before cluster level", refusal.stderr)
         answer = insist(last, "cluster", "upgrade")
         if self.level < NEWEST_LEVEL:
             self.assertEqual(answer, f"the cluster is now at level {NEWEST_LEVEL}\n")
