@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/helpers/output_probe.h"
 #include "fs/process/workers.h"
 #include "service/base/clock.h"
 #include "service/host/proc.h"
@@ -128,15 +129,21 @@ bool requester_was_killed(pid_t thread_id)
     return (proc_field(thread_id, PROC_FLAGS, 0) & FLAG_SIGNALED) != 0;
 }
 
-/* Any thread can be the last one, which closes the files. /proc shows the exit code only to its user and to root. */
+/*
+ * Any thread can be the last one, which closes the files. Only the exit code tells for a thread other than the main
+ * one, and the sandbox hides that from the daemon.
+ */
 bool requester_is_dying(pid_t thread_id)
 {
     struct requester_state state;
     if (!requester_read_state(thread_id, &state) || state.has_memory) {
         return false;
     }
-    int code = (int)proc_field(thread_id, PROC_EXIT_CODE, 0);
-    return WIFSIGNALED(code) || requester_was_killed(thread_id);
+    if (state.process == thread_id) {
+        return requester_was_killed(thread_id);
+    }
+    int code = output_probe_exit_status(thread_id);
+    return WIFSIGNALED(code);
 }
 
 static bool wants_to_end(const struct requester *requester)

@@ -48,6 +48,18 @@ os.kill(os.getpid(), 9)
 END
     wait $! 2>/dev/null
 done
+# Here it is never the main thread, because that has exited.
+python3 - >>mnt/appended <<'END' &
+import ctypes, os, pathlib, threading, time
+def die():
+    while "State:\tZ" not in pathlib.Path("/proc/self/status").read_text():
+        time.sleep(0.01)
+    os.write(1, b"charge-0500 125")
+    os.kill(os.getpid(), 9)
+threading.Thread(target=die).start()
+ctypes.CDLL(None).pthread_exit(None)
+END
+wait $! 2>/dev/null
 cat all >>mnt/appended
 same "after the repeat" all mnt/appended
 cp mnt/.walrus/errors said
