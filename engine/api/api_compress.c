@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "store/log/log.h"
 #include "store/pack/packer.h"
+#include "store/read/read_packed.h"
 #include "store/state/log_state.h"
 #include "store/topic/log_settings.h"
 
@@ -70,4 +71,10 @@ enum walrus_code walrus_compress_step(struct walrus_log *log, struct walrus_topi
 bool walrus_compress_due(struct walrus_log *log)
 {
     return atomic_load(&log->read_only_errno) == 0 && packer_look(&log->packer, clock_realtime_ns());
+}
+
+bool walrus_read_frame(struct walrus_topic *topic, uint64_t offset, struct walrus_frame *frame, void *buffer,
+                       size_t size)
+{
+    return topic && frame && buffer && read_packed_frame(topic, offset, frame, buffer, size);
 }

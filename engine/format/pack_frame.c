@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <walrus/walrus.h>
+#include <walrus/walrus_compress.h>
 #include <zstd.h>
 #include <zstd_errors.h>
 
@@ -42,6 +42,8 @@ enum {
 
 _Static_assert(FRAME_PLAIN_MAX + HEAD_BYTES <= FRAME_STORED_MAX, "sections that do not shrink still fit");
 _Static_assert(FRAME_PLAIN_MAX < SECTIONS_PLAIN_MAX + 1, "any frame can be taken apart");
+_Static_assert(FRAME_STORED_MAX <= WALRUS_FRAME_BYTES_MAX, "callers have room for any frame");
+_Static_assert(SECTION_STREAM == 0, "the stream follows the head");
 
 struct frame_coder {
     ZSTD_CCtx *compressor;
@@ -335,4 +337,18 @@ int frame_decode_stream(struct frame_coder *coder, const struct frame_origin *or
         stream->bytes[size - 1] == delimiter && count_delimiters(stream, size) == stream->entry_count)
         stream->size = size;
     return 0;
+}
+
+bool frame_extract_stream(const struct frame_origin *origin, const struct pack_frame *frame, uint8_t *stored,
+                          struct walrus_frame *stream)
+{
+    if (!has_sound_records(origin, frame, stored))
+        return false;
+    stream->stream_bytes = load_le32(stored + AT_SIZES);
+    stream->stored_bytes = load_le32(stored + AT_STORED_SIZES);
+    stream->crc = load_le32(stored + AT_STREAM_CRC);
+    if (stream->stream_bytes > FRAME_PLAIN_MAX || stream->stored_bytes > frame->stored_bytes - HEAD_BYTES)
+        return false;
+    memmove(stored, stored + HEAD_BYTES, stream->stored_bytes);
+    return true;
 }

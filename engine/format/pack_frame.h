@@ -78,6 +78,14 @@ struct frame_stream {
 int frame_decode_stream(struct frame_coder *coder, const struct frame_origin *origin, const struct pack_frame *frame,
                         const uint8_t *stored, struct frame_stream *stream, size_t capacity);
 
+/*
+ * Moves the stream's section to the start of `stored`, without decoding it. Sets all of `stream` but its offset.
+ * Returns false if only frame_decode() can read or judge the frame.
+ */
+struct walrus_frame;
+bool frame_extract_stream(const struct frame_origin *origin, const struct pack_frame *frame, uint8_t *stored,
+                          struct walrus_frame *stream);
+
 /* The number of entries that end within the first `size` bytes. */
 uint32_t frame_stream_entries_before(const struct frame_stream *stream, uint32_t size);
 

@@ -17,6 +17,7 @@
 #include "service/base/clock.h"
 #include "service/base/disk_space.h"
 #include "service/core/compression.h"
+#include "service/core/frames.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
 #include "service/core/refusals.h"
@@ -618,6 +619,9 @@ static enum walrus_code local_query(struct service *service, struct query *query
     case QUERY_STREAM:
         return (query->at_hand ? walrus_read_stream_cached : walrus_read_stream)(
             topic, query->position, query->start, query->bytes, query->count, query->got, error);
+    case QUERY_FRAMES:
+        *query->got = frames_copy(topic, query->start, query->bytes, query->count);
+        return WALRUS_OK;
     case QUERY_TOPIC_INFO:
     case QUERY_TOPIC_INFO_CURRENT:
         return walrus_topic_info(topic, query->row, error);

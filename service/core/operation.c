@@ -238,6 +238,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                           &row_unique, READ_RULES(REACH, HANDLE)},
     READ(WORKERS) = {"list workers", RIGHT_READ, FIELD_TOPIC | FIELD_NAME, RESULT_ROWS, .barrier = BARRIER_FIGURES,
                      &row_worker, READ_RULES(READ, HANDLE)},
+    READ(FRAMES) = {"read frames", RIGHT_READ, FIELD_TOPIC | FIELD_START | FIELD_COUNT, RESULT_BYTES,
+                    READ_RULES(READ, HANDLE)},
 };
 
 /* Static, so that the compiler may inline it in position-independent code. Each append looks up its row often. */

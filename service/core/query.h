@@ -52,6 +52,7 @@ enum query_kind {
     QUERY_TOPIC_RULE = 44,   /* start: the tag of a row of topic_rules.h */
     QUERY_TOPIC_UNIQUE = 45,
     QUERY_WORKERS = 46, /* name: the group */
+    QUERY_FRAMES = 47,  /* see frames.h */
     QUERY_KIND_END
 };
 

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/core/frames.h"
+
 /* One request while it runs. */
 struct execution {
     const struct request_caller *caller;
@@ -131,7 +133,7 @@ static enum walrus_code report_topics(const struct execution *run)
     return code;
 }
 
-static enum walrus_code read_stream(const struct execution *run)
+static enum walrus_code read_bytes(const struct execution *run)
 {
     const struct mutation *read = &run->request->arguments;
     size_t got = 0;
@@ -139,7 +141,10 @@ static enum walrus_code read_stream(const struct execution *run)
     if (room == NULL)
         return request_fail_memory(run->error);
     enum walrus_code code =
-        service_read_stream(read->topic, &run->positions->stream, read->sequence, room, read->count, &got, run->error);
+        run->request->number == READ_OPERATION(QUERY_FRAMES)
+            ? service_read_frames(read->topic, read->sequence, room, read->count, &got, run->error)
+            : service_read_stream(read->topic, &run->positions->stream, read->sequence, room, read->count, &got,
+                                  run->error);
     run->sinks->bytes->length += got;
     return code;
 }
@@ -205,7 +210,8 @@ static enum walrus_code execute_read(const struct execution *run)
         return service_fail(run->error, WALRUS_E_INVALID, EINVAL, "a remote client cannot %s with this request",
                             operation_of(run->request->number)->name);
     case READ_OPERATION(QUERY_STREAM):
-        return read_stream(run);
+    case READ_OPERATION(QUERY_FRAMES):
+        return read_bytes(run);
     case READ_OPERATION(QUERY_TOPIC_REPORTS):
         return report_topics(run);
     case READ_OPERATION(QUERY_CURSOR_PEEK):

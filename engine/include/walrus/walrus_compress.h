@@ -92,6 +92,25 @@ enum walrus_code walrus_compress_step(struct walrus_log *log, struct walrus_topi
  */
 bool walrus_compress_due(struct walrus_log *log);
 
+/* The most that a frame takes, compressed or not. */
+#define WALRUS_FRAME_BYTES_MAX (((size_t)512 << 10) + 64)
+
+/* A part of a topic's stream as a pack stores it. It has whole entries, each followed by its delimiter. */
+struct walrus_frame {
+    uint64_t offset; /* where it begins in the stream */
+    uint32_t stream_bytes;
+    uint32_t stored_bytes; /* of one Zstandard frame; if it equals stream_bytes, the bytes are not compressed */
+    uint32_t crc;          /* CRC-32C of the stream bytes */
+};
+
+/*
+ * Copies the frame that has the stream offset into `buffer`, still compressed, so that another thread or machine can
+ * decompress it. Returns false if it does not fit, or if that place is not in a sound frame of retained entries. Use
+ * walrus_read_stream() then, which also reports any failure.
+ */
+bool walrus_read_frame(struct walrus_topic *topic, uint64_t offset, struct walrus_frame *frame, void *buffer,
+                       size_t size);
+
 #ifdef __cplusplus
 }
 #endif

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include <walrus/walrus_compress.h>
+
 #include "base/array.h"
 #include "base/bytes.h"
 #include "io/lock_file.h"
@@ -178,4 +180,52 @@ size_t read_packed_stream(struct walrus_topic *topic, struct walrus_position *po
     while (read.left > 0 && read_piece(&read))
         continue;
     return size - read.left;
+}
+
+/* ---- frames that stay compressed ---- */
+
+/* A trim, a repair or a later block can take some of a frame's entries away. Their bytes must not get out. */
+static bool is_retained(struct walrus_topic *topic, const struct block *block, const struct walrus_frame *frame)
+{
+    const uint64_t end = frame->offset + frame->stream_bytes;
+    struct block *holder = NULL;
+    struct topic_view view;
+    topic_view(topic, &view);
+    if (frame->offset < view.first_offset || end > view.end_offset ||
+        gaps_bytes_between(&topic->gaps, frame->offset, end) > 0 ||
+        !topic_find_block_by_offset(topic, end - 1, &holder))
+        return false;
+    topic_block_release(topic, holder);
+    return holder == block;
+}
+
+static bool copy_frame(const struct block *block, const struct pack_contents *contents, uint64_t offset,
+                       struct walrus_frame *frame, void *buffer, size_t size)
+{
+    if (contents->frame_count == 0)
+        return false;
+    const struct pack_place *place = &block->pack->place;
+    const struct pack_frame *stored = &contents->frames[frame_of_offset(contents, offset - block->first_offset)];
+    frame->offset = block->first_offset + stored->stream_offset;
+    return stored->stored_bytes <= size &&
+           io_read_padded(place->file, buffer, stored->stored_bytes, place->segment_offset + stored->position) == 0 &&
+           frame_extract_stream(&contents->origin, stored, buffer, frame) &&
+           offset - frame->offset < frame->stream_bytes;
+}
+
+bool read_packed_frame(struct walrus_topic *topic, uint64_t offset, struct walrus_frame *frame, void *buffer,
+                       size_t size)
+{
+    struct block *block = NULL;
+    struct cached_part *index = NULL;
+    bool is_copied = false;
+    if (topic->delimiter_bytes == 0 || !topic_find_block_by_offset(topic, offset, &block))
+        return false;
+    if (block->pack && pack_view_index(block->pack, true, &index) == 0) {
+        is_copied =
+            copy_frame(block, cached_part_bytes(index), offset, frame, buffer, size) && is_retained(topic, block, frame);
+        frame_cache_release(block->pack->cache, index);
+    }
+    topic_block_release(topic, block);
+    return is_copied;
 }

@@ -13,4 +13,9 @@
 size_t read_packed_stream(struct walrus_topic *topic, struct walrus_position *position, uint64_t offset, void *buffer,
                           size_t size, bool may_wait);
 
+/* walrus_read_frame() */
+struct walrus_frame;
+bool read_packed_frame(struct walrus_topic *topic, uint64_t offset, struct walrus_frame *frame, void *buffer,
+                       size_t size);
+
 #endif

@@ -162,6 +162,7 @@ GUARDED = [
     Guard("SKIP_DAMAGE", "read", READ, topic=TOPIC, position=BEGINNING),
     Guard("STREAM", "read", READ, topic=TOPIC, start=0, count=1),
     Guard("STREAM_AFTER", "read", READ, topic=TOPIC, start=0, count=1),
+    Guard("FRAMES", "read", READ, topic=TOPIC, start=0, count=1),
     Guard("STREAM_GONE", "read", READ, topic=TOPIC, start=0, count=1),
     Guard("SEEK_SEQUENCE", "read", READ, topic=TOPIC, start=0),
     Guard("SEEK_OFFSET", "read", READ, topic=TOPIC, start=0),

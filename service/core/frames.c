@@ -1,0 +1,41 @@
+#include "service/core/frames.h"
+
+#include "service/core/backend.h"
+
+enum { AT_STREAM_BYTES = 8, AT_STORED_BYTES = 12, AT_CRC = 16 };
+
+enum walrus_code service_read_frames(struct service_topic *topic, uint64_t offset, void *list, size_t size, size_t *got,
+                                     struct walrus_error *error)
+{
+    struct query read = {QUERY_FRAMES, .topic = topic, .start = offset, .count = size, .bytes = list};
+    read.got = got;
+    return service_query(topic->service, &read, READ_FRESH, error);
+}
+
+size_t frames_copy(struct walrus_topic *topic, uint64_t offset, uint8_t *list, size_t size)
+{
+    struct walrus_frame frame;
+    size_t used = 0;
+    while (size - used > FRAME_HEAD_BYTES &&
+           walrus_read_frame(topic, offset, &frame, list + used + FRAME_HEAD_BYTES, size - used - FRAME_HEAD_BYTES)) {
+        wire_store64(list + used, frame.offset);
+        wire_store32(list + used + AT_STREAM_BYTES, frame.stream_bytes);
+        wire_store32(list + used + AT_STORED_BYTES, frame.stored_bytes);
+        wire_store32(list + used + AT_CRC, frame.crc);
+        used += FRAME_HEAD_BYTES + frame.stored_bytes;
+        offset = frame.offset + frame.stream_bytes;
+    }
+    return used;
+}
+
+const uint8_t *frames_next(struct wire_reader *list, struct walrus_frame *frame)
+{
+    const uint8_t *head = wire_take(list, FRAME_HEAD_BYTES);
+    if (head == NULL)
+        return NULL;
+    *frame = (struct walrus_frame){.offset = wire_load64(head),
+                                   .stream_bytes = wire_load32(head + AT_STREAM_BYTES),
+                                   .stored_bytes = wire_load32(head + AT_STORED_BYTES),
+                                   .crc = wire_load32(head + AT_CRC)};
+    return frame->stream_bytes <= WALRUS_FRAME_BYTES_MAX ? wire_take(list, frame->stored_bytes) : NULL;
+}

@@ -1,0 +1,31 @@
+/*
+ * frames.h - reads a packed stream without decompressing it, so that the reader can do that on all its cores.
+ *
+ * A list has frames that follow each other in the stream. Each is its offset (8 bytes), its stream bytes, stored bytes
+ * and checksum (4 bytes each), and then the stored bytes. All numbers are little-endian.
+ */
+#ifndef WALRUS_SERVICE_FRAMES_H
+#define WALRUS_SERVICE_FRAMES_H
+
+#include <walrus/walrus_compress.h>
+
+#include "service/base/wire.h"
+#include "service/core/service.h"
+
+#define FRAME_HEAD_BYTES 20
+#define FRAMES_BYTES (FRAME_HEAD_BYTES + WALRUS_FRAME_BYTES_MAX) /* a list of this size has room for any frame */
+
+/*
+ * Reads a list whose first frame has the stream offset. The list is empty where walrus_read_frame() fails. A daemon of
+ * 0.2.5 or earlier gives WALRUS_E_VERSION.
+ */
+enum walrus_code service_read_frames(struct service_topic *topic, uint64_t offset, void *list, size_t size, size_t *got,
+                                     struct walrus_error *error);
+
+/* The same for the local back end. Returns the size of the list. */
+size_t frames_copy(struct walrus_topic *topic, uint64_t offset, uint8_t *list, size_t size);
+
+/* Takes the next frame from a list, and returns its stored bytes. Returns NULL at the end. */
+const uint8_t *frames_next(struct wire_reader *list, struct walrus_frame *frame);
+
+#endif
