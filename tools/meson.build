@@ -18,6 +18,7 @@ subdir('queue')
 subdir('server')
 subdir('cmd')
 subdir('import')
+subdir('grep')
 
 tool_parts = static_library('walrus-tool', tool_sources, c_args: program_places, dependencies: tool_dependencies)
 tool_dep = declare_dependency(link_with: tool_parts, dependencies: tool_dependencies)

@@ -49,6 +49,12 @@ bool out_flush(struct out *out);
 /* Writes `object` as one line and drops the reference. NULL counts as out of memory. */
 bool out_json(struct out *out, json_t *object);
 
+/* True if a write has failed, or a signal asks to stop. */
+static inline bool out_is_stopped(const struct out *out)
+{
+    return out->error != 0 || cli_stop_signal() != 0;
+}
+
 /* Waits so long; false when the reader of the output has gone or we are told to stop. */
 bool out_idle(struct out *out, int milliseconds);
 

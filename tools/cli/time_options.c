@@ -2,8 +2,10 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "service/base/clock.h"
+#include "service/parse/offset_text.h"
 
 struct time_context time_option_context(void)
 {
@@ -83,6 +85,22 @@ uint64_t time_option_parse(const struct cli *cli, struct argp_state *state, cons
     const struct time_context context = time_option_context();
 
     return parse(cli, state, option, text, &context);
+}
+
+uint64_t time_option_parse_past(const struct cli *cli, struct argp_state *state, const char *option, const char *text)
+{
+    const struct time_context context = time_option_context();
+    const uint64_t now_ns = realtime_ns();
+    struct offset past = {.kind = OFFSET_AGO};
+
+    time_option_check_quotes(cli, state, text, state->argv[state->next]);
+    if (!cli_parse_duration_ns(text, &past.value) && (offset_from_text(text, strlen(text), &context, &past) != NULL ||
+                                                      (past.kind != OFFSET_TIME && past.kind != OFFSET_AGO)))
+        argp_error(state, "invalid value '%s' for %s: expected " PAST_TIME_HELP, text, option);
+    if (past.kind == OFFSET_AGO)
+        return past.value < now_ns ? now_ns - past.value : 0;
+    time_option_note(cli, past.value, past.doubt);
+    return past.value;
 }
 
 uint64_t time_option_parse_due(const struct cli *cli, struct argp_state *state, const char *option, const char *text)

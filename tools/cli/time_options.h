@@ -24,6 +24,11 @@ void time_option_check_quotes(const struct cli *cli, struct argp_state *state, c
 /* The value of an option, with that note. An invalid time exits with a usage error. */
 uint64_t time_option_parse(const struct cli *cli, struct argp_state *state, const char *option, const char *text);
 
+#define PAST_TIME_HELP "an age such as 10m or 2h, or a time such as today, 'yesterday 09:30' or 2026-01-31T12:00+02:00"
+
+/* The same for a time in the past, which may be an age. The age may have a minus, as in `cat -o`, or none. */
+uint64_t time_option_parse_past(const struct cli *cli, struct argp_state *state, const char *option, const char *text);
+
 /* The same for the time at which jobs are due. It also warns about a time in the past. */
 uint64_t time_option_parse_due(const struct cli *cli, struct argp_state *state, const char *option, const char *text);
 

@@ -1,8 +1,6 @@
 /* walrus cat - replays a topic; consumes nothing. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "tools/cmd/commands.h"
 #include "tools/cli/offsets.h"
@@ -10,8 +8,6 @@
 #include "tools/cli/shared_options.h"
 #include "tools/cli/time_options.h"
 #include "tools/cli/topic_choice.h"
-
-#define STREAM_BYTES ((size_t)1 << 20) /* each run costs a seek; the control socket gives no more at a time */
 
 struct cat {
     struct cli *cli;
@@ -74,76 +70,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-/* Writes the stream from *offset up to `end`, and moves *offset. `hints`: as service_read_stream() wants them. */
-static enum walrus_code write_stream(struct service_topic *topic, struct walrus_position *hints, uint64_t *offset,
-                                     uint64_t end, char *buffer, struct walrus_error *error)
-{
-    while (*offset < end) {
-        size_t size = end - *offset < STREAM_BYTES ? (size_t)(end - *offset) : STREAM_BYTES;
-        size_t got = 0;
-        enum walrus_code code = service_read_stream(topic, hints, *offset, buffer, size, &got, error);
-
-        if (code != WALRUS_OK || got < size || !out_write(&std_out, buffer, got))
-            return code;
-        *offset += got;
-    }
-    return WALRUS_OK;
-}
-
-/* Where the run ends that begins at `from`: whole entries that the buffer holds, or one that it does not. */
-static enum walrus_code find_end_of_run(struct service_topic *topic, const struct walrus_topic_info *info,
-                                        const struct walrus_position *from, struct walrus_position *end,
-                                        struct walrus_error *error)
-{
-    *end = (struct walrus_position){.sequence = info->next_sequence, .offset = info->next_offset};
-    if (end->offset - from->offset <= STREAM_BYTES)
-        return WALRUS_OK;
-    enum walrus_code code = service_seek_offset(topic, from->offset + STREAM_BYTES, end, error);
-    if (code == WALRUS_OK && end->offset == from->offset)
-        code = service_seek_sequence(topic, end->sequence + 1, end, error);
-    return code;
-}
-
-/*
- * The short cut for a whole topic as it is: runs of entries straight from the engine to write(2). *sequence: where it
- * came to. It ends before whatever is out of the ordinary (damage, a gap, entries that were freed meanwhile), which
- * replay_print() deals with. Only an entry that goes out in pieces can be cut short, and that is a failure.
- */
-static int stream_plain_part(const struct cli *cli, struct service_topic *topic, const struct walrus_topic_info *info,
-                             uint64_t *sequence)
-{
-    struct walrus_position done = {.sequence = info->first_sequence, .offset = info->first_offset};
-    struct walrus_position hints = {0};
-    struct walrus_position end;
-    struct walrus_error error = {0};
-    enum walrus_code code = WALRUS_OK;
-    uint64_t offset = done.offset;
-    char *buffer = malloc(STREAM_BYTES);
-
-    while (buffer != NULL && offset < info->next_offset &&
-           find_end_of_run(topic, info, &done, &end, &error) == WALRUS_OK && end.offset > offset) {
-        if (end.offset - offset > STREAM_BYTES && end.sequence != done.sequence + 1)
-            break; /* a gap lies in it */
-        code = write_stream(topic, &hints, &offset, end.offset, buffer, &error);
-        if (offset < end.offset)
-            break;
-        done = end;
-    }
-    free(buffer);
-    *sequence = done.sequence;
-    if (offset == done.offset || std_out.error != 0)
-        return CLI_OK;
-    out_flush(&std_out);
-    if (code == WALRUS_E_RANGE)
-        return cli_error(cli, CLI_NO_INPUT,
-                         "entry %" PRIu64
-                         " was removed while it was being printed, so the output ends in the middle of it",
-                         done.sequence);
-    if (code != WALRUS_OK)
-        return cli_fail(cli, &error, NULL);
-    return cli_error(cli, CLI_IO, "entry %" PRIu64 " could not be read to its end", done.sequence);
-}
-
 /* The output may have come from two histories if a restore or a recovery has overtaken it. */
 static int check_history(const struct replay *replay, struct topic_history *history)
 {
@@ -177,8 +103,8 @@ static int cat_topic(const struct topic_part *part, void *args)
                             .skip_damage = printing->skip_damage};
     uint64_t to = info.next_sequence;
     topic_history_begin(&history, &info);
-    if (!cat->has_range && printing->count == UINT64_MAX && printing->format == NULL && !cat->cli->json)
-        status = stream_plain_part(cat->cli, topic, &info, &replay.position.sequence);
+    if (!cat->has_range)
+        replay.position.sequence = info.first_sequence;
     else
         status = offset_range_resolve(cat->cli, part, &cat->range, &replay.position.sequence, &to);
     if (status == CLI_OK)

@@ -16,6 +16,7 @@ const struct command *const commands[] = {
     &cmd_produce,
     &cmd_cat,
     &cmd_tail,
+    &cmd_grep,
     &cmd_consume,
     &cmd_peek,
     &cmd_job_ls,

@@ -16,6 +16,7 @@ extern const struct command cmd_topic_purge;
 extern const struct command cmd_produce;
 extern const struct command cmd_cat;
 extern const struct command cmd_tail;
+extern const struct command cmd_grep;
 extern const struct command cmd_consume;
 extern const struct command cmd_peek;
 extern const struct command cmd_group_ls;

@@ -21,6 +21,7 @@ libsnappy-dev       snappy         -       snappy stdc++
 libuv1-dev          libuv          -       uv_a
 libssl-dev          openssl        -       ssl crypto
 libjansson-dev      jansson        -       jansson
+libpcre2-dev        libpcre2-8     -       pcre2-8
 libncurses-dev      ncursesw       -       ncursesw tinfo
 libedit-dev         libedit        -       edit tinfo bsd md
 libbsd-dev          -              -

@@ -4,6 +4,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
+#include "tools/report/runs.h"
 
 #define OUTAGE_GAP_NS UINT64_C(30000000000) /* errors that are closer belong to one outage */
 #define READ_BYTES ((size_t)256 << 10)
@@ -69,39 +70,55 @@ enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *his
     return WALRUS_OK;
 }
 
-int replay_print(struct replay *replay, uint64_t to, uint64_t count)
+int replay_read(struct replay *replay, uint64_t to, uint64_t count)
 {
     struct walrus_error error = {0};
+    enum walrus_code code = WALRUS_OK;
 
-    while (replay->position.sequence < to && count > 0 && std_out.error == 0 && cli_stop_signal() == 0) {
+    replay->entries.count = 0;
+    while (code == WALRUS_OK && replay->position.sequence < to && count > 0 && !out_is_stopped(&std_out)) {
         uint64_t wanted = to - replay->position.sequence < count ? to - replay->position.sequence : count;
         struct walrus_read_limits limits = {.max_bytes = READ_BYTES};
-        enum walrus_code code;
 
         limits.max_entries = wanted < WALRUS_BATCH_ENTRIES_MAX ? (size_t)wanted : WALRUS_BATCH_ENTRIES_MAX;
         code = service_read_entries(replay->topic, &replay->position, &limits, &replay->entries, &error);
-        if (code == WALRUS_E_DAMAGED && replay->skip_damage) {
-            code = skip(replay, &error);
-        } else if (code == WALRUS_E_RANGE) {
-            code = replay_pass_freed(replay->cli, replay->topic, &replay->position, to, &error);
-        } else if (code == WALRUS_OK) {
-            if (replay->entries.count == 0)
-                break;
-            for (size_t i = 0; i < replay->entries.count; i++)
-                print_entry(&std_out, &replay->printer, &replay->entries.items[i]);
-            if (replay->trail != NULL)
+        if (code == WALRUS_OK) {
+            if (replay->trail != NULL && replay->entries.count > 0)
                 trail_add(replay->trail, &replay->entries);
-            count -= replay->entries.count;
             replay->printed += replay->entries.count;
+            break;
         }
-        if (code != WALRUS_OK) {
-            out_flush(&std_out);
-            if (replay_outlasts(replay, &error))
-                return CLI_OK;
-            return cli_fail(replay->cli, &error, NULL);
-        }
+        replay->entries.count = 0;
+        if (code == WALRUS_E_DAMAGED && replay->skip_damage)
+            code = skip(replay, &error);
+        else if (code == WALRUS_E_RANGE)
+            code = replay_pass_freed(replay->cli, replay->topic, &replay->position, to, &error);
     }
-    return CLI_OK;
+    if (code == WALRUS_OK)
+        return CLI_OK;
+    out_flush(&std_out);
+    return replay_outlasts(replay, &error) ? CLI_OK : cli_fail(replay->cli, &error, NULL);
+}
+
+int replay_print(struct replay *replay, uint64_t to, uint64_t count)
+{
+    const bool is_stream = replay->printer.format == NULL && !replay->printer.json;
+    const uint64_t before = replay->printed;
+    int status = CLI_OK;
+
+    do {
+        const uint64_t from = replay->position.sequence;
+        const uint64_t left = count - (replay->printed - before);
+
+        if (is_stream && from < to)
+            status = runs_print(replay, left < to - from ? from + left : to);
+        if (status != CLI_OK)
+            break;
+        status = replay_read(replay, to, count - (replay->printed - before));
+        for (size_t i = 0; i < replay->entries.count; i++)
+            print_entry(&std_out, &replay->printer, &replay->entries.items[i]);
+    } while (replay->entries.count > 0);
+    return status;
 }
 
 int replay_check_empty(const struct cli *cli, struct service_topic *topic, const struct walrus_topic_info *info)

@@ -1,4 +1,4 @@
-/* replay.h - prints the entries of a topic from a position on, for who consumes nothing: cat and tail. */
+/* replay.h - prints the entries of a topic from a position on, for who consumes nothing: cat, tail and grep. */
 #ifndef WALRUS_TOOLS_REPLAY_H
 #define WALRUS_TOOLS_REPLAY_H
 
@@ -26,6 +26,10 @@ struct replay {
  * or a signal asks to stop. Returns an exit code, having printed the reason.
  */
 int replay_print(struct replay *replay, uint64_t to, uint64_t count);
+
+/* One step of that, which leaves the entries in replay->entries instead. There are none if it has come to an end. */
+int replay_read(struct replay *replay, uint64_t to, uint64_t count);
+
 void replay_free(struct replay *replay);
 
 /*

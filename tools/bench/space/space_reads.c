@@ -20,14 +20,19 @@
 #define READER_PIECE_BYTES 4096U
 
 /* The first two sides are mounts. */
-enum { PLAIN, PACKED, COMPRESSED_FILE, SIDE_COUNT };
+enum { PLAIN, PACKED, FILES };
 
-/* In these scripts, $1 is the side's mount and $2 its directory. */
-#define CAT_TOPIC "exec cat \"$1/" SPACE_TOPIC "\" >/dev/null"
-#define CAT_FILE "exec gzip -dc \"$2/all\" >/dev/null"
-#define GREP "grep -c 'Connection reset by peer'"
-#define GREP_TOPIC GREP " \"$1/" SPACE_TOPIC "\" || [ $? = 1 ]"
-#define GREP_FILE "zstd -dc <\"$2/all\" | " GREP " || [ $? = 1 ]"
+/* In these scripts, $1 is the side's mount, $2 its directory, and $3 the program walrus. */
+#define TOPIC_FILE " \"$1/" SPACE_TOPIC "\""
+#define TOPIC_NAME " -D \"$2\" " SPACE_TOPIC
+#define PLAIN_FILE " \"$2/plain\""
+#define PACKED_FILE " \"$2/packed\""
+#define PHRASE " -c -F 'Connection reset by peer'"
+#define EXPRESSION " -c -i -E 'time(d )?out|error [0-9]+'"
+#define OR_NONE " || [ $? = 1 ]"
+#define CAT_TOPIC "exec cat" TOPIC_FILE " >/dev/null"
+#define GREP_TOPIC "grep" PHRASE TOPIC_FILE OR_NONE
+#define WALRUS_GREP "\"$3\" grep"
 
 struct cat_times {
     double elapsed_s[BENCH_RUNS_MAX];
@@ -60,14 +65,14 @@ static double cpu_seconds(const struct server *server)
 static int time_side(struct space *space, unsigned side, const char *script, struct cat_times *times, unsigned run)
 {
     struct server *server = &space->servers.list[side];
-    int status = side == COMPRESSED_FILE ? CLI_OK : space_mount(space, server, side == PACKED);
+    int status = side == FILES ? CLI_OK : space_mount(space, server, side == PACKED);
     double before_s = cpu_seconds(server);
 
     if (status == CLI_OK)
-        status =
-            clients_run(&space->bench, script, (const char *[4]){server->mount, server->dir}, &times->elapsed_s[run]);
+        status = clients_run(&space->bench, script, (const char *[4]){server->mount, server->dir, space->walrus},
+                             &times->elapsed_s[run]);
     times->cpu_s[run] = cpu_seconds(server) - before_s;
-    return status == CLI_OK && side != COMPRESSED_FILE ? space_stop(space, server) : status;
+    return status == CLI_OK && side != FILES ? space_stop(space, server) : status;
 }
 
 static void report_cat(struct space *space, const char *what, const char *unit, const struct cat_times *packed,
@@ -88,72 +93,94 @@ static void report_cat(struct space *space, const char *what, const char *unit, 
 }
 
 /* A file of gzip or zstd may have several members, so the input is compressed only once. */
-static int make_compressed_file(struct space *space, const char *compressor, uint64_t members)
+static int make_files(struct space *space, const char *compressor, uint64_t members)
 {
     char count[24];
 
     (void)snprintf(count, sizeof(count), "%" PRIu64, members);
-    return clients_run(
-        &space->bench, "$4 <\"$1\" >\"$2/one\"; cd \"$2\"; yes one | head -n \"$3\" | xargs cat >all",
-        (const char *[4]){space->input_path, space->servers.list[COMPRESSED_FILE].dir, count, compressor}, NULL);
+    return clients_run(&space->bench,
+                       "$4 <\"$1\" >\"$2/one\"; cd \"$2\"; yes one | head -n \"$3\" | xargs cat >packed;"
+                       "$4 -d <packed >plain; ln -f packed packed.zst; sync plain",
+                       (const char *[4]){space->input_path, space->servers.list[FILES].dir, count, compressor}, NULL);
 }
 
-/* A program that reads a whole topic, and the same work on a compressed file. */
+/* A script on the packed topic, against another script on one of the sides. A list ends with one without a name. */
 struct contest {
-    const char *compressor;
-    const char *topic_script;
-    const char *file_script;
-    const char *against_file; /* the names of the two results */
-    const char *against_unpacked;
-    const char *file_unit;
+    const char *name;
+    const char *unit;
+    const char *script;
+    unsigned other_side;
+    const char *other_script;
+    const char *needs; /* without this program it is skipped */
 };
 
-static int run_contest(struct space *space, const struct contest *contest)
+static int run_contest(struct space *space, const struct contest *contest, double megabytes)
 {
-    const char *scripts[SIDE_COUNT] = {contest->topic_script, contest->topic_script, contest->file_script};
-    struct cat_times times[SIDE_COUNT] = {0};
+    struct cat_times own = {0};
+    struct cat_times other = {0};
+    char path[PATH_MAX];
+    int status = CLI_OK;
+
+    if (contest->needs != NULL && !wire_find_program(contest->needs, path, sizeof(path))) {
+        cli_note(space->bench.cli, "skipping '%s', which needs %s", contest->name, contest->needs);
+        return CLI_OK;
+    }
+    for (unsigned run = 0; status == CLI_OK && run < space->options.runs; run++) {
+        status = time_side(space, PACKED, contest->script, &own, run);
+        if (status == CLI_OK)
+            status = time_side(space, contest->other_side, contest->other_script, &other, run);
+    }
+    if (status == CLI_OK)
+        report_cat(space, contest->name, contest->unit, &own, &other, megabytes);
+    return status;
+}
+
+static int run_contests(struct space *space, const char *compressor, const struct contest *contests)
+{
     uint64_t members = space_copies_for(space, CAT_BYTES_PER_S * space_seconds(space)) / space->repeats;
     uint64_t copies = members * space->repeats;
-    int status = make_compressed_file(space, contest->compressor, members);
+    int status = make_files(space, compressor, members);
 
     for (unsigned side = PLAIN; status == CLI_OK && side <= PACKED; side++)
         status = make_log(space, &space->servers.list[side], side == PACKED, copies);
-    for (unsigned run = 0; run < space->options.runs; run++) {
-        for (unsigned side = 0; status == CLI_OK && side < SIDE_COUNT; side++)
-            status = time_side(space, side, scripts[side], &times[side], run);
-    }
-    if (status != CLI_OK)
-        return status;
-    double megabytes = (double)(copies * space->text_bytes) / SPACE_MB;
-    report_cat(space, contest->against_file, contest->file_unit, &times[PACKED], &times[COMPRESSED_FILE], megabytes);
-    report_cat(space, contest->against_unpacked, "x unpacked", &times[PACKED], &times[PLAIN], megabytes);
-    return CLI_OK;
+    for (; status == CLI_OK && contests->name != NULL; contests++)
+        status = run_contest(space, contests, (double)(copies * space->text_bytes) / SPACE_MB);
+    return status;
 }
 
 int space_row_cat(struct space *space)
 {
-    return run_contest(space, &(struct contest){.compressor = "gzip -6",
-                                                .topic_script = CAT_TOPIC,
-                                                .file_script = CAT_FILE,
-                                                .against_file = "cat against zcat",
-                                                .against_unpacked = "cat against unpacked",
-                                                .file_unit = "x zcat"});
+    static const struct contest contests[] = {
+        {"cat against zcat", "x zcat", CAT_TOPIC, FILES, "exec gzip -dc" PACKED_FILE " >/dev/null", NULL},
+        {"cat against unpacked", "x unpacked", CAT_TOPIC, PLAIN, CAT_TOPIC, NULL},
+        {"walrus cat of a range", "x whole topic", "\"$3\" cat -o -1h" TOPIC_NAME " >/dev/null", PACKED,
+         "\"$3\" cat" TOPIC_NAME " >/dev/null", NULL},
+        {0},
+    };
+
+    return run_contests(space, "gzip -6", contests);
 }
 
 int space_row_grep(struct space *space)
 {
+    static const char phrase[] = WALRUS_GREP PHRASE TOPIC_NAME OR_NONE;
+    static const struct contest contests[] = {
+        {"grep against zstdcat", "x zstdcat | grep", GREP_TOPIC, FILES, "zstd -dc <" PACKED_FILE " | grep" PHRASE OR_NONE,
+         NULL},
+        {"grep against unpacked", "x unpacked", GREP_TOPIC, PLAIN, GREP_TOPIC, NULL},
+        {"walrus grep, a phrase", "x grep on a file", phrase, FILES, "LC_ALL=C grep" PHRASE PLAIN_FILE OR_NONE, NULL},
+        {"walrus grep, an expression", "x grep on a file", WALRUS_GREP EXPRESSION TOPIC_NAME OR_NONE, FILES,
+         "LC_ALL=C grep" EXPRESSION PLAIN_FILE OR_NONE, NULL},
+        {"walrus grep against rg", "x rg on a file", phrase, FILES, "rg" PHRASE PLAIN_FILE OR_NONE, "rg"},
+        {"walrus grep against rg -z", "x rg -z", phrase, FILES, "rg -z" PHRASE PACKED_FILE ".zst" OR_NONE, "rg"},
+        {0},
+    };
     char path[PATH_MAX];
 
-    if (!wire_find_program("zstd", path, sizeof(path))) {
-        cli_note(space->bench.cli, "skipping the row grep, which needs zstd (apt-get install zstd)");
-        return CLI_OK;
-    }
-    return run_contest(space, &(struct contest){.compressor = "zstd -3",
-                                                .topic_script = GREP_TOPIC,
-                                                .file_script = GREP_FILE,
-                                                .against_file = "grep against zstdcat",
-                                                .against_unpacked = "grep against unpacked",
-                                                .file_unit = "x zstdcat | grep"});
+    if (wire_find_program("zstd", path, sizeof(path)))
+        return run_contests(space, "zstd -3", contests);
+    cli_note(space->bench.cli, "skipping the row grep, which needs zstd (apt-get install zstd)");
+    return CLI_OK;
 }
 
 static int open_to_read(struct space *space, const char *dir, struct walrus_log **log)

@@ -1,0 +1,141 @@
+#!/usr/bin/env python3
+"""walrus grep prints what GNU grep prints, for random options and patterns. WALRUS_TEST_EPISODES sets their number."""
+import os
+import pathlib
+import random
+import shlex
+import subprocess
+import tempfile
+import unittest
+
+from support.nodes import Cluster
+from support.programs import WALRUS, run, run_tests
+from support.remote_mount import credential, url_of
+
+EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", 100))
+WORDS = ["GET", "get", "error", "Error", "ERROR", "user1", "user17", "a_b", "a-b", "1.5", "[x]", "(y)", "a+b", "a|b",
+         "{2}", "$5", "^up", "*", "\\", "aa", "abab", "", " ", "\t", "\r"]
+RARE_WORDS = ["größe", "GRÖßE", "日本", "\0", "é"]
+CLASSES = [".", "[a-e]", "[^a-e]", "[[:digit:]]", "[[:upper:]]", "[^[:alpha:] ]", "[[:space:]]", "[]x[]", "[a\\]", "[-_]",
+           "[+-.]", "\\w", "\\W", "\\s", "\\S"]
+ANCHORS = ["^", "$", "\\<", "\\>", "\\b"]
+
+
+def some_lines(count):
+    """The rare words come in stretches, so that some chunks are ASCII and others are not."""
+    stock = [" ".join(random.choices(WORDS, k=random.randrange(9))) for _ in range(300)]
+    return [f"{random.choice(stock)} {number} {random.choice(RARE_WORDS) if number % 30000 < 200 else ''}"
+            if number % 7 else random.choice(stock) for number in range(count)]
+
+
+def expression(mark, depth=0):
+    """`mark` is what stands before an operator: nothing in an extended expression, and a backslash in a basic one."""
+    def piece():
+        kind = random.random()
+        if kind < 0.55:
+            special = "\\.[*^$" + ("" if mark else "+?(){}|")
+            atom = "".join("\\" * (letter in special) + letter for letter in random.choice(WORDS[:-4] + ["ö", "7", " "]))
+        elif kind < 0.85 or depth == 2:
+            atom = random.choice(CLASSES)
+        else:
+            atom = f"{mark}({expression(mark, depth + 1)}{mark})"
+        interval = f"{mark}{{{random.choice(['2', '1,', ',2', '1,3'])}{mark}}}"
+        return atom + "".join(random.choices(["*", mark + "+", mark + "?", interval], k=random.choice([0, 0, 0, 1, 1, 2])))
+
+    def branch():
+        ends = [random.choice([edge, *ANCHORS[2:]]) if random.random() < 0.15 else "" for edge in "^$"]
+        return ends[0] + "".join(piece() for _ in range(random.randint(1, 3))) + ends[1]
+
+    return f"{mark}|".join(branch() for _ in range(random.choice([1, 1, 2])))
+
+
+def some_arguments():
+    syntax = random.choice(["", "-E", "-F"])
+    words = [syntax] * bool(syntax)
+    words += [flag for flag, chance in [("-i", .3), ("-v", .2), ("-w", .2), ("-x", .1), ("-c", .2), ("-l", .05), ("-h", .2),
+                                        ("-q", .03)] if random.random() < chance]
+    for flag, values in [("-A", [0, 1, 3]), ("-B", [0, 2, 40000]), ("-C", [1, 5]), ("-m", [1, 5, 9000])]:
+        words += [flag, str(random.choice(values))] if random.random() < 0.15 else []
+    # GNU grep finds the matches within a line with the C library, which is slow, and wrong for some repeated groups.
+    is_simple = syntax == "-F" or random.random() < 0.3
+    if is_simple:
+        words += random.choice([[], [], ["--color=always"], ["-o"]])
+    for _ in range(random.choice([1, 1, 1, 2, 3])):
+        if syntax == "-F":
+            words += ["-e", random.choice(WORDS[:-4] + ["größe", " 1234 ", "use", "missing"])]
+        else:
+            words += ["-e", expression("" if syntax else "\\", 2 * is_simple)]
+    # With -w, GNU grep misses some empty matches, and which ones depends on the locale.
+    patterns = words[words.index("-e"):]
+    if subprocess.run(["grep", *[syntax] * bool(syntax), "-q", *patterns], input=b"\n").returncode == 0:
+        words = [word for word in words if word != "-w"]
+    return words
+
+
+class Agreement(unittest.TestCase):
+    def fill(self, walrus):
+        """Gives the log its topics, and self.files the same lines."""
+        self.files = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.files / "logs").mkdir()
+        packed, plain = some_lines(70000), some_lines(5000)
+        cut = random.randrange(1, 20000)
+
+        def produce(name, lines):
+            run(*walrus, "produce", f"logs/{name}", input="".join(f"{line}\n" for line in lines))
+
+        produce("packed", packed)
+        produce("trimmed", packed[:40000])
+        run(*walrus, "compress")
+        produce("plain", plain)
+        produce("trimmed", plain)
+        run(*walrus, "trim", "logs/trimmed", cut)
+        run(*walrus, "topic", "create", "logs/empty")
+        for name, lines in {"packed": packed, "plain": plain, "trimmed": packed[cut:40000] + plain, "empty": []}.items():
+            (self.files / "logs" / name).write_bytes("".join(f"{line}\n" for line in lines).encode())
+
+    def compare(self, walrus, words, topics, locale="C"):
+        def outcome(*command):
+            done = subprocess.run([*map(str, command)], cwd=self.files, capture_output=True,
+                                  env=os.environ | {"LC_ALL": locale, "GREP_COLORS": ""})
+            self.assertIn(done.returncode, (0, 1), f"{command}: {done.stderr}")
+            return [done.returncode, *done.stdout.split(b"\n")]
+
+        files = sorted(f"logs/{name}" for name in os.listdir(self.files / "logs")) if topics == ["logs"] else topics
+        wanted, got = outcome("grep", "-a", *words, *files), outcome(*walrus, "grep", *words, *topics)
+        for number, lines in enumerate(zip([*wanted, None], [*got, None])):
+            self.assertEqual(*lines, f"line {number} of LC_ALL={locale} grep {shlex.join(words + topics)}")
+
+    def compare_at_random(self, walrus, episodes):
+        for _ in range(episodes):
+            topics = random.choice([["logs/packed"], ["logs/plain"], ["logs/trimmed"], ["logs/plain", "logs/trimmed"],
+                                    ["logs"]])
+            # In that locale GNU grep is a hundred times slower.
+            locale = random.choice(["C", "C.UTF-8"]) if topics == ["logs/plain"] else "C"
+            self.compare(walrus, some_arguments(), topics, locale)
+
+    def test_without_a_daemon(self):
+        walrus = [WALRUS, "-D", self.enterContext(tempfile.TemporaryDirectory()) + "/data"]
+        self.fill(walrus)
+        self.compare_at_random(walrus, EPISODES)
+        for words in ([""], ["-x", ""], ["-w", ""], ["-v", ""], ["*a"], ["\\(*a\\)"], ["^*"], ["a^"], ["$5"], ["\\(ab\\)\\1"],
+                      ["-e", "\\(a\\)\\1", "-e", "\\(ab\\)\\1"], ["GET\nuser17"], ["-E", "a{"], ["-E", "y)"], ["-E", "a|"],
+                      ["-E", "(a|ab)+", "-o"], ["-E", "^(.*)*(.*)*!"], ["[[=a=][.-.]]b"], ["-i", "[[:lower:]]RR"],
+                      ["-i", "größe"], ["gr..e"], ["-w", "gr"], ["-oF", "-e", "user", "-e", "user17"]):
+            for locale in "C", "C.UTF-8":
+                self.compare(walrus, words, ["logs/plain"], locale)
+
+    def test_through_a_daemon(self):
+        with Cluster() as cluster:
+            server = cluster.prepare_single()
+            ways = [[WALRUS, "-D", server.data]]
+            if os.environ.get("WALRUS_TEST_CLUSTER"):
+                server.flags += ["--cluster-key", cluster.key()]
+                ways.append([WALRUS, "-D", url_of(server.port), "--credential", credential(cluster, "reader", "read")])
+            server.start()
+            self.fill(ways[0])
+            for walrus in ways:
+                self.compare_at_random(walrus, EPISODES // 5)
+
+
+if __name__ == "__main__":
+    run_tests()

@@ -1,0 +1,113 @@
+#!/usr/bin/env python3
+"""What walrus grep has beyond grep: times, merging, following, entries, and its reports of damage."""
+import json
+import os
+import subprocess
+import time
+
+from support.checks import wait_until
+from support.plain_mount import MountTest, run_mount_tests
+from support.programs import WALRUS, numbered
+
+
+class Features(MountTest):
+    def setUp(self):
+        super().setUp()
+        self.set_environment(WALRUS_DATA_DIR="data", WALRUS_COMPRESS_DELAY="1d")
+        self.mount()
+        (self.mnt / "logs").mkdir()
+
+    def append(self, name, *lines):
+        with open(self.mnt / name, "a") as topic:
+            topic.write("".join(f"{line}\n" for line in lines))
+
+    def lines(self, *words, code=0):
+        done = self.walrus(*words)
+        self.assertEqual(done.returncode, code, done.stderr)
+        return done.stdout.splitlines()
+
+    def after_all_entries(self, name):
+        """A time that only later entries have."""
+        second = json.loads(self.lines("tail", "-n", "1", "--json", name)[0])["time_ns"] // 10**9 + 1
+        wait_until(lambda: time.time() > second + 0.05, "the next second begins")
+        return f"@{second}"
+
+    def test_range_in_the_middle_of_frames(self):
+        parts = [[f"{name} {number}" for number in range(30000)] for name in ("early", "middle", "late")]
+        self.append("web", *parts[0])
+        since = self.after_all_entries("web")
+        self.append("web", *parts[1])
+        until = self.after_all_entries("web")
+        self.append("web", *parts[2])
+        for _ in "plain", "packed":
+            self.assertTrue(self.lines("grep", "--since", since, "--until", until, "", "web") == parts[1])
+            self.assertTrue(self.lines("cat", "-o", f"{since}:{until}", "web") == parts[1])
+            self.assertTrue(self.lines("tail", "--since", until, "web") == parts[2])
+            self.assertTrue(self.lines("cat", "-o", "29999", "-n", "30001", "web") == parts[0][-1:] + parts[1])
+            self.lines("compress")
+        self.lines("grep", "--since", until, "--until", since, "", "web", code=1)
+
+    def test_merge(self):
+        wanted = []
+        for turn, name in enumerate("abacbbca"):
+            lines = [f"{turn} {number}" for number in range(25000 if turn == 2 else 20)]
+            self.append(f"logs/{name}", *lines)
+            wanted += [f"logs/{name}:{line}" for line in lines if line.endswith("7")]
+        self.assertTrue(self.lines("grep", "--merge", "7$", "logs") == wanted)
+        self.assertEqual(self.lines("grep", "--merge", "-m", "1", "-h", "7$", "logs/c", "logs/b"), ["1 7", "3 7"])
+
+    def test_entries(self):
+        self.lines("topic", "create", "jobs", "framing=write")
+        for payload in "one", "two\nthree", "four\n":
+            with open(self.mnt / "jobs", "a") as topic:
+                topic.write(payload)
+        self.assertEqual(self.lines("grep", "-v", "^t", "jobs"), ["one", "four"])
+        self.assertEqual(self.lines("grep", "--json", "^three$", "jobs"), self.lines("cat", "--json", "-o", "1:2", "jobs"))
+        self.assertEqual(self.lines("grep", "--format", "%o\\n", "-B", "1", "four", "jobs"), ["1", "2"])
+        self.assertEqual(json.loads(self.lines("grep", "--json", "-c", "t", "jobs")[0]), {"topic": "jobs", "count": 1})
+
+    def test_partitions_and_paths(self):
+        self.lines("topic", "create", "orders", "--partitions", "2")
+        self.append("orders/1", "a=b")
+        self.assertEqual(self.lines("grep", "a=b", "./mnt/orders"), ["orders/1:a=b"])
+
+    def test_follow(self):
+        def prints(*wanted):
+            wait_until(lambda: (self.work / "out").read_text().splitlines() == list(wanted), f"grep prints {wanted}")
+
+        self.append("logs/a", "error 1", *numbered("info", 50000).split(), "before")
+        with open(self.work / "out", "w") as out:
+            self.spawn(WALRUS, "grep", "--follow", "-B", "1", "error", "logs", stdout=out)
+        once = self.spawn(WALRUS, "grep", "--follow", "-m", "2", "error", "logs/a", stdout=subprocess.PIPE)
+        prints("logs/a:error 1")
+        self.append("logs/a", "error 2")
+        old = "logs/a:error 1", "--", "logs/a-before", "logs/a:error 2"
+        prints(*old)
+        self.append("logs/new", "error 3")
+        prints(*old, "--", "logs/new:error 3")
+        self.assertEqual((once.communicate()[0], once.returncode), (b"error 1\nerror 2\n", 0))
+
+    def test_damage_is_reported_as_by_cat(self):
+        self.append("web", *(f"line {number} {os.urandom(4).hex()}" for number in range(60000)))
+        self.lines("compress")
+        self.lines("umount", "mnt")
+        pack, = (path for path in self.log.glob("segment-*") if path.read_bytes()[16] & 32)
+        with open(pack, "r+b") as file:
+            file.seek(200000)
+            file.write(b"damage")
+        for options, code in ([], 65), (["--skip-damage"], 0):
+            cat, grep = self.walrus("cat", *options, "web"), self.walrus("grep", *options, "line", "web")
+            self.assertEqual((grep.returncode, grep.stderr.replace("walrus grep", "walrus cat")), (code, cat.stderr))
+            self.assertTrue(grep.stdout == cat.stdout and 0 < cat.stdout.count("\n") < 60000)
+        self.assertEqual(self.lines("grep", "-m", "1", "-o", "line", "web"), ["line"])
+
+    def test_refusals(self):
+        self.append("web", "a")
+        for words in (["a"], ["[", "web"], ["-E", "(", "web"], ["[:digit:]", "web"], ["-A", "x", "a", "web"],
+                      ["-c", "--follow", "a", "web"], ["--merge", "-C", "1", "a", "web"], ["--since", "soon", "a", "web"]):
+            self.lines("grep", *words, code=64)
+        self.lines("grep", "a", "missing", code=66)
+
+
+if __name__ == "__main__":
+    run_mount_tests()

@@ -1,0 +1,6 @@
+if pcre2.found() and get_option('mount')
+  foreach name : ['agreement', 'features']
+    test('tools grep ' + name, python, args: files(name + '.py'), env: manual_environment, depends: mounting_programs,
+      suite: 'programs', timeout: 120)
+  endforeach
+endif

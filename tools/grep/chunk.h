@@ -1,0 +1,66 @@
+/*
+ * chunk.h - a piece of a topic that one thread searches.
+ *
+ * A search selects records. A record is a line, or a whole entry if the output shows entries. In the text, each record
+ * ends with a newline.
+ */
+#ifndef WALRUS_GREP_CHUNK_H
+#define WALRUS_GREP_CHUNK_H
+
+#include <zstd.h>
+
+#include "service/core/frames.h"
+#include "tools/grep/pattern.h"
+
+struct selection {
+    struct pattern pattern;
+    bool is_inverted;
+    bool is_of_entries;
+};
+
+/* Selected records that follow each other in the text. */
+struct span {
+    size_t start;
+    size_t end;
+    uint64_t records;
+};
+
+/* Zero-initialize it. It keeps its memory from one use to the next. */
+struct chunk {
+    /* The reader sets the kind, and the members that it names. */
+    enum {
+        CHUNK_TEXT,    /* text */
+        CHUNK_FRAME,   /* frame, stored, start and end */
+        CHUNK_ENTRIES, /* entries and framing */
+    } kind;
+    struct walrus_frame frame;
+    struct buffer stored;
+    struct walrus_entries entries;
+    enum walrus_framing framing;
+
+    struct buffer text;
+    size_t start; /* the part of the text that is searched */
+    size_t end;
+    struct buffer entry_ends; /* a size_t for each of `entries` */
+    struct buffer spans;
+    enum chunk_fault { CHUNK_SOUND, CHUNK_NO_MEMORY, CHUNK_DAMAGED, CHUNK_TOO_HARD } fault;
+
+    struct matcher matcher;
+    ZSTD_DCtx *decompressor;
+    bool is_searched; /* the pool's lock guards it */
+};
+
+/* Sets the text, the spans and the fault. */
+void chunk_search(struct chunk *chunk, const struct selection *selection);
+
+/* The limits of the record that has the byte at `place`. */
+size_t chunk_record_start(const struct chunk *chunk, const struct selection *selection, size_t place);
+size_t chunk_record_end(const struct chunk *chunk, const struct selection *selection, size_t place);
+
+/* The entry that has that byte, in a CHUNK_ENTRIES. */
+const struct walrus_entry *chunk_entry(const struct chunk *chunk, size_t place);
+
+/* The chunk can be used again. */
+void chunk_free(struct chunk *chunk);
+
+#endif

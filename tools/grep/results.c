@@ -1,0 +1,222 @@
+#include "tools/grep/results.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+/* Those of GNU grep. */
+#define COLOUR_MATCH "\33[01;31m\33[K"
+#define COLOUR_NAME "\33[35m\33[K"
+#define COLOUR_SEPARATOR "\33[36m\33[K"
+#define COLOUR_END "\33[m\33[K"
+
+struct kept_record kept_first(const struct kept *kept)
+{
+    struct kept_record record;
+
+    memcpy(&record, kept->bytes.bytes + kept->start, sizeof(record));
+    return record;
+}
+
+static void kept_drop_first(struct kept *kept)
+{
+    kept->start += sizeof(struct kept_record) + kept_first(kept).length;
+    kept->count--;
+    if (kept->start > kept->bytes.length / 2) {
+        kept->bytes.length -= kept->start;
+        memmove(kept->bytes.bytes, kept->bytes.bytes + kept->start, kept->bytes.length);
+        kept->start = 0;
+    }
+}
+
+void kept_print_first(struct kept *kept)
+{
+    out_write(&std_out, kept->bytes.bytes + kept->start + sizeof(struct kept_record), kept_first(kept).length);
+    kept_drop_first(kept);
+}
+
+/* ---- one record ---- */
+
+struct record {
+    struct source *source;
+    struct chunk *chunk;
+    size_t start;
+    bool is_selected;
+};
+
+static void put(const struct results *results, struct out *out, const char *colour, const char *text, size_t length)
+{
+    if (results->has_colour)
+        out_write(out, colour, strlen(colour));
+    out_write(out, text, length);
+    if (results->has_colour)
+        out_write(out, COLOUR_END, strlen(COLOUR_END));
+}
+
+static void put_name(const struct results *results, struct out *out, const struct source *source, const char *separator)
+{
+    if (!source->shows_name)
+        return;
+    put(results, out, COLOUR_NAME, source->printer.topic, strlen(source->printer.topic));
+    put(results, out, COLOUR_SEPARATOR, separator, 1);
+}
+
+static size_t end_of(const struct results *results, const struct chunk *chunk, size_t start)
+{
+    return chunk_record_end(chunk, results->selection, start);
+}
+
+static void format_record(const struct results *results, struct out *out, const struct record *record)
+{
+    struct chunk *chunk = record->chunk;
+    const char *line = chunk->text.chars + record->start;
+    const size_t length = end_of(results, chunk, record->start) - record->start - 1;
+    const char *separator = record->is_selected ? ":" : "-";
+    const bool has_matches = record->is_selected != results->selection->is_inverted;
+    const bool is_whole = results->kind == RESULTS_RECORDS;
+    size_t done = 0;
+
+    if (results->selection->is_of_entries) {
+        print_entry(out, &record->source->printer, chunk_entry(chunk, record->start));
+        return;
+    }
+    if (is_whole)
+        put_name(results, out, record->source, separator);
+    for (size_t start = 0, end = 0; has_matches && (results->has_colour || !is_whole) &&
+                                    matcher_find_text(&chunk->matcher, line, length, &start, &end);
+         done = start = end) {
+        if (is_whole)
+            out_write(out, line + done, start - done);
+        else
+            put_name(results, out, record->source, separator);
+        put(results, out, COLOUR_MATCH, line + start, end - start);
+        if (!is_whole)
+            out_write(out, "\n", 1);
+    }
+    if (is_whole)
+        out_write(out, line + done, length + 1 - done);
+}
+
+static void keep_record(struct results *results, struct kept *kept, const struct record *record)
+{
+    const size_t head = kept->bytes.length;
+    struct kept_record facts = {0};
+
+    if (record->chunk->kind == CHUNK_ENTRIES)
+        facts.time_ns = chunk_entry(record->chunk, record->start)->time_ns;
+    buffer_append(&kept->bytes, &facts, sizeof(facts));
+    results->scratch.memory = &kept->bytes;
+    format_record(results, &results->scratch, record);
+    if (kept->bytes.failed) {
+        record->chunk->fault = CHUNK_NO_MEMORY;
+        return;
+    }
+    facts.length = kept->bytes.length - head - sizeof(facts);
+    memcpy(kept->bytes.bytes + head, &facts, sizeof(facts));
+    kept->count++;
+}
+
+/* A line -- stands between groups of lines. JSON and formats have none, since each of their records is an entry. */
+static void print_record(struct results *results, const struct record *record)
+{
+    struct source *source = record->source;
+
+    if (source->merged != NULL) {
+        keep_record(results, source->merged, record);
+        return;
+    }
+    if (results->has_context && !results->selection->is_of_entries && results->last_printed != NULL &&
+        (!source->is_in_group || results->last_printed != source)) {
+        put(results, &std_out, COLOUR_SEPARATOR, "--", 2);
+        out_write(&std_out, "\n", 1);
+    }
+    results->last_printed = source;
+    source->is_in_group = true;
+    while (source->context.count > 0)
+        kept_print_first(&source->context);
+    format_record(results, &std_out, record);
+}
+
+/* ---- a chunk ---- */
+
+/* The records in this part of the text are not selected. The first ones and the last ones may be context. */
+static void pass_over(struct results *results, struct source *source, struct chunk *chunk, size_t start, size_t end)
+{
+    struct record record = {source, chunk, start, false};
+
+    for (; record.start < end && source->context_owed > 0; source->context_owed--) {
+        print_record(results, &record);
+        record.start = end_of(results, chunk, record.start);
+    }
+    size_t first = end;
+    for (uint64_t count = 0; count < results->before && first > record.start; count++)
+        first = chunk_record_start(chunk, results->selection, first - 1);
+    source->is_in_group &= first == record.start;
+    for (record.start = first; record.start < end; record.start = end_of(results, chunk, record.start)) {
+        if (source->context.count == results->before) {
+            kept_drop_first(&source->context);
+            source->is_in_group = false;
+        }
+        keep_record(results, &source->context, &record);
+    }
+}
+
+/* Returns where the last of the `count` records ends. */
+static size_t print_span(struct results *results, struct source *source, struct chunk *chunk, const struct span *span,
+                         uint64_t count)
+{
+    struct record record = {source, chunk, span->start, true};
+
+    if (results->kind == RESULTS_RECORDS && count == span->records && !results->has_context && !results->has_colour &&
+        !results->selection->is_of_entries && !source->shows_name && source->merged == NULL) {
+        out_write(&std_out, chunk->text.chars + span->start, span->end - span->start);
+        return span->end;
+    }
+    for (; count > 0; count--, record.start = end_of(results, chunk, record.start))
+        print_record(results, &record);
+    return record.start;
+}
+
+void results_add(struct results *results, struct source *source, struct chunk *chunk)
+{
+    const struct span *spans = (const void *)chunk->spans.bytes;
+    const bool prints = results->kind <= RESULTS_MATCHES;
+    size_t done = chunk->start;
+
+    for (size_t i = 0; i < chunk->spans.length / sizeof(*spans) && source->selected < results->selected_max; i++) {
+        const uint64_t count = MIN(spans[i].records, results->selected_max - source->selected);
+
+        source->selected += count;
+        if (!prints)
+            continue;
+        pass_over(results, source, chunk, done, spans[i].start);
+        done = print_span(results, source, chunk, &spans[i], count);
+        source->context_owed = results->after;
+    }
+    if (prints)
+        pass_over(results, source, chunk, done, chunk->end);
+}
+
+bool results_are_complete(const struct results *results, const struct source *source)
+{
+    return source->selected >= results->selected_max && source->context_owed == 0;
+}
+
+void results_summarize(const struct results *results, const struct source *source)
+{
+    const char *name = source->printer.topic;
+    const bool is_count = results->kind == RESULTS_COUNTS;
+
+    if (!is_count && (results->kind != RESULTS_NAMES || source->selected == 0))
+        return;
+    if (source->printer.json) {
+        out_json(&std_out, json_pack("{s:o, s:o*}", "topic", json_name(name), "count",
+                                     is_count ? json_u64(source->selected) : NULL));
+    } else if (is_count) {
+        put_name(results, &std_out, source, ":");
+        out_printf(&std_out, "%" PRIu64 "\n", source->selected);
+    } else {
+        put(results, &std_out, COLOUR_NAME, name, strlen(name));
+        out_write(&std_out, "\n", 1);
+    }
+}

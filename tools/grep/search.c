@@ -1,0 +1,153 @@
+#include "tools/grep/search.h"
+
+#include <sys/param.h>
+
+#include "tools/report/runs.h"
+
+/* One call of search_range(). */
+struct pass {
+    struct search *search;
+    struct source *source;
+    struct replay *replay;
+    int status;
+    bool has_fault; /* later chunks are dropped */
+};
+
+static bool is_over(const struct pass *pass)
+{
+    return pass->has_fault || results_are_complete(&pass->search->results, pass->source) || out_is_stopped(&std_out);
+}
+
+static int report_fault(const struct pass *pass, enum chunk_fault fault)
+{
+    const struct cli *cli = pass->replay->cli;
+    const char *name = pass->source->printer.topic;
+
+    out_flush(&std_out);
+    if (fault == CHUNK_DAMAGED)
+        return cli_error(cli, CLI_DATA, "a frame of '%s' is damaged; `walrus check` lists the damage", name);
+    if (fault == CHUNK_TOO_HARD)
+        return cli_error(cli, CLI_UNAVAILABLE, "a line of '%s' needs too many steps; simplify the pattern", name);
+    return cli_error(cli, CLI_UNAVAILABLE, "out of memory");
+}
+
+/* Returns false if no chunk is under way. */
+static bool finish_chunk(struct pass *pass)
+{
+    struct chunk *chunk = pool_take(&pass->search->pool);
+
+    if (chunk == NULL || is_over(pass))
+        return chunk != NULL;
+    results_add(&pass->search->results, pass->source, chunk);
+    if (chunk->fault != CHUNK_SOUND) {
+        pass->status = report_fault(pass, chunk->fault);
+        pass->has_fault = true;
+    }
+    return true;
+}
+
+static struct chunk *vacant_chunk(struct pass *pass)
+{
+    if (pool_vacant(&pass->search->pool) == NULL)
+        finish_chunk(pass);
+    return pool_vacant(&pass->search->pool);
+}
+
+/* Returns false if the next entry is in no frame. */
+static bool add_frames(struct pass *pass, struct runs *runs)
+{
+    struct search *search = pass->search;
+    struct wire_reader list = {.at = search->frames};
+    struct walrus_frame frame;
+    struct walrus_position end;
+    uint64_t offset = runs->done.offset;
+
+    if (search->lacks_frames)
+        return false;
+    enum walrus_code code =
+        service_read_frames(pass->replay->topic, offset, search->frames, sizeof(search->frames), &list.left, NULL);
+    search->lacks_frames = code == WALRUS_E_VERSION;
+    /* The sequence after the frames is found first, because the entries may have been freed by the time they are done. */
+    for (struct wire_reader rest = list; code == WALRUS_OK && frames_next(&rest, &frame) != NULL;) {
+        if (frame.offset > offset || offset - frame.offset >= frame.stream_bytes)
+            return false;
+        offset = frame.offset + frame.stream_bytes;
+    }
+    if (offset == runs->done.offset || !runs_seek(runs, offset, &end) || end.offset != MIN(offset, runs->end.offset))
+        return false;
+    offset = runs->done.offset;
+    for (const uint8_t *stored; offset < end.offset && !is_over(pass) && (stored = frames_next(&list, &frame)) != NULL;) {
+        struct chunk *chunk = vacant_chunk(pass);
+
+        chunk->kind = CHUNK_FRAME;
+        chunk->frame = frame;
+        chunk->start = offset - frame.offset;
+        offset = MIN(frame.offset + frame.stream_bytes, end.offset);
+        chunk->end = offset - frame.offset;
+        buffer_clear(&chunk->stored);
+        buffer_append(&chunk->stored, stored, frame.stored_bytes);
+        pool_add(&search->pool);
+    }
+    runs_pass(runs, &end);
+    return true;
+}
+
+static bool add_run(struct pass *pass, struct runs *runs)
+{
+    struct chunk *chunk = vacant_chunk(pass);
+    void *room = buffer_reserve(&chunk->text, RUN_BYTES);
+
+    chunk->kind = CHUNK_TEXT;
+    chunk->text.length = room != NULL ? runs_read(runs, room) : 0;
+    if (chunk->text.length == 0)
+        return false;
+    pool_add(&pass->search->pool);
+    return true;
+}
+
+/* Returns false if there are none. */
+static bool add_entries(struct pass *pass, uint64_t to)
+{
+    struct chunk *chunk = vacant_chunk(pass);
+    struct walrus_entries *entries = &pass->replay->entries;
+    const struct walrus_entries spare = chunk->entries;
+
+    if (is_over(pass))
+        return false;
+    pass->status = replay_read(pass->replay, to, UINT64_MAX);
+    if (entries->count == 0)
+        return false;
+    chunk->kind = CHUNK_ENTRIES;
+    chunk->framing = pass->source->printer.framing;
+    chunk->entries = *entries;
+    *entries = spare;
+    pool_add(&pass->search->pool);
+    /* Memory must not grow to a large entry for each chunk. */
+    if (chunk->entries.items[0].length > RUN_BYTES) {
+        while (finish_chunk(pass))
+            continue;
+        chunk_free(chunk);
+    }
+    return true;
+}
+
+int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max)
+{
+    struct pass pass = {.search = search, .source = source, .replay = replay};
+    const bool can_use_stream =
+        source->printer.framing == WALRUS_FRAMING_LINE && !search->selection.is_of_entries && source->merged == NULL;
+
+    do {
+        struct runs runs;
+        bool goes_on = can_use_stream && !is_over(&pass) && runs_begin(&runs, replay, to);
+
+        while (goes_on && runs.done.offset < runs.end.offset && !is_over(&pass))
+            goes_on = add_frames(&pass, &runs) || add_run(&pass, &runs);
+        /* The lines before a failure are printed before its message, and no failure after the last result counts. */
+        while (can_use_stream && finish_chunk(&pass))
+            continue;
+    } while (add_entries(&pass, to) && --reads_max > 0);
+    while (finish_chunk(&pass))
+        continue;
+    return pass.status;
+}

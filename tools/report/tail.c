@@ -1,0 +1,523 @@
+#include "tools/report/tail.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+
+#include "service/base/clock.h"
+#include "tools/report/rotation.h"
+
+#define SERVED_POLL_MS 50
+#define ALONE_POLL_MS 500
+#define ALONE_SHARE 4
+#define ALONE_PAUSE_MS_MAX 120000U   /* a pager can hold a look up for hours */
+#define LISTING_PAUSE_NS 1000000000U /* between two searches for new topics */
+
+/* How far the topic, or one partition, has been printed. It outlives the handles. */
+struct tail_place {
+    bool was_there; /* at the first look, so -n applies to it */
+    bool begun; /* what is next is known: the topic's id, and the sequence */
+    uint64_t topic_id;
+    uint64_t created_ns;
+    uint64_t sequence;
+    struct topic_history history;
+    struct trail trail;
+};
+
+struct tail_topic {
+    UT_hash_handle hh;
+    struct topic_set set;
+    struct name_holder holder; /* its name is NULL unless -f follows the name, which is an argument */
+    bool has_looked; /* a partition that appears later is printed from its start */
+    bool is_deleted;
+    bool is_renamed; /* it is followed under its new name */
+    uint32_t place_count; /* that have been used */
+    struct tail_place places[PARTITIONS_MAX];
+    char name[];
+};
+
+/* A daemon that ends is what the next look misses. */
+static int fail(struct tail *tail, const struct walrus_error *error)
+{
+    tail->replay.follows = tail->follow ? tail->look.log : NULL;
+    return replay_outlasts(&tail->replay, error) ? CLI_OK : cli_fail(tail->cli, error, NULL);
+}
+
+/* As in tail(1). JSON and a format can name the topic in each entry instead. */
+static void print_heading(struct tail *tail, const struct tail_topic *topic)
+{
+    if (tail->print != NULL || !tail->choice.is_several || tail->cli->json || tail->printing.format != NULL ||
+        (tail->headed != NULL && strcmp(tail->headed->name, topic->name) == 0))
+        return;
+    out_printf(&std_out, "%s==> %s <==\n", tail->has_heading ? "\n" : "", topic->name);
+    tail->headed = topic;
+    tail->has_heading = true;
+}
+
+static int show(struct tail *tail, const struct topic_part *part, struct tail_place *place,
+                const struct walrus_topic_info *info)
+{
+    tail->replay.position = (struct walrus_position){.sequence = place->sequence};
+    tail->replay.trail = tail->follow ? &place->trail : NULL;
+    tail->replay.topic = part->topic;
+    tail->replay.follows = tail->follow ? tail->look.log : NULL;
+    tail->replay.printer = topic_part_printer(part, tail->cli, tail->printing.format, info->settings.framing);
+    int status = tail->print != NULL ? tail->print(tail, part, info->next_sequence)
+                                     : replay_print(&tail->replay, info->next_sequence, UINT64_MAX);
+    place->sequence = tail->replay.position.sequence;
+    out_flush(&std_out);
+    return status;
+}
+
+static uint64_t first_to_print(const struct tail *tail, const struct walrus_topic_info *info)
+{
+    uint64_t entries = info->next_sequence - info->first_sequence;
+    uint64_t count = tail->printing.count;
+
+    if (tail->from_start)
+        return info->first_sequence + MIN(count > 0 ? count - 1 : 0, entries);
+    return info->next_sequence - MIN(count, entries);
+}
+
+static void lose_place(struct tail *tail, struct tail_place *place)
+{
+    if (place->begun)
+        tail->lost[tail->lost_count++ % LOST_PLACES] =
+            (struct lost_place){place->topic_id, place->created_ns, place->sequence};
+    place->begun = false;
+    place->was_there = false;
+}
+
+/* How far a topic was printed under an earlier name, or 0. The follower of that name lets go of it. */
+static uint64_t take_over(struct tail *tail, const struct tail_place *taker, const struct walrus_topic_info *info)
+{
+    for (struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next) {
+        struct tail_place *place = &topic->places[0];
+
+        if (place == taker || !place->begun || place->topic_id != info->id || topic->set.found.is_directory)
+            continue;
+        lose_place(tail, place);
+        topic_set_close(&topic->set);
+        topic->is_renamed = true;
+        topic->holder.is_gone = topic->holder.name != NULL;
+    }
+    for (size_t i = 0; i < MIN(tail->lost_count, LOST_PLACES); i++) {
+        struct lost_place *lost = &tail->lost[i];
+
+        if (lost->topic_id == info->id && lost->created_ns == info->created_ns) {
+            lost->topic_id = 0;
+            return lost->sequence;
+        }
+    }
+    return 0;
+}
+
+/* `since`: the first sequence that --since allows. */
+static int begin_place(struct tail *tail, struct tail_place *place, const struct topic_part *part,
+                       const struct walrus_topic_info *info, uint64_t since)
+{
+    if (place->begun) {
+        cli_note(tail->cli, "topic '%s' was %s and created again; continuing at its first entry", part->name,
+                 tail->choice.directories.length > 0 ? "deleted or renamed," : "deleted");
+        lose_place(tail, place);
+        place->sequence = info->first_sequence;
+    } else {
+        int refusal = replay_check_empty(tail->cli, part->topic, info);
+        if (refusal != CLI_OK)
+            return refusal;
+        place->sequence = place->was_there ? first_to_print(tail, info) : info->first_sequence;
+        place->sequence = MAX(place->sequence, MIN(since, info->next_sequence));
+    }
+    /* A topic that gets another followed name must not be printed again. */
+    if (!place->was_there && part->index == 0) {
+        const uint64_t printed = take_over(tail, place, info);
+
+        place->sequence = MAX(place->sequence, MIN(printed, info->next_sequence));
+    }
+    place->begun = true;
+    place->topic_id = info->id;
+    topic_history_begin(&place->history, info);
+    trail_free(&place->trail);
+    return CLI_OK;
+}
+
+static enum walrus_code find_end(struct tail *tail, struct tail_place *place, const struct topic_part *part,
+                                 struct walrus_topic_info *info, struct walrus_error *error)
+{
+    for (;;) {
+        const struct walrus_position at = {.sequence = place->sequence};
+        enum walrus_code code = topic_history_info(&place->history, part->topic, at, info, READ_FRESH, error);
+        if (code == WALRUS_OK)
+            return code;
+        code = replay_go_back(tail->cli, &place->history, &place->trail, part->topic, &place->sequence, code, error);
+        if (code != WALRUS_OK)
+            return code;
+    }
+}
+
+static bool ends_at_mark(struct tail_place *place, const struct walrus_topic_info *info)
+{
+    const struct topic_mark mark = topic_history_mark(&place->history);
+
+    return info->next_sequence == mark.sequence && info->appended_ns == mark.time_ns;
+}
+
+static void confirm_trail(const struct tail *tail, struct tail_place *place, const struct walrus_topic_info *info)
+{
+    if (tail->follow && ends_at_mark(place, info))
+        trail_confirm(&place->trail, topic_history_mark(&place->history), place->sequence);
+}
+
+/* One look at the open topic or partition: what was appended since the last one. */
+static int look_at(struct tail *tail, struct tail_topic *topic, const struct topic_part *part)
+{
+    struct tail_place *place = &topic->places[part->index];
+    struct walrus_position since = {0};
+    struct walrus_topic_info info;
+    struct walrus_error error = {0};
+
+    /* Only the info has the id for every kind of handle. */
+    if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
+        return fail(tail, &error);
+    bool is_new = !place->begun || info.id != place->topic_id;
+    if (!is_new && !ends_at_mark(place, &info) && find_end(tail, place, part, &info, &error) != WALRUS_OK)
+        return fail(tail, &error);
+    if (!place->begun && tail->has_since && service_seek_time(part->topic, tail->since_ns, &since, &error) != WALRUS_OK)
+        return fail(tail, &error);
+    int status = is_new ? begin_place(tail, place, part, &info, since.sequence) : CLI_OK;
+    if (status != CLI_OK)
+        return status;
+    place->created_ns = info.created_ns;
+    confirm_trail(tail, place, &info);
+    const bool has_entries = place->sequence < info.next_sequence;
+    if (has_entries)
+        print_heading(tail, topic);
+    status = show(tail, part, place, &info);
+    topic->is_deleted |= info.deleted;
+    if (topic->holder.is_former)
+        rotation_note_look(&topic->holder, has_entries);
+    /* Usually the next look confirms the entries. But the first ones can be old, and without a daemon it comes late. */
+    if (status == CLI_OK && tail->follow && has_entries && (is_new || !look_is_served(&tail->look)) &&
+        service_topic_info(part->topic, &info, NULL) == WALRUS_OK)
+        confirm_trail(tail, place, &info);
+    return status;
+}
+
+/* After a failure that a follower outlasts, the set is empty. */
+static int open_topic(struct tail *tail, struct tail_topic *topic)
+{
+    struct walrus_error error = {0};
+
+    for (uint32_t i = 0; i < topic->place_count; i++)
+        topic_history_doubt(&topic->places[i].history);
+    if ((topic->holder.name != NULL ? rotation_open(&topic->holder, &topic->set, tail->look.log, &error)
+                                    : topic_set_open(&topic->set, tail->look.log, topic->name, 0, NULL, &error)) == WALRUS_OK) {
+        topic->is_deleted = topic->holder.is_gone;
+        return CLI_OK;
+    }
+    topic_set_close(&topic->set);
+    topic->is_deleted = tail->choice.is_several && error.code == WALRUS_E_NOT_FOUND;
+    return topic->is_deleted ? CLI_OK : fail(tail, &error);
+}
+
+static int look_at_topic(struct tail *tail, struct tail_topic *topic)
+{
+    struct walrus_error error = {0};
+
+    if (topic->holder.is_gone || (topic->set.found.count > 0 && rotation_rests(&topic->holder)))
+        return CLI_OK;
+    int status = topic->set.found.count == 0 ? open_topic(tail, topic) : CLI_OK;
+
+    if (status != CLI_OK || topic->set.found.count == 0)
+        return status;
+    if (topic_set_refresh(&topic->set, &error) != WALRUS_OK)
+        return fail(tail, &error);
+    topic->place_count = MAX(topic->place_count, topic->set.found.count);
+    for (uint32_t i = 0; status == CLI_OK && i < topic->set.found.count; i++) {
+        if (topic_set_read(&topic->set, i, &error) != WALRUS_OK)
+            return fail(tail, &error);
+        struct topic_part part = topic_set_part(&topic->set, i);
+        topic->places[i].was_there |= !topic->has_looked && part.topic != NULL;
+        if (part.topic != NULL)
+            status = look_at(tail, topic, &part);
+    }
+    topic->has_looked = true;
+    topic->is_renamed = false;
+    return status;
+}
+
+static void drop_topic(struct tail *tail, struct tail_topic *topic)
+{
+    if (tail->headed == topic)
+        tail->headed = NULL;
+    lose_place(tail, &topic->places[0]);
+    topic_set_close(&topic->set);
+    for (uint32_t i = 0; i < topic->place_count; i++)
+        trail_free(&topic->places[i].trail);
+    HASH_DEL(tail->topics, topic);
+    free(topic);
+}
+
+/* Through a mount, each followed topic is an open file. */
+static void allow_all_files(void)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
+}
+
+static int add_topic(struct tail *tail, const char *name, const struct name_holder *holder, bool is_later)
+{
+    struct tail_topic *topic = calloc(1, sizeof(*topic) + strlen(name) + 1);
+
+    if (topic == NULL)
+        return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+    memcpy(topic->name, name, strlen(name) + 1);
+    topic->set.is_one_of_several = tail->choice.is_several;
+    topic->holder = *holder;
+    topic->has_looked = is_later;
+    HASH_ADD_STR(tail->topics, name, topic);
+    if (topic->hh.tbl != NULL)
+        return CLI_OK;
+    free(topic);
+    return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+}
+
+static const char *find_argument(const struct cli *cli, const char *name)
+{
+    for (unsigned i = 0; i < cli->argument_count; i++) {
+        if (strcmp(cli->arguments[i], name) == 0)
+            return cli->arguments[i];
+    }
+    return NULL;
+}
+
+/* Finds the topics of the arguments, and later the new ones in their directories, which are printed whole. */
+static int find_topics(struct tail *tail)
+{
+    struct walrus_error error = {0};
+    const bool is_later = tail->listed_ns != 0;
+
+    if (is_later && look_is_served(&tail->look) && monotonic_ns() - tail->listed_ns < LISTING_PAUSE_NS)
+        return CLI_OK;
+    if ((is_later ? topic_choice_refresh(&tail->choice, tail->look.log, &error)
+                  : topic_choice_find(&tail->choice, tail->cli, tail->look.log, &error)) != WALRUS_OK)
+        return fail(tail, &error);
+    if (!tail->follow && topic_choice_next(&tail->choice, NULL) == NULL)
+        return topic_choice_fail_empty(tail->cli);
+    tail->listed_ns = monotonic_ns();
+    if (!is_later && tail->choice.is_several && cli_goes_through_mount())
+        allow_all_files();
+    for (const char *name = NULL; (name = topic_choice_next(&tail->choice, name)) != NULL;) {
+        struct tail_topic *topic;
+
+        HASH_FIND_STR(tail->topics, name, topic);
+        if (topic != NULL)
+            continue;
+        const struct name_holder holder = {.cli = tail->cli, .name = tail->follow ? find_argument(tail->cli, name) : NULL};
+        int status = add_topic(tail, name, &holder, is_later);
+        if (status != CLI_OK)
+            return status;
+    }
+    return CLI_OK;
+}
+
+/* Adds the topic that has had the name next, if there is one by now. */
+static int follow_name(struct tail *tail, struct tail_topic *topic)
+{
+    struct name_holder next;
+
+    if (!rotation_find_next(&topic->holder, tail->look.log, &next))
+        return CLI_OK;
+    if (cli_goes_through_mount())
+        allow_all_files();
+    return add_topic(tail, topic->name, &next, true);
+}
+
+/* The former holders of `name`. With NULL, the topics that are no former holders. */
+static unsigned count_topics(const struct tail *tail, const char *name)
+{
+    unsigned count = 0;
+
+    for (const struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next)
+        count += name != NULL ? topic->holder.is_former && topic->holder.name == name : !topic->holder.is_former;
+    return count;
+}
+
+/* Call it after a look at a former holder. Tells the user if a deletion has come too early. */
+static bool is_finished(const struct tail *tail, const struct tail_topic *topic)
+{
+    if (topic->is_deleted && !topic->is_renamed)
+        rotation_report_unread(&topic->holder, tail->look.log, topic->set.topics[0], topic->places[0].sequence);
+    return topic->is_deleted || topic->is_renamed ||
+           (topic->holder.rests_ns != 0 && count_topics(tail, topic->holder.name) > ROTATION_FORMER_MAX);
+}
+
+/* True if another topic has the name of the open one, which was moved out of the followed directories or deleted. */
+static bool has_lost_name(const struct tail *tail, const struct tail_topic *topic)
+{
+    struct topic_set named = {0};
+    struct walrus_topic_info info;
+    struct walrus_error error = {0};
+
+    if (topic->holder.name != NULL || topic->set.found.count == 0 || topic->set.found.is_directory ||
+        !topic->places[0].begun)
+        return false;
+    /* A topic that was split keeps its id, as partition 0. */
+    bool is_other = topic_set_open(&named, tail->look.log, topic->name, 0, NULL, &error) == WALRUS_OK &&
+                    topic_set_read(&named, 0, &error) == WALRUS_OK &&
+                    (named.topics[0] == NULL || (service_topic_info(named.topics[0], &info, &error) == WALRUS_OK &&
+                                                 info.id != topic->places[0].topic_id));
+    topic_set_close(&named);
+    return is_other;
+}
+
+static int report_loss(const struct tail *tail, const struct tail_topic *topic)
+{
+    if (topic->is_renamed)
+        return CLI_NO_INPUT;
+    return cli_error(tail->cli, CLI_NO_INPUT, "topic '%s' was deleted%s", topic->name,
+                     tail->choice.directories.length > 0 ? " or renamed" : "");
+}
+
+/*
+ * A rotation is looked for first, so that what the old topic has by then comes before the new one. An open makes that
+ * due again, and without a daemon no further look may come.
+ */
+static int look_and_follow(struct tail *tail, struct tail_topic *topic)
+{
+    int status = follow_name(tail, topic);
+
+    if (status == CLI_OK)
+        status = look_at_topic(tail, topic);
+    return status == CLI_OK ? follow_name(tail, topic) : status;
+}
+
+/* A failure ends the command after this look. A deletion does so only if there is nothing left to follow. */
+static int look(struct tail *tail)
+{
+    struct tail_topic *topic;
+    struct tail_topic *next;
+    const uint64_t listed_before_ns = tail->listed_ns;
+    int status = find_topics(tail);
+    const bool checks_names = tail->listed_ns != listed_before_ns && tail->choice.directories.length > 0;
+
+    if (status != CLI_OK)
+        return status;
+    for (topic = tail->topics; topic != NULL && !tail->is_done && !out_is_stopped(&std_out); topic = next) {
+        const bool is_replaced = checks_names && has_lost_name(tail, topic);
+        int result = look_and_follow(tail, topic);
+
+        next = topic->hh.next;
+        if (result == CLI_OK && topic->holder.is_former) {
+            if (is_finished(tail, topic))
+                drop_topic(tail, topic);
+            continue;
+        }
+        if (result == CLI_OK && topic->is_deleted && rotation_is_replaced(&topic->holder, tail->look.log, true))
+            continue;
+        if (is_replaced) { /* the next look opens the new topic */
+            lose_place(tail, &topic->places[0]);
+            topic_set_close(&topic->set);
+        }
+        if (result == CLI_OK && tail->follow && topic->is_deleted)
+            result = report_loss(tail, topic);
+        bool may_go_on = topic->is_deleted && (count_topics(tail, NULL) > 1 || tail->choice.directories.length > 0);
+        if (status == CLI_OK && !may_go_on)
+            status = result;
+        if (result != CLI_OK || !tail->follow)
+            drop_topic(tail, topic);
+    }
+    return status;
+}
+
+/* Lets go of the topics, and of the log. */
+static int let_go(struct tail *tail, int status)
+{
+    struct walrus_error error = {0};
+
+    for (struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next)
+        topic_set_close(&topic->set);
+    if (look_end(&tail->look, &error) != WALRUS_OK && status == CLI_OK)
+        status = cli_fail(tail->cli, &error, NULL);
+    return status;
+}
+
+/* The log stays closed if somebody else has it for the moment, or if nothing has changed. */
+static int open_again(struct tail *tail)
+{
+    struct walrus_error error = {0};
+
+    if (look_is_same(&tail->look) || look_begin(&tail->look, false, &error) == WALRUS_OK)
+        return CLI_OK;
+    return error.code == WALRUS_E_BUSY ? CLI_OK : cli_fail(tail->cli, &error, NULL);
+}
+
+/* A look costs a request for each topic and partition, so many of them make the pause longer. */
+static int served_pause_ms(const struct tail *tail)
+{
+    uint64_t count = 0;
+
+    for (const struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next)
+        count += topic->set.found.count;
+    return SERVED_POLL_MS + (int)MIN(count, PARTITIONS_MAX) - 1;
+}
+
+int tail_follow(struct tail *tail)
+{
+    uint64_t opened_ns = monotonic_ns();
+    int status = CLI_OK;
+
+    while (status == CLI_OK && !tail->is_done) {
+        bool served = look_is_served(&tail->look);
+        int pause_ms = served_pause_ms(tail);
+
+        if (!served) { /* who appends has the log for most of the time, also where it takes long to open */
+            /* A look that has waited out a daemon's outage has kept nobody from the log. */
+            const bool had_log = tail->look.log != NULL && !service_is_remote(tail->look.log);
+
+            status = let_go(tail, CLI_OK);
+            const uint64_t held_ms = had_log ? (monotonic_ns() - opened_ns) / 1000000u : 0;
+            pause_ms = ALONE_POLL_MS + (int)MIN(held_ms * ALONE_SHARE, ALONE_PAUSE_MS_MAX);
+        }
+        if (status != CLI_OK || !out_idle(&std_out, pause_ms))
+            break;
+        opened_ns = monotonic_ns();
+        if (tail->look.log == NULL)
+            status = open_again(tail);
+        if (status == CLI_OK && tail->look.log != NULL)
+            status = look(tail);
+    }
+    return status;
+}
+
+int tail_begin(struct tail *tail)
+{
+    tail->cli->only_reads = true;
+    tail->look.cli = tail->replay.cli = tail->cli;
+    tail->replay.skip_damage = tail->printing.skip_damage;
+    cli_catch_signals();
+    int status = cli_open_log(tail->cli, false, &tail->look.log);
+    if (status == CLI_OK)
+        status = topic_choice_check_names(tail->cli);
+    return status == CLI_OK ? look(tail) : status;
+}
+
+int tail_end(struct tail *tail, int status)
+{
+    replay_free(&tail->replay);
+    while (tail->topics != NULL)
+        drop_topic(tail, tail->topics);
+    topic_choice_free(&tail->choice);
+    return let_go(tail, status);
+}
