@@ -71,6 +71,18 @@ static enum walrus_code wait_for_entry(struct control_session *session, const st
 }
 
 /* QUERY_TOPIC_WATCH sends an empty part of its reply at once, and another one after each change. */
+static void send_changes(struct control_session *session, int wake_fd)
+{
+    struct control_server *server = session->server;
+    bool is_uncounted = server->watches++ < server->watches_max;
+    if (!is_uncounted)
+        server->watches--;
+    while (control_session_send_part(session) && await_change(session, wake_fd, -1)) {
+    }
+    if (is_uncounted)
+        server->watches--;
+}
+
 static enum walrus_code watch_topic(struct control_session *session, const struct operation_request *request,
                                     struct walrus_error *error)
 {
@@ -81,12 +93,10 @@ static enum walrus_code watch_topic(struct control_session *session, const struc
             error, WALRUS_E_NO_MEMORY, errno,
             "cannot wait for entries: the daemon is out of file descriptors; raise its limit (ulimit -n)");
     enum walrus_code code = service_watch_create(request->arguments.topic, wake_eventfd, &wake_fd, &watch, error);
-    if (code == WALRUS_OK && request->number == READ_OPERATION(QUERY_TOPIC_WAIT)) {
+    if (code == WALRUS_OK && request->number == READ_OPERATION(QUERY_TOPIC_WAIT))
         code = wait_for_entry(session, &request->arguments, wake_fd, error);
-    } else {
-        while (code == WALRUS_OK && control_session_send_part(session) && await_change(session, wake_fd, -1)) {
-        }
-    }
+    else if (code == WALRUS_OK)
+        send_changes(session, wake_fd);
     service_watch_destroy(watch);
     close(wake_fd);
     return code;
@@ -140,8 +150,10 @@ static enum walrus_code greet(struct control_session *session, struct wire_reade
     row_put_text(&session->reply, walrus_version());
     wire_put_number(&session->reply, (uint64_t)getpid());
     wire_put_number(&session->reply, CONTROL_CALL_END);
-    if (fstat(session->server->directory_fd, &directory) == 0)
+    if (fstat(session->server->directory_fd, &directory) == 0) {
         wire_put_number(&session->reply, directory.st_ino);
+        wire_put_number(&session->reply, session->server->watches < session->server->watches_max);
+    }
     return WALRUS_OK;
 }
 

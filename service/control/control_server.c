@@ -281,6 +281,7 @@ static int start_listener(struct control_server *server, const struct handover *
     const struct listener_config config = {.fd = server->listen_fd,
                                            .name = "walrus-control",
                                            .connections_max = most_clients(),
+                                           .uncounted = &server->watches,
                                            .stack_bytes = STACK_BYTES,
                                            .serve = serve_client,
                                            .refuse = refuse_client,
@@ -309,6 +310,7 @@ int control_server_take_over(struct control_server *server, struct service *serv
     *server = (struct control_server){.service = service,
                                       .read_only = read_only,
                                       .finish_ms = FINISH_MS,
+                                      .watches_max = most_clients() / 2,
                                       .listen_fd = -1,
                                       .stop_fd = -1};
     server->directory_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);

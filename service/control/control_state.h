@@ -17,11 +17,13 @@ struct control_server {
     uid_t owner;               /* of that directory */
     gid_t owners_group;
     int listen_fd;
-    int stop_fd;        /* an eventfd that ends the waits of the sessions */
-    uint64_t finish_ms; /* a stop lets each client work for this long after its HELLO */
+    int stop_fd;          /* an eventfd that ends the waits of the sessions */
+    uint64_t finish_ms;   /* a stop lets each client work for this long after its HELLO */
+    unsigned watches_max; /* so many watches do not count as clients, because idle workers would use up the limit */
 
     atomic_bool stopping; /* HELLO gets no reply */
     _Atomic uint64_t last_hello_ms;
+    atomic_uint watches;                     /* of those */
     atomic_bool read_only;                   /* clients have only the right to read */
     atomic_bool handing_over;                /* set before stop_fd is signalled */
     atomic_size_t large_bytes;               /* memory of the large requests of all clients */

@@ -11,6 +11,7 @@ struct socket_connection {
     struct connection connection; /* first, so that either can stand for the other */
     char *directory;              /* of the log */
     bool by_parts;                /* each part of a reply is received by itself */
+    bool has_room_for_watch;      /* at the HELLO, a watch would not have taken the place of a client */
 };
 
 /* Connects to the daemon that serves the log in data_dir[/key]. WALRUS_E_NOT_FOUND if there is none. */

@@ -1,6 +1,7 @@
 /* socket_watch.c - a watch on a daemon's topic: a connection of its own, and a thread that listens on it. */
 #include "service/control/socket_watch.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -76,6 +77,8 @@ enum walrus_code socket_watch_create(struct service_topic *topic, void (*wake)(v
     const struct walrus_options options = {.data_dir = first->directory};
     char name[WALRUS_NAME_MAX + 1];
     enum walrus_code code = socket_open(&options, &watch->socket, error);
+    if (code == WALRUS_OK && !watch->socket->has_room_for_watch)
+        code = service_fail(error, WALRUS_E_TOO_MANY, EMFILE, "the daemon has no room for another watch");
     if (code == WALRUS_OK)
         code = subscribe(watch->socket, present_name(topic, name), error);
     if (code == WALRUS_OK)

@@ -105,7 +105,8 @@ unsigned listener_count(struct listener *listener)
 static void admit(struct listener *listener, int fd)
 {
     const struct listener_config *config = &listener->config;
-    int status = listener_count(listener) < config->connections_max
+    unsigned uncounted = config->uncounted != NULL ? *config->uncounted : 0;
+    int status = listener_count(listener) < config->connections_max + uncounted
                      ? listener_adopt(listener, fd, config->serve, config->context)
                      : EMFILE;
     if (status == 0)

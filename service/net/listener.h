@@ -2,6 +2,8 @@
 #ifndef WALRUS_SERVICE_LISTENER_H
 #define WALRUS_SERVICE_LISTENER_H
 
+#include <stdatomic.h>
+
 #include <walrus/walrus.h>
 
 struct listener;
@@ -14,7 +16,8 @@ struct listener_config {
     int twin_fd;      /* likewise, from listener_open_twin(); 0: none */
     const char *name; /* of the threads; at most 15 characters */
     unsigned connections_max;
-    size_t stack_bytes; /* of a connection's thread; 0: the default */
+    const atomic_uint *uncounted; /* connections that the limit leaves out; may be NULL */
+    size_t stack_bytes;           /* of a connection's thread; 0: the default */
     listener_serve *serve;
     /* Tells a connection why it is closed: errno is EMFILE above the limit. It must not block. May be NULL. */
     void (*refuse)(int fd, void *context);

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
@@ -9,6 +10,58 @@
 #include "service/core/broker.h"
 
 #define INDEX_BYTES sizeof("/4294967295")
+#define POLL_MS 50 /* and a millisecond for each further partition */
+
+/* ---- sleeping ---- */
+
+static uint32_t count_lanes(const struct consume *consume)
+{
+    uint32_t count = 0;
+
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
+        count += topic->set.found.count;
+    return count;
+}
+
+int consume_poll_ms(const struct consume *consume)
+{
+    return POLL_MS + (int)count_lanes(consume) - 1;
+}
+
+/* False if the worker must poll. No watch tells when a topic or a partition is created. */
+static bool watch_lanes(struct consume *consume)
+{
+    bool is_complete = true;
+
+    if (!consume->follow || !look_is_served(&consume->look) || count_lanes(consume) > TOPIC_SLEEP_WATCHES_MAX)
+        return false;
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+        is_complete &= topic->set.found.count > 0 && (topic->holder.is_former || !topic->holder.is_nameless);
+        for (uint32_t i = 0; i < topic->set.found.count; i++)
+            is_complete &= topic->set.topics[i] != NULL && topic_sleep_watch(&consume->sleep, topic->set.topics[i]);
+    }
+    return is_complete;
+}
+
+int consume_prepare_sleep(struct consume *consume)
+{
+    const int poll_ms = consume_poll_ms(consume);
+    int ms = watch_lanes(consume) ? topic_sleep_length_ms(&consume->sleep, poll_ms) : poll_ms;
+
+    if (consume->has_timeout && consume->worker.busy_count == 0) {
+        uint64_t waited_ns = MIN(monotonic_ns() - consume->last_ns, consume->timeout_ns);
+
+        ms = (int)MIN((uint64_t)ms, (consume->timeout_ns - waited_ns) / 1000000U + 1);
+    }
+    /* A sleep is no wait for the majority (look_at_replica()). */
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+        if (topic->lanes[0].quiet_ms != 0)
+            topic->lanes[0].quiet_ms += (uint64_t)ms;
+    }
+    return ms;
+}
+
+/* ---- looking ---- */
 
 struct survey {
     struct consume *consume;
@@ -85,7 +138,7 @@ static enum walrus_code look_at_replica(const struct consume *consume, struct co
     if (lane->consumer == NULL)
         return WALRUS_OK;
     /* If the last look was long ago, another call has waited for the majority meanwhile. */
-    bool has_waited = lane->quiet_ms != 0 && monotonic_ms() - lane->quiet_ms >= WAIT_SPARE_MS;
+    bool has_waited = lane->quiet_ms != 0 && monotonic_ms() >= lane->quiet_ms + WAIT_SPARE_MS;
     enum walrus_code code = has_waited ? service_topic_info_current(lane->topic, &info, &own)
                                        : service_topic_info_awaited(lane->topic, &info, &own);
     if (code == WALRUS_E_TIMED_OUT && !consume->on_cluster) {

@@ -1,12 +1,18 @@
 /*
- * consume_idle.h - lets a follower that waits look for entries without taking any.
+ * consume_idle.h - how long a follower waits, and how it then looks for entries without taking any.
  *
- * One request then covers all partitions. A cluster would also store each take, even one that finds nothing.
+ * One such look covers all partitions. A cluster would also store each take, even one that finds nothing.
  */
 #ifndef WALRUS_TOOLS_CONSUME_IDLE_H
 #define WALRUS_TOOLS_CONSUME_IDLE_H
 
 #include "tools/queue/consume_turn.h"
+
+/* The time between two looks at topics that are not watched. */
+int consume_poll_ms(const struct consume *consume);
+
+/* Watches all lanes if it can. Returns how long to wait for consume->sleep.wake_fd before the next look. */
+int consume_prepare_sleep(struct consume *consume);
 
 /*
  * Sets `is_quiet` of each lane. A lane is quiet only if the report shows that its turn would find nothing. So whatever

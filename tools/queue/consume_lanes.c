@@ -174,6 +174,7 @@ int consume_close_lanes(struct consume *consume, struct consume_topic *topic, bo
 {
     struct walrus_error error = {0};
 
+    topic_sleep_unwatch_all(&consume->sleep);
     for (uint32_t i = 0; i < topic->set.found.count; i++) {
         (void)select_lane(consume, topic, i);
         if (has_run)

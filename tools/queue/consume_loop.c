@@ -1,5 +1,8 @@
 #include "tools/queue/consume_loop.h"
 
+#include <sys/eventfd.h>
+#include <unistd.h>
+
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
@@ -10,7 +13,6 @@
 #include "tools/queue/consume_names.h"
 #include "tools/report/replay.h"
 
-#define IDLE_POLL_MS 50 /* and a millisecond for each further partition */
 #define JOB_WAIT_MS 1000
 #define MISSED_CHECK_NS 1000000000U /* between two checks for entries that the group has missed */
 
@@ -60,15 +62,6 @@ static bool may_have_delayed(const struct consume *consume, struct consume_topic
             return true;
     }
     return false;
-}
-
-static int idle_ms(const struct consume *consume)
-{
-    uint32_t lane_count = 0;
-
-    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
-        lane_count += topic->set.found.count;
-    return IDLE_POLL_MS + (int)lane_count - 1;
 }
 
 /* After a wait, each lane gets a turn again, unless a report shows that it would find nothing. */
@@ -136,7 +129,7 @@ static int wait_for_more(struct consume *consume)
     if (!is_served)
         return CONSUME_ALONE;
     worker_reap(&consume->worker);
-    out_idle(&std_out, idle_ms(consume));
+    (void)topic_sleep_wait(&consume->sleep, consume_prepare_sleep(consume));
     return begin_round(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
 }
 
@@ -145,7 +138,7 @@ static enum walrus_code wait_for_jobs(struct consume *consume, struct walrus_err
 {
     bool has_room = consume_jobs_have_room(consume);
     uint64_t round = consume->round;
-    enum walrus_code code = consume_jobs_wait(consume, has_room ? idle_ms(consume) : JOB_WAIT_MS, error);
+    enum walrus_code code = consume_jobs_wait(consume, has_room ? consume_prepare_sleep(consume) : JOB_WAIT_MS, error);
 
     if (code == WALRUS_OK && has_room && consume->round == round)
         code = begin_round(consume, error);
@@ -192,7 +185,7 @@ static bool find_lane(const struct consume *consume, const struct consume_topic 
  */
 static struct consume_topic *choose_lane(const struct consume *consume, uint32_t *index)
 {
-    uint64_t rest_ns = (uint64_t)idle_ms(consume) * 1000000U;
+    uint64_t rest_ns = (uint64_t)consume_poll_ms(consume) * 1000000U;
 
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         if (find_lane(consume, topic, topic->set.found.count > 1 ? rest_ns : 0, index))
@@ -229,8 +222,10 @@ static enum walrus_code take_turn(struct consume *consume, struct walrus_error *
         consume_names_note_turn(consume, false);
         return WALRUS_OK;
     }
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK) {
         consume_names_note_turn(consume, true);
+        topic_sleep_note_look(&consume->sleep, true);
+    }
     if (code == WALRUS_E_DAMAGED && consume->printing.skip_damage)
         code = consume_skip_damage(consume, error);
     else if (code == WALRUS_E_RANGE && consume->peek)
@@ -275,6 +270,7 @@ static int take_or_wait(struct consume *consume, bool awaits_delayed)
     bool has_room = consume_jobs_have_room(consume);
     uint32_t index = 0;
 
+    topic_sleep_note_look(&consume->sleep, false);
     if (has_room && refresh_topics(consume, &error) != WALRUS_OK)
         return consume_fail(consume, &error);
     int status = has_room && consume->follow ? consume_names_follow(consume) : CLI_OK;
@@ -432,7 +428,9 @@ int consume_log(struct consume *consume)
 {
     struct walrus_error error = {0};
     int status = consume->served ? look_again(consume) : cli_open_log(consume->cli, false, &consume->look.log);
+    const bool has_runners = consume->worker.slots != NULL; /* then one wait serves for entries and for ended jobs */
 
+    consume->sleep.wake_fd = has_runners ? consume->worker.ended_fd : eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     while (status == CLI_OK && consume->look.log != NULL) {
         status = consume_topics(consume);
         if (status == CLI_NOTHING && !consume->follow)
@@ -444,6 +442,8 @@ int consume_log(struct consume *consume)
         if (status == CONSUME_ALONE)
             status = out_idle(&std_out, CONSUME_ALONE_POLL_MS) ? look_again(consume) : ended(consume);
     }
+    if (!has_runners && consume->sleep.wake_fd >= 0)
+        close(consume->sleep.wake_fd);
     walrus_entries_free(&consume->entries);
     return status;
 }

@@ -7,6 +7,7 @@
 #include "tools/cli/topic_set.h"
 #include "tools/queue/ack_input.h"
 #include "tools/queue/output_topic.h"
+#include "tools/queue/topic_sleep.h"
 #include "tools/queue/worker.h"
 #include "tools/report/look.h"
 #include "tools/report/rotation.h"
@@ -29,7 +30,7 @@ struct consume_lane {
     uint64_t empty_round; /* consume.round when the lane was last found empty */
     uint64_t empty_ns;
     bool is_quiet;     /* the last report showed nothing to do, and it has had no turn since (consume_idle.h) */
-    uint64_t quiet_ms; /* when the last look at a replica has found it quiet; otherwise 0 */
+    uint64_t quiet_ms; /* when a replica was last found quiet, plus the sleep since; otherwise 0 */
 };
 
 /* One topic of the command line. With --follow, each topic that has had its name is another one. */
@@ -85,6 +86,7 @@ struct consume {
     int status;     /* the exit code, if an entry has made the command stop */
     struct walrus_entries entries;
     struct ack_input input;
+    struct topic_sleep sleep;
     uint64_t due_ns; /* on a log without a daemon: when a delayed entry may be due, on the monotonic clock; 0: never */
     uint64_t asks_for_delayed_ns; /* when to look again whether the delayed jobs are still there; likewise */
     uint64_t taken;

@@ -29,5 +29,6 @@ tool_sources += files(
   'queue_options.c',
   'shared_group.c',
   'shell_text.c',
+  'topic_sleep.c',
   'worker.c',
 )

@@ -181,7 +181,9 @@ static void end(struct walrus_log *log, struct rename *rename, bool is_stored)
     if (rename->replaced && !rename->may_be_stored)
         topic_stays(rename->replaced);
     pthread_mutex_lock(&table->lock);
+    struct walrus_topic *moved = is_stored ? rename->from->topic : NULL;
     if (is_stored) {
+        topic_acquire(moved);
         move_locked(log, rename);
     } else {
         free(rename->name);
@@ -190,6 +192,10 @@ static void end(struct walrus_log *log, struct rename *rename, bool is_stored)
     table->is_renaming = false;
     pthread_cond_broadcast(&table->rename_ended);
     pthread_mutex_unlock(&table->lock);
+    if (moved) {
+        topic_wake(moved); /* for those who follow its former name */
+        topic_release(moved);
+    }
     if (rename->replaced) {
         topic_wake(rename->replaced);
         topic_release(rename->replaced);

@@ -449,6 +449,37 @@ static void there_is_an_end_to_clients(void **state)
     }
 }
 
+static void ignore_change(void *context)
+{
+    (void)context;
+}
+
+static void watches_take_no_place_of_a_client(void **state)
+{
+    (void)state;
+    const struct walrus_options options = rig_log_options();
+    struct service_watch *watches[CONTROL_CLIENTS_MAX / 2 + 1];
+    struct service *service = NULL;
+    struct service_topic *topic = NULL;
+    int fds[CONTROL_CLIENTS_MAX - 2]; /* the refused watch may not have left yet */
+    unsigned count = 0;
+    assert_int_equal(service_open_served(&options, &service, NULL), WALRUS_OK);
+    assert_int_equal(service_topic_open(service, "t", WALRUS_CREATE, NULL, &topic, NULL), WALRUS_OK);
+    for (; count < CONTROL_CLIENTS_MAX / 2; count++)
+        assert_int_equal(service_watch_create(topic, ignore_change, NULL, &watches[count], NULL), WALRUS_OK);
+    assert_int_equal(service_watch_create(topic, ignore_change, NULL, &watches[count], NULL), WALRUS_E_TOO_MANY);
+    for (unsigned i = 0; i < CONTROL_CLIENTS_MAX - 2; i++)
+        fds[i] = client_greet();
+    for (unsigned i = 0; i < CONTROL_CLIENTS_MAX - 2; i++)
+        close(fds[i]);
+    while (count > 0)
+        service_watch_destroy(watches[--count]);
+    service_topic_close(topic);
+    (void)service_close(service, NULL);
+    rig_wait_until_alone();
+    assert_int_equal(rig_server.watches, 0);
+}
+
 static void there_is_an_end_to_handles(void **state)
 {
     (void)state;
@@ -598,6 +629,7 @@ int main(void)
         SERVED(the_last_request_is_answered),
         SERVED(a_new_client_finishes_before_the_daemon_stops),
         SERVED(there_is_an_end_to_clients),
+        SERVED(watches_take_no_place_of_a_client),
         SERVED(there_is_an_end_to_handles),
         SERVED(a_stale_socket_is_replaced_and_nothing_else),
         SERVED(no_log_has_the_sockets_name),

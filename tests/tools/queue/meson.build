@@ -22,4 +22,13 @@ if get_option('mount')
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), depends: [walrus_tool, walrusfs],
       env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)
   endforeach
+
+  deep_sleep = shared_library('deep_sleep', 'deep_sleep.c')
+  foreach kind : ['daemon'] + (have_cluster ? ['server', 'cluster'] : [])
+    foreach name : ['idle_worker']
+      test('tools @0@, @1@'.format(name.replace('_', ' '), kind), bash, args: [files(name + '.sh'), kind],
+        env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'DEEP_SLEEP': deep_sleep.full_path()},
+        depends: [walrus_tool, walrusfs, deep_sleep], suite: kind == 'daemon' ? 'plain' : ['plain', 'extra'], timeout: 120)
+    endforeach
+  endforeach
 endif
