@@ -27,7 +27,9 @@ groups:
           summary: "The disk on {{ $labels.instance }} will be full within four hours."
 
       - alert: WalrusLagGrowing
-        expr: walrus_group_lag_entries > 1000 and deriv(walrus_group_lag_entries[10m]) > 0
+        expr: >-
+          walrus_group_lag_entries > 1000 and deriv(walrus_group_lag_entries[10m]) > 0
+          unless ignoring (condition) walrus_group_condition{condition="limited"} == 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -35,11 +37,21 @@ groups:
 
       # A delayed job counts as unconsumed, so raise the limit for groups that delay jobs for longer.
       - alert: WalrusLagOld
-        expr: walrus_group_lag_seconds > 3600
+        expr: walrus_group_lag_seconds > 3600 unless ignoring (condition) walrus_group_condition{condition="limited"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "An entry of {{ $labels.topic }} has waited more than an hour for group {{ $labels.group }}."
+
+      # A queue that waits for its limit is healthy, as long as its backlog shrinks.
+      - alert: WalrusLimitTooLow
+        expr: >-
+          deriv(walrus_group_lag_entries[10m]) > 0
+          and ignoring (condition) walrus_group_condition{condition="limited"} == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs of {{ $labels.topic }} arrive faster than the limits of group {{ $labels.group }} allow."
 
       # With shards, the group's cursors may all be on other nodes, or have been there.
       - alert: WalrusGroupUnused

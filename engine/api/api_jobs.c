@@ -8,6 +8,7 @@
 #include "base/stamp.h"
 #include "format/not_before.h"
 #include "store/consume/cursor_report.h"
+#include "store/consume/cursor_table.h"
 #include "store/jobs/job_list.h"
 #include "store/jobs/job_steer.h"
 #include "store/retain/letter_hold.h"
@@ -162,4 +163,49 @@ enum walrus_code walrus_group_get_paused(struct walrus_log *log, const char *gro
     *is_paused = group_is_paused(found);
     group_release(found);
     return WALRUS_OK;
+}
+
+static enum walrus_code set_limit(struct walrus_log *log, const char *group, const uint32_t *max_running,
+                                  const uint64_t *rate, struct walrus_error *error)
+{
+    enum walrus_code code = api_check_group_name(group, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
+    return code == WALRUS_OK ? cursors_set_limits(log, group, max_running, rate, error) : code;
+}
+
+enum walrus_code walrus_group_set_max_running(struct walrus_log *log, const char *group, uint32_t max_running,
+                                              struct walrus_error *error)
+{
+    return set_limit(log, api_group_name(group), &max_running, NULL, error);
+}
+
+enum walrus_code walrus_group_set_rate(struct walrus_log *log, const char *group, uint32_t entries, uint32_t period_ms,
+                                       struct walrus_error *error)
+{
+    const uint64_t rate = (uint64_t)entries << 32 | period_ms;
+    if ((entries == 0) != (period_ms == 0))
+        return error_set(error, WALRUS_E_INVALID, 0, "a rate needs both a number of entries and a period, or neither");
+    return set_limit(log, api_group_name(group), NULL, &rate, error);
+}
+
+enum walrus_code walrus_group_get_limits(struct walrus_log *log, const char *group, struct walrus_limits *limits,
+                                         struct walrus_error *error)
+{
+    if (!limits)
+        return error_set(error, WALRUS_E_INVALID, 0, "'limits' must not be NULL");
+    struct group *found = group_table_find(log_groups(log), api_group_name(group));
+    if (!found)
+        return group_not_found(api_group_name(group), error);
+    *limits = group_limits(found);
+    group_release(found);
+    return WALRUS_OK;
+}
+
+enum walrus_code walrus_cursor_limits(struct walrus_topic *topic, const char *group, struct walrus_limits_info *info,
+                                      struct walrus_error *error)
+{
+    if (!info)
+        return error_set(error, WALRUS_E_INVALID, 0, "'info' must not be NULL");
+    return cursors_limits(topic, api_group_name(group), info, error);
 }

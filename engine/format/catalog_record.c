@@ -45,6 +45,8 @@ enum {
     FIELD_ORDERED = 26,
     FIELD_PAUSED = 27,
     FIELD_UNIQUE_MS = 28,
+    FIELD_MAX_RUNNING = 29,
+    FIELD_RATE = 30,
     FIELD_RETENTION_BYTES = 40,
     FIELD_ANNOTATION = 41,
     FIELD_NAMESPACE_ID = 42,
@@ -136,6 +138,10 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
             p = put(p, FIELD_ORDERED, &record->is_ordered, 1);
         if (record->is_paused)
             p = put(p, FIELD_PAUSED, &record->is_paused, 1);
+        if (record->max_running)
+            p = put_u32(p, FIELD_MAX_RUNNING, record->max_running);
+        if (record->rate)
+            p = put_u64(p, FIELD_RATE, record->rate);
     }
     if (record->type == CATALOG_ENTRIES_GONE) {
         p = put_u64(p, FIELD_GAP_FIRST_SEQUENCE, record->gap.first_sequence);
@@ -222,6 +228,8 @@ static const struct tagged_member members[] = {
     [FIELD_ORDERED] = {NUMBER(is_ordered)},
     [FIELD_PAUSED] = {NUMBER(is_paused)},
     [FIELD_UNIQUE_MS] = {NUMBER(unique_ms)},
+    [FIELD_MAX_RUNNING] = {NUMBER(max_running)},
+    [FIELD_RATE] = {NUMBER(rate)},
     [FIELD_RETENTION_BYTES] = {NUMBER(retention_bytes)},
     [FIELD_ANNOTATION] = {TEXT(annotation)},
     [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},

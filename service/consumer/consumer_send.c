@@ -328,7 +328,7 @@ static enum walrus_code read_claimed_locked(struct consumer *consumer, struct wa
     enum walrus_code code = peek_locked(consumer, &next, error);
     if (code == WALRUS_OK && next.count > 0 && next.items[0].sequence == shared->claimed_sequence)
         code = read_locked(consumer, &one, WALRUS_KEEP, &next, error);
-    bool has_next = next.count > 0; /* a paused group has none */
+    bool has_next = next.count > 0; /* a paused or limited group has none */
     uint64_t sequence = has_next ? next.items[0].sequence : shared->claimed_sequence;
     walrus_entries_free(&next);
     if (consumer->is_sending && sequence != shared->claimed_sequence) { /* that has happened after the peek */
@@ -456,7 +456,7 @@ static bool must_try_a_take(const struct consumer *consumer)
     if (topic == NULL || !has_unnoted_entries(consumer, topic))
         return false;
     if (service_cursor_find(topic, consumer->group, &report, NULL) == WALRUS_OK)
-        return !report.schedule.is_at_limit && !report.is_paused;
+        return !report.schedule.is_at_limit && !report.is_paused && !report.limits.is_blocked;
     /* A group without a cursor has no report. */
     struct group_rules rules;
     (void)service_group_get_rules(consumer->service, consumer->group, RULE_BIT(GROUP_PAUSED), &rules, READ_STALE, NULL);

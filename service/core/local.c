@@ -400,6 +400,8 @@ static int report_cursor(const struct walrus_cursor_info *cursor, const struct w
         walk->report.cursor.handle_count = walk->report.activity.workers; /* without those that are away */
     walk->report.ready_ns = waiting_ready_ns(walk->topic, &walk->report);
     find_held_job(walk->topic, &walk->report);
+    walk->report.limits = (struct walrus_limits_info){0};
+    (void)walrus_cursor_limits(walk->topic, cursor->group, &walk->report.limits, NULL);
     walk->report.is_paused = false;
     (void)walrus_group_get_paused(walk->service->log, cursor->group, &walk->report.is_paused, NULL);
     walk->report.last_consumer = last_consumers_get(walk->service->last_consumers, walk->topic_id, cursor->group);

@@ -274,8 +274,12 @@ static const struct row_field report_fields[] = {
     NUMBER(activity.recent_failures),
     FLAG(activity.has_kafka_members),
     NUMBER(ready_ns),
+    NUMBER(limits.next_token_in_ns),
+    NUMBER(limits.running),
+    FLAG(limits.is_blocked),
+    FLAG(limits.is_limited),
 };
-TABLE(report, 448);
+TABLE(report, 464);
 #undef STRUCT
 
 #define STRUCT struct service_worker_report

@@ -523,6 +523,7 @@ struct service_cursor_report {
     bool is_paused;
     struct walrus_activity_info activity; /* all 0 from a daemon before 0.2.5 */
     uint64_t ready_ns; /* as backlog.lag_ns, but without delayed jobs; 0 from a daemon before 0.2.6 */
+    struct walrus_limits_info limits; /* likewise */
 };
 
 /* A struct walrus_worker as it travels. */

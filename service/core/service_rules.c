@@ -49,7 +49,7 @@ enum walrus_code service_topic_unique_info(struct service_topic *topic, const st
 static enum walrus_code set_tagged(struct service_topic *topic, const struct topic_rules *rules, unsigned row,
                                    struct walrus_error *error)
 {
-    const uint32_t number = rule_load_number(&topic_rule_table.rows[row], rules);
+    const uint64_t number = rule_load_number(&topic_rule_table.rows[row], rules);
     struct mutation change = {.kind = MUTATION_TOPIC_SET_RULE, .topic = topic, .id = row, .sequence = number};
     enum walrus_code code = service_submit(topic->service, &change, error);
     /* Where a setting is unknown, every topic has its default already. */
@@ -143,7 +143,7 @@ static enum walrus_code get_number(struct service *service, const char *group, u
         query.start = row;
     }
     enum walrus_code code = service_query(service, &query, mode, error);
-    rule_store_number(&group_rule_table.rows[row], rules, (uint32_t)number);
+    rule_store_number(&group_rule_table.rows[row], rules, number);
     return code == WALRUS_E_VERSION ? WALRUS_OK : code;
 }
 
@@ -170,13 +170,13 @@ static enum walrus_code set_number(struct service *service, struct mutation chan
                                    const struct group_rules *rules, struct walrus_error *error)
 {
     const struct rule *rule = &group_rule_table.rows[row];
-    uint32_t number = rule_load_number(rule, rules);
+    uint64_t number = rule_load_number(rule, rules);
     if (row == GROUP_BACKOFF) {
         change.kind = MUTATION_GROUP_SET_BACKOFF;
-        change.delay_ms = number;
+        change.delay_ms = (uint32_t)number;
     } else if (row == GROUP_ORDERED) {
         change.kind = MUTATION_GROUP_SET_ORDERED;
-        change.flags = number;
+        change.flags = (uint32_t)number;
     } else {
         change.kind = MUTATION_GROUP_SET_RULE;
         change.id = row;

@@ -41,6 +41,17 @@ static const char *time_text_ms(uint32_t ms, char room[RULE_TEXT_MAX])
     return room;
 }
 
+static const char *rate_text(uint64_t rate, char room[RULE_TEXT_MAX])
+{
+    char period[RULE_TEXT_MAX];
+    if (rate == 0)
+        return "none";
+    (void)time_text_ms(rule_rate_period_ms(rate), period);
+    const bool is_one_unit = period[0] == '1' && !isdigit((unsigned char)period[1]);
+    (void)snprintf(room, RULE_TEXT_MAX, "%" PRIu32 "/%.16s", rule_rate_entries(rate), period + is_one_unit);
+    return room;
+}
+
 static const char *retention_text(const struct own_retention *retention, char room[RULE_TEXT_MAX])
 {
     size_t length = strlen(walrus_retention_text(&retention->rule, room));
@@ -58,10 +69,12 @@ const char *rule_text(const struct rule *rule, const void *rules, char room[RULE
     case RULE_SWITCH:
         return rule_load_number(rule, rules) != 0 ? "yes" : "no";
     case RULE_COUNT:
-        (void)snprintf(room, RULE_TEXT_MAX, "%" PRIu32, rule_load_number(rule, rules));
+        (void)snprintf(room, RULE_TEXT_MAX, "%" PRIu64, rule_load_number(rule, rules));
         return room;
     case RULE_TIME_MS:
-        return time_text_ms(rule_load_number(rule, rules), room);
+        return time_text_ms((uint32_t)rule_load_number(rule, rules), room);
+    case RULE_RATE:
+        return rate_text(rule_load_number(rule, rules), room);
     case RULE_CHOICE:
         /* A newer daemon may know more words. */
         return rule_load_number(rule, rules) <= rule_most(rule) ? rule->words[rule_load_number(rule, rules)]
@@ -109,7 +122,7 @@ static enum walrus_code refuse(const struct input *input, const char *expected)
 
 static enum walrus_code store(const struct input *input, uint64_t number)
 {
-    rule_store_number(input->rule, input->rules, (uint32_t)number);
+    rule_store_number(input->rule, input->rules, number);
     return WALRUS_OK;
 }
 
@@ -157,6 +170,27 @@ static enum walrus_code parse_time(const struct input *input)
     if (walrus_duration_parse(input->text, SECOND_NS, &ns, NULL) != WALRUS_OK || ns > rule_most(input->rule) * MS_NS)
         return refuse_time(input);
     return store(input, (ns + MS_NS - 1) / MS_NS);
+}
+
+/* A unit without a number means one of it, as in 10/s. */
+static enum walrus_code parse_rate(const struct input *input)
+{
+    char count_text[RULE_TEXT_MAX];
+    char period_text[RULE_TEXT_MAX];
+    const char *slash = strchr(input->text, '/');
+    uint64_t count = 0;
+    uint64_t ns = 0;
+    if (says_none(input->text))
+        return store(input, 0);
+    if (slash != NULL && strlen(input->text) < RULE_TEXT_MAX) {
+        const char *period = slash + 1 + strspn(slash + 1, " ");
+        (void)snprintf(count_text, sizeof count_text, "%.*s", (int)(slash - input->text), input->text);
+        (void)snprintf(period_text, sizeof period_text, "%s%s", isalpha((unsigned char)*period) ? "1" : "", period);
+        if (walrus_count_parse(count_text, &count, NULL) == WALRUS_OK && count > 0 && count <= UINT32_MAX &&
+            walrus_duration_parse(period_text, SECOND_NS, &ns, NULL) == WALRUS_OK && ns > 0 && ns <= UINT32_MAX * MS_NS)
+            return store(input, rule_rate((uint32_t)count, (uint32_t)((ns + MS_NS - 1) / MS_NS)));
+    }
+    return refuse(input, "a whole number above 0 and a time of at most 49d, such as 10/s or 1/2s, or none");
 }
 
 static enum walrus_code parse_choice(const struct input *input)
@@ -268,6 +302,8 @@ enum walrus_code rule_parse(const struct rule *rule, const char *label, const ch
         return parse_count(&input);
     case RULE_TIME_MS:
         return parse_time(&input);
+    case RULE_RATE:
+        return parse_rate(&input);
     case RULE_CHOICE:
         return parse_choice(&input);
     case RULE_TOPIC_NAME:

@@ -117,7 +117,7 @@ static json_t *json_of_rule(const struct rule *rule, const void *rules)
         return json_boolean(rule_load_number(rule, rules) != 0);
     if (rule->type == RULE_COUNT || rule->type == RULE_TIME_MS)
         return json_u64(rule_load_number(rule, rules));
-    if (rule->type == RULE_TOPIC_NAME && rule_is_default(rule, rules))
+    if ((rule->type == RULE_TOPIC_NAME || rule->type == RULE_RATE) && rule_is_default(rule, rules))
         return json_null();
     return json_name(rule_text(rule, rules, room));
 }

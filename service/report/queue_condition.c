@@ -37,11 +37,11 @@ static uint64_t waited_ns(const struct service_cursor_report *report)
     return report->backlog.delayed_entries > 0 ? report->ready_ns : report->backlog.lag_ns;
 }
 
-/* Workers that are there, but take nothing. The limit on waiting jobs stops them on purpose. */
+/* Workers that are there, but take nothing. The limits stop them on purpose. */
 static bool has_hung_workers(const struct service_cursor_report *report)
 {
     return report->queue.in_flight == 0 && queue_ready_jobs(report) > 0 && !report->schedule.is_at_limit &&
-           (report->activity.workers > 0 || report->activity.has_kafka_members) &&
+           !report->limits.is_limited && (report->activity.workers > 0 || report->activity.has_kafka_members) &&
            MIN(report->activity.quiet_ns, report->ready_ns > 0 ? report->ready_ns : report->backlog.lag_ns) >
                patience_ns(report);
 }
@@ -77,6 +77,8 @@ enum queue_condition queue_condition_of(const struct service_cursor_report *repo
         return QUEUE_STUCK;
     if (is_failing(activity))
         return QUEUE_FAILING;
+    if (has_work && report->limits.is_limited)
+        return QUEUE_LIMITED;
     if (is_behind(report))
         return QUEUE_BEHIND;
     if (has_work || report->queue.in_flight > 0 || has_just_worked(activity))
@@ -89,6 +91,7 @@ const char *queue_condition_name(enum queue_condition condition)
     static const char *const names[QUEUE_CONDITION_COUNT] = {[QUEUE_IDLE] = "idle",
                                                              [QUEUE_WAITING] = "waiting",
                                                              [QUEUE_WORKING] = "working",
+                                                             [QUEUE_LIMITED] = "limited",
                                                              [QUEUE_BEHIND] = "behind",
                                                              [QUEUE_FAILING] = "failing",
                                                              [QUEUE_STUCK] = "stuck",
@@ -141,6 +144,9 @@ void queue_explain(struct buffer *text, enum queue_condition condition, const st
         break;
     case QUEUE_BEHIND:
         buffer_printf(text, "the workers have not caught up; if the lag grows, start more");
+        break;
+    case QUEUE_LIMITED:
+        buffer_printf(text, "jobs wait for the group's --rate or --max-running, so more workers would not help");
         break;
     case QUEUE_WORKING:
         buffer_printf(text, "workers are taking jobs");

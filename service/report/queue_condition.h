@@ -10,6 +10,7 @@ enum queue_condition {
     QUEUE_IDLE,
     QUEUE_WAITING, /* all of its jobs are due later */
     QUEUE_WORKING,
+    QUEUE_LIMITED, /* by its group's --max-running or --rate */
     QUEUE_BEHIND, /* its workers are too slow */
     QUEUE_FAILING,
     QUEUE_STUCK,

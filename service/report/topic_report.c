@@ -203,6 +203,7 @@ static int take_group(const struct service_cursor_report *cursor, void *context)
     group->schedule = cursor->schedule;
     group->activity = cursor->activity;
     group->ready_ns = cursor->ready_ns;
+    group->is_limited = cursor->limits.is_limited;
     group->condition = queue_condition_of(cursor);
     group->is_paused = cursor->is_paused;
     snprintf(group->name, sizeof(group->name), "%s", cursor->cursor.group);
@@ -298,6 +299,7 @@ static void add_group(struct group_report *sum, const struct group_report *group
     if (group->condition != QUEUE_STUCK && group->condition != QUEUE_BEHIND)
         sum->condition = MAX(sum->condition, group->condition);
     sum->is_paused |= group->is_paused;
+    sum->is_limited |= group->is_limited;
     sum->schedule.due_later += group->schedule.due_later;
     sum->schedule.is_at_limit |= group->schedule.is_at_limit;
 }
@@ -562,7 +564,8 @@ struct service_cursor_report group_report_as_cursor(const struct group_report *g
                                            .schedule = group->schedule,
                                            .is_paused = group->is_paused,
                                            .activity = group->activity,
-                                           .ready_ns = group->ready_ns};
+                                           .ready_ns = group->ready_ns,
+                                           .limits.is_limited = group->is_limited};
 
     report.cursor.group = group->name;
     return report;

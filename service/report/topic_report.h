@@ -48,6 +48,7 @@ struct topic_report {
         struct walrus_schedule_info schedule;
         struct walrus_activity_info activity;
         uint64_t ready_ns;
+        bool is_limited;
         enum queue_condition condition;
         bool is_paused;
         struct topic_extent {

@@ -9,6 +9,15 @@
 
 #define MEMBER(member) RULE_MEMBER(struct group_rules, member)
 
+static enum walrus_code get_max_running(struct walrus_log *log, const char *group, uint32_t *value,
+                                        struct walrus_error *error)
+{
+    struct walrus_limits limits = {0};
+    enum walrus_code code = walrus_group_get_limits(log, group, &limits, error);
+    *value = limits.max_running;
+    return code;
+}
+
 static const struct rule rows[GROUP_RULE_COUNT] = {
     [GROUP_CONSISTENCY] =
         {
@@ -93,6 +102,31 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             .set_switch = walrus_group_set_paused,
             .get_switch = walrus_group_get_paused,
         },
+    [GROUP_MAX_RUNNING] =
+        {
+            .name = "max-running",
+            .json_key = "max_running",
+            .type = RULE_COUNT,
+            MEMBER(max_running),
+            .hides_default = true,
+            .level = LEVEL_6,
+            .action = "limit a group's running jobs",
+            .help = "run at most N jobs or batches of each topic at a time, across all workers; none turns this off",
+            .set_number = walrus_group_set_max_running,
+            .get_number = get_max_running,
+        },
+    [GROUP_RATE] =
+        {
+            .name = "rate",
+            .json_key = "rate",
+            .type = RULE_RATE,
+            MEMBER(rate),
+            .hides_default = true,
+            .level = LEVEL_6,
+            .action = "limit a group's rate",
+            .help = "deliver N entries of each topic per TIME, as in 10/s or 500/15m, across all workers; up to N "
+                    "can come at once; none turns this off",
+        },
 };
 
 _Static_assert(GROUP_RULE_COUNT <= RULES_MAX, "a set of rows is one word");
@@ -106,9 +140,7 @@ unsigned group_rules_with_companions(unsigned which)
 
 const struct rule *group_rule_of_tag(uint64_t tag)
 {
-    if (tag >= GROUP_RULE_COUNT || (rows[tag].set_switch == NULL && rows[tag].set_number == NULL))
-        return NULL;
-    return &rows[tag];
+    return tag >= GROUP_BACKOFF && tag < GROUP_RULE_COUNT ? &rows[tag] : NULL;
 }
 
 enum walrus_code group_rule_check(uint64_t tag, uint64_t value, struct walrus_error *error)
@@ -117,10 +149,12 @@ enum walrus_code group_rule_check(uint64_t tag, uint64_t value, struct walrus_er
     if (rule == NULL)
         return service_fail(error, WALRUS_E_VERSION, EPROTO,
                             "the program that holds the log does not know this setting of a group; upgrade it");
-    if (value > rule_most(rule))
-        return service_fail(error, WALRUS_E_INVALID, EINVAL, "the setting '%s' can be at most %" PRIu32, rule->name,
-                            rule_most(rule));
-    return WALRUS_OK;
+    if (rule_allows(rule, value))
+        return WALRUS_OK;
+    if (rule->type == RULE_RATE)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "a rate needs both a number of entries and a period");
+    return service_fail(error, WALRUS_E_INVALID, EINVAL, "the setting '%s' can be at most %" PRIu32, rule->name,
+                        rule_most(rule));
 }
 
 enum walrus_code group_rule_get(struct walrus_log *log, const char *group, uint64_t tag, uint64_t *value,
@@ -134,6 +168,10 @@ enum walrus_code group_rule_get(struct walrus_log *log, const char *group, uint6
         bool is_on = false;
         code = rows[tag].get_switch(log, group, &is_on, error);
         *value = is_on;
+    } else if (rows[tag].type == RULE_RATE) {
+        struct walrus_limits limits = {0};
+        code = walrus_group_get_limits(log, group, &limits, error);
+        *value = rule_rate(limits.rate_entries, limits.rate_period_ms);
     } else {
         uint32_t number = 0;
         code = rows[tag].get_number(log, group, &number, error);
@@ -150,5 +188,7 @@ enum walrus_code group_rule_set(struct walrus_log *log, const char *group, uint6
         return code;
     if (rows[tag].type == RULE_SWITCH)
         return rows[tag].set_switch(log, group, value != 0, error);
+    if (rows[tag].type == RULE_RATE)
+        return walrus_group_set_rate(log, group, rule_rate_entries(value), rule_rate_period_ms(value), error);
     return rows[tag].set_number(log, group, (uint32_t)value, error);
 }

@@ -10,6 +10,8 @@ struct group_rules {
     uint32_t backoff_ms;
     bool is_ordered;
     bool is_paused;
+    uint32_t max_running;
+    uint64_t rate;
 };
 
 /* The rows of the table. A row's number is its tag in requests and in the Raft log: add new ones only at the end. */
@@ -21,6 +23,8 @@ enum group_rule {
     GROUP_BACKOFF,
     GROUP_ORDERED,
     GROUP_PAUSED,
+    GROUP_MAX_RUNNING,
+    GROUP_RATE,
     GROUP_RULE_COUNT
 };
 

@@ -28,21 +28,32 @@ uint32_t rule_most(const struct rule *rule)
     return rule->most != 0 ? rule->most : UINT32_MAX;
 }
 
-uint32_t rule_load_number(const struct rule *rule, const void *rules)
+bool rule_allows(const struct rule *rule, uint64_t number)
 {
+    if (rule->type == RULE_RATE)
+        return (rule_rate_entries(number) == 0) == (rule_rate_period_ms(number) == 0);
+    return number <= rule_most(rule);
+}
+
+uint64_t rule_load_number(const struct rule *rule, const void *rules)
+{
+    if (rule->type == RULE_RATE)
+        return *(const uint64_t *)rule_value(rule, rules);
     if (rule->type == RULE_SWITCH)
         return *(const bool *)rule_value(rule, rules);
     return *(const uint32_t *)rule_value(rule, rules);
 }
 
-void rule_store_number(const struct rule *rule, void *rules, uint32_t number)
+void rule_store_number(const struct rule *rule, void *rules, uint64_t number)
 {
     if (rule->type == RULE_SWITCH) {
         *(bool *)rule_member(rule, rules) = number != 0;
-        return;
+    } else if (rule->type == RULE_RATE) {
+        *(uint64_t *)rule_member(rule, rules) = number;
+    } else {
+        INVARIANT(rule->bytes == sizeof(uint32_t));
+        *(uint32_t *)rule_member(rule, rules) = (uint32_t)number;
     }
-    INVARIANT(rule->bytes == sizeof number);
-    *(uint32_t *)rule_member(rule, rules) = number;
 }
 
 bool rule_is_default(const struct rule *rule, const void *rules)
@@ -96,6 +107,7 @@ static bool is_same(const struct rule *rule, const void *left, const void *right
     case RULE_SWITCH:
     case RULE_COUNT:
     case RULE_TIME_MS:
+    case RULE_RATE:
     case RULE_CHOICE:
     case RULE_FRAMING:
         break;

@@ -40,6 +40,7 @@ enum rule_type {
     RULE_SWITCH,      /* bool: yes or no */
     RULE_COUNT,       /* uint32_t; 0 is "none" */
     RULE_TIME_MS,     /* uint32_t; 0 is "none" */
+    RULE_RATE,        /* uint64_t: rule_rate(); 0 is "none" */
     RULE_CHOICE,      /* uint32_t: an index into `words` */
     RULE_TOPIC_NAME,  /* an array of char; it may be empty */
     RULE_FRAMING,     /* enum walrus_framing */
@@ -108,10 +109,27 @@ static inline const void *rule_value(const struct rule *rule, const void *rules)
 bool rule_can_inherit(const struct rule *rule);
 bool rule_is_inherited(const struct rule *rule, const void *rules);
 
-/* For a switch, a count, a time or a choice. The caller checks a number against rule_most() before it stores it. */
+/* For a switch, a count, a time, a rate or a choice. The caller checks a number with rule_allows() before it stores it. */
 uint32_t rule_most(const struct rule *rule);
-uint32_t rule_load_number(const struct rule *rule, const void *rules);
-void rule_store_number(const struct rule *rule, void *rules, uint32_t number);
+bool rule_allows(const struct rule *rule, uint64_t number);
+uint64_t rule_load_number(const struct rule *rule, const void *rules);
+void rule_store_number(const struct rule *rule, void *rules, uint64_t number);
+
+/* A rate travels as one number, so that both of its parts change in one step. */
+static inline uint64_t rule_rate(uint32_t entries, uint32_t period_ms)
+{
+    return (uint64_t)entries << 32 | period_ms;
+}
+
+static inline uint32_t rule_rate_entries(uint64_t rate)
+{
+    return (uint32_t)(rate >> 32);
+}
+
+static inline uint32_t rule_rate_period_ms(uint64_t rate)
+{
+    return (uint32_t)rate;
+}
 
 bool rule_is_default(const struct rule *rule, const void *rules);
 

@@ -45,6 +45,7 @@ void job_model_use_clock(const struct job_model *model)
 static void pass_an_hour(struct job_model *model)
 {
     model->hour++;
+    model->used_tokens = 0;
     job_model_use_clock(model);
 }
 
@@ -122,6 +123,25 @@ static size_t first_in_state(const struct job_model *model, size_t from, enum jo
     return from;
 }
 
+/* A delivery whose middle has ended counts as two. */
+static uint32_t running_deliveries(const struct job_model *model)
+{
+    uint32_t running = 0;
+    for (size_t i = 0; i < model->count; i++) {
+        const struct model_job *job = &model->jobs[i];
+        running += job->state == JOB_HELD && (i == 0 || job[-1].state != JOB_HELD || job[-1].take != job->take);
+    }
+    return running;
+}
+
+/* How many jobs the group's limits allow now. The rate's period is below an hour, so each hour begins with a burst. */
+static size_t allowed_jobs(const struct job_model *model)
+{
+    if (model->limits.max_running != 0 && running_deliveries(model) >= model->limits.max_running)
+        return 0;
+    return model->limits.rate_entries != 0 ? model->limits.rate_entries - model->used_tokens : SIZE_MAX;
+}
+
 static void start_again(struct job_model *model, size_t sequence)
 {
     for (size_t i = 0; i < model->count; i++) {
@@ -189,6 +209,7 @@ static void note_handed_out(struct job_model *model, size_t sequence, enum way w
     struct model_job *job = &model->jobs[sequence];
     uint32_t deliveries = 0;
     model->handed_out++;
+    model->used_tokens++;
     if (way == BY_READ) {
         job->is_promised = is_read_promised(model, sequence);
         job->state = JOB_FINISHED;
@@ -196,6 +217,7 @@ static void note_handed_out(struct job_model *model, size_t sequence, enum way w
     }
     job->state = JOB_HELD;
     job->holder = holder;
+    job->take = model->takes;
     job->deliveries++;
     if (succeeds(model, walrus_cursor_deliveries(model->handles[holder], sequence, &deliveries, &failure)) &&
         deliveries != job->deliveries)
@@ -210,8 +232,14 @@ static size_t hand_out(struct job_model *model, enum way way, unsigned holder, s
     model->held_back += first_in_state(model, model->first, JOB_WAITING) < first;
     for (size_t i = first; way == BY_READ && i < first + most && i < model->count; i++)
         model->jobs[i].may_finish = model->jobs[i].state == JOB_WAITING;
+    const size_t allowed = allowed_jobs(model);
+    /* The rate stops a peek from a refused take on, until the log's thread has seen the next token. */
+    const bool is_open = allowed > 0 && (way != BY_PEEK || model->limits.rate_entries == 0);
     size_t count = succeeds(model, fetch(model->handles[holder], way, most, &entries)) ? entries.count : 0;
-    if (count == 0 && first < model->count)
+    model->takes++;
+    if (count > allowed && way != BY_PEEK)
+        differ(model, "%zu jobs are handed out, but the group's limits allow %zu", count, allowed);
+    if (count == 0 && first < model->count && is_open)
         differ(model, "job %zu is ready, but nothing is handed out", first);
     for (size_t i = 0; i < (way == BY_PEEK ? count > 0 : count) && model->difference[0] == '\0'; i++) {
         uint64_t sequence = entries.items[i].sequence;
@@ -221,7 +249,7 @@ static size_t hand_out(struct job_model *model, enum way way, unsigned holder, s
         else if (way != BY_PEEK)
             note_handed_out(model, sequence, way, holder);
     }
-    if (count == 0 || way == BY_PEEK)
+    if (is_open && (count == 0 || way == BY_PEEK))
         check_figures(model, way != BY_PEEK);
     walrus_entries_free(&entries);
     return count;
@@ -521,6 +549,33 @@ static void replace_worker(struct job_model *model)
     open_handle(model, holder);
 }
 
+/* A new rate starts with a full burst only after a time without one. */
+static void set_limits(struct job_model *model, struct walrus_limits limits)
+{
+    (void)succeeds(model, walrus_group_set_max_running(model->log, NULL, limits.max_running, &failure));
+    (void)succeeds(model, walrus_group_set_rate(model->log, NULL, 0, 0, &failure));
+    if (limits.rate_entries != 0)
+        (void)succeeds(model, walrus_group_set_rate(model->log, NULL, limits.rate_entries, HOUR_MS - 1, &failure));
+    model->limits = limits;
+    model->used_tokens = 0;
+}
+
+/* The engine tells two takes of neighbors apart only under a limit, so the workers start anew for a first one. */
+static void change_limits(struct job_model *model)
+{
+    struct walrus_limits limits = {0};
+    if (random_percent(&model->random, 40))
+        limits.max_running = (uint32_t)random_between(&model->random, 1, 4);
+    if (random_percent(&model->random, 40))
+        limits.rate_entries = (uint32_t)random_between(&model->random, 1, 9);
+    for (unsigned holder = 0; model->limits.max_running == 0 && limits.max_running != 0 && holder < JOB_HANDLES;
+         holder++) {
+        close_handle(model, holder);
+        open_handle(model, holder);
+    }
+    set_limits(model, limits);
+}
+
 static void end_call(struct job_model *model)
 {
     model->changes_order = false;
@@ -540,7 +595,8 @@ void job_model_call(struct job_model *model)
         const char *name;
     } calls[] = {{150, append, "append"},
                  {255, take, "take"},
-                 {320, answer, "answer"},
+                 {312, answer, "answer"},
+                 {8, change_limits, "change the limits"},
                  {10, release_lost, "release a lost job"},
                  {80, read_or_peek, "read or peek"},
                  {45, pass_an_hour, "wait"},
@@ -570,6 +626,8 @@ void job_model_call(struct job_model *model)
 
 void job_model_drain(struct job_model *model)
 {
+    if (model->limits.max_running != 0 || model->limits.rate_entries != 0)
+        set_limits(model, (struct walrus_limits){0});
     while (release_lost_from(model, 0))
         ;
     for (unsigned hours = 0; hours <= LATEST_HOURS; hours++, pass_an_hour(model)) {
@@ -694,6 +752,10 @@ void job_model_recover(struct job_model *model, struct memory_disk *disk)
         differ(model, "the group's pause has changed");
     if (is_paused)
         set_paused(model, false);
+    /* A crash may have cut a change of the limits short, and the open has used up the tokens. */
+    if (succeeds(model, walrus_group_get_limits(model->log, NULL, &model->limits, &failure)) &&
+        model->limits.rate_entries != 0)
+        set_limits(model, model->limits);
     if (is_ordered != model->is_ordered && !model->changes_order)
         differ(model, "the group's order has changed");
     if (info.next_sequence < model->durable_count || info.next_sequence > model->count ||

@@ -8,7 +8,7 @@
 #ifndef WALRUS_TESTS_JOB_MODEL_H
 #define WALRUS_TESTS_JOB_MODEL_H
 
-#include <walrus/walrus.h>
+#include <walrus/walrus_jobs.h>
 
 #include "../support/memory_disk.h"
 #include "../support/random.h"
@@ -24,6 +24,7 @@ struct model_job {
     unsigned back_hour; /* by a delay */
     enum job_state state;
     unsigned holder;
+    uint64_t take; /* the number of the call that has handed it out */
     uint32_t deliveries;
     bool is_rescheduled;     /* durably, so its header no longer counts */
     bool may_be_rescheduled; /* the call in flight may change that */
@@ -49,6 +50,9 @@ struct job_model {
     bool changes_pause;
     unsigned redrives; /* the call in flight adds copies of so many dead letters, or none */
     bool is_paused;
+    struct walrus_limits limits;
+    uint32_t used_tokens; /* in this hour */
+    uint64_t takes;
     size_t moves_to; /* SIZE_MAX: it does not move the cursor */
     size_t trims_to;
     uint64_t handed_out;

@@ -18,7 +18,8 @@ OPEN_FLAGS = {"append": os.O_WRONLY | os.O_APPEND | os.O_CREAT, "work": os.O_RDW
               "consume": os.O_RDWR | os.O_NONBLOCK, "follow": os.O_RDONLY | os.O_NONBLOCK}
 READ_BYTES = 1 << 20
 SHARED_MEMBERS = ("topic", "group", "entries", "bytes", "mode", "uid", "partitions", "end", "delayed", "due_later",
-                  "waiting_for_key", "ordered", "paused", "sequence", "state", "key", "waits_for", "start")
+                  "waiting_for_key", "ordered", "paused", "max_running", "rate", "sequence", "state", "key",
+                  "waits_for", "start")
 
 
 def brief(data):

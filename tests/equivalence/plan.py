@@ -33,7 +33,9 @@ KAFKA_CONFIGS = {"cleanup.policy": ["compact", "compact,delete"], "retention.ms"
                  "retention.bytes": ["1073741824"], "max.message.bytes": ["1000"], "segment.ms": ["1", "never"]}
 GROUP_SETTINGS = {"consistency": ["strict", "at-least-once:3", "log"], "job-timeout": ["1h", "none"],
                   "max-deliveries": ["1", "2", "none"], "dead-letter": LETTER_TOPICS + [""], "backoff": ["1h", "none"],
-                  "ordered": ["yes", "yes", "no"], "unordered": ["yes", "no"], "paused": ["no"], "resumed": ["yes"]}
+                  "ordered": ["yes", "yes", "no"], "unordered": ["yes", "no"], "paused": ["no"], "resumed": ["yes"],
+                  # Shards count a topic's partitions apart, so only the tour reaches a limit.
+                  "max-running": ["1000", "none"], "rate": ["100000/s", "none"]}
 LOG_SETTINGS = {"retention": ["default", "all", "age:30d"], "undo": ["1d", "2d"],
                 "undo_bytes": ["1073741824", "2147483648"], "compress": ["on", "off"]}
 LATER = f"{time.gmtime().tm_year + 5}-01-01T00:00:00Z"

@@ -203,6 +203,26 @@ def exactly_once():
     yield peek("shop/once", "e1\ne2\ne3\n")
 
 
+def limits():
+    yield from new_topic("shop/slow", "e1\ne2\ne3\ne4\n")
+    yield command("group_config", "group config g max-running=1 rate=3/1h")
+    yield worker(0, "shop/slow")
+    yield worker(1, "shop/slow", user="guest")
+    yield get(0, "e1\n")
+    yield get(1, "EAGAIN", "guest")
+    yield answer(0, "ack")
+    yield get(1, "e2\n", "guest")
+    yield get(0, "EAGAIN")
+    yield answer(1, "nack", "guest")
+    yield command("group_config", "group config g max-running=none")
+    yield get(0, "e2\n")
+    yield get(1, "EAGAIN", "guest")
+    yield command("group_config", "group config g rate=none")
+    yield get(1, "e3\n", "guest")
+    yield close(0)
+    yield close(1, "guest")
+
+
 def keys_and_due_times(topic):
     """Leaves e1 held, e2 waiting for it, e3 due later, e5 delayed and e7 ready. e4 and e6 are finished out of order."""
     yield command("group_config", "group config g --ordered job-timeout=1h")
@@ -268,7 +288,7 @@ def reopened_server():
 
 
 def steps(setup):
-    tour = [*names(), *settings(), *streams(), *kafka(), *failing_jobs(), *hanging_jobs(), *exactly_once()]
+    tour = [*names(), *settings(), *streams(), *kafka(), *limits(), *failing_jobs(), *hanging_jobs(), *exactly_once()]
     tour += [*keys_and_due_times("shop/x"), *descriptions()]
     if setup == "server":
         tour += [event("restart_mount"), *remaining_jobs(), *reopened_server()]

@@ -12,6 +12,7 @@ static inline const char *sample_text(const struct rule *rule)
         [RULE_SWITCH] = "yes",
         [RULE_COUNT] = "1",
         [RULE_TIME_MS] = "1ms",
+        [RULE_RATE] = "7/90s",
         [RULE_TOPIC_NAME] = "dead/letters",
         [RULE_FRAMING] = "nul",
         [RULE_SYNC] = "every:70ms",

@@ -246,6 +246,8 @@ static void choose_value(const struct rule *rule, bool is_default, struct group_
     } else if (rule->type == RULE_COUNT || rule->type == RULE_TIME_MS) {
         const uint32_t most = rule_most(rule) < HOUR_MS ? rule_most(rule) : HOUR_MS;
         rule_store_number(rule, rules, most - (uint32_t)sim_below(most / 2));
+    } else if (rule->type == RULE_RATE) {
+        rule_store_number(rule, rules, rule_rate(1000 + (uint32_t)sim_below(1000), 1));
     } else {
         (void)snprintf(text, sizeof text, "%s%" PRIu64, rule->type == RULE_CONSISTENCY ? "at-least-once:" : "topic-",
                        1 + sim_below(100));

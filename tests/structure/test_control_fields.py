@@ -13,7 +13,7 @@ NESTED = {"sync": "sync.mode", "consistency": "consistency.mode", "retention": "
           "settings": "settings.framing", "attributes": "attributes.mode", "undo": "undo.configured",
           "cursor": "cursor.group", "queue": "queue.in_flight", "last_consumer": "last_consumer.pid",
           "backlog": "backlog.lag_ns", "schedule": "schedule.due_later", "worker": "worker.pid",
-          "activity": "activity.workers",
+          "activity": "activity.workers", "limits": "limits.running",
           "held_worker": "held_worker.pid", "blocks": "blocks.disk_bytes", "space": "space.disk_bytes",
           "unique": "unique.ids"}
 # Fields that are sent by the table of their own type, which the row names as its base.

@@ -147,6 +147,8 @@ const struct added_options option_history[] = {
     {"0.2.5", "topic create", "unique"},
     {"0.2.5", "topic rename", ""},
     {"0.2.6", "bench cluster", "consistency retries workers"},
+    {"0.2.6", "group config", "max-running rate"},
+    {"0.2.6", "group create", "max-running rate"},
     {"0.2.6", "topic rename", "replace"},
 };
 

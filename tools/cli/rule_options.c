@@ -18,6 +18,8 @@ static const char *name_of_value(const struct rule *rule)
         return "N";
     case RULE_TIME_MS:
         return "TIME";
+    case RULE_RATE:
+        return "N/TIME";
     case RULE_CHOICE:
         return "WORD";
     case RULE_TOPIC_NAME:

@@ -213,7 +213,7 @@ static void draw_help(void)
         "DISK            disk space used",
         "WAITING         the part of it that waits to be packed",
         "CONDITION       of that group: working, idle, waiting (all jobs are due later),",
-        "                behind, failing, stuck, no workers or paused; Enter says why",
+        "                limited, behind, failing, stuck, no workers, paused; Enter says why",
     };
 
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]) && FIRST_ROW + (int)i < LINES - 1; i++)

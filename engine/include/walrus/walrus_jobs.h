@@ -212,6 +212,43 @@ enum walrus_code walrus_group_set_paused(struct walrus_log *log, const char *gro
 enum walrus_code walrus_group_get_paused(struct walrus_log *log, const char *group, bool *is_paused,
                                          struct walrus_error *error);
 
+/*
+ * How much a group may do on each topic. The partitions of a topic that are in this log share one allowance.
+ *
+ * A delivery is one take, whatever its number of entries. It runs until they are acknowledged, given back or lost. A
+ * plain read needs a free place too, but keeps none. The rate counts the entries of takes and reads, also repeated ones.
+ * It allows a burst of at most rate_entries, and a call gets fewer entries if no more are allowed.
+ *
+ * A read or take that has to wait finds no entry, as in a paused group. Watches are woken when it can go on.
+ */
+struct walrus_limits {
+    uint32_t max_running;    /* deliveries at a time; 0: no limit */
+    uint32_t rate_entries;   /* in each period; 0: no limit */
+    uint32_t rate_period_ms; /* 0 if and only if rate_entries is */
+};
+
+/* These store one limit of a group (NULL: "default"); durable on return. Deliveries that are running go on. */
+enum walrus_code walrus_group_set_max_running(struct walrus_log *log, const char *group, uint32_t max_running,
+                                              struct walrus_error *error);
+enum walrus_code walrus_group_set_rate(struct walrus_log *log, const char *group, uint32_t entries, uint32_t period_ms,
+                                       struct walrus_error *error);
+
+/* Gets the limits of a group (NULL: "default"). Does no I/O. */
+enum walrus_code walrus_group_get_limits(struct walrus_log *log, const char *group, struct walrus_limits *limits,
+                                         struct walrus_error *error);
+
+/* What the limits of its group mean for one cursor now. All 0 if the group has none. */
+struct walrus_limits_info {
+    uint64_t next_token_in_ns; /* the rate allows no entry before this time has passed */
+    uint32_t running;          /* the deliveries that count for max_running, in all partitions */
+    bool is_blocked;           /* a take would find nothing, and the watches are woken when that ends */
+    bool is_limited;           /* a limit is reached, or was within the last three seconds */
+};
+
+/* Describes that for one group (NULL: "default"). Does no I/O. Fails as walrus_cursor_find() does. */
+enum walrus_code walrus_cursor_limits(struct walrus_topic *topic, const char *group, struct walrus_limits_info *info,
+                                      struct walrus_error *error);
+
 #ifdef __cplusplus
 }
 #endif

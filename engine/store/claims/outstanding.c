@@ -152,6 +152,7 @@ static void copy_terms(struct outstanding_range *to, const struct outstanding_ra
     to->key = from->key;
     to->is_later = from->is_later;
     to->is_last = from->is_last;
+    to->is_apart = from->is_apart;
     to->is_as_loaded = from->is_as_loaded;
     to->is_rescheduled = from->is_rescheduled;
     link_holder(to, from->holder);
@@ -173,6 +174,7 @@ static void hand_over(struct outstanding *set, struct outstanding_range *range, 
     range->taken_ns = claim->taken_ns;
     range->revocable = claim->revocable;
     range->is_last = claim->is_last;
+    range->is_apart = claim->holder && (claim->is_apart || range->is_apart);
     range->deliveries = deliveries_changed(range->deliveries, claim->deliveries);
     link_holder(range, claim->holder);
     note_holder(set, claim->holder, range->end);
@@ -191,7 +193,7 @@ static bool same_kind(const struct outstanding_range *a, const struct outstandin
            a->lease_end_ns == b->lease_end_ns && a->deliveries == b->deliveries && a->revocable == b->revocable &&
            a->backoff_ms == b->backoff_ms && same_second(a->taken_ns, b->taken_ns) && a->key == b->key &&
            a->is_rescheduled == b->is_rescheduled && a->is_last == b->is_last && !a->is_later && !b->is_later &&
-           (!is_orphaned(a) || a->taken_ns == b->taken_ns);
+           a->is_apart == b->is_apart && ((!is_orphaned(a) && !a->is_apart) || a->taken_ns == b->taken_ns);
 }
 
 /* Joins the range that ends at `sequence` with the one that begins there, if they are of a kind. */
@@ -348,7 +350,7 @@ bool outstanding_add(struct outstanding *set, const struct outstanding_span *spa
         before->lease_end_ns == claim->lease_end_ns && before->available == !claim->holder &&
         before->deliveries == deliveries && before->revocable == claim->revocable &&
         before->backoff_ms == claim->backoff_ms && same_second(before->taken_ns, claim->taken_ns) &&
-        !before->is_rescheduled && !before->is_last && !claim->is_last) {
+        !before->is_rescheduled && !before->is_last && !claim->is_last && !before->is_apart && !claim->is_apart) {
         before->end = span->end;
         before->end_offset = span->end_offset;
         note_holder(set, claim->holder, span->end);
@@ -540,7 +542,7 @@ static void expire(struct outstanding *set, struct outstanding_range *node, uint
             unlink_holder(node);
             if (node->backoff_ms != 0)
                 node->lease_end_ns = backoff_due_ns(node->backoff_ms, node->deliveries, node->lease_end_ns);
-            node->revocable = false;
+            node->revocable = node->is_apart = false;
             node->taken_ns = node->backoff_ms = 0;
         }
         node->available = node->lease_end_ns <= now_ns;

@@ -114,6 +114,7 @@ struct claim_terms {
     bool revocable;
     uint32_t backoff_ms;
     bool is_last;   /* the delivery is their last; without a holder, they are orphaned */
+    bool is_apart;  /* the delivery counts for a limit; entries keep this flag for as long as anybody holds them */
     int deliveries; /* added to the count of each entry: -1, 0 or 1 */
 };
 

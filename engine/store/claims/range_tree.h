@@ -32,6 +32,7 @@ struct outstanding_range {
     bool is_later : 1;                 /* delayed by their own headers, until the first of them is due */
     bool is_rescheduled : 1;           /* they were given a due time, so their headers no longer count */
     bool is_last : 1;                  /* held in their last delivery, or orphaned (outstanding.h) */
+    bool is_apart : 1;                 /* held, and never joined with a range of another taken_ns */
     /* private to this folder */
     bool is_as_loaded : 1;    /* with is_later: their delay is the one that the open found on record */
     bool waits : 1;           /* for an earlier range of its key */

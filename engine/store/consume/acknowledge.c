@@ -9,6 +9,7 @@
 #include "store/consume/activity.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/first_delivery.h"
+#include "store/consume/group_limits.h"
 #include "store/consume/kept.h"
 #include "store/consume/overdue.h"
 #include "store/consume/queue_state.h"
@@ -94,6 +95,9 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     struct claim_terms claim = claim_of(handle, terms->lease_ms, terms->as_jobs, counted);
     claim.backoff_ms = is_last ? 0 : backoff_ms; /* after its last delivery an entry only moves, so it need not wait */
     claim.is_last = is_marked;
+    claim.is_apart = group_limits(cursor->group).max_running != 0;
+    if (claim.is_apart)
+        claim.taken_ns = limits_distinct_time_locked(cursor, first, end, claim.taken_ns);
     if (code == WALRUS_OK && !hold_run_locked(handle, run, entries, &claim))
         code = group_cursor_no_memory(cursor->topic, error);
     if (code != WALRUS_OK) {
@@ -205,7 +209,14 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
         entries_reset(entries);
         return WALRUS_OK;
     }
+    const bool has_limits = group_has_limits(cursor->group);
+    if (has_limits && !limits_admit_locked(cursor, entries->count)) {
+        entries_reset(entries);
+        return WALRUS_OK;
+    }
     code = deliver_locked(handle, &run, terms, entries, backoff_ms, error);
+    if (has_limits && code != WALRUS_OK)
+        limits_refund_locked(cursor);
     if (code == WALRUS_OK && may_reserve)
         first_delivery_reserve_locked(cursor, run.first, run.after.sequence, cursor_ack_consistency(handle));
     return code;

@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_list.h"
+#include "store/consume/group_limits.h"
 #include "store/consume/kept.h"
 #include "store/consume/overdue.h"
 #include "store/consume/queue_state.h"
@@ -21,13 +22,15 @@
 enum { TOPIC, GROUP, POSITION, OVERTAKEN, REDELIVERIES, DEAD_LETTERS, MISSED, RANGES, KEEPERS, CURSOR_WORDS };
 enum { FIRST, END, HOLDER, KEEPER_WORDS, LEASE_END = KEEPER_WORDS, TAKEN, DELIVERIES, FLAGS, RANGE_WORDS };
 enum { FLAG_AVAILABLE = 1, FLAG_REVOCABLE = 2, FLAG_DELAYED = 4, FLAG_LATER = 8, FLAG_KEY = 16, FLAG_RESCHEDULED = 32 };
-enum { FLAG_LAST = 64, BACKOFF_SHIFT = 32 };
+enum { FLAG_LAST = 64, FLAG_APART = 128, BACKOFF_SHIFT = 32 };
 
 /* In a cursor's count of ranges: one more word follows the cursor, which says how far the keys are known. */
 #define HAS_KEYED_END (UINT64_C(1) << 63)
 /* Likewise: the dead-letter topic of the ranges with FLAG_LAST follows, in words that end with a zero byte. */
 #define HAS_TARGET (UINT64_C(1) << 62)
-#define RANGE_COUNT(word) ((word) & ~(HAS_KEYED_END | HAS_TARGET))
+/* Likewise: a word comes before those two, which says when the token bucket was empty. */
+#define HAS_BUCKET (UINT64_C(1) << 61)
+#define RANGE_COUNT(word) ((word) & ~(HAS_KEYED_END | HAS_TARGET | HAS_BUCKET))
 
 #define MAGIC UINT64_C(0x31437375726c6177) /* "walrusC1" */
 #define WORD_BYTES sizeof(uint64_t)
@@ -92,7 +95,7 @@ static void put_range(struct outstanding_range *range, void *context)
         words[LEASE_END] = range->lease_end_ns == NO_LEASE ? 0 : range->lease_end_ns + writer->clock_offset_ns;
         words[TAKEN] = range->taken_ns + writer->clock_offset_ns;
         words[FLAGS] = (range->available ? FLAG_AVAILABLE : 0) | (range->revocable ? FLAG_REVOCABLE : 0) |
-                       (uint64_t)range->backoff_ms << BACKOFF_SHIFT;
+                       (range->is_apart ? FLAG_APART : 0) | (uint64_t)range->backoff_ms << BACKOFF_SHIFT;
     } else if (outstanding_is_delayed(range)) {
         words[LEASE_END] = range->lease_end_ns + writer->clock_offset_ns;
         words[FLAGS] = FLAG_DELAYED | (range->is_later ? FLAG_LATER : 0);
@@ -123,6 +126,7 @@ static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor
     group_cursor_settle_locked(cursor);
     uint64_t keyed_end = cursor->claims.outstanding.keyed_end;
     bool has_target = cursor->claims.outstanding.last_entries > 0;
+    const int64_t empty_ns = limits_empty_ns_locked(cursor);
     uint64_t words[CURSOR_WORDS] = {
         [TOPIC] = cursor->topic->id,
         [GROUP] = cursor->group->id,
@@ -132,11 +136,12 @@ static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor
         [DEAD_LETTERS] = cursor->queue.dead_letters,
         [MISSED] = cursor->queue.missed,
         [RANGES] = cursor->claims.outstanding.range_count | (keyed_end != 0 ? HAS_KEYED_END : 0) |
-                   (has_target ? HAS_TARGET : 0),
+                   (has_target ? HAS_TARGET : 0) | (empty_ns != NEVER_EMPTY ? HAS_BUCKET : 0),
     };
     DL_COUNT2(cursor->keepers, keeper, words[KEEPERS], kept_next);
     words[KEEPERS] |= cursor->lost_jobs.count > 0 ? HAS_LOST_JOBS : 0;
     put_words(writer, words, CURSOR_WORDS);
+    put_words(writer, &(uint64_t){(uint64_t)empty_ns + writer->clock_offset_ns}, empty_ns != NEVER_EMPTY);
     put_words(writer, &keyed_end, keyed_end != 0);
     if (has_target)
         put_name(writer, cursor->queue.letter_target);
@@ -226,7 +231,8 @@ static const char *get_name(struct reader *reader)
 static bool skip_cursor(struct reader *reader, const uint64_t cursor[CURSOR_WORDS])
 {
     uint64_t words[RANGE_WORDS], previous_end = 0, extra = 0;
-    if (!get_words(reader, &extra, (cursor[RANGES] & HAS_KEYED_END) != 0) || extra > cursor[POSITION])
+    if (!get_words(reader, words, (cursor[RANGES] & HAS_BUCKET) != 0) ||
+        !get_words(reader, &extra, (cursor[RANGES] & HAS_KEYED_END) != 0) || extra > cursor[POSITION])
         return false;
     bool has_target = (cursor[RANGES] & HAS_TARGET) != 0;
     if (has_target && !get_name(reader))
@@ -291,6 +297,7 @@ static bool get_range_locked(struct reader *reader, struct group_cursor *cursor,
         range.taken_ns = group_cursor_local_time(words[TAKEN], offset_ns);
         range.available = (words[FLAGS] & FLAG_AVAILABLE) != 0;
         range.revocable = (words[FLAGS] & FLAG_REVOCABLE) != 0;
+        range.is_apart = (words[FLAGS] & FLAG_APART) != 0;
         range.backoff_ms = (uint32_t)(words[FLAGS] >> BACKOFF_SHIFT);
     } else if (words[FLAGS] & FLAG_DELAYED) {
         range.lease_end_ns = group_cursor_local_time(min_u64(words[LEASE_END], INT64_MAX), offset_ns);
@@ -321,6 +328,15 @@ static bool get_lost_jobs_locked(struct reader *reader, struct group_cursor *cur
     return true;
 }
 
+static void get_bucket_locked(struct reader *reader, struct group_cursor *cursor, bool has_bucket)
+{
+    uint64_t empty_ns = 0;
+    (void)get_words(reader, &empty_ns, has_bucket);
+    empty_ns -= group_cursor_clock_offset_ns(cursor->topic->log);
+    if (group_has_limits(cursor->group))
+        limits_restore_locked(cursor, has_bucket ? (int64_t)empty_ns : NEVER_EMPTY);
+}
+
 static enum walrus_code get_cursor_locked(struct reader reader, const uint64_t words[CURSOR_WORDS],
                                           struct group_cursor *cursor, struct walrus_error *error)
 {
@@ -335,6 +351,7 @@ static enum walrus_code get_cursor_locked(struct reader reader, const uint64_t w
         return error_set(error, WALRUS_E_RANGE, 0,
                          "restore group '%s' on '%s': it stands at %" PRIu64 ", but the topic ends at %" PRIu64,
                          cursor->group->name, cursor->topic->name, words[POSITION], view.end_sequence);
+    get_bucket_locked(&reader, cursor, (words[RANGES] & HAS_BUCKET) != 0);
     (void)get_words(&reader, &claims.outstanding.keyed_end, (words[RANGES] & HAS_KEYED_END) != 0);
     if ((words[RANGES] & HAS_TARGET) != 0 && !overdue_set_target_locked(cursor, get_name(&reader), false))
         return no_memory(error);

@@ -14,6 +14,7 @@
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/delay.h"
+#include "store/consume/group_limits.h"
 #include "store/consume/kept.h"
 #include "store/consume/overdue.h"
 #include "store/consume/queue_state.h"
@@ -23,7 +24,6 @@
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/read/seek.h"
-#include "store/topic/watch.h"
 
 /* Single reads are served from memory that one larger read filled. */
 #define READ_AHEAD_BYTES (64u << 10)
@@ -204,7 +204,10 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
 {
     enum walrus_code code;
     run->is_unfinished = false;
-    if (group_is_paused(cursor->group)) {
+    struct walrus_read_limits allowed = *limits;
+    limits = &allowed;
+    if (group_is_paused(cursor->group) ||
+        (group_has_limits(cursor->group) && !limits_allow_locked(cursor, run->purpose == RUN_PEEK, &allowed))) {
         (void)group_cursor_again_locked(cursor); /* a first read creates the cursor at the first retained entry */
         entries_reset(entries);
         *run = (struct cursor_run){
@@ -404,6 +407,8 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
         entries_reset(entries);
     if (code != WALRUS_OK || *again)
         return code;
+    if (group_has_limits(cursor->group))
+        limits_charge_locked(cursor, entries->count);
     cursor->queue.claims_changed = true;
     if (consistency->mode != WALRUS_STRICTLY_AT_ONCE)
         cursor->queue.last_read = (struct walrus_run){run->first, run->after.sequence};
@@ -439,7 +444,7 @@ static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read
                            const struct walrus_consistency *consistency, unsigned flags, struct walrus_entries *entries)
 {
     if (cursor->ahead_next >= cursor->ahead.count || cursor->claims.outstanding.root || group_is_paused(cursor->group) ||
-        !atomic_load_explicit(&cursor->exists, memory_order_relaxed) ||
+        group_has_limits(cursor->group) || !atomic_load_explicit(&cursor->exists, memory_order_relaxed) ||
         atomic_load_explicit(&cursor->topic->first.sequence, memory_order_acquire) !=
             atomic_load_explicit(&cursor->settled_first, memory_order_relaxed))
         return false;
@@ -619,9 +624,8 @@ enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error 
     enum walrus_code code = writable ? checkpoint_low_locked(cursor, error) : WALRUS_OK;
     if (writable && code == WALRUS_OK)
         code = queue_state_save_pending_locked(cursor, error);
-    pthread_mutex_unlock(&cursor->lock);
-    if (given_back)
-        topic_wake(topic);
+    cursor->wake_due |= given_back;
+    group_cursor_unlock(cursor);
     group_cursor_close(handle);
     return code;
 }

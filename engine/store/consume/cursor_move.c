@@ -10,7 +10,6 @@
 #include "store/consume/queue_state.h"
 #include "store/consume/schedule.h"
 #include "store/read/seek.h"
-#include "store/topic/watch.h"
 
 /* The outstanding entries that remain stay as they are. */
 static void go_to_locked(struct group_cursor *cursor, const struct walrus_position *to)
@@ -99,9 +98,8 @@ enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, str
     if (code == WALRUS_OK)
         cursor_take_position_locked(cursor, &to);
     cursor_end_taking_away_locked(cursor);
-    pthread_mutex_unlock(&cursor->lock);
-    if (code == WALRUS_OK)
-        topic_wake(cursor->topic);
+    cursor->wake_due |= code == WALRUS_OK;
+    group_cursor_unlock(cursor);
     return code;
 }
 

@@ -9,6 +9,7 @@
 #include "store/consume/activity.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
+#include "store/consume/group_limits.h"
 #include "store/consume/leases.h"
 #include "store/consume/schedule.h"
 #include "store/state/log_state.h"
@@ -229,6 +230,23 @@ enum walrus_code cursors_activity(struct walrus_topic *topic, const char *name, 
         group_cursor_release(cursor);
     }
     return code;
+}
+
+enum walrus_code cursors_limits(struct walrus_topic *topic, const char *name, struct walrus_limits_info *info,
+                                struct walrus_error *error)
+{
+    struct group_cursor *cursor = NULL;
+    enum walrus_code code = find_existing(topic, name, &cursor, error);
+    if (code != WALRUS_OK)
+        return code;
+    *info = (struct walrus_limits_info){0};
+    if (group_has_limits(cursor->group)) {
+        pthread_mutex_lock(&cursor->lock);
+        *info = limits_describe_locked(cursor);
+        pthread_mutex_unlock(&cursor->lock);
+    }
+    group_cursor_release(cursor);
+    return WALRUS_OK;
 }
 
 struct copied_worker {

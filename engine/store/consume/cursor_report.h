@@ -16,9 +16,11 @@ enum walrus_code cursors_backlog(struct walrus_topic *topic, const char *group, 
 enum walrus_code cursors_schedule(struct walrus_topic *topic, const char *group, struct walrus_schedule_info *schedule,
                                   struct walrus_error *error);
 
-/* walrus_cursor_activity() and walrus_workers_list(), likewise. */
+/* walrus_cursor_activity(), walrus_cursor_limits() and walrus_workers_list(), likewise. */
 enum walrus_code cursors_activity(struct walrus_topic *topic, const char *group, struct walrus_activity_info *activity,
                                   struct walrus_error *error);
+enum walrus_code cursors_limits(struct walrus_topic *topic, const char *group, struct walrus_limits_info *info,
+                                struct walrus_error *error);
 enum walrus_code cursors_workers(struct walrus_topic *topic, const char *group,
                                  int (*visit)(const struct walrus_worker *worker, void *context), void *context,
                                  struct walrus_error *error);

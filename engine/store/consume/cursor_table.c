@@ -9,6 +9,7 @@
 #include "store/consume/activity.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_worker.h"
+#include "store/consume/group_limits.h"
 #include "store/consume/leases.h"
 #include "store/consume/offset_notes.h"
 #include "store/consume/queue_state.h"
@@ -191,6 +192,7 @@ void group_cursor_leave(struct walrus_cursor *handle)
         read_ahead_drop(log_read_ahead(topic->log), cursor->piece);
         cursor->piece = NULL;
         pace_reset(&cursor->reservation.pace); /* a program that opens the cursor for each entry reserves nothing */
+        cursor->limits.wake_ns = 0;
         /* With no handle nobody holds anything. A lease that ended, and whose entries went to others, may still be
          * noted; the cursor, too, may go from now on. */
         cursor_worker_note_lease(cursor, NO_LEASE);
@@ -363,6 +365,41 @@ enum walrus_code cursors_delete(struct walrus_topic *topic, const char *name, st
         group_cursor_release(cursor);
     }
     return code;
+}
+
+/* ---- limits ---- */
+
+struct limits_change {
+    struct group *group;
+    bool had_rate;
+};
+
+static enum walrus_code follow_limits(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    const struct limits_change *change = context;
+    struct group_cursor *cursor = cursors_find(topic, change->group);
+    (void)error;
+    if (!cursor)
+        return WALRUS_OK;
+    pthread_mutex_lock(&cursor->lock);
+    limits_follow_change_locked(cursor, change->had_rate);
+    group_cursor_unlock(cursor);
+    group_cursor_release(cursor);
+    return WALRUS_OK;
+}
+
+enum walrus_code cursors_set_limits(struct walrus_log *log, const char *name, const uint32_t *max_running,
+                                    const uint64_t *rate, struct walrus_error *error)
+{
+    struct limits_change change = {.group = group_table_find(log_groups(log), name)};
+    if (!change.group)
+        return group_not_found(name, error);
+    change.had_rate = group_limits(change.group).rate_entries != 0;
+    enum walrus_code code = groups_set_limits(log, name, max_running, rate, error);
+    /* The setting is in force even if its sync has failed. */
+    enum walrus_code followed = topic_table_each(&log->names, follow_limits, &change, code == WALRUS_OK ? error : NULL);
+    group_release(change.group);
+    return code == WALRUS_OK ? followed : code;
 }
 
 /* ---- all of a topic ---- */

@@ -39,6 +39,10 @@ static void end_leases(struct group_cursor *cursor, uint64_t now_ns)
 {
     pthread_mutex_lock(&cursor->lock);
     cursor->wake_due |= lost_jobs_expire(&cursor->lost_jobs, now_ns);
+    if (cursor->limits.wake_ns != 0 && cursor->limits.wake_ns <= now_ns) {
+        cursor->limits.wake_ns = 0;
+        cursor->wake_due = true;
+    }
     group_cursor_follow_clock_locked(cursor);
     cursor->wake_due |= outstanding_expire(&cursor->claims.outstanding, now_ns);
     group_cursor_note_overdue_locked(cursor);
@@ -334,6 +338,8 @@ void cursor_worker_note_leases(struct group_cursor *cursor)
         pthread_mutex_unlock(&cursor->topic->lock);
     }
     uint64_t end_ns = min_u64(outstanding_next_lease_end(set), lost_jobs_next_lease_end(&cursor->lost_jobs));
+    if (cursor->limits.wake_ns != 0)
+        end_ns = min_u64(end_ns, cursor->limits.wake_ns);
     bool follows_clock = set->later_entries > 0 || (set->delayed_entries > 0 && set->has_rescheduled);
     if (follows_clock && !cursor->topic->log->is_replica)
         end_ns = min_u64(end_ns, cursor->schedule.clock_looked_ns + CLOCK_LOOK_NS);

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include <utlist.h>
+
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -54,6 +56,10 @@ void group_cursor_release(struct group_cursor *cursor)
 {
     if (atomic_fetch_sub(&cursor->references, 1) != 1)
         return;
+    pthread_mutex_lock(&cursor->group->limits_lock);
+    if (cursor->limits.prev)
+        DL_DELETE2(cursor->group->limited_cursors, cursor, limits.prev, limits.next);
+    pthread_mutex_unlock(&cursor->group->limits_lock);
     outstanding_clear(&cursor->claims.outstanding);
     queue_stream_close(&log_groups(cursor->topic->log)->queue, cursor->checkpoint.stream);
     walrus_entries_free(&cursor->ahead);
@@ -353,6 +359,10 @@ void group_cursor_unlock(struct group_cursor *cursor)
     if (has_room)
         cursor->schedule.stopped_at_runs = 0;
     note_lag_locked(cursor);
+    if (group_has_limits(cursor->group) && cursor->topic->log->hooks.unlock_limited) {
+        cursor->topic->log->hooks.unlock_limited(cursor, wake);
+        return;
+    }
     pthread_mutex_unlock(&cursor->lock);
     if (wake)
         topic_wake(cursor->topic);

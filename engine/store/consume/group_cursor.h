@@ -153,6 +153,19 @@ struct cursor_activity {
     uint16_t recent_count;
 };
 
+/* See group_limits.h. The times are by group_cursor_clock_ns(). */
+struct cursor_limits {
+    /* limits_lock of the group; changed under the cursor's lock too */
+    struct group_cursor *next, *prev; /* prev NULL: the cursor is not in the group's list yet */
+    uint32_t running;
+    int64_t empty_ns; /* it can lie before the start of the monotonic clock */
+    uint64_t met_ns;  /* when a call last met a limit; 0: never */
+    /* lock of the cursor */
+    int64_t former_empty_ns; /* for limits_refund_locked() */
+    uint64_t wake_ns;        /* the watches are woken then, because a token comes; 0: no call has asked for that */
+    bool has_freed_place;    /* of a full queue; limits_unlock() wakes its watches */
+};
+
 struct group_cursor {
     struct cursor_link link;    /* first, so that the link converts to the cursor */
     struct walrus_topic *topic; /* owns the cursor; handles hold references to the topic */
@@ -201,6 +214,7 @@ struct group_cursor {
     struct cursor_schedule schedule;
     struct lost_jobs lost_jobs;
     struct cursor_activity activity;
+    struct cursor_limits limits;
 
     /* cursor_worker.lock */
     struct group_cursor *queue_next;              /* among those that wait for a checkpoint */

@@ -74,6 +74,8 @@ static void record_of_group(const struct group *group, enum catalog_record_type 
         record->backoff_ms = atomic_load(&group->backoff_ms);
         record->is_ordered = group_is_ordered(group);
         record->is_paused = group_is_paused(group);
+        record->max_running = atomic_load(&group->max_running);
+        record->rate = atomic_load(&group->rate);
     }
     if (type == CATALOG_GROUP_CHANGED && group->queue) {
         record->job_timeout_ms = group->queue->job_timeout_ms;
@@ -102,7 +104,17 @@ static bool copy_queue_settings(uint32_t job_timeout_ms, uint32_t max_deliveries
 
 static bool has_queue_rules(const struct group *group)
 {
-    return group->queue || atomic_load(&group->backoff_ms) != 0 || group_is_ordered(group) || group_is_paused(group);
+    return group->queue || atomic_load(&group->backoff_ms) != 0 || group_is_ordered(group) || group_is_paused(group) ||
+           group_has_limits(group);
+}
+
+static void take_job_rules(struct group *group, const struct catalog_record *record)
+{
+    atomic_store(&group->backoff_ms, record->backoff_ms);
+    atomic_store(&group->is_ordered, record->is_ordered != 0);
+    atomic_store(&group->is_paused, record->is_paused != 0);
+    atomic_store(&group->max_running, record->max_running);
+    atomic_store(&group->rate, record->rate >> 32 != 0 && (uint32_t)record->rate != 0 ? record->rate : 0);
 }
 
 void group_queue_settings(struct group_table *table, const struct group *group, struct walrus_queue_settings *settings)
@@ -150,6 +162,7 @@ void group_release(struct group *group)
     if (atomic_fetch_sub(&group->references, 1) != 1)
         return;
     pthread_mutex_destroy(&group->commit_lock);
+    pthread_mutex_destroy(&group->limits_lock);
     free(group->queue);
     free(group);
 }
@@ -238,6 +251,7 @@ static struct group *add_locked(struct group_table *table, const char *name, uin
         return NULL;
     }
     pthread_mutex_init(&group->commit_lock, NULL);
+    pthread_mutex_init(&group->limits_lock, NULL);
     table->count++;
     (void)count_use(table, group, true, 0);
     return group;
@@ -350,13 +364,12 @@ static enum walrus_code take_changed(struct group_table *table, struct group *gr
     const char *dead_letter = name_check(record->name) == NAME_OK ? record->name : "";
     if (!copy_queue_settings(record->job_timeout_ms, record->max_deliveries, dead_letter, &queue))
         return no_memory(error);
-    /* A rewritten catalog needs one such record for the queue settings too. */
-    *dead += has_queue_rules(group) || (!queue && record->backoff_ms == 0 && !record->is_ordered && !record->is_paused);
-    atomic_store(&group->is_paused, record->is_paused != 0);
-    atomic_store(&group->is_ordered, record->is_ordered != 0);
-    atomic_store(&group->backoff_ms, record->backoff_ms);
+    const bool had_rules = has_queue_rules(group);
+    take_job_rules(group, record);
     free(group->queue);
     group->queue = queue;
+    /* A rewritten catalog needs one such record for the queue settings too. */
+    *dead += had_rules || !has_queue_rules(group);
     atomic_store(&group->consistency, consistency_of_record(record));
     set_has_stood_locked(table, group, record->has_stood);
     return WALRUS_OK;
@@ -517,6 +530,8 @@ struct job_rules {
     const uint32_t *backoff_ms;
     const bool *is_ordered;
     const bool *is_paused;
+    const uint32_t *max_running;
+    const uint64_t *rate;
 };
 
 static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, struct job_rules rules,
@@ -533,13 +548,12 @@ static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, 
         record.backoff_ms = rules.backoff_ms ? *rules.backoff_ms : record.backoff_ms;
         record.is_ordered = rules.is_ordered ? *rules.is_ordered : record.is_ordered;
         record.is_paused = rules.is_paused ? *rules.is_paused : record.is_paused;
+        record.max_running = rules.max_running ? *rules.max_running : record.max_running;
+        record.rate = rules.rate ? *rules.rate : record.rate;
         code = catalog_append(&log->catalog, &record, &ticket, error);
     }
-    if (code == WALRUS_OK) {
-        atomic_store(&group->backoff_ms, record.backoff_ms);
-        atomic_store(&group->is_ordered, record.is_ordered != 0);
-        atomic_store(&group->is_paused, record.is_paused != 0);
-    }
+    if (code == WALRUS_OK)
+        take_job_rules(group, &record);
     pthread_mutex_unlock(&table->lock);
     if (code == WALRUS_OK)
         code = catalog_wait(&log->catalog, ticket, error);
@@ -573,6 +587,12 @@ enum walrus_code groups_set_ordered(struct walrus_log *log, const char *name, bo
 enum walrus_code groups_set_paused(struct walrus_log *log, const char *name, bool is_paused, struct walrus_error *error)
 {
     return set_job_rules(log, name, (struct job_rules){.is_paused = &is_paused}, error);
+}
+
+enum walrus_code groups_set_limits(struct walrus_log *log, const char *name, const uint32_t *max_running,
+                                   const uint64_t *rate, struct walrus_error *error)
+{
+    return set_job_rules(log, name, (struct job_rules){.max_running = max_running, .rate = rate}, error);
 }
 
 enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct group **deleted,

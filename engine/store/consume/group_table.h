@@ -15,12 +15,13 @@
 
 #include <uthash.h>
 
-#include <walrus/walrus.h>
+#include <walrus/walrus_jobs.h>
 
 #include "format/catalog_record.h"
 #include "store/queue/queue_file.h"
 
 struct catalog;
+struct group_cursor;
 struct walrus_log;
 
 #define DEFAULT_GROUP_ID UINT64_C(0)
@@ -34,11 +35,15 @@ struct group {
     _Atomic uint32_t backoff_ms;  /* 0: none; changed under the table's lock */
     _Atomic bool is_ordered;      /* changed under the table's lock */
     _Atomic bool is_paused;       /* likewise */
+    _Atomic uint32_t max_running; /* likewise; 0: no limit */
+    _Atomic uint64_t rate;        /* likewise; as in a catalog record */
     _Atomic bool deleted;
     bool is_temporary;             /* constant: a commit made it */
     _Atomic uint32_t handle_count; /* on all topics, with those that are being opened; a commit's do not count */
     _Atomic bool is_committing;    /* changed under commit_lock */
     pthread_mutex_t commit_lock;   /* held over a commit; before all other locks */
+    pthread_mutex_t limits_lock;   /* no other lock is taken under it */
+    struct group_cursor *limited_cursors; /* guarded by limits_lock (group_limits.h) */
     uint64_t cursor_count; /* of topics on which it stands; guarded by use_lock of the table */
     bool counts;           /* likewise: it is not "default", and not dropped */
     bool has_stood;        /* likewise: on a topic, which is on record; changed under the table's lock, too */
@@ -59,6 +64,19 @@ static inline bool group_is_paused(const struct group *group)
 static inline bool group_is_ordered(const struct group *group)
 {
     return atomic_load_explicit(&group->is_ordered, memory_order_relaxed);
+}
+
+static inline struct walrus_limits group_limits(const struct group *group)
+{
+    const uint64_t rate = atomic_load_explicit(&group->rate, memory_order_relaxed);
+    return (struct walrus_limits){atomic_load_explicit(&group->max_running, memory_order_relaxed),
+                                  (uint32_t)(rate >> 32), (uint32_t)rate};
+}
+
+static inline bool group_has_limits(const struct group *group)
+{
+    const struct walrus_limits limits = group_limits(group);
+    return (limits.max_running | limits.rate_entries) != 0;
 }
 
 struct cursor_key {
@@ -141,6 +159,9 @@ enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
 enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
                                     struct walrus_error *error);
 enum walrus_code groups_set_paused(struct walrus_log *log, const char *name, bool is_paused, struct walrus_error *error);
+/* NULL leaves a limit as it is. */
+enum walrus_code groups_set_limits(struct walrus_log *log, const char *name, const uint32_t *max_running,
+                                   const uint64_t *rate, struct walrus_error *error);
 /* The caller must then end the order of the group's cursors, if it is off. */
 enum walrus_code groups_set_ordered(struct walrus_log *log, const char *name, bool is_ordered,
                                     struct walrus_error *error);

@@ -15,6 +15,7 @@ store_sources += files(
   'delay.c',
   'first_delivery.c',
   'group_cursor.c',
+  'group_limits.c',
   'group_table.c',
   'kept.c',
   'leases.c',

@@ -16,6 +16,7 @@
 #include "io/lock_file.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/cursor_worker.h"
+#include "store/consume/group_limits.h"
 #include "store/consume/group_table.h"
 #include "store/consume/overdue.h"
 #include "store/consume/read_ahead.h"
@@ -278,7 +279,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     }
     made->io = made->small_io = io;
     made->is_replica = is_replica;
-    made->hooks = (struct log_hooks){detach_topic, topic_consumed_locked, make_writable};
+    made->hooks = (struct log_hooks){detach_topic, topic_consumed_locked, make_writable, limits_unlock};
     pthread_mutex_init(&made->thaw_lock, NULL);
     made->options = *options;
     made->options.data_dir = made->options.instance_key = NULL;

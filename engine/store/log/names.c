@@ -552,6 +552,8 @@ static enum walrus_code grow_locked(struct walrus_log *log, const char *name, ui
     if (code == WALRUS_OK) {
         node->partitions = partitions;
         node->unrecorded = false;
+        for (const struct table_node *child = node->children; child; child = child->next)
+            atomic_store(&child->topic->partition_of, node->id);
     }
     return code;
 }

@@ -96,6 +96,7 @@ static enum walrus_code finish_locked(struct walrus_log *log, struct split *spli
     table_unindex(&log->names, node);
     node->topic = NULL;
     node->id = record->namespace_id;
+    atomic_store(&split->first->topic->partition_of, node->id);
     node->attributes = (struct walrus_attributes){record->mode, record->uid, record->gid};
     node->partitions = record->partitions;
     node->created_ns = record->time_ns;

@@ -124,6 +124,7 @@ struct log_hooks {
     void (*detach_topic)(struct walrus_topic *topic); /* frees its cursors and watches; NULL in an inspection */
     bool (*consumed_locked)(const struct walrus_topic *topic, uint64_t *sequence); /* topic_consumed_locked() */
     void (*make_writable)(struct walrus_log *log);                                 /* ends awaits_change */
+    void (*unlock_limited)(struct group_cursor *cursor, bool wakes_topic);         /* limits_unlock() */
 };
 
 struct walrus_log {

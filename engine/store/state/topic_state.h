@@ -215,6 +215,7 @@ struct walrus_topic {
     _Atomic bool refuses;                 /* after a failed sync: no appends until the log is opened anew */
     _Atomic(struct watch_list *) watches; /* NULL until somebody watches; set under the lock (watch.h) */
     _Atomic uint64_t sync;                /* topic_own_sync(); changed under the names lock */
+    _Atomic uint64_t partition_of;        /* the id of its partitioned namespace, or 0; changed under the names lock */
 
     _Atomic uint64_t block_span_ns; /* under an age limit, a block takes entries for only so long; else 0 */
     struct topic_expired expired_by_open;

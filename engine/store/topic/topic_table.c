@@ -148,6 +148,8 @@ bool table_add(struct topic_table *table, struct table_node *parent, struct tabl
     DL_APPEND(parent->children, node);
     note_change(parent, node->topic ? node->topic->created_ns : node->created_ns);
     if (node->topic)
+        atomic_store(&node->topic->partition_of, parent->partitions != 0 ? parent->id : 0);
+    if (node->topic)
         table->topic_count++;
     else
         table->namespace_count++;

@@ -23,6 +23,7 @@ struct replica {
     struct walrus_entries entries;
     bool schedules; /* its entries have keys and due times */
     bool has_level_5;
+    bool has_limits;
 };
 
 /* Everything that a caller sees of one call. */
@@ -85,6 +86,11 @@ static enum walrus_code rare_call(struct replica *replica, size_t index, uint64_
     uint64_t kind = random_next(&random) % 22;
     if (kind == 21 && replica->schedules)
         return walrus_group_set_ordered(replica->log, NULL, random_next(&random) % 4 != 0, NULL);
+    if (replica->has_limits && kind % 10 == 9) {
+        const uint32_t most = random_next(&random) % 5;
+        return kind == 9 ? walrus_group_set_max_running(replica->log, NULL, most, NULL)
+                         : walrus_group_set_rate(replica->log, NULL, most * 3, most != 0 ? 30 : 0, NULL);
+    }
     if (kind >= 20)
         return walrus_group_set_backoff(replica->log, NULL, random_next(&random) % 3 * 4, NULL);
     if (kind < 1)
@@ -183,6 +189,7 @@ static void look(struct replica *replica, uint64_t later_ns)
     (void)state_of(replica->topic);
     (void)walrus_cursor_schedule(replica->topic, NULL, &(struct walrus_schedule_info){0}, NULL);
     OK(walrus_cursor_read(replica->handles[0], &one, WALRUS_PEEK, &replica->entries, &failure));
+    (void)walrus_cursor_limits(replica->topic, NULL, &(struct walrus_limits_info){0}, NULL);
     walrus_stamp_use(before);
 }
 
@@ -198,7 +205,7 @@ static void assert_same_state(struct replica replicas[2])
     free(bytes[1]);
 }
 
-static void compare_replicas(struct temp_log *temp, bool schedules, bool has_level_5)
+static void compare_replicas(struct temp_log *temp, bool schedules, bool has_level_5, bool has_limits)
 {
     struct replica replicas[2];
     struct walrus_stamp stamp = {.time_ns = 1000 * MS};
@@ -207,6 +214,7 @@ static void compare_replicas(struct temp_log *temp, bool schedules, bool has_lev
     for (size_t i = 0; i < 2; i++) {
         replicas[i] = (struct replica){.options = temp->options, .disk = memory_disk_create(), .schedules = schedules};
         replicas[i].has_level_5 = has_level_5;
+        replicas[i].has_limits = has_limits;
         replicas[i].options.block_bytes_max = i == 0 ? 1u << 20 : 4096;
         open_replica(&replicas[i]);
         struct walrus_topic *dead = NULL; /* so that the name below it is refused from the start */
@@ -240,17 +248,22 @@ static void compare_replicas(struct temp_log *temp, bool schedules, bool has_lev
 
 static void replicas_agree(void **state)
 {
-    compare_replicas(*state, false, false);
+    compare_replicas(*state, false, false, false);
 }
 
 static void replicas_agree_on_keys_and_due_times(void **state)
 {
-    compare_replicas(*state, true, false);
+    compare_replicas(*state, true, false, false);
 }
 
 static void replicas_agree_on_overdue_jobs(void **state)
 {
-    compare_replicas(*state, true, true);
+    compare_replicas(*state, true, true, false);
+}
+
+static void replicas_agree_on_limits(void **state)
+{
+    compare_replicas(*state, true, true, true);
 }
 
 static void only_a_stamp_at_the_newest_level_moves_an_overdue_job(void **state)
@@ -525,6 +538,7 @@ int main(void)
     const struct CMUnitTest tests[] = {LOG_TEST(replicas_agree),
                                        LOG_TEST(replicas_agree_on_keys_and_due_times),
                                        LOG_TEST(replicas_agree_on_overdue_jobs),
+                                       LOG_TEST(replicas_agree_on_limits),
                                        LOG_TEST(only_a_stamp_at_the_newest_level_moves_an_overdue_job),
                                        LOG_TEST(a_replica_moves_the_job_of_a_closed_handle_after_ten_minutes),
                                        LOG_TEST(overdue_jobs_arrive_in_the_order_of_their_topics),

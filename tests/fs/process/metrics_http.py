@@ -28,6 +28,7 @@ PARTITIONS = {'walrus_shard_partition_cursors{instance="a",topic="t/0",parent="t
               'walrus_group_cursor{instance="b",topic="t/1",group="g"}': "1x90"}
 REFUSING = 'walrus_topic_attention{topic="t",reason="refuses appends"}'
 LETTERS = 'walrus_topic_attention{topic="t",reason="dead letters"}'
+LIMITED = {'walrus_group_condition{condition="limited"}': "1x90"}
 ALERTS = {
     "WalrusGroupUnused": (UNUSED, {**UNUSED, **FORMER, 'walrus_shard_copies{instance="a",shard="1"}': "1x90"}),
     "WalrusPartitionsUnread": ({"walrus_missing_cursors": "2x90"}, {"walrus_missing_cursors": "0x50 2x40"}),
@@ -50,7 +51,10 @@ ALERTS = {
     "WalrusNoLeader": ({"walrus_cluster_has_leader": "1x80 0x10"}, {"walrus_cluster_has_leader": "1x89 0"}),
     "WalrusReplicationLag": ({"walrus_cluster_replication_lag_entries": "5000x90"},
                              {"walrus_cluster_replication_lag_entries": "0x89 5000"}),
-    "WalrusLagOld": ({"walrus_group_lag_seconds": "0+60x90"}, {"walrus_group_lag_seconds": "600x90"}),
+    "WalrusLagOld": ({"walrus_group_lag_seconds": "0+60x90"}, {"walrus_group_lag_seconds": "600x90"},
+                     {"walrus_group_lag_seconds": "0+60x90", **LIMITED}),
+    "WalrusLimitTooLow": ({"walrus_group_lag_entries": "0+1x90", **LIMITED}, {"walrus_group_lag_entries": "0+1x90"},
+                          {"walrus_group_lag_entries": "900-1x90", **LIMITED}),
     "WalrusManyJobsDelayed": ({"walrus_group_delayed_entries": "5000x90", "walrus_group_due_later_entries": "0x90"},
                               {"walrus_group_delayed_entries": "5000x90",
                                "walrus_group_due_later_entries": "5000x85 0x5"}),
@@ -192,7 +196,7 @@ class Prometheus(MetricsTest):
                   "promql_expr_test": [{
                       "expr": f'count(ALERTS{{alertname="{alert}",alertstate="firing"}}) or vector(0)',
                       "eval_time": "90m", "exp_samples": [{"labels": "{}", "value": count}]}]}
-                 for alert, cases in ALERTS.items() for count, series in zip((1, 0), cases)]
+                 for alert, cases in ALERTS.items() for count, series in zip((1, 0, 0), cases)]
         (self.work / "tests.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": tests}))
         self.promtool("check", "rules", RULES)
         self.promtool("test", "rules", self.work / "tests.yml")

@@ -53,6 +53,11 @@ static void test_workers_are_stuck_when_they_take_nothing(void **state)
     EXPECT("behind", QUIET_FOR(29), .backlog.lag_ns = SECONDS(61));
     EXPECT("working", QUIET_FOR(999), .backlog.lag_ns = SECONDS(1)); /* the first job after a calm night */
     EXPECT("behind", QUIET_FOR(999), .backlog.lag_ns = SECONDS(999), .schedule.is_at_limit = true);
+    EXPECT("limited", QUIET_FOR(999), .backlog.lag_ns = SECONDS(999), .limits.is_limited = true);
+    EXPECT("idle", .activity.workers = 1, .limits.is_limited = true);
+    EXPECT("no workers", .cursor.lag_entries = 1, .limits.is_limited = true);
+    EXPECT("stuck", .cursor.lag_entries = 2, .queue = {.in_flight = 1, .oldest_age_ns = SECONDS(31)},
+           .activity.workers = 1, .limits.is_limited = true);
 #define ONE_IS_DUE_LATER .cursor.lag_entries = 2, .backlog = {SECONDS(999), .delayed_entries = 1}
     EXPECT("behind", ONE_IS_DUE_LATER, .activity.workers = 1, .ready_ns = SECONDS(61));
     EXPECT("working", ONE_IS_DUE_LATER, .activity = {.workers = 1, .quiet_ns = SECONDS(999)}, .ready_ns = SECONDS(1));

@@ -59,6 +59,8 @@ static size_t bytes_of_type(const struct rule *rule)
     switch (rule->type) {
     case RULE_SWITCH:
         return sizeof(bool);
+    case RULE_RATE:
+        return sizeof(uint64_t);
     case RULE_TOPIC_NAME:
         return WALRUS_NAME_MAX + 1;
     case RULE_SYNC:
@@ -102,7 +104,8 @@ static void test_tagged_rows_reach_the_engine(void **state)
         const struct rule *rule = group_rule_of_tag(row);
         assert_non_null(rule);
         assert_int_equal(rule->set_switch != NULL && rule->get_switch != NULL, rule->type == RULE_SWITCH);
-        assert_int_equal(rule->set_number != NULL && rule->get_number != NULL, rule->type != RULE_SWITCH);
+        assert_int_equal(rule->set_number != NULL && rule->get_number != NULL,
+                         rule->type != RULE_SWITCH && rule->type != RULE_RATE);
         assert_true(row < GROUP_FIRST_TAGGED_RULE || rule->level >= operation_of(MUTATION_GROUP_SET_RULE)->level);
     }
     assert_int_equal(TOPIC_RULE_FIRST_TAGGED, 4);
