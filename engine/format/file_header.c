@@ -52,7 +52,7 @@ enum file_header_verdict file_header_decode(const uint8_t bytes[FILE_HEADER_BYTE
     header->created_ns = load_le64(bytes + AT_CREATED_NS);
     header->file_bytes = load_le64(bytes + AT_FILE_BYTES);
     if (load_le16(bytes + AT_VERSION) != FORMAT_VERSION || load_le16(bytes + AT_HEADER_BYTES) != FILE_HEADER_BYTES ||
-        (header->incompatible & ~FORMAT_KNOWN) != 0)
+        (header->incompatible & ~(FORMAT_KNOWN | (kind == FILE_JOURNAL ? FORMAT_ROUNDS : 0))) != 0)
         return FILE_HEADER_VERSION;
     return FILE_HEADER_OK;
 }

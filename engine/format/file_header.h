@@ -17,6 +17,7 @@
 #define FORMAT_METADATA 0x8u /* incompatible: the log of a catalog with this may have entries with metadata */
 #define FORMAT_PARTITIONS 0x10u /* incompatible: a catalog with this may have namespaces with partitions */
 #define FORMAT_PACKS 0x20u /* incompatible: the log of a catalog with this may have packs, in segment files with this */
+#define FORMAT_ROUNDS 0x40u /* incompatible, and known only in a journal: it may have frames of rounds */
 #define FORMAT_INCOMPATIBLE (FORMAT_SHARED_BATCHES | FORMAT_JOURNAL) /* what every new file has */
 #define FORMAT_KNOWN (FORMAT_INCOMPATIBLE | FORMAT_UNLINKED | FORMAT_METADATA | FORMAT_PARTITIONS | FORMAT_PACKS)
 
@@ -29,7 +30,7 @@ struct file_header {
     uint32_t compatible;
     uint32_t incompatible;
     uint64_t log_id;  /* the same in every file of a log: a file from elsewhere is noticed */
-    uint64_t file_id; /* segment: its number; journal: random; else 0 */
+    uint64_t file_id; /* segment: its number; journal: random; queue file: its edition; else 0 */
     uint64_t created_ns;
     uint64_t file_bytes; /* journal: of the whole file, which never changes; else, and where it is not said, 0 */
 };

@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "format/record_header.h"
 
 enum {
     AT_CRC = 0,
@@ -16,6 +17,8 @@ enum {
 enum {
     AT_OFFSET = 0,
     AT_LENGTH = 8,
+    AT_IS_OF_QUEUE = 12,
+    AT_FILE_ID = 16,
 };
 
 void journal_range_encode(const struct journal_range *range, uint8_t bytes[JOURNAL_RANGE_BYTES])
@@ -25,14 +28,42 @@ void journal_range_encode(const struct journal_range *range, uint8_t bytes[JOURN
     store_le32(bytes + AT_LENGTH, range->length);
 }
 
+void journal_round_range_encode(const struct journal_range *range, uint8_t bytes[JOURNAL_ROUND_RANGE_BYTES])
+{
+    journal_range_encode(range, bytes);
+    store_le32(bytes + AT_IS_OF_QUEUE, range->is_of_queue);
+    store_le64(bytes + AT_FILE_ID, range->file_id);
+}
+
+bool journal_range_holds_records(const uint8_t *bytes, uint32_t length)
+{
+    uint64_t at = 0;
+    do {
+        const uint8_t *record = bytes + at;
+        if (length - at < RECORD_HEADER_BYTES || !record_header_plausible(record))
+            return false;
+        uint64_t words = record[RECORD_AT_EXTENSION_WORDS] | (unsigned)record[RECORD_AT_FLAGS] >> RECORD_FLAG_BITS << 8;
+        uint64_t content = load_le32(record + RECORD_AT_PAYLOAD_BYTES) + words * 8;
+        if (content > length - at - RECORD_HEADER_BYTES ||
+            load_le32(record + RECORD_AT_PAYLOAD_CRC) != crc32c(0, record + RECORD_HEADER_BYTES, content))
+            return false;
+        at += record_bytes(content);
+    } while (at < length);
+    return true;
+}
+
 bool journal_range_next(const struct journal_frame *frame, const uint8_t *bytes, uint32_t *at,
                         struct journal_range *range)
 {
-    if (frame->bytes - *at < JOURNAL_RANGE_BYTES)
+    const bool is_round = frame->segment_id == JOURNAL_ROUND;
+    const uint32_t header_bytes = is_round ? JOURNAL_ROUND_RANGE_BYTES : JOURNAL_RANGE_BYTES;
+    if (frame->bytes - *at < header_bytes)
         return false;
     range->offset = load_le64(bytes + *at + AT_OFFSET);
     range->length = load_le32(bytes + *at + AT_LENGTH);
-    *at += JOURNAL_RANGE_BYTES;
+    range->is_of_queue = is_round && load_le32(bytes + *at + AT_IS_OF_QUEUE) != 0;
+    range->file_id = is_round ? load_le64(bytes + *at + AT_FILE_ID) : frame->segment_id;
+    *at += header_bytes;
     return range->length <= frame->bytes - *at;
 }
 

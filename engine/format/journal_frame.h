@@ -12,6 +12,8 @@
 #define JOURNAL_FRAME_ALIGNMENT 4096u
 #define JOURNAL_FRAME_HEADER_BYTES 32u
 #define JOURNAL_RANGE_BYTES 16u /* before the bytes of each range */
+#define JOURNAL_ROUND_RANGE_BYTES 24U /* likewise in the frame of a round, whose ranges name their files */
+#define JOURNAL_ROUND 0U              /* the segment id of such a frame */
 #define JOURNAL_FRAME_MAX ((uint32_t)1 << 17)
 
 /* Which journal of which log: what is left of an earlier one never passes for a frame of this. Each frame says it, too,
@@ -27,13 +29,19 @@ struct journal_frame {
     uint32_t bytes; /* of the header and all that follows */
 };
 
-/* Bytes of the segment file, which follow. */
+/* Whole records of a file, which follow. */
 struct journal_range {
     uint64_t offset;
     uint32_t length;
+    bool is_of_queue;
+    uint64_t file_id; /* as in the file's header */
 };
 
 void journal_range_encode(const struct journal_range *range, uint8_t bytes[JOURNAL_RANGE_BYTES]);
+void journal_round_range_encode(const struct journal_range *range, uint8_t bytes[JOURNAL_ROUND_RANGE_BYTES]);
+
+/* Whether the bytes are records of a segment file, each with the right checksum of its content. */
+bool journal_range_holds_records(const uint8_t *bytes, uint32_t length);
 
 /* The range at *at of a frame that holds, whose bytes stand there afterwards. False: there is none any more. */
 bool journal_range_next(const struct journal_frame *frame, const uint8_t *bytes, uint32_t *at,

@@ -5,8 +5,8 @@
  *   crash_explorer [--states N] [--seconds T] [--seed S] [--crashes N] [--faults PERCENT] [--atomic-sectors] [--queue]
  *   crash_explorer --break sync|sync-first|sync-retry|dirsync|reorder|commit-mark|sync-order|cursor-before-data|
  *                          shared-ring|shared-sync|clean-state-kept|mark-before-sync|blocks-before-head|group|taken|
- *                          journal-sync|journal-reused|journal-kept|read-errors|gaps|move|counts|keys|
- *                          pack-data|pack-header|pack-sync|twins-kept [...]
+ *                          journal-sync|journal-reused|journal-kept|round-sync|read-errors|gaps|move|counts|keys|
+ *                          reservation|pack-data|pack-header|pack-sync|twins-kept [...]
  *   crash_explorer --script S [--operation K] [--crash C] [--kill]     one script, as a finding names it
  *
  * With --queue most calls take, acknowledge and move jobs. With --metadata half of the entries have a key and headers.
@@ -66,6 +66,7 @@ static bool break_something(struct script_plan *plan, const char *what)
         {"blocks-before-head", &store_sabotage.blocks_before_head},
         {"journal-sync", &store_sabotage.journal_unsynced},
         {"journal-reused", &store_sabotage.journal_reused_early},
+        {"round-sync", &store_sabotage.round_unsynced},
         {"journal-kept", &store_sabotage.journal_kept},
         {"cursor-before-data", &store_sabotage.cursor_before_data},
         {"read-errors", &store_sabotage.errors_are_nothing},
@@ -73,6 +74,7 @@ static bool break_something(struct script_plan *plan, const char *what)
         {"move", &store_sabotage.move_unannounced},
         {"keys", &store_sabotage.keys_forgotten},
         {"counts", &store_sabotage.counts_unwritten},
+        {"reservation", &store_sabotage.deliveries_unreserved},
         {"positions-ignored", &store_sabotage.positions_ignored},
         {"positions-trusted", &store_sabotage.positions_outlive_cache},
         {"reserve-size", &store_sabotage.reserves_too_much},

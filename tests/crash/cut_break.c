@@ -9,7 +9,7 @@ const char *const cut_break_names = "sync, sync-first, sync-retry, flusher, lazy
                                     "positions-lost, reserve-unagreed"
 #ifdef WALRUS_SABOTAGE
                                     ", commit-mark, sync-order, cursor-before-data, shared-ring, shared-sync, "
-                                    "mark-before-sync, taken, positions-trusted, reservation"
+                                    "mark-before-sync, taken, positions-trusted, reservation, round-sync"
 #endif
     ;
 
@@ -96,6 +96,7 @@ bool cut_break(const char *what)
         {"shared-ring", &store_sabotage.no_ring_check},
         {"shared-sync", &store_sabotage.shared_parts_alone},
         {"mark-before-sync", &store_sabotage.mark_before_sync},
+        {"round-sync", &store_sabotage.round_unsynced},
         {"taken", &store_sabotage.taken_is_done},
         {"positions-trusted", &store_sabotage.positions_outlive_cache},
         {"reservation", &store_sabotage.deliveries_unreserved},

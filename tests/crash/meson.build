@@ -95,8 +95,10 @@ foreach broken : ['keys', 'gaps']
   test('crash states of jobs, control, broken ' + broken, sabotaged_explorer, args: ['--jobs', '--break', broken, '--seed', '1'],
     suite: ['plain', 'slow'], timeout: 120)
 endforeach
-test('crash states of results, control, broken move', sabotaged_explorer, args: ['--once', '--break', 'move', '--seed', '1'],
-  suite: ['plain', 'slow'], timeout: 120)
+foreach broken : ['move', 'round-sync', 'journal-reused']
+  test('crash states of results, control, broken ' + broken, sabotaged_explorer, args: ['--once', '--break', broken, '--seed', '1'],
+    suite: ['plain', 'slow'], timeout: 120)
+endforeach
 foreach broken : [['pack-data', '3'], ['pack-header', '1'], ['pack-sync', '1'], ['twins-kept', '1']]
   test('crash states of packs, control, broken ' + broken[0], sabotaged_explorer,
     args: ['--packs', '--crashes', '1', '--break', broken[0], '--seed', broken[1]], suite: ['plain', 'slow'], timeout: 120)
@@ -143,6 +145,17 @@ endforeach
 test('power cuts, control, broken flusher', power_cut,
   args: ['--break', 'flusher', '--sync', 'every', '--through', 'library', '--cuts', '2000', '--seed', '1'],
   suite: ['plain', 'slow'], is_parallel: false, timeout: 300)
+
+# The same for new jobs that workers finish with results.
+power_cut_jobs_sources = files('cut_disk.c', 'cut_jobs.c', 'cut_process.c', 'cut_volatile.c', 'power_cut_jobs.c')
+power_cut_jobs = executable('power_cut_jobs', power_cut_jobs_sources, 'cut_break.c', include_directories: test_includes,
+  dependencies: [walrus_dep])
+sabotaged_power_cut_jobs = executable('power_cut_jobs_sabotaged', 'cut_break.c',
+  objects: power_cut_jobs.extract_objects(power_cut_jobs_sources), kwargs: sabotaged)
+test('power cuts of jobs with results', power_cut_jobs, args: ['--cuts', '24'], suite: 'plain', timeout: 120)
+test('kills of jobs with results', power_cut_jobs, args: ['--kill', '--cuts', '24'], suite: 'plain', timeout: 120)
+test('power cuts of jobs with results, control, broken round-sync', sabotaged_power_cut_jobs,
+  args: ['--break', 'round-sync', '--cuts', '600', '--seed', '1'], suite: ['plain', 'slow'], timeout: 120)
 
 # The rigs of tests/support/real_disk.py. What their controls preload has no place before a sanitizer's library.
 real_disk_programs = get_option('mount') and get_option('tools') and get_option('b_sanitize') == 'none' ? [walrusfs, walrus_tool] : []

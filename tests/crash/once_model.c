@@ -189,13 +189,26 @@ static bool finish(struct once_model *model)
     const size_t count = draw_entries(model, numbers, targets);
     for (size_t i = 0; i < count; i++)
         results[i] = (struct walrus_result){names[targets[i]], {&numbers[i], sizeof *numbers}};
-    if (run_count == 1 && random_percent(&model->random, 50))
+    const bool is_started = run_count == 1 && random_percent(&model->random, 50);
+    if (is_started)
         (void)walrus_cursor_finish_start(model->cursor, runs[0], results, count, NULL);
-    (void)succeeds(model, walrus_cursor_finish(model->cursor, runs, run_count, results, count, &failure));
+    if (!is_started && run_count == 1 && count == 0 && model->journal_bytes > 0)
+        (void)succeeds(model, walrus_cursor_acknowledge(model->cursor, runs[0].first, 1, &failure));
+    else
+        (void)succeeds(model, walrus_cursor_finish(model->cursor, runs, run_count, results, count, &failure));
     for (size_t i = 0; i < run_count; i++)
         model->jobs[runs[i].first] = ONCE_FINISHED;
     model->results += count;
     return true;
+}
+
+/* A worker that keeps up with its queue, so that its job is not durable yet. */
+static bool finish_new_job(struct once_model *model)
+{
+    const uint16_t number = (uint16_t)random_below(&model->random, FEW_NUMBERS);
+    append_numbers(model, model->topics, &number, 1, false);
+    (void)take(model);
+    return finish(model);
 }
 
 static bool trim(struct once_model *model)
@@ -255,7 +268,8 @@ void once_model_call(struct once_model *model)
     while (drawn >= calls[i].share)
         drawn -= calls[i++].share;
     model->call = calls[i].name;
-    end_call(model, calls[i].call(model));
+    const bool adds_job = calls[i].call == finish && model->journal_bytes > 0 && drawn % 2 == 0;
+    end_call(model, adds_job ? finish_new_job(model) : calls[i].call(model));
 }
 
 void once_model_probe(struct once_model *model)
@@ -278,6 +292,7 @@ static bool open_log(struct once_model *model, struct memory_disk *disk)
                                            .consistency.mode = WALRUS_STRICTLY_AT_ONCE,
                                            .retention.mode = WALRUS_RETAIN_ALL,
                                            .batch_entries_max = WALRUS_BATCH_ENTRIES_MAX,
+                                           .journal_bytes = model->journal_bytes,
                                            .segment_bytes = 64 << 10,
                                            .block_bytes_max = 16 << 10};
     model->log = NULL;
@@ -296,6 +311,8 @@ static bool open_log(struct once_model *model, struct memory_disk *disk)
 void once_model_begin(struct once_model *model, struct memory_disk *disk, uint64_t seed)
 {
     *model = (struct once_model){.random = {seed}, .call = "begin"};
+    /* Most logs have a journal, which is so small that it begins anew every few rounds. */
+    model->journal_bytes = seed % 4 == 1 ? 0 : (2 + seed / 4 % 12) * 4096;
     if (!open_log(model, disk))
         return;
     set_unique(model, &model->topics[2], true);

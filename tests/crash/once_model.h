@@ -39,6 +39,7 @@ struct once_model {
     struct random_source random;
     struct walrus_stamp stamp;
     uint16_t hour;
+    uint64_t journal_bytes;
     struct walrus_log *log;
     struct walrus_cursor *cursor;
     const char *call;

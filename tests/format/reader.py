@@ -24,6 +24,7 @@ KINDS = ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK = 1, 2, 3, 4
 IN_BATCH, IN_SHARED_BATCH, HAS_METADATA, LAG_UNKNOWN = 1, 2, 4, 255
 EXTENSION_MAX = 65528
 SHARED_BATCHES, JOURNAL, UNLINKED, METADATA, PARTITIONS, PACKS = 1, 2, 4, 8, 16, 32  # incompatible features
+ROUNDS = 64  # likewise, and known only in a journal
 KNOWN_FEATURES = SHARED_BATCHES | JOURNAL | UNLINKED | METADATA | PARTITIONS | PACKS
 NAMESPACE_CREATED, NAMESPACE_REMOVED, NODE_CHANGED, FIELD_PARTITIONS, FIELD_TEMPORARY = 3, 4, 5, 24, 25
 FIELD_ORDERED = 26
@@ -71,7 +72,8 @@ class File:
         self.stated = self.log_id, found_id
         if file_id is not None and found_id != file_id:
             return
-        if version != 1 or size != FILE_HEADER or incompatible & ~KNOWN_FEATURES:
+        known = KNOWN_FEATURES | (ROUNDS if magic == b"walrusJL" else 0)
+        if version != 1 or size != FILE_HEADER or incompatible & ~known:
             raise Refused(f"{name}: version {version}, incompatible features {incompatible:#x}")
         self.features = incompatible
         self.valid = True
@@ -977,12 +979,15 @@ class Log:
                 left_out.append(end)
             last, at = number, FRAME_HEADER
             while at < size:
-                offset, length = struct.unpack("<QI", frame[at:at + 12].ljust(12, b"\0"))
-                at += RANGE_HEADER
-                if length <= size - at and PAGE <= offset <= (1 << 41) - length:
-                    ranges.setdefault((identity[0], segment), []).append((place, offset, frame[at:at + length]))
-                else:
+                offset, length, of_queue, file_id = struct.unpack("<QIIQ", frame[at:at + 24].ljust(24, b"\0"))
+                if segment:  # not the frame of a round
+                    of_queue, file_id = False, segment
+                at += RANGE_HEADER if segment else RANGE_HEADER + 8
+                is_possible = offset >= FILE_HEADER and (offset | length) % 64 == 0 if of_queue else offset >= PAGE
+                if length > size - at or offset > (1 << 41) - length or not is_possible:
                     self.journal_faults.append((True, place))
+                elif not of_queue:  # this reader does not read the queue file
+                    ranges.setdefault((identity[0], file_id), []).append((place, offset, frame[at:at + length]))
                 at += length
             place = end = place + -(-size // PAGE) * PAGE
         if end + FRAME_MAX > len(file.data):  # full: it may have begun anew

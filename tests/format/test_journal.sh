@@ -104,4 +104,33 @@ change_range 20480 offset 0
 compare "several faults" planted one/0 one/4
 found damaged journal 16384
 
+# Rounds: the last three jobs, their results and their acknowledgements are in the journal only.
+"$JOURNALED_LOG" killed rounds
+cp killed/journal rounds
+sha256sum rounds/[!l]* >before
+compare rounds rounds one/0 one/1
+clean rounds
+sha256sum rounds/[!l]* >after
+same "looking at rounds changes nothing" before after
+counts=$(jq -c 'select(.kind == "topic") | .entries' read.json | sort -u | xargs)
+[[ $counts == "0 40" ]] || fail "entries after rounds: $counts"
+for how in "topic purge --all" "check --repair"; do
+    plant rounds
+    # shellcheck disable=SC2086 # the words of a command
+    walrus -D planted $how >/dev/null
+    [[ ! -s planted/journal ]] || fail "the journal is not empty after $how"
+    [[ $(walrus -D planted cat one/1 | wc -l) == 40 ]] || fail "results are lost after $how"
+    [[ -z $(walrus -D planted consume one/0) ]] || fail "jobs come back after $how"
+done
+
+# Version 0.2.5 refuses a journal with bit 6, so only one with rounds has it.
+features() { od -An -tu4 -j 16 -N 4 "$1/journal" | xargs; }
+[[ $(features cut) == 3 && $(features rounds) == 67 ]] || fail "features: $(features cut), $(features rounds)"
+
+# One wrong bit in the last frame is corrected.
+plant rounds
+last=$(python3 -c 'print((len(open("planted/journal", "rb").read().rstrip(b"\0")) - 1) // 4096 * 4096)')
+flip planted/journal $((last + 60))
+[[ $(walrus -D planted cat one/1 2>/dev/null | wc -l) == 40 ]] || fail "a wrong bit costs a round"
+
 report

@@ -47,7 +47,7 @@ static void file_headers(uint8_t *bytes, size_t size, bool right)
     (void)file_header_is_torn(piece);
     for (enum file_kind kind = FILE_CATALOG; kind <= FILE_ACKNOWLEDGED; kind++) {
         if (file_header_decode(piece, kind, &header) == FILE_HEADER_OK) {
-            MUST((header.incompatible & ~FORMAT_KNOWN) == 0 && header.kind == kind);
+            MUST((header.incompatible & ~(FORMAT_KNOWN | FORMAT_ROUNDS)) == 0 && header.kind == kind);
             file_header_encode(&header, again);
             MUST(file_header_decode(again, kind, &header) == FILE_HEADER_OK);
         }

@@ -36,3 +36,5 @@ foreach broken : [['gaps', 'CAME BACK', '5'], ['counts', 'lost deliveries', '4']
 endforeach
 test('model of jobs, control, broken keys', bash, suite: ['plain', 'slow'], timeout: 120,
   args: ['-c', '"$0" --jobs --ops 50000 --seed 1 --break keys | grep DIFFERENCE', sabotaged_model])
+test('model of results, control, broken round-sync', bash, suite: ['plain', 'slow'], timeout: 120,
+  args: ['-c', '"$0" --once --ops 50000 --seed 1 --break round-sync | grep DIFFERENCE', sabotaged_model])

@@ -110,12 +110,13 @@ static bool break_something(const char *what)
     store_sabotage.gaps_unsynced = strcmp(what, "gaps") == 0;
     store_sabotage.counts_unwritten = strcmp(what, "counts") == 0;
     store_sabotage.deliveries_unreserved = strcmp(what, "reservation") == 0;
+    store_sabotage.round_unsynced = strcmp(what, "round-sync") == 0;
     store_sabotage.keys_forgotten = strcmp(what, "keys") == 0;
     store_sabotage.positions_ignored = strcmp(what, "positions") == 0;
 #endif
     (void)what;
     return SABOTAGED(gaps_unsynced) || SABOTAGED(counts_unwritten) || SABOTAGED(keys_forgotten) ||
-           SABOTAGED(positions_ignored) || SABOTAGED(deliveries_unreserved);
+           SABOTAGED(positions_ignored) || SABOTAGED(deliveries_unreserved) || SABOTAGED(round_unsynced);
 }
 
 int main(int argc, char **argv)

@@ -6,6 +6,7 @@
 #include "store/consume/first_delivery.h"
 #include "store/consume/unsaved.h"
 #include "store/files/sabotage.h"
+#include "store/queue/queue_round.h"
 #include "store/state/log_state.h"
 
 /* With more outstanding ranges than the first, unsaved acknowledgements are noted one by one, up to the second. */
@@ -68,6 +69,15 @@ enum walrus_code queue_state_unless_full(struct group_cursor *cursor, enum walru
     return WALRUS_OK;
 }
 
+static uint64_t end_of_done(const struct queue_records *records)
+{
+    uint64_t end = 0;
+    for (size_t i = 0; i < records->count; i++)
+        if (records->items[i].kind == QUEUE_DONE)
+            end = max_u64(end, records->items[i].range.end);
+    return end;
+}
+
 /*
  * Makes durable the entries that the records call finished. A power cut could otherwise keep a record and lose its
  * entry. A new entry would then get that sequence, and count as finished without ever being delivered.
@@ -75,11 +85,7 @@ enum walrus_code queue_state_unless_full(struct group_cursor *cursor, enum walru
 static enum walrus_code ready_data(struct group_cursor *cursor, const struct queue_records *records,
                                    struct walrus_error *error)
 {
-    uint64_t end = 0;
-    for (size_t i = 0; i < records->count; i++)
-        if (records->items[i].kind == QUEUE_DONE)
-            end = max_u64(end, records->items[i].range.end);
-    return checkpoint_ready_data(cursor, end, error);
+    return checkpoint_ready_data(cursor, end_of_done(records), error);
 }
 
 /* As store(), for records that include all noted acknowledgements. */
@@ -186,6 +192,26 @@ enum walrus_code queue_state_save_done_locked(struct group_cursor *cursor, uint6
     return store_done(cursor, &records, error);
 }
 
+/* Makes the records durable together with the entries that they call finished. */
+static enum walrus_code store_with_data(struct group_cursor *cursor, const struct queue_stream *stream,
+                                        const struct queue_records *records, struct walrus_error *error)
+{
+    struct queue_file *file = file_of(cursor);
+    struct queue_round round;
+    uint64_t place = 0;
+    enum walrus_code code = queue_round_begin(&round, cursor->topic, end_of_done(records), error);
+    queue_file_await_compaction(file);
+    if (code == WALRUS_OK)
+        code = queue_file_begin_round(file, stream, records, &place, error);
+    const bool has_begun = code == WALRUS_OK;
+    if (has_begun)
+        code = queue_round_sync(&round, error);
+    queue_round_end(&round);
+    if (has_begun)
+        queue_file_end_round(file, records->count, place, code == WALRUS_OK);
+    return code;
+}
+
 /* The changed totals go first and under the lock, because the order of such records matters. */
 static enum walrus_code store_unlocked(struct group_cursor *cursor, const struct queue_records *records,
                                        struct walrus_error *error)
@@ -195,8 +221,9 @@ static enum walrus_code store_unlocked(struct group_cursor *cursor, const struct
     if (code != WALRUS_OK)
         return code;
     group_cursor_unlock(cursor);
-    code = ready_data(cursor, records, error);
-    if (code == WALRUS_OK)
+    if (queue_round_saves_sync(cursor->topic, end_of_done(records)))
+        code = store_with_data(cursor, stream, records, error);
+    else if ((code = ready_data(cursor, records, error)) == WALRUS_OK)
         code = queue_file_append(file_of(cursor), stream, records, !SABOTAGED(gaps_unsynced), error);
     pthread_mutex_lock(&cursor->lock);
     return error_prefix(error, code, "save the work queue of group '%s' on '%s'", cursor->group->name,

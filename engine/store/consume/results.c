@@ -10,6 +10,7 @@
 #include "store/consume/queue_state.h"
 #include "store/files/must.h"
 #include "store/files/sabotage.h"
+#include "store/queue/queue_round.h"
 #include "store/state/log_state.h"
 #include "store/write/shared_batch.h"
 
@@ -21,6 +22,12 @@ struct held_run {
 };
 
 enum move_state { MOVE_UNANNOUNCED, MOVE_ANNOUNCED, MOVE_WITHDRAWN };
+
+/* A topic that gets results. */
+struct target {
+    struct walrus_topic *topic;
+    struct topic_reach reach; /* after the results */
+};
 
 /* Acknowledgements that succeed or fail together. */
 struct round {
@@ -35,6 +42,9 @@ struct round {
     struct queue_records records; /* a QUEUE_MOVING for each run of neighbors */
     enum move_state state;
     uint64_t place; /* of the records */
+    struct queue_round sync;
+    struct target *targets; /* all of them, unless the journal does not get the results */
+    size_t target_count, target_room;
 };
 
 static struct queue_file *file_of(const struct round *round)
@@ -128,8 +138,7 @@ static enum walrus_code announce(struct walrus_topic *target, uint64_t sequence,
     enum walrus_code code =
         log->is_replica ? WALRUS_OK : catalog_wait(&log->catalog, atomic_load(&target->catalog_ticket), error);
     if (code == WALRUS_OK)
-        code = queue_file_begin_move(file_of(round), round->stream, round->records.items, round->records.count,
-                                     &round->place, error);
+        code = queue_file_begin_round(file_of(round), round->stream, &round->records, &round->place, error);
     if (code == WALRUS_OK)
         round->state = MOVE_ANNOUNCED;
     else if (round->place != 0) /* a crash may leave the records, so no other entry may get the sequence */
@@ -137,12 +146,70 @@ static enum walrus_code announce(struct walrus_topic *target, uint64_t sequence,
     return code;
 }
 
-/* What a failed write has left must be durably void first. If anything fails, the sequence stays unused. */
+static void preview(const struct append_run *run, void *context)
+{
+    struct round *round = context;
+    struct journal_round *frame = &round->sync.frame;
+    struct segment *segment = run->block->segment;
+    if (!ARRAY_RESERVE(&round->targets, &round->target_room, round->target_count + 1)) {
+        frame->state = ROUND_UNFIT;
+        return;
+    }
+    round->targets[round->target_count++] = (struct target){.topic = run->topic};
+    /* The journal takes no header of a block. */
+    if (run->block != run->topic->writer.tail || run->bytes > JOURNAL_FRAME_MAX)
+        frame->state = ROUND_UNFIT;
+    topic_add_to_round(run->topic, frame);
+    const struct journal_range range = {
+        .offset = run->block->segment_offset + run->place, .length = (uint32_t)run->bytes, .file_id = segment->id};
+    uint8_t *bytes = journal_round_add(frame, segment->sync.home, &range);
+    for (size_t i = 0; bytes && i < run->iov_count; i++) {
+        if (run->iov[i].iov_len > 0)
+            bytes = mempcpy(bytes, run->iov[i].iov_base, run->iov[i].iov_len);
+    }
+}
+
+static enum walrus_code prepare(void *context, bool *is_durable, struct walrus_error *error)
+{
+    struct round *round = context;
+    enum walrus_code code = queue_round_sync(&round->sync, error);
+    *is_durable = round->sync.frame.state == ROUND_DURABLE;
+    return code;
+}
+
+static void note_durable_targets(const struct round *round)
+{
+    for (size_t i = 0; i < round->target_count; i++)
+        topic_note_durable_reach(round->targets[i].topic, &round->targets[i].reach);
+}
+
+static void confirm(void *context)
+{
+    struct round *round = context;
+    for (size_t i = 0; i < round->target_count; i++)
+        round->targets[i].reach = topic_reach(round->targets[i].topic);
+    if (round->sync.frame.state == ROUND_DURABLE)
+        note_durable_targets(round);
+    queue_round_end(&round->sync);
+}
+
+/*
+ * What a failed write has left must be durably void first, and so must its copy in the journal. If anything fails, the
+ * sequence stays unused.
+ */
 static void withdraw(struct walrus_topic *target, void *context)
 {
     struct round *round = context;
+    struct walrus_log *log = target->log;
     bool is_erased = false;
-    if (target->log->is_replica || segment_set_sync(&target->log->segments, NULL) == WALRUS_OK)
+    queue_round_end(&round->sync);
+    bool is_void = log->is_replica || segment_set_sync(&log->segments, NULL) == WALRUS_OK;
+    if (round->sync.was_offered) {
+        is_void = is_void && journal_clear(&log->journal, NULL) == WALRUS_OK;
+        for (size_t i = 0; !is_void && i < round->target_count; i++)
+            atomic_store(&round->targets[i].topic->refuses, true);
+    }
+    if (is_void)
         is_erased = queue_file_erase_move(file_of(round), round->records.count, round->place);
     else
         queue_file_leave_move_open(file_of(round));
@@ -153,14 +220,22 @@ static void withdraw(struct walrus_topic *target, void *context)
 
 static enum walrus_code append_results(struct round *round, struct walrus_error *error)
 {
-    const struct append_witness witness = {.announce = announce, .withdraw = withdraw, .context = round};
+    const struct append_witness witness = {.announce = announce,
+                                           .preview = preview,
+                                           .prepare = prepare,
+                                           .confirm = confirm,
+                                           .withdraw = withdraw,
+                                           .context = round};
     struct walrus_log *log = round->cursor->topic->log;
-    /* The move calls the jobs finished, so they must be durable first; see ready_data() in queue_state.c. */
-    enum walrus_code code = checkpoint_ready_data(round->cursor, round->held[round->held_count - 1].run.end, error);
+    const uint64_t jobs_end = round->held[round->held_count - 1].run.end;
+    enum walrus_code code = queue_round_begin(&round->sync, round->cursor->topic, jobs_end, error);
     queue_file_await_compaction(file_of(round));
     if (code == WALRUS_OK)
         code = log_append_batch(log, round->entries, round->metadata, round->entry_count, &witness,
                                 WALRUS_DURABLE | (round->may_draw ? APPEND_MAY_DRAW : 0), NULL, error);
+    queue_round_end(&round->sync);
+    if (code == WALRUS_OK && !log->is_replica)
+        note_durable_targets(round);
     if (round->state == MOVE_ANNOUNCED && code == WALRUS_OK)
         queue_file_commit_move(file_of(round), round->stream, round->records.items, round->records.count, round->place);
     else if (round->state == MOVE_ANNOUNCED) /* the sync has failed, so the results may still appear */
@@ -285,6 +360,7 @@ static bool run_round_locked(struct group_cursor *cursor, struct job_results *fi
     }
     queue_records_free(&round.records);
     free(round.held);
+    free(round.targets);
     free(round.entries);
     free(round.metadata);
     return code != WALRUS_OK && round.state != MOVE_ANNOUNCED;

@@ -5,7 +5,10 @@
  * the results are appended as one batch. After a crash the jobs are finished if, and only if, that topic reaches beyond
  * that sequence. So if the append fails, the record is erased before another append can get the sequence.
  *
- * The acknowledgements of one round (ack_commit.h) share the batch, and so the two syncs.
+ * The record and the results usually become durable in one frame of the journal (queue_round.h), before the results are
+ * written to their topics. Results that need a new block or do not fit into a frame take two syncs instead.
+ *
+ * The acknowledgements of one round (ack_commit.h) share the batch, and so its sync.
  */
 #ifndef WALRUS_STORE_RESULTS_H
 #define WALRUS_STORE_RESULTS_H

@@ -10,6 +10,7 @@
 #include "base/random.h"
 #include "format/file_header.h"
 #include "io/drawing.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 
 #define PAGE_BYTES 4096u
@@ -17,12 +18,17 @@
 #define FRAME_MAX JOURNAL_FRAME_MAX
 /* The file is made once it would have served so often for each of these: a short life has no use for it. */
 #define BYTES_ASKED_FOR (64u << 10)
+/* A round saves a whole sync, so it takes fewer of them. */
+#define BYTES_ASKED_FOR_BY_ROUNDS (256U << 10)
+/* For rounds the file takes at most this part of the free space, because their workers may be freeing a full disk. */
+#define FREE_SPACE_PARTS 8U
 
 void journal_init(struct journal *journal, struct io *io, uint64_t bytes, struct sync_figures *figures)
 {
-    *journal =
-        (struct journal){.io = io, .bytes = bytes / PAGE_BYTES * PAGE_BYTES, .figures = figures, .next_number = 1};
+    *journal = (struct journal){.io = io, .bytes = bytes / PAGE_BYTES * PAGE_BYTES, .figures = figures};
     pthread_mutex_init(&journal->lock, NULL);
+    pthread_mutex_init(&journal->rounds.lock, NULL);
+    pthread_cond_init(&journal->rounds.changed, NULL);
 }
 
 static void close_file(struct journal *journal)
@@ -35,6 +41,8 @@ static void close_file(struct journal *journal)
 void journal_fini(struct journal *journal)
 {
     close_file(journal);
+    pthread_cond_destroy(&journal->rounds.changed);
+    pthread_mutex_destroy(&journal->rounds.lock);
     pthread_mutex_destroy(&journal->lock);
 }
 
@@ -125,9 +133,12 @@ static int fill_file(struct journal *journal, struct io_file *file)
 {
     uint8_t header[FILE_HEADER_BYTES];
     journal->journal_id = random_id();
+    journal->next_number = 1;
+    journal->has_rounds_feature = atomic_load(&journal->rounds.are_taken);
+    const uint32_t features = FORMAT_INCOMPATIBLE | (journal->has_rounds_feature ? FORMAT_ROUNDS : 0);
     file_header_encode(&(struct file_header){.kind = FILE_JOURNAL,
                                              .compatible = FORMAT_COMPATIBLE,
-                                             .incompatible = FORMAT_INCOMPATIBLE,
+                                             .incompatible = features,
                                              .log_id = journal->log_id,
                                              .file_id = journal->journal_id,
                                              .created_ns = clock_realtime_ns(),
@@ -206,6 +217,11 @@ static bool knows_home(const struct journal *journal, const struct journal_home 
  * waits for the lock. */
 static int settle_others_locked(struct journal *journal, const struct journal_home *own)
 {
+    /* A round that has its frame waits for nothing before it writes its files. */
+    pthread_mutex_lock(&journal->rounds.lock);
+    while (journal->rounds.unwritten > 0)
+        pthread_cond_wait(&journal->rounds.changed, &journal->rounds.lock);
+    pthread_mutex_unlock(&journal->rounds.lock);
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < journal->home_count; i++) {
         if (journal->homes[i] != own)
@@ -238,17 +254,34 @@ static bool is_worth_it(const struct journal_home *home, const struct journal_pe
            (home->behind || pending->end_offset - pending->first_offset > pending->bytes + PAGE_BYTES);
 }
 
+/* Writes the frame after the last one. `bytes` has room for the padding. */
+static int put_frame_locked(struct journal *journal, uint64_t segment_id, uint8_t *bytes, uint32_t byte_count)
+{
+    const uint64_t whole = round_up(byte_count, JOURNAL_FRAME_ALIGNMENT);
+    MUST(journal->end + whole <= journal->bytes);
+    journal_frame_seal(
+        &(struct journal_frame){.number = journal->next_number, .segment_id = segment_id, .bytes = byte_count},
+        &(struct journal_identity){journal->log_id, journal->journal_id}, bytes);
+    memset(bytes + byte_count, 0, whole - byte_count);
+    return io_full_write_bytes(journal->file, bytes, whole, journal->end);
+}
+
+static void pass_frame_locked(struct journal *journal, uint32_t byte_count, struct journal_home *const *homes,
+                              size_t home_count)
+{
+    journal->next_number++;
+    journal->end += round_up(byte_count, JOURNAL_FRAME_ALIGNMENT);
+    for (size_t i = 0; i < home_count; i++) {
+        if (!knows_home(journal, homes[i]))
+            journal->homes[journal->home_count++] = homes[i];
+    }
+}
+
 /* False: nothing of it counts, and the file is to be synced. */
 static bool write_frame_locked(struct journal *journal, struct journal_home *home,
                                const struct journal_pending *pending, int *rc)
 {
-    uint64_t whole = round_up(pending->bytes, JOURNAL_FRAME_ALIGNMENT);
-    journal_frame_seal(&(struct journal_frame){.number = journal->next_number,
-                                               .segment_id = home->segment_id,
-                                               .bytes = pending->bytes},
-                       &(struct journal_identity){journal->log_id, journal->journal_id}, pending->frame);
-    memset(pending->frame + pending->bytes, 0, whole - pending->bytes);
-    if (io_full_write_bytes(journal->file, pending->frame, whole, journal->end) < 0) {
+    if (put_frame_locked(journal, home->segment_id, pending->frame, pending->bytes) < 0) {
         journal->given_up = true;
         return false;
     }
@@ -257,11 +290,8 @@ static bool write_frame_locked(struct journal *journal, struct journal_home *hom
         journal->given_up = true;
         return true;
     }
-    journal->next_number++;
-    journal->end += whole;
     home->behind = true;
-    if (!knows_home(journal, home))
-        journal->homes[journal->home_count++] = home;
+    pass_frame_locked(journal, pending->bytes, &home, 1);
     return true;
 }
 
@@ -289,17 +319,112 @@ bool journal_make_durable(struct journal_home *home, const struct journal_pendin
     return done;
 }
 
-enum walrus_code journal_clear(struct journal *journal, struct walrus_error *error)
+static enum walrus_code clear_locked(struct journal *journal, struct walrus_error *error)
 {
     struct io_file *file = journal->file;
     if (!file)
         return WALRUS_OK;
     int rc = settle_others_locked(journal, NULL);
-    if (rc < 0)
-        return error_system(error, rc, "sync the segment files that the journal covers");
+    if (rc < 0) {
+        journal->given_up = true;
+        return error_system(error, rc, "sync the files that the journal covers");
+    }
+    journal->home_count = 0;
     rc = drawing_truncate(journal->io, file, 0);
     if (rc == 0)
         rc = sync_figures_note_error(journal->figures, file->ops->sync(file));
+    if (rc < 0) {
+        journal->given_up = true;
+        return error_system(error, rc, "empty the journal");
+    }
     close_file(journal);
-    return rc < 0 ? error_system(error, rc, "empty the journal") : WALRUS_OK;
+    return WALRUS_OK;
+}
+
+enum walrus_code journal_clear(struct journal *journal, struct walrus_error *error)
+{
+    pthread_mutex_lock(&journal->lock);
+    enum walrus_code code = clear_locked(journal, error);
+    atomic_store(&journal->rounds.are_taken, false);
+    pthread_mutex_unlock(&journal->lock);
+    return code;
+}
+
+/* ---- rounds ---- */
+
+bool journal_takes_rounds(struct journal *journal, uint64_t spare_bytes)
+{
+    struct journal_rounds *rounds = &journal->rounds;
+    uint64_t free_bytes = 0;
+    if (atomic_load(&rounds->are_taken))
+        return true;
+    if (journal->bytes <= JOURNAL_FIRST_FRAME ||
+        atomic_fetch_add(&rounds->asked, 1) < journal->bytes / BYTES_ASKED_FOR_BY_ROUNDS)
+        return false;
+    atomic_store(&rounds->asked, 0);
+    if (journal->io->ops->free_bytes(journal->io, &free_bytes) < 0 ||
+        (free_bytes - min_u64(free_bytes, spare_bytes)) / FREE_SPACE_PARTS < journal->bytes)
+        return false;
+    pthread_mutex_lock(&journal->lock);
+    /* Version 0.2.5 must refuse a journal with rounds, and can still replay one without. */
+    if (!journal->given_up && !journal->has_rounds_feature)
+        (void)clear_locked(journal, NULL);
+    atomic_store(&rounds->are_taken, true);
+    if (!journal->given_up && !journal->file)
+        make_file(journal);
+    atomic_store(&rounds->are_taken, !journal->given_up);
+    pthread_mutex_unlock(&journal->lock);
+    return atomic_load(&rounds->are_taken);
+}
+
+static bool make_room_locked(struct journal *journal, const struct journal_round *rounds)
+{
+    size_t home_count = journal->home_count;
+    for (size_t i = 0; i < rounds->home_count; i++)
+        home_count += !knows_home(journal, rounds->homes[i]);
+    const bool is_full = journal->end + rounds->bytes > journal->bytes;
+    if (!is_full && home_count <= JOURNAL_HOMES_MAX)
+        return true;
+    if (!SABOTAGED(journal_reused_early) && settle_others_locked(journal, NULL) < 0) {
+        journal->given_up = true;
+        return false;
+    }
+    journal->home_count = 0;
+    if (is_full)
+        journal->end = JOURNAL_FIRST_FRAME;
+    return true;
+}
+
+static bool write_rounds_locked(struct journal *journal, const struct journal_round *rounds)
+{
+    MUST(journal->has_rounds_feature);
+    const uint64_t began_ns = clock_monotonic_ns();
+    int rc = put_frame_locked(journal, JOURNAL_ROUND, rounds->frame, rounds->bytes);
+    if (rc == 0) {
+        rc = SABOTAGED(round_unsynced) ? 0 : journal->file->ops->sync(journal->file);
+        sync_figures_note(journal->figures, clock_monotonic_ns() - began_ns, rc);
+    }
+    if (rc == 0 && atomic_load(&journal->figures->broken) == 0) {
+        pass_frame_locked(journal, rounds->bytes, rounds->homes, rounds->home_count);
+        return true;
+    }
+    /* The rounds may fail now, and should then not appear at the next open. */
+    (void)write_zeros(journal->file, journal->end, journal->end + PAGE_BYTES);
+    journal->given_up = true;
+    return false;
+}
+
+bool journal_write_rounds(struct journal *journal, const struct journal_round *rounds, unsigned count)
+{
+    pthread_mutex_lock(&journal->lock);
+    const bool is_durable = atomic_load(&journal->rounds.are_taken) && !journal->given_up &&
+                            JOURNAL_FIRST_FRAME + rounds->bytes <= journal->bytes &&
+                            make_room_locked(journal, rounds) && write_rounds_locked(journal, rounds);
+    if (journal->given_up)
+        atomic_store(&journal->rounds.are_taken, false);
+    pthread_mutex_lock(&journal->rounds.lock);
+    journal->rounds.unwritten += is_durable ? count : 0;
+    pthread_mutex_unlock(&journal->rounds.lock);
+    pthread_mutex_unlock(&journal->lock);
+    return is_durable;
 }

@@ -8,12 +8,14 @@
  *
  * Once a log has one it keeps the file, empty where nothing is in it: one that is gone after a crash is noticed.
  *
- * It lies below everything else: only sync_point.c knows that a write may be durable in this way.
+ * For appends, only sync_point.c knows that a write may be durable in this way. A round of acknowledgements uses the
+ * journal on purpose, to sync several files at once (journal_round.h).
  */
 #ifndef WALRUS_STORE_JOURNAL_H
 #define WALRUS_STORE_JOURNAL_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -47,7 +49,7 @@ struct journal_pending {
     uint8_t *frame; /* NULL: not needed yet */
 };
 
-/* A segment file whose writes may go through the journal. */
+/* A file whose writes may go through the journal. The queue file uses only `sync` and `settle`. */
 struct journal_home {
     struct journal *journal;
     struct sync_point *sync;
@@ -61,6 +63,28 @@ struct journal_home {
     struct journal_pending both[2];
 };
 
+enum round_state { ROUND_OPEN, ROUND_UNFIT, ROUND_WAITING, ROUND_DURABLE };
+
+/* What one round of acknowledgements puts into the journal (journal_round.h). Zero-initialise. */
+struct journal_round {
+    enum round_state state;
+    uint8_t *frame; /* begins with room for the frame's header */
+    uint32_t bytes;
+    struct journal_home *homes[JOURNAL_HOMES_MAX];
+    size_t home_count;
+    struct journal_round *next;
+};
+
+struct journal_rounds {
+    atomic_bool are_taken;
+    _Atomic uint64_t asked; /* how often the journal would have served one before that */
+    pthread_mutex_t lock;   /* a leaf; guards the rest */
+    pthread_cond_t changed;
+    struct journal_round *waiting;
+    bool has_leader;
+    unsigned unwritten; /* rounds in the journal that have yet to write their own files */
+};
+
 struct journal {
     struct io *io;
     uint64_t log_id;
@@ -69,8 +93,10 @@ struct journal {
     pthread_mutex_t lock; /* over the file's sync: who finds it held syncs the segment file instead */
     enum walrus_code (*created)(void *context, struct walrus_error *error); /* puts the file on record, durably */
     void *context;
+    struct journal_rounds rounds;
     /* lock */
     bool on_record;
+    bool has_rounds_feature;
     struct io_file *file; /* NULL: not needed yet */
     uint64_t asked;       /* how often it would have served before it was there */
     bool given_up;        /* it cannot be made, or what it holds may be nowhere else: it takes no more */
@@ -101,10 +127,19 @@ struct journal_pending *journal_take_locked(struct journal_home *home);
  * it. */
 bool journal_make_durable(struct journal_home *home, const struct journal_pending *pending, int *rc);
 
+/*
+ * Whether a round that would need several syncs should use the journal. The first few do not, because a short life has
+ * no use for the file. Nor do any if the file would leave less than `spare_bytes` and a margin free.
+ */
+bool journal_takes_rounds(struct journal *journal, uint64_t spare_bytes);
+
+/* Makes the frame of `count` rounds durable, and counts them as unwritten. False: they must sync their files. */
+bool journal_write_rounds(struct journal *journal, const struct journal_round *rounds, unsigned count);
+
 /* Makes the file, empty, durably: there was one. 0 or a negated errno. */
 int journal_make_empty(struct io *io);
 
-/* Makes all segment files whole without it, and empties it. Nobody appends any more. */
+/* Makes all files whole without it, and empties it. It is filled again when it is needed. */
 enum walrus_code journal_clear(struct journal *journal, struct walrus_error *error);
 
 #endif

@@ -6,6 +6,7 @@ store_sources += files(
   'filled_holes.c',
   'idle_space.c',
   'journal.c',
+  'journal_round.c',
   'notes.c',
   'position_file.c',
   'rollback.c',

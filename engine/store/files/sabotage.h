@@ -29,6 +29,7 @@ struct store_sabotage {
     bool repair_greedy;        /* a repair gives up one entry too many */
     bool journal_unsynced;     /* frames of the journal are not synced */
     bool journal_reused_early; /* the journal begins anew before the segment files hold what it holds */
+    bool round_unsynced;       /* the frame of a round is not synced */
     bool errors_are_nothing;   /* what the disk fails to read of a block counts as not there */
     bool journal_kept;         /* an open puts the journal's bytes into their places, and leaves it there */
     bool positions_ignored;       /* an open after a kill does not read the position file */

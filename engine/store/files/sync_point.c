@@ -176,7 +176,10 @@ int sync_point_settle(struct sync_point *point)
 {
     take_grip(point);
     /* One that was retired has no file any more, and nothing in it mattered. */
-    bool behind = atomic_load(&point->synced) != UINT64_MAX && point->home->behind;
+    const uint64_t synced = atomic_load(&point->synced);
+    /* The writes that a round has put into the journal still count as not synced here. */
+    bool behind =
+        synced != UINT64_MAX && ((point->home && point->home->behind) || synced < atomic_load(&point->written));
     int rc = behind ? sync_point_failed(point) : 0;
     if (behind && rc == 0) {
         rc = sync_figures_note_error(point->figures, sync_point_sync_file(point));

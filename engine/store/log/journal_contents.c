@@ -5,9 +5,9 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
-#include "base/checksum.h"
 #include "format/block_header.h"
 #include "format/journal_frame.h"
+#include "format/queue_record.h"
 #include "format/record_header.h"
 #include "store/files/catalog.h"
 #include "store/files/journal.h"
@@ -18,6 +18,23 @@ static int add_range(struct journal_contents *contents, const struct kept_range 
         return -ENOMEM;
     contents->ranges[contents->range_count++] = *range;
     return 0;
+}
+
+static int add_queue_range(struct journal_contents *contents, const struct kept_range *range)
+{
+    if (!ARRAY_RESERVE(&contents->queue_ranges, &contents->queue_range_capacity, contents->queue_range_count + 1))
+        return -ENOMEM;
+    contents->queue_ranges[contents->queue_range_count++] = *range;
+    return 0;
+}
+
+static bool is_possible(const struct journal_range *range)
+{
+    if (range->offset > SEGMENT_BYTES_MAX - range->length)
+        return false;
+    if (!range->is_of_queue)
+        return range->offset >= SEGMENT_FIRST_BLOCK;
+    return range->offset >= FILE_HEADER_BYTES && (range->offset | range->length) % QUEUE_RECORD_BYTES == 0;
 }
 
 static void note_damage(struct journal_contents *contents, const char *what, uint64_t at, bool loses)
@@ -47,28 +64,34 @@ static int add_frame(struct journal_contents *contents, const struct journal_fra
             note_damage(contents, "an entry is longer than its frame, and may be lost", frame_at, true);
             break;
         }
-        if (range.offset < SEGMENT_FIRST_BLOCK || range.offset > SEGMENT_BYTES_MAX - range.length)
+        const struct kept_range kept = {range.file_id, range.offset, range.length, bytes + at, frame_at};
+        if (!is_possible(&range))
             note_damage(contents, "an entry has an impossible offset, and may be lost", frame_at, true);
         else
-            rc = add_range(contents,
-                           &(struct kept_range){frame->segment_id, range.offset, range.length, bytes + at, frame_at});
+            rc = range.is_of_queue ? add_queue_range(contents, &kept) : add_range(contents, &kept);
         at += range.length;
     }
     return rc;
 }
 
-/* Whether each range is a whole record, whose content has its own checksum. */
-static bool holds_records(const struct journal_frame *frame, const uint8_t *bytes)
+static bool holds_queue_records(const uint8_t *bytes, uint32_t length, uint64_t log_id)
+{
+    struct queue_record record;
+    for (uint32_t at = 0; at + QUEUE_RECORD_BYTES <= length; at += QUEUE_RECORD_BYTES) {
+        if (!bytes_are_zero(bytes + at, QUEUE_RECORD_BYTES) && !queue_record_decode(bytes + at, log_id, &record))
+            return false;
+    }
+    return true;
+}
+
+/* Whether each range is whole records, whose content has its own checksum. */
+static bool holds_records(const struct journal_frame *frame, const uint8_t *bytes, uint64_t log_id)
 {
     struct journal_range range;
     uint32_t at = JOURNAL_FRAME_HEADER_BYTES;
     for (; journal_range_next(frame, bytes, &at, &range); at += range.length) {
-        const uint8_t *record = bytes + at;
-        if (range.length < RECORD_HEADER_BYTES || !record_header_plausible(record))
-            return false;
-        uint64_t content = load_le32(record + 8) + (uint64_t)record[23] * 8;
-        if (content > range.length - RECORD_HEADER_BYTES ||
-            load_le32(record + 4) != crc32c(0, record + RECORD_HEADER_BYTES, content))
+        if (range.is_of_queue ? !holds_queue_records(bytes + at, range.length, log_id)
+                              : !journal_range_holds_records(bytes + at, range.length))
             return false;
     }
     return at == frame->bytes;
@@ -81,7 +104,7 @@ static bool find_frame(uint8_t *bytes, size_t size, const struct journal_identit
     *mended = false;
     if (journal_frame_decode(bytes, size, journal, frame))
         return true;
-    *mended = journal_frame_mend(bytes, size, journal, frame) && holds_records(frame, bytes);
+    *mended = journal_frame_mend(bytes, size, journal, frame) && holds_records(frame, bytes, journal->log_id);
     return *mended;
 }
 
@@ -198,6 +221,7 @@ int journal_contents_read(struct io *io, struct journal_contents *contents)
 void journal_contents_free(struct journal_contents *contents)
 {
     free(contents->ranges);
+    free(contents->queue_ranges);
     free(contents->bytes);
     *contents = (struct journal_contents){0};
 }

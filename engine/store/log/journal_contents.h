@@ -4,6 +4,8 @@
  * Whether a file has them already is not asked: what was journaled once is never written again with other bytes, but
  * for two cases. A blot (record_header.h) is left as it is. A block that was freed since gets some of its bytes back,
  * as if the crash had come before it was cleared, which recovery knows how to meet.
+ *
+ * The ranges of the queue file are listed apart. That file is rewritten, so they count only for one edition of it.
  */
 #ifndef WALRUS_STORE_JOURNAL_CONTENTS_H
 #define WALRUS_STORE_JOURNAL_CONTENTS_H
@@ -16,7 +18,7 @@
 #include "io/io.h"
 
 struct kept_range {
-    uint64_t segment_id;
+    uint64_t segment_id; /* or the edition of the queue file */
     uint64_t offset;
     uint32_t length;
     const uint8_t *bytes;
@@ -38,6 +40,9 @@ struct journal_contents {
     struct kept_range *ranges;
     size_t range_count;
     size_t range_capacity;
+    struct kept_range *queue_ranges;
+    size_t queue_range_count;
+    size_t queue_range_capacity;
     uint8_t *bytes;
     uint64_t byte_count; /* of the file */
 };

@@ -15,6 +15,7 @@
 #include "store/files/sabotage.h"
 #include "store/files/segment_set.h"
 #include "store/log/block_spans.h"
+#include "store/queue/queue_file.h"
 
 /* ---- on disk ---- */
 
@@ -131,6 +132,49 @@ static int put_all(struct io *io, struct journal_contents *contents, struct repl
     return rc;
 }
 
+/* A blank place is left alone, because the outcome of a move may have been written there since. */
+static int put_queue_range(struct io_file *file, const struct kept_range *range)
+{
+    int rc = 0;
+    for (uint32_t at = 0, end = 0; rc == 0 && at < range->length; at = end + QUEUE_RECORD_BYTES) {
+        end = at;
+        while (end < range->length && !bytes_are_zero(range->bytes + end, QUEUE_RECORD_BYTES))
+            end += QUEUE_RECORD_BYTES;
+        if (end > at)
+            rc = io_full_write_bytes(file, range->bytes + at, end - at, range->offset + at);
+    }
+    return rc;
+}
+
+/*
+ * A file of another edition needs nothing, because it was synced before its header changed. That also goes for a torn
+ * header. A header that is damaged as well as the power cut loses these records, so their jobs run again.
+ */
+static int put_queue_ranges(struct io *io, const struct journal_contents *contents)
+{
+    uint8_t bytes[FILE_HEADER_BYTES];
+    struct file_header header;
+    struct io_file *file = NULL;
+    int rc = contents->queue_range_count > 0 ? io->ops->open(io, QUEUE_FILE_NAME, 0, &file) : -ENOENT;
+    if (rc < 0)
+        return rc == -ENOENT ? 0 : rc;
+    rc = io_read_padded(file, bytes, sizeof(bytes), 0);
+    const bool is_ours =
+        rc == 0 && file_header_decode(bytes, FILE_QUEUE, &header) == FILE_HEADER_OK && header.log_id == contents->log_id;
+    uint64_t size = 0;
+    if (is_ours)
+        rc = file->ops->size(file, &size);
+    for (size_t i = 0; is_ours && rc == 0 && i < contents->queue_range_count; i++) {
+        const struct kept_range *range = &contents->queue_ranges[i];
+        if (range->segment_id == header.file_id && range->offset + range->length <= size)
+            rc = put_queue_range(file, range);
+    }
+    if (rc == 0)
+        rc = file->ops->sync(file);
+    file->ops->close(file);
+    return rc;
+}
+
 static bool is_there(struct io *io, const char *name)
 {
     struct io_file *file;
@@ -175,6 +219,8 @@ enum walrus_code journal_replay_noting(struct io *io, struct journal_damage *dam
     int rc = journal_contents_read(io, &contents);
     bool holds_something = contents.byte_count > 0;
     *there = contents.there;
+    if (rc == 0)
+        rc = put_queue_ranges(io, &contents); /* first, because results must never stand without their record */
     if (rc == 0)
         rc = put_all(io, &contents, pages);
     *damage = contents.damage;

@@ -3,4 +3,5 @@ store_sources += files(
   'queue_file.c',
   'queue_io.c',
   'queue_open.c',
+  'queue_round.c',
 )

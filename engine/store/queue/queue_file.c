@@ -29,6 +29,7 @@ void queue_file_init(struct queue_file *file)
     pthread_rwlockattr_destroy(&attributes);
     pthread_mutex_init(&file->lock, NULL);
     pthread_cond_init(&file->move_ended, NULL);
+    file->rounds.home = (struct journal_home){.sync = &file->sync, .settle = sync_point_settle};
 }
 
 void queue_file_fini(struct queue_file *file)
@@ -162,6 +163,24 @@ static int sync_locked(struct queue_file *file)
     return sync_point_wait(&file->sync, sync_point_note_write(&file->sync));
 }
 
+/*
+ * Call it before a record is overwritten, which a replay of the journal would undo. The file first holds all records by
+ * itself, and then gets a new edition.
+ */
+static int leave_journal_locked(struct queue_file *file)
+{
+    if (!file->rounds.is_in_journal)
+        return 0;
+    int rc = sync_locked(file);
+    if (rc != 0)
+        return rc;
+    rc = queue_io_write_header(file->file, file->log_id, ++file->rounds.edition);
+    if (rc == 0)
+        rc = sync_locked(file);
+    file->rounds.is_in_journal = file->rounds.has_unsure_header = rc != 0;
+    return rc;
+}
+
 /* A full XFS needs far more space for a new name than for the first records, so the first file gets its name early. */
 static void prepare_locked(struct queue_file *file)
 {
@@ -222,7 +241,7 @@ static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *
                                     .to_end = FILE_HEADER_BYTES,
                                     .to_limit = UINT64_MAX};
     uint64_t old_size = 0;
-    int rc = queue_io_write_header(to, file->log_id);
+    int rc = queue_io_write_header(to, file->log_id, file->rounds.edition + 1);
     if (rc == 0)
         rc = queue_compact(&compact);
     *end = compact.to_end;
@@ -240,10 +259,34 @@ static int write_compact(struct queue_file *file, struct io_file *to, uint64_t *
 
 static void note_compact_locked(struct queue_file *file, uint64_t end, uint64_t joined_end)
 {
-    file->end = end;
+    file->end = file->rounds.durable_end = end;
+    file->rounds.durable_size = file->size;
     file->compact_bytes = joined_end;
     file->compact_at = max_u64(QUEUE_COMPACT_MIN_BYTES, end * QUEUE_COMPACT_FACTOR);
     file->reuse_wait = 0;
+}
+
+/*
+ * `fresh` has the name now. A crash may bring the old file back until the directory is synced. So until then the journal
+ * settles the old one, and after a failure no record in the new one may count as durable.
+ */
+static int switch_file_locked(struct queue_file *file, struct io_file *fresh)
+{
+    struct io_file *old = file->file;
+    if (!old)
+        sync_point_init(&file->sync, fresh, file->figures);
+    int rc = sync_figures_note_error(file->figures, file->io->ops->sync_directory(file->io));
+    if (rc != 0)
+        atomic_store(&file->sync.failed, rc);
+    sync_point_replace_file(&file->sync, fresh);
+    if (rc == 0)
+        atomic_store(&file->sync.synced, atomic_load(&file->sync.written));
+    if (old)
+        old->ops->close(old);
+    file->file = fresh;
+    file->rounds.edition++;
+    file->rounds.is_in_journal = file->rounds.has_unsure_header = false;
+    return rc;
 }
 
 /* Creates the file, or replaces it with a compact one. */
@@ -267,18 +310,9 @@ static int replace_locked(struct queue_file *file)
             (void)io->ops->unlink(io, QUEUE_FILE_NEW_NAME);
         return rc;
     }
-    if (file->file)
-        file->file->ops->close(file->file);
-    file->file = fresh;
+    rc = switch_file_locked(file, fresh);
     file->size = size;
     note_compact_locked(file, end, joined_end);
-    const uint64_t ticket = atomic_load(&file->sync.written);
-    sync_point_init(&file->sync, fresh, file->figures);
-    atomic_store(&file->sync.written, ticket);
-    atomic_store(&file->sync.synced, ticket);
-    /* A crash may bring the old file back until this succeeds, so no record in the new one may count as durable. */
-    rc = sync_figures_note_error(file->figures, io->ops->sync_directory(io));
-    atomic_store(&file->sync.failed, rc);
     return rc;
 }
 
@@ -298,7 +332,9 @@ static int reuse_locked(struct queue_file *file)
                                  .to_end = old_end,
                                  .to_limit = limit,
                                  .joins_delays = true};
-    int rc = queue_compact(&copy);
+    int rc = leave_journal_locked(file);
+    if (rc == 0)
+        rc = queue_compact(&copy);
     uint64_t bytes = copy.to_end - old_end;
     if (rc != 0 && queue_io_write_zeros(file->file, old_end, copy.to_end) == 0)
         return rc;
@@ -433,14 +469,25 @@ static int write_records(struct queue_file *file, const struct queue_stream *str
 /* Needs replace_lock. Returns 0 if no crash can bring the records back. */
 static int erase_durably(struct queue_file *file, uint64_t place, uint64_t bytes)
 {
+    pthread_mutex_lock(&file->lock);
+    const int leave_rc = leave_journal_locked(file);
     int rc = queue_io_write_zeros(file->file, place, place + bytes);
     uint64_t ticket = sync_point_note_write(&file->sync);
+    pthread_mutex_unlock(&file->lock);
+    if (rc == 0)
+        rc = leave_rc;
     return rc == 0 && !file->is_replica ? sync_point_wait(&file->sync, ticket) : rc;
 }
 
+enum append_mode {
+    APPEND_UNSYNCED,
+    APPEND_SYNCED,
+    APPEND_FOR_ROUND, /* unsynced, and counts as an unfinished move */
+};
+
 /* QUEUE_MOVING records come with no others, and together count as one unfinished move. */
 static int append(struct queue_file *file, const struct queue_stream *stream, const struct queue_record *records,
-                  size_t count, bool sync, uint64_t *place)
+                  size_t count, enum append_mode mode, uint64_t *place)
 {
     bool is_move = records[0].kind == QUEUE_MOVING;
     uint64_t bytes = count * (is_move ? MOVE_BYTES : QUEUE_RECORD_BYTES);
@@ -459,7 +506,7 @@ static int append(struct queue_file *file, const struct queue_stream *stream, co
         ticket = sync_point_note_write(&file->sync);
     }
     pthread_mutex_unlock(&file->lock);
-    if (rc == 0 && sync && !file->is_replica)
+    if (rc == 0 && mode == APPEND_SYNCED && !file->is_replica)
         rc = sync_point_wait(&file->sync, ticket);
     /* The caller hears of a failure, so the next open should not find these records and act on them. */
     bool has_results = is_move && records[0].move.end != 0;
@@ -467,7 +514,7 @@ static int append(struct queue_file *file, const struct queue_stream *stream, co
         (void)queue_io_write_zeros(file->file, *place, *place + bytes);
     else if (rc != 0 && (!begun || erase_durably(file, *place, bytes) == 0))
         *place = 0;
-    if (rc == 0 && is_move)
+    if (rc == 0 && (is_move || mode == APPEND_FOR_ROUND))
         atomic_fetch_add(&file->moves, 1);
     pthread_rwlock_unlock(&file->replace_lock);
     return rc;
@@ -479,7 +526,7 @@ enum walrus_code queue_file_append(struct queue_file *file, const struct queue_s
     uint64_t place;
     int rc = records->failed ? -ENOMEM : 0;
     if (rc == 0 && records->count > 0)
-        rc = append(file, stream, records->items, records->count, sync, &place);
+        rc = append(file, stream, records->items, records->count, sync ? APPEND_SYNCED : APPEND_UNSYNCED, &place);
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
 }
 
@@ -537,7 +584,7 @@ enum walrus_code queue_file_restate(struct queue_file *file, struct queue_stream
         count = records->count - next;
         rc = find_room(file, &count);
         if (rc == 0)
-            rc = append(file, stream, records->items + next, count, false, &place);
+            rc = append(file, stream, records->items + next, count, APPEND_UNSYNCED, &place);
     }
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
 }
@@ -564,7 +611,8 @@ uint64_t queue_file_ticket(struct queue_file *file)
 bool queue_file_is_durable(struct queue_file *file, uint64_t ticket)
 {
     pthread_mutex_lock(&file->lock);
-    bool is_durable = sync_point_failed(&file->sync) == 0 && sync_point_is_durable(&file->sync, ticket);
+    bool is_durable = sync_point_failed(&file->sync) == 0 &&
+                      (sync_point_is_durable(&file->sync, ticket) || ticket <= file->rounds.durable_ticket);
     pthread_mutex_unlock(&file->lock);
     return is_durable;
 }
@@ -637,8 +685,24 @@ enum walrus_code queue_file_begin_move(struct queue_file *file, const struct que
                                        struct walrus_error *error)
 {
     *place = 0;
-    int rc = append(file, stream, records, count, true, place);
+    int rc = append(file, stream, records, count, APPEND_SYNCED, place);
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
+}
+
+enum walrus_code queue_file_begin_round(struct queue_file *file, const struct queue_stream *stream,
+                                        const struct queue_records *records, uint64_t *place,
+                                        struct walrus_error *error)
+{
+    *place = 0;
+    int rc = records->failed ? -ENOMEM : append(file, stream, records->items, records->count, APPEND_FOR_ROUND, place);
+    return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
+}
+
+void queue_file_end_round(struct queue_file *file, size_t count, uint64_t place, bool is_durable)
+{
+    if (!is_durable) /* the unfinished move keeps the file from being replaced */
+        (void)queue_io_write_zeros(file->file, place, place + count * QUEUE_RECORD_BYTES);
+    end_move(file, true);
 }
 
 void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream,

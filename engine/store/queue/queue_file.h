@@ -32,6 +32,17 @@
 /* The records of one cursor in one epoch. Compaction drops records that belong to no stream. */
 struct queue_stream;
 
+/* What rounds know of the file (queue_round.h). Guarded by its lock. */
+struct queue_rounds {
+    struct journal_home home;
+    uint64_t edition;        /* in the header; the journal's ranges count only for the edition that they name */
+    bool is_in_journal;      /* the journal may have ranges of this edition */
+    bool has_unsure_header;  /* writing a new edition has failed, so the journal is of no use */
+    uint64_t durable_end;    /* the records appended before it are durable, in the file or in the journal */
+    uint64_t durable_ticket; /* likewise */
+    uint64_t durable_size;   /* only a sync of the file makes its growth durable */
+};
+
 struct queue_file {
     struct io *io;
     uint64_t log_id;
@@ -53,6 +64,7 @@ struct queue_file {
     uint64_t reuse_wait;    /* bytes to be offered before the next compaction inside the file */
     uint64_t grow_wait;     /* the same before the next attempt to grow ahead of the records */
     uint64_t compact_bytes; /* what a compaction inside the file would have left after the last one, or the open */
+    struct queue_rounds rounds;
 };
 
 void queue_file_init(struct queue_file *file);
@@ -121,6 +133,15 @@ enum walrus_code queue_file_restate(struct queue_file *file, struct queue_stream
 enum walrus_code queue_file_begin_move(struct queue_file *file, const struct queue_stream *stream,
                                        const struct queue_record *records, size_t count, uint64_t *place,
                                        struct walrus_error *error);
+/*
+ * The same for the records of a round, which the caller syncs (queue_round.h). Records other than QUEUE_MOVING end with
+ * queue_file_end_round().
+ */
+enum walrus_code queue_file_begin_round(struct queue_file *file, const struct queue_stream *stream,
+                                        const struct queue_records *records, uint64_t *place,
+                                        struct walrus_error *error);
+/* Unless the `count` records are durable, they are overwritten if the disk allows it. */
+void queue_file_end_round(struct queue_file *file, size_t count, uint64_t place, bool is_durable);
 /* The copies are durable. If the file cannot record that, the next open does. */
 void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream,
                             const struct queue_record *records, size_t count, uint64_t place);

@@ -80,13 +80,15 @@ struct queue_stream *queue_io_fold_totals(struct queue_stream *streams, const st
     return stream;
 }
 
-int queue_io_write_header(struct io_file *to, uint64_t log_id)
+int queue_io_write_header(struct io_file *to, uint64_t log_id, uint64_t edition)
 {
     uint8_t bytes[FILE_HEADER_BYTES];
-    file_header_encode(
-        &(struct file_header){
-            .kind = FILE_QUEUE, .compatible = FORMAT_COMPATIBLE, .log_id = log_id, .created_ns = clock_realtime_ns()},
-        bytes);
+    file_header_encode(&(struct file_header){.kind = FILE_QUEUE,
+                                             .compatible = FORMAT_COMPATIBLE,
+                                             .log_id = log_id,
+                                             .file_id = edition,
+                                             .created_ns = clock_realtime_ns()},
+                       bytes);
     return io_full_write_bytes(to, bytes, sizeof(bytes), 0);
 }
 

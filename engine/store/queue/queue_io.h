@@ -48,7 +48,7 @@ typedef int record_visit(const struct queue_record *record, uint64_t place, void
 /* These calls and `visit` return 0 or a negated errno. */
 int queue_io_scan(struct io_file *from, uint64_t log_id, uint64_t first, uint64_t end, record_visit *visit,
                   void *context);
-int queue_io_write_header(struct io_file *to, uint64_t log_id);
+int queue_io_write_header(struct io_file *to, uint64_t log_id, uint64_t edition);
 int queue_io_write_zeros(struct io_file *to, uint64_t place, uint64_t end);
 int queue_io_write(struct io_file *to, uint64_t log_id, const struct queue_key *key, const struct queue_record *records,
                    size_t count, uint64_t place);

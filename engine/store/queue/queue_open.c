@@ -178,13 +178,18 @@ static int check_record(const struct queue_record *record, uint64_t place, void 
     return queue_io_write(file->file, file->log_id, &record->key, &shorter, 1, place);
 }
 
-/* *size is the size of the file. *valid: whether its header is. */
-static enum walrus_code read_header(struct io_file *from, uint64_t log_id, uint64_t *size, bool *valid,
+struct file_facts {
+    uint64_t size;
+    bool has_valid_header;
+    uint64_t edition;
+};
+
+static enum walrus_code read_header(struct io_file *from, uint64_t log_id, struct file_facts *facts,
                                     struct walrus_error *error)
 {
     uint8_t bytes[FILE_HEADER_BYTES];
     struct file_header header;
-    int rc = from->ops->size(from, size);
+    int rc = from->ops->size(from, &facts->size);
     if (rc == 0)
         rc = io_read_padded(from, bytes, sizeof(bytes), 0);
     if (rc != 0)
@@ -193,21 +198,24 @@ static enum walrus_code read_header(struct io_file *from, uint64_t log_id, uint6
     if (verdict == FILE_HEADER_VERSION)
         return error_set(error, WALRUS_E_VERSION, 0, "%s was written by a newer version; upgrade walrus",
                          QUEUE_FILE_NAME);
-    *valid = verdict == FILE_HEADER_OK && header.log_id == log_id;
+    facts->has_valid_header = verdict == FILE_HEADER_OK && header.log_id == log_id;
+    facts->edition = facts->has_valid_header ? header.file_id : 0;
     return WALRUS_OK;
 }
 
 static enum walrus_code check_file(struct loading *loading)
 {
     struct queue_file *file = loading->file;
-    bool valid = true;
+    struct file_facts facts = {0};
     (void)file->file->ops->drop_cache(file->file, 0, 0);
-    enum walrus_code code = read_header(file->file, file->log_id, &file->size, &valid, loading->error);
+    enum walrus_code code = read_header(file->file, file->log_id, &facts, loading->error);
     if (code != WALRUS_OK)
         return code;
+    file->size = file->rounds.durable_size = facts.size;
+    file->rounds.edition = facts.edition;
     /* Records do not depend on the header: their checksums include the log's id. */
-    loading->invalid += !valid;
-    int rc = valid ? 0 : queue_io_write_header(file->file, file->log_id);
+    loading->invalid += !facts.has_valid_header;
+    int rc = facts.has_valid_header ? 0 : queue_io_write_header(file->file, file->log_id, 0);
     if (rc == 0)
         rc = queue_io_scan(file->file, file->log_id, FILE_HEADER_BYTES, file->size, check_record, loading);
     /* Consumers will rely on what was read, so it must survive a second crash. */
@@ -238,6 +246,7 @@ enum walrus_code queue_file_load(struct queue_file *file, struct io *io, uint64_
     file->file = opened;
     sync_point_init(&file->sync, opened, figures);
     enum walrus_code code = check_file(&loading);
+    file->rounds.durable_end = file->end;
     estimate_compact_size(file);
     for (struct queue_stream *stream = file->streams; code == WALRUS_OK && stream; stream = stream->hh.next) {
         queue_io_fold_cache(stream, io->cache_id);
@@ -264,15 +273,16 @@ static int count_invalid(const struct queue_record *record, uint64_t place, void
 enum walrus_code queue_file_inspect(struct io *io, uint64_t log_id, uint64_t *invalid, struct walrus_error *error)
 {
     struct io_file *opened = NULL;
-    uint64_t size = 0;
-    bool valid = true;
+    struct file_facts facts = {.has_valid_header = true};
     *invalid = 0;
     int rc = io->ops->open(io, QUEUE_FILE_NAME, IO_READ_ONLY, &opened);
     if (rc != 0)
         return rc == -ENOENT ? WALRUS_OK : error_system(error, rc, "open %s", QUEUE_FILE_NAME);
-    enum walrus_code code = read_header(opened, log_id, &size, &valid, error);
-    *invalid = !valid;
-    if (code == WALRUS_OK && (rc = queue_io_scan(opened, log_id, FILE_HEADER_BYTES, size, count_invalid, invalid)) != 0)
+    enum walrus_code code = read_header(opened, log_id, &facts, error);
+    *invalid = !facts.has_valid_header;
+    if (code == WALRUS_OK)
+        rc = queue_io_scan(opened, log_id, FILE_HEADER_BYTES, facts.size, count_invalid, invalid);
+    if (rc != 0)
         code = error_system(error, rc, "read %s", QUEUE_FILE_NAME);
     opened->ops->close(opened);
     return code;
@@ -286,16 +296,15 @@ static int erase_invalid(const struct queue_record *record, uint64_t place, void
 enum walrus_code queue_file_erase_invalid(struct io *io, uint64_t log_id, struct walrus_error *error)
 {
     struct io_file *opened = NULL;
-    uint64_t size = 0;
-    bool valid = true;
+    struct file_facts facts = {0};
     int rc = io->ops->open(io, QUEUE_FILE_NAME, 0, &opened);
     if (rc != 0)
         return error_system(error, rc, "open %s", QUEUE_FILE_NAME);
-    enum walrus_code code = read_header(opened, log_id, &size, &valid, error);
+    enum walrus_code code = read_header(opened, log_id, &facts, error);
     if (code == WALRUS_OK) {
-        rc = valid ? 0 : queue_io_write_header(opened, log_id);
+        rc = facts.has_valid_header ? 0 : queue_io_write_header(opened, log_id, 0);
         if (rc == 0)
-            rc = queue_io_scan(opened, log_id, FILE_HEADER_BYTES, size, erase_invalid, opened);
+            rc = queue_io_scan(opened, log_id, FILE_HEADER_BYTES, facts.size, erase_invalid, opened);
         if (rc == 0)
             rc = opened->ops->sync(opened);
         if (rc != 0) /* the next repair must not find zeros that only the cache has */

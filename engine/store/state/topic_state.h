@@ -57,6 +57,12 @@ struct durable_probe {
     uint64_t sequence;
 };
 
+/* A place between two records of the topic. */
+struct topic_place {
+    uint64_t block_index;
+    uint64_t place; /* 0: none */
+};
+
 /* Where the topic's first retained entry is kept: a slot of the cursor file. */
 struct head {
     bool on_record; /* the catalogue says that there is one */
@@ -106,6 +112,7 @@ struct topic_writer {
     bool leaving;         /* its deletion has begun: it takes part in no more batches over several topics */
     bool shared;          /* it took part in one since the log was opened */
     uint64_t last_shared; /* number of the newest one that waited for its sync (batch_order.h), or 0 */
+    uint64_t shared_end;  /* the sequence after the newest one */
     bool appended;        /* since open: a durable mark at close is worth its write */
     /* remains.h */
     bool may_have_remains; /* of an unfinished write, after the end; the tail is then NULL or empty */
@@ -246,6 +253,7 @@ struct walrus_topic {
     struct topic_sighting sighting;
     struct topic_age_cut age_cut;
     _Atomic uint64_t durable_sequence; /* changed under the lock, read anywhere; entries below survive power loss */
+    struct topic_place durable_place;  /* so do the records before it; only rounds keep it up to date (topic/sync.h) */
     uint64_t blotted_from;             /* entries from here on were overwritten after a failed sync; UINT64_MAX: none */
     uint64_t damages;                  /* that recovery met */
     uint64_t damages_read;             /* others, that reads have met since */

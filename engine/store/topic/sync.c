@@ -10,9 +10,12 @@
 #include "base/probes.h"
 #include "store/block/block_scan.h"
 #include "store/state/log_state.h"
+#include "store/files/journal_round.h"
 #include "store/files/sabotage.h"
 
 #define DIRTY_ON_STACK 8
+/* With more bytes to copy, a sync of the file is as cheap, and it serves the following rounds too. */
+#define ROUND_BYTES_MAX 32768U
 
 /* Segments whose noted writes are all durable leave the list; what waits for them knows already. */
 static void forget_durable_locked(struct walrus_topic *topic)
@@ -153,6 +156,68 @@ uint64_t topic_durable_sequence_locked(const struct walrus_topic *topic)
         if (!sync_point_is_durable(&topic->dirty.items[i].segment->sync, topic->dirty.items[i].ticket))
             return told;
     return topic->visible.sequence;
+}
+
+struct topic_reach topic_reach(struct walrus_topic *topic)
+{
+    const struct block *tail = topic->writer.tail;
+    struct topic_reach reach = {.sequence = topic->writer.next_sequence};
+    /* Only a durable entry proves that the header of its block is durable. */
+    if (tail && tail->first_sequence < reach.sequence)
+        reach.place = (struct topic_place){tail->index, topic->writer.tail_place};
+    pthread_mutex_lock(&topic->lock);
+    reach.is_visible = topic->visible.sequence == reach.sequence;
+    pthread_mutex_unlock(&topic->lock);
+    return reach;
+}
+
+void topic_note_durable_reach(struct walrus_topic *topic, const struct topic_reach *reach)
+{
+    pthread_mutex_lock(&topic->lock);
+    topic_set_durable_locked(topic, reach->sequence);
+    const struct topic_place known = topic->durable_place;
+    if (reach->place.block_index > known.block_index ||
+        (reach->place.block_index == known.block_index && reach->place.place > known.place))
+        topic->durable_place = reach->place;
+    pthread_mutex_unlock(&topic->lock);
+}
+
+/* The records are checked, because the cache may have dropped a page that it could not write. */
+static bool copy_tail(struct walrus_topic *topic, uint64_t from, struct journal_round *round)
+{
+    const struct block *tail = topic->writer.tail;
+    struct segment *segment = tail->segment;
+    const struct journal_range range = {.offset = tail->segment_offset + from,
+                                        .length = (uint32_t)(topic->writer.tail_place - from),
+                                        .file_id = segment->id};
+    uint8_t *bytes = journal_round_add(round, segment->sync.home, &range);
+    return bytes && io_full_read(segment->file, bytes, range.length, range.offset) == 0 &&
+           journal_range_holds_records(bytes, range.length);
+}
+
+static bool add_to_round(struct walrus_topic *topic, struct journal_round *round)
+{
+    const struct topic_reach reach = topic_reach(topic);
+    pthread_mutex_lock(&topic->lock);
+    const uint64_t durable = topic_durable_sequence_locked(topic);
+    const struct topic_place from = topic->durable_place;
+    pthread_mutex_unlock(&topic->lock);
+    /* Entries that are not visible may yet be blotted, which a replay of their range would undo. */
+    if (!reach.is_visible || reach.place.place == 0 || atomic_load(&topic->writer.tail->closed) ||
+        atomic_load(&topic->refuses) || sync_point_failed(&topic->writer.tail->segment->sync) != 0)
+        return false;
+    if (durable >= reach.sequence)
+        return true;
+    /* A durable place in this block shows that the topic's name and its earlier blocks are durable. */
+    return from.place != 0 && from.block_index == reach.place.block_index && durable >= topic->writer.shared_end &&
+           sync_point_is_durable(&topic->log->catalog.sync, atomic_load(&topic->catalog_ticket)) &&
+           reach.place.place - from.place <= ROUND_BYTES_MAX && copy_tail(topic, from.place, round);
+}
+
+void topic_add_to_round(struct walrus_topic *topic, struct journal_round *round)
+{
+    if (round->state == ROUND_OPEN && !add_to_round(topic, round))
+        round->state = ROUND_UNFIT;
 }
 
 void topic_probe_durable(struct walrus_topic *topic)

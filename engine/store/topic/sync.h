@@ -37,6 +37,25 @@ enum walrus_code topic_sync_all(struct walrus_topic *topic, struct walrus_error 
  */
 uint64_t topic_durable_sequence_locked(const struct walrus_topic *topic);
 
+/* Where a topic's written records end. */
+struct topic_reach {
+    uint64_t sequence;
+    struct topic_place place;
+    bool is_visible; /* no append before it waits for its sync */
+};
+
+/* Needs append_lock. */
+struct topic_reach topic_reach(struct walrus_topic *topic);
+
+/* All records before `reach` have become durable, in their files or in the journal. */
+void topic_note_durable_reach(struct walrus_topic *topic, const struct topic_reach *reach);
+
+/*
+ * Adds to the round all that the topic lacks to be durable up to its reach, and makes the round unfit if records of the
+ * last block are not enough for that. Needs append_lock.
+ */
+void topic_add_to_round(struct walrus_topic *topic, struct journal_round *round);
+
 /* Moves the durable horizon up by what syncs of others have covered. Needs append_lock. */
 void topic_probe_durable(struct walrus_topic *topic);
 

@@ -23,6 +23,8 @@
 /* Up to here, copying header and payload into one buffer beats handing two to the kernel. */
 #define COPY_MAX 2048u
 
+static const uint8_t padding[RECORD_ALIGNMENT];
+
 /* How often, and how far apart, lock_soon() looks: some microseconds in all. */
 #define LOOKS 32u
 #define LOOK_PAUSES 8u
@@ -153,6 +155,8 @@ void append_end(struct walrus_topic *topic, const struct append_turn *turn)
         unique_settle(topic);
     if (turn->witness && turn->witness->withdraw && topic->writer.next_sequence == turn->announced_sequence)
         turn->witness->withdraw(topic, turn->witness->context);
+    else if (append_has_preview(turn))
+        turn->witness->confirm(turn->witness->context);
     if (turn->is_batch)
         atomic_store(&topic->batch_running, false);
     pthread_mutex_unlock(&topic->append_lock);
@@ -270,6 +274,15 @@ enum walrus_code append_announce(struct walrus_topic *topic, struct append_turn 
     return code;
 }
 
+enum walrus_code append_prepare(struct append_turn *turn, struct walrus_error *error)
+{
+    bool is_durable = false;
+    enum walrus_code code = turn->witness->prepare(turn->witness->context, &is_durable, error);
+    if (is_durable)
+        turn->wait_durable = false;
+    return code;
+}
+
 enum walrus_code append_finish_repeats(struct walrus_topic *topic, const struct append_turn *turn, size_t count,
                                        struct walrus_pending *pending, struct walrus_error *error)
 {
@@ -328,7 +341,6 @@ static int write_record(const struct append_place *at, const struct new_entry *e
 {
     const void *data = entry->payload.data;
     size_t length = entry->payload.length, head_bytes = RECORD_HEADER_BYTES + entry->extension_bytes;
-    static const uint8_t padding[RECORD_ALIGNMENT];
     struct io_file *file = at->block->segment->file;
     size_t before = at->made ? at->block->first_place : 0;
     uint64_t offset = at->block->segment_offset + at->place - before;
@@ -352,6 +364,19 @@ static int write_record(const struct append_place *at, const struct new_entry *e
         {.iov_base = (void *)(uintptr_t)padding, .iov_len = total - head_bytes - length},
     };
     return io_full_write(file, iov, iov[3].iov_len > 0 ? 4 : 3, offset);
+}
+
+static enum walrus_code show_record(struct walrus_topic *topic, struct append_turn *turn, const struct append_place *at,
+                                    const struct new_entry *entry, size_t total, struct walrus_error *error)
+{
+    const size_t head_bytes = RECORD_HEADER_BYTES + entry->extension_bytes;
+    const struct iovec iov[] = {
+        {.iov_base = entry->head, .iov_len = head_bytes},
+        {.iov_base = (void *)(uintptr_t)entry->payload.data, .iov_len = entry->payload.length},
+        {.iov_base = (void *)(uintptr_t)padding, .iov_len = total - head_bytes - entry->payload.length},
+    };
+    turn->witness->preview(&(struct append_run){topic, at->block, at->place, total, iov, 3}, turn->witness->context);
+    return append_prepare(turn, error);
 }
 
 /* The record is written, up to end_place: it becomes the topic's newest. */
@@ -459,12 +484,14 @@ static enum walrus_code append_one(struct walrus_topic *topic, const struct new_
     };
     if (turn.prewrite.piece_bytes > 0 && at.place + need > block->prewritten_end)
         prewrite_ahead(block, at.place, at.place + need, &turn.prewrite);
-    int rc = write_record(&at, entry, (size_t)need);
+    if (append_has_preview(&turn))
+        code = show_record(topic, &turn, &at, entry, (size_t)need, error);
+    int rc = code == WALRUS_OK ? write_record(&at, entry, (size_t)need) : 0;
     if (rc < 0) {
         code = error_system(error, rc, "append to '%s': write at byte %" PRIu64 " of segment %" PRIu64, topic->name,
                             block->segment_offset + at.place, block->segment->id);
         error_place(error, block->segment->id, block->segment_offset + at.place, topic->writer.next_sequence);
-    } else {
+    } else if (code == WALRUS_OK) {
         const struct written_bytes written = {
             block->segment_offset + at.place,
             {{entry->head, RECORD_HEADER_BYTES + extension}, {(void *)(uintptr_t)entry->payload.data, length}}};

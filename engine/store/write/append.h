@@ -20,11 +20,30 @@
 #include "store/write/producers.h"
 #include "store/write/unique.h"
 
-/* Records elsewhere where an append will be, so that a crash can be judged by it. Both calls get append_lock. */
+/* Whole records that an append is about to write into one block. */
+struct append_run {
+    struct walrus_topic *topic;
+    const struct block *block;
+    uint64_t place;
+    uint64_t bytes;
+    const struct iovec *iov;
+    size_t iov_count;
+};
+
+/*
+ * Records elsewhere where an append will be, so that a crash can be judged by it. All calls get the append_lock of every
+ * topic of the append.
+ */
 struct append_witness {
     /* Nothing is written yet. `sequence` is that of the first entry, in the first of the topics. A failure ends it. */
     enum walrus_code (*announce)(struct walrus_topic *topic, uint64_t sequence, uint64_t time_ns, void *context,
                                  struct walrus_error *error);
+    /* The next three calls are all NULL, or none. The first gets each run of the append. */
+    void (*preview)(const struct append_run *run, void *context);
+    /* The write comes next. `*is_durable`: the witness has made the runs durable, so the append needs no sync. */
+    enum walrus_code (*prepare)(void *context, bool *is_durable, struct walrus_error *error);
+    /* The append has happened. */
+    void (*confirm)(void *context);
     /* The announced append has not happened, and another one may get its sequence next. May be NULL. */
     void (*withdraw)(struct walrus_topic *topic, void *context);
     void *context;
@@ -123,6 +142,14 @@ enum walrus_code append_find_repeats(struct walrus_topic *topic, struct append_t
 /* Tells the witness, unless that is NULL. */
 enum walrus_code append_announce(struct walrus_topic *topic, struct append_turn *turn,
                                  const struct append_witness *witness, uint64_t time_ns, struct walrus_error *error);
+
+/* Call it just before the write, once the turn's witness has previewed all runs. A failure counts as one of the write. */
+enum walrus_code append_prepare(struct append_turn *turn, struct walrus_error *error);
+
+static inline bool append_has_preview(const struct append_turn *turn)
+{
+    return turn->witness && turn->witness->preview;
+}
 
 /* Ends a turn whose `count` entries were all repeats, and waits until the topic is as durable as the turn asks. */
 enum walrus_code append_finish_repeats(struct walrus_topic *topic, const struct append_turn *turn, size_t count,

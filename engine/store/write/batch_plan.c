@@ -370,8 +370,29 @@ static enum walrus_code write_failed(const struct batch_plan *plan, int rc, stru
     return code;
 }
 
+/* The witness belongs to the turn of the first part. */
+static enum walrus_code show_runs(struct batch_plan *plan, struct walrus_error *error)
+{
+    struct append_turn *turn = &plan->parts->turn;
+    for (const struct batch_part *part = plan->parts; part < plan->parts + plan->part_count; part++) {
+        for (const struct batch_run *run = batch_first_run(plan, part); run <= batch_last_run(plan, part); run++) {
+            const struct append_run shown = {.topic = part->topic,
+                                             .block = run->block,
+                                             .place = run->start_place,
+                                             .bytes = run->end_place - run->start_place,
+                                             .iov = plan->iov + run->first_iov,
+                                             .iov_count = run->iov_count};
+            turn->witness->preview(&shown, turn->witness->context);
+        }
+    }
+    return append_prepare(turn, error);
+}
+
 enum walrus_code batch_write(struct batch_plan *plan, struct walrus_error *error)
 {
+    enum walrus_code code = append_has_preview(&plan->parts->turn) ? show_runs(plan, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
     size_t request_count = count_requests(plan);
     struct io_request *requests = calloc(request_count, sizeof(*requests));
     if (!requests)

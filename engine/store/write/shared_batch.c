@@ -107,10 +107,11 @@ static void dispose(struct shared_batch *batch)
 
 /* ---- locks ---- */
 
+/* The first turn ends first, because its witness needs all the locks. */
 static void end_all(struct shared_batch *batch, size_t count)
 {
-    while (count-- > 0)
-        append_end(batch->parts[count].topic, &batch->parts[count].turn);
+    for (size_t p = 0; p < count; p++)
+        append_end(batch->parts[p].topic, &batch->parts[p].turn);
 }
 
 static enum walrus_code begin_all(struct shared_batch *batch, unsigned flags, struct walrus_error *error)
@@ -271,8 +272,10 @@ static void note_part_locked(struct shared_batch *batch, const struct batch_plan
 /* The parts are written: they become their topics' newest entries, and if nobody waits for the sync, visible. */
 static void adopt(struct shared_batch *batch, struct batch_plan *plan, bool publish)
 {
-    for (size_t p = 0; p < batch->part_count; p++)
+    for (size_t p = 0; p < batch->part_count; p++) {
         batch_adopt(plan, &batch->parts[p]);
+        batch->parts[p].topic->writer.shared_end = batch->parts[p].sequence;
+    }
     take_tickets(batch);
     lock_all(batch);
     for (size_t p = 0; p < batch->part_count; p++)
@@ -430,6 +433,8 @@ static enum walrus_code append_parts(struct shared_batch *batch, unsigned flags,
         end_all(batch, batch->part_count);
         return code;
     }
+    if (batch->witness) /* which may have made the batch durable already */
+        wait = batch->parts->turn.wait_durable;
     adopt(batch, &plan, !wait);
     if (wait)
         batch_order_enter(&batch->log->batch_order, &ticket);

@@ -31,6 +31,7 @@ on_memory += {
   'replica_consumers': files('test_replica_consumers.c'),
   'reserve': files('test_reserve.c'),
   'results': files('test_results.c'),
+  'rounds': files('test_rounds.c'),
   'unsaved': files('test_unsaved.c'),
 }
 on_files += {
