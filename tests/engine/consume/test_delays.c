@@ -169,6 +169,7 @@ static void the_death_of_a_supervisor_delays_only_its_failed_jobs(void **state)
 static void a_replica_spares_the_jobs_of_a_supervisor_from_level_6_on(void **state)
 {
     struct temp_log *temp = *state;
+    ONLY_IF(temp->disk, "it opens a replica on the simulated disk");
     OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
     struct jobs jobs = open_jobs(temp, 3);
     OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
