@@ -23,6 +23,7 @@ on_memory += {
   'first_delivery': files('test_first_delivery.c'),
   'full_queue': files('test_full_queue.c'),
   'job_accounts': files('test_job_accounts.c'),
+  'limits': files('test_limits.c'),
   'many_passed': files('test_many_passed.c'),
   'offsets': files('test_offsets.c'),
   'ordered': files('test_ordered.c'),
