@@ -16,6 +16,6 @@ foreach setup : ['server', 'cluster', 'shards', 'remote-shards']
     args: [files('coverage.py'), noting_walrusfs, setup, '--steps=300', '--episode=300'],
     env: python_environment + {'WALRUS_TEST_PACKS': '1'}, depends: node_programs, suite: ['plain', 'slow'], timeout: 600)
 endforeach
-test('equivalence, control, broken trim', bash, args: ['-c', '"$@" | grep "^FAILED on server with seed tour: the result of drain .* differs"', 'bash',
+test('equivalence, control, broken trim', bash, args: ['-c', '"$@" | tee /dev/stderr | grep "^FAILED on server with seed tour: the result of drain .* differs"', 'bash',
     python.full_path(), files('coverage.py'), noting_walrusfs, 'server', '--steps=0'],
   env: python_environment + {'WALRUS_TEST_CONTROL': '1'}, depends: node_programs, suite: ['plain', 'slow'], timeout: 600)
