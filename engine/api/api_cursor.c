@@ -179,6 +179,12 @@ enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_
     return topic_note_fault(cursor->shared->topic, ack_commit(cursor, sequence, count, &own), &own, error);
 }
 
+enum walrus_code walrus_cursor_try_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                               struct walrus_error *error)
+{
+    return count == 0 ? WALRUS_OK : cursor_try_acknowledge(cursor, sequence, count, error);
+}
+
 enum walrus_code walrus_cursor_acknowledge_start(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                                  struct walrus_error *error)
 {

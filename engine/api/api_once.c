@@ -220,6 +220,7 @@ struct started_finish {
     struct finishing finishing; /* its `results` are the caller's, and no longer valid */
     struct job_results call;
     uint8_t *bytes;
+    uint64_t room_bytes; /* that the results need on the disk */
 };
 
 static const void *copy_to(uint8_t **at, const void *data, size_t length)
@@ -275,7 +276,7 @@ enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct
     struct started_finish *started = malloc(sizeof(*started));
     if (!started)
         return no_memory(error);
-    *started = (struct started_finish){.run = run, .finishing = {source, results, result_count}};
+    *started = (struct started_finish){.run = run, .finishing = {source, results, result_count}, .room_bytes = bytes};
     const struct finishing *finishing = &started->finishing;
     code = list_entries(&started->finishing, error);
     if (code == WALRUS_OK)
@@ -369,6 +370,23 @@ void api_end_started_finish(struct walrus_cursor *cursor)
     end_started(atomic_exchange(&cursor->started_finish, NULL));
 }
 
+static enum walrus_code complete_started(struct started_finish *started, struct walrus_error *error)
+{
+    struct walrus_topic *source = started->finishing.source;
+    struct walrus_error own;
+    enum walrus_code code = commit_with_room(&started->finishing, &started->call, started->room_bytes, &own);
+    free_started(started);
+    return topic_note_fault(source, code, &own, error);
+}
+
+enum walrus_code walrus_cursor_finish_complete(struct walrus_cursor *cursor, struct walrus_error *error)
+{
+    struct started_finish *started = atomic_exchange(&cursor->started_finish, NULL);
+    if (!started)
+        return error_set(error, WALRUS_E_INVALID, 0, "no results for '%s' were started", cursor->shared->topic->name);
+    return complete_started(started, error);
+}
+
 enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
                                       const struct walrus_result *results, size_t result_count,
                                       struct walrus_error *error)
@@ -381,11 +399,8 @@ enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct
     if (code != WALRUS_OK)
         return code;
     struct started_finish *started = atomic_exchange(&cursor->started_finish, NULL);
-    if (started && is_started_call(started, runs, run_count, results, result_count)) {
-        code = commit_with_room(&started->finishing, &started->call, bytes, &own);
-        free_started(started);
-        return topic_note_fault(finishing.source, code, &own, error);
-    }
+    if (started && is_started_call(started, runs, run_count, results, result_count))
+        return complete_started(started, error);
     end_started(started);
     code = log_check_writable(log, error);
     if (code != WALRUS_OK)

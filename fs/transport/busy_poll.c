@@ -11,9 +11,9 @@ static bool is_ready(int fd)
 }
 
 /* What is found only afterwards does not count: this thread was made to give way, perhaps to the caller. */
-static bool comes_in_time(int fd)
+static bool comes_in_time(int fd, uint64_t limit_ns)
 {
-    uint64_t end_ns = monotonic_ns() + BUSY_POLL_NS;
+    uint64_t end_ns = monotonic_ns() + limit_ns;
     for (;;) {
         bool came = is_ready(fd);
         bool in_time = monotonic_ns() < end_ns;
@@ -23,7 +23,7 @@ static bool comes_in_time(int fd)
     }
 }
 
-void busy_poll(struct busy_poll *state, int fd)
+void busy_poll(struct busy_poll *state, int fd, uint64_t limit_ns)
 {
     if (state->pause > 0) {
         state->pause--;
@@ -35,7 +35,7 @@ void busy_poll(struct busy_poll *state, int fd)
         return;
     }
     state->waiting_count = 0;
-    if (comes_in_time(fd)) {
+    if (comes_in_time(fd, limit_ns)) {
         state->last_pause /= 2;
     } else {
         state->last_pause =

@@ -8,6 +8,9 @@
  *
  * Looking in vain wastes the CPU, and delays a caller who waits for that very one. So each time that nothing came,
  * twice as many requests are slept for before the next try.
+ *
+ * A worker asks for its next job as soon as its `ack` is synced. So after an `ack` the thread looks for longer, and
+ * counts those tries apart. On a slow disk they fail and become rare, without stopping the ordinary ones.
  */
 #ifndef WALRUSFS_BUSY_POLL_H
 #define WALRUSFS_BUSY_POLL_H
@@ -15,6 +18,7 @@
 #include <stdint.h>
 
 #define BUSY_POLL_NS UINT64_C(100000)
+#define BUSY_POLL_ACK_NS UINT64_C(500000)
 #define BUSY_POLL_PAUSE_MAX 255u
 #define BUSY_POLL_WAITING_MIN 16u /* so many in a row that were there at once: as many are read without looking */
 
@@ -25,7 +29,7 @@ struct busy_poll {
     unsigned waiting_count; /* looks in a row that found a request at once */
 };
 
-/* Before a read that would sleep: returns when `fd` has something or an error, after BUSY_POLL_NS, or at once. */
-void busy_poll(struct busy_poll *state, int fd);
+/* Before a read that would sleep: returns when `fd` has something or an error, after `limit_ns`, or at once. */
+void busy_poll(struct busy_poll *state, int fd, uint64_t limit_ns);
 
 #endif

@@ -158,6 +158,15 @@ static void process(struct loop *loop, struct request *request)
     request_set_current(NULL);
 }
 
+static void poll_for_request(struct loop *loop, int device_fd)
+{
+    if (loop->source.has_pending_ack) {
+        busy_poll(&loop->ack_poll, device_fd, BUSY_POLL_ACK_NS);
+    } else {
+        busy_poll(&loop->busy_poll, device_fd, BUSY_POLL_NS);
+    }
+}
+
 int loop_step(struct loop *loop)
 {
     struct fuse_session *session = loop->source.host->session;
@@ -168,8 +177,9 @@ int loop_step(struct loop *loop)
         }
         /* Not on one CPU with the caller, who is there at once. */
         if (loop->polls && !colocation_has_lease(&loop->server)) {
-            busy_poll(&loop->busy_poll, device_fd);
+            poll_for_request(loop, device_fd);
         }
+        loop->source.has_pending_ack = false;
         bool records = ledger_is_on();
         if (records) {
             pending_expect(loop->current->buffer.mem, ((struct device_request *)loop->current)->buffer_number);

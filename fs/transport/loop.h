@@ -27,6 +27,7 @@ struct loop {
     struct request *current; /* received or being received; loop thread only, as the next two */
     uint64_t received_count;
     struct busy_poll busy_poll;
+    struct busy_poll ack_poll; /* across the sync of an `ack` */
     struct colocation_server server;
     bool replays;                /* the next request comes from a predecessor, */
     uint64_t replayed_parked_ms; /* which parked it at this time; 0 if that is not known */

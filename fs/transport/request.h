@@ -44,6 +44,7 @@ struct request_source {
     const struct request_host *host;
     bool (*park)(struct request *request);
     void (*release)(struct request *request);
+    bool has_pending_ack; /* the last request is an `ack` that waits for its sync; only its thread uses this */
 };
 
 static inline void request_note_activity(const struct request_host *host)

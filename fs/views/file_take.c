@@ -79,7 +79,7 @@ static enum walrus_code take_one(struct fs *fs, struct open_file *file, struct t
                                  struct walrus_entries *entries, struct walrus_error *error)
 {
     if (holds_entries(file) && !read.may_wait) {
-        return consumer_take_at_hand(file->consuming->consumer, entries) ? WALRUS_OK : WALRUS_E_WOULD_BLOCK;
+        return held_entries_take_at_hand(file, entries) ? WALRUS_OK : WALRUS_E_WOULD_BLOCK;
     }
     if (holds_entries(file)) {
         return held_entries_take(fs, file, entries, error);

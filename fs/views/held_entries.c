@@ -25,7 +25,6 @@
 struct holder {
     struct caller opener;
     struct result_parser *results; /* NULL until the first `emit` */
-    bool has_started_results;      /* for the write that waits in durable_acks */
     bool has_swallowed_ack;        /* the last write was only `ack`, but it continued the payload of a result */
 };
 
@@ -39,11 +38,6 @@ static struct result_parser *results_of(const struct open_file *file)
 {
     struct result_parser *results = ((const struct holder *)file->state)->results;
     return results != NULL && result_parser_is_used(results) ? results : NULL;
-}
-
-static bool has_started_results(const struct open_file *file)
-{
-    return ((const struct holder *)file->state)->has_started_results;
 }
 
 int held_entries_open(struct request *request, struct open_file *file)
@@ -249,6 +243,16 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
     return code;
 }
 
+bool held_entries_take_at_hand(struct open_file *file, struct walrus_entries *entries)
+{
+    uint32_t job_timeout_ms = 0;
+    if (!consumer_take_at_hand(file->consuming->consumer, entries, &job_timeout_ms)) {
+        return false;
+    }
+    expect_answer(file, job_timeout_ms);
+    return true;
+}
+
 static enum walrus_code fail_jobs(struct fs *fs, struct open_file *file, const char *reason,
                                   struct consumer_tally *tally, struct walrus_error *error)
 {
@@ -303,6 +307,14 @@ static enum walrus_code settle_unfinished(struct fs *fs, struct open_file *file,
     return code;
 }
 
+static void note_failed_results(struct fs *fs, struct open_file *file, enum walrus_code code,
+                                const struct walrus_error *error)
+{
+    if (code != WALRUS_OK) {
+        consuming_note(fs, file, error->system_errno, "%s: ack: %s", service_topic_name(file->topic), error->message);
+    }
+}
+
 static enum walrus_code settle(struct fs *fs, struct open_file *file, const struct job_answer *answer,
                                struct consumer_tally *tally, struct walrus_error *error)
 {
@@ -319,8 +331,9 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s", text);
     }
     if (answer->verb == JOB_ACK && results_of(file) != NULL) {
-        const struct caller *opener = has_started_results(file) ? NULL : opener_of(file);
-        return held_results_store(fs, file, opener, results_of(file), tally, error);
+        enum walrus_code code = held_results_store(fs, file, opener_of(file), results_of(file), tally, error);
+        note_failed_results(fs, file, code, error);
+        return code;
     }
     if (answer->verb == JOB_ACK) {
         return consumer_settle(file->consuming->consumer, CONSUMER_ACKNOWLEDGE, NULL, tally, error);
@@ -374,28 +387,41 @@ static int refuse_without_job(struct request *request, const char *word)
     return refuse(request, ENODATA, word, "no entry was read since the last ack or nack");
 }
 
-static int take_answer(struct request *request, struct open_file *file, const struct job_answer *answer)
-{
-    struct consumer *consumer = file->consuming->consumer;
+/* What has come of an answer. */
+struct outcome {
+    enum walrus_code code;
+    struct consumer_tally tally;
     struct walrus_error error;
-    struct consumer_tally tally = {0};
-    const char *word = job_verb_name(answer->verb);
-    if (answer->verb != JOB_BLANK && !consumer_has_unsettled(consumer)) {
-        return refuse_without_job(request, word);
-    }
-    enum walrus_code code = answer->verb != JOB_BLANK ? settle(request->fs, file, answer, &tally, &error) : WALRUS_OK;
-    if (!consumer_has_unsettled(consumer)) {
+};
+
+/* Returns 0 or the errno for the write. */
+static int end_answer(struct request *request, struct open_file *file, enum job_verb verb,
+                      const struct outcome *outcome)
+{
+    if (!consumer_has_unsettled(file->consuming->consumer)) {
         end_jobs(file);
     }
-    if (code != WALRUS_OK) {
-        return fs_errno(request->fs, &error);
+    if (outcome->code != WALRUS_OK) {
+        return fs_errno(request->fs, &outcome->error);
     }
-    if (tally.lost > 0) {
-        return refuse(request, ERANGE, word,
+    if (outcome->tally.lost > 0) {
+        return refuse(request, ERANGE, job_verb_name(verb),
                       "the cursor was moved or the job timeout passed, so this file no longer holds the entry; "
                       "or the job was cancelled");
     }
     return 0;
+}
+
+static int take_answer(struct request *request, struct open_file *file, const struct job_answer *answer)
+{
+    struct outcome outcome = {WALRUS_OK};
+    if (answer->verb != JOB_BLANK && !consumer_has_unsettled(file->consuming->consumer)) {
+        return refuse_without_job(request, job_verb_name(answer->verb));
+    }
+    if (answer->verb != JOB_BLANK) {
+        outcome.code = settle(request->fs, file, answer, &outcome.tally, &outcome.error);
+    }
+    return end_answer(request, file, answer->verb, &outcome);
 }
 
 static int take_word(struct request *request, struct open_file *file, bool *has_ended)
@@ -444,6 +470,19 @@ static struct result_parser *make_results(const struct request *request, struct 
     return holder->results;
 }
 
+/*
+ * For a write that has failed with `length` bytes left. An ack must not leave out the results after a refused answer.
+ * Nor may it store those before that answer twice, if the program repeats its write.
+ */
+static void spoil_results(const struct request *request, struct open_file *file, size_t length)
+{
+    struct result_parser *results = ((struct holder *)file->state)->results;
+    if (results->batch.failed_errno == 0 && consumer_has_unsettled(file->consuming->consumer) &&
+        (length > 0 || !is_one_answer(request))) {
+        result_parser_fail(results, EINVAL, "an earlier write has failed after a part of it; answer nack or fail");
+    }
+}
+
 static int take_results(struct request *request, struct open_file *file, bool *has_ended)
 {
     struct consumer *consumer = file->consuming->consumer;
@@ -457,12 +496,6 @@ static int take_results(struct request *request, struct open_file *file, bool *h
     const void *data = request->data;
     size_t length = request->size;
     int status = 0;
-    if (has_started_results(file)) { /* the start has parsed the write */
-        consumer_note_results(consumer, true);
-        length = 0;
-        *has_ended = true;
-        status = take_answer(request, file, &(struct job_answer){.verb = JOB_ACK});
-    }
     while (length > 0 && status == 0) {
         struct job_answer answer;
         if (!consumer_has_unsettled(consumer)) {
@@ -478,13 +511,8 @@ static int take_results(struct request *request, struct open_file *file, bool *h
             status = take_answer(request, file, &answer);
         }
     }
-    /*
-     * An ack must not leave out the results after a refused answer. Nor may it store those before that answer twice, if
-     * the program repeats its write.
-     */
-    if (status != 0 && results->batch.failed_errno == 0 && consumer_has_unsettled(consumer) &&
-        (length > 0 || !is_one_answer(request))) {
-        result_parser_fail(results, EINVAL, "an earlier write has failed after a part of it; answer nack or fail");
+    if (status != 0) {
+        spoil_results(request, file, length);
     }
     return status;
 }
@@ -523,10 +551,8 @@ int held_entries_check_early_read(struct request *request, struct open_file *fil
 }
 
 /* Unlocks the file. */
-static void answer_write_locked(struct request *request, struct open_file *file)
+static void reply_locked(struct request *request, struct open_file *file, int status)
 {
-    int status = take_input(request, file);
-    ((struct holder *)file->state)->has_started_results = false;
     kept_file_note_write(&file->kept, request->requester.unique, status);
     open_file_unlock(file);
     if (status == 0) {
@@ -536,48 +562,62 @@ static void answer_write_locked(struct request *request, struct open_file *file)
     }
 }
 
-static void complete_write(struct request *request)
-{
-    struct open_file *file = open_file_of(request);
-    open_file_lock(file, true);
-    answer_write_locked(request, file);
-}
+/* ---- an `ack` in two steps ---- */
 
-static bool start_results(const struct request *request, struct open_file *file)
+static enum ack_start start_results(const struct request *request, struct open_file *file)
 {
     struct fs *fs = request->fs;
     struct result_parser *results = results_of(file);
     if (service_lookups_wait(fs->log)) {
-        return false;
+        return ACK_NOT_STARTED;
     }
     if (results != NULL) {
-        return is_ack(request) && result_parser_is_complete(results) &&
-               held_results_start(fs, file, opener_of(file), results);
+        bool ends_job = is_ack(request) && result_parser_is_complete(results);
+        return ends_job ? held_results_start(fs, file, opener_of(file), results) : ACK_NOT_STARTED;
     }
     results = result_parser_begins(request->data, request->size) ? make_results(request, file) : NULL;
-    return results != NULL && held_results_start_write(request, file, opener_of(file), results);
+    return results != NULL ? held_results_start_write(request, file, opener_of(file), results) : ACK_NOT_STARTED;
 }
 
 /*
- * Nothing may use the consumer until complete_write(). The kernel sends one write of a file at a time, and on .work no
+ * Nothing may use the consumer until complete_ack(). The kernel sends one write of a file at a time, and on .work no
  * read takes another job before the answer.
  */
-static bool start_ack_locked(const struct request *request, struct open_file *file)
+static enum ack_start start_ack_locked(const struct request *request, struct open_file *file)
 {
-    struct holder *holder = file->state;
-    bool has_started = false;
     if (!file->kind->is_stream || file->consuming->owes_nack) {
-        return false;
+        return ACK_NOT_STARTED;
     }
     if (results_of(file) == NULL && is_ack(request)) {
-        has_started = consumer_start_acknowledging(file->consuming->consumer);
-    } else {
-        has_started = holder->has_started_results = start_results(request, file);
+        return consumer_ack_start(file->consuming->consumer, NULL, 0);
     }
-    if (has_started) {
-        kept_file_note_write(&file->kept, request->requester.unique, EINPROGRESS);
+    return start_results(request, file);
+}
+
+/* Unlocks the file. */
+static void end_ack_locked(struct request *request, struct open_file *file, const struct outcome *outcome)
+{
+    const bool has_results = results_of(file) != NULL;
+    ((struct holder *)file->state)->has_swallowed_ack = false;
+    if (has_results) {
+        note_failed_results(request->fs, file, outcome->code, &outcome->error);
     }
-    return has_started;
+    int status = end_answer(request, file, JOB_ACK, outcome);
+    if (status == 0) {
+        end_entry(file, (uint64_t)request->offset + request->size);
+    } else if (has_results) {
+        spoil_results(request, file, 0);
+    }
+    reply_locked(request, file, status);
+}
+
+static void complete_ack(struct request *request)
+{
+    struct open_file *file = open_file_of(request);
+    struct outcome outcome = {WALRUS_OK};
+    open_file_lock(file, true);
+    outcome.code = consumer_ack_complete(file->consuming->consumer, &outcome.tally, &outcome.error);
+    end_ack_locked(request, file, &outcome);
 }
 
 /* The workers of a group on a topic use one queue. A shard without a majority must not hold up the others. */
@@ -599,14 +639,24 @@ bool held_entries_write(struct request *request, bool may_wait)
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
-    if (start_ack_locked(request, file)) {
+    switch (start_ack_locked(request, file)) {
+    case ACK_DONE:
+        end_ack_locked(request, file, &(struct outcome){WALRUS_OK});
+        return true;
+    case ACK_PENDING:
+        kept_file_note_write(&file->kept, request->requester.unique, EINPROGRESS);
         open_file_unlock(file);
-        request->complete = complete_write;
+        request->complete = complete_ack;
+        if (!may_wait) { /* this is the receiving thread */
+            request->source->has_pending_ack = true;
+        }
         durable_writes_add(&request->fs->durable_acks, ack_queue_of(request->fs, file), request);
         return true;
+    case ACK_NOT_STARTED:
+        break;
     }
     if (may_wait) {
-        answer_write_locked(request, file);
+        reply_locked(request, file, take_input(request, file));
     } else {
         open_file_unlock(file);
     }

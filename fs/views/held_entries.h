@@ -27,6 +27,9 @@ void held_entries_close(struct fs *fs, struct open_file *file);
 enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct walrus_entries *entries,
                                    struct walrus_error *error);
 
+/* The same for a thread that must not wait. False: nothing is taken. */
+bool held_entries_take_at_hand(struct open_file *file, struct walrus_entries *entries);
+
 /* The `write` of such a kind: `ack` acknowledges all that was read, `nack` gives it back, `extend` keeps it. */
 bool held_entries_write(struct request *request, bool may_wait);
 

@@ -86,30 +86,34 @@ static bool may_append_to_all(struct fs *fs, const struct caller *opener, const 
     return may_append;
 }
 
-bool held_results_start(struct fs *fs, struct open_file *file, const struct caller *opener,
-                        const struct result_parser *results)
+enum ack_start held_results_start(struct fs *fs, struct open_file *file, const struct caller *opener,
+                                  const struct result_parser *results)
 {
     const struct batch_parser *batch = &results->batch;
     bool is_small = batch->data_length <= WALRUS_STARTED_RESULTS_MAX && batch->topic_count <= STARTED_TOPICS_MAX;
     struct walrus_result *list = is_small && may_append_to_all(fs, opener, batch) ? list_results(batch) : NULL;
-    bool has_started = list != NULL && consumer_start_finishing(file->consuming->consumer, list, batch->entry_count);
+    if (list == NULL) {
+        return ACK_NOT_STARTED;
+    }
+    enum ack_start start = consumer_ack_start(file->consuming->consumer, list, batch->entry_count);
     free(list);
-    return has_started;
+    return start;
 }
 
-bool held_results_start_write(const struct request *request, struct open_file *file, const struct caller *opener,
-                              struct result_parser *results)
+enum ack_start held_results_start_write(const struct request *request, struct open_file *file,
+                                        const struct caller *opener, struct result_parser *results)
 {
     const void *data = request->data;
     size_t length = request->size;
     struct job_answer answer;
-    bool has_started = length <= WALRUS_STARTED_RESULTS_MAX &&
+    bool ends_in_ack = length <= WALRUS_STARTED_RESULTS_MAX &&
                        result_parser_feed(results, &data, &length, &answer) == RESULTS_ANSWER &&
-                       answer.verb == JOB_ACK && length == 0 && held_results_start(request->fs, file, opener, results);
-    if (!has_started) {
+                       answer.verb == JOB_ACK && length == 0;
+    enum ack_start start = ends_in_ack ? held_results_start(request->fs, file, opener, results) : ACK_NOT_STARTED;
+    if (start == ACK_NOT_STARTED) {
         result_parser_reset(results);
     }
-    return has_started;
+    return start;
 }
 
 static enum walrus_code store(struct open_file *file, const struct batch_parser *batch, struct consumer_tally *tally,
@@ -128,14 +132,8 @@ enum walrus_code held_results_store(struct fs *fs, struct open_file *file, const
                                     const struct result_parser *results, struct consumer_tally *tally,
                                     struct walrus_error *error)
 {
-    enum walrus_code code = opener != NULL ? prepare_topics(fs, opener, &results->batch, error) : WALRUS_OK;
-    if (code == WALRUS_OK) {
-        code = store(file, &results->batch, tally, error);
-    }
-    if (code != WALRUS_OK) {
-        consuming_note(fs, file, error->system_errno, "%s: ack: %s", service_topic_name(file->topic), error->message);
-    }
-    return code;
+    enum walrus_code code = prepare_topics(fs, opener, &results->batch, error);
+    return code == WALRUS_OK ? store(file, &results->batch, tally, error) : code;
 }
 
 /* ---- restarts ---- */

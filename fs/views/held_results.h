@@ -18,18 +18,15 @@ struct request;
 struct result_parser *held_results_create(struct open_file *file, uint64_t total_bytes);
 void held_results_destroy(struct result_parser *results);
 
-/* Lets the next call share its syncs with others, and never waits. Only for a local log. False: nothing has changed. */
-bool held_results_start(struct fs *fs, struct open_file *file, const struct caller *opener,
-                        const struct result_parser *results);
+/* consumer_ack_start() with these results, if they are small and their topics exist. Only for a local log. */
+enum ack_start held_results_start(struct fs *fs, struct open_file *file, const struct caller *opener,
+                                  const struct result_parser *results);
 
-/* The same for one write with all results and the `ack`. The parser must be unused, and stays so after false. */
-bool held_results_start_write(const struct request *request, struct open_file *file, const struct caller *opener,
-                              struct result_parser *results);
+/* The same for one write with all results and the `ack`. The parser must be unused, and stays so unless it starts. */
+enum ack_start held_results_start_write(const struct request *request, struct open_file *file,
+                                        const struct caller *opener, struct result_parser *results);
 
-/*
- * Acknowledges what the file holds, and stores the results as `opener`, who may also create their topics. After a start
- * `opener` is NULL: the results may be stored by now, so no later change of permissions counts.
- */
+/* Acknowledges what the file holds, and stores the results as `opener`, who may also create their topics. */
 enum walrus_code held_results_store(struct fs *fs, struct open_file *file, const struct caller *opener,
                                     const struct result_parser *results, struct consumer_tally *tally,
                                     struct walrus_error *error);

@@ -85,6 +85,9 @@ struct service_cursor *consumer_cursor(const struct consumer *consumer);
 void consumer_lock(struct consumer *consumer);
 void consumer_unlock(struct consumer *consumer);
 
+/* Locks it without waiting. Beside plain readers that fails, because a call has to wait for their replies. */
+bool consumer_try_lock(struct consumer *consumer);
+
 /* As cursor_move_submit(). It also ends the claim on an entry that leaves in pieces. */
 enum walrus_code consumer_move_locked(struct consumer *consumer, struct cursor_move *move, struct walrus_error *error);
 
@@ -140,8 +143,11 @@ enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_
                                struct walrus_entries *entries, struct consumer_tally *tally,
                                struct walrus_error *error);
 
-/* The same for a thread that must not wait. False, with nothing taken, unless a job without rules is in memory. */
-bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *entries);
+/*
+ * The same under the group's rules, for a thread that must not wait. False, with nothing taken, unless the job is in
+ * memory and needs no sync. A last delivery needs one, so the user's right to the dead-letter topic does not matter.
+ */
+bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *entries, uint32_t *job_timeout_ms);
 
 /* True if entries were taken and not settled, even if the consumer has lost them since. */
 bool consumer_has_unsettled(const struct consumer *consumer);
@@ -177,13 +183,13 @@ void consumer_note_results(struct consumer *consumer, bool has_results);
 enum walrus_code consumer_release_unseen(struct consumer *consumer, struct walrus_error *error);
 
 /*
- * Lets the acknowledgement of the unsettled entries share a sync or a commit with others, and never waits. After true, the
- * consumer's next call must be consumer_settle() with CONSUMER_ACKNOWLEDGE, which gives the outcome.
+ * Acknowledges the one unsettled job in two steps, with its results unless `results` is NULL. The first step never
+ * waits. After ACK_PENDING the second must be the consumer's next call. It ends as consumer_settle() or
+ * consumer_finish() would.
  */
-bool consumer_start_acknowledging(struct consumer *consumer);
-
-/* The same for consumer_finish() with these results and without a run. */
-bool consumer_start_finishing(struct consumer *consumer, const struct walrus_result *results, size_t result_count);
+enum ack_start consumer_ack_start(struct consumer *consumer, const struct walrus_result *results, size_t result_count);
+enum walrus_code consumer_ack_complete(struct consumer *consumer, struct consumer_tally *tally,
+                                       struct walrus_error *error);
 
 /* Sets the job timeout of all unsettled entries to `timeout_ms` from now (0: none). Lost ones stay unsettled. */
 enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms, struct consumer_tally *tally,

@@ -1,5 +1,5 @@
 /*
- * consumer_finish.c - acknowledges held entries together with their results.
+ * consumer_finish.c - acknowledges held entries together with their results, and a single job in two steps.
  *
  * The results stand for all of the entries. So unlike a plain acknowledgement, this one is never halved: if one entry
  * is lost, the others go back too, and all come again.
@@ -63,15 +63,12 @@ static enum walrus_code release(struct consumer *consumer, const struct walrus_r
                        : consumer_settle(consumer, CONSUMER_RELEASE, NULL, tally, error);
 }
 
-enum walrus_code consumer_finish(struct consumer *consumer, const struct walrus_run *run,
-                                 const struct walrus_result *results, size_t result_count, struct consumer_tally *tally,
-                                 struct walrus_error *error)
+/* Gives the jobs back if the outcome `code` leaves no hope for a repeat. */
+static enum walrus_code end_finish(struct consumer *consumer, const struct walrus_run *run, enum walrus_code code,
+                                   struct consumer_tally *tally, struct walrus_error *error)
 {
-    assert(consumer->style == CONSUMER_HOLDS);
-    enum walrus_code code = run != NULL ? finish_run(consumer, run, results, result_count, error)
-                                        : finish_all(consumer, results, result_count, error);
     struct consumer_tally released = {0};
-    /* No repeat can succeed, and a consumer that kept the jobs would wait for their answer for ever. */
+    /* A consumer that kept the jobs would wait for their answer for ever. */
     if (code == WALRUS_E_DELETED)
         (void)release(consumer, run, &released, &(struct walrus_error){0});
     if (code != WALRUS_E_RANGE)
@@ -79,6 +76,49 @@ enum walrus_code consumer_finish(struct consumer *consumer, const struct walrus_
     code = release(consumer, run, &released, error);
     tally->lost += released.lost > 0 ? released.lost : 1;
     return code;
+}
+
+enum walrus_code consumer_finish(struct consumer *consumer, const struct walrus_run *run,
+                                 const struct walrus_result *results, size_t result_count, struct consumer_tally *tally,
+                                 struct walrus_error *error)
+{
+    assert(consumer->style == CONSUMER_HOLDS);
+    enum walrus_code code = run != NULL ? finish_run(consumer, run, results, result_count, error)
+                                        : finish_all(consumer, results, result_count, error);
+    return end_finish(consumer, run, code, tally, error);
+}
+
+enum ack_start consumer_ack_start(struct consumer *consumer, const struct walrus_result *results, size_t result_count)
+{
+    struct sequence_runs *unsettled = &consumer->unsettled;
+    assert(consumer->style == CONSUMER_HOLDS);
+    const bool has_one_job = unsettled->count == 1 && unsettled->items[0].count == 1 && consumer->lost_count == 0;
+    if (!has_one_job || (results != NULL && consumer->has_retaken) || !consumer_try_lock(consumer))
+        return ACK_NOT_STARTED;
+    const struct walrus_run job = {unsettled->items[0].first, unsettled->items[0].first + 1};
+    enum ack_start start = service_cursor_ack_start(consumer->cursor, job, results, result_count);
+    consumer_unlock(consumer);
+    if (start != ACK_NOT_STARTED)
+        consumer->has_results = results != NULL;
+    if (start == ACK_DONE)
+        sequence_runs_drop(unsettled, 1);
+    return start;
+}
+
+enum walrus_code consumer_ack_complete(struct consumer *consumer, struct consumer_tally *tally,
+                                       struct walrus_error *error)
+{
+    consumer_lock(consumer);
+    enum walrus_code code = service_cursor_ack_complete(consumer->cursor, error);
+    consumer_unlock(consumer);
+    if (code != WALRUS_OK && consumer->has_results)
+        return end_finish(consumer, NULL, code, tally, error);
+    if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DELETED)
+        sequence_runs_drop(&consumer->unsettled, 1);
+    if (code != WALRUS_E_RANGE)
+        return code;
+    tally->lost++;
+    return WALRUS_OK;
 }
 
 void consumer_note_results(struct consumer *consumer, bool has_results)

@@ -160,32 +160,29 @@ enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_
     return code;
 }
 
-/* As consumer_lock() without waiting. Beside plain readers it fails, because a call has to wait for their replies. */
-static bool lock_if_alone(struct group_share *shared)
-{
-    if (pthread_rwlock_tryrdlock(&shared->gate) != 0)
-        return false;
-    if (shared->cursor == NULL)
-        return true;
-    pthread_rwlock_unlock(&shared->gate);
-    return false;
-}
-
-bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *entries)
+bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *entries, uint32_t *job_timeout_ms)
 {
     const struct walrus_read_limits one = {.max_entries = 1};
     struct walrus_queue_settings settings;
     assert(consumer->style == CONSUMER_HOLDS);
     if (service_lookups_wait(consumer->service) || reserve_run(consumer, NULL) != WALRUS_OK ||
-        service_group_get_queue(consumer->service, consumer->group, &settings, NULL) != WALRUS_OK ||
-        settings.job_timeout_ms > 0 || settings.max_deliveries > 0 || !lock_if_alone(consumer->shared))
+        service_group_get_queue(consumer->service, consumer->group, &settings, NULL) != WALRUS_OK)
         return false;
-    bool has_taken = service_cursor_take(consumer->cursor, &one, WALRUS_AT_HAND, 0, entries, NULL) == WALRUS_OK &&
-                     entries->count > 0;
+    /* Pruning the terms of earlier jobs may wait, unless all of these are settled. */
+    const bool has_rules = settings.job_timeout_ms > 0 || settings.max_deliveries > 0;
+    if ((has_rules && consumer_has_unsettled(consumer)) || !consumer_try_lock(consumer))
+        return false;
+    if (has_rules)
+        terms_table_set(&consumer->terms, (struct sequence_run){0, UINT64_MAX}, (struct held_terms){0});
+    enum walrus_code code =
+        has_rules ? service_cursor_take_jobs(consumer->cursor, &one, WALRUS_AT_HAND, &settings, entries, NULL, NULL)
+                  : service_cursor_take(consumer->cursor, &one, WALRUS_AT_HAND, 0, entries, NULL);
     consumer_unlock(consumer);
-    if (has_taken)
-        note_jobs(consumer, entries, &settings);
-    return has_taken;
+    if (code != WALRUS_OK || entries->count == 0)
+        return false;
+    note_jobs(consumer, entries, &settings);
+    *job_timeout_ms = settings.job_timeout_ms;
+    return true;
 }
 
 /* ---- settling ---------------------------------------------------------------------------------------------------- */
@@ -277,29 +274,6 @@ enum walrus_code consumer_release_unseen(struct consumer *consumer, struct walru
     enum walrus_code code = consumer_settle(consumer, CONSUMER_RELEASE, NULL, &(struct consumer_tally){0}, error);
     sequence_runs_drop(&consumer->unsettled, consumer->unsettled.count);
     return code;
-}
-
-bool consumer_start_acknowledging(struct consumer *consumer)
-{
-    const struct sequence_runs *runs = &consumer->unsettled;
-    assert(consumer->style == CONSUMER_HOLDS);
-    if (runs->count != 1 || !lock_if_alone(consumer->shared))
-        return false;
-    bool has_started = service_cursor_acknowledge_start(consumer->cursor, runs->items[0].first, runs->items[0].count);
-    consumer_unlock(consumer);
-    return has_started;
-}
-
-bool consumer_start_finishing(struct consumer *consumer, const struct walrus_result *results, size_t result_count)
-{
-    const struct sequence_runs *runs = &consumer->unsettled;
-    assert(consumer->style == CONSUMER_HOLDS);
-    if (runs->count != 1 || consumer->lost_count > 0 || consumer->has_retaken || !lock_if_alone(consumer->shared))
-        return false;
-    const struct walrus_run run = {runs->items[0].first, runs->items[0].first + runs->items[0].count};
-    bool has_started = service_cursor_finish_start(consumer->cursor, run, results, result_count);
-    consumer_unlock(consumer);
-    return has_started;
 }
 
 enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcome outcome,

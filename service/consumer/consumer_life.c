@@ -69,6 +69,17 @@ enum walrus_code consumer_await(struct consumer *consumer, struct walrus_error *
     return code;
 }
 
+bool consumer_try_lock(struct consumer *consumer)
+{
+    struct group_share *shared = consumer->shared;
+    if (pthread_rwlock_tryrdlock(&shared->gate) != 0)
+        return false;
+    if (shared->cursor == NULL)
+        return true;
+    pthread_rwlock_unlock(&shared->gate);
+    return false;
+}
+
 void consumer_lock(struct consumer *consumer)
 {
     struct wait_scope *scope = wait_scope_enter(NULL); /* so that it cannot fail */

@@ -502,9 +502,15 @@ static enum walrus_code execute_stamped(struct service *service, struct mutation
     return code;
 }
 
+static bool may_wait(const struct mutation *mutation)
+{
+    bool starts_ack = mutation->pending != NULL && mutation->cursor != NULL;
+    return mutation_haste_flags(mutation) == 0 && !starts_ack;
+}
+
 static enum walrus_code execute_unless_paused(struct service *service, struct mutation *mutation, uint64_t *affected)
 {
-    if (!gate_enter(service->gate, false) && !gate_enter(service->gate, mutation_haste_flags(mutation) == 0)) {
+    if (!gate_enter(service->gate, false) && !gate_enter(service->gate, may_wait(mutation))) {
         if (mutation->result.entries != NULL)
             mutation->result.entries->count = 0;
         return service_fail(mutation->result.error, WALRUS_E_WOULD_BLOCK, EAGAIN,
@@ -525,9 +531,24 @@ __attribute__((flatten)) enum walrus_code mutation_apply(struct service *service
         refusals_note(mutation, code, mutation->result.error);
     if (affected > 0)
         tell_affected(service, mutation, affected);
-    /* service_append_complete() tells of an append that is still pending. */
+    /* The second step tells of a mutation that is still pending. */
     bool is_pending = code == WALRUS_OK && mutation->pending != NULL && mutation->pending->waits;
     if (code == WALRUS_OK && !is_pending && mutation->kind != MUTATION_TAKE_MISSED)
+        service_tell_applied(service, mutation);
+    return code;
+}
+
+enum walrus_code mutation_complete(struct service *service, const struct mutation *mutation, struct walrus_error *error)
+{
+    struct walrus_cursor *cursor = mutation->cursor->engine;
+    const bool has_results = mutation->kind == MUTATION_FINISH;
+    (void)gate_enter(service->gate, true);
+    enum walrus_code code = has_results ? walrus_cursor_finish_complete(cursor, error)
+                                        : walrus_cursor_acknowledge(cursor, mutation->sequence, mutation->count, error);
+    gate_leave(service->gate);
+    if (code == WALRUS_OK && has_results)
+        tell_affected(service, mutation, 0);
+    if (code == WALRUS_OK)
         service_tell_applied(service, mutation);
     return code;
 }

@@ -174,6 +174,29 @@ static enum walrus_code finish(struct walrus_log *log, const struct mutation *mu
     return code;
 }
 
+static enum walrus_code start_finishing(const struct mutation *mutation, struct walrus_cursor *cursor)
+{
+    struct walrus_error *error = mutation->result.error;
+    struct result_list list;
+    enum walrus_code code = result_list_get(mutation, &list, error);
+    assert(code != WALRUS_OK || list.run_count == 1);
+    if (code == WALRUS_OK)
+        code = walrus_cursor_finish_start(cursor, list.runs[0], list.results, list.result_count, error);
+    result_list_free(&list);
+    mutation->pending->waits = code == WALRUS_OK;
+    return code;
+}
+
+static enum walrus_code start_acknowledging(const struct mutation *mutation, struct walrus_cursor *cursor)
+{
+    if (walrus_cursor_try_acknowledge(cursor, mutation->sequence, mutation->count, NULL) == WALRUS_OK)
+        return WALRUS_OK;
+    enum walrus_code code =
+        walrus_cursor_acknowledge_start(cursor, mutation->sequence, mutation->count, mutation->result.error);
+    mutation->pending->waits = code == WALRUS_OK;
+    return code;
+}
+
 static enum walrus_code change_cursor(struct walrus_log *log, const struct mutation *mutation,
                                       struct walrus_cursor *cursor, struct walrus_entries *entries, uint64_t *affected)
 {
@@ -185,9 +208,11 @@ static enum walrus_code change_cursor(struct walrus_log *log, const struct mutat
     case MUTATION_CURSOR_TAKE:
         return walrus_cursor_take(cursor, &mutation->limits, mutation->flags, mutation->lease_ms, entries, error);
     case MUTATION_ACKNOWLEDGE:
+        if (mutation->pending != NULL)
+            return start_acknowledging(mutation, cursor);
         return walrus_cursor_acknowledge(cursor, mutation->sequence, mutation->count, error);
     case MUTATION_FINISH:
-        return finish(log, mutation, cursor, affected);
+        return mutation->pending != NULL ? start_finishing(mutation, cursor) : finish(log, mutation, cursor, affected);
     case MUTATION_GIVE_BACK:
         return walrus_cursor_give_back(cursor, mutation->sequence, mutation->count, error);
     case MUTATION_RELEASE:

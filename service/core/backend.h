@@ -25,9 +25,9 @@ struct service_topic {
 struct service_cursor {
     struct service *service;
     struct holder_id holder;
-    struct walrus_cursor *engine;      /* only with an inline back end, where nobody else closes it */
-    uint64_t number;                   /* for a back end without a log in this process */
-    struct walrus_pending started_ack; /* with `defers_acks`: see service_cursor_acknowledge_start() */
+    struct walrus_cursor *engine;    /* only with an inline back end, where nobody else closes it */
+    uint64_t number;                 /* for a back end without a log in this process */
+    struct started_ack *started_ack; /* between service_cursor_ack_start() and its completion, or NULL */
 };
 
 struct service_watch {

@@ -20,6 +20,10 @@ extern const struct service_reads local_reads;
  */
 enum walrus_code mutation_apply(struct service *service, struct mutation *mutation);
 
+/* The second step of an acknowledgement that mutation_apply() has left pending. It waits for the sync. */
+enum walrus_code mutation_complete(struct service *service, const struct mutation *mutation,
+                                   struct walrus_error *error);
+
 /* Wraps an engine handle, which the result then owns. Closes it on failure. */
 enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *engine, struct service_topic **topic,
                                   struct walrus_error *error);

@@ -176,7 +176,7 @@ struct mutation {
 
     /* The rest is not encoded: it has a meaning only in the submitter's process. */
     struct service_cursor *cursor;  /* the handle of `holder`, which saves looking it up */
-    struct walrus_pending *pending; /* for an inline back end: append in two steps */
+    struct walrus_pending *pending; /* for an inline back end: an append or acknowledgement in two steps */
     bool is_expiry;                 /* a trim that retention has caused; set by the replica that applies it */
     bool deferred;                  /* the submitter does not wait for a pending outcome */
     uint8_t cluster_level;          /* set by the replica that applies it; 0: the log is no replica */

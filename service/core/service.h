@@ -446,8 +446,22 @@ enum walrus_code service_cursor_take(struct service_cursor *cursor, const struct
                                      struct walrus_error *error);
 enum walrus_code service_cursor_acknowledge(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                             struct walrus_error *error);
-/* After true, that call must follow with the same arguments. False, with nothing started, if the log is elsewhere. */
-bool service_cursor_acknowledge_start(struct service_cursor *cursor, uint64_t sequence, uint64_t count);
+
+/* How the first step of an acknowledgement has ended. */
+enum ack_start {
+    ACK_NOT_STARTED, /* nothing has changed; the call that may wait will do it, or say what is wrong */
+    ACK_PENDING,     /* the second step must be the handle's next call */
+    ACK_DONE,
+};
+
+/*
+ * That call in two steps, so that one thread can wait for many acknowledgements. With `results` it is
+ * service_cursor_finish() instead. The first step never waits, and the second gives the outcome.
+ */
+enum ack_start service_cursor_ack_start(struct service_cursor *cursor, struct walrus_run run,
+                                        const struct walrus_result *results, size_t result_count);
+enum walrus_code service_cursor_ack_complete(struct service_cursor *cursor, struct walrus_error *error);
+
 enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                           struct walrus_error *error);
 enum walrus_code service_cursor_get(struct service_cursor *cursor, uint64_t *sequence, struct walrus_error *error);
@@ -590,9 +604,6 @@ enum walrus_code service_cursor_fail(struct service_cursor *cursor, uint64_t seq
 enum walrus_code service_cursor_finish(struct service_cursor *cursor, const struct walrus_run *runs, size_t run_count,
                                        const struct walrus_result *results, size_t result_count,
                                        struct walrus_error *error);
-/* After true, that call must follow with the same arguments. False, with nothing started, if the log is elsewhere. */
-bool service_cursor_finish_start(struct service_cursor *cursor, struct walrus_run run,
-                                 const struct walrus_result *results, size_t result_count);
 enum walrus_code service_cursor_reject_with_detail(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                                    const uint32_t *delay_ms,
                                                    const struct walrus_queue_settings *settings, const char *detail,

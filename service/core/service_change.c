@@ -20,6 +20,7 @@
 #include "service/core/local.h"
 #include "service/core/partition_guard.h"
 #include "service/core/refusals.h"
+#include "service/core/result_list.h"
 
 /* ---- submitting -------------------------------------------------------------------------------------------------- */
 
@@ -180,6 +181,70 @@ enum walrus_code service_append_complete(struct service_topic *topic, const stru
     } else {
         code = complete_elsewhere(pending, error);
     }
+    return code;
+}
+
+/* An acknowledgement between its two steps. */
+struct started_ack {
+    struct mutation mutation;
+    struct walrus_pending pending;
+    struct buffer list; /* of its results; see result_list.h */
+    struct walrus_slice slice;
+};
+
+static void free_started(struct started_ack *ack)
+{
+    buffer_free(&ack->list);
+    free(ack);
+}
+
+static void describe_ack(struct started_ack *ack, struct walrus_run run, const struct walrus_result *results,
+                         size_t result_count)
+{
+    if (results == NULL) {
+        ack->mutation =
+            (struct mutation){.kind = MUTATION_ACKNOWLEDGE, .sequence = run.first, .count = run.end - run.first};
+        return;
+    }
+    result_list_put(&ack->list, &run, 1, results, result_count);
+    ack->slice = (struct walrus_slice){ack->list.bytes, ack->list.length};
+    ack->mutation = (struct mutation){.kind = MUTATION_FINISH, .slices = &ack->slice, .count = 1};
+}
+
+enum ack_start service_cursor_ack_start(struct service_cursor *cursor, struct walrus_run run,
+                                        const struct walrus_result *results, size_t result_count)
+{
+    struct service *service = cursor->service;
+    const bool is_inline = cursor->engine != NULL;
+    const bool can_start = is_inline || (service->backend->defers_acks && results == NULL);
+    struct started_ack *ack = can_start ? calloc(1, sizeof *ack) : NULL;
+    assert(cursor->started_ack == NULL);
+    if (ack == NULL)
+        return ACK_NOT_STARTED;
+    describe_ack(ack, run, results, result_count);
+    ack->mutation.holder = cursor->holder;
+    ack->mutation.cursor = cursor;
+    ack->mutation.pending = is_inline ? &ack->pending : NULL;
+    enum walrus_code code = WALRUS_E_NO_MEMORY;
+    if (!ack->list.failed)
+        code = is_inline ? service_submit(service, &ack->mutation, NULL)
+                         : start_elsewhere(service, &ack->mutation, &ack->pending, NULL);
+    if (ack->pending.waits) {
+        cursor->started_ack = ack;
+        return ACK_PENDING;
+    }
+    free_started(ack);
+    return code == WALRUS_OK ? ACK_DONE : ACK_NOT_STARTED;
+}
+
+enum walrus_code service_cursor_ack_complete(struct service_cursor *cursor, struct walrus_error *error)
+{
+    struct started_ack *ack = cursor->started_ack;
+    INVARIANT(ack != NULL);
+    cursor->started_ack = NULL;
+    enum walrus_code code = cursor->engine != NULL ? mutation_complete(cursor->service, &ack->mutation, error)
+                                                   : complete_elsewhere(&ack->pending, error);
+    free_started(ack);
     return code;
 }
 
@@ -558,8 +623,8 @@ enum walrus_code service_cursor_close(struct service_cursor *cursor, struct walr
 {
     if (cursor == NULL)
         return WALRUS_OK;
-    if (cursor->started_ack.waits)
-        (void)complete_elsewhere(&cursor->started_ack, NULL);
+    if (cursor->started_ack != NULL)
+        (void)service_cursor_ack_complete(cursor, NULL);
     enum walrus_code code = service_submit_held(cursor, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, error);
     free(cursor);
     return code;
@@ -602,28 +667,11 @@ enum walrus_code service_cursor_take(struct service_cursor *cursor, const struct
     return service_submit_held(cursor, &take, error);
 }
 
-/* In the engine the start changes nothing. It takes effect within a mutation: this acknowledgement, or another. */
-bool service_cursor_acknowledge_start(struct service_cursor *cursor, uint64_t sequence, uint64_t count)
-{
-    struct mutation acknowledge = {
-        .kind = MUTATION_ACKNOWLEDGE, .holder = cursor->holder, .cursor = cursor, .sequence = sequence, .count = count};
-    assert(!cursor->started_ack.waits);
-    if (cursor->engine != NULL)
-        return walrus_cursor_acknowledge_start(cursor->engine, sequence, count, NULL) == WALRUS_OK;
-    return cursor->service->backend->defers_acks &&
-           start_elsewhere(cursor->service, &acknowledge, &cursor->started_ack, NULL) == WALRUS_OK;
-}
-
 enum walrus_code service_cursor_acknowledge(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                             struct walrus_error *error)
 {
     struct mutation acknowledge = {.kind = MUTATION_ACKNOWLEDGE, .sequence = sequence, .count = count};
-    if (!cursor->started_ack.waits)
-        return service_submit_held(cursor, &acknowledge, error);
-    const struct awaited *started = cursor->started_ack.segment;
-    INVARIANT(started->mutation.sequence == sequence && started->mutation.count == count);
-    cursor->started_ack.waits = false;
-    return complete_elsewhere(&cursor->started_ack, error);
+    return service_submit_held(cursor, &acknowledge, error);
 }
 
 enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_t sequence, uint64_t count,

@@ -127,13 +127,6 @@ enum walrus_code service_cursor_finish(struct service_cursor *cursor, const stru
     return code;
 }
 
-bool service_cursor_finish_start(struct service_cursor *cursor, struct walrus_run run,
-                                 const struct walrus_result *results, size_t result_count)
-{
-    return cursor->engine != NULL &&
-           walrus_cursor_finish_start(cursor->engine, run, results, result_count, NULL) == WALRUS_OK;
-}
-
 enum walrus_code service_cursor_claim(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                       uint32_t job_timeout_ms, struct walrus_error *error)
 {

@@ -83,7 +83,7 @@ foreach broken : ['sync', 'sync-first', 'dirsync', 'commit-mark', 'sync-order', 
   test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--break', broken, '--seed', '1'],
     suite: broken == 'sync' ? 'plain' : ['plain', 'slow'], timeout: 60)
 endforeach
-foreach broken : ['gaps', 'move', 'counts']
+foreach broken : ['gaps', 'move', 'counts', 'reservation']
   test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--queue', '--break', broken, '--seed', '1'], suite: ['plain', 'slow'],
     timeout: 120)
 endforeach
@@ -136,6 +136,7 @@ test('power cuts of a volatile disk', power_cut, args: ['--disk', 'volatile', '-
 foreach broken : [['sync', 'library', 'ext4'], ['sync-first', 'library', 'xfs'], ['commit-mark', 'library', 'ext4'],
     ['preload-sync', 'mount', 'ext4'], ['lazy-cursors', 'mount', 'kill'], ['sync-retry', 'library', 'volatile'],
     ['positions-lost', 'mount', 'kill'], ['reserve-unagreed', 'mount', 'ext4'], ['positions-trusted', 'library', 'ext4'],
+    ['reservation', 'library', 'ext4'],
     ['disk-lies', 'library', 'volatile']]
   test('@0@, control, broken @1@'.format(broken[2] == 'kill' ? 'kills' : 'power cuts', broken[0]), sabotaged_power_cut,
     args: ['--break', broken[0], '--through', broken[1], '--disk', broken[2], '--cuts', '600', '--seed', '1'],

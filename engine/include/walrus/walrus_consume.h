@@ -201,6 +201,13 @@ enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_
                                            struct walrus_error *error);
 
 /*
+ * As walrus_cursor_acknowledge(), but it never waits. WALRUS_E_WOULD_BLOCK, with nothing done, if the acknowledgement
+ * needs a sync or another thread is using the cursor. So only an at-least-once acknowledgement can succeed.
+ */
+enum walrus_code walrus_cursor_try_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                               struct walrus_error *error);
+
+/*
  * For a thread that serves many consumers: announces the handle's next walrus_cursor_acknowledge(), and never waits.
  * Start several, and then make each call with the same arguments; the first sync covers them all. The acknowledgement
  * can take effect at any time after the start, at the latest when the handle is closed, but only that call says whether
@@ -296,9 +303,12 @@ uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint6
 /*
  * Takes entries as walrus_cursor_take() does, under queue settings (NULL: the group's).
  *
- * The delivery counts are written before the call returns, so they survive a kill of the process. With max_deliveries
- * they are synced and survive power loss too. After job_timeout_ms the entries are given back and watches are woken;
- * a later acknowledgement is WALRUS_E_RANGE even if nobody else has taken them.
+ * The delivery counts are written before the call returns, so they survive a kill of the process. With max_deliveries,
+ * power loss cannot lower them either. It can count one delivery too many for the entries around the cursor, because a
+ * first delivery waits for no sync. Such an entry is still delivered before it can reach the limit.
+ *
+ * After job_timeout_ms the entries are given back and watches are woken; a later acknowledgement is WALRUS_E_RANGE even
+ * if nobody else has taken them.
  *
  * With max_deliveries, entries that were delivered before are handed out one at a time, and an entry that has reached
  * the limit is moved as by walrus_cursor_dead_letter() instead. `*dead_letters` (may be NULL) is the number moved,

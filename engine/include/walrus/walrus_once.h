@@ -82,6 +82,9 @@ enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct
                                             const struct walrus_result *results, size_t result_count,
                                             struct walrus_error *error);
 
+/* Makes that call without its arguments. WALRUS_E_INVALID if the handle has started none. */
+enum walrus_code walrus_cursor_finish_complete(struct walrus_cursor *cursor, struct walrus_error *error);
+
 /* A flag of walrus_append_once(), for a dead letter in transit: a unique topic stores the batch even with repeats. */
 #define WALRUS_KEEP_REPEATS (1U << 22)
 

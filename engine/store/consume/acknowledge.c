@@ -14,6 +14,7 @@
 #include "store/consume/overdue.h"
 #include "store/consume/queue_state.h"
 #include "store/consume/schedule.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
@@ -436,6 +437,21 @@ enum walrus_code cursor_allow_unsaved(const struct group_cursor *cursor, struct 
                      cursor->group->name, cursor->topic->name);
 }
 
+static enum walrus_code ack_would_block(const struct group_cursor *cursor, struct walrus_error *error)
+{
+    return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "acknowledging entries of '%s' would wait for the disk",
+                     cursor->topic->name);
+}
+
+/* A read that may not wait leaves its checkpoint to the worker. This one must not, because it passes held entries. */
+static enum walrus_code step_locked(struct group_cursor *cursor, const struct checkpoint_step *step, bool *again,
+                                    struct walrus_error *error)
+{
+    if (step->nonblock && checkpoint_step_waits_locked(cursor, step))
+        return ack_would_block(cursor, error);
+    return checkpoint_step_locked(cursor, step, again, error);
+}
+
 /*
  * Makes an acknowledgement as durable as the consistency demands, while some are out of order. The slot's lag and the
  * unsaved acknowledgements share one interval, so a crash repeats no more entries than it does in order.
@@ -449,10 +465,12 @@ static enum walrus_code persist_unordered_locked(struct group_cursor *cursor, st
     uint64_t unsaved = queue_state_unsaved_locked(cursor, low, in_order ? 0 : end - first);
     uint64_t lag = low - min_u64(low, atomic_load(&cursor->durable_sequence));
     bool saves = unsaved > interval / 2 && lag + unsaved > interval;
+    if (saves && step->nonblock)
+        return ack_would_block(cursor, error);
     if (!saves && !strict)
         step->consistency.interval_entries -= (uint32_t)unsaved;
     /* The write that covers this acknowledgement comes last: if the call fails, nothing says that it happened. */
-    enum walrus_code code = in_order ? WALRUS_OK : checkpoint_step_locked(cursor, step, again, error);
+    enum walrus_code code = in_order ? WALRUS_OK : step_locked(cursor, step, again, error);
     if (code == WALRUS_OK && !*again && saves) {
         *again = !queue_state_ready_locked(cursor);
         if (!*again)
@@ -461,7 +479,7 @@ static enum walrus_code persist_unordered_locked(struct group_cursor *cursor, st
     if (code != WALRUS_OK || *again)
         return code;
     if (in_order)
-        return checkpoint_step_locked(cursor, step, again, error);
+        return step_locked(cursor, step, again, error);
     if (!saves) {
         queue_state_note_done_locked(cursor, first, end);
         cursor->queue.unsaved = unsaved;
@@ -485,8 +503,8 @@ void cursor_advance_slot_locked(struct walrus_cursor *handle)
 }
 
 /* *again: look anew. */
-static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_t first, uint64_t count, bool *again,
-                                           struct walrus_error *error)
+static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_t first, uint64_t count, bool nonblock,
+                                           bool *again, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     *again = false;
@@ -498,12 +516,12 @@ static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_
         code = group_cursor_no_memory(cursor->topic, error);
     if (code != WALRUS_OK)
         return code;
-    struct checkpoint_step step = {.consistency = cursor_ack_consistency(handle)};
+    struct checkpoint_step step = {.consistency = cursor_ack_consistency(handle), .nonblock = nonblock};
     step.before = step.after = group_cursor_low_without_locked(cursor, first, first + count);
     if (step.after.sequence <= first || step.after.sequence < cursor->queue.unsaved_end)
         code = persist_unordered_locked(cursor, &step, first, first + count, again, error);
     else
-        code = checkpoint_step_locked(cursor, &step, again, error);
+        code = step_locked(cursor, &step, again, error);
     if (code != WALRUS_OK || *again)
         return code;
     cursor_finish_locked(cursor, first, first + count);
@@ -519,7 +537,7 @@ enum walrus_code cursor_acknowledge_locked(struct walrus_cursor *handle, uint64_
 {
     enum walrus_code code = group_cursor_check_locked(handle->shared, error);
     for (bool again = code == WALRUS_OK; again;)
-        code = acknowledge_locked(handle, sequence, count, &again, error);
+        code = acknowledge_locked(handle, sequence, count, false, &again, error);
     return code;
 }
 
@@ -528,6 +546,22 @@ enum walrus_code cursor_acknowledge(struct walrus_cursor *handle, uint64_t seque
 {
     pthread_mutex_lock(&handle->shared->lock);
     enum walrus_code code = cursor_acknowledge_locked(handle, sequence, count, error);
+    group_cursor_unlock(handle->shared);
+    return code;
+}
+
+enum walrus_code cursor_try_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+                                        struct walrus_error *error)
+{
+    const struct walrus_log *log = handle->shared->topic->log;
+    bool again = false;
+    if (cursor_ack_consistency(handle).mode == WALRUS_STRICTLY_AT_ONCE || log->is_replica || log->read_only_errno != 0)
+        return ack_would_block(handle->shared, error);
+    enum walrus_code code = cursor_lock(handle, WALRUS_NONBLOCK, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = acknowledge_locked(handle, sequence, count, true, &again, error);
+    MUST(!again);
     group_cursor_unlock(handle->shared);
     return code;
 }

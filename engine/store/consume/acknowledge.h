@@ -59,6 +59,8 @@ enum walrus_code cursor_acknowledge_locked(struct walrus_cursor *handle, uint64_
                                            struct walrus_error *error);
 
 /* The calls of walrus_consume.h, arguments checked. */
+enum walrus_code cursor_try_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+                                        struct walrus_error *error);
 enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
                                   const struct return_terms *terms, struct walrus_error *error);
 enum walrus_code cursor_extend(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,

@@ -635,11 +635,21 @@ static bool must_wait_locked(const struct group_cursor *cursor, const struct che
                                           step->after.sequence - durable > step->consistency.interval_entries);
 }
 
+static const struct cursor_place *place_of(const struct checkpoint_step *step)
+{
+    return step->consistency.mode == WALRUS_STRICTLY_AT_ONCE ? &step->after : &step->before;
+}
+
+bool checkpoint_step_waits_locked(struct group_cursor *cursor, const struct checkpoint_step *step)
+{
+    checkpoint_notice_locked(cursor);
+    return must_wait_locked(cursor, step, place_of(step));
+}
+
 enum walrus_code checkpoint_step_locked(struct group_cursor *cursor, const struct checkpoint_step *step, bool *again,
                                         struct walrus_error *error)
 {
-    bool strict = step->consistency.mode == WALRUS_STRICTLY_AT_ONCE;
-    const struct cursor_place *place = strict ? &step->after : &step->before;
+    const struct cursor_place *place = place_of(step);
     *again = false;
     checkpoint_notice_locked(cursor);
     while (must_wait_locked(cursor, step, place)) {

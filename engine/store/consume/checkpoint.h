@@ -45,6 +45,9 @@ bool checkpoint_stores_each_step(const struct group_cursor *cursor);
 enum walrus_code checkpoint_step_locked(struct group_cursor *cursor, const struct checkpoint_step *step, bool *again,
                                         struct walrus_error *error);
 
+/* Whether that call would wait. Needs the lock. */
+bool checkpoint_step_waits_locked(struct group_cursor *cursor, const struct checkpoint_step *step);
+
 /* For a call that is about to fetch entries: asks the worker for the checkpoint that the call would soon have to wait
  * for, so that it runs meanwhile. Needs the lock. */
 void checkpoint_early_locked(struct group_cursor *cursor, const struct walrus_consistency *consistency);

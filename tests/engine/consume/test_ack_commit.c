@@ -260,6 +260,28 @@ static void takes_go_on_while_a_delivery_count_is_synced(void **state)
     close_crew(&crew);
 }
 
+static void a_try_never_syncs_and_leaves_a_refused_job_unfinished(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 10);
+    struct walrus_cursor *lax = open_cursor(jobs.topic, &(struct walrus_consistency){WALRUS_AT_LEAST_ONCE, 4});
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    FAILS(WALRUS_E_WOULD_BLOCK, walrus_cursor_try_acknowledge(jobs.cursor, 0, 1, &failure));
+    OK(walrus_cursor_acknowledge(jobs.cursor, 0, 1, &failure));
+    take_expect(lax, 9, 0, 1, 9);
+    const uint64_t before = memory_disk_operations(temp->disk, MEMORY_DISK_SYNC);
+    OK(walrus_cursor_try_acknowledge(lax, 1, 4, &failure));
+    FAILS(WALRUS_E_RANGE, walrus_cursor_try_acknowledge(lax, 1, 1, &failure));
+    FAILS(WALRUS_E_WOULD_BLOCK, walrus_cursor_try_acknowledge(lax, 5, 1, &failure));
+    FAILS(WALRUS_E_WOULD_BLOCK, walrus_cursor_try_acknowledge(lax, 6, 4, &failure));
+    assert_int_equal(atomic_load(&lax->shared->checkpoint.ahead_state), AHEAD_IDLE);
+    assert_int_equal(memory_disk_operations(temp->disk, MEMORY_DISK_SYNC), before);
+    OK(walrus_cursor_give_back(lax, 5, 5, &failure));
+    close_cursor(lax);
+    take_expect(jobs.cursor, 9, 0, 5, 5);
+    close_jobs(temp, jobs);
+}
+
 /* ---- failures ---- */
 
 static void a_failure_fails_the_whole_round(void **state)
@@ -416,6 +438,7 @@ int main(void)
         LOG_TEST(an_export_waits_for_a_round_and_for_a_dead_letter),
         LOG_TEST(jobs_are_unfinished_and_unavailable_during_the_sync),
         LOG_TEST(takes_go_on_while_a_delivery_count_is_synced),
+        LOG_TEST(a_try_never_syncs_and_leaves_a_refused_job_unfinished),
         LOG_TEST(a_failure_fails_the_whole_round),
         LOG_TEST(a_job_keeps_its_backoff_through_a_failed_round),
         LOG_TEST(a_round_succeeds_on_a_full_disk),

@@ -22,7 +22,7 @@ trace() {
 }
 untrace() { kill "$tracer" && wait "$tracer"; }
 
-# With slow syncs, the other workers arrive while one runs. Alone, each job needs one sync, and two under a limit.
+# With slow syncs, the other workers arrive while one runs. Alone, each job needs one sync.
 "$WALRUS" group create limited --max-deliveries 3 --dead-letter failed
 seq 128 >>"$MNT/jobs"
 for queue in jobs @limited/jobs; do
@@ -34,6 +34,19 @@ for queue in jobs @limited/jobs; do
     echo "$queue: $syncs syncs"
     ((syncs > 0 && syncs < 100)) || fail "128 jobs of $queue took $syncs syncs"
 done
+# A limit costs no second sync, and an at-least-once worker hardly syncs. Other file systems cannot reserve deliveries.
+if [[ $(stat -f -c %T "$DATA") =~ ^(ext2/ext3|xfs|btrfs|f2fs|tmpfs)$ ]]; then
+    for row in strict:strict:160 lax:at-least-once:1000:30; do
+        consistency=${row#*:}
+        "$WALRUS" group create "${row%%:*}" --consistency "${consistency%:*}" --max-deliveries 3 --backoff 1s \
+            --job-timeout 1h --dead-letter failed
+        trace "$DAEMON" -e trace=fdatasync,fsync
+        python3 "$FS_TESTS/queue/workers.py" "$MNT/.work/@${row%%:*}/jobs" 1 128 >"$WORK/done" || fail "the worker $row"
+        untrace
+        syncs=$(grep -c 'sync(' "$WORK/calls")
+        ((syncs < ${row##*:})) || fail "128 jobs of a lone worker took $syncs syncs: $row"
+    done
+fi
 crash
 start -o "retention=all,transport=${WALRUS_TEST_TRANSPORT:-plain}"
 expect "jobs after a kill" "" "$(cat "$MNT/.drain/jobs" "$MNT/.drain/@limited/jobs")"

@@ -62,7 +62,7 @@ static struct outcome serve(unsigned count, uint64_t gap_ns)
     while (count-- > 0) {
         uint64_t began_ns = now_ns;
         arrival_ns = now_ns + gap_ns;
-        busy_poll(&polling, 0);
+        busy_poll(&polling, 0, BUSY_POLL_NS);
         outcome.looked_ns += now_ns - began_ns;
         outcome.slept += now_ns < arrival_ns;
         now_ns = now_ns < arrival_ns ? arrival_ns : now_ns;

@@ -6,6 +6,7 @@
 
 #include "service/base/clock.h"
 #include "service/consumer/late_take.h"
+#include "service/core/backend.h"
 #include "service/consumer/sequence_runs.h"
 #include "service/core/handover.h"
 #include "service/core/mutation.h"
@@ -49,18 +50,62 @@ static void submit(struct consumer *consumer, enum mutation_kind kind, uint64_t 
     OK(consumer_submit(consumer, &(struct mutation){.kind = kind, .sequence = sequence, .count = count}, NULL));
 }
 
-static void a_job_with_rules_is_never_at_hand(void **state)
+static void a_job_with_rules_is_at_hand_unless_its_delivery_is_the_last(void **state)
 {
-    static const struct walrus_queue_settings rules[] = {{.job_timeout_ms = HOUR_MS},
-                                                         {.max_deliveries = 2, .dead_letter = "dead"}};
+    const struct walrus_queue_settings last = {.max_deliveries = 1, .dead_letter = "dead"};
+    const struct consumer_rules timed = {.settings.job_timeout_ms = HOUR_MS};
+    struct consumer_tally tally = {0};
+    uint32_t timeout_ms = 0;
     (void)state;
     struct consumer *worker = rig_open(CONSUMER_HOLDS);
+    OK(consumer_take(worker, &timed, &rig_entries, &tally, NULL));
+    assert_true(consumer_take_at_hand(worker, &rig_entries, &timeout_ms));
+    assert_int_equal(timeout_ms, 0);
+    OK(consumer_settle(worker, CONSUMER_ACKNOWLEDGE, NULL, &tally, NULL));
+    OK(set_group_queue(rig_log, "default", &last, NULL));
+    assert_false(consumer_take_at_hand(worker, &rig_entries, &timeout_ms));
+    OK(set_group_queue(rig_log, "default", &timed.settings, NULL));
+    assert_true(consumer_take_at_hand(worker, &rig_entries, &timeout_ms));
+    assert_int_equal(rig_entries.items[0].sequence, 2);
+    assert_int_equal(timeout_ms, HOUR_MS);
+    OK(consumer_close(worker, NULL));
+}
+
+static void set_consistency(struct walrus_consistency consistency)
+{
+    struct mutation change = {MUTATION_GROUP_CONFIGURE, .name = "default", .has_consistency = true};
+    change.consistency = consistency;
+    OK(service_submit(rig_log, &change, NULL));
+}
+
+static void an_ack_is_done_at_once_unless_it_needs_a_sync(void **state)
+{
+    const struct walrus_consistency lax = {WALRUS_AT_LEAST_ONCE, 1000};
+    const struct walrus_consistency strict = {WALRUS_STRICTLY_AT_ONCE, 0};
+    struct consumer_tally tally = {0};
+    (void)state;
+    struct consumer *worker = rig_open(CONSUMER_HOLDS);
+    set_consistency(lax);
+    assert_int_equal(consumer_ack_start(worker, NULL, 0), ACK_NOT_STARTED);
     assert_int_equal(rig_take(worker), 0);
-    assert_true(consumer_take_at_hand(worker, &rig_entries));
-    for (size_t i = 0; i < 2; i++) {
-        OK(set_group_queue(rig_log, "default", &rules[i], NULL));
-        assert_false(consumer_take_at_hand(worker, &rig_entries));
-    }
+    assert_int_equal(consumer_ack_start(worker, NULL, 0), ACK_DONE);
+    assert_false(consumer_has_unsettled(worker));
+
+    set_consistency(strict);
+    assert_int_equal(rig_take(worker), 1);
+    service_pause(rig_log);
+    assert_int_equal(consumer_ack_start(worker, NULL, 0), ACK_NOT_STARTED);
+    service_resume(rig_log);
+    assert_int_equal(consumer_ack_start(worker, NULL, 0), ACK_PENDING);
+    OK(consumer_ack_complete(worker, &tally, NULL));
+    assert_int_equal(tally.lost, 0);
+
+    assert_int_equal(rig_take(worker), 2);
+    assert_int_equal(consumer_ack_start(worker, NULL, 0), ACK_PENDING);
+    OK(service_cursor_give_back(consumer_cursor(worker), 2, 1, NULL));
+    OK(consumer_ack_complete(worker, &tally, NULL));
+    assert_int_equal(tally.lost, 1);
+    assert_false(consumer_has_unsettled(worker));
     OK(consumer_close(worker, NULL));
 }
 
@@ -592,7 +637,8 @@ static void runs_count_against_their_share(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        RIG_TEST(a_job_with_rules_is_never_at_hand),
+        RIG_TEST(a_job_with_rules_is_at_hand_unless_its_delivery_is_the_last),
+        RIG_TEST(an_ack_is_done_at_once_unless_it_needs_a_sync),
         RIG_TEST(each_outcome_has_its_effect),
         RIG_TEST(lost_entries_are_counted_and_the_others_settled),
         RIG_TEST(a_failed_settle_can_be_repeated),

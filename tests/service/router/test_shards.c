@@ -619,11 +619,15 @@ static void test_jobs_outlast_an_outage_in_a_switch(void **state)
 static void acknowledge_in_two_steps(struct service_cursor *cursor, uint64_t sequence)
 {
     fake.shards[2].parks = true;
-    const bool has_started = service_cursor_acknowledge_start(cursor, sequence, 1);
+    const enum ack_start start = service_cursor_ack_start(cursor, (struct walrus_run){sequence, sequence + 1}, NULL, 0);
     fake.shards[2].parks = false;
-    if (has_started)
+    if (start == ACK_PENDING) {
         fake_complete(&fake.shards[2]);
-    OK(service_cursor_acknowledge(cursor, sequence, 1, &error));
+        OK(service_cursor_ack_complete(cursor, &error));
+    } else {
+        assert_int_equal(start, ACK_NOT_STARTED);
+        OK(service_cursor_acknowledge(cursor, sequence, 1, &error));
+    }
 }
 
 /* The acknowledgement is the cursor's first call after the outage, so nothing has settled the switch. */
