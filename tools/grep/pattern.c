@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#define WORKSPACE_INTS 4000 /* bounds the states that the matcher without backtracking follows at once */
+#define WORKSPACE_INTS 60000 /* bounds the states that the matcher without backtracking follows at once */
 
 /* The inner loop has a fixed length, so that the compiler makes vector code of it. */
 static bool is_ascii(const char *text, size_t length)
@@ -60,8 +60,10 @@ const char *pattern_compile(struct pattern *pattern)
     const char *fault = translate(pattern, &text);
     int error = 0;
 
-    if (fault == NULL && pattern->syntax.is_utf8)
+    if (fault == NULL && pattern->syntax.is_utf8) {
         pattern->for_utf8 = compile(pattern, &text, PCRE2_UTF | PCRE2_UCP | PCRE2_MATCH_INVALID_UTF, &error);
+        pattern->for_valid_utf8 = compile(pattern, &text, PCRE2_UTF | PCRE2_UCP, &error);
+    }
     /* A pattern that is no valid UTF-8 stands for its bytes. */
     if (fault == NULL && (pattern->for_utf8 == NULL || is_ascii(text.chars, text.length)))
         pattern->for_bytes = compile(pattern, &text, 0, &error);
@@ -77,6 +79,7 @@ void pattern_free(struct pattern *pattern)
     buffer_free(&pattern->texts);
     pcre2_code_free(pattern->for_bytes);
     pcre2_code_free(pattern->for_utf8);
+    pcre2_code_free(pattern->for_valid_utf8);
 }
 
 void matcher_choose(struct matcher *matcher, const struct pattern *pattern, const char *text, size_t length)
@@ -84,6 +87,7 @@ void matcher_choose(struct matcher *matcher, const struct pattern *pattern, cons
     const bool needs_utf8 = pattern->for_bytes == NULL || (pattern->for_utf8 != NULL && !is_ascii(text, length));
 
     matcher->code = needs_utf8 ? pattern->for_utf8 : pattern->for_bytes;
+    matcher->plain_code = needs_utf8 ? pattern->for_valid_utf8 : pattern->for_bytes;
     if (matcher->data == NULL)
         matcher->data = pcre2_match_data_create(1, NULL);
     matcher->has_failed = matcher->data == NULL;
@@ -105,7 +109,7 @@ static int match_without_backtracking(struct matcher *matcher, const char *text,
 {
     int workspace[WORKSPACE_INTS];
 
-    return pcre2_dfa_match(matcher->code, (PCRE2_SPTR)text, length, start, flags, matcher->data, NULL, workspace,
+    return pcre2_dfa_match(matcher->plain_code, (PCRE2_SPTR)text, length, start, flags, matcher->data, NULL, workspace,
                            WORKSPACE_INTS);
 }
 

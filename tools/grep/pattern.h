@@ -16,6 +16,7 @@ struct pattern {
 
     pcre2_code *for_bytes; /* NULL if the patterns need the other code for ASCII text too */
     pcre2_code *for_utf8;  /* slower; NULL unless the locale uses UTF-8 */
+    pcre2_code *for_valid_utf8; /* PCRE2's matcher without backtracking refuses the code above */
 };
 
 /* Returns NULL, or why the patterns are invalid. */
@@ -25,6 +26,7 @@ void pattern_free(struct pattern *pattern);
 /* Zero-initialize it, and end it with matcher_free(). */
 struct matcher {
     const pcre2_code *code;
+    const pcre2_code *plain_code; /* for the matcher without backtracking */
     pcre2_match_data *data;
     bool has_failed; /* a line was too hard, or there is no memory */
 };

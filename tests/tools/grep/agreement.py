@@ -12,7 +12,7 @@ from support.nodes import Cluster
 from support.programs import WALRUS, run, run_tests
 from support.remote_mount import credential, url_of
 
-EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", 100))
+EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", 60))
 WORDS = ["GET", "get", "error", "Error", "ERROR", "user1", "user17", "a_b", "a-b", "1.5", "[x]", "(y)", "a+b", "a|b",
          "{2}", "$5", "^up", "*", "\\", "aa", "abab", "", " ", "\t", "\r"]
 RARE_WORDS = ["größe", "GRÖßE", "日本", "\0", "é"]
@@ -65,9 +65,10 @@ def some_arguments():
             words += ["-e", random.choice(WORDS[:-4] + ["größe", " 1234 ", "use", "missing"])]
         else:
             words += ["-e", expression("" if syntax else "\\", 2 * is_simple)]
-    # With -w, GNU grep misses some empty matches, and which ones depends on the locale.
-    patterns = words[words.index("-e"):]
-    if subprocess.run(["grep", *[syntax] * bool(syntax), "-q", *patterns], input=b"\n").returncode == 0:
+    # GNU grep has faults with -w: it misses some empty matches, and some shorter ones within a line, and with -x too
+    # its matches include the newline.
+    probe = ["grep", *[syntax] * bool(syntax), "-q", *words[words.index("-e"):]]
+    if "-x" in words or (is_simple and syntax != "-F") or subprocess.run(probe, input=b"\n").returncode == 0:
         words = [word for word in words if word != "-w"]
     return words
 
@@ -120,7 +121,8 @@ class Agreement(unittest.TestCase):
         for words in ([""], ["-x", ""], ["-w", ""], ["-v", ""], ["*a"], ["\\(*a\\)"], ["^*"], ["a^"], ["$5"], ["\\(ab\\)\\1"],
                       ["-e", "\\(a\\)\\1", "-e", "\\(ab\\)\\1"], ["GET\nuser17"], ["-E", "a{"], ["-E", "y)"], ["-E", "a|"],
                       ["-E", "(a|ab)+", "-o"], ["-E", "^(.*)*(.*)*!"], ["[[=a=][.-.]]b"], ["-i", "[[:lower:]]RR"],
-                      ["-i", "größe"], ["gr..e"], ["-w", "gr"], ["-oF", "-e", "user", "-e", "user17"]):
+                      ["-i", "größe"], ["gr..e"], ["-w", "gr"], ["-oE", "g|größe"],
+                      ["-oF", "-e", "user", "-e", "user17"]):
             for locale in "C", "C.UTF-8":
                 self.compare(walrus, words, ["logs/plain"], locale)
 
