@@ -75,7 +75,9 @@ struct node_entry {
     bool lost_name;            /* since a reader last repeated its open, even if it has the name again */
     bool is_retired;           /* see node_table_retire() */
     bool was_crowded;          /* see node_table_note_crowd() */
+    bool wants_name;           /* its readers have lost the name to a crowd or to the home, and it may be watched */
     bool is_watched;           /* see node_table_note_pinned() */
+    bool was_surely_watched;   /* it has stayed pinned long after its last use */
     uint64_t gone_bytes;       /* what repairs had given up when its readers opened it, or WALRUS_NOWHERE */
 
     uint64_t told_size;          /* the largest st_size in any answer for the present base_offset */

@@ -327,6 +327,9 @@ static struct node_entry *get_entry_locked(struct node_table *table, const struc
     const bool stays = file->named != NULL && keeps_name(file->named, place, caller, looked_up_ns);
     if (file->home != NULL && (!stays || file->home->is_watched) &&
         may_return_home(file->home, place, caller, looked_up_ns)) {
+        if (stays) {
+            file->named->wants_name = true;
+        }
         return file->home;
     }
     if (stays) {
@@ -577,7 +580,7 @@ static void remove_opener_locked(struct node_table *table, struct node_entry *en
         if (entry->node.file->home == entry && !entry->is_watched) {
             entry->node.file->home = NULL;
         }
-        entry->is_retired = entry->was_crowded = entry->has_many_askers = false;
+        entry->is_retired = entry->was_crowded = entry->wants_name = entry->has_many_askers = false;
         entry->last_asker = 0;
         move_to_front_locked(entry);
     }
@@ -633,9 +636,10 @@ bool node_table_retire(struct node_table *table, uint64_t node_id)
 static void offer_home_locked(struct node_entry *entry, bool is_surely_watched)
 {
     const struct node_entry *home = entry->node.file->home;
-    /* A reader keeps the home alive after its watch has ended, or if a busy writer made it pass for watched. */
-    const bool is_better =
-        home == NULL || (entry->is_watched && !home->is_watched) || (is_surely_watched && home->reader_count > 0);
+    entry->was_surely_watched = entry->was_surely_watched || is_surely_watched;
+    /* A busy writer can make the home pass for watched, and a reader keeps it alive after its watch has ended. */
+    const bool is_better = home == NULL || (entry->is_watched && !home->is_watched) ||
+                           (is_surely_watched && (!home->was_surely_watched || home->reader_count > 0));
     if (home == NULL || home->is_retired || home->node.base_offset < entry->node.base_offset ||
         (home->node.base_offset == entry->node.base_offset && is_better)) {
         entry->node.file->home = entry;
@@ -648,7 +652,7 @@ void node_table_note_crowd(struct node_table *table, uint64_t node_id)
     pthread_mutex_lock(&table->mutex);
     struct node_entry *entry = node_entry_find_locked(table, node_id);
     if (entry != NULL) {
-        entry->was_crowded = true;
+        entry->was_crowded = entry->wants_name = true;
         offer_home_locked(entry, false);
     }
     pthread_mutex_unlock(&table->mutex);
@@ -662,7 +666,7 @@ void node_table_note_pinned(struct node_table *table, uint64_t node_id)
         const bool is_unused = entry->node.open_count == 0 && entry->node.file->named != entry;
         const uint64_t unused_ns = table->clock_ns() - MAX(entry->last_lookup_ns, entry->last_close_ns);
         entry->is_watched = entry->is_watched || is_unused;
-        if (entry->is_watched || entry->was_crowded) { /* also if it is open, because another home may have gone */
+        if (entry->is_watched || entry->wants_name) { /* also if it is open, because another home may have gone */
             offer_home_locked(entry, is_unused && unused_ns > STILL_IN_USE_NS);
         }
     }
@@ -685,7 +689,9 @@ void node_table_find_watchable(struct node_table *table, unsigned view, uint64_t
     const struct node_file *file = find_file_locked(table, view, topic_id);
     for (const struct node_entry *entry = file != NULL ? file->entries : NULL; entry != NULL; entry = entry->next) {
         bool opening = settled && entry->awaits_open && now_ns < entry->last_lookup_ns + ABOUT_TO_OPEN_NS;
-        if (entry->node.kind == WALRUS_NODE_TOPIC && entry->lookup_count > entry->write_opens + (opening ? 1 : 0)) {
+        /* A node that only seemed watched stays the home until the kernel is asked to drop it. */
+        if (entry->is_watched ||
+            (entry->node.kind == WALRUS_NODE_TOPIC && entry->lookup_count > entry->write_opens + (opening ? 1 : 0))) {
             (void)node_ids_add(ids, entry->node.node_id);
         }
     }

@@ -402,7 +402,6 @@ static void test_a_watch_takes_the_name_from_a_node_that_only_seemed_watched(voi
     node_table_note_pinned(&table, busy_id); /* by a writer that is about to open it */
     wait_until_nobody_is_about_to_open();
     assert_int_equal(look_up(&table, 7, 3)->node_id, busy_id);
-    node_table_add_opener(&table, busy_id, NODE_READS);
     /* Right after a close, the pin proves too little to take the name from a home. */
     node_table_add_opener(&table, watched_id, NODE_WRITES);
     node_table_remove_opener(&table, watched_id, NODE_WRITES);
@@ -410,8 +409,39 @@ static void test_a_watch_takes_the_name_from_a_node_that_only_seemed_watched(voi
     assert_int_equal(look_up(&table, 7, 3)->node_id, busy_id);
     wait_until_nobody_is_about_to_open();
     node_table_note_pinned(&table, watched_id);
+    assert_int_equal(look_up(&table, 7, 3)->node_id, watched_id);
+    /* Of two watched nodes the first stays, unless a reader may be all that keeps it. */
     node_table_note_pinned(&table, busy_id);
     assert_int_equal(look_up(&table, 7, 3)->node_id, watched_id);
+    node_table_add_opener(&table, watched_id, NODE_READS);
+    node_table_note_pinned(&table, busy_id);
+    assert_int_equal(look_up(&table, 7, 3)->node_id, busy_id);
+    node_table_fini(&table);
+}
+
+static void test_the_name_returns_to_a_reader_when_the_home_has_gone(void **state)
+{
+    (void)state;
+    struct node_table table;
+    table_init(&table);
+    const uint64_t busy_id = look_up(&table, 7, 1)->node_id;
+    const uint64_t read_id = look_up(&table, 7, 2)->node_id;
+    node_table_add_opener(&table, read_id, NODE_READS);
+    node_table_note_pinned(&table, busy_id); /* by a writer that is about to open it */
+    wait_until_nobody_is_about_to_open();
+    assert_int_equal(look_up(&table, 7, 3)->node_id, busy_id);
+    for (int writer = 0; writer < 2; writer++) {
+        node_table_add_opener(&table, busy_id, NODE_WRITES);
+        node_table_remove_opener(&table, busy_id, NODE_WRITES);
+    }
+    /* Only the nodes in this list are pruned. */
+    struct node_ids watchable = {0};
+    node_table_find_watchable(&table, VIEW_TOPICS, 7, false, &watchable);
+    assert_int_equal(watchable.count, 2);
+    free(watchable.items);
+    node_table_forget(&table, busy_id, 2);
+    node_table_note_pinned(&table, read_id);
+    assert_int_equal(look_up(&table, 7, 3)->node_id, read_id);
     node_table_fini(&table);
 }
 
@@ -432,6 +462,7 @@ int main(void)
         cmocka_unit_test(test_the_name_returns_to_a_crowded_node),
         cmocka_unit_test(test_only_a_watch_takes_the_name_from_a_reader),
         cmocka_unit_test(test_a_watch_takes_the_name_from_a_node_that_only_seemed_watched),
+        cmocka_unit_test(test_the_name_returns_to_a_reader_when_the_home_has_gone),
         cmocka_unit_test(test_forgetting),
         cmocka_unit_test(test_many_writers),
     };
