@@ -19,7 +19,7 @@ if scdoc.found()
       install: true, install_dir: get_option('mandir') / 'man' + page.split('.')[1])
   endforeach
   # What has no page of its own is told of in another one.
-  foreach page, others : {'consume': ['cat', 'peek', 'tail'], 'produce': ['batch'], 'group': ['cursor'], 'topic': ['trim'], 'check': ['dump'],
+  foreach page, others : {'consume': ['cat', 'peek', 'pipe', 'tail'], 'produce': ['batch'], 'group': ['cursor'], 'topic': ['trim'], 'check': ['dump'],
                           'stat': ['metrics', 'top'], 'mount': ['umount', 'restart']}
     foreach other : others
       install_symlink('walrus-' + other + '.1', pointing_to: 'walrus-' + page + '.1', install_dir: get_option('mandir') / 'man1')

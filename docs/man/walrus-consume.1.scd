@@ -2,7 +2,7 @@ walrus-consume(1)
 
 # NAME
 
-walrus-consume - consume or read the entries of a topic
+walrus-consume - consume, filter or read the entries of a topic
 
 # SYNOPSIS
 
@@ -12,6 +12,7 @@ walrus-consume - consume or read the entries of a topic
 See *walrus*(1) for global options, exit codes and environment variables.
 
 @command consume@
+@command pipe@
 @command peek@
 @command cat@
 @command tail@
@@ -28,6 +29,7 @@ $ walrus consume -n 2 --exec cat --job-timeout 1m --max-deliveries 3 --dead-lett
 $ walrus consume -n 2 -j 2 orders -- echo order {}
 $ walrus consume -n 2 --batch 1000 --output doubled --exec "sed p" orders
 $ walrus consume --exec "grep -q ." --retries 3 --backoff 10ms --dead-letter failed orders
+$ walrus pipe orders odd grep "[13579]$"
 ```
 
 # SEE ALSO

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""Runs a pipeline of sed, awk and jq while faults strike, and then compares each topic with what its filter gives.
+"""Runs a pipeline of sed, awk, jq and awk while faults strike, and then compares each topic with what its filter gives.
 
 A producer repeats each chunk into a unique topic until it succeeds, and sometimes after that too. On one machine the
 faults are kills and power cuts. With --cluster, three nodes have each topic on another shard. It needs root.
+
+The last stage has state. Two copies of it number the lines, which they get from three partitions.
 
 Each fault comes just after a stage has begun a batch. It counts as a hit if a batch runs again before the next fault,
 and the campaign goes on until a quarter of --faults have hit.
@@ -32,13 +34,18 @@ from support.nodes import Cluster
 from support.programs import SEED, WALRUS, run
 
 Stage = collections.namedtuple("Stage", "command options")
+NUMBER = """awk 'BEGIN { file = ENVIRON["WALRUS_STATE"]; getline count <file; close(file) }
+                 { print ++count, $0 } END { print count >file }'"""
 STAGES = [
     Stage("sed -n '/ 0$/!s/^order //p'", ["--batch", "20"]),
     Stage("awk '{ print $1, $2 * 3; if ($2 > 7) print $1, 0 }'", ["--batch", "10", "--jobs", "2"]),
     Stage("""jq -cR 'split(" ") | {order: .[0], cents: (.[1] | tonumber)}'""", ["--batch", "200"]),
+    Stage(NUMBER, ["--batch", "50", "--state"]),
 ]
+COPIES = [*range(len(STAGES)), len(STAGES) - 1]  # the stage of each worker
+PARTITIONS = 3  # of the last stage's input
 CHUNK_LINES = 100
-LEAD_LINES = 600  # how far the producer may be ahead of the last stage
+LEAD_LINES = 1000 # how far the producer may be ahead of the last stage
 
 
 class Pipeline(contextlib.ExitStack):
@@ -52,12 +59,13 @@ class Pipeline(contextlib.ExitStack):
         self.journal, self.unfinished_line = self.enter_context(open(self.begun)), ""
         self.messages = self.enter_context(open(cluster.root / "log-remote-clients", "a"))
         self.batch_counts, self.positions = collections.Counter(), collections.Counter()
+        self.sequences = collections.defaultdict(dict)  # of each stage's last batch in each partition
         self.seen, self.hits, self.fault = set(), set(), None
         self.chunks, self.retries = [], 0
         self.writer = None
         self.power = threading.Lock()  # no writer starts while it is held
         self.stops = threading.Event()
-        self.workers = [self.start_worker(number) for number in range(len(STAGES))]
+        self.workers = [self.start_worker(number) for number in range(len(COPIES))]
         self.producer = threading.Thread(target=self.produce, args=[random.Random(random.random())], daemon=True)
         self.producer.start()
         self.callback(self.kill_all)
@@ -91,15 +99,19 @@ class Pipeline(contextlib.ExitStack):
 
     # ---- the workers ----
 
-    def start_worker(self, number):
-        stage = STAGES[number]
-        command = f'echo {number} "$WALRUS_ENTRY_SEQUENCE" >>{self.begun}; exec {stage.command}'
-        node = random.choice(self.cluster.nodes)
-        return subprocess.Popen([WALRUS, "-D", node.data, "consume", "--follow", "--served", *stage.options,
-                                 "--output", self.topics[number + 1], "--exec", command, self.topics[number]],
-                                stdin=subprocess.DEVNULL, stderr=self.messages)
+    def start_worker(self, copy):
+        number = COPIES[copy]
+        stage, source, target = STAGES[number], *self.topics[number:number + 2]
+        place = '"${WALRUS_ENTRY_PARTITION:-0}" "$WALRUS_ENTRY_SEQUENCE"'
+        command = f"echo {number} {place} >>{self.begun}; exec {stage.command}"
+        options = ["--follow", "--served", *stage.options]
+        words = (["pipe", *options, source, target, "sh", "-c", command] if "--state" in options else
+                 ["consume", *options, "--output", target, "--exec", command, source])
+        return subprocess.Popen([WALRUS, "-D", random.choice(self.cluster.nodes).data, *words], stdin=subprocess.DEVNULL,
+                                stderr=self.messages, env=dict(os.environ, TMPDIR=self.cluster.root))
 
-    def replace_worker(self, number, signal_number):
+    def replace_worker(self, stage, signal_number):
+        number = random.choice([copy for copy, its_stage in enumerate(COPIES) if its_stage == stage])
         self.workers[number].send_signal(signal_number)
         wait_until(lambda: self.workers[number].poll() is not None, "the worker exits", pause=0.001)
         self.workers[number] = self.start_worker(number)
@@ -115,14 +127,14 @@ class Pipeline(contextlib.ExitStack):
             yield
             for worker in self.workers:
                 worker.wait()
-            self.workers = [self.start_worker(number) for number in range(len(STAGES))]
+            self.workers = [self.start_worker(number) for number in range(len(COPIES))]
 
     def follow(self):
         for number, worker in enumerate(self.workers):
-            expect(worker.poll() is None, f"the worker of stage {number} has exited with {worker.returncode}")
+            expect(worker.poll() is None, f"a worker of stage {COPIES[number]} has exited with {worker.returncode}")
         *lines, self.unfinished_line = (self.unfinished_line + self.journal.read()).split("\n")
         for line in lines:
-            stage, sequence = line.split()
+            stage, partition, sequence = line.split()
             if stage == "fault":
                 self.fault = sequence
                 continue
@@ -130,7 +142,8 @@ class Pipeline(contextlib.ExitStack):
                 self.hits.add(self.fault)
             self.seen.add(line)
             self.batch_counts[int(stage)] += 1
-            self.positions[int(stage)] = int(sequence)
+            self.sequences[int(stage)][partition] = int(sequence)
+            self.positions[int(stage)] = sum(self.sequences[int(stage)].values())
 
     def await_batch(self, stage):
         """Returns once that stage has begun work that is new, so the pipeline has got over the last fault."""
@@ -144,28 +157,37 @@ class Pipeline(contextlib.ExitStack):
 
     def mark(self, number):
         with open(self.begun, "a") as file:
-            file.write(f"fault {number}\n")
+            file.write(f"fault - {number}\n")
 
     # ---- the verdict ----
 
     def judge(self):
         def lines_of(topic):
             self.follow()
-            return read_when_possible(node.mount / topic).decode().splitlines()
+            paths = [topic] if topic != self.topics[-2] else [f"{topic}/{index}" for index in range(PARTITIONS)]
+            return [line for path in paths for line in read_when_possible(node.mount / path).decode().splitlines()]
 
         node = self.cluster.nodes[0]
         self.stops.set()
         wait_until(lambda: not self.producer.is_alive(), "the producer has stored its last chunk")
         wanted = "".join(self.chunks).splitlines()
         expect_same(self.topics[0], wanted, lines_of(self.topics[0]))
-        for stage, source, target in zip(STAGES, self.topics, self.topics[1:], strict=False):
+        for stage, source, target in zip(STAGES[:-1], self.topics, self.topics[1:], strict=False):
             wanted = run("sh", "-c", stage.command, input="".join(f"{line}\n" for line in wanted)).splitlines()
             wait_until(lambda: self.follow() or not insist(node, "job", "ls", "--json", source), f"{source} is done")
             poll(lambda: len(lines_of(target)) >= len(wanted), PATIENCE_SECONDS)  # results for another shard come later
             found = lines_of(target)
-            order = sorted if "--jobs" in stage.options else list
+            order = sorted if "--jobs" in stage.options or target == self.topics[-2] else list
             expect_same(target, order(wanted), order(found))
             wanted = found
+        source, target = self.topics[-2:]
+        poll(lambda: len(lines_of(target)) >= len(wanted), PATIENCE_SECONDS)
+        numbers, found = zip(*(line.split(" ", 1) for line in lines_of(target)), strict=True)
+        expect_same(target, sorted(wanted), sorted(found))
+        # The results of different shards can overtake each other.
+        expect_same(f"the count in {target}", list(range(1, len(wanted) + 1)), sorted(map(int, numbers)))
+        state = insist(node, "pipe", "--show-state", source, target)
+        expect(state == f"{len(wanted)}\n", f"the state is {state!r} after {len(wanted)} lines")
         return len(wanted)
 
 
@@ -230,6 +252,7 @@ def set_up(cluster, has_shards):
         for topic in topics:
             cluster.nodes[0].walrus("topic", "create", "--retention", "all", topic)
     insist(cluster.nodes[0], "topic", "config", topics[0], "unique=24h")
+    insist(cluster.nodes[0], "topic", "grow", "--partitions", PARTITIONS, topics[-2])
     return topics
 
 

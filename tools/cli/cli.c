@@ -89,6 +89,7 @@ struct parse_input {
 static const char *argument_noun(const struct command *command)
 {
     static const char *const nouns[][2] = {{"TOPIC", "a topic"},
+                                           {"FROM", "two topics and a command"},
                                            {"GROUP", "a group"},
                                            {"NAME", "a name"},
                                            {"MOUNTPOINT", "a mount point"},
@@ -187,7 +188,9 @@ void cli_parse(struct cli *cli, int argc, char **argv, void *args)
     error_t failed;
 
     argp_err_exit_status = CLI_USAGE;
-    failed = abbreviations_parse(cli->command->name, &argp, argc, argv, 0, &input);
+    if (cli->command->ends_options_early)
+        input.quoted = (unsigned)argc;
+    failed = abbreviations_parse(cli->command->name, &argp, argc, argv, cli->command->ends_options_early ? ARGP_IN_ORDER : 0, &input);
     if (failed != 0)
         exit(cli_error(cli, failed == ENOMEM ? CLI_UNAVAILABLE : CLI_USAGE, "%s", strerror(failed)));
     if (!cli->command->waits_for_mount && cli_resolve_paths(cli, &error) != WALRUS_OK)

@@ -39,7 +39,7 @@ static unsigned count_names(const struct cli *cli)
         arguments_begin(command, "NAME") || arguments_begin(command, "PATTERN TOPIC..."))
         return cli->argument_count;
     return cli->argument_count > 0 && (arguments_begin(command, "TOPIC") || arguments_begin(command, "[TOPIC]") ||
-                                       arguments_begin(command, "[NAMESPACE"));
+                                       arguments_begin(command, "[NAMESPACE") || arguments_begin(command, "FROM"));
 }
 
 static enum walrus_code find_name(const char *path, const char *root, char name[PATH_MAX], struct walrus_error *error)

@@ -22,6 +22,7 @@ struct command {
     const char *summary; /* a line of `walrus help` */
     bool hidden;         /* not shown there: programs use it */
     bool waits_for_mount; /* it calls cli_resolve_paths() itself, since the mount may not be there yet */
+    bool ends_options_early; /* at the first argument, because the arguments include another program's options */
     /* What follows the options, as the usage line shows it ("TOPIC [FILE...]"); each form on a line of its own. NULL:
      * nothing. The words are those that completion knows: TOPIC, GROUP, NAMESPACE, FILE, MOUNTPOINT, COMMAND.
      * The first word decides what cli_resolve_paths() does. A command that uses a log and needs nothing else has

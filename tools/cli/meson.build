@@ -16,6 +16,7 @@ tool_sources += abbreviation_sources + files(
   'pipe_input.c',
   'progress.c',
   with_network ? 'remote_log.c' : 'network_missing.c',
+  'produce_metadata.c',
   'rule_options.c',
   'shared_options.c',
   'suggest.c',

@@ -147,8 +147,15 @@ const struct added_options option_history[] = {
     {"0.2.5", "topic create", "unique"},
     {"0.2.5", "topic rename", ""},
     {"0.2.6", "bench cluster", "consistency retries workers"},
+    {"0.2.6", "grep",
+     "after-context before-context color context count extended-regexp files-with-matches fixed-strings follow format "
+     "ignore-case invert-match line-regexp max-count merge no-filename only-matching quiet regexp since skip-damage "
+     "until with-filename word-regexp"},
     {"0.2.6", "group config", "max-running rate"},
     {"0.2.6", "group create", "max-running rate"},
+    {"0.2.6", "pipe",
+     "backoff batch batch-wait dead-letter entry-key follow format group header job-timeout key-separator kill-after "
+     "reset-state retries served show-state state stop-timeout timeout"},
     {"0.2.6", "topic rename", "replace"},
 };
 

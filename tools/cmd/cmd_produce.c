@@ -19,7 +19,7 @@
 #include "service/parse/words.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cmd/commands.h"
-#include "tools/cmd/produce_metadata.h"
+#include "tools/cli/produce_metadata.h"
 #include "tools/cmd/produce_route.h"
 #include "tools/cli/output.h"
 #include "tools/cli/time_options.h"

@@ -19,6 +19,7 @@ const struct command *const commands[] = {
     &cmd_grep,
     &cmd_consume,
     &cmd_peek,
+    &cmd_pipe,
     &cmd_job_ls,
     &cmd_job_cancel,
     &cmd_job_run,

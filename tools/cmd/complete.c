@@ -320,6 +320,7 @@ static void offer_paths(const struct line *line, const struct offer *offer)
 /* A value or an argument of this kind: TOPIC, DIR, a|b, ... */
 static void offer_kind(const struct line *line, struct offer *offer, const char *kind)
 {
+    kind = is_one_of(kind, " FROM TO ") ? "TOPIC" : kind;
     if (is_one_of(kind, " TOPIC GROUP NAMESPACE OTHER ORIGIN FILTER "))
         offer_names(line, offer, kind);
     else if (strcmp(kind, "FILE") == 0)

@@ -1,4 +1,6 @@
 /* walrus consume and walrus peek - their options. consume_loop.c does the work. */
+#include "tools/queue/cmd_consume.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -14,23 +16,6 @@
 #define BACKOFF_DEFAULT_NS 1000000000U
 #define BACKOFF_LIMIT_NS ((uint64_t)3600 * 1000000000U)
 #define KILL_AFTER_DEFAULT_NS ((uint64_t)5 * 1000000000U)
-
-enum {
-    KEY_JOB_TIMEOUT = RULE_KEY(GROUP_JOB_TIMEOUT),
-    KEY_MAX_DELIVERIES = RULE_KEY(GROUP_MAX_DELIVERIES),
-    KEY_DEAD_LETTER = RULE_KEY(GROUP_DEAD_LETTER),
-    KEY_BACKOFF = CLI_KEY_PRIVATE,
-    KEY_TIMEOUT,
-    KEY_SERVED,
-    KEY_ACK,
-    KEY_EXEC,
-    KEY_RETRIES,
-    KEY_STOP_TIMEOUT,
-    KEY_KILL_AFTER,
-    KEY_STDIN,
-    KEY_OUTPUT,
-    KEY_BATCH,
-};
 
 static uint64_t parse_time(const char *option, const char *argument, struct argp_state *state)
 {
@@ -117,7 +102,7 @@ static void check_options(struct consume *consume, struct argp_state *state)
         argp_error(state, "--peek cannot be combined with --exec or --ack=manual");
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+error_t consume_parse_option(int key, char *argument, struct argp_state *state)
 {
     struct consume *consume = state->input;
 
@@ -248,8 +233,8 @@ static int list_topics(struct consume *consume)
         if (consume->output.name != NULL &&
             (job_source_is_own(&topic->source, consume->output.name) ||
              job_source_is_own(&(struct job_source){.name = consume->output.name}, topic->name)))
-            return cli_error(consume->cli, CLI_USAGE, "--output cannot be '%s', the topic that is consumed",
-                             consume->output.name);
+            return cli_error(consume->cli, CLI_USAGE, "%s cannot be '%s', the topic that is consumed",
+                             consume->pipe != NULL ? "the output" : "--output", consume->output.name);
     }
     return CLI_OK;
 }
@@ -266,7 +251,7 @@ static int open_worker(struct consume *consume)
     return failure == 0 ? CLI_OK : cli_error(consume->cli, CLI_UNAVAILABLE, "cannot run jobs: %s", strerror(failure));
 }
 
-static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
+int consume_parse_command(struct consume *consume, struct cli *cli, int argc, char **argv)
 {
     consume->cli = cli;
     consume->printing.count = UINT64_MAX;
@@ -282,14 +267,17 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     free(consume->typed);
     cli->only_reads = consume->peek;
     consume->source.cli = cli;
-    consume->source.group = consume->group;
     cli_catch_signals();
     std_out.grace_ns = GRACE_NS;
     consume->look.cli = cli;
     consume->last_ns = monotonic_ns();
-    int status = resolve_paths(consume);
-    if (status == CLI_OK && consume->source.runs_jobs)
-        status = open_worker(consume);
+    return resolve_paths(consume);
+}
+
+int consume_run(struct consume *consume)
+{
+    consume->source.group = consume->group;
+    int status = consume->source.runs_jobs ? open_worker(consume) : CLI_OK;
     if (status == CLI_OK)
         status = list_topics(consume);
     if (status == CLI_OK)
@@ -298,6 +286,13 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     while (consume->topics != NULL)
         consume_names_remove(consume, &consume->topics);
     return status;
+}
+
+static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
+{
+    int status = consume_parse_command(consume, cli, argc, argv);
+
+    return status == CLI_OK ? consume_run(consume) : status;
 }
 
 static int run_consume(struct cli *cli, int argc, char **argv)
@@ -334,7 +329,8 @@ static const struct argp_option consume_options[] = {
      1},
     {"output", KEY_OUTPUT, "TOPIC", 0,
      "append each line that a job prints to TOPIC, in one step with the job's acknowledgement, so exactly once. A job "
-     "may print up to 64 MiB. Give each filter of a topic its own --group, or they divide its entries",
+     "may print up to 64 MiB. Give each filter of a topic its own --group, or they divide its entries. `walrus pipe` "
+     "does that for you",
      1},
     {"batch", KEY_BATCH, "N", 0,
      "give each job up to N entries that are ready, at most 2,000; it never waits for more. Exit code 0 "
@@ -366,7 +362,7 @@ const struct command cmd_consume = {
     .name = "consume",
     .summary = "print the next entries of a topic, or run a job for each",
     .waits_for_mount = true,
-    .parse = parse,
+    .parse = consume_parse_option,
     .arguments = "TOPIC...\nTOPIC... -- COMMAND [ARGUMENT...]",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
@@ -410,7 +406,7 @@ static const struct argp_option peek_options[] = {
 const struct command cmd_peek = {
     .name = "peek",
     .summary = "print a group's next entries without consuming them",
-    .parse = parse,
+    .parse = consume_parse_option,
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,

@@ -38,7 +38,8 @@ static bool watch_lanes(struct consume *consume)
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         is_complete &= topic->set.found.count > 0 && (topic->holder.is_former || !topic->holder.is_nameless);
         for (uint32_t i = 0; i < topic->set.found.count; i++)
-            is_complete &= topic->set.topics[i] != NULL && topic_sleep_watch(&consume->sleep, topic->set.topics[i]);
+            is_complete &= topic->set.topics[i] != NULL && topic->lanes[i].fills_until_ns == 0 &&
+                           topic_sleep_watch(&consume->sleep, topic->set.topics[i]);
     }
     return is_complete;
 }

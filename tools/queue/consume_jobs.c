@@ -12,7 +12,9 @@
 #include "service/base/outage.h"
 #include "service/consumer/late_take.h"
 #include "service/core/result_list.h"
+#include "tools/queue/pipe_stage.h"
 #include "tools/queue/shared_group.h"
+#include "tools/queue/state_file.h"
 
 #define PREDECESSOR_WAIT_MS 60000U /* longer than a server keeps the jobs of a silent client */
 #define PREDECESSOR_POLL_MS 5
@@ -76,17 +78,21 @@ static bool awaits_output(const struct consume *consume, enum walrus_code code, 
     return monotonic_ms() < *until_ms && out_idle(&std_out, OUTPUT_POLL_MS);
 }
 
+/* `state` is one more result, for another topic, or NULL. */
 static enum walrus_code store_results(struct consume *consume, struct job_source *source, struct walrus_run run,
-                                      bool *is_lost, struct walrus_error *error)
+                                      const struct walrus_result *state, bool *is_lost, struct walrus_error *error)
 {
     struct output_topic *output = &consume->output;
     enum walrus_code code;
     uint64_t until_ms = 0;
 
+    INVARIANT(output->result_count < output->result_capacity);
+    if (state != NULL)
+        output->results[output->result_count] = *state;
     do {
         code = output_topic_route(output, error);
         if (code == WALRUS_OK)
-            code = job_source_finish(source, run, output->results, output->result_count, is_lost, error);
+            code = job_source_finish(source, run, output->results, output->result_count + (state != NULL), is_lost, error);
     } while (consume_repeats(consume, code, error) || awaits_output(consume, code, &until_ms) ||
              (code != WALRUS_OK && !error_is_outage(error) && follow_split(output, source->service)));
     return code;
@@ -102,6 +108,8 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     struct walrus_error error;
     bool is_lost = false;
 
+    if (consume->worker.busy_count == 1)
+        return false;
     while (run.first > 0 && (other = find_success(&consume->worker, consumer, run.first - 1)) != NULL)
         run.first = job_run_of(&other->entries).first;
     consume->output.result_count = 0;
@@ -112,7 +120,7 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     }
     if (run.end - run.first == slot->entries.count)
         return false;
-    if (consume->output.name != NULL ? store_results(consume, slot->origin.source, run, &is_lost, &error) != WALRUS_OK
+    if (consume->output.name != NULL ? store_results(consume, slot->origin.source, run, NULL, &is_lost, &error) != WALRUS_OK
                                      : !job_source_acknowledge_run(slot->origin.source, run.first, run.end - run.first))
         return false;
     while (run.first < run.end) {
@@ -125,25 +133,50 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     return true;
 }
 
+/* Every later batch would fail in the same way, so a state that cannot be read stops the pipe. */
+static bool collect_state(struct consume *consume, struct worker_slot *slot, struct walrus_result *result)
+{
+    char why[JOB_WHY_MAX];
+    int failure = consume->worker.state != NULL ? pipe_state_collect(&consume->pipe->state, result) : 0;
+
+    if (failure == 0)
+        return true;
+    if (failure == EFBIG)
+        (void)snprintf(why, sizeof(why), "the state is over the limit of %zu MiB", STATE_BYTES_MAX >> 20);
+    else
+        (void)snprintf(why, sizeof(why), "cannot read the file in WALRUS_STATE: %s", strerror(failure));
+    worker_refuse_output(slot, why, true);
+    return false;
+}
+
 /* If the output cannot be stored as it is, it changes the slot's outcome instead. */
 static enum walrus_code finish_with_output(struct consume *consume, struct worker_slot *slot,
                                            struct walrus_error *error)
 {
     char why[JOB_WHY_MAX];
+    struct walrus_result state = {0};
 
+    if (consume->pipe != NULL)
+        pipe_size_batches(consume, slot);
+    if (!collect_state(consume, slot, &state))
+        return WALRUS_OK;
     consume->output.result_count = 0;
     enum output_verdict verdict = output_topic_add(&consume->output, &slot->runner.job.output.bytes);
     if (verdict == OUTPUT_ADDED) {
         bool is_lost = false;
         enum walrus_code code =
-            store_results(consume, slot->origin.source, job_run_of(&slot->entries), &is_lost, error);
+            store_results(consume, slot->origin.source, job_run_of(&slot->entries), state.topic != NULL ? &state : NULL, &is_lost, error);
 
+        if (code == WALRUS_OK && state.topic != NULL)
+            pipe_state_trim(&consume->pipe->state);
         slot->cut_off = is_lost && slot->entries.count > 1;
         if (code != WALRUS_E_TOO_LARGE && (code != WALRUS_E_TOO_MANY || error->system_errno == EDQUOT))
             return code;
         (void)snprintf(why, sizeof(why), "its output is too large: %.200s", error->message);
     } else if (verdict == OUTPUT_TOO_MANY_LINES) {
         (void)snprintf(why, sizeof(why), "the command printed more than the limit of %u lines", RESULTS_MAX);
+    } else if (verdict == OUTPUT_INVALID_KEY) {
+        (void)snprintf(why, sizeof(why), "a result cannot have its key: %.200s", consume->output.refusal.message);
     } else if (verdict == OUTPUT_NO_MEMORY) {
         return service_fail_memory(error, "store results");
     } else {
@@ -186,6 +219,7 @@ static enum walrus_code settle(struct consume *consume, struct worker_slot *slot
     if (slot->outcome == CONSUMER_ACKNOWLEDGE && acknowledge_with_neighbors(consume, slot))
         return WALRUS_OK;
     enum walrus_code code = settle_alone(consume, slot, error);
+    state_file_remove();
     count_job(consume, slot);
     return code;
 }
@@ -294,6 +328,24 @@ static enum walrus_code settle_done(struct consume *consume, bool with_successes
     return first_failure;
 }
 
+/* Reads the state for the entries that were just taken. If another copy of the stage is at work, gives them back. */
+static enum walrus_code load_state(struct consume *consume, bool *is_loaded, struct walrus_error *error)
+{
+    struct pipe_state *state = &consume->pipe->state;
+    struct walrus_error own;
+
+    INVARIANT(consume->worker.busy_count == 0);
+    enum walrus_code code = pipe_state_begin(state, consume->lane->topic, consume->entries.count, is_loaded, error);
+    if (*is_loaded)
+        return code;
+    enum walrus_code released = consumer_settle_run(consume->lane->consumer, job_run_of(&consume->entries),
+                                                    CONSUMER_RELEASE, NULL, &(struct consumer_tally){0},
+                                                    code == WALRUS_OK ? error : &own);
+    if (code != WALRUS_OK || released != WALRUS_OK)
+        return code != WALRUS_OK ? code : released;
+    return pipe_state_await_turn(state, error);
+}
+
 enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error *error)
 {
     const struct job_origin origin = {.source = &consume->topic->source,
@@ -302,7 +354,11 @@ enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error
                                       .printer = &consume->lane->printer,
                                       .subject = consume_subject(consume),
                                       .search = &consume->lane->search};
+    bool is_ready = true;
+    enum walrus_code code = consume->worker.state != NULL ? load_state(consume, &is_ready, error) : WALRUS_OK;
 
+    if (!is_ready)
+        return code;
     shared_group_warn(consume);
     consume_count_entries(consume, worker_start(&consume->worker, &origin, &consume->entries));
     return settle_done(consume, false, error);

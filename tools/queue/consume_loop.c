@@ -11,6 +11,7 @@
 #include "tools/queue/consume_jobs.h"
 #include "tools/queue/consume_lanes.h"
 #include "tools/queue/consume_names.h"
+#include "tools/queue/pipe_group.h"
 #include "tools/report/replay.h"
 
 #define JOB_WAIT_MS 1000
@@ -208,7 +209,8 @@ static enum walrus_code hand_on(struct consume *consume, struct walrus_error *er
 static enum walrus_code take_turn(struct consume *consume, struct walrus_error *error)
 {
     struct consume_lane *lane = consume->lane;
-    enum walrus_code code = lane->consumer != NULL ? consume_read(consume, error) : WALRUS_OK;
+    const bool reads = lane->consumer != NULL && (consume->pipe == NULL || !pipe_lets_batch_fill(consume));
+    enum walrus_code code = reads ? consume_read(consume, error) : WALRUS_OK;
 
     if (code == WALRUS_OK)
         consume->in_outage = false;
@@ -216,7 +218,7 @@ static enum walrus_code take_turn(struct consume *consume, struct walrus_error *
         consume_jobs_retire_cursor(consume); /* also if the worker now stops, because its jobs may run for long */
     if (code == WALRUS_OK && monotonic_ns() - lane->missed_checked_ns >= MISSED_CHECK_NS)
         consume_note_missed(consume);
-    if (code == WALRUS_OK && (lane->consumer == NULL || consume->entries.count == 0)) {
+    if (code == WALRUS_OK && (!reads || consume->entries.count == 0)) {
         lane->empty_round = consume->round;
         lane->empty_ns = monotonic_ns();
         consume_names_note_turn(consume, false);
@@ -356,6 +358,8 @@ static int consume_topics(struct consume *consume)
     int status = CLI_OK;
 
     INVARIANT(consume->topics != NULL);
+    if (consume->pipe != NULL && pipe_awaits_input(consume))
+        return CONSUME_ALONE;
     consume->has_retired = consume->must_reopen = false;
     consume->is_replicated = consume->follow && cli_log_is_replica(consume->cli, consume->look.log);
     consume->on_cluster = outlasts_outages(consume) && consume->is_replicated;
@@ -366,7 +370,7 @@ static int consume_topics(struct consume *consume)
     if (status == CLI_OK && consume->output.name != NULL)
         status = open_output(consume);
     for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
-        status = consume_open_lanes(consume, topic);
+        status = consume->pipe != NULL ? pipe_open_lanes(consume, topic) : consume_open_lanes(consume, topic);
     bool runs = status == CLI_OK;
     consume->round++;
     if (runs)

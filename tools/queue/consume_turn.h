@@ -26,6 +26,7 @@ struct consume_lane {
     struct topic_history history; /* of `place` */
     struct trail trail;
     struct batch_search search;
+    uint64_t fills_until_ns; /* --batch-wait: when its entries are taken at the latest; 0: none is waiting */
     uint64_t missed_checked_ns;
     uint64_t empty_round; /* consume.round when the lane was last found empty */
     uint64_t empty_ns;
@@ -61,6 +62,7 @@ struct consume {
     struct worker worker;     /* if it has a command */
     struct job_source source; /* the options; each topic has a copy */
     struct output_topic output;
+    struct pipe_stage *pipe; /* NULL unless the command is `walrus pipe` */
     bool has_worker_option;
     bool has_timeout;
     uint64_t timeout_ns;

@@ -105,7 +105,7 @@ static bool leader_exited(const struct run *run, bool *succeeded)
     int status = waitid(P_PID, (id_t)run->processes.leader, &info, WEXITED | WNOHANG | WNOWAIT);
 
     if (succeeded != NULL)
-        *succeeded = info.si_code == CLD_EXITED && info.si_status == 0;
+        *succeeded = info.si_code == CLD_EXITED && info.si_status <= run->job->last_success_code;
     return status != 0 || info.si_pid != 0;
 }
 

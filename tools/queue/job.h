@@ -36,6 +36,7 @@ struct job {
     const struct cli *cli;
     char *const *arguments; /* the first is searched in PATH */
     char *const *variables;
+    int last_success_code;    /* the exit codes from 0 to this one mean success */
     struct job_input input;   /* job_run() closes it */
     struct job_output output; /* likewise */
     struct job_errors errors; /* likewise */

@@ -21,8 +21,19 @@ bool job_command_is_given(const struct job_command *command)
 
 bool job_command_takes_argument(const struct job_command *command)
 {
-    for (unsigned i = 0; i < command->word_count; i++) {
+    for (unsigned i = 0; i < command->word_count && !command->is_filter; i++) {
         if (is_placeholder(command->words[i]))
+            return true;
+    }
+    return false;
+}
+
+static bool is_one_of(const char *path, const char *const *programs)
+{
+    const char *slash = strrchr(path, '/');
+
+    for (; *programs != NULL; programs++) {
+        if (strcmp(slash != NULL ? slash + 1 : path, *programs) == 0)
             return true;
     }
     return false;
@@ -30,14 +41,19 @@ bool job_command_takes_argument(const struct job_command *command)
 
 static bool is_shell(const char *path)
 {
-    static const char *const shells[] = {"sh", "ash", "bash", "dash", "fish", "ksh", "zsh"};
-    const char *slash = strrchr(path, '/');
+    return is_one_of(path, (const char *const[]){"sh", "ash", "bash", "dash", "fish", "ksh", "zsh", NULL});
+}
 
-    for (size_t i = 0; i < sizeof(shells) / sizeof(shells[0]); i++) {
-        if (strcmp(slash != NULL ? slash + 1 : path, shells[i]) == 0)
-            return true;
-    }
-    return false;
+void job_command_set_filter(struct job_command *command, char *const *words, unsigned word_count)
+{
+    static const char *const greps[] = {"grep", "egrep", "fgrep", "rg", NULL};
+    static const char *const starters[] = {"env", "busybox", NULL};
+    unsigned first = 0;
+
+    while (first < word_count && (is_one_of(words[first], starters) || (first > 0 && strchr(words[first], '=') != NULL)))
+        first++;
+    *command = (struct job_command){.words = words, .word_count = word_count, .is_filter = true};
+    command->grep_end = first < word_count && is_one_of(words[first], greps) ? first + 1 : 0;
 }
 
 /* Whether a shell's first operand is the job. The shell would run that as code, or as the name of a script. */
@@ -79,7 +95,7 @@ void job_command_warn(const struct cli *cli, const struct job_command *command)
                  "warning: --exec passes the job on standard input, not as %s; for an argument, write "
                  "`walrus consume TOPIC -- COMMAND {}`",
                  placeholder);
-    for (unsigned i = 0; i < command->word_count; i++) {
+    for (unsigned i = 0; i < command->word_count && !command->is_filter; i++) {
         if (!is_placeholder(command->words[i]) && strstr(command->words[i], PLACEHOLDER) != NULL)
             cli_note(cli,
                      "warning: '%s' stays as it is, because only a whole argument {} stands for the job; the job is "
@@ -93,13 +109,14 @@ void job_command_explain_grep(const struct cli *cli, const struct job_command *c
     static bool has_told;
     const char *text = command->script != NULL ? command->script : command->words[0];
 
+    if (command->is_filter && is_shell(text))
+        text = command->words[command->word_count - 1];
     if (has_told || !WIFEXITED(wait_status) || WEXITSTATUS(wait_status) != 1 || strstr(text, "grep") == NULL ||
         strstr(text, "||") != NULL)
         return;
     has_told = true;
-    cli_note(
-        cli,
-        "grep exits with 1 when nothing matches, which fails the job; write --exec 'grep -a PATTERN || [ $? = 1 ]'");
+    cli_note(cli, "grep exits with 1 when nothing matches, which fails the job; write %s 'grep -a PATTERN || [ $? = 1 ]'",
+             command->is_filter ? "sh -c" : "--exec");
 }
 
 char **job_command_arguments(const struct job_command *command, char *job)
@@ -113,7 +130,11 @@ char **job_command_arguments(const struct job_command *command, char *job)
         arguments[1] = "-c";
         arguments[2] = (char *)command->script;
     }
-    for (unsigned i = 0; i < command->word_count; i++)
-        arguments[i] = is_placeholder(command->words[i]) ? job : command->words[i];
+    for (unsigned i = 0, count = 0; i < command->word_count; i++) {
+        arguments[count++] = is_placeholder(command->words[i]) && !command->is_filter ? job : command->words[i];
+        /* Otherwise a zero byte or an invalid character makes grep drop matching lines. */
+        if (i + 1 == command->grep_end)
+            arguments[count++] = "-a";
+    }
     return arguments;
 }

@@ -11,7 +11,11 @@ struct job_command {
     const char *script; /* of --exec, for sh -c */
     char *const *words; /* that follow `--`; each one that is {} stands for the job */
     unsigned word_count;
+    bool is_filter;    /* of `walrus pipe`, where {} is an ordinary word */
+    unsigned grep_end; /* if the filter is grep: the number of words up to that one. Exit code 1 is then a success */
 };
+
+void job_command_set_filter(struct job_command *command, char *const *words, unsigned word_count);
 
 bool job_command_is_given(const struct job_command *command);
 

@@ -30,6 +30,19 @@ void output_topic_close(struct output_topic *output)
     free(output->results);
     output->results = NULL;
     output->result_capacity = 0;
+    buffer_free(&output->fields);
+}
+
+/* output->fields may still move, so the result gets its pointer only when it is routed. */
+static bool add_fields(struct output_topic *output, struct walrus_result *result)
+{
+    if (produce_metadata_add(output->metadata, 0, &result->payload, &output->refusal) != WALRUS_OK)
+        return false;
+    const struct walrus_slice *fields = produce_metadata_list(output->metadata, 1);
+
+    buffer_append(&output->fields, fields->data, fields->length);
+    result->metadata.length = fields->length;
+    return true;
 }
 
 enum output_verdict output_topic_add(struct output_topic *output, const struct buffer *lines)
@@ -45,6 +58,8 @@ enum output_verdict output_topic_add(struct output_topic *output, const struct b
 
     if (is_binary && !is_raw)
         return is_file ? OUTPUT_BINARY_FILE : OUTPUT_BINARY;
+    if (count == 0)
+        buffer_clear(&output->fields);
     for (size_t start = 0, length; start < lines->length; start += length) {
         const char *line = lines->chars + start;
         const char *end = is_binary ? NULL : memchr(line, output->delimiter, lines->length - start);
@@ -55,7 +70,11 @@ enum output_verdict output_topic_add(struct output_topic *output, const struct b
             return OUTPUT_NO_MEMORY;
         length = end != NULL ? (size_t)(end + 1 - line) : lines->length - start;
         output->results[count++] = (struct walrus_result){.payload = {line, length - (end != NULL && !is_raw)}};
+        if (output->metadata != NULL && !add_fields(output, &output->results[count - 1]))
+            return OUTPUT_INVALID_KEY;
     }
+    if (output->fields.failed || !ARRAY_RESERVE(&output->results, &output->result_capacity, count + 1))
+        return OUTPUT_NO_MEMORY;
     output->result_count = count;
     return OUTPUT_ADDED;
 }
@@ -70,10 +89,12 @@ enum walrus_code output_topic_route(struct output_topic *output, struct walrus_e
     output->turn = (output->turn + 1) % set->found.count;
     if (code == WALRUS_OK && set->found.is_directory)
         code = topic_set_learn(set, output->turn, error);
-    for (size_t i = 0; code == WALRUS_OK && i < output->result_count; i++) {
+    for (size_t i = 0, at = 0; code == WALRUS_OK && i < output->result_count; i++) {
         struct walrus_result *result = &output->results[i];
         uint32_t index = output->turn;
 
+        result->metadata.data = result->metadata.length > 0 ? output->fields.bytes + at : NULL;
+        at += result->metadata.length;
         if (set->found.is_directory)
             (void)partitions_of_entry(result->payload, result->metadata, set->is_unique, set->found.count, &index);
         code = topic_set_write(set, index, error);

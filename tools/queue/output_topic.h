@@ -3,11 +3,13 @@
 #ifndef WALRUS_TOOLS_OUTPUT_TOPIC_H
 #define WALRUS_TOOLS_OUTPUT_TOPIC_H
 
+#include "tools/cli/produce_metadata.h"
 #include "tools/cli/topic_set.h"
 
-/* Zero-initialize it, and set `name`. */
+/* Zero-initialize it, and set `name` and `metadata`. */
 struct output_topic {
     const char *name; /* NULL without --output */
+    struct produce_metadata *metadata; /* gives the results keys and headers; or NULL */
     struct topic_set set;
     char delimiter;
     uint32_t turn; /* the partition that has had the last results */
@@ -15,6 +17,8 @@ struct output_topic {
     /* They point into the output of their jobs. */
     struct walrus_result *results;
     size_t result_count, result_capacity;
+    struct buffer fields; /* their metadata */
+    struct walrus_error refusal; /* of OUTPUT_INVALID_KEY */
 };
 
 /* Creates the topic if it is missing, with `framing`. */
@@ -26,11 +30,15 @@ enum output_verdict {
     OUTPUT_ADDED,
     OUTPUT_TOO_MANY_LINES,
     OUTPUT_NO_MEMORY,
+    OUTPUT_INVALID_KEY,
     OUTPUT_BINARY,      /* a delimiter at its end would damage it */
     OUTPUT_BINARY_FILE, /* the same for a known format, such as gzip */
 };
 
-/* Adds a result for each line, or none at all. With framing=write, binary data is one result. */
+/*
+ * Adds a result for each line, or none at all, and leaves room for one more. With framing=write, binary data is one
+ * result.
+ */
 enum output_verdict output_topic_add(struct output_topic *output, const struct buffer *lines);
 
 /* Gives each result its topic or partition. */

@@ -16,6 +16,7 @@
 #include "service/parse/rule_text.h"
 #include "tools/cli/child.h"
 #include "tools/queue/delivery_time.h"
+#include "tools/queue/state_file.h"
 
 #define NS_PER_MS 1000000U
 #define HOLD_CHECK_NS 250000000U        /* between two questions to the log whether a running job is still ours */
@@ -209,6 +210,11 @@ static void retry_or_fail(const struct worker *worker, struct worker_slot *slot)
     slot->state = SLOT_PAUSED;
 }
 
+static bool has_success_code(const struct job *job)
+{
+    return WIFEXITED(job->result.wait_status) && WEXITSTATUS(job->result.wait_status) <= job->last_success_code;
+}
+
 static void explain_failure(struct worker_slot *slot, const struct job_result *result)
 {
     const struct group_rules rules = {.queue.job_timeout_ms = (uint32_t)(slot->timeout_ns / NS_PER_MS)};
@@ -218,7 +224,7 @@ static void explain_failure(struct worker_slot *slot, const struct job_result *r
     if (result->timed_out)
         (void)snprintf(slot->why, sizeof(slot->why), "the command did not finish within %s (--job-timeout)",
                        rule_text(&group_rule_table.rows[GROUP_JOB_TIMEOUT], &rules, timeout));
-    else if (child_succeeded(result->wait_status))
+    else if (has_success_code(&slot->runner.job))
         explain(slot, "the command was ended before its output was complete");
     else
         (void)snprintf(slot->why, sizeof(slot->why), "the command %s", child_end_text(result->wait_status, text));
@@ -267,14 +273,14 @@ static void warn_of_unread_input(const struct worker *worker, const struct worke
     cli_note(
         worker->cli,
         "warning: the command did not read all of %s, but its exit code 0 acknowledges them all. If it handles one "
-        "job, leave out --batch; `walrus cursor set` brings the jobs back. Later batches are not reported",
-        slot->name);
+        "job, %s; `walrus cursor set` brings the jobs back. Later batches are not reported",
+        slot->name, worker->command.is_filter ? "add --batch 1" : "leave out --batch");
 }
 
 static void finish_without_output(struct worker_slot *slot, int failure)
 {
     if (failure == EFBIG) {
-        (void)snprintf(slot->why, sizeof(slot->why), "the command printed more than the limit of %zu MiB (--output)",
+        (void)snprintf(slot->why, sizeof(slot->why), "the command printed more than the limit of %zu MiB",
                        JOB_OUTPUT_BYTES_MAX >> 20);
         finish_as_failed(slot);
     } else {
@@ -289,7 +295,7 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
     const struct job_result *result = &job->result;
     /* A command that was ended may exit with 0, but its output is cut short. */
     bool was_ended = result->was_ended || (cli_stop_signal() != 0 && worker->limits.stop_ns == 0);
-    bool is_success = child_succeeded(result->wait_status) && !(worker->collects_output && was_ended);
+    bool is_success = has_success_code(job) && !(worker->collects_output && was_ended);
 
     if (result->start_failure == E2BIG && job_command_takes_argument(&worker->command)) {
         explain(slot, "the job is too long for the command's arguments");
@@ -365,6 +371,7 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
     job->ends_by_ns = slot->deadline_ns > 0 ? slot->deadline_ns - (uint64_t)DELIVERY_GUARD_MS * NS_PER_MS : 0;
     job->record = &worker->guard.records[slot - worker->slots];
     job->is_lost = false;
+    job->last_success_code = worker->command.grep_end > 0;
     job_identify(job);
     const struct job_facts facts = {.printer = slot->origin.printer,
                                     .entry = &slot->entries.items[0],
@@ -438,13 +445,18 @@ static void start_attempt(struct worker *worker, struct worker_slot *slot)
             (void)snprintf(slot->why, sizeof(slot->why), "too little of its time is left: %.200s", error.message);
         return;
     }
-    int failure = prepare_attempt(worker, slot);
+    int failure = worker->state != NULL ? state_file_create(*worker->state) : 0;
     if (failure != 0) {
+        (void)snprintf(slot->why, sizeof(slot->why), "cannot write the state to TMPDIR or /tmp: %s", strerror(failure));
+        finish_by_own_fault(slot);
+        return;
+    }
+    if ((failure = prepare_attempt(worker, slot)) != 0) {
         finish_without_start(worker, slot, failure);
         return;
     }
     slot->state = SLOT_RUNNING;
-    slot->held_ns = monotonic_ns();
+    slot->held_ns = slot->started_ns = monotonic_ns();
     job_runner_start(&slot->runner);
 }
 

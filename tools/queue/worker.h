@@ -42,6 +42,7 @@ struct worker_slot {
     uint64_t timeout_ns;
     uint64_t deadline_ns; /* the log lets us hold the job at least until then; 0: no limit */
     uint64_t attempt;
+    uint64_t started_ns;  /* of that attempt */
     uint64_t pause_ns;    /* before the next retry */
     uint64_t retry_at_ns; /* SLOT_PAUSED */
     uint64_t held_ns;     /* when the job was last known to be ours */
@@ -64,12 +65,13 @@ struct worker {
     const struct cli *cli;
     struct job_command command;
     unsigned job_count;     /* that may run side by side */
-    uint32_t batch_entries; /* of --batch, or 0 */
+    uint32_t batch_entries; /* of --batch, or 0; a pipe changes it between jobs */
     bool collects_output;
     uint64_t retries;    /* after the first attempt */
     uint64_t backoff_ns; /* before the first retry; it doubles for each further one, up to a minute */
     enum job_input_kind input_kind;
     struct job_limits limits;
+    const struct walrus_slice *state; /* each attempt gets it as a file (state_file.h); or NULL */
 
     struct worker_slot *slots;
     unsigned slot_count; /* the slots beyond job_count are for successes that wait to be settled */

@@ -141,5 +141,24 @@ class Levels(unittest.TestCase):
             self.assertEqual(old.walrus("cat", "-f", "%k %s", "keyed"), "key value")
 
 
+class LargeBatches(unittest.TestCase):
+    def test_they_wait_for_level_6(self):
+        """A node of 0.2.5 would refuse the results that the others store, and fail on the reply to a large take."""
+        with Cluster(*FLAGS, program=require_release("0.2.5")) as cluster:
+            one, two, three = cluster.found()
+            switch(cluster, WALRUS, one, two)
+            insist(one, "produce", "lines", input=numbered("line", 9000))
+            insist(one, "produce", "job", input="job\n")
+            one.walrus("pipe", "--state", "--batch", 5000, "lines", "before", "wc", "-l")
+            self.assertEqual(one.walrus("cat", "before").split(), ["2000"] * 4 + ["1000"])
+            self.assertIn("before cluster level 6", one.attempt("pipe", "job", "rows", "seq", 3000).stderr)
+            switch(cluster, WALRUS, three)
+            upgrade(one)
+            one.walrus("pipe", "--batch", 5000, "lines", "after", "wc", "-l")
+            self.assertEqual(one.walrus("cat", "after").split(), ["5000", "4000"])
+            one.walrus("pipe", "job", "rows", "seq", 3000)
+            self.assertEqual(len(three.walrus("cat", "rows").split()), 3000)
+
+
 if __name__ == "__main__":
     run_tests()

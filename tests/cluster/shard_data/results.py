@@ -124,6 +124,23 @@ class OneCopy(Results):
         wait_until(lambda: insist(self.nodes[0], "cat", self.target), "the results have arrived")
         self.assertEqual(insist(self.nodes[0], "cat", self.target).split(), [str(n + 1) for n in range(100000)])
 
+    def test_state_is_exact_across_shards(self):
+        """No shard knows what the others have handed out, so the copies of the stage must keep apart by themselves."""
+        node = self.nodes[0]
+        node.walrus("topic", "create", "--partitions", 6, "uncounted")
+        for index in range(6):
+            insist(node, "produce", f"uncounted/{index}", input=numbered("job", 20))
+        count = 'n=$(($(cat "$WALRUS_STATE") + $(wc -l))); sleep 0.02; echo $n | tee "$WALRUS_STATE"'
+        copies = [start_walrus(each, "pipe", "pipe", "--state", "--batch", 4, "uncounted", "counts", "sh", "-c", count)
+                  for each in self.nodes]
+        for copy in copies:
+            self.assertEqual(copy.process.wait(), 0, copy.messages())
+        self.assertEqual(node.walrus("pipe", "--show-state", "uncounted", "counts"), "120\n")
+        wait_until(lambda: len(insist(node, "cat", "counts").split()) == 30, "the results have arrived")
+        self.assertEqual(sorted(map(int, insist(node, "cat", "counts").split())), list(range(4, 121, 4)))
+        states = sorted(path.read_text() for path in node.mount.glob("pipe:uncounted:counts.state*"))
+        self.assertEqual(states, ["", "", "120\n"])
+
     def test_target_is_down(self):
         """A worker that has opened its output goes on, and its results wait in transit."""
         self.prepare("down", 200)

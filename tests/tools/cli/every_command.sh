@@ -31,6 +31,7 @@ produce|0|@/t
 cat|0|@/t
 tail|0|@
 peek|0|@/t
+pipe|0|@/t @/piped cat
 consume|0|@/t -n 1 --exec false --dead-letter @/failed --output @/results
 job ls|0|@/t
 job cancel|0|@/t 2
@@ -87,7 +88,7 @@ for mount in ./mnt mnt; do
         expect "walrus $command ${arguments//@/$mount}" "$code" "$(code_of walrus $command ${arguments//@/$mount})"
         grep 'read as a\|wal_files' said && fail "$command took a path for a name"
     done <<<"$TABLE"
-    expect "the topics after the rows with $mount" "back failed later results t" "$(walrus topic ls $mount | xargs)"
+    expect "the topics after the rows with $mount" "back failed later piped results t" "$(walrus topic ls $mount | xargs)"
 done
 if command -v script >/dev/null || leave_out "top, which needs script"; then
     TERM=xterm script -qec "'$WALRUS' top mnt" screen <<<q >/dev/null || grep -q 'without ncurses' screen || fail "top mnt"
@@ -110,9 +111,9 @@ for command in "${commands[@]}"; do
     while read -r flag; do
         expect "Tab after $command $flag" $'\tfiles' "$(offers $command "${flag%=*}=./mn")"
     done < <(grep -oE -- '--[a-z-]+=(TOPIC|OTHER|ORIGIN|NEW)\b' <<<"$help")
-    # The same invalid value must give the same refusal as a word and as a flag.
+    # The same invalid value must give the same refusal as a word and as a flag. The words of pipe belong to its command.
     for name in $settings; do
-        [[ $help =~ \ --$name\[?= && $command != "topic config" && $command != serve ]] || continue
+        [[ $help =~ \ --$name\[?= && $command != "topic config" && $command != serve && $command != pipe ]] || continue
         expect "$command --$name" 64 "$(code_of walrus -D mnt $command t "--$name=.bad")"
         mv said flag
         expect "$command $name=" 64 "$(code_of walrus -D mnt $command t "$name=.bad")"

@@ -531,7 +531,7 @@ static const struct argp_option bench_mount_options[] = {
      "length of a run in the sustained rows and those with writer threads (default 2s)", 0},
     {"size", KEY_SIZE, "BYTES", 0, "size of the input, which has lines of 100 bytes (default 256M)", 0},
     {"lines", KEY_LINES, "FILE", 0,
-     "use the lines of FILE as the input of the cat-drain, sed-drain, filter, unique and sustained-cat rows", 0},
+     "use the lines of FILE as the input of the cat-drain, sed-drain, filter, pipe, unique and sustained-cat rows", 0},
     BENCH_TOUCH_OPTION,
     BENCH_DIR_OPTION,
     BENCH_CSV_OPTION("write the results as CSV: group,name,unit,value,low,high"),
@@ -572,6 +572,9 @@ const struct command cmd_bench_mount = {
         "syncs the results, and once between cat .drain and >>. unique-cat (cat, up to 5 million lines) and "
         "unique-write (a write for each line, up to 200,000) append to a topic with and without unique. They number "
         "the lines first, so that none is a repeat.\n\n"
+        "The rows pipe (sed -n /GET/p) and pipe-state (awk, with a count for each first word) compare walrus pipe with "
+        "the command alone, which reads one topic and appends to another. pipe-idle sends one line at a time through "
+        "three stages, so its rate is the inverse of their delay.\n\n"
         "Four rows run only when they are named: sustained-cat-in, sustained-cat-out, sustained-echo and "
         "sustained-descriptor. They use the default settings, with compression, and repeat their work for --duration. "
         "The time of sustained-cat-in includes a final sync. It needs up to 16 GiB of disk, and then goes on with an "

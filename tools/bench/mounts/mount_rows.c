@@ -105,6 +105,31 @@
     "FILTER=\"jq -cR '{event: (fromjson? // .)}'\"; "                                                                  \
     "command -v jq >/dev/null || FILTER=\"awk '{ for (i = NF; i > 0; i--) \\$i = toupper(\\$i); print }'\"; "
 
+/* The same check as in FILTER(). The command alone reads the topic, and has an empty state. */
+#define PIPE(row, words, flags, command)                                                                               \
+    {                                                                                                                  \
+        .name = (row), .title = (words), .what = "lines", .takes_lines = true,                                         \
+        .before = FILL_DURABLY " && \"$WALRUS\" -D \"$DIR\" topic config t0 retention=all && : >>\"$DIR/t1\"",         \
+        .after = ALONE(command) " | cmp - \"$DIR/t1\"", .side_count = 2,                                               \
+        .sides = {{.name = "walrus pipe" flags,                                                                        \
+                   .options = DEFAULTS,                                                                                \
+                   .script = "\"$WALRUS\" -D \"$DIR\" pipe" flags " t0 t1 " command},                                  \
+                  {.name = "the command alone, and a sync",                                                            \
+                   .options = DEFAULTS,                                                                                \
+                   .script = ALONE(command) " >>\"$DIR/t1\" && sync \"$DIR/t1\""}},                                    \
+    }
+
+#define ALONE(command) "WALRUS_STATE=/dev/null " command " \"$F\""
+
+#define COUNT_CLIENTS                                                                                                  \
+    "awk 'BEGIN { file = ENVIRON[\"WALRUS_STATE\"]; while ((getline <file) > 0) hits[$2] = $1; close(file) } "         \
+    "{ print $1, ++hits[$1] } END { for (client in hits) print hits[client], client >file }'"
+
+/* Appends each line once the one before has come out of the third stage. */
+#define PASS_LINES(number)                                                                                             \
+    "for ((i = 0; i < " number "; i++)); do echo $i >>\"$F\" && read -r line && [ $line = $i ] || exit; "              \
+    "done <\"$DIR/.consume/t3\""
+
 /* Real logs have equal lines, which a unique topic would leave out. So both sides get the lines with their numbers. */
 #define NUMBERED "\"$DATA.numbered\""
 
@@ -185,6 +210,18 @@ struct mount_row all_rows[] = {
              " >/dev/null; fi"),
     FILTER("filter-cheap", "Run sed between two topics", CHEAP_FILTER, 500000),
     FILTER("filter-costly", "Run jq, or else awk, between two topics", COSTLY_FILTER, 50000),
+    PIPE("pipe", "Run sed between two topics, exactly once", "", "sed -n /GET/p"),
+    PIPE("pipe-state", "Count the lines of each client, exactly once", " --state", COUNT_CLIENTS),
+    {.name = "pipe-idle",
+     .title = "One line at a time through three waiting stages",
+     .what = "lines",
+     .before = "for n in 0 1 2 3; do \"$WALRUS\" -D \"$DIR\" topic create --retention all t$n; done; for n in 0 1 2; do "
+               "\"$WALRUS\" -D \"$DIR\" pipe --follow t$n t$((n + 1)) cat & echo $!; done >\"$DATA.pids\" && " PASS_LINES("1"),
+     .script = PASS_LINES("COUNT"),
+     .after = "kill $(cat \"$DATA.pids\")",
+     .count = 100,
+     .side_count = 1,
+     .sides = {{.name = "walrus pipe --follow, three times", .options = DEFAULTS}}},
     UNIQUE("unique-cat", "Append a large file of distinct lines", "cat", 5000000),
     UNIQUE("unique-write", "Append distinct lines, each with its own write()", "LC_ALL=C grep -a --line-buffered ''",
            200000),

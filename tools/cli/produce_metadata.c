@@ -1,4 +1,4 @@
-#include "tools/cmd/produce_metadata.h"
+#include "tools/cli/produce_metadata.h"
 
 #include <inttypes.h>
 #include <stdio.h>

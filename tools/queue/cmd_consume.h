@@ -1,0 +1,34 @@
+/* cmd_consume.h - the parts of `walrus consume` that `walrus pipe` uses too. */
+#ifndef WALRUS_TOOLS_CMD_CONSUME_H
+#define WALRUS_TOOLS_CMD_CONSUME_H
+
+#include "tools/queue/consume_turn.h"
+
+enum {
+    KEY_JOB_TIMEOUT = RULE_KEY(GROUP_JOB_TIMEOUT),
+    KEY_MAX_DELIVERIES = RULE_KEY(GROUP_MAX_DELIVERIES),
+    KEY_DEAD_LETTER = RULE_KEY(GROUP_DEAD_LETTER),
+    KEY_BACKOFF = CLI_KEY_PRIVATE,
+    KEY_TIMEOUT,
+    KEY_SERVED,
+    KEY_ACK,
+    KEY_EXEC,
+    KEY_RETRIES,
+    KEY_STOP_TIMEOUT,
+    KEY_KILL_AFTER,
+    KEY_STDIN,
+    KEY_OUTPUT,
+    KEY_BATCH,
+    KEY_CONSUME_END,
+};
+
+/* Takes one option into the struct consume of state->input, or returns ARGP_ERR_UNKNOWN. */
+error_t consume_parse_option(int key, char *argument, struct argp_state *state);
+
+/* Parses the command line, and finds the topics that it names by paths. Returns an exit code, as the next call does. */
+int consume_parse_command(struct consume *consume, struct cli *cli, int argc, char **argv);
+
+/* Does the work of the parsed command. */
+int consume_run(struct consume *consume);
+
+#endif
