@@ -2,6 +2,7 @@
 """A worker that doubles numbers, and tries anything else again later. Usage: worker.py mnt/.work/jobs [SECONDS]"""
 import errno
 import io
+import json
 import signal
 import sys
 
@@ -24,11 +25,17 @@ def run(job: bytes) -> None:
 
 signal.signal(signal.SIGALRM, interrupt)
 with open(sys.argv[1], "r+b", buffering=0) as queue:
-    for line in io.BufferedReader(queue):
+    queue.write(b"metadata\n")  # from now on, a line of JSON comes before each job
+    reader = io.BufferedReader(queue)
+    for line in reader:
+        job = json.loads(line)
+        payload = reader.read(job["bytes"])
         try:
-            run(line)
+            run(payload)
             answer = b"ack\n"
-        except (ValueError, TimeoutError):
+        except (ValueError, TimeoutError) as error:
+            print(f"job {job['sequence']} (key {job.get('key')}, headers {job.get('headers', [])}) has failed in "
+                  f"delivery {job['deliveries']}: {error}", file=sys.stderr)
             answer = b"nack 30s\n"
         try:
             queue.write(answer)

@@ -77,6 +77,7 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
         .peek = {.position = {.sequence = handover_number(record, "peek_sequence")},
                  .run = {handover_number(record, "peek_run_first"), handover_number(record, "peek_run_end")}},
         .may_probe = handover_number(record, "may_probe") != 0,
+        .shows_metadata = handover_number(record, "shows_metadata") != 0,
         .piece_active = handover_number(record, "piece_active") != 0,
         .piece_done = handover_number(record, "piece_done")};
     cut_off_restore(&consuming->hooks.cut_off, record);
@@ -148,6 +149,9 @@ void consuming_save(struct open_file *file, struct handover *state)
     }
     if (consuming->may_probe) {
         handover_put_number(state, "may_probe", true);
+    }
+    if (consuming->shows_metadata) {
+        handover_put_number(state, "shows_metadata", true);
     }
     cut_off_save(&consuming->hooks.cut_off, state);
     consumer_save(consuming->consumer, state);

@@ -52,6 +52,7 @@ struct consuming {
     bool may_probe; /* the opener is CALLER_PROBES; constant */
 
     bool take_waited;      /* the last job came after a commit or a sync */
+    bool shows_metadata;   /* .work: see job_metadata.h */
     uint32_t worker_pid;   /* the opener of a file that holds entries */
     uint64_t job_sequence; /* .work: of the last job that was taken; WALRUS_NO_JOB if a restart has dropped it */
 

@@ -25,6 +25,7 @@
 #include "fs/state/open_files.h"
 #include "fs/consuming/consuming.h"
 #include "fs/views/held_entries.h"
+#include "fs/views/job_metadata.h"
 #include "fs/transport/request.h"
 #include "fs/transport/requester.h"
 #include "fs/state/refusal.h"
@@ -78,6 +79,9 @@ static bool awaits_answer(const struct open_file *file)
 static enum walrus_code take_one(struct fs *fs, struct open_file *file, struct take_read read,
                                  struct walrus_entries *entries, struct walrus_error *error)
 {
+    if (file->consuming->shows_metadata && !read.may_wait) {
+        return WALRUS_E_WOULD_BLOCK;
+    }
     if (holds_entries(file) && !read.may_wait) {
         return held_entries_take_at_hand(file, entries) ? WALRUS_OK : WALRUS_E_WOULD_BLOCK;
     }
@@ -117,6 +121,9 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
         file->consuming->job_sequence = next->items[0].sequence;
         if (!file->framing_is_final) {
             open_file_refresh_settings(file, read.mode); /* the entry is taken, so a failure would lose it */
+        }
+        if (file->consuming->shows_metadata && job_metadata_prepend(file, next, &error) != WALRUS_OK) {
+            return fs_errno(fs, &error);
         }
         /* An empty entry without a delimiter shows no byte, which a reader would take for the end. */
     } while (consuming_shown_length(file, &next->items[0]) == 0);

@@ -11,6 +11,7 @@
 #include "fs/transport/request.h"
 #include "fs/consuming/consuming.h"
 #include "fs/views/held_results.h"
+#include "fs/views/job_metadata.h"
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "service/base/say.h"
@@ -427,6 +428,10 @@ static int take_answer(struct request *request, struct open_file *file, const st
 static int take_word(struct request *request, struct open_file *file, bool *has_ended)
 {
     struct job_answer answer;
+    int status = 0;
+    if (job_metadata_take_word(request, file, &status)) {
+        return status;
+    }
     const char *problem = job_answer_parse(request->data, request->size, &answer);
     if (problem != NULL) {
         return refuse(request, EINVAL, "invalid command", problem);

@@ -19,6 +19,7 @@ fs_sources += files(
   'groups.c',
   'held_entries.c',
   'held_results.c',
+  'job_metadata.c',
   'last_line.c',
   'log_report.c',
   'staged_entries.c',

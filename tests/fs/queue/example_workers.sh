@@ -52,6 +52,7 @@ for language; do
     shell) example shell sh "$examples/worker.sh" ;;
     python)
         example python python3 "$examples/worker.py"
+        grep -q '^job 1 .* delivery 1: ' "$WORK/python.err" || fail "python: the bad job is not named"
         hanging_job
         ;;
     node) has_tool node && example node node "$examples/worker.js" ;;

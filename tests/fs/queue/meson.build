@@ -29,6 +29,7 @@ mount_tests += {
   'tail of uutils': [[files('tail.sh'), 'coreutils tail'], ['programs', 'threads', 'extra'], 'plain'],
   'waiting': [files('waiting.sh'), ['programs', 'threads'], ['programs', 'threads']],
   'work': [files('work.sh'), ['programs', 'threads'], 'plain'],
+  'work metadata': [files('work_metadata.sh'), 'programs'],
 }
 
 # What is preloaded has no place before a sanitizer's library.
