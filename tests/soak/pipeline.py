@@ -74,6 +74,7 @@ class Pipeline(contextlib.ExitStack):
     # ---- the producer ----
 
     def produce(self, choices):
+        repeat_share = 1 if self.is_control else 0.2
         while not self.stops.wait(0.002):
             if len(self.chunks) * CHUNK_LINES > self.positions[len(STAGES) - 1] + LEAD_LINES:
                 continue
@@ -81,7 +82,7 @@ class Pipeline(contextlib.ExitStack):
             # A chunk with an id has equal lines, which must all be stored.
             self.chunks.append("".join(f"order {number}-{line // 2 if number % 2 else line} {line // 2 % 10}\n"
                                        for line in range(CHUNK_LINES)))
-            for each in [number] + ([choices.randint(0, number)] if choices.random() < 0.2 else []):
+            for each in [number] + ([choices.randint(0, number)] if choices.random() < repeat_share else []):
                 while not self.write(each, choices.choice(self.cluster.nodes)):
                     self.retries += 1
                     time.sleep(0.02)
