@@ -123,7 +123,10 @@ if nbdkit.found()
 endif
 cut_daemon = get_option('mount') ? [walrusfs] : []
 test('power cuts', power_cut, args: ['--cuts', '60'], depends: cut_daemon, suite: 'plain', timeout: 200)
-test('power cuts, 2000', power_cut, args: ['--cuts', '2000'], depends: cut_daemon, suite: ['plain', 'slow'], timeout: 900)
+foreach disk : ['ext4', 'xfs']
+  test('power cuts, 1000 on ' + disk, power_cut, args: ['--disk', disk, '--cuts', '1000'], depends: cut_daemon,
+    suite: ['plain', 'slow'], timeout: 600)
+endforeach
 # It has a bound on time, so no other test may keep the disk busy.
 test('power cuts, with syncs in time', power_cut, args: ['--sync', 'every', '--timely', '--cuts', '200'],
   depends: cut_daemon, suite: ['plain', 'slow'], is_parallel: false, timeout: 120)
