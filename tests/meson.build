@@ -26,6 +26,8 @@ test('examples run self test', python, args: [examples_check, meson.project_sour
 controls_check = files('structure/test_controls.py')
 test('controls fit', python, args: [controls_check, meson.project_source_root()], suite: 'plain')
 test('controls fit self test', python, args: [controls_check, meson.project_source_root(), '--self'], suite: 'plain')
+test('planted bug in the engine', python, args: ['-B', files('controls/run.py'), 'no cap of 2,000'], suite: ['plain', 'slow'],
+  is_parallel: false, timeout: 600)
 test('test scaffolding', python, args: ['-B', files('support/test_checks.py')], suite: 'plain')
 test('test runner', python, args: ['-B', files('structure/test_run.py'), meson.project_build_root()], suite: ['plain', 'extra'], timeout: 200)
 
