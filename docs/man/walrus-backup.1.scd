@@ -9,6 +9,9 @@ walrus-backup - copy a log while it is in use
 @usages@
 # DESCRIPTION
 
+The destination must not be in use, or hold other files or another log. The log frees no space that the backup still has
+to read, so a nearly full disk can fill up. *walrus-cluster*(1) describes the backups of a cluster with shards.
+
 See *walrus*(1) for global options, exit codes and environment variables.
 
 @command backup@

@@ -34,6 +34,9 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command cluster upgrade@
 @command cluster verify@
 @command cluster key@
+# PROCEDURES
+
+@markdown man/walrus-cluster.1.md@
 # EXAMPLES
 
 ```

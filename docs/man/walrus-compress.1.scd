@@ -13,6 +13,13 @@ A log with compression on rewrites its finished blocks as packs, in the backgrou
 *WALRUS\_COMPRESS* or the daemon's option *compress* is off. Versions before 0.2.4 cannot open a log in which it has ever
 been on.
 
+A daemon that has the option stores it again at each start and reload, which overrides this command. Only root, the
+log's owner, and a credential with the right *admin* and without a uid may run it.
+
+Blocks of 4 KiB, damaged blocks, and data that does not shrink by an eighth stay uncompressed. Nothing is packed in a
+read-only log, or on a file system that cannot punch holes. Without a daemon, *produce*, *batch*, *import*,
+*topic create* and *group create* pack some older blocks before they exit.
+
 See *walrus*(1) for global options, exit codes and environment variables.
 
 @command compress@

@@ -55,6 +55,9 @@ shortened.
 *-V*, *--version*
 	Print the version. This option must come before any command.
 
+# ARGUMENTS
+
+@markdown man/walrus.1.md@
 # EXIT STATUS
 
 0 success; 1 nothing to consume; 64 usage error; 65 damaged or invalid data; 66 no such topic, group or log;

@@ -2,12 +2,11 @@ walrusfs(5)
 
 # NAME
 
-walrusfs - files and configuration of a mounted log
+walrusfs - the files of a mounted log
 
 # DESCRIPTION
 
-@markdown mount.md@
-@markdown configuration.md@
+@markdown man/walrusfs.5.md@
 # SEE ALSO
 
 *walrusfs*(8), *walrus*(1)

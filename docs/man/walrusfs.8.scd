@@ -150,6 +150,9 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	On a remote mount before Linux 6.16, make *close*(2) append an unfinished line and return the result, as it does
 	elsewhere. A process then cannot close a file or exit while another one's write to it waits for a node.
 
+# DETAILS
+
+@markdown man/walrusfs.8.md@
 # EXIT STATUS
 
 *0*

@@ -1,6 +1,9 @@
 /*
  * resizers.h - the threads whose answers may change the kernel's size of a node, and so zero its cached page from that
- * size on (race 5 in node_size.h). They are known only while the node has a reader. The table's mutex guards them.
+ * size on (race 5 in node_size.h). The table's mutex guards them.
+ *
+ * They are known only while the node has a reader, and the slots hold only the latest. So race 5 remains for a size
+ * from before or during the first reader's open, and for one that later sizes have pushed out.
  */
 #ifndef WALRUSFS_RESIZERS_H
 #define WALRUSFS_RESIZERS_H

@@ -94,7 +94,7 @@ def try_examples(machine):
     step("running.md: the examples")
     machine.sh("apt-get install python3-minimal libpython3-stdlib")
     machine.sh(f"WALRUS=/usr/bin/walrus WALRUSFS=/usr/bin/walrusfs python3 {SOURCES}/tests/docs/pages.py "
-               f"{SOURCES}/docs/running.md 2")
+               f"{SOURCES}/docs/running.md 6")
 
 
 def try_ordinary_user(machine):
@@ -227,9 +227,9 @@ def try_cluster_by_hand(machines):
     start(machines[2])
     check_cluster(machines, place, "three")
 
-    step("recovery.md: a majority is lost for good")
+    step("cluster.md: a majority is lost for good")
     on_all(machines[1:], lambda machine: machine.sh(f"systemctl stop by-hand; rm -r {data}"))
-    first.sh(f"WALRUS_DATA_DIR={data} {Page('recovery.md').quoted('walrus cluster recover')} --yes")
+    first.sh(f"WALRUS_DATA_DIR={data} {CLUSTER.quoted('walrus cluster recover')} --yes")
     check_cluster([first], place, "four")
     on_all(machines[1:], start)
     check_cluster(machines, place, "five")
@@ -238,7 +238,7 @@ def try_cluster_by_hand(machines):
 
 
 def try_node_unit(machines):
-    step("running.md: servers and nodes")
+    step("running.md: a server")
     place = start_node_units(machines)
     _, _, watch = Page("guide-cluster.md").blocks("Three real machines")
     machines[0].sh(watch)
@@ -322,8 +322,10 @@ def try_pages(machines):
     try_outage(machines[1], machines[0])
     for machine in machines:
         try_purge(machine)
+    # tests/fs/process checks the options and stands in for Docker, and tests/cluster restores shards.
+    elsewhere = {"Options", "The image", "Mounting in a container", "Restoring shards"}
     for page in (RUNNING, CLUSTER):
-        expect(f"sections of {page.name} whose commands were not run", set(), page.unused)
+        expect(f"sections of {page.name} whose commands were not run", set(), page.unused - elsewhere)
 
 
 PARTS = {"pages": try_pages, "upgrade": try_upgrade}

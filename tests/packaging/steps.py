@@ -17,11 +17,12 @@ class Page:
 
     def __init__(self, name):
         self.name, self.text = name, (TOP / "docs" / name).read_text()
-        self.sections = {}
+        self.sections, self.unused = {}, set()
         for block in blocks_of(self.text):
             if not block.runs:  # tests/docs/pages.py runs the others
                 self.sections.setdefault(block.heading, []).append(re.sub(r"\s*\\\n\s*", " ", block.text))
-        self.unused = set(self.sections)
+                if block.language != "console":  # and the transcripts
+                    self.unused.add(block.heading)
 
     def blocks(self, heading):
         self.unused.discard(heading)

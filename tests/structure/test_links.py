@@ -39,7 +39,7 @@ def broken(page, text):
 
 def self_test(page):
     text, found = page.read_text(), []
-    plants = ('![a picture](docs/pictures/planted.svg)', '[a page](docs/planted.md)', '[a heading](docs/mount.md#planted)', '[here](#planted)')
+    plants = ('![a picture](docs/pictures/planted.svg)', '[a page](docs/planted.md)', '[a heading](docs/files.md#planted)', '[here](#planted)')
     for plant in plants:
         if len(broken(page, f'{text}\n{plant}\n')) != len(broken(page, text)) + 1:
             found.append(f'{plant} was not noticed')

@@ -36,7 +36,8 @@ class Names(MountTest):
         return self.enterContext(open(os.open(path, flags), "rb", buffering=0))
 
     def test_no_program_that_the_manual_lists_consumes_by_accident(self):
-        listed = re.search(r"^- (tail, .*?)\. The daemon", (TOP / "docs/undo.md").read_text(), re.M | re.S)[1]
+        page = (TOP / "docs/man/walrusfs.5.md").read_text()
+        listed = re.search(r"^- (tail, .*?)\. The daemon", page, re.M | re.S)[1]
         for name in *re.split(r", | and ", " ".join(listed.split())), "unknown":
             call_me(name)
             self.assertEqual(self.open(self.topic, os.O_RDONLY | os.O_NONBLOCK).read(100), b"one\ntwo\n")

@@ -52,7 +52,7 @@ class Result(typing.NamedTuple):
 @dataclasses.dataclass
 class Stated:
     """A difference from an ordinary file. Some versions of a program or of Linux may not show it."""
-    words: str  # where docs/semantics.md or docs/mount.md states it
+    words: str  # where docs/man/walrusfs.5.md or docs/limits.md states it
     error: str = ""  # the row fails with this message,
     warning: str = ""  # or it also prints lines with this,
     output: str = ""  # or it prints only this; with none of them, it takes the file for empty

@@ -21,11 +21,11 @@ FOLLOWERS_AT_ONCE = 16  # they sleep most of the time
 def check_table():
     names = [row.name for row in ROWS]
     expect(len(set(names)) == len(names), f"two rows have the name {max(names, key=names.count)}")
-    pages = (HERE.parents[2] / "docs" / page for page in ("semantics.md", "mount.md"))
+    pages = (HERE.parents[2] / "docs" / page for page in ("man/walrusfs.5.md", "limits.md"))
     manual = " ".join(word for page in pages for word in page.read_text().split())
     unstated = {row.differs.words for row in ROWS if row.differs and row.differs.words not in manual}
     for words in sorted(unstated):
-        print(f"FAILED: neither docs/semantics.md nor docs/mount.md says: {words}")
+        print(f"FAILED: neither docs/man/walrusfs.5.md nor docs/limits.md says: {words}")
     return not unstated
 
 

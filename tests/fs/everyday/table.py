@@ -13,14 +13,14 @@ JSON = (*SIZED, PEEK, RECORDS, DRAIN)
 
 SEEMS_EMPTY = Stated("These go by the size", places=UNSIZED)
 SIZE_WARNING = Stated("`gzip` warns", warning="file size changed while zipping", places=UNSIZED)
-SIZE_ERROR = Stated("`zstd` fails", error="zstd: error", places=UNSIZED)
+SIZE_ERROR = Stated("`zstd` shows nothing for `.drain/t`, or fails", error="zstd: error", places=UNSIZED)
 NO_ATTRIBUTES = Stated("EOPNOTSUPP for ACLs and `user.walrus.*`", output="it warns\nthe bytes are the same\n")
 NO_OVERWRITING = Stated("O_TRUNC, or writing without O_APPEND", error="Operation not permitted")
 NO_REPLACING = Stated("deleting in order to replace", error="Operation not permitted")
 NO_EDITING = Stated("EPERM for editors", error="Operation not permitted")
 SVLOGD_STOPS = Stated("`svlogd` hangs at its first rotation", error="unable to rename current")
 NO_LEADING_DOT = Stated("no leading `.` or `@`", error="Invalid argument")
-WRITER_TAKES_THE_PATH = Stated("On a cluster or a remote mount, any writer opens the topic", error="log (deleted)",
+WRITER_TAKES_THE_PATH = Stated("that happens whenever a writer opens the topic", error="log (deleted)",
                                is_distant=True)
 
 READERS = [

@@ -1,5 +1,5 @@
 #!/bin/bash
-# docs/semantics.md, row by row, through real tools; ext4 with chattr +a is the oracle where it has something to say.
+# docs/man/walrusfs.5.md, row by row, through real tools; ext4 with chattr +a is the oracle where it has something to say.
 # semantics.sh common|extra: see semantics_table.py.
 . "$(dirname "$0")/../waits.sh"
 export WALRUS_RETENTION=all
@@ -18,5 +18,5 @@ else
     leave_out "a part needs root, mkfs.ext4 and a loop device"
 fi
 start
-python3 "$here/semantics_table.py" "$here/../../../docs/semantics.md" "$here/../.." "${1:-common}" "$MNT" $oracle || fail "the table"
+python3 "$here/semantics_table.py" "$here/../../../docs/man/walrusfs.5.md" "$here/../.." "${1:-common}" "$MNT" $oracle || fail "the table"
 finish

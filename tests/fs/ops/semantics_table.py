@@ -301,9 +301,11 @@ def run_case(case, root, oracle):
 
 
 def rows_of(page):
-    """The rows of the page's tables: their line and their operation."""
+    """The rows of the page's tables of operations: their line and their operation."""
+    inside = False
     for number, line in enumerate(page.read_text().splitlines(), 1):
-        if line.startswith('|') and not line.startswith(('| operation |', '|-')):
+        inside = line.startswith('| operation |') or inside and line.startswith('|')
+        if inside and not line.startswith(('| operation |', '|-')):
             yield number, re.split(r'(?<!\\)\|', line)[1].strip()
 
 

@@ -108,11 +108,11 @@ holds_in_time shows_control_files || fail "SIGHUP in the background"
 DAEMON=
 unmount
 
-# The file that docs/configuration.md shows.
-if is_root || leave_out "the configuration of configuration.md needs root"; then
-    sed -n '/^# \/etc\/walrus\/walrusfs.conf/,/^```/{/^```/d;p}' "$(dirname "$0")/../../../docs/configuration.md" >"$WORK/conf"
-    "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/conf" || fail "the configuration of configuration.md"
-    expect "a setting of configuration.md" "each age:7d" "$(setting sync) $(setting retention)"
+# The file that docs/running.md shows.
+if is_root || leave_out "the configuration of running.md needs root"; then
+    sed -n '/^# \/etc\/walrus\/walrusfs.conf/,/^```/{/^```/d;p}' "$(dirname "$0")/../../../docs/running.md" >"$WORK/conf"
+    "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/conf" || fail "the configuration of running.md"
+    expect "a setting of running.md" "each age:7d" "$(setting sync) $(setting retention)"
     unmount
 fi
 
