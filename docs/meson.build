@@ -3,6 +3,6 @@ doc_dir = get_option('datadir') / 'doc/walrus'
 install_data('../README.md', '../LICENSE', '../SECURITY.md', '../CONTRIBUTING.md', install_dir: doc_dir)
 install_data('../debian/changelog', rename: 'CHANGELOG', install_dir: doc_dir)
 install_subdir('../docs', install_dir: doc_dir, exclude_files: 'meson.build', exclude_directories: ['man', 'demo/__pycache__'])
-install_data('man/walrus.1.md', 'man/walrus-cluster.1.md', 'man/walrusfs.5.md', 'man/walrusfs.8.md',
+install_data('man/walrus.1.md', 'man/walrus-cluster.1.md', 'man/walrus-serve.1.md', 'man/walrusfs.5.md', 'man/walrusfs.8.md',
   install_dir: doc_dir / 'docs/man')
 install_subdir('../examples', install_dir: doc_dir, exclude_files: 'meson.build', exclude_directories: '__pycache__')

@@ -16,7 +16,7 @@ if scdoc.found()
     manual_pages += custom_target(page, output: page, input: page + '.scd', capture: true,
       command: [find_program('python3'), files('expand.py'), walrus_tool, '@INPUT@', scdoc], depends: walrus_bench,
       depend_files: files('declarations.py', 'expand.py', '../internals/format.md', '../library.md', 'walrus.1.md',
-        'walrus-cluster.1.md', 'walrusfs.5.md', 'walrusfs.8.md') + public_headers,
+        'walrus-cluster.1.md', 'walrus-serve.1.md', 'walrusfs.5.md', 'walrusfs.8.md') + public_headers,
       install: true, install_dir: get_option('mandir') / 'man' + page.split('.')[1])
   endforeach
   # What has no page of its own is told of in another one.

@@ -29,6 +29,9 @@ secret; see *walrus-credential*(1). *--require-credential* demands a login on lo
 
 *--max-connections*, *--idle-timeout* and *--request-timeout* apply to each of the two ports.
 
+# DETAILS
+
+@markdown man/walrus-serve.1.md@
 # EXAMPLES
 
 Serve one log on port 8080, and mount it too:

@@ -20,6 +20,7 @@ example_pages = {
   'docs/remote': 1,
   'docs/retention': 5,
   'docs/running': 6,
+  'docs/security': 1,
   'docs/tcp-protocol': 1,
   'docs/troubleshooting': 7,
   'docs/tutorial': 22,

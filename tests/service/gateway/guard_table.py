@@ -1,4 +1,4 @@
-"""Who may ask for each operation, according to docs/credentials.md, docs/security.md and walrus(1).
+"""Who may ask for each operation, according to docs/credentials.md, docs/security.md, walrus(1) and walrus-serve(1).
 
 Take a new line from the manual, not from service/core/operation.c: the test compares the two.
 """
