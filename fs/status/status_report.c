@@ -114,8 +114,8 @@ static int compare_topics(const void *a, const void *b)
 static uint64_t urgency_of(const struct group_report *group)
 {
     static const uint8_t ranks[QUEUE_CONDITION_COUNT] = {
-        [QUEUE_WAITING] = 1,    [QUEUE_WORKING] = 2, [QUEUE_LIMITED] = 3, [QUEUE_PAUSED] = 4,
-        [QUEUE_BEHIND] = 5, [QUEUE_NO_WORKERS] = 6, [QUEUE_FAILING] = 7, [QUEUE_STUCK] = 8};
+        [QUEUE_WAITING] = 1, [QUEUE_WORKING] = 2,    [QUEUE_LIMITED] = 3, [QUEUE_PAUSED] = 4,
+        [QUEUE_BEHIND] = 5,  [QUEUE_NO_WORKERS] = 6, [QUEUE_FAILING] = 7, [QUEUE_STUCK] = 8};
 
     return ranks[group->condition];
 }

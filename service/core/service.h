@@ -536,7 +536,7 @@ struct service_cursor_report {
     struct service_worker held_worker; /* pid 0: no job is held, or its worker is unknown */
     bool is_paused;
     struct walrus_activity_info activity; /* all 0 from a daemon before 0.2.5 */
-    uint64_t ready_ns; /* as backlog.lag_ns, but without delayed jobs; 0 from a daemon before 0.2.6 */
+    uint64_t ready_ns;                /* as backlog.lag_ns, but without delayed jobs; 0 from a daemon before 0.2.6 */
     struct walrus_limits_info limits; /* likewise */
 };
 

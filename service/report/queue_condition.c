@@ -88,15 +88,10 @@ enum queue_condition queue_condition_of(const struct service_cursor_report *repo
 
 const char *queue_condition_name(enum queue_condition condition)
 {
-    static const char *const names[QUEUE_CONDITION_COUNT] = {[QUEUE_IDLE] = "idle",
-                                                             [QUEUE_WAITING] = "waiting",
-                                                             [QUEUE_WORKING] = "working",
-                                                             [QUEUE_LIMITED] = "limited",
-                                                             [QUEUE_BEHIND] = "behind",
-                                                             [QUEUE_FAILING] = "failing",
-                                                             [QUEUE_STUCK] = "stuck",
-                                                             [QUEUE_NO_WORKERS] = "no workers",
-                                                             [QUEUE_PAUSED] = "paused"};
+    static const char *const names[QUEUE_CONDITION_COUNT] = {
+        [QUEUE_IDLE] = "idle",       [QUEUE_WAITING] = "waiting",       [QUEUE_WORKING] = "working",
+        [QUEUE_LIMITED] = "limited", [QUEUE_BEHIND] = "behind",         [QUEUE_FAILING] = "failing",
+        [QUEUE_STUCK] = "stuck",     [QUEUE_NO_WORKERS] = "no workers", [QUEUE_PAUSED] = "paused"};
 
     return names[condition];
 }

@@ -11,7 +11,7 @@ enum queue_condition {
     QUEUE_WAITING, /* all of its jobs are due later */
     QUEUE_WORKING,
     QUEUE_LIMITED, /* by its group's --max-running or --rate */
-    QUEUE_BEHIND, /* its workers are too slow */
+    QUEUE_BEHIND,  /* its workers are too slow */
     QUEUE_FAILING,
     QUEUE_STUCK,
     QUEUE_NO_WORKERS,

@@ -109,7 +109,7 @@ static inline const void *rule_value(const struct rule *rule, const void *rules)
 bool rule_can_inherit(const struct rule *rule);
 bool rule_is_inherited(const struct rule *rule, const void *rules);
 
-/* For a switch, a count, a time, a rate or a choice. The caller checks a number with rule_allows() before it stores it. */
+/* For a switch, a count, a time, a rate or a choice. Check a number with rule_allows() before storing it. */
 uint32_t rule_most(const struct rule *rule);
 bool rule_allows(const struct rule *rule, uint64_t number);
 uint64_t rule_load_number(const struct rule *rule, const void *rules);

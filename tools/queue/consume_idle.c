@@ -31,9 +31,10 @@ int consume_poll_ms(const struct consume *consume)
 /* False if the worker must poll. No watch tells when a topic or a partition is created. */
 static bool watch_lanes(struct consume *consume)
 {
-    bool is_complete = true;
+    bool is_complete = consume->follow; /* no watch tells that other workers have taken the last jobs */
 
-    if (!consume->follow || !look_is_served(&consume->look) || count_lanes(consume) > TOPIC_SLEEP_WATCHES_MAX)
+    if ((!consume->follow && !consume->has_met_limit) || !look_is_served(&consume->look) ||
+        count_lanes(consume) > TOPIC_SLEEP_WATCHES_MAX)
         return false;
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         is_complete &= topic->set.found.count > 0 && (topic->holder.is_former || !topic->holder.is_nameless);
@@ -95,7 +96,8 @@ static bool shows_nothing_to_do(const struct service_cursor_report *report)
 {
     if (report->queue.missed_entries > 0)
         return false;
-    return report->is_paused || (report->cursor.sequence >= report->next_sequence && report->queue.waiting_again == 0);
+    return report->is_paused || report->limits.is_blocked ||
+           (report->cursor.sequence >= report->next_sequence && report->queue.waiting_again == 0);
 }
 
 static int note_cursor(const struct service_cursor_report *report, void *context)

@@ -1,11 +1,13 @@
 #include "tools/queue/consume_loop.h"
 
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
+#include "service/report/queue_condition.h"
 #include "tools/cli/remote_log.h"
 #include "tools/queue/consume_idle.h"
 #include "tools/queue/consume_jobs.h"
@@ -27,7 +29,7 @@ static void note_due(struct consume *consume, const struct consume_lane *lane)
     if (consume->peek || service_cursor_find(lane->topic, consume->group, &report, NULL) != WALRUS_OK ||
         report.cursor.lag_entries == 0 || report.is_paused)
         return;
-    uint64_t due_ns = monotonic_ns() + report.backlog.next_due_in_ns;
+    uint64_t due_ns = monotonic_ns() + MAX(report.backlog.next_due_in_ns, report.limits.next_token_in_ns);
     if (consume->due_ns == 0 || due_ns < consume->due_ns)
         consume->due_ns = due_ns;
 }
@@ -39,6 +41,22 @@ static bool awaits_delayed_jobs(const struct consume *consume)
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         if (now_ns < topic->source.delayed_until_ns)
             return true;
+    }
+    return false;
+}
+
+/* True if jobs are ready, and only a limit of the group keeps them from this worker. */
+static bool awaits_limit(const struct consume *consume)
+{
+    for (struct consume_topic *topic = consume->topics; topic != NULL && !consume->peek; topic = topic->next) {
+        for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
+            struct service_cursor_report report;
+
+            if (lane->consumer != NULL &&
+                service_cursor_find(lane->topic, consume->group, &report, NULL) == WALRUS_OK &&
+                report.limits.is_limited && !report.is_paused && queue_ready_jobs(&report) > 0)
+                return true;
+        }
     }
     return false;
 }
@@ -287,7 +305,12 @@ static int take_or_wait(struct consume *consume, bool awaits_delayed)
     }
     if (consume->worker.busy_count > 0)
         return wait_for_jobs(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
-    return consume->follow || awaits_delayed ? wait_for_more(consume) : DRAINED;
+    if (consume->follow || awaits_delayed)
+        return wait_for_more(consume);
+    if (!awaits_limit(consume))
+        return DRAINED;
+    consume->has_met_limit = true;
+    return wait_for_more(consume);
 }
 
 /* Returns CLI_OK when there is nothing more to take. Jobs may still be running. */

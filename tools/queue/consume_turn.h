@@ -89,6 +89,7 @@ struct consume {
     struct walrus_entries entries;
     struct ack_input input;
     struct topic_sleep sleep;
+    bool has_met_limit; /* without --follow, it has had to wait for a limit of its group */
     uint64_t due_ns; /* on a log without a daemon: when a delayed entry may be due, on the monotonic clock; 0: never */
     uint64_t asks_for_delayed_ns; /* when to look again whether the delayed jobs are still there; likewise */
     uint64_t taken;

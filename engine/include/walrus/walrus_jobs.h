@@ -216,8 +216,8 @@ enum walrus_code walrus_group_get_paused(struct walrus_log *log, const char *gro
  * How much a group may do on each topic. The partitions of a topic that are in this log share one allowance.
  *
  * A delivery is one take, whatever its number of entries. It runs until they are acknowledged, given back or lost. A
- * plain read needs a free place too, but keeps none. The rate counts the entries of takes and reads, also repeated ones.
- * It allows a burst of at most rate_entries, and a call gets fewer entries if no more are allowed.
+ * plain read needs a free place too, but keeps none. The rate counts the entries of takes and reads, also repeated
+ * ones. It allows a burst of at most rate_entries, and a call gets fewer entries if no more are allowed.
  *
  * A read or take that has to wait finds no entry, as in a paused group. Watches are woken when it can go on.
  */

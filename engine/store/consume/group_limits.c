@@ -143,7 +143,8 @@ static void recount_locked(struct group_cursor *cursor)
     const bool was_full = running < cursor->limits.running && !allowance_of(cursor).has_place;
     cursor->limits.running = running;
     /* The other partitions have stopped counting a deleted one, but nobody has woken them for that. */
-    cursor->limits.has_freed_place |= was_full && (allowance_of(cursor).has_place || atomic_load(&cursor->topic->deleted));
+    cursor->limits.has_freed_place |=
+        was_full && (allowance_of(cursor).has_place || atomic_load(&cursor->topic->deleted));
     unlock_limits(cursor);
 }
 

@@ -4,8 +4,8 @@
  * They apply to a *queue*: the group's cursor on a topic, or its cursors on all partitions of a topic in this log. Each
  * cursor publishes what it uses, and a read or take adds that up for its queue.
  *
- * The running deliveries are counted from the ranges that are held, so no path that ends a job can leak a place. For the
- * rate, a cursor keeps the time at which the queue's token bucket was empty, as of its last delivery.
+ * The running deliveries are counted from the ranges that are held, so no path that ends a job can leak a place. For
+ * the rate, a cursor keeps the time at which the queue's token bucket was empty, as of its last delivery.
  *
  * The calls with a cursor need its lock unless noted. Make them only if group_has_limits().
  */
@@ -17,9 +17,9 @@
 #define NEVER_EMPTY INT64_MIN
 
 /*
- * Lowers `limits` to what the next read or take may get. False if that is nothing; the watches are woken when it changes.
- * The other replicas do not see a peek, so it can arrange no wake-up for the rate. The rate therefore refuses a peek
- * only after it has refused a read or take.
+ * Lowers `limits` to what the next read or take may get. False if that is nothing, and the watches are then woken when
+ * it can go on. The other replicas do not see a peek, so a peek cannot arrange that for the rate. The rate therefore
+ * refuses a peek only after it has refused a read or take.
  */
 bool limits_allow_locked(struct group_cursor *cursor, bool is_peek, struct walrus_read_limits *limits);
 
@@ -34,7 +34,8 @@ void limits_charge_locked(struct group_cursor *cursor, uint64_t entry_count);
 /* The time of a take, raised so that its range differs from those beside first .. end - 1. */
 uint64_t limits_distinct_time_locked(const struct group_cursor *cursor, uint64_t first, uint64_t end, uint64_t now_ns);
 
-/* For group_cursor_unlock(): counts the running deliveries, ends the lock, and wakes the queue if it has a place again. */
+/* For group_cursor_unlock(): counts the running deliveries, ends the lock, and wakes the queue if it has a place again.
+ */
 void limits_unlock(struct group_cursor *cursor, bool wakes_topic);
 
 /* For the snapshot of a replica. The getter needs no limits. */

@@ -13,6 +13,7 @@ mount_tests += {
   'jobs': [files('jobs.sh'), ['programs', 'threads']],
   'later': [files('later.sh'), ['programs', 'threads']],
   'letter routes': [files('letter_routes.sh'), 'programs'],
+  'limits': [files('limits.sh'), ['programs', 'threads']],
   'listing cost': [files('listing_cost.sh'), ['plain', 'extra']],
   'ordered': [files('ordered.sh'), ['programs', 'threads']],
   'overtaken': [files('overtaken.sh'), 'programs'],
