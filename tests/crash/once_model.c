@@ -189,10 +189,11 @@ static bool finish(struct once_model *model)
     const size_t count = draw_entries(model, numbers, targets);
     for (size_t i = 0; i < count; i++)
         results[i] = (struct walrus_result){names[targets[i]], {&numbers[i], sizeof *numbers}};
-    const bool is_started = run_count == 1 && random_percent(&model->random, 50);
-    if (is_started)
-        (void)walrus_cursor_finish_start(model->cursor, runs[0], results, count, NULL);
-    if (!is_started && run_count == 1 && count == 0 && model->journal_bytes > 0)
+    const bool is_started = run_count == 1 && random_percent(&model->random, 50) &&
+                            walrus_cursor_finish_start(model->cursor, runs[0], results, count, NULL) == WALRUS_OK;
+    if (is_started && runs[0].first % 2 == 0)
+        (void)succeeds(model, walrus_cursor_finish_complete(model->cursor, &failure));
+    else if (!is_started && run_count == 1 && count == 0 && model->journal_bytes > 0)
         (void)succeeds(model, walrus_cursor_acknowledge(model->cursor, runs[0].first, 1, &failure));
     else
         (void)succeeds(model, walrus_cursor_finish(model->cursor, runs, run_count, results, count, &failure));

@@ -489,6 +489,7 @@ static enum walrus_code persist_unordered_locked(struct group_cursor *cursor, st
 
 void cursor_finish_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
 {
+    MUST(outstanding_count(&cursor->claims.outstanding, first, end) == end - first);
     activity_note_acknowledged_locked(cursor, first, end);
     outstanding_remove(&cursor->claims.outstanding, first, end);
 }

@@ -174,6 +174,7 @@ enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cu
     struct walrus_log *log = log_of(cursor);
     bool existed = atomic_load(&cursor->exists);
     uint64_t durable_before = atomic_load(&cursor->durable_sequence);
+    MUST(cursor->checkpoint.moves == 0 || !cursor->checkpoint.stream || stream == cursor->checkpoint.stream);
     PROBE4(checkpoint_begin, cursor->topic->id, cursor->topic->name, cursor->group->id, place.sequence);
     /* The caller may have given the lock up since he looked. */
     enum walrus_code code = group_cursor_check_locked(cursor, error);

@@ -295,6 +295,17 @@ static bool waits_each_time(const struct cursor_run *run, const struct walrus_co
            run->after.sequence - run->first > consistency->interval_entries / 2;
 }
 
+/* Whether another thread can fetch the next read. */
+static bool can_fetch_next_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits)
+{
+    /* How much that thread reads depends on when it runs, and all replicas must read the same. */
+    if (cursor->topic->log->is_replica)
+        return false;
+    if (schedule_needs_search_locked(cursor))
+        return false;
+    return !is_small(cursor, limits) && limits->max_bytes <= NEXT_BYTES_MAX;
+}
+
 /* Who reads one large piece after the other gets the next one fetched while the disk is at work on the cursor, if there
  * is as much again. */
 static void ask_for_next(struct group_cursor *cursor, const struct walrus_read_limits *limits,
@@ -394,10 +405,7 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     if (code == WALRUS_OK) {
         struct checkpoint_step step = {.consistency = *consistency, .nonblock = (flags & WALRUS_NONBLOCK) != 0};
         step_of_run(cursor, run, &step);
-        /* How much the thread reads depends on when it runs. */
-        if (waits_each_time(run, consistency) && !step.nonblock && !cursor->topic->log->is_replica &&
-            !schedule_needs_search_locked(cursor) &&
-            !is_small(cursor, limits) && limits->max_bytes <= NEXT_BYTES_MAX)
+        if (!step.nonblock && waits_each_time(run, consistency) && can_fetch_next_locked(cursor, limits))
             ask_for_next(cursor, limits, run);
         code = reserve_applies_locked(cursor, limits, consistency, flags)
                    ? reserve_step_locked(cursor, &step, again, error)

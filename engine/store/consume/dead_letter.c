@@ -15,6 +15,7 @@
 #include "store/consume/checkpoint.h"
 #include "store/consume/letter_readers.h"
 #include "store/consume/queue_state.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
@@ -319,6 +320,7 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     enum walrus_code code;
     pthread_mutex_lock(&cursor->lock);
     while ((code = prepare_locked(cursor, error)) == WALRUS_OK && find_exhausted_locked(cursor, &rest, &rest.first)) {
+        MUST(outstanding_delivered(&cursor->claims.outstanding, rest.first, rest.first + 1) == 1);
         code = move_locked(handle, &(struct walrus_run){rest.first, rest.first + 1}, target, "max-deliveries",
                            &CLAIM_NONE, error);
         if (code != WALRUS_OK)
@@ -341,6 +343,7 @@ enum walrus_code dead_letter_move_overdue(struct walrus_cursor *handle, const st
         (code = prepare_locked(cursor, error)) == WALRUS_OK &&
         (range = outstanding_first_overdue(&cursor->claims.outstanding, group_cursor_clock_ns(cursor->topic->log)))) {
         struct walrus_run job = {range->first, range->first + 1};
+        MUST(range->deliveries > 0);
         code = move_locked(handle, &job, target, "max-deliveries", &overdue, error);
         *moved += code == WALRUS_OK;
         bool is_trimmed = code == WALRUS_E_RANGE && job.first < atomic_load(&cursor->topic->first.sequence);
