@@ -56,6 +56,7 @@ static void write_next(struct group_cursor *cursor, uint64_t taken, uint64_t end
     MUST(state->written_end == state->reserved.end && end > state->reserved.end);
     if (store(cursor, stored, false, NULL) != WALRUS_OK)
         return;
+    queue_file_compact_late(file_of(cursor));
     state->reserved.first = first;
     state->written_end = end;
     state->ticket = queue_file_ticket(file_of(cursor));
@@ -74,8 +75,9 @@ void first_delivery_reserve_locked(struct group_cursor *cursor, uint64_t first, 
     const uint64_t ahead = entries_ahead(cursor, consistency);
     if (state->written_end == state->reserved.end && end + ahead / 2 > state->reserved.end)
         write_next(cursor, first, end + ahead);
-    /* A take beyond the reservation syncs the file itself. */
-    const bool runs_out = end <= state->reserved.end && end + ahead / 4 > state->reserved.end;
+    /* A strict round may sync the record meanwhile. A take beyond the reservation syncs the file itself. */
+    const uint64_t margin = consistency.mode == WALRUS_STRICTLY_AT_ONCE ? ahead / 4 : ahead / 2;
+    const bool runs_out = end <= state->reserved.end && end + margin > state->reserved.end;
     if (runs_out && !state->has_asked_worker && !log->io->no_threads)
         state->has_asked_worker = cursor_worker_ask_sync(log, file_of(cursor));
 }

@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/stamp.h"
 #include "base/system_clock.h"
+#include "store/consume/cursor_states.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
 #include "store/topic/watch.h"
@@ -359,6 +360,7 @@ void group_cursor_unlock(struct group_cursor *cursor)
     if (has_room)
         cursor->schedule.stopped_at_runs = 0;
     note_lag_locked(cursor);
+    cursor_states_assert_locked(cursor);
     if (group_has_limits(cursor->group) && cursor->topic->log->hooks.unlock_limited) {
         cursor->topic->log->hooks.unlock_limited(cursor, wake);
         return;

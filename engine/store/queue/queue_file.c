@@ -558,6 +558,13 @@ static bool lacks_room(struct queue_file *file, uint64_t bytes)
     return is_full;
 }
 
+void queue_file_compact_late(struct queue_file *file)
+{
+    pthread_mutex_lock(&file->lock);
+    file->compact_at = max_u64(file->compact_at, QUEUE_COMPACT_LATE_BYTES);
+    pthread_mutex_unlock(&file->lock);
+}
+
 void queue_file_put_off_replacing(struct queue_file *file, const struct queue_records *records)
 {
     pthread_mutex_lock(&file->lock);

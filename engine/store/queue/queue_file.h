@@ -28,6 +28,7 @@
 #define QUEUE_FILE_NEW_NAME "queue.state.new"
 #define QUEUE_COMPACT_MIN_BYTES 65536U
 #define QUEUE_COMPACT_FACTOR 3U
+#define QUEUE_COMPACT_LATE_BYTES (16U * QUEUE_COMPACT_MIN_BYTES)
 
 /* The records of one cursor in one epoch. Compaction drops records that belong to no stream. */
 struct queue_stream;
@@ -115,6 +116,9 @@ void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor);
 /* Appends the records, and with `sync` makes them durable. On failure they are overwritten if the disk allows it. */
 enum walrus_code queue_file_append(struct queue_file *file, const struct queue_stream *stream,
                                    const struct queue_records *records, bool sync, struct walrus_error *error);
+
+/* For takes that wait for no sync. A compaction holds them up for two, so the next one comes late. */
+void queue_file_compact_late(struct queue_file *file);
 
 /* For a close. Most of the deliveries that it restates are new, so they are no reason to replace the file. */
 void queue_file_put_off_replacing(struct queue_file *file, const struct queue_records *records);

@@ -75,7 +75,7 @@ static void memory_and_disk_grow_with_the_gaps(void **state)
     struct jobs jobs = open_jobs(temp, JOBS);
     struct cuts cuts = {.temp = temp, .unfinished = JOBS};
     OK(walrus_topic_sync(jobs.topic, &failure));
-    take_job(jobs.cursor, &(struct walrus_queue_settings){.max_deliveries = 9, .dead_letter = "dead"}, 0, 1);
+    take_job(jobs.cursor, &(struct walrus_queue_settings){.max_deliveries = 1, .dead_letter = "dead"}, 0, 1);
     memory_disk_knobs(temp->disk)->on_operation = cut_in_compaction;
     memory_disk_knobs(temp->disk)->on_operation_context = &cuts;
     for (uint64_t job = 1; job < JOBS; job++) {
