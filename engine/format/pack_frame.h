@@ -79,7 +79,7 @@ int frame_decode_stream(struct frame_coder *coder, const struct frame_origin *or
                         const uint8_t *stored, struct frame_stream *stream, size_t capacity);
 
 /*
- * Moves the stream's section to the start of `stored`, without decoding it. Sets all of `stream` but its offset.
+ * Moves the stream's section to the start of `stored`, without decoding it. Sets all of `stream` but its place.
  * Returns false if only frame_decode() can read or judge the frame.
  */
 struct walrus_frame;

@@ -2,7 +2,7 @@
 
 #include "service/core/backend.h"
 
-enum { AT_STREAM_BYTES = 8, AT_STORED_BYTES = 12, AT_CRC = 16 };
+enum { AT_OFFSET = 8, AT_STREAM_BYTES = 16, AT_STORED_BYTES = 20, AT_CRC = 24 };
 
 enum walrus_code service_read_frames(struct service_topic *topic, uint64_t offset, void *list, size_t size, size_t *got,
                                      struct walrus_error *error)
@@ -18,7 +18,8 @@ size_t frames_copy(struct walrus_topic *topic, uint64_t offset, uint8_t *list, s
     size_t used = 0;
     while (size - used > FRAME_HEAD_BYTES &&
            walrus_read_frame(topic, offset, &frame, list + used + FRAME_HEAD_BYTES, size - used - FRAME_HEAD_BYTES)) {
-        wire_store64(list + used, frame.offset);
+        wire_store64(list + used, frame.sequence);
+        wire_store64(list + used + AT_OFFSET, frame.offset);
         wire_store32(list + used + AT_STREAM_BYTES, frame.stream_bytes);
         wire_store32(list + used + AT_STORED_BYTES, frame.stored_bytes);
         wire_store32(list + used + AT_CRC, frame.crc);
@@ -33,7 +34,8 @@ const uint8_t *frames_next(struct wire_reader *list, struct walrus_frame *frame)
     const uint8_t *head = wire_take(list, FRAME_HEAD_BYTES);
     if (head == NULL)
         return NULL;
-    *frame = (struct walrus_frame){.offset = wire_load64(head),
+    *frame = (struct walrus_frame){.sequence = wire_load64(head),
+                                   .offset = wire_load64(head + AT_OFFSET),
                                    .stream_bytes = wire_load32(head + AT_STREAM_BYTES),
                                    .stored_bytes = wire_load32(head + AT_STORED_BYTES),
                                    .crc = wire_load32(head + AT_CRC)};

@@ -1,8 +1,8 @@
 /*
  * frames.h - reads a packed stream without decompressing it, so that the reader can do that on all its cores.
  *
- * A list has frames that follow each other in the stream. Each is its offset (8 bytes), its stream bytes, stored bytes
- * and checksum (4 bytes each), and then the stored bytes. All numbers are little-endian.
+ * A list has frames that follow each other in the stream. Each is its sequence and offset (8 bytes each), its stream
+ * bytes, stored bytes and checksum (4 bytes each), and then the stored bytes. All numbers are little-endian.
  */
 #ifndef WALRUS_SERVICE_FRAMES_H
 #define WALRUS_SERVICE_FRAMES_H
@@ -12,7 +12,7 @@
 #include "service/base/wire.h"
 #include "service/core/service.h"
 
-#define FRAME_HEAD_BYTES 20
+#define FRAME_HEAD_BYTES 28
 #define FRAMES_BYTES (FRAME_HEAD_BYTES + WALRUS_FRAME_BYTES_MAX) /* a list of this size has room for any frame */
 
 /*

@@ -19,6 +19,17 @@ static bool is_ascii(const char *text, size_t length)
     return bits < 0x80;
 }
 
+/* Plain ASCII words match the same bytes in any locale, so the text needs no check for UTF-8. */
+static bool depends_on_locale(const struct pattern *pattern)
+{
+    const struct buffer *texts = &pattern->texts;
+    bool depends = pattern->syntax.ignores_case || pattern->is_word || !is_ascii(texts->chars, texts->length);
+
+    for (size_t i = 0; i < texts->length && pattern->syntax.kind != SYNTAX_FIXED; i++)
+        depends |= strchr(".[\\", texts->chars[i]) != NULL;
+    return depends;
+}
+
 /* With (?| each pattern numbers its groups from 1, as its back references expect. */
 static const char *translate(struct pattern *pattern, struct buffer *result)
 {
@@ -56,11 +67,12 @@ static pcre2_code *compile(const struct pattern *pattern, const struct buffer *t
 const char *pattern_compile(struct pattern *pattern)
 {
     static PCRE2_UCHAR message[120];
+    const bool needs_utf8 = pattern->syntax.is_utf8 && depends_on_locale(pattern);
     struct buffer text = {0};
     const char *fault = translate(pattern, &text);
     int error = 0;
 
-    if (fault == NULL && pattern->syntax.is_utf8) {
+    if (fault == NULL && needs_utf8) {
         pattern->for_utf8 = compile(pattern, &text, PCRE2_UTF | PCRE2_UCP | PCRE2_MATCH_INVALID_UTF, &error);
         pattern->for_valid_utf8 = compile(pattern, &text, PCRE2_UTF | PCRE2_UCP, &error);
     }

@@ -11,7 +11,7 @@
 #include "tools/grep/chunk.h"
 
 #define POOL_THREADS_MAX 16
-#define POOL_CHUNKS_PER_THREAD 4
+#define POOL_CHUNKS_PER_THREAD 2
 
 struct pool {
     const struct selection *selection;

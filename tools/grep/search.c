@@ -53,6 +53,27 @@ static struct chunk *vacant_chunk(struct pass *pass)
     return pool_vacant(&pass->search->pool);
 }
 
+/*
+ * Finds up to where the frames are searched. A seek decodes a frame, so usually the last frame is left for the next
+ * list, and its head gives the position.
+ */
+static bool find_end_of_frames(const struct runs *runs, struct wire_reader list, struct walrus_position *end)
+{
+    struct walrus_frame frame;
+    uint64_t offset = runs->done.offset;
+
+    *end = runs->done;
+    while (frames_next(&list, &frame) != NULL) {
+        if (frame.offset > offset || offset - frame.offset >= frame.stream_bytes)
+            return false;
+        offset = frame.offset + frame.stream_bytes;
+        *end = (struct walrus_position){.sequence = frame.sequence, .offset = frame.offset};
+    }
+    if (offset < runs->end.offset && end->offset > runs->done.offset)
+        return true;
+    return offset > runs->done.offset && runs_seek(runs, offset, end) && end->offset == MIN(offset, runs->end.offset);
+}
+
 /* Returns false if the next entry is in no frame. */
 static bool add_frames(struct pass *pass, struct runs *runs)
 {
@@ -67,15 +88,8 @@ static bool add_frames(struct pass *pass, struct runs *runs)
     enum walrus_code code =
         service_read_frames(pass->replay->topic, offset, search->frames, sizeof(search->frames), &list.left, NULL);
     search->lacks_frames = code == WALRUS_E_VERSION;
-    /* The sequence after the frames is found first, because the entries may have been freed by the time they are done. */
-    for (struct wire_reader rest = list; code == WALRUS_OK && frames_next(&rest, &frame) != NULL;) {
-        if (frame.offset > offset || offset - frame.offset >= frame.stream_bytes)
-            return false;
-        offset = frame.offset + frame.stream_bytes;
-    }
-    if (offset == runs->done.offset || !runs_seek(runs, offset, &end) || end.offset != MIN(offset, runs->end.offset))
+    if (code != WALRUS_OK || !find_end_of_frames(runs, list, &end))
         return false;
-    offset = runs->done.offset;
     for (const uint8_t *stored; offset < end.offset && !is_over(pass) && (stored = frames_next(&list, &frame)) != NULL;) {
         struct chunk *chunk = vacant_chunk(pass);
 

@@ -97,7 +97,8 @@ bool walrus_compress_due(struct walrus_log *log);
 
 /* A part of a topic's stream as a pack stores it. It has whole entries, each followed by its delimiter. */
 struct walrus_frame {
-    uint64_t offset; /* where it begins in the stream */
+    uint64_t sequence; /* of its first entry */
+    uint64_t offset;   /* of that entry in the stream */
     uint32_t stream_bytes;
     uint32_t stored_bytes; /* of one Zstandard frame; if it equals stream_bytes, the bytes are not compressed */
     uint32_t crc;          /* CRC-32C of the stream bytes */

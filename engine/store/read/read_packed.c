@@ -206,6 +206,7 @@ static bool copy_frame(const struct block *block, const struct pack_contents *co
         return false;
     const struct pack_place *place = &block->pack->place;
     const struct pack_frame *stored = &contents->frames[frame_of_offset(contents, offset - block->first_offset)];
+    frame->sequence = block->first_sequence + stored->index;
     frame->offset = block->first_offset + stored->stream_offset;
     return stored->stored_bytes <= size &&
            io_read_padded(place->file, buffer, stored->stored_bytes, place->segment_offset + stored->position) == 0 &&
