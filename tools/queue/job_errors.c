@@ -22,6 +22,7 @@
 
 #define LAST_WAIT_MS 1000U /* for the reader, once the job has ended */
 #define LOOK_MS 100
+#define STARTING_MS 5
 #define CUT_MARK "..."
 #define ESCAPE '\033'
 
@@ -204,13 +205,23 @@ static void leave_relay(struct job_errors *errors)
     _exit(0);
 }
 
+/* False if some process may still write. */
+static bool receive_all(struct job_errors *errors)
+{
+    while (receive(errors))
+        continue;
+    return errors->fd < 0;
+}
+
 void job_errors_close(struct job_errors *errors)
 {
     const uint64_t until_ms = monotonic_ms() + LAST_WAIT_MS;
 
     close_end(&errors->job_fd);
-    while (receive(errors))
-        continue;
+    /* Another job that is being started has a copy of `job_fd` until its exec. A relay for that would cost two forks.
+     */
+    if (!receive_all(errors) && poll(&(struct pollfd){.fd = errors->fd, .events = POLLIN}, 1, STARTING_MS) > 0)
+        (void)receive_all(errors);
     /* Further jobs wait for a stalled reader, as they would without the relay. Each would leave a process otherwise. */
     while (has_unsent(errors) && (monotonic_ms() < until_ms || (sink.is_stalled && cli_stop_signal() == 0)))
         await_and_move(errors, LOOK_MS);
