@@ -2,7 +2,7 @@ walrus-job(1)
 
 # NAME
 
-walrus-job - list, cancel and reschedule single jobs, and replay dead letters
+walrus-job - list, cancel, reschedule and wait for jobs, and replay dead letters
 
 # SYNOPSIS
 
@@ -14,6 +14,7 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command job ls@
 @command job cancel@
 @command job run@
+@command job wait@
 @command job redrive@
 # EXAMPLES
 
@@ -24,6 +25,7 @@ $ walrus job cancel reminders 0
 $ walrus job run reminders 1
 $ walrus job run --delay 2h --state later reminders
 $ walrus consume -n 1 --exec false --dead-letter failed reminders
+$ walrus job wait --timeout 1m reminders 0 1
 $ walrus job ls failed
 $ walrus job redrive --all failed
 ```

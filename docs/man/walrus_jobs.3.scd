@@ -15,6 +15,11 @@ walrus\_group\_get\_limits, walrus\_cursor\_limits - see and steer single jobs
 # DESCRIPTION
 
 @functions walrus_jobs_list walrus_cursor_set_worker walrus_cursor_set_away walrus_cursor_activity walrus_workers_list walrus_cursor_keep_keys walrus_cursor_cancel walrus_cursor_reschedule walrus_cursor_snooze walrus_topic_has_dead_letters walrus_cursor_fail walrus_cursor_reject_with_detail walrus_cursor_redrive walrus_cursor_redrive_runs walrus_metadata_is_redriven walrus_entries_hide_redrive walrus_group_set_paused walrus_group_get_paused walrus_group_set_max_running walrus_group_set_rate walrus_group_get_limits walrus_cursor_limits@
+# WAITING FOR JOBS
+
+After *walrus\_jobs\_list*() for all states, the next job that any group finishes wakes the topic's watches, once. To
+wait for a job, create a watch (*walrus\_watch*(3)), and list again after each wake-up.
+
 # TYPES
 
 @types walrus_job_state walrus_job walrus_job_filter walrus_activity_info walrus_worker walrus_limits walrus_limits_info@

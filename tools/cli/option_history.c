@@ -153,6 +153,7 @@ const struct added_options option_history[] = {
      "until with-filename word-regexp"},
     {"0.2.6", "group config", "max-running rate"},
     {"0.2.6", "group create", "max-running rate"},
+    {"0.2.6", "job wait", "group timeout"},
     {"0.2.6", "pipe",
      "backoff batch batch-wait dead-letter entry-key follow format group header job-timeout key-separator kill-after "
      "reset-state retries served show-state state stop-timeout timeout"},

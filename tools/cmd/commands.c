@@ -23,6 +23,7 @@ const struct command *const commands[] = {
     &cmd_job_ls,
     &cmd_job_cancel,
     &cmd_job_run,
+    &cmd_job_wait,
     &cmd_job_redrive,
     &cmd_group_ls,
     &cmd_group_create,

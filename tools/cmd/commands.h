@@ -33,6 +33,7 @@ extern const struct command cmd_group_resume;
 extern const struct command cmd_job_ls;
 extern const struct command cmd_job_cancel;
 extern const struct command cmd_job_run;
+extern const struct command cmd_job_wait;
 extern const struct command cmd_job_redrive;
 extern const struct command cmd_batch;
 extern const struct command cmd_trim;

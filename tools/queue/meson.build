@@ -6,6 +6,7 @@ tool_sources += files(
   'cmd_group_describe.c',
   'cmd_job.c',
   'cmd_job_redrive.c',
+  'cmd_job_wait.c',
   'cmd_pipe.c',
   'consume_idle.c',
   'consume_jobs.c',

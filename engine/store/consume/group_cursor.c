@@ -356,6 +356,9 @@ void group_cursor_unlock(struct group_cursor *cursor)
     struct outstanding *set = &cursor->claims.outstanding;
     bool has_room = set->range_count < cursor->schedule.stopped_at_runs;
     bool wake = cursor->wake_due || set->has_released || has_room;
+    uint64_t finished_count = cursor->claims.position.sequence - set->held_entries - set->given_back_entries;
+    wake |= finished_count != cursor->finished_count && topic_ends_awaiting_job(cursor->topic);
+    cursor->finished_count = finished_count;
     cursor->wake_due = set->has_released = false;
     if (has_room)
         cursor->schedule.stopped_at_runs = 0;

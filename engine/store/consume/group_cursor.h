@@ -200,6 +200,7 @@ struct group_cursor {
     uint64_t oldest_sequence, oldest_ns; /* the entry whose time a report has last read; oldest_ns 0: none */
     uint64_t opened_first;          /* the topic's first sequence when the log was opened */
     _Atomic uint64_t settled_first; /* the topic's first sequence when somebody last looked */
+    uint64_t finished_count; /* at the last unlock; only its changes matter */
     bool wake_due;                  /* leases have ended, and nobody was told */
     struct walrus_entries ahead; /* entries read ahead of single reads: from ahead_next on they are the next ones */
     size_t ahead_next;

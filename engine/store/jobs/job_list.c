@@ -10,6 +10,7 @@
 #include "store/consume/first_delivery.h"
 #include "store/consume/schedule.h"
 #include "store/state/log_state.h"
+#include "store/topic/watch.h"
 
 #define READ_BYTES (16U << 10)
 #define STEP_BYTES 1024U /* of a payload that count as a further step */
@@ -213,6 +214,8 @@ enum walrus_code jobs_list(struct walrus_topic *topic, const char *group, const 
                         .end = view.end_sequence};
     if (!walk.group)
         return group_not_found(group, error);
+    if (filter->states == 0)
+        topic_await_job(topic);
     walk.cursor = cursors_find(topic, walk.group);
     enum walrus_code code = walk.cursor ? check_loaded(walk.cursor, error) : WALRUS_OK;
     if (code == WALRUS_OK)

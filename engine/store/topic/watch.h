@@ -35,6 +35,7 @@ struct walrus_watch {
 /* Made with the topic's first watch; lives as long as the topic. */
 struct watch_list {
     _Atomic size_t count;
+    atomic_bool awaits_job; /* topic_await_job() */
     pthread_mutex_t lock;
     /* lock; never held while wake runs */
     struct walrus_watch *first;
@@ -51,6 +52,21 @@ static inline void topic_wake(struct walrus_topic *topic)
     struct watch_list *list = atomic_load(&topic->watches);
     if (list && atomic_load(&list->count) > 0)
         watch_list_wake(list);
+}
+
+/* Asks for one topic_wake() when a group next finishes a job. Otherwise that wakes nobody, because it frees no entry. */
+static inline void topic_await_job(struct walrus_topic *topic)
+{
+    struct watch_list *list = atomic_load(&topic->watches);
+    if (list)
+        atomic_store(&list->awaits_job, true);
+}
+
+/* Call it when a job is finished. True if the caller must then call topic_wake(). */
+static inline bool topic_ends_awaiting_job(struct walrus_topic *topic)
+{
+    struct watch_list *list = atomic_load(&topic->watches);
+    return list && atomic_load(&list->awaits_job) && atomic_exchange(&list->awaits_job, false);
 }
 
 /* Fills `watch` (the caller's memory) and puts it in place; false when out of memory. It refers to the topic until

@@ -6,6 +6,8 @@
 #include <stdatomic.h>
 #include <time.h>
 
+#include <walrus/walrus_jobs.h>
+
 #include "store/topic/topic.h"
 
 /* What a watch of these tests notes about its calls. */
@@ -432,12 +434,52 @@ static void ten_thousand_watches_on_one_topic(void **state)
     temp_log_close(temp);
 }
 
+static int ignore_job(const struct walrus_job *job, void *context)
+{
+    (void)job;
+    (void)context;
+    return 0;
+}
+
+static void a_finished_job_wakes_once_after_a_listing(void **state)
+{
+    const struct walrus_read_limits all = {.max_bytes = 100, .max_entries = 4};
+    const struct walrus_job_filter held = {.states = WALRUS_JOB_HELD};
+    struct temp_log *temp = *state;
+    struct walrus_entries entries = {0};
+    struct walrus_cursor *cursor;
+    temp_log_open(temp);
+    struct walrus_topic *topic = open_topic(temp, "t", WALRUS_FRAMING_LINE, WALRUS_SYNC_NONE);
+    for (int i = 0; i < 4; i++)
+        OK(walrus_append(topic, "x", 1, 0, NULL, &failure));
+    OK(walrus_cursor_open(topic, NULL, NULL, &cursor, &failure));
+    struct note note = {.topic = topic};
+    struct walrus_watch *made = watch(topic, take_note, &note);
+
+    OK(walrus_jobs_list(topic, NULL, NULL, ignore_job, NULL, NULL, &failure));
+    OK(walrus_cursor_take(cursor, &all, 0, 0, &entries, &failure));
+    assert_int_equal(note.calls, 0);
+    OK(walrus_cursor_acknowledge(cursor, 2, 1, &failure));
+    assert_int_equal(note.calls, 1);
+    OK(walrus_cursor_acknowledge(cursor, 0, 1, &failure));
+    OK(walrus_jobs_list(topic, NULL, &held, ignore_job, NULL, NULL, &failure)); /* as each report does */
+    OK(walrus_cursor_acknowledge(cursor, 1, 1, &failure));
+    assert_int_equal(note.calls, 1);
+
+    walrus_watch_destroy(made);
+    walrus_entries_free(&entries);
+    OK(walrus_cursor_close(cursor, &failure));
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(appends_wake_when_they_are_visible),
         LOG_TEST(a_shared_batch_wakes_all_its_topics),
         LOG_TEST(what_is_given_back_wakes),
+        LOG_TEST(a_finished_job_wakes_once_after_a_listing),
         LOG_TEST(other_topics_wake_nobody),
         LOG_TEST(arguments_are_checked),
         LOG_TEST(deleting_wakes),

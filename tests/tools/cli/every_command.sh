@@ -35,6 +35,7 @@ pipe|0|@/t @/piped cat
 consume|0|@/t -n 1 --exec false --dead-letter @/failed --output @/results
 job ls|0|@/t
 job cancel|0|@/t 2
+job wait|0|@/t 2
 job run|0|@/later --all
 job redrive|0|@/failed --from @/t --to @/back
 group create|0|@ g dead-letter=@/letters

@@ -211,6 +211,7 @@ def run_all(runner):
     names = (b"topic", b"group", b"reason", b"detail")
     run("batch", stdin=b"".join(b"@header\twalrus.%s=\xff\n" % name for name in names) + b"letters\tforged\n")
     run("job ls", "letters")
+    run("job wait", "empty")
     run("job run", "split", "--all")
     run("job cancel", "split", "--key", "none")
     for command in ("consume", "cursor get"):

@@ -1,0 +1,113 @@
+#!/bin/bash
+# `walrus job wait` sleeps until its jobs are finished, however they end, and not before.
+# shellcheck source=tests/tools/queue/sleepers.sh
+# shellcheck disable=SC2016,SC2317 # the job expands its own command; conditions are called by name
+. "$(dirname "$0")/sleepers.sh"
+declare -A pids
+waiter() { # NAME ARGUMENT...
+    sleeper "$1" job wait --json "${@:2}"
+    pids[$1]=$!
+}
+# ends NAME CODE DEAD_LETTERS
+ends() {
+    eventually process_has_exited "${pids[$1]}" || return
+    wait "${pids[$1]}"
+    expect "exit code of $1" "$2" $?
+    [ "$2" -gt 1 ] || expect "report of $1" "0 $3" "$(jq -r '.unfinished, .dead_letters' "$1.out" | xargs)"
+}
+# unfinished ARGUMENT...: how many jobs a wait that gives up at once has left.
+unfinished() { "$WALRUS" job wait --json --timeout 0 "$@" 2>/dev/null | jq .unfinished; }
+exits() { # CODE ARGUMENT...
+    "$WALRUS" job wait "${@:2}" >/dev/null 2>said
+    expect "exit code of job wait ${*:2}" "$1" $?
+}
+work() { "$WALRUS" consume "$@" >/dev/null 2>&1; }
+
+topics=(acked named failing cancelled read moved deleted renamed results)
+for topic in "${topics[@]}" own; do seq 4 | "$WALRUS" produce "$topic"; done
+"$WALRUS" topic create empty
+"$WALRUS" topic create --partitions 3 parts
+append parts/0 a
+append parts/2 c
+"$WALRUS" group create mine
+"$WALRUS" topic create out
+
+exits 0 empty
+exits 66 nosuch
+exits 66 -g nosuch acked
+exits 66 acked 4
+exits 64 acked x
+exits 64 parts 0
+exits 124 --timeout 100ms acked
+grep -q "4 unfinished jobs" said || fail "the message: $(cat said)"
+expect "unfinished jobs of all partitions" 2 "$(unfinished parts)"
+
+# A dead letter from before the wait does not count.
+work -n 1 --exec false --dead-letter failed failing
+for topic in "${topics[@]}" parts; do [ "$topic" = named ] || waiter "$topic" "$topic"; done
+waiter named named 3 1 1
+waiter own -g mine own
+for name in "${topics[@]}" parts own; do eventually sleeps "$name"; done
+
+# Neither later jobs nor another group matter.
+append acked 5
+work -n 3 --exec true acked
+work own
+"$WALRUS" job cancel -g default named 0 3 >/dev/null 2>&1
+"$WALRUS" topic rename renamed elsewhere >/dev/null
+work parts/0
+for name in acked own named renamed parts; do eventually sleeps "$name"; done
+expect "a job that is left" 1 "$(unfinished named 3 1)"
+expect "jobs that are finished" 0 "$(unfinished named 0 3)"
+
+work -n 1 --exec true acked
+work -g mine --exec true own
+work -n 1 --exec true named
+work --exec 'read -r n; [ $n != 4 ]' --dead-letter failed failing
+"$WALRUS" job cancel --all cancelled >/dev/null 2>&1
+work read
+"$WALRUS" cursor set moved end >/dev/null 2>&1 || fail "cursor set"
+"$WALRUS" topic rm deleted >/dev/null
+work elsewhere
+work parts/2
+for name in acked own named cancelled read moved renamed parts; do ends "$name" 0 0; done
+ends failing 1 1
+grep -q "1 job of 'failing' became a dead letter" failing.said || fail "the message: $(cat failing.said)"
+ends deleted 66
+
+# The results are there when the wait ends.
+work --exec cat --output out results &
+sleepers+=($!)
+ends results 0 0
+expect "results" "1 2 3 4" "$("$WALRUS" cat out | xargs)"
+
+[ "$kind" = daemon ] || finish
+
+# A held job is unfinished, and a worker on the mount wakes the wait too.
+echo job >>"$MNT/held"
+exec 5<>"$MNT/.work/held"
+read -r _ <&5
+waiter held held 5>&-
+eventually sleeps held
+echo ack >&5
+ends held 0 0
+exec 5>&-
+
+# A terminal shows the progress.
+seq 4 >>"$MNT/shown"
+work -n 1 shown
+TERM=xterm script -qefc "'$WALRUS' job wait shown" terminal >/dev/null </dev/null &
+sleepers+=($!)
+eventually grep -qs "jobs finished: 0 of 3" terminal
+work -n 2 shown
+eventually grep -q "jobs finished: 2 of 3" terminal
+work shown
+
+# The wait outlasts its daemon, and lets a worker have the log.
+seq 2 >>"$MNT/alone"
+waiter alone alone
+eventually sleeps alone
+crash
+eventually work --exec 'read -r n; [ $n = 1 ]' --dead-letter failed alone
+ends alone 1 1
+finish
