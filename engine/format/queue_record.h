@@ -52,7 +52,7 @@ struct queue_record {
         struct {
             uint64_t first, end;
             uint32_t deliveries;
-            uint64_t due_ns;     /* since the epoch; 0: not delayed */
+            uint64_t due_ns; /* since the epoch; 0: not delayed */
             union {
                 uint64_t written_ns; /* of a delay: the time of the record */
                 uint64_t cache_id;   /* of QUEUE_RESERVED (io/cache_id.h); 0: that cache is known to be lost */

@@ -16,7 +16,7 @@
  *   waiting    it was given back, or waits for its key or its time. Once it is ready, it comes before all new entries
  *   held       a handle has taken it. A give-back, a timeout or a close makes it wait, and an answer makes it settle
  *   settling   a round of acknowledgements or a move to a dead-letter topic holds it during a sync, without a lease.
- *              It is then finished, or after a failure held as before. An at-least-once acknowledgement skips this state
+ *              It is then finished, or after a failure held as before. At-least-once groups skip this state
  *   finished   it was acknowledged, read, cancelled or moved to a dead-letter topic
  *
  * Waiting, held and settling entries are *outstanding*. An open makes all outstanding entries wait.

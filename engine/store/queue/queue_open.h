@@ -8,7 +8,7 @@
 struct queue_loaded {
     const struct claims *claims;
     const struct queue_totals *totals;
-    uint64_t unloaded_end; /* if not 0, the state of the entries before it did not fit into memory, so claims is empty */
+    uint64_t unloaded_end;       /* if not 0, the entries before it did not fit into memory, and `claims` is empty */
     struct walrus_run uncertain; /* a power cut may have lost the first delivery of these entries */
     bool has_reservation;        /* a kill has left one */
 };

@@ -83,8 +83,8 @@ static void the_worker_syncs_the_next_reservation(void **state)
     OK(walrus_group_set_backoff(temp->log, NULL, 1000, &failure));
     finish_each(jobs, 0, 1, 1);
     for (uint64_t job = 1; job < 4 * AHEAD; job++) {
-        assert_true(COMES_TRUE(walrus_cursor_take_jobs(jobs.cursor, &one, WALRUS_AT_HAND, &three, &entries, NULL,
-                                                       NULL) == WALRUS_OK));
+        assert_true(COMES_TRUE(
+            walrus_cursor_take_jobs(jobs.cursor, &one, WALRUS_AT_HAND, &three, &entries, NULL, NULL) == WALRUS_OK));
         OK(walrus_cursor_acknowledge(jobs.cursor, job, 1, &failure));
     }
     FAILS(WALRUS_E_WOULD_BLOCK,
