@@ -14,10 +14,14 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "service/base/clock.h"
+
 #define FIRST_BODY_BYTES ((size_t)16 << 10)
 #define SMALL_BODY_BYTES ((size_t)1 << 20)              /* a larger request uses memory that all clients share */
 #define LARGE_BYTES_MAX ((size_t)2 * CONTROL_BODY_MAX)  /* of all clients together */
 #define KEPT_BYTES ((size_t)2 * REQUEST_READ_BYTES_MAX) /* a larger buffer is freed after its request */
+#define KEEP_MS 250 /* but only so long after a large take */
+#define KEPT_BODY_BYTES (4 * REQUEST_TAKE_BYTES_MAX)
 
 /* ---- sending and receiving --------------------------------------------------------------------------------------- */
 
@@ -81,11 +85,20 @@ static bool receive_request(struct control_session *session, uint32_t *call, str
 
 /* ---- serving ----------------------------------------------------------------------------------------------------- */
 
+/* A pipe with a backlog needs the same buffers for each batch, and new pages would cost a fifth of the daemon's time. */
 static void shrink(struct control_session *session)
 {
-    if (session->body_reserved > 0 || session->body.capacity > KEPT_BYTES)
-        buffer_free(&session->body);
+    const bool was_large = session->body_reserved > 0;
     (void)reserve(session, 0);
+    if (session->entries.count > WALRUS_BATCH_ENTRIES_MAX)
+        session->keeps_until_ms = monotonic_ms() + KEEP_MS;
+    session->entries.count = 0;
+    if (session->keeps_until_ms != 0 && monotonic_ms() < session->keeps_until_ms &&
+        session->body.capacity <= KEPT_BODY_BYTES)
+        return;
+    session->keeps_until_ms = 0;
+    if (was_large || session->body.capacity > KEPT_BYTES)
+        buffer_free(&session->body);
     if (session->reply.capacity > KEPT_BYTES)
         buffer_free(&session->reply);
     if (session->entries.buffer_capacity > KEPT_BYTES)
@@ -116,11 +129,12 @@ static bool answer(struct control_session *session, uint32_t call)
 }
 
 /* Waits for the next request. True if the server is being handed over: the next daemon is to read that request. */
-static bool must_hand_over(const struct control_session *session)
+static bool must_hand_over(struct control_session *session)
 {
     struct pollfd fds[2] = {{.fd = session->fd, .events = POLLIN}, {.fd = session->server->stop_fd, .events = POLLIN}};
-    while (poll(fds, 2, -1) < 0 && errno == EINTR) {
-    }
+    int ready;
+    while ((ready = poll(fds, 2, session->keeps_until_ms != 0 ? KEEP_MS : -1)) == 0 || (ready < 0 && errno == EINTR))
+        shrink(session);
     return session->server->handing_over;
 }
 

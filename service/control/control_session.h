@@ -21,6 +21,7 @@ struct control_session {
     struct buffer reply;
     struct walrus_entries entries; /* of the current read */
     struct walrus_slice payload;   /* follows the reply; points into `entries` */
+    uint64_t keeps_until_ms;       /* large buffers stay until then; 0: there are none */
 };
 
 /* NULL without memory. */

@@ -138,7 +138,9 @@ enum { AT_DAEMON, AT_OUTPUT, AT_ERRORS, COMMON_EVENTS };
 static bool await_events(struct job *job, struct pollfd *events, size_t count, int ms)
 {
     events[AT_DAEMON] = (struct pollfd){.fd = job->limits.daemon_fd, .events = POLLRDHUP};
-    events[AT_OUTPUT] = (struct pollfd){.fd = job->output.fd, .events = POLLIN};
+    events[AT_OUTPUT] = (struct pollfd){.fd = job->output.fd, .events = job->output.rests ? 0 : POLLIN};
+    ms = job->output.rests ? MIN(ms, JOB_OUTPUT_REST_MS) : ms;
+    job->output.rests = false;
     events[AT_ERRORS] = job_errors_event(&job->errors);
     if (poll(events, count, ms) <= 0)
         return false;

@@ -5,13 +5,14 @@
 #include <unistd.h>
 
 #define READ_BYTES ((size_t)64 << 10)
-#define KEPT_BYTES_MAX ((size_t)1 << 20) /* of memory, from one job to the next */
+#define WIDE_BYTES ((size_t)1 << 20) /* the kernel's default limit */
+#define KEPT_BYTES_MAX ((size_t)1 << 20) /* of memory that the last job has not needed */
 
 int job_output_open(struct job_output *output, bool collects)
 {
     int ends[2];
 
-    if (output->bytes.capacity > KEPT_BYTES_MAX)
+    if (output->bytes.capacity > KEPT_BYTES_MAX + 2 * output->bytes.length || output->bytes.capacity > JOB_OUTPUT_BYTES_MAX / 4)
         buffer_free(&output->bytes);
     buffer_clear(&output->bytes);
     *output = (struct job_output){.job_fd = -1, .fd = -1, .bytes = output->bytes};
@@ -38,10 +39,14 @@ void job_output_hand_over(struct job_output *output)
 
 void job_output_read(struct job_output *output)
 {
+    const size_t size = output->is_wide ? WIDE_BYTES : READ_BYTES;
     char dropped[READ_BYTES];
-    void *room = output->lost_errno == 0 ? buffer_reserve(&output->bytes, READ_BYTES) : NULL;
-    ssize_t count = read(output->fd, room != NULL ? room : dropped, READ_BYTES);
+    void *room = output->lost_errno == 0 ? buffer_reserve(&output->bytes, size) : NULL;
+    ssize_t count = room != NULL ? read(output->fd, room, size) : read(output->fd, dropped, sizeof(dropped));
 
+    if (count > 0 && output->bytes.length < READ_BYTES && output->bytes.length + (size_t)count >= READ_BYTES)
+        output->is_wide = fcntl(output->fd, F_SETPIPE_SZ, (int)WIDE_BYTES) >= 0;
+    output->rests = output->is_wide && count > 0 && (size_t)count < WIDE_BYTES / 2;
     if (count < 0 && (errno == EAGAIN || errno == EINTR))
         return;
     if (count != 0 && output->lost_errno == 0 && (count < 0 || room == NULL))

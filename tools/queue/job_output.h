@@ -10,11 +10,14 @@
 #include "service/base/buffer.h"
 
 #define JOB_OUTPUT_BYTES_MAX ((size_t)64 << 20)
+#define JOB_OUTPUT_REST_MS 1
 
 struct job_output {
     int job_fd;     /* for the job's standard output; -1 if it keeps the worker's */
     int fd;         /* -1 once the output is complete */
     int lost_errno; /* why some of it was dropped, or 0; EFBIG beyond the limit */
+    bool is_wide;   /* the pipe has room for what a fast command prints in JOB_OUTPUT_REST_MS */
+    bool rests;     /* so the next read may wait that long, and the command's small writes wake nobody */
     struct buffer bytes;
 };
 
