@@ -21,6 +21,8 @@ struct queued_ack {
     uint64_t first, count;
     struct job_results *results; /* in place of these two, and of what follows; or NULL */
     /* The round writes the rest. */
+    struct walrus_run run;
+    struct job_results passenger; /* stands for it in a batch of results */
     struct holder holder;      /* holds the entries during the sync */
     struct claim_terms before; /* how the handle held them */
     enum walrus_code code;
@@ -170,7 +172,7 @@ static void commit_held_locked(struct group_cursor *cursor, struct queued_ack *a
         checkpoint_soon_locked(cursor);
 }
 
-/* Ends those of `*queued` that have results, and moves them to `*ended`. */
+/* Ends those of `*queued` that have results, and the others if they can share that sync. Moves them to `*ended`. */
 static void commit_results_locked(struct group_cursor *cursor, struct queued_ack **queued, struct queued_ack **ended)
 {
     struct job_results *list = NULL;
@@ -183,7 +185,24 @@ static void commit_results_locked(struct group_cursor *cursor, struct queued_ack
         DL_DELETE(*queued, ack);
         DL_APPEND(*ended, ack);
     }
+    if (!list)
+        return;
+    for (ack = *queued; ack; ack = ack->next) {
+        ack->run = (struct walrus_run){ack->first, end_of(ack)};
+        ack->passenger = (struct job_results){
+            .handle = ack->handle, .runs = &ack->run, .run_count = 1, .is_passenger = can_share_locked(cursor, ack)};
+        if (ack->passenger.is_passenger)
+            DL_APPEND(list, &ack->passenger);
+    }
     results_commit_locked(cursor, list);
+    DL_FOREACH_SAFE(*queued, ack, next)
+    {
+        if (!ack->passenger.is_passenger || ack->passenger.code != WALRUS_OK)
+            continue;
+        ack->code = WALRUS_OK;
+        DL_DELETE(*queued, ack);
+        DL_APPEND(*ended, ack);
+    }
 }
 
 /* Ends all of `queued`, and returns them as a list. */
@@ -223,6 +242,7 @@ static struct queued_ack *commit_locked(struct group_cursor *cursor, struct queu
 static struct queued_ack *run_round(struct group_cursor *cursor)
 {
     struct ack_queue *queue = &cursor->acks;
+    gathering_begin(&queue->workers);
     pthread_mutex_lock(&cursor->lock);
     checkpoint_give_way_locked(cursor);
     pthread_mutex_lock(&queue->lock);
@@ -232,6 +252,7 @@ static struct queued_ack *run_round(struct group_cursor *cursor)
     pthread_mutex_unlock(&queue->lock);
     struct queued_ack *ended = commit_locked(cursor, queued);
     group_cursor_unlock(cursor);
+    gathering_end(&queue->workers);
     return ended;
 }
 
@@ -246,6 +267,8 @@ static void join_locked(struct queued_ack *ack, struct walrus_cursor *handle, ui
     ack->results = NULL;
     DL_APPEND(handle->shared->acks.first, ack);
     handle->shared->acks.count++;
+    if (!handle->shared->topic->log->is_replica) /* it waits for no sync */
+        gathering_arrive(&handle->shared->acks.workers);
 }
 
 static enum walrus_code await_locked(struct group_cursor *cursor, struct queued_ack *ack, struct walrus_error *error)

@@ -23,7 +23,7 @@ enum walrus_code ack_commit_start(struct walrus_cursor *handle, uint64_t first, 
                                   struct walrus_error *error);
 enum walrus_code ack_commit(struct walrus_cursor *handle, uint64_t first, uint64_t count, struct walrus_error *error);
 
-/* walrus_cursor_finish() likewise. A round first ends all acknowledgements that have results. */
+/* walrus_cursor_finish() likewise. Plain acknowledgements of the same round share the sync of the results. */
 enum walrus_code ack_commit_results(struct job_results *results, struct walrus_error *error);
 
 /* Only joins the queue, and the call above must follow. False without memory. */

@@ -140,6 +140,7 @@ struct ack_queue {
     struct queued_ack *first;
     unsigned count;
     bool is_committing; /* a thread runs a round */
+    struct gathering workers;
 };
 
 /* See activity.h. The times are by group_cursor_clock_ns(). Guarded by the cursor's lock. */

@@ -382,8 +382,10 @@ void results_commit_locked(struct group_cursor *cursor, struct job_results *list
         const bool has_failed = run_round_locked(cursor, list, end);
         /* The topic of one worker may be at fault, and must not fail the others. */
         if (has_failed && list->next != end) {
-            for (struct job_results *results = list; results != end; results = results->next)
-                (void)run_round_locked(cursor, results, results->next);
+            for (struct job_results *results = list; results != end; results = results->next) {
+                if (!results->is_passenger)
+                    (void)run_round_locked(cursor, results, results->next);
+            }
         }
         list = end;
     }

@@ -4,6 +4,7 @@ store_sources += files(
   'cut_extents.c',
   'file_names.c',
   'filled_holes.c',
+  'gathering.c',
   'idle_space.c',
   'journal.c',
   'journal_round.c',

@@ -21,6 +21,7 @@ void sync_point_init(struct sync_point *point, struct io_file *file, struct sync
     point->crowd = 0;
     point->gather_until_ns = 0;
     point->home = NULL;
+    point->appenders = (struct gathering){0};
 }
 
 static void take_grip(struct sync_point *point)
@@ -104,6 +105,7 @@ static void gather_writers(struct sync_point *point)
 static void sync_as_leader(struct sync_point *point)
 {
     gather_writers(point);
+    gathering_begin(&point->appenders);
 
     uint64_t covers;
     uint64_t synced = atomic_load_explicit(&point->synced, memory_order_relaxed);
@@ -111,6 +113,7 @@ static void sync_as_leader(struct sync_point *point)
     uint64_t began_ns = clock_monotonic_ns();
     int rc = sync_written(point, &covers);
     uint64_t duration_ns = clock_monotonic_ns() - began_ns;
+    gathering_end(&point->appenders);
     sync_figures_note(point->figures, duration_ns, rc);
     PROBE3(sync_end, covers - synced, duration_ns, rc);
 

@@ -16,6 +16,7 @@
 
 #include "base/wait_word.h"
 #include "io/io.h"
+#include "store/files/gathering.h"
 #include "store/files/journal.h"
 #include "store/files/sync_figures.h"
 
@@ -28,6 +29,7 @@ struct sync_point {
     _Atomic bool syncing;         /* somebody is at it; the others sleep */
     struct wait_word round;       /* changes at the end of each sync */
     struct journal_home *home;    /* NULL: the file has nothing to do with the journal */
+    struct gathering appenders;   /* of appends that wait for their sync */
     /* of who is syncing */
     uint32_t crowd;           /* how many slept through the last sync */
     uint64_t gather_until_ns; /* how long the next one waits for their writes, on the monotonic clock */

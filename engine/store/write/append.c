@@ -203,6 +203,7 @@ enum walrus_code append_finish(struct walrus_topic *topic, const struct append_t
         tell(topic);
         return WALRUS_OK;
     }
+    gathering_arrive(&result->segment->sync.appenders);
     struct walrus_pending own = {.waits = true,
                                  .segment = result->segment,
                                  .ticket = result->ticket,

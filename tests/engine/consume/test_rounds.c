@@ -139,6 +139,40 @@ static void a_new_job_and_its_results_take_one_sync(void **state)
     assert_int_equal(memory_disk_file_bytes(stage.temp->disk, "journal"), 0);
 }
 
+/* One worker has started a plain acknowledgement when another finishes with `result`. Returns their syncs. */
+static uint64_t finish_beside_plain(struct stage *stage, const struct walrus_result *result, enum walrus_code wanted)
+{
+    struct walrus_cursor *second = open_cursor(stage->jobs.topic, &strict);
+    const uint64_t job = take_new_job(stage);
+    append_keyed(stage->jobs.topic, 10, 1);
+    (void)take_job(second, &no_settings, stage->next_job++, 1);
+    OK(walrus_cursor_acknowledge_start(stage->jobs.cursor, job, 1, &failure));
+    const uint64_t before = count_syncs(stage->temp);
+    assert_int_equal(finish(second, job + 1, result, 1), wanted);
+    assert_int_equal(finish(stage->jobs.cursor, job, NULL, 0), WALRUS_OK);
+    const uint64_t syncs = count_syncs(stage->temp) - before;
+    close_cursor(second);
+    return syncs;
+}
+
+static void a_plain_acknowledgement_shares_the_sync_of_results(void **state)
+{
+    struct stage stage = open_stage(*state);
+    assert_int_equal(finish_beside_plain(&stage, three, WALRUS_OK), 1);
+    assert_durable(*state, (struct outcome){WARM_JOBS + 2, 0, WARM_JOBS + 1, WARM_JOBS});
+    close_jobs(*state, stage.jobs);
+}
+
+static void a_plain_acknowledgement_does_not_fail_with_results(void **state)
+{
+    static char large[4 << 20];
+    struct stage stage = open_stage(*state);
+    temp_limit_disk(*state, memory_disk_used_bytes(stage.temp->disk));
+    (void)finish_beside_plain(&stage, &(struct walrus_result){"a", {large, sizeof large}}, WALRUS_E_NO_SPACE);
+    assert_durable(*state, (struct outcome){WARM_JOBS + 2, 1, WARM_JOBS, WARM_JOBS});
+    close_jobs(*state, stage.jobs);
+}
+
 static void durable_jobs_without_results_need_no_journal(void **state)
 {
     struct temp_log *temp = *state;
@@ -422,6 +456,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_new_job_and_its_results_take_one_sync),
+        LOG_TEST(a_plain_acknowledgement_shares_the_sync_of_results),
+        LOG_TEST(a_plain_acknowledgement_does_not_fail_with_results),
         LOG_TEST(durable_jobs_without_results_need_no_journal),
         LOG_TEST(a_nearly_full_disk_gets_no_journal),
         LOG_TEST(a_read_only_open_shows_the_rounds),

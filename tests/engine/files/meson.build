@@ -1,5 +1,6 @@
 plain_tests += {
   'catalog_gap': files('test_catalog_gap.c'),
+  'slow_syncs': files('test_slow_syncs.c'),
 }
 on_backends += {
   'failed_files': [files('test_failed_files.c'), ['unit']],
