@@ -188,7 +188,8 @@ static void add_job(struct life *life, struct walrus_topic *topic, struct random
     }
 }
 
-static void finish_job(struct life *life, struct walrus_cursor *cursor, const struct result_head *head, uint8_t *payload)
+static void finish_job(struct life *life, struct walrus_cursor *cursor, const struct result_head *head,
+                       uint8_t *payload)
 {
     struct jobs_ledger *ledger = life->ledger;
     struct random_source random = {head->id};

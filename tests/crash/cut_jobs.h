@@ -21,7 +21,7 @@ struct jobs_ledger {
     _Atomic uint64_t promised[CUT_QUEUES][CUT_JOBS_MAX]; /* likewise, once that has returned */
     _Atomic uint64_t finished_count, result_count;
     _Atomic bool is_verified;
-    _Atomic bool is_full; /* the ledger has no room for more jobs */
+    _Atomic bool is_full;    /* the ledger has no room for more jobs */
     _Atomic bool is_cutting; /* from here on nothing is promised, and a failure is no finding */
     _Atomic bool has_finding;
     char finding[400];

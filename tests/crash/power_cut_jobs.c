@@ -1,5 +1,6 @@
 /*
- * power_cut_jobs.c - real crashes while workers finish new jobs with results. cut_jobs.h says what must hold afterwards.
+ * power_cut_jobs.c - real crashes while workers finish new jobs with results. cut_jobs.h says what must hold
+ * afterwards.
  *
  *   power_cut_jobs [--cuts N] [--seed S] [--disk ext4|xfs] [--volatile | --kill] [--dir DIRECTORY] [--break WHAT]
  *

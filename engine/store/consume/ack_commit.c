@@ -23,8 +23,8 @@ struct queued_ack {
     /* The round writes the rest. */
     struct walrus_run run;
     struct job_results passenger; /* stands for it in a batch of results */
-    struct holder holder;      /* holds the entries during the sync */
-    struct claim_terms before; /* how the handle held them */
+    struct holder holder;         /* holds the entries during the sync */
+    struct claim_terms before;    /* how the handle held them */
     enum walrus_code code;
     struct walrus_error error;
 };

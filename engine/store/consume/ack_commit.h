@@ -5,7 +5,8 @@
  * *round* for all that are queued, with one write and one sync. The write is the slot if the cursor can pass them all,
  * and otherwise records in the queue file. The slot then follows a moment later (checkpoint_soon_locked()). Only
  * acknowledgements that overlap can leave it behind: one that finds it lagging for another reason writes it first.
- * Jobs that are not durable yet also get records, because the journal can sync those together with them (queue_round.h).
+ * Jobs that are not durable yet also get records, because the journal can sync those together with them
+ * (queue_round.h).
  *
  * The cursor's lock is free during the sync, so other consumers go on taking. Meanwhile the round holds the entries,
  * without a lease: nobody else gets them, and they count as unfinished. They are finished only after the sync. If it

@@ -267,8 +267,8 @@ static void note_compact_locked(struct queue_file *file, uint64_t end, uint64_t 
 }
 
 /*
- * `fresh` has the name now. A crash may bring the old file back until the directory is synced. So until then the journal
- * settles the old one, and after a failure no record in the new one may count as durable.
+ * `fresh` has the name now. A crash may bring the old file back until the directory is synced. So until then the
+ * journal settles the old one, and after a failure no record in the new one may count as durable.
  */
 static int switch_file_locked(struct queue_file *file, struct io_file *fresh)
 {
