@@ -105,7 +105,7 @@ static int run_help(struct cli *cli, int argc, char **argv)
     if (argc > 1 && is_help_option(argv[1]))
         cli_parse(cli, argc, argv, NULL); /* ends the program */
     if (argc < 2 || argv[1][0] == '-') {
-        overview_print(stdout);
+        overview_print(stdout, !isatty(STDOUT_FILENO)); /* scripts read the commands from this list */
         return fflush(stdout) == 0 ? CLI_OK : CLI_IO;
     }
     if (find_command(argc - 1, argv + 1, &words) == NULL && argc > 2)
@@ -121,7 +121,7 @@ const struct command cmd_help = {
     .summary = "list the commands, or explain one",
     .arguments = "[COMMAND...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Lists the commands, or prints the options of one command.",
+    .doc = "Lists the commands, or prints the options of one command. In a pipe, the list has every subcommand.",
     .run = run_help,
 };
 
@@ -144,7 +144,7 @@ static error_t parse_main(int key, char *argument, struct argp_state *state)
         printf("walrus %s\n", walrus_version());
         exit(CLI_OK);
     case 'h':
-        overview_print(stdout);
+        overview_print(stdout, false);
         exit(CLI_OK);
     case ARGP_KEY_ARG:
         arguments->rest = state->argv + state->next - 1;
@@ -189,7 +189,7 @@ int main(int argc, char **argv)
     if (abbreviations_parse("walrus", &argp, argc, argv, ARGP_IN_ORDER | ARGP_NO_HELP, &arguments) != 0)
         return CLI_USAGE;
     if (arguments.count == 0) {
-        overview_print(stderr);
+        overview_print(stderr, false);
         return CLI_USAGE;
     }
     status = run_command(&cli, arguments.count, arguments.rest);

@@ -55,7 +55,7 @@ def command(walrus, name):
         out += [words, "\t" + paragraph(meaning), ""]
     if after:
         for line in after.split("\n\n", 1)[1].split("\n\n") if "\n\n" in after else []:
-            for part in re.split(r"\n(?=--json)", line):
+            for part in filter(None, re.split(r"\n(?=--json)|^(Example: .*)\n?", line)):
                 out += [paragraph(part), ""]
     return out
 

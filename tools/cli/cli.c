@@ -17,6 +17,7 @@
 #include "tools/cli/abbreviations.h"
 #include "tools/cli/advice.h"
 #include "tools/cli/location.h"
+#include "tools/cli/overview.h"
 #include "tools/cli/remote_log.h"
 #include "tools/cli/rule_options.h"
 
@@ -174,6 +175,18 @@ static error_t parse_command(int key, char *argument, struct argp_state *state)
     return result;
 }
 
+/* Puts the command's example before the text that follows the options. argp frees a text that is not its own. */
+static char *add_example(int key, const char *text, void *input)
+{
+    const struct parse_input *parsed = input;
+    const char *example = key == ARGP_KEY_HELP_POST_DOC ? overview_example(parsed->cli->command) : NULL;
+    char *longer;
+
+    if (example != NULL && asprintf(&longer, "Example: %s\n%s", example, text != NULL ? text : "") >= 0)
+        return longer;
+    return (char *)(uintptr_t)text;
+}
+
 void cli_parse(struct cli *cli, int argc, char **argv, void *args)
 {
     static const struct argp_child children[] = {
@@ -182,7 +195,8 @@ void cli_parse(struct cli *cli, int argc, char **argv, void *args)
                               .parser = parse_command,
                               .args_doc = cli->command->arguments,
                               .doc = cli->command->doc,
-                              .children = children};
+                              .children = children,
+                              .help_filter = add_example};
     struct parse_input input = {cli, args, cli_prepare_settings(cli->command, argc, argv)};
     struct walrus_error error;
     error_t failed;

@@ -1,18 +1,46 @@
 #include "tools/cli/overview.h"
 
 #include <string.h>
-#include <unistd.h>
 
 #include "tools/cli/command.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-static const char *const first_commands[] = {"mount", "produce", "cat", "consume", "stat"};
+struct daily_command {
+    const char *heading; /* begins a section, or is NULL */
+    const char *name;
+    const char *example; /* NULL if the command's own text has one */
+};
+
+/* A test runs the examples in this order, so each may use what the earlier ones have created. */
+static const struct daily_command daily_commands[] = {
+    {"Topics", "topic create", "walrus topic create --retention age:30d web"},
+    {NULL, "topic ls", "walrus topic ls -l"},
+    {NULL, "topic config", "walrus topic config web retention=age:30d,bytes:10G"},
+    {NULL, "produce", "echo ann@example.com | walrus produce --sync mail"},
+    {NULL, "cat", "walrus cat -o yesterday:today --format '%I %s\\n' web"},
+    {NULL, "tail", "walrus tail -n 20 --follow web"},
+    {NULL, "grep", NULL},
+    {"Queues and pipelines", "group create", "walrus group create mailers --max-deliveries 3 --dead-letter failed"},
+    {NULL, "group config", "walrus group config mailers --backoff 1s --job-timeout 10m"},
+    {NULL, "group describe", "walrus group describe mailers"},
+    {NULL, "job ls", "walrus job ls -g mailers --state held mail"},
+    {NULL, "job cancel", "walrus job cancel -g mailers mail 17"},
+    {NULL, "job redrive", "walrus job redrive --all failed"},
+    {NULL, "consume", "walrus consume -g mailers --follow -j 4 --exec ./send mail"},
+    {NULL, "pipe", NULL},
+    {"Running a log", "mount", "walrus -D data mount -o guard,revive mnt"},
+    {NULL, "umount", "walrus umount mnt"},
+    {NULL, "top", "walrus top --sort lag"},
+    {NULL, "stat", "walrus stat --json"},
+    {NULL, "trim", "walrus trim --dry-run web -7d"},
+    {NULL, "backup", "walrus backup --verify backup"},
+};
 
 /* The first words of commands that have two. */
 static const char *const families[][2] = {
     {"topic", "list, create, configure, rename, delete and restore topics"},
-    {"job", "list, cancel and reschedule jobs, and replay dead letters"},
+    {"job", "list, cancel, reschedule and wait for jobs; replay dead letters"},
     {"group", "list, create, configure and pause consumer groups"},
     {"cursor", "print or move the position of a group in a topic"},
     {"cluster", "start, inspect, change and repair a cluster"},
@@ -34,13 +62,20 @@ static const struct command *find_command(const char *name)
     return NULL;
 }
 
-static bool is_first_command(const struct command *command)
+static const struct daily_command *find_daily_command(const struct command *command)
 {
-    for (size_t i = 0; i < COUNT(first_commands); i++) {
-        if (strcmp(command->name, first_commands[i]) == 0)
-            return true;
+    for (size_t i = 0; i < COUNT(daily_commands); i++) {
+        if (strcmp(command->name, daily_commands[i].name) == 0)
+            return &daily_commands[i];
     }
-    return false;
+    return NULL;
+}
+
+const char *overview_example(const struct command *command)
+{
+    const struct daily_command *daily = find_daily_command(command);
+
+    return daily != NULL ? daily->example : NULL;
 }
 
 static bool is_in_family(const struct command *command)
@@ -56,21 +91,27 @@ static bool is_in_family(const struct command *command)
 
 static void print_for_reader(FILE *stream)
 {
-    (void)fputs("Start with these:\n", stream);
-    for (size_t i = 0; i < COUNT(first_commands); i++) {
-        const struct command *command = find_command(first_commands[i]);
+    (void)fputs("Example:\n"
+                "  $ echo cat.png | walrus -D data produce pictures\n"
+                "  $ walrus -D data consume pictures -- echo resize {}\n",
+                stream);
+    for (size_t i = 0; i < COUNT(daily_commands); i++) {
+        const struct command *command = find_command(daily_commands[i].name);
 
+        if (daily_commands[i].heading != NULL)
+            (void)fprintf(stream, "\n%s:\n", daily_commands[i].heading);
         if (command != NULL)
             print_row(stream, command->name, command->summary);
     }
-    (void)fputs("\nThese have subcommands, which `walrus help COMMAND` lists:\n", stream);
+    (void)fputs("\nThese have more subcommands, which `walrus COMMAND --help` lists:\n", stream);
     for (size_t i = 0; i < COUNT(families); i++)
         print_row(stream, families[i][0], families[i][1]);
-    (void)fputs("\nOther commands:\n", stream);
+    (void)fputs("\nOther commands:\n ", stream);
     for (size_t i = 0; i < command_count; i++) {
-        if (!commands[i]->hidden && !is_first_command(commands[i]) && !is_in_family(commands[i]))
-            print_row(stream, commands[i]->name, commands[i]->summary);
+        if (!commands[i]->hidden && find_daily_command(commands[i]) == NULL && !is_in_family(commands[i]))
+            (void)fprintf(stream, " %s", commands[i]->name);
     }
+    (void)fputc('\n', stream);
 }
 
 static void print_every_command(FILE *stream)
@@ -81,19 +122,19 @@ static void print_every_command(FILE *stream)
     }
 }
 
-void overview_print(FILE *stream)
+void overview_print(FILE *stream, bool every_command)
 {
-    bool has_only_benchmarks = find_command(first_commands[0]) == NULL; /* walrus-bench shares this code */
+    bool has_only_benchmarks = find_command(daily_commands[0].name) == NULL; /* walrus-bench shares this code */
 
     (void)fputs("Usage: walrus [-D DIR] [-k KEY] [--json] COMMAND [OPTION...] [ARGUMENT...]\n"
                 "walrus is a message log whose topics are files. Commands work with or without a mount.\n"
                 "The log is in -D DIR, or else $WALRUS_DATA_DIR, or else ./wal_files, or the mount that you are in.\n"
                 "DIR may be a mount point, and a TOPIC may be a path in a mount, such as ./mnt/jobs.\n\n",
                 stream);
-    if (isatty(fileno(stream)) && !has_only_benchmarks)
-        print_for_reader(stream);
-    else
+    if (every_command || has_only_benchmarks)
         print_every_command(stream);
+    else
+        print_for_reader(stream);
     (void)fputs("\nRun `walrus COMMAND --help` for the options of a command.\n"
                 "Exit codes: 0 success, 1 nothing to consume, 64 usage error, 65 damaged or invalid data,\n"
                 "66 no such topic, group or log, 69 unavailable, 74 I/O error, 75 locked, 77 permission denied, "

@@ -35,14 +35,16 @@ on_terminal "group config mail --json"
 out_is /dev/null
 expect 66 "$WALRUS" group config missing
 
-# ---- help: the first commands come first, and every other one can be found
+# ---- help: it fits two screens, and every command can be found
 expect 0 "$WALRUS" help
 out_has "  bench writes  "
 names=$(awk '/^  [a-z]/ { print $1 }' "$tmp/out" | sort -u)
+"$WALRUS" --help >"$tmp/short"
 on_terminal help
-[ "$(awk '/^  [a-z]/ { print $1 }' "$tmp/out" | sort)" = "$names" ] || fail "not one line for each command or family"
-[ "$(awk '/^  [a-z]/ { print $1 }' "$tmp/out" | head -n 5 | xargs)" = "mount produce cat consume stat" ] ||
-    fail "the first commands"
+out_is "$tmp/short"
+[ "$(wc -l <"$tmp/out")" -le 60 ] || fail "the help is longer than two screens"
+[ "$(awk '/^Other commands/ { getline; print } /^  [a-z]/ { print $1 }' "$tmp/out" | xargs -n 1 | sort -u)" = "$names" ] ||
+    fail "a command or family is missing"
 expect 0 "$WALRUS" help bench
 out_has "walrus bench writes"
 

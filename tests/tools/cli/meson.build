@@ -3,6 +3,7 @@ tool_tests += {
   'locked': [files('locked.sh'), 'programs'],
   'typed input': [files('typed_input.sh'), 'programs'],
   'for readers': [files('for_readers.sh'), 'programs'],
+  'help examples': [files('help_examples.sh'), 'programs'],
   'times': [files('times.sh'), 'programs'],
   'terminal': [files('terminal.sh'), ['plain', 'extra']],
 }
