@@ -130,8 +130,10 @@ static const char *find_line_by_line(struct matcher *matcher, const char *line, 
 {
     while (line < end && !matcher->has_failed) {
         const size_t length = (size_t)((const char *)rawmemchr(line, '\n') - line);
-        int found = match_without_backtracking(matcher, line, length, 0, PCRE2_DFA_SHORTEST);
+        int found = match(matcher, line, length, 0, 0);
 
+        if (found < PCRE2_ERROR_NOMATCH)
+            found = match_without_backtracking(matcher, line, length, 0, PCRE2_DFA_SHORTEST);
         if (found < PCRE2_ERROR_NOMATCH)
             found = match(matcher, line, length, 0, PCRE2_NO_JIT);
         if (found >= 0)

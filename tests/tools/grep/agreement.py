@@ -35,12 +35,14 @@ def expression(mark, depth=0):
         if kind < 0.55:
             special = "\\.[*^$" + ("" if mark else "+?(){}|")
             atom = "".join("\\" * (letter in special) + letter for letter in random.choice(WORDS[:-4] + ["ö", "7", " "]))
-        elif kind < 0.85 or depth == 2:
+        elif kind < 0.85 or depth > 0:
             atom = random.choice(CLASSES)
         else:
             atom = f"{mark}({expression(mark, depth + 1)}{mark})"
         interval = f"{mark}{{{random.choice(['2', '1,', ',2', '1,3'])}{mark}}}"
-        return atom + "".join(random.choices(["*", mark + "+", mark + "?", interval], k=random.choice([0, 0, 0, 1, 1, 2])))
+        # Repetitions of repetitions within a repeated group can take seconds.
+        count = random.choice([0, 0, 0, 1, 1, 1 if depth == 1 or atom.endswith(")") else 2])
+        return atom + "".join(random.choices(["*", mark + "+", mark + "?", interval], k=count))
 
     def branch():
         ends = [random.choice([edge, *ANCHORS[2:]]) if random.random() < 0.15 else "" for edge in "^$"]
