@@ -31,7 +31,7 @@ STEPS = {
         "grow": changes("PARTITIONS_GROW"),
         "split": changes("TOPIC_SPLIT"),
         "trim": changes("TOPIC_TRIM") + reads("SEEK_OFFSET"),
-        "cat": reads("TOPIC_CLOSE"),
+        "cat": reads("TOPIC_CLOSE FRAMES"),
         "consume": changes("END_SESSION"),
         "leave_job": changes("GIVE_BACK RELEASE"),
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),
@@ -64,6 +64,5 @@ WITHOUT_STEP = {name: reason for reason, names in {
     "only a client of the control socket waits like this; the step wait uses the mount":
     reads("TOPIC_WAIT TOPIC_WATCH"),
     "only the next use of a file that was open during a rename causes it, on some set-ups": reads("TOPIC_LOCATE"),
-    "needs packs; the test `tools grep agreement` reads them on each path": reads("FRAMES"),
     "no front end asks a daemon for it": changes("SYNC CURSOR_SET") + reads("CURSOR_LIST"),
 }.items() for name in names}

@@ -375,7 +375,8 @@ def produce(plan):
 def cat(plan):
     topic = plan.topic()
     words = plan.pick([["cat", "-f", r"%o %k %h %s\n"], ["cat", "-o", "-2"], ["cat", "-o", "@1000"],
-                       ["tail", "-n", "2"], ["cat", "--skip-damage"], ["cursor", "get", "-g", plan.group()]])
+                       ["tail", "-n", "2"], ["cat", "--skip-damage"], ["grep", "-v", "e1"],
+                       ["cursor", "get", "-g", plan.group()]])
     return command(plan.pick(WITH_COMMANDS), [*words, topic], topic, "r")
 
 

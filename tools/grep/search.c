@@ -2,8 +2,6 @@
 
 #include <sys/param.h>
 
-#include "tools/report/runs.h"
-
 /* One call of search_range(). */
 struct pass {
     struct search *search;
@@ -102,7 +100,7 @@ static bool add_frames(struct pass *pass, struct runs *runs)
         buffer_append(&chunk->stored, stored, frame.stored_bytes);
         pool_add(&search->pool);
     }
-    runs_pass(runs, &end);
+    runs->done = end;
     return true;
 }
 
@@ -117,6 +115,17 @@ static bool add_run(struct pass *pass, struct runs *runs)
         return false;
     pool_add(&pass->search->pool);
     return true;
+}
+
+static void add_stream(struct pass *pass, uint64_t to)
+{
+    struct runs runs;
+
+    if (is_over(pass) || !replay_begin_runs(pass->replay, &runs, to))
+        return;
+    while (runs.done.offset < runs.end.offset && !is_over(pass) && (add_frames(pass, &runs) || add_run(pass, &runs)))
+        continue;
+    replay_end_runs(pass->replay, &runs);
 }
 
 /* Returns false if there are none. */
@@ -152,11 +161,8 @@ int search_range(struct search *search, struct source *source, struct replay *re
         source->printer.framing == WALRUS_FRAMING_LINE && !search->selection.is_of_entries && source->merged == NULL;
 
     do {
-        struct runs runs;
-        bool goes_on = can_use_stream && !is_over(&pass) && runs_begin(&runs, replay, to);
-
-        while (goes_on && runs.done.offset < runs.end.offset && !is_over(&pass))
-            goes_on = add_frames(&pass, &runs) || add_run(&pass, &runs);
+        if (can_use_stream)
+            add_stream(&pass, to);
         /* The lines before a failure are printed before its message, and no failure after the last result counts. */
         while (can_use_stream && finish_chunk(&pass))
             continue;

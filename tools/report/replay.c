@@ -1,10 +1,11 @@
 #include "tools/report/replay.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
-#include "tools/report/runs.h"
 
 #define OUTAGE_GAP_NS UINT64_C(30000000000) /* errors that are closer belong to one outage */
 #define READ_BYTES ((size_t)256 << 10)
@@ -100,6 +101,80 @@ int replay_read(struct replay *replay, uint64_t to, uint64_t count)
     return replay_outlasts(replay, &error) ? CLI_OK : cli_fail(replay->cli, &error, NULL);
 }
 
+bool replay_begin_runs(const struct replay *replay, struct runs *runs, uint64_t to)
+{
+    const uint64_t from = replay->position.sequence;
+
+    /* A follower's trail needs single entries: a few of the old ones, and all of the newest. */
+    if (replay->trail != NULL)
+        to = to > from + WALRUS_BATCH_ENTRIES_MAX ? to - (to - from) / 8 : from;
+    return runs_begin(runs, replay->topic, from, to);
+}
+
+void replay_end_runs(struct replay *replay, const struct runs *runs)
+{
+    replay->printed += runs->done.sequence - replay->position.sequence;
+    replay->position = (struct walrus_position){.sequence = runs->done.sequence};
+}
+
+/* An entry that is larger than a run goes out in pieces, so it can be cut short. That is a failure. */
+static int print_large_entry(const struct replay *replay, struct runs *runs, char *buffer, bool *is_printed)
+{
+    struct walrus_error error = {0};
+    struct walrus_position end;
+    enum walrus_code code = WALRUS_OK;
+    uint64_t offset = runs->done.offset;
+
+    *is_printed = false;
+    if (service_seek_sequence(replay->topic, runs->done.sequence + 1, &end, NULL) != WALRUS_OK ||
+        end.sequence != runs->done.sequence + 1 || end.offset - offset <= RUN_BYTES)
+        return CLI_OK;
+    for (size_t got = 0; offset < end.offset; offset += got) {
+        const size_t size = MIN(end.offset - offset, RUN_BYTES);
+
+        code = service_read_stream(replay->topic, &runs->hints, offset, buffer, size, &got, &error);
+        if (code != WALRUS_OK || got < size || !out_write(&std_out, buffer, got))
+            break;
+    }
+    *is_printed = offset == end.offset;
+    if (*is_printed)
+        runs->done = end;
+    if (offset == runs->done.offset || std_out.error != 0)
+        return CLI_OK;
+    out_flush(&std_out);
+    if (code == WALRUS_E_RANGE)
+        return cli_error(replay->cli, CLI_NO_INPUT,
+                         "entry %" PRIu64
+                         " was removed while it was being printed, so the output ends in the middle of it",
+                         runs->done.sequence);
+    if (code != WALRUS_OK)
+        return cli_fail(replay->cli, &error, NULL);
+    return cli_error(replay->cli, CLI_IO, "entry %" PRIu64 " could not be read to its end", runs->done.sequence);
+}
+
+static int print_runs(struct replay *replay, uint64_t to)
+{
+    struct runs runs;
+    char *buffer = replay_begin_runs(replay, &runs, to) ? malloc(RUN_BYTES) : NULL;
+    bool goes_on = buffer != NULL;
+    int status = CLI_OK;
+
+    while (goes_on && runs.done.offset < runs.end.offset && !out_is_stopped(&std_out)) {
+        const size_t size = runs_read(&runs, buffer);
+
+        if (size > 0)
+            out_write(&std_out, buffer, size);
+        else if (replay->follows == NULL) /* a follower must outlast an outage in the middle of an entry */
+            status = print_large_entry(replay, &runs, buffer, &goes_on);
+        else
+            goes_on = false;
+    }
+    if (buffer != NULL)
+        replay_end_runs(replay, &runs);
+    free(buffer);
+    return status;
+}
+
 int replay_print(struct replay *replay, uint64_t to, uint64_t count)
 {
     const bool is_stream = replay->printer.format == NULL && !replay->printer.json;
@@ -111,7 +186,7 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count)
         const uint64_t left = count - (replay->printed - before);
 
         if (is_stream && from < to)
-            status = runs_print(replay, left < to - from ? from + left : to);
+            status = print_runs(replay, left < to - from ? from + left : to);
         if (status != CLI_OK)
             break;
         status = replay_read(replay, to, count - (replay->printed - before));

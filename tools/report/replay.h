@@ -4,6 +4,7 @@
 
 #include "service/core/topic_history.h"
 #include "tools/cli/format.h"
+#include "tools/report/runs.h"
 #include "tools/report/trail.h"
 
 /* Zero-initialise, set the first part; ended by replay_free(). */
@@ -29,6 +30,10 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count);
 
 /* One step of that, which leaves the entries in replay->entries instead. There are none if it has come to an end. */
 int replay_read(struct replay *replay, uint64_t to, uint64_t count);
+
+/* Begins runs at the position, which may end before `to`. If it returns true, the second call moves past those read. */
+bool replay_begin_runs(const struct replay *replay, struct runs *runs, uint64_t to);
+void replay_end_runs(struct replay *replay, const struct runs *runs);
 
 void replay_free(struct replay *replay);
 
