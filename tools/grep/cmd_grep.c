@@ -308,11 +308,12 @@ const struct command cmd_grep = {
     .arguments = "PATTERN TOPIC...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Searches each TOPIC on all cores, and prints what `grep -a` prints. A directory stands for all topics below "
-           "it. Consumes nothing.\vExample: walrus grep --since 1h -i timeout logs\nThe exit code is 0 if a line was "
-           "selected, and 1 if none was. Each partition counts as a topic. The end of an entry also ends a "
-           "line.\n--json and --format print each entry that has a match, as `walrus cat` does. With -c or -l, --json "
-           "prints topic, and with -c also count.",
+    .doc =
+        "Searches each TOPIC on all cores, and prints what `grep -a` prints. A directory stands for all topics below "
+        "it. Consumes nothing.\vExample: walrus grep --since 1h -i timeout logs\nThe exit code is 0 if a line was "
+        "selected, and 1 if none was. Each partition counts as a topic. The end of an entry also ends a "
+        "line.\n--json and --format print each entry that has a match, as `walrus cat` does. With -c or -l, --json "
+        "prints topic, and with -c also count.",
     .options = grep_options,
     .run = run_grep,
 };

@@ -10,7 +10,8 @@ struct merge {
 };
 
 /* Adds the range from the replay's position up to `to`, with a handle of its own. Returns an exit code. */
-int merge_add(struct merge *merge, struct source *source, struct service *log, const struct replay *replay, uint64_t to);
+int merge_add(struct merge *merge, struct source *source, struct service *log, const struct replay *replay,
+              uint64_t to);
 
 /* Returns an exit code. A topic that fails ends there, and the others go on. */
 int merge_print(struct merge *merge, struct search *search);

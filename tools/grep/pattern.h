@@ -14,8 +14,8 @@ struct pattern {
     bool is_word;
     bool is_line;
 
-    pcre2_code *for_bytes; /* NULL if the patterns need the other code for ASCII text too */
-    pcre2_code *for_utf8;  /* slower; NULL unless the locale uses UTF-8, and that matters */
+    pcre2_code *for_bytes;      /* NULL if the patterns need the other code for ASCII text too */
+    pcre2_code *for_utf8;       /* slower; NULL unless the locale uses UTF-8, and that matters */
     pcre2_code *for_valid_utf8; /* PCRE2's matcher without backtracking refuses the code above */
 };
 

@@ -47,7 +47,8 @@ void pool_begin(struct pool *pool, const struct selection *selection)
                           .was_searched = PTHREAD_COND_INITIALIZER};
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    while (pool->helper_count + 1 < threads && pthread_create(&pool->helpers[pool->helper_count], NULL, help, pool) == 0)
+    while (pool->helper_count + 1 < threads &&
+           pthread_create(&pool->helpers[pool->helper_count], NULL, help, pool) == 0)
         pool->helper_count++;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }

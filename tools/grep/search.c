@@ -88,7 +88,8 @@ static bool add_frames(struct pass *pass, struct runs *runs)
     search->lacks_frames = code == WALRUS_E_VERSION;
     if (code != WALRUS_OK || !find_end_of_frames(runs, list, &end))
         return false;
-    for (const uint8_t *stored; offset < end.offset && !is_over(pass) && (stored = frames_next(&list, &frame)) != NULL;) {
+    for (const uint8_t *stored;
+         offset < end.offset && !is_over(pass) && (stored = frames_next(&list, &frame)) != NULL;) {
         struct chunk *chunk = vacant_chunk(pass);
 
         chunk->kind = CHUNK_FRAME;

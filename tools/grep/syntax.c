@@ -142,8 +142,9 @@ static bool translate_repetition(struct translation *state)
 /* In a basic expression, ^ and $ are ordinary characters except at the ends of an alternative. */
 static bool translate_anchor(struct translation *state)
 {
-    static const char *const anchors[][2] = {{"^", "^"},     {"$", "$"},     {"\\`", "^"},          {"\\'", "$"},
-                                             {"\\b", "\\b"}, {"\\B", "\\B"}, {"\\<", "\\b(?=\\w)"}, {"\\>", "\\b(?<=\\w)"}};
+    static const char *const anchors[][2] = {
+        {"^", "^"},     {"$", "$"},     {"\\`", "^"},          {"\\'", "$"},
+        {"\\b", "\\b"}, {"\\B", "\\B"}, {"\\<", "\\b(?=\\w)"}, {"\\>", "\\b(?<=\\w)"}};
     const char *next = state->at + 1;
 
     if (state->syntax->kind == SYNTAX_BASIC &&

@@ -23,8 +23,7 @@ size_t runs_read(struct runs *runs, void *buffer)
         end.offset - runs->done.offset > RUN_BYTES)
         return 0;
     const size_t size = end.offset - runs->done.offset;
-    if (service_read_stream(runs->topic, &runs->hints, runs->done.offset, buffer, size, &got, NULL) !=
-            WALRUS_OK ||
+    if (service_read_stream(runs->topic, &runs->hints, runs->done.offset, buffer, size, &got, NULL) != WALRUS_OK ||
         got < size)
         return 0;
     runs->done = end;

@@ -24,7 +24,8 @@ bool runs_begin(struct runs *runs, struct service_topic *topic, uint64_t from, u
 /* Finds the start of the entry that has this stream offset, or the end of the runs if that comes first. */
 bool runs_seek(const struct runs *runs, uint64_t offset, struct walrus_position *position);
 
-/* Reads the next run into RUN_BYTES at `buffer`. Returns its size, or 0 if there is none or the next entry is larger. */
+/* Reads the next run into RUN_BYTES at `buffer`. Returns its size, or 0 if there is none or the next entry is larger.
+ */
 size_t runs_read(struct runs *runs, void *buffer);
 
 #endif

@@ -23,7 +23,7 @@
 /* How far the topic, or one partition, has been printed. It outlives the handles. */
 struct tail_place {
     bool was_there; /* at the first look, so -n applies to it */
-    bool begun; /* what is next is known: the topic's id, and the sequence */
+    bool begun;     /* what is next is known: the topic's id, and the sequence */
     uint64_t topic_id;
     uint64_t created_ns;
     uint64_t sequence;
@@ -35,9 +35,9 @@ struct tail_topic {
     UT_hash_handle hh;
     struct topic_set set;
     struct name_holder holder; /* its name is NULL unless -f follows the name, which is an argument */
-    bool has_looked; /* a partition that appears later is printed from its start */
+    bool has_looked;           /* a partition that appears later is printed from its start */
     bool is_deleted;
-    bool is_renamed; /* it is followed under its new name */
+    bool is_renamed;      /* it is followed under its new name */
     uint32_t place_count; /* that have been used */
     struct tail_place places[PARTITIONS_MAX];
     char name[];
@@ -217,8 +217,9 @@ static int open_topic(struct tail *tail, struct tail_topic *topic)
 
     for (uint32_t i = 0; i < topic->place_count; i++)
         topic_history_doubt(&topic->places[i].history);
-    if ((topic->holder.name != NULL ? rotation_open(&topic->holder, &topic->set, tail->look.log, &error)
-                                    : topic_set_open(&topic->set, tail->look.log, topic->name, 0, NULL, &error)) == WALRUS_OK) {
+    if ((topic->holder.name != NULL
+             ? rotation_open(&topic->holder, &topic->set, tail->look.log, &error)
+             : topic_set_open(&topic->set, tail->look.log, topic->name, 0, NULL, &error)) == WALRUS_OK) {
         topic->is_deleted = topic->holder.is_gone;
         return CLI_OK;
     }
@@ -324,7 +325,8 @@ static int find_topics(struct tail *tail)
         HASH_FIND_STR(tail->topics, name, topic);
         if (topic != NULL)
             continue;
-        const struct name_holder holder = {.cli = tail->cli, .name = tail->follow ? find_argument(tail->cli, name) : NULL};
+        const struct name_holder holder = {.cli = tail->cli,
+                                           .name = tail->follow ? find_argument(tail->cli, name) : NULL};
         int status = add_topic(tail, name, &holder, is_later);
         if (status != CLI_OK)
             return status;
@@ -517,7 +519,7 @@ int tail_end(struct tail *tail, int status)
 {
     replay_free(&tail->replay);
     while (tail->topics != NULL)
-        drop_topic(tail, tail->topics);
+        drop_topic(tail, tail->topics); // NOLINT(clang-analyzer-unix.Malloc): it assumes a predecessor of the first
     topic_choice_free(&tail->choice);
     return let_go(tail, status);
 }

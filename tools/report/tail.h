@@ -14,7 +14,7 @@
 
 /* Of a topic that was no longer found under its name. */
 struct lost_place {
-    uint64_t topic_id; /* 0: the place was taken over */
+    uint64_t topic_id;   /* 0: the place was taken over */
     uint64_t created_ns; /* a recovered shard can use an id again */
     uint64_t sequence;
 };

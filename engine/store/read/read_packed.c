@@ -223,8 +223,8 @@ bool read_packed_frame(struct walrus_topic *topic, uint64_t offset, struct walru
     if (topic->delimiter_bytes == 0 || !topic_find_block_by_offset(topic, offset, &block))
         return false;
     if (block->pack && pack_view_index(block->pack, true, &index) == 0) {
-        is_copied =
-            copy_frame(block, cached_part_bytes(index), offset, frame, buffer, size) && is_retained(topic, block, frame);
+        is_copied = copy_frame(block, cached_part_bytes(index), offset, frame, buffer, size) &&
+                    is_retained(topic, block, frame);
         frame_cache_release(block->pack->cache, index);
     }
     topic_block_release(topic, block);

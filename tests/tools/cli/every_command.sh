@@ -30,6 +30,7 @@ topic purge|0|@/purged
 produce|0|@/t
 cat|0|@/t
 tail|0|@
+grep|0|-e retention=all -e 1 @/t @/later
 peek|0|@/t
 pipe|0|@/t @/piped cat
 consume|0|@/t -n 1 --exec false --dead-letter @/failed --output @/results
@@ -106,7 +107,7 @@ for command in "${commands[@]}"; do
     if [[ $usage =~ TOPIC|NAMESPACE|GROUP|LOG|FILTER ]]; then
         [[ $row == *@* || $command == top ]] || fail "the row of '$command' has no path"
         for typed in ./mn mn; do
-            offers $command $typed | grep -qxE $'\t(files|directories)' || fail "Tab after '$command $typed' offers no path"
+            offers ${command/#grep/grep PATTERN} $typed | grep -qxE $'\t(files|directories)' || fail "Tab after '$command $typed' offers no path"
         done
     fi
     while read -r flag; do

@@ -16,9 +16,13 @@ EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", 60))
 WORDS = ["GET", "get", "error", "Error", "ERROR", "user1", "user17", "a_b", "a-b", "1.5", "[x]", "(y)", "a+b", "a|b",
          "{2}", "$5", "^up", "*", "\\", "aa", "abab", "", " ", "\t", "\r"]
 RARE_WORDS = ["größe", "GRÖßE", "日本", "\0", "é"]
-CLASSES = [".", "[a-e]", "[^a-e]", "[[:digit:]]", "[[:upper:]]", "[^[:alpha:] ]", "[[:space:]]", "[]x[]", "[a\\]", "[-_]",
-           "[+-.]", "\\w", "\\W", "\\s", "\\S"]
+CLASSES = [".", "[a-e]", "[^a-e]", "[[:digit:]]", "[[:upper:]]", "[^[:alpha:] ]", "[[:space:]]", "[]x[]", "[a\\]",
+           "[-_]", "[+-.]", "\\w", "\\W", "\\s", "\\S"]
 ANCHORS = ["^", "$", "\\<", "\\>", "\\b"]
+EDGES = [[""], ["-x", ""], ["-w", ""], ["-v", ""], ["*a"], ["\\(*a\\)"], ["^*"], ["a^"], ["$5"], ["\\(ab\\)\\1"],
+         ["-e", "\\(a\\)\\1", "-e", "\\(ab\\)\\1"], ["GET\nuser17"], ["-E", "a{"], ["-E", "y)"], ["-E", "a|"],
+         ["-oE", "(a|ab)+"], ["-E", "^(.*)*(.*)*!"], ["[[=a=][.-.]]b"], ["-i", "[[:lower:]]RR"], ["-i", "größe"],
+         ["gr..e"], ["-w", "gr"], ["-oE", "g|größe"], ["-oF", "-e", "user", "-e", "user17"]]
 
 
 def some_lines(count):
@@ -29,7 +33,7 @@ def some_lines(count):
 
 
 def expression(mark, depth=0):
-    """`mark` is what stands before an operator: nothing in an extended expression, and a backslash in a basic one."""
+    """`mark` is what stands before an operator: a backslash in a basic expression, and otherwise nothing."""
     def piece():
         kind = random.random()
         if kind < 0.55:
@@ -54,8 +58,8 @@ def expression(mark, depth=0):
 def some_arguments():
     syntax = random.choice(["", "-E", "-F"])
     words = [syntax] * bool(syntax)
-    words += [flag for flag, chance in [("-i", .3), ("-v", .2), ("-w", .2), ("-x", .1), ("-c", .2), ("-l", .05), ("-h", .2),
-                                        ("-q", .03)] if random.random() < chance]
+    words += [flag for flag, chance in [("-i", .3), ("-v", .2), ("-w", .2), ("-x", .1), ("-c", .2), ("-l", .05),
+                                        ("-h", .2), ("-q", .03)] if random.random() < chance]
     for flag, values in [("-A", [0, 1, 3]), ("-B", [0, 2, 40000]), ("-C", [1, 5]), ("-m", [1, 5, 9000])]:
         words += [flag, str(random.choice(values))] if random.random() < 0.15 else []
     # GNU grep finds the matches within a line with the C library, which is slow, and wrong for some repeated groups.
@@ -93,7 +97,8 @@ class Agreement(unittest.TestCase):
         produce("trimmed", plain)
         run(*walrus, "trim", "logs/trimmed", cut)
         run(*walrus, "topic", "create", "logs/empty")
-        for name, lines in {"packed": packed, "plain": plain, "trimmed": packed[cut:40000] + plain, "empty": []}.items():
+        contents = {"packed": packed, "plain": plain, "trimmed": packed[cut:40000] + plain, "empty": []}
+        for name, lines in contents.items():
             (self.files / "logs" / name).write_bytes("".join(f"{line}\n" for line in lines).encode())
 
     def compare(self, walrus, words, topics, locale="C"):
@@ -120,11 +125,7 @@ class Agreement(unittest.TestCase):
         walrus = [WALRUS, "-D", self.enterContext(tempfile.TemporaryDirectory()) + "/data"]
         self.fill(walrus)
         self.compare_at_random(walrus, EPISODES)
-        for words in ([""], ["-x", ""], ["-w", ""], ["-v", ""], ["*a"], ["\\(*a\\)"], ["^*"], ["a^"], ["$5"], ["\\(ab\\)\\1"],
-                      ["-e", "\\(a\\)\\1", "-e", "\\(ab\\)\\1"], ["GET\nuser17"], ["-E", "a{"], ["-E", "y)"], ["-E", "a|"],
-                      ["-E", "(a|ab)+", "-o"], ["-E", "^(.*)*(.*)*!"], ["[[=a=][.-.]]b"], ["-i", "[[:lower:]]RR"],
-                      ["-i", "größe"], ["gr..e"], ["-w", "gr"], ["-oE", "g|größe"],
-                      ["-oF", "-e", "user", "-e", "user17"]):
+        for words in EDGES:
             for locale in "C", "C.UTF-8":
                 self.compare(walrus, words, ["logs/plain"], locale)
 

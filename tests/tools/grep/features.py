@@ -62,7 +62,8 @@ class Features(MountTest):
             with open(self.mnt / "jobs", "a") as topic:
                 topic.write(payload)
         self.assertEqual(self.lines("grep", "-v", "^t", "jobs"), ["one", "four"])
-        self.assertEqual(self.lines("grep", "--json", "^three$", "jobs"), self.lines("cat", "--json", "-o", "1:2", "jobs"))
+        second = self.lines("cat", "--json", "-o", "1:2", "jobs")
+        self.assertEqual(self.lines("grep", "--json", "^three$", "jobs"), second)
         self.assertEqual(self.lines("grep", "--format", "%o\\n", "-B", "1", "four", "jobs"), ["1", "2"])
         self.assertEqual(json.loads(self.lines("grep", "--json", "-c", "t", "jobs")[0]), {"topic": "jobs", "count": 1})
 
@@ -104,7 +105,8 @@ class Features(MountTest):
     def test_refusals(self):
         self.append("web", "a")
         for words in (["a"], ["[", "web"], ["-E", "(", "web"], ["[:digit:]", "web"], ["-A", "x", "a", "web"],
-                      ["-c", "--follow", "a", "web"], ["--merge", "-C", "1", "a", "web"], ["--since", "soon", "a", "web"]):
+                      ["-c", "--follow", "a", "web"], ["--merge", "-C", "1", "a", "web"],
+                      ["--since", "soon", "a", "web"]):
             self.lines("grep", *words, code=64)
         self.lines("grep", "a", "missing", code=66)
 

@@ -168,29 +168,30 @@ const struct command cmd_bench_space = {
     .arguments = "FILE [ROW...]",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Stores the lines of FILE, and measures what compression saves and what it costs. All rows run by default. "
-           "Use a file of more than 512 KiB, because some rows repeat it.\v"
-           "bulk, kafka, lines: the disk space of the closed log after walrus compress, against gzip -6. The lines "
-           "arrive in large writes to a mount, as records at the Kafka port, or in one write each. The row kafka needs "
-           "librdkafka (apt-get install librdkafka1).\n\n"
-           "topics: the disk space of many topics with 200 lines each.\n\n"
-           "appends, jobs: the rate and the 99th percentile of the latency of one thread that uses the library, while "
-           "the log packs a backlog, against the same log without compression.\n\n"
-           "cat: cat of a packed topic on a new mount, against zcat and against an unpacked topic; and "
-           "walrus cat of a range, against the whole topic.\n\n"
-           "grep: the same for grep, against zstdcat | grep; and walrus grep, against grep and ripgrep on a plain file. "
-           "It is skipped if zstd is not installed.\n\n"
-           "readers: the frames that are decoded when 64 topics are read side by side in pieces of 4 KiB, against one "
-           "topic after the other, and the memory that a daemon needs for that.\n\n"
-           "random: the frames that one read of 4 KiB decodes.\n\n"
-           "memory: how much compression adds to the peak of a daemon's resident memory, with 4 topics and with "
-           "many.\n\n"
-           "steady: a writer and the packer share one core for five durations, with a delay of one duration. Packing "
-           "keeps up if the input that is not yet packed stays near the delay. The row then offers four times the "
-           "rate.\n\n"
-           "quiet: topics that get few lines, for weeks of a simulated clock and without walrus compress. The result "
-           "is the disk space on the worst day, against an allowance of 1.5 times gzip -6 plus 128 KiB a topic.\n\n"
-           "--json: one object per result: what, value, unit, detail.",
+    .doc =
+        "Stores the lines of FILE, and measures what compression saves and what it costs. All rows run by default. "
+        "Use a file of more than 512 KiB, because some rows repeat it.\v"
+        "bulk, kafka, lines: the disk space of the closed log after walrus compress, against gzip -6. The lines "
+        "arrive in large writes to a mount, as records at the Kafka port, or in one write each. The row kafka needs "
+        "librdkafka (apt-get install librdkafka1).\n\n"
+        "topics: the disk space of many topics with 200 lines each.\n\n"
+        "appends, jobs: the rate and the 99th percentile of the latency of one thread that uses the library, while "
+        "the log packs a backlog, against the same log without compression.\n\n"
+        "cat: cat of a packed topic on a new mount, against zcat and against an unpacked topic; and "
+        "walrus cat of a range, against the whole topic.\n\n"
+        "grep: the same for grep, against zstdcat | grep; and walrus grep, against grep and ripgrep on a plain file. "
+        "It is skipped if zstd is not installed.\n\n"
+        "readers: the frames that are decoded when 64 topics are read side by side in pieces of 4 KiB, against one "
+        "topic after the other, and the memory that a daemon needs for that.\n\n"
+        "random: the frames that one read of 4 KiB decodes.\n\n"
+        "memory: how much compression adds to the peak of a daemon's resident memory, with 4 topics and with "
+        "many.\n\n"
+        "steady: a writer and the packer share one core for five durations, with a delay of one duration. Packing "
+        "keeps up if the input that is not yet packed stays near the delay. The row then offers four times the "
+        "rate.\n\n"
+        "quiet: topics that get few lines, for weeks of a simulated clock and without walrus compress. The result "
+        "is the disk space on the worst day, against an allowance of 1.5 times gzip -6 plus 128 KiB a topic.\n\n"
+        "--json: one object per result: what, value, unit, detail.",
     .options = bench_space_options,
     .run = run_bench_space,
 };

@@ -165,8 +165,8 @@ int space_row_grep(struct space *space)
 {
     static const char phrase[] = WALRUS_GREP PHRASE TOPIC_NAME OR_NONE;
     static const struct contest contests[] = {
-        {"grep against zstdcat", "x zstdcat | grep", GREP_TOPIC, FILES, "zstd -dc <" PACKED_FILE " | grep" PHRASE OR_NONE,
-         NULL},
+        {"grep against zstdcat", "x zstdcat | grep", GREP_TOPIC, FILES,
+         "zstd -dc <" PACKED_FILE " | grep" PHRASE OR_NONE, NULL},
         {"grep against unpacked", "x unpacked", GREP_TOPIC, PLAIN, GREP_TOPIC, NULL},
         {"walrus grep, a phrase", "x grep on a file", phrase, FILES, "LC_ALL=C grep" PHRASE PLAIN_FILE OR_NONE, NULL},
         {"walrus grep, an expression", "x grep on a file", WALRUS_GREP EXPRESSION TOPIC_NAME OR_NONE, FILES,
