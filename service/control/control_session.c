@@ -20,7 +20,7 @@
 #define SMALL_BODY_BYTES ((size_t)1 << 20)              /* a larger request uses memory that all clients share */
 #define LARGE_BYTES_MAX ((size_t)2 * CONTROL_BODY_MAX)  /* of all clients together */
 #define KEPT_BYTES ((size_t)2 * REQUEST_READ_BYTES_MAX) /* a larger buffer is freed after its request */
-#define KEEP_MS 250 /* but only so long after a large take */
+#define KEEP_MS 250                                     /* but only so long after a large take */
 #define KEPT_BODY_BYTES (4 * REQUEST_TAKE_BYTES_MAX)
 
 /* ---- sending and receiving --------------------------------------------------------------------------------------- */
@@ -85,7 +85,7 @@ static bool receive_request(struct control_session *session, uint32_t *call, str
 
 /* ---- serving ----------------------------------------------------------------------------------------------------- */
 
-/* A pipe with a backlog needs the same buffers for each batch, and new pages would cost a fifth of the daemon's time. */
+/* A pipe with a backlog needs the same buffers for each batch, and new pages are slow. */
 static void shrink(struct control_session *session)
 {
     const bool was_large = session->body_reserved > 0;

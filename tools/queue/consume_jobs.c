@@ -92,7 +92,8 @@ static enum walrus_code store_results(struct consume *consume, struct job_source
     do {
         code = output_topic_route(output, error);
         if (code == WALRUS_OK)
-            code = job_source_finish(source, run, output->results, output->result_count + (state != NULL), is_lost, error);
+            code =
+                job_source_finish(source, run, output->results, output->result_count + (state != NULL), is_lost, error);
     } while (consume_repeats(consume, code, error) || awaits_output(consume, code, &until_ms) ||
              (code != WALRUS_OK && !error_is_outage(error) && follow_split(output, source->service)));
     return code;
@@ -120,8 +121,9 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     }
     if (run.end - run.first == slot->entries.count)
         return false;
-    if (consume->output.name != NULL ? store_results(consume, slot->origin.source, run, NULL, &is_lost, &error) != WALRUS_OK
-                                     : !job_source_acknowledge_run(slot->origin.source, run.first, run.end - run.first))
+    if (consume->output.name != NULL
+            ? store_results(consume, slot->origin.source, run, NULL, &is_lost, &error) != WALRUS_OK
+            : !job_source_acknowledge_run(slot->origin.source, run.first, run.end - run.first))
         return false;
     while (run.first < run.end) {
         struct worker_slot *done = find_success(&consume->worker, consumer, run.first);
@@ -164,8 +166,8 @@ static enum walrus_code finish_with_output(struct consume *consume, struct worke
     enum output_verdict verdict = output_topic_add(&consume->output, &slot->runner.job.output.bytes);
     if (verdict == OUTPUT_ADDED) {
         bool is_lost = false;
-        enum walrus_code code =
-            store_results(consume, slot->origin.source, job_run_of(&slot->entries), state.topic != NULL ? &state : NULL, &is_lost, error);
+        enum walrus_code code = store_results(consume, slot->origin.source, job_run_of(&slot->entries),
+                                              state.topic != NULL ? &state : NULL, &is_lost, error);
 
         if (code == WALRUS_OK && state.topic != NULL)
             pipe_state_trim(&consume->pipe->state);
@@ -338,9 +340,9 @@ static enum walrus_code load_state(struct consume *consume, bool *is_loaded, str
     enum walrus_code code = pipe_state_begin(state, consume->lane->topic, consume->entries.count, is_loaded, error);
     if (*is_loaded)
         return code;
-    enum walrus_code released = consumer_settle_run(consume->lane->consumer, job_run_of(&consume->entries),
-                                                    CONSUMER_RELEASE, NULL, &(struct consumer_tally){0},
-                                                    code == WALRUS_OK ? error : &own);
+    enum walrus_code released =
+        consumer_settle_run(consume->lane->consumer, job_run_of(&consume->entries), CONSUMER_RELEASE, NULL,
+                            &(struct consumer_tally){0}, code == WALRUS_OK ? error : &own);
     if (code != WALRUS_OK || released != WALRUS_OK)
         return code != WALRUS_OK ? code : released;
     return pipe_state_await_turn(state, error);

@@ -50,7 +50,8 @@ void job_command_set_filter(struct job_command *command, char *const *words, uns
     static const char *const starters[] = {"env", "busybox", NULL};
     unsigned first = 0;
 
-    while (first < word_count && (is_one_of(words[first], starters) || (first > 0 && strchr(words[first], '=') != NULL)))
+    while (first < word_count &&
+           (is_one_of(words[first], starters) || (first > 0 && strchr(words[first], '=') != NULL)))
         first++;
     *command = (struct job_command){.words = words, .word_count = word_count, .is_filter = true};
     command->grep_end = first < word_count && is_one_of(words[first], greps) ? first + 1 : 0;
@@ -115,7 +116,8 @@ void job_command_explain_grep(const struct cli *cli, const struct job_command *c
         strstr(text, "||") != NULL)
         return;
     has_told = true;
-    cli_note(cli, "grep exits with 1 when nothing matches, which fails the job; write %s 'grep -a PATTERN || [ $? = 1 ]'",
+    cli_note(cli,
+             "grep exits with 1 when nothing matches, which fails the job; write %s 'grep -a PATTERN || [ $? = 1 ]'",
              command->is_filter ? "sh -c" : "--exec");
 }
 

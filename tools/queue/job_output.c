@@ -2,17 +2,19 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #define READ_BYTES ((size_t)64 << 10)
-#define WIDE_BYTES ((size_t)1 << 20) /* the kernel's default limit */
-#define KEPT_BYTES_MAX ((size_t)1 << 20) /* of memory that the last job has not needed */
+#define WIDE_BYTES ((size_t)1 << 20)      /* the kernel's default limit */
+#define KEPT_BYTES_MAX ((size_t)16 << 20) /* of memory, from one job to the next */
+#define SPARE_BYTES_MAX ((size_t)1 << 20) /* of that, beyond what the last job has needed */
 
 int job_output_open(struct job_output *output, bool collects)
 {
     int ends[2];
 
-    if (output->bytes.capacity > KEPT_BYTES_MAX + 2 * output->bytes.length || output->bytes.capacity > JOB_OUTPUT_BYTES_MAX / 4)
+    if (output->bytes.capacity > MIN(SPARE_BYTES_MAX + 2 * output->bytes.length, KEPT_BYTES_MAX))
         buffer_free(&output->bytes);
     buffer_clear(&output->bytes);
     *output = (struct job_output){.job_fd = -1, .fd = -1, .bytes = output->bytes};

@@ -8,7 +8,7 @@
 
 /* Zero-initialize it, and set `name` and `metadata`. */
 struct output_topic {
-    const char *name; /* NULL without --output */
+    const char *name;                  /* NULL without --output */
     struct produce_metadata *metadata; /* gives the results keys and headers; or NULL */
     struct topic_set set;
     char delimiter;
@@ -17,7 +17,7 @@ struct output_topic {
     /* They point into the output of their jobs. */
     struct walrus_result *results;
     size_t result_count, result_capacity;
-    struct buffer fields; /* their metadata */
+    struct buffer fields;        /* their metadata */
     struct walrus_error refusal; /* of OUTPUT_INVALID_KEY */
 };
 

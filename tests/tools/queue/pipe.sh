@@ -8,7 +8,7 @@ setup
 cd "$WORK" || exit 99
 mkdir tmp
 export WALRUS_DATA_DIR=$DATA WALRUS TMPDIR=$WORK/tmp
-start
+start -o transport=plain
 
 w() { "$WALRUS" "$@"; }
 # fresh NAME COUNT: the lines 1 to COUNT in the topic $in. $out does not exist yet.
@@ -205,6 +205,21 @@ for _ in 1 2 3; do
 done
 for copy in "${copies[@]}"; do wait "$copy" || fail "a copy has failed"; done
 has "$(seq 200 | xargs)"
+
+# The group's limit does not span the topics of a rotation. The first copy alone knows the former one.
+fresh rotated 1
+"$WALRUS" pipe --follow --state rotated rotated-out "${held[@]}" 2>/dev/null &
+first=$!
+eventually test -e began
+mv mnt/rotated mnt/rotated.1
+echo 2 >>mnt/rotated
+"$WALRUS" pipe --state rotated rotated-out awk -f count.awk 2>/dev/null &
+has_two_cursors() { [ "$(w group describe --json "$group" | wc -l)" = 2 ]; }
+eventually has_two_cursors
+touch go
+wait $!
+eventually is "1 2"
+stopped $first
 
 # ---- a restored backup goes on from its own state, also without a daemon ----
 fresh saved 3

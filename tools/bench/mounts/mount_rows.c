@@ -125,6 +125,10 @@
     "awk 'BEGIN { file = ENVIRON[\"WALRUS_STATE\"]; while ((getline <file) > 0) hits[$2] = $1; close(file) } "         \
     "{ print $1, ++hits[$1] } END { for (client in hits) print hits[client], client >file }'"
 
+#define START_STAGES                                                                                                   \
+    "for n in 0 1 2 3; do \"$WALRUS\" -D \"$DIR\" topic create --retention all t$n; done; "                            \
+    "for n in 0 1 2; do \"$WALRUS\" -D \"$DIR\" pipe --follow t$n t$((n + 1)) cat & echo $!; done >\"$DATA.pids\""
+
 /* Appends each line once the one before has come out of the third stage. */
 #define PASS_LINES(number)                                                                                             \
     "for ((i = 0; i < " number "; i++)); do echo $i >>\"$F\" && read -r line && [ $line = $i ] || exit; "              \
@@ -215,8 +219,7 @@ struct mount_row all_rows[] = {
     {.name = "pipe-idle",
      .title = "One line at a time through three waiting stages",
      .what = "lines",
-     .before = "for n in 0 1 2 3; do \"$WALRUS\" -D \"$DIR\" topic create --retention all t$n; done; for n in 0 1 2; do "
-               "\"$WALRUS\" -D \"$DIR\" pipe --follow t$n t$((n + 1)) cat & echo $!; done >\"$DATA.pids\" && " PASS_LINES("1"),
+     .before = START_STAGES " && " PASS_LINES("1"),
      .script = PASS_LINES("COUNT"),
      .after = "kill $(cat \"$DATA.pids\")",
      .count = 100,
