@@ -35,7 +35,7 @@ bool pipe_awaits_input(struct consume *consume)
     struct partitions found;
 
     /* Once the topic has been open, its rotation or deletion is for the worker to handle. */
-    if (!consume->follow || topic->lanes[0].topic_id != 0 || topic->holder.id != 0 ||
+    if (!consume->follow || consume->pipe->has_started ||
         partitions_find(consume->look.log, topic->name, &found, &(struct walrus_error){0}) != WALRUS_E_NOT_FOUND)
         return false;
     if (!consume->pipe->awaits_input)
@@ -95,7 +95,12 @@ static enum walrus_code run_one_at_a_time(const struct consume *consume, struct 
     enum walrus_code code = service_group_set_rules(
         consume->look.log, consume->group, &(struct group_rules){.max_running = 1}, RULE_BIT(GROUP_MAX_RUNNING), error);
 
-    return code == WALRUS_E_VERSION ? WALRUS_OK : code;
+    if (code == WALRUS_E_PERMISSION)
+        cli_note(consume->cli,
+                 "several copies of this pipe keep the order only after the log's owner has run `walrus group config "
+                 "%s --max-running 1`",
+                 consume->group);
+    return code == WALRUS_E_VERSION || code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
 }
 
 /* Nothing would separate the entries of such a topic in a batch. */
@@ -116,7 +121,7 @@ int pipe_open_lanes(struct consume *consume, struct consume_topic *topic)
     if (code == WALRUS_OK)
         code = find_or_create_group(consume, &is_new, &error);
     /* The copy that has created the group may not have come so far. Later, the setting is the user's to change. */
-    if (code == WALRUS_OK && (is_new || (consume->group == stage->group && !readers.has_own)))
+    if (code == WALRUS_OK && (is_new || (consume->group == stage->group && !readers.has_own && !stage->has_started)))
         code = run_one_at_a_time(consume, &error);
     stage->state.log = consume->look.log;
     stage->state.may_have_shards = cli_log_is_replica(consume->cli, consume->look.log);
@@ -129,10 +134,11 @@ int pipe_open_lanes(struct consume *consume, struct consume_topic *topic)
     /* A group without a cursor would hold back all topics. */
     if (is_new && status != CLI_OK && status != CONSUME_ALONE)
         (void)service_group_delete(consume->look.log, consume->group, &error);
-    if (status == CLI_OK && !readers.has_any && readers.frees_consumed)
+    if (status == CLI_OK && !stage->has_started && !readers.has_any && readers.frees_consumed)
         cli_note(consume->cli,
                  "nothing has consumed '%s' before, so its entries now expire once this pipe has read them; to keep "
                  "them, run `walrus topic config %s retention=all`",
                  topic->name, topic->name);
+    stage->has_started |= status == CLI_OK;
     return status;
 }

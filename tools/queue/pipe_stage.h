@@ -17,6 +17,7 @@ struct pipe_stage {
     struct pipe_state state;
 
     bool awaits_input;   /* the user knows that the input does not exist yet */
+    bool has_started;    /* its input has been open; a follower may open the log again and again */
     uint64_t fastest_ns; /* the shortest run of the command so far */
 };
 

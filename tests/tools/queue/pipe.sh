@@ -8,7 +8,7 @@ setup
 cd "$WORK" || exit 99
 mkdir tmp
 export WALRUS_DATA_DIR=$DATA WALRUS TMPDIR=$WORK/tmp
-start -o transport=plain
+if is_root; then start -o transport=plain,allow_other; else start -o transport=plain; fi
 
 w() { "$WALRUS" "$@"; }
 # fresh NAME COUNT: the lines 1 to COUNT in the topic $in. $out does not exist yet.
@@ -220,6 +220,17 @@ touch go
 wait $!
 eventually is "1 2"
 stopped $first
+
+# ---- a user who has only the mount cannot set the group's limit ----
+if is_root || leave_out "another user needs root"; then
+    fresh guest 3
+    cp "$(command -v "$WALRUS")" walrus
+    chmod 755 . && chmod 777 mnt tmp && chmod 666 mnt/guest
+    setpriv --reuid 4711 --regid 4711 --clear-groups ./walrus -D mnt pipe --state --batch 2 guest guest-out awk -f count.awk 2>said
+    said "--max-running 1"
+    has "1 2 3"
+    expect "the guest's state" 3 "$(cat "mnt/$group.state")"
+fi
 
 # ---- a restored backup goes on from its own state, also without a daemon ----
 fresh saved 3
