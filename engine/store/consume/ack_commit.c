@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "store/consume/acknowledge.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/first_delivery.h"
 #include "store/consume/queue_state.h"
 #include "store/queue/queue_round.h"
 #include "store/state/log_state.h"
@@ -126,8 +127,8 @@ static enum walrus_code save_locked(struct group_cursor *cursor, struct queued_a
     uint64_t low = low_after_locked(cursor, acks).sequence;
     bool is_full = false;
     /* The list is circular backwards, so acks->prev is the last one. */
-    if (end_of(acks->prev) <= low && atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_IDLE &&
-        !queue_round_saves_sync(cursor->topic, low))
+    const bool fits_slot = end_of(acks->prev) <= low && atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_IDLE;
+    if (fits_slot && !queue_round_saves_sync(cursor->topic, low) && !first_delivery_awaits_sync_locked(cursor))
         return save_slot_locked(cursor, acks, error);
     enum walrus_code code = save_records_locked(cursor, acks, low, &is_full, error);
     if (!is_full)

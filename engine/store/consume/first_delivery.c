@@ -7,6 +7,8 @@
 #include "store/state/log_state.h"
 
 #define AHEAD_MIN_ENTRIES 64U
+/* A round takes as many jobs as are held. It must fit into the quarter between a renewal and the worker's sync. */
+#define AHEAD_ROUNDS 4U
 
 static struct queue_file *file_of(const struct group_cursor *cursor)
 {
@@ -23,18 +25,25 @@ static enum walrus_code store(struct group_cursor *cursor, struct walrus_run run
     return queue_file_append(file_of(cursor), cursor->checkpoint.stream, &records, sync, error);
 }
 
-bool first_delivery_is_reserved_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
+bool first_delivery_awaits_sync_locked(struct group_cursor *cursor)
 {
     struct first_deliveries *state = &cursor->first_deliveries;
     if (state->written_end > state->reserved.end && queue_file_is_durable(file_of(cursor), state->ticket))
         state->reserved.end = state->written_end;
-    return state->reserved.first <= first && end <= state->reserved.end;
+    return state->written_end > state->reserved.end;
+}
+
+bool first_delivery_is_reserved_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
+{
+    const struct first_deliveries *state = &cursor->first_deliveries;
+    const uint64_t reserved_end = first_delivery_awaits_sync_locked(cursor) ? state->reserved.end : state->written_end;
+    return state->reserved.first <= first && end <= reserved_end;
 }
 
 /* A power cut counts one delivery too many for so many jobs, so they are as few as the workers' speed allows. */
 static uint64_t entries_ahead(const struct group_cursor *cursor, struct walrus_consistency consistency)
 {
-    uint64_t ahead = AHEAD_MIN_ENTRIES + 2 * cursor->claims.outstanding.held_entries;
+    uint64_t ahead = AHEAD_MIN_ENTRIES + AHEAD_ROUNDS * cursor->first_deliveries.most_held;
     if (consistency.mode == WALRUS_AT_LEAST_ONCE)
         ahead = max_u64(ahead, consistency.interval_entries);
     return min_u64(ahead, WALRUS_RESERVE_MAX);
@@ -60,6 +69,7 @@ static void write_next(struct group_cursor *cursor, uint64_t taken, uint64_t end
     state->reserved.first = first;
     state->written_end = end;
     state->ticket = queue_file_ticket(file_of(cursor));
+    state->most_held -= state->most_held / 8;
     state->is_stored = true;
     state->has_asked_worker = false;
 }
@@ -72,10 +82,11 @@ void first_delivery_reserve_locked(struct group_cursor *cursor, uint64_t first, 
     /* Without an id of the page cache, an open could not tell a kill from a power cut. */
     if (log->is_replica || log->io->cache_id == 0 || !cursor->checkpoint.stream)
         return;
+    state->most_held = max_u64(state->most_held, cursor->claims.outstanding.held_entries);
     const uint64_t ahead = entries_ahead(cursor, consistency);
     if (state->written_end == state->reserved.end && end + ahead / 2 > state->reserved.end)
         write_next(cursor, first, end + ahead);
-    /* A strict round may sync the record meanwhile. A take beyond the reservation syncs the file itself. */
+    /* A strict round usually syncs the record meanwhile. A take beyond the reservation syncs the file itself. */
     const uint64_t margin = consistency.mode == WALRUS_STRICTLY_AT_ONCE ? ahead / 4 : ahead / 2;
     const bool runs_out = end <= state->reserved.end && end + margin > state->reserved.end;
     if (runs_out && !state->has_asked_worker && !log->io->no_threads)

@@ -25,6 +25,9 @@
 /* Whether a durable reservation covers first .. end - 1. */
 bool first_delivery_is_reserved_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);
 
+/* Whether the next reservation is written and not durable. A round should then sync records instead of the slot. */
+bool first_delivery_awaits_sync_locked(struct group_cursor *cursor);
+
 /*
  * Call it after the first delivery of first .. end - 1. It writes the next reservation if that is due, and waits for
  * the disk only if these entries were not reserved. After a failure, later takes sync their counts.

@@ -92,6 +92,7 @@ struct first_deliveries {
     struct walrus_run reserved; /* durably */
     uint64_t written_end;       /* of the newest reservation; if it is beyond reserved.end, it awaits a sync */
     uint64_t ticket;            /* of that write */
+    uint64_t most_held;         /* of late */
     bool has_asked_worker;      /* for that sync */
     bool is_stored;             /* the queue file has a reservation, which a close must end */
     struct walrus_run uncertain; /* reserved before a power cut */

@@ -8,7 +8,7 @@
 #include "store/state/log_state.h"
 #include <walrus/walrus_backup.h>
 
-#define AHEAD 66U /* what one strict worker reserves after its job */
+#define AHEAD 68U /* what one strict worker reserves after its job */
 
 static const struct walrus_queue_settings three = {.max_deliveries = 3, .dead_letter = "dead"};
 static const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "dead"};
@@ -75,12 +75,31 @@ static void only_redeliveries_and_last_deliveries_are_synced(void **state)
     close_jobs(temp, jobs);
 }
 
+static void strict_rounds_carry_the_reservations(void **state)
+{
+    static const uint64_t sizes[] = {1, 64};
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_alone(temp, 3000);
+    uint64_t job = 0;
+    for (size_t i = 0; i < 2; i++) {
+        for (unsigned round = 0; round < 1000 / sizes[i]; round++, job += sizes[i]) {
+            const uint64_t before = syncs(temp);
+            take_each(jobs, job, job + sizes[i], 1);
+            assert_true(round == 0 || syncs(temp) == before);
+            OK(walrus_cursor_acknowledge(jobs.cursor, job, sizes[i], &failure));
+        }
+    }
+    close_jobs(temp, jobs);
+}
+
 static void the_worker_syncs_the_next_reservation(void **state)
 {
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 1000);
     struct walrus_entries entries = {0};
     OK(walrus_group_set_backoff(temp->log, NULL, 1000, &failure));
+    close_cursor(jobs.cursor);
+    jobs.cursor = open_cursor(jobs.topic, &(struct walrus_consistency){WALRUS_AT_LEAST_ONCE, 8});
     finish_each(jobs, 0, 1, 1);
     for (uint64_t job = 1; job < 4 * AHEAD; job++) {
         assert_true(COMES_TRUE(
@@ -236,6 +255,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(only_redeliveries_and_last_deliveries_are_synced),
+        LOG_TEST(strict_rounds_carry_the_reservations),
         LOG_TEST(the_worker_syncs_the_next_reservation),
         LOG_TEST(a_power_cut_counts_the_reserved_jobs_and_a_kill_does_not),
         LOG_TEST(a_job_that_arrives_after_the_reservation_is_covered),
