@@ -44,8 +44,8 @@
  *   1. sync the records of a new epoch        nothing has changed          nothing has changed
  *   2. write and sync the slot that names it  the cursor has moved         it has moved wholly, or not at all
  *
- * The invariants. cursor_states_assert_locked() asserts the first five when a call releases the lock. The others are
- * asserted before the write that they protect.
+ * The invariants. group_cursor_unlock() asserts the first five, and the others are asserted before
+ * the write that they protect.
  *
  *  1. Every outstanding entry is before the position. So no entry is handed out both as new and as waiting.
  *  2. The durable sequence is at most `low`. So no crash loses an entry that is unfinished and retained.
@@ -64,10 +64,5 @@
  */
 #ifndef WALRUS_STORE_CURSOR_STATES_H
 #define WALRUS_STORE_CURSOR_STATES_H
-
-#include "store/consume/group_cursor.h"
-
-/* Does nothing in a build without assertions. Needs the lock. */
-void cursor_states_assert_locked(const struct group_cursor *cursor);
 
 #endif

@@ -10,6 +10,7 @@
 #include "base/stamp.h"
 #include "base/system_clock.h"
 #include "store/consume/cursor_states.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
 #include "store/topic/watch.h"
@@ -351,6 +352,19 @@ static void note_lag_locked(const struct group_cursor *cursor)
         atomic_store(lags, true);
 }
 
+/* Invariants 1 to 5 of cursor_states.h. */
+static void assert_invariants_locked(const struct group_cursor *cursor)
+{
+    const struct outstanding *set = &cursor->claims.outstanding;
+    const struct first_deliveries *firsts = &cursor->first_deliveries;
+    MUST(!outstanding_from(set, cursor->claims.position.sequence));
+    MUST(!atomic_load(&cursor->exists) ||
+         atomic_load(&cursor->durable_sequence) <= group_cursor_low_locked(cursor).sequence);
+    MUST(!cursor->reservation.is_stored || set->held_entries == 0 || SABOTAGED(reserves_jobs));
+    MUST(!cursor->checkpoint.stream || group_cursor_is_there(cursor));
+    MUST(firsts->reserved.end <= firsts->written_end && (firsts->written_end == 0 || cursor->checkpoint.stream));
+}
+
 void group_cursor_unlock(struct group_cursor *cursor)
 {
     struct outstanding *set = &cursor->claims.outstanding;
@@ -363,7 +377,7 @@ void group_cursor_unlock(struct group_cursor *cursor)
     if (has_room)
         cursor->schedule.stopped_at_runs = 0;
     note_lag_locked(cursor);
-    cursor_states_assert_locked(cursor);
+    assert_invariants_locked(cursor);
     if (group_has_limits(cursor->group) && cursor->topic->log->hooks.unlock_limited) {
         cursor->topic->log->hooks.unlock_limited(cursor, wake);
         return;

@@ -9,7 +9,6 @@ store_sources += files(
   'cursor_list.c',
   'cursor_move.c',
   'cursor_report.c',
-  'cursor_states.c',
   'cursor_table.c',
   'cursor_worker.c',
   'dead_letter.c',
