@@ -76,6 +76,7 @@ static int act_on_state(struct service *log, void *context)
     struct walrus_error error = {0};
 
     stage.state.log = log;
+    stage.state.is_replicated = cli_log_is_replica(consume->cli, log);
     /* Otherwise a mistyped topic would look like an empty state. */
     if (service_group_find(log, consume->group, &(struct walrus_group_info){0}, &error) == WALRUS_E_NOT_FOUND &&
         state_action == KEY_SHOW_STATE)

@@ -124,7 +124,7 @@ int pipe_open_lanes(struct consume *consume, struct consume_topic *topic)
     if (code == WALRUS_OK && (is_new || (consume->group == stage->group && !readers.has_own && !stage->has_started)))
         code = run_one_at_a_time(consume, &error);
     stage->state.log = consume->look.log;
-    stage->state.may_have_shards = cli_log_is_replica(consume->cli, consume->look.log);
+    stage->state.is_replicated = cli_log_is_replica(consume->cli, consume->look.log);
     if (stage->batch_entries == 0 && lacks_delimiter(consume, &topic->set))
         stage->batch_entries = 1;
     consume->worker.batch_entries = stage->batch_entries > 0 ? stage->batch_entries : PIPE_FIRST_BATCH_ENTRIES;

@@ -31,16 +31,20 @@ static enum walrus_code count_topics(const struct pipe_state *state, unsigned *c
     struct walrus_node node;
     enum walrus_code code;
 
-    *count = 0;
-    while ((code = service_lookup_current(state->log, name_of(state, *count + 1, name), &node, error)) == WALRUS_OK)
-        ++*count;
-    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    for (*count = 0;; ++*count) {
+        (void)name_of(state, *count + 1, name);
+        /* The files of a mount offer only the plain lookup. */
+        code = state->is_replicated ? service_lookup_current(state->log, name, &node, error)
+                                    : service_lookup(state->log, name, &node, error);
+        if (code != WALRUS_OK)
+            return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    }
 }
 
 static enum walrus_code place_beside(struct pipe_state *state, struct service_topic *input, struct walrus_error *error)
 {
     char *const names[] = {(char *)service_topic_name(input), state->home};
-    enum walrus_code code = state->may_have_shards ? service_keep_together(state->log, names, 2, error) : WALRUS_OK;
+    enum walrus_code code = state->is_replicated ? service_keep_together(state->log, names, 2, error) : WALRUS_OK;
 
     if (code == WALRUS_E_PERMISSION && cli_goes_through_mount())
         return service_fail(error, code, EACCES,

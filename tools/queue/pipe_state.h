@@ -22,7 +22,7 @@
 struct pipe_state {
     struct service *log;
     const char *group;
-    bool may_have_shards;
+    bool is_replicated;
 
     struct walrus_slice stored; /* the latest state; it points into `read` */
     uint64_t version;           /* of that; 0 if there is none */
