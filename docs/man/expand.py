@@ -99,7 +99,7 @@ def markdown(path):
     out, lines, at = [], path.read_text().split("\n"), 0
     while at < len(lines):
         line = lines[at]
-        if line.startswith("# "):
+        if line.startswith(("# ", "<!--")):
             pass
         elif line.startswith("## "):
             out += ["# " + line[3:].upper().replace("`", ""), ""]

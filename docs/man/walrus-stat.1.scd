@@ -14,6 +14,9 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command stat@
 @command top@
 @command metrics@
+# WHAT IS COUNTED
+
+@markdown man/walrus-stat.1.md@
 # EXAMPLES
 
 ```
@@ -25,4 +28,4 @@ $ walrus metrics | grep walrus_topic_entries
 
 # SEE ALSO
 
-*walrus*(1)
+*walrus*(1), *walrus-json*(7)

@@ -9,13 +9,12 @@ example_pages = {
   'docs/guide-cluster': 12,
   'docs/guide-jobs': 15,
   'docs/guide-logs': 12,
-  'docs/jobs': 5,
-  'docs/json': 2,
+  'docs/jobs': 15,
   'docs/kafka': 4,
   'docs/limits': 2,
-  'docs/metadata': 3,
+  'docs/man/walrus-json.7': 2,
+  'docs/man/walrus-versions.7': 1,
   'docs/monitoring': 3,
-  'docs/partitions': 3,
   'docs/pipelines': 7,
   'docs/remote': 1,
   'docs/retention': 5,
@@ -24,7 +23,7 @@ example_pages = {
   'docs/tcp-protocol': 1,
   'docs/troubleshooting': 7,
   'docs/tutorial': 22,
-  'docs/upgrading': 1,
+  'docs/upgrading': 2,
 }
 page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}
 page_programs = [walrusfs, walrus_tool]

@@ -546,7 +546,7 @@ const struct command cmd_stat = {
         "With --watch, IN/s and B/s are the entries and bytes appended per second, and OUT/s "
         "is the entries consumed by all groups. Without a mount, the log is opened only briefly when it has changed. "
         "`walrus top` is the interactive form.\n--json prints one object of type log, then one of type topic per "
-        "topic. With --watch they include rates, which are null in the first report. docs/json.md lists the fields.",
+        "topic. With --watch they include rates, which are null in the first report. walrus-json(7) lists the fields.",
     .options = stat_options,
     .run = run_stat,
 };

@@ -1,4 +1,4 @@
-/* shards_status.h - the reply to CLUSTER_STATUS_REQUEST on a sharded cluster. docs/json.md lists its members. */
+/* shards_status.h - the reply to CLUSTER_STATUS_REQUEST on a sharded cluster. walrus-json(7) describes it. */
 #ifndef WALRUS_NODE_SHARDS_STATUS_H
 #define WALRUS_NODE_SHARDS_STATUS_H
 

@@ -102,7 +102,7 @@ eventually "the metric of the leader" reports "$asked" "walrus_shard_has_leader{
 # walrus_shard_partition_cursors needs a large partition, so the router's test of shards checks it.
 while read -r name; do
     grep -q "^$name{" "c/mnt$asked/.walrus/metrics" || fail "$name is not served"
-done < <(grep -hoE 'walrus_shard_\w+' "$docs/prometheus/walrus.rules.yml" "$docs/monitoring.md" | grep -v _partition_)
+done < <(grep -hoE 'walrus_shard_\w+' "$docs/prometheus/walrus.rules.yml" "$docs/man/walrus-stat.1.md" | grep -v _partition_)
 grow
 
 # A replica whose folder is locked cannot start, though the rest of its node does.

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Runs every report with --json and compares what comes with docs/json.md: every field of its lists, no other, each with its type.
+"""Runs every report with --json and compares what comes with walrus-json(7): every field of its lists, no other, each with its type.
 
-json_pages.py WALRUS docs/json.md           needs an empty directory to work in ($TMPDIR)
-json_pages.py WALRUS docs/json.md --self    takes fields out of the page, and puts some in, which must be noticed
-json_pages.py WALRUS docs/json.md --quick   without the reports of a cluster and of the benchmarks
+json_pages.py WALRUS PAGE           needs an empty directory to work in ($TMPDIR)
+json_pages.py WALRUS PAGE --self    takes fields out of the page, and puts some in, which must be noticed
+json_pages.py WALRUS PAGE --quick   without the reports of a cluster and of the benchmarks
 """
 import json
 import os
@@ -21,7 +21,7 @@ from crate_writer import HEADER, Crate
 NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top", "restart", "serve",
            "cluster remove", "cluster transfer", "cluster move", "cluster key", "cluster down", "cluster shards",
            "cluster drain", "cluster abandon", "group pause", "group resume",
-           "credential create", "credential revoke"}
+           "credential create", "credential revoke", "pipe"}
 # Only a mount can delete a topic so that it can be restored.
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
 UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic", "holder"}
@@ -180,6 +180,11 @@ def run_all(runner):
     run("batch", stdin=b"@key\tk\n@header\ta=b\n@header\tc\n@time\t@5\n@null\nt\t\n@key\t\xff\n@header\t\xff=\xff\nt\tx\n")
     run("cat", "t")
     run("tail", "t")
+    if re.search(r"^  grep +\(not in this build", runner.listing, re.M):
+        UNSEEN.update({"grep", "matching topic"})
+    else:
+        for flag in "-F", "-c", "-l":
+            run("grep", flag, "one", "t")
     run("cat", "t", "t")
     run("group ls")
     run("group create", "g", "--consistency", "at-least-once:5")

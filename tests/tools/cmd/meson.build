@@ -32,7 +32,7 @@ test('tools manual', python, args: [files('manual.py'), meson.project_source_roo
   env: manual_environment, depends: manual_depends, suite: 'plain', timeout: 120)
 test('tools manual, with mandoc', python, args: [files('manual.py'), '--mandoc', manual_pages], suite: ['plain', 'extra'])
 
-json_arguments = [files('json_pages.py'), walrus_tool, files('../../../docs/json.md')]
+json_arguments = [files('json_pages.py'), walrus_tool, files('../../../docs/man/walrus-json.7.md')]
 test('tools json pages', python, args: json_arguments + '--quick', env: manual_environment, depends: mounting_programs, suite: 'plain',
   timeout: 120)
 test('tools json pages, in full', python, args: json_arguments + '--self', env: manual_environment, depends: mounting_programs,
