@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <libgen.h>
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
@@ -15,15 +14,10 @@ int clients_run(struct bench *bench, const char *script, const char *const words
     const char *argv[] = {"/bin/sh", "-ec", script, "sh", words[0], words[1], words[2], words[3], NULL};
     char output[PATH_MAX];
     char last[LAST_MESSAGE_BYTES];
-    int exit_status = -1;
-    pid_t pid = 0;
 
     (void)snprintf(output, sizeof(output), "%s/script.log", bench->dir);
     uint64_t begin_ns = monotonic_ns();
-    if (wire_start((char *const *)argv, output, &pid) == 0) {
-        while (waitpid(pid, &exit_status, 0) < 0 && errno == EINTR) {
-        }
-    }
+    int exit_status = wire_run((char *const *)argv, output);
     if (seconds != NULL)
         *seconds = (double)(monotonic_ns() - begin_ns) / 1e9;
     return exit_status == 0 ? CLI_OK

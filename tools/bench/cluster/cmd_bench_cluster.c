@@ -6,7 +6,6 @@
 #include "tools/bench/cluster/spread.h"
 #include "tools/bench/cluster/workers.h"
 #include "tools/bench/common/bars.h"
-#include "tools/bench/common/gnuplot.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cli/shared_options.h"
@@ -35,20 +34,15 @@ struct cluster_bench {
 
 static int compare(struct cluster_bench *cluster, const char *name, struct bench_side ours, bool many, bool with_nats)
 {
-    struct bench_scenario *scenario = calloc(1, sizeof(*scenario));
+    struct bench_scenario scenario = {.name = name,
+                                      .latency_of = many ? "batch, window or Raft entry" : "entry",
+                                      .duration_ns = cluster->options.write_duration_ns};
 
-    if (scenario == NULL)
-        return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "out of memory");
-    scenario->name = name;
-    scenario->latency_of = many ? "batch, window or Raft entry" : "entry";
-    scenario->duration_ns = cluster->options.write_duration_ns;
-    scenario->sides[scenario->side_count++] = ours;
-    (void)bare_raft_side(many, &scenario->sides[scenario->side_count++]);
+    scenario.sides[scenario.side_count++] = ours;
+    (void)bare_raft_side(many, &scenario.sides[scenario.side_count++]);
     if (with_nats)
-        scenario->sides[scenario->side_count++] = nats_replicas_side(&cluster->bench, many);
-    int status = bench_scenario_run(&cluster->bench, scenario);
-    free(scenario);
-    return status;
+        scenario.sides[scenario.side_count++] = nats_replicas_side(&cluster->bench, many);
+    return bench_scenario_run(&cluster->bench, &scenario);
 }
 
 static int run_batches(struct cluster_bench *cluster)
@@ -292,7 +286,7 @@ static int run_scale(struct cluster_bench *cluster)
     if (access("/dev/fuse", W_OK) != 0)
         return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "the row scale needs /dev/fuse");
     int status = run_spread(cluster, cluster->memory_bytes / 4);
-    status = bars_end(cluster->bench.cli, status, cluster->options.csv_path, cluster->options.plot_path,
+    status = bars_end(cluster->bench.cli, status, &cluster->options.shared,
                       "The busiest node, for the same writes; shorter is better", &cluster->bars);
     if (status == CLI_OK)
         status = run_one_shard(cluster, cluster->memory_bytes / 4);
@@ -317,7 +311,7 @@ static int run_jobs_single(struct cluster_bench *cluster)
         cluster->bench.sync = (struct walrus_sync_policy){WALRUS_SYNC_EVERY, DEFAULT_SYNC_MS};
     int status = workers_against_peers(&cluster->bench, cluster->worker_count, cluster->with_nats, &cluster->bars);
     cluster->bench.sync = each;
-    return bars_end(cluster->bench.cli, status, cluster->options.csv_path, cluster->options.plot_path,
+    return bars_end(cluster->bench.cli, status, &cluster->options.shared,
                     cluster->with_nats || cluster->options.consistency != NULL
                         ? "Jobs taken and acknowledged (longer is better)"
                         : "Jobs taken and durably acknowledged (longer is better)",
@@ -444,35 +438,32 @@ static void check_rows(const struct cluster_bench *cluster, struct argp_state *s
         (cluster->options.has_retries || cluster->options.consistency != NULL))
         argp_error(state, "--retries and --consistency need one of the rows jobs, jobs-single, results and live");
     if (is_named(cli, "scale") + single_rows != 1 &&
-        (cluster->options.csv_path != NULL || cluster->options.plot_path != NULL))
+        (cluster->options.shared.csv_path != NULL || cluster->options.shared.plot_path != NULL))
         argp_error(state, "--csv and --plot need exactly one of the rows scale, jobs-single, results and live");
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct cluster_bench *cluster = state->input;
-    uint64_t number = 0;
     bool valid = true;
 
     switch (key) {
     case KEY_RUNS:
-        valid = cli_parse_u64(argument, &number) && number > 0 && number <= BENCH_RUNS_MAX;
-        cluster->options.runs = (unsigned)number;
+        cluster->options.runs = (unsigned)bench_count_option(state, key, argument, 1, BENCH_RUNS_MAX);
         break;
     case KEY_DURATION:
-        valid = cli_parse_duration_ns(argument, &number) && number > 0;
-        cluster->options.write_duration_ns = number;
+        cluster->options.write_duration_ns = bench_duration_option(state, key, argument);
         break;
     case KEY_BYTES:
         valid = cli_parse_bytes(argument, &cluster->memory_bytes);
         break;
     case KEY_DELAY:
-        valid = cli_parse_duration_ns(argument, &number) && number > 0 && number <= DELAY_NS_MAX;
-        cluster->delay_ns = number;
+        cluster->delay_ns = bench_duration_option(state, key, argument);
+        valid = cluster->delay_ns <= DELAY_NS_MAX;
         break;
     case KEY_ELECTION:
-        valid = cli_parse_duration_ns(argument, &number) && number >= 1000000;
-        cluster->servers.election_ms = number / 1000000;
+        cluster->servers.election_ms = bench_duration_option(state, key, argument) / 1000000;
+        valid = cluster->servers.election_ms > 0;
         break;
     case KEY_LINES:
         cluster->lines_path = argument;
@@ -480,16 +471,11 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_NO_NATS:
         cluster->with_nats = false;
         break;
-    case BENCH_KEY_DIR:
-        cluster->options.dir = argument;
-        break;
     case KEY_NODES:
-        valid = cli_parse_u64(argument, &number) && number >= REPLICAS && number <= NODES_MAX;
-        cluster->node_count = (unsigned)number;
+        cluster->node_count = (unsigned)bench_count_option(state, key, argument, REPLICAS, NODES_MAX);
         break;
     case KEY_SHARDS:
-        valid = cli_parse_u64(argument, &number) && number > 0 && number <= SCALE_SHARDS_MAX;
-        cluster->shard_count = (unsigned)number;
+        cluster->shard_count = (unsigned)bench_count_option(state, key, argument, 1, SCALE_SHARDS_MAX);
         break;
     case KEY_RETRIES:
         cluster->options.has_retries = true;
@@ -499,21 +485,13 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         cluster->options.consistency = cluster->bench.consistency.mode == WALRUS_STRICTLY_AT_ONCE ? NULL : argument;
         break;
     case KEY_WORKERS:
-        valid = cli_parse_u64(argument, &number) && number > 0 && number <= WORKERS_MAX;
-        cluster->worker_count = (unsigned)number;
-        break;
-    case BENCH_KEY_CSV:
-        cluster->options.csv_path = argument;
-        break;
-    case BENCH_KEY_PLOT:
-        gnuplot_require(state);
-        cluster->options.plot_path = argument;
+        cluster->worker_count = (unsigned)bench_count_option(state, key, argument, 1, WORKERS_MAX);
         break;
     case ARGP_KEY_END:
         check_rows(cluster, state);
         break;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return bench_parse_shared(key, argument, state, &cluster->options.shared);
     }
     if (!valid)
         bench_reject(state, key, argument);
@@ -541,11 +519,11 @@ static int run_bench_cluster(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &cluster);
     if (!bare_raft_side(false, &unused))
         return cli_error(cli, CLI_UNAVAILABLE, "this walrus was built without clusters; build it with raft 0.22.1");
-    if (cluster.with_nats && !peer_nats_is_there()) {
+    if (cluster.with_nats && !peer_is_there(PEER_NATS)) {
         cli_note(cli, "nats is not installed (apt-get install nats-server); skipping it");
         cluster.with_nats = false;
     }
-    int status = bench_directory_make(cli, cluster.options.dir, cluster.bench.dir);
+    int status = bench_directory_make(cli, cluster.options.shared.dir, cluster.bench.dir);
     if (status != CLI_OK)
         return status;
     unsetenv("WALRUS_INSTANCE_KEY");

@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/control/socket_backend.h"
+#include "tools/bench/cluster/clients.h"
 #include "tools/bench/cluster/sides.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/bench/compare/wire.h"
@@ -274,19 +274,10 @@ struct bench_side nodes_side_batches(void)
 
 /* ---- listing ---- */
 
-static bool is_mounted(struct bench *bench, void *server)
-{
-    char path[PATH_MAX];
-
-    (void)bench;
-    snprintf(path, sizeof(path), "%s/.walrus/version", ((struct server *)server)->mount);
-    return access(path, F_OK) == 0;
-}
-
 static int create_topics(struct bench *bench, struct server *server)
 {
     char path[PATH_MAX];
-    int status = servers_await(bench, "a mount", SERVERS_START_S, is_mounted, server);
+    int status = clients_await_mount(bench, server->mount);
 
     if (status != CLI_OK)
         return status;
@@ -316,17 +307,12 @@ static unsigned count_topics(const char *path)
 static int time_listing(struct bench *bench, const struct server *server, double *seconds)
 {
     char ls[PATH_MAX], output[PATH_MAX];
-    int exit_status = -1;
-    pid_t pid = 0;
 
     if (!wire_find_program("ls", ls, sizeof(ls)))
         return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot find ls");
     snprintf(output, sizeof(output), "%s.listing", server->dir);
     uint64_t begin_ns = monotonic_ns();
-    if (wire_start((char *[]){ls, "-l", (char *)server->mount, NULL}, output, &pid) == 0) {
-        while (waitpid(pid, &exit_status, 0) < 0 && errno == EINTR) {
-        }
-    }
+    int exit_status = wire_run((char *[]){ls, "-l", (char *)server->mount, NULL}, output);
     *seconds = (double)(monotonic_ns() - begin_ns) / 1e9;
     if (exit_status != 0 || count_topics(output) != LISTED_TOPICS)
         return cli_error(bench->cli, CLI_IO, "ls -l did not list all %u topics in %s", LISTED_TOPICS, server->mount);

@@ -325,7 +325,7 @@ int workers_against_peers(struct bench *bench, unsigned only_workers, bool with_
     unsigned peer_count = 0;
     int status = CLI_OK;
 
-    if (peer_redis_is_there()) {
+    if (peer_is_there(PEER_REDIS)) {
         peer_note_version(bench, PEER_REDIS);
         peers[peer_count++] = jobs_redis_side(bench);
     } else {

@@ -28,18 +28,10 @@ struct bar *bars_add(struct bars *bars, const char *group, const char *name, con
     return grown;
 }
 
-void bars_free(struct bars *bars)
+static int write_csv(const struct cli *cli, const char *path, const struct bars *bars)
 {
-    free(bars->list);
-    *bars = (struct bars){0};
-}
+    FILE *csv = fopen(path, "we");
 
-int bars_write_csv(const struct cli *cli, const char *path, const struct bars *bars)
-{
-    FILE *csv = path != NULL ? fopen(path, "we") : NULL;
-
-    if (path == NULL)
-        return CLI_OK;
     if (csv == NULL)
         return cli_error(cli, CLI_IO, "cannot write %s: %s", path, strerror(errno));
     fputs("group,name,unit,value,low,high\n", csv);
@@ -124,14 +116,14 @@ static double write_group(FILE *script, const struct bars *bars, const struct ba
     return line + GROUP_GAP;
 }
 
-int bars_draw(const struct cli *cli, const char *path, const char *title, const struct bars *bars)
+static int draw(const struct cli *cli, const char *path, const char *title, const struct bars *bars)
 {
     double lines = 0;
     double line = 0.5;
 
     for (size_t i = 0; i < bars->count; i++)
         lines += is_shown(&bars->list[i]) + (begins_group(bars, i) ? 1 + GROUP_GAP : 0);
-    if (path == NULL || lines == 0)
+    if (lines == 0)
         return CLI_OK;
     unsigned height = TITLE_HEIGHT + (unsigned)(lines * LINE_HEIGHT);
     FILE *script = gnuplot_begin(cli, path, WIDTH, height);
@@ -150,13 +142,13 @@ int bars_draw(const struct cli *cli, const char *path, const char *title, const 
     return gnuplot_end(cli, path, script);
 }
 
-int bars_end(const struct cli *cli, int status, const char *csv_path, const char *plot_path, const char *title,
-             struct bars *bars)
+int bars_end(const struct cli *cli, int status, const struct bench_shared *shared, const char *title, struct bars *bars)
 {
-    if (status == CLI_OK)
-        status = bars_write_csv(cli, csv_path, bars);
-    if (status == CLI_OK)
-        status = bars_draw(cli, plot_path, title, bars);
-    bars_free(bars);
+    if (status == CLI_OK && shared->csv_path != NULL)
+        status = write_csv(cli, shared->csv_path, bars);
+    if (status == CLI_OK && shared->plot_path != NULL)
+        status = draw(cli, shared->plot_path, title, bars);
+    free(bars->list);
+    *bars = (struct bars){0};
     return status;
 }

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
-#include "tools/cli/cli.h"
+#include "tools/bench/common/bench_common.h"
 
 struct bar {
     char group[96]; /* bars with the same one stand together, below it; "walrus": no such line */
@@ -31,14 +31,11 @@ struct bars {
 /* What is above 0; out of memory leaves it out. Returns the bar, valid until the next call, or NULL. */
 struct bar *bars_add(struct bars *bars, const char *group, const char *name, const char *unit, double value, double low,
                      double high);
-void bars_free(struct bars *bars);
 
-/* Where a path is NULL nothing is written. Return an exit code, having printed the reason. */
-int bars_write_csv(const struct cli *cli, const char *path, const struct bars *bars);
-int bars_draw(const struct cli *cli, const char *path, const char *title, const struct bars *bars);
-
-/* Both, and the end of the bars. `status` is returned unless it is CLI_OK; then nothing is written. */
-int bars_end(const struct cli *cli, int status, const char *csv_path, const char *plot_path, const char *title,
-             struct bars *bars);
+/*
+ * Writes the files that --csv and --plot ask for, if `status` is CLI_OK, and frees the bars. Returns `status`, or the
+ * exit code of a failed write, having printed the reason.
+ */
+int bars_end(const struct cli *cli, int status, const struct bench_shared *shared, const char *title, struct bars *bars);
 
 #endif

@@ -8,6 +8,8 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
+#include "tools/bench/common/gnuplot.h"
+
 static const struct argp_option *find_option(const struct argp *argp, int key)
 {
     for (const struct argp_option *option = argp->options; option != NULL && option->name != NULL; option++) {
@@ -30,6 +32,46 @@ void bench_reject(struct argp_state *state, int key, const char *value)
     if (option != NULL)
         argp_error(state, "invalid value '%s' for --%s=%s: %s", value, option->name, option->arg, option->doc);
     argp_error(state, "invalid value '%s'", value);
+}
+
+error_t bench_parse_shared(int key, const char *argument, struct argp_state *state, struct bench_shared *shared)
+{
+    switch (key) {
+    case BENCH_KEY_DIR:
+        shared->dir = argument;
+        return 0;
+    case BENCH_KEY_CSV:
+        shared->csv_path = argument;
+        return 0;
+    case BENCH_KEY_PLOT:
+        gnuplot_require(state);
+        shared->plot_path = argument;
+        return 0;
+    case BENCH_KEY_TOUCH:
+        if (!cli_parse_bytes(argument, &shared->touch_bytes))
+            bench_reject(state, key, argument);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+uint64_t bench_count_option(struct argp_state *state, int key, const char *text, uint64_t least, uint64_t most)
+{
+    uint64_t count = 0;
+
+    if (!cli_parse_u64(text, &count) || count < least || count > most)
+        bench_reject(state, key, text);
+    return count;
+}
+
+uint64_t bench_duration_option(struct argp_state *state, int key, const char *text)
+{
+    uint64_t duration_ns = 0;
+
+    if (!cli_parse_duration_ns(text, &duration_ns) || duration_ns == 0)
+        bench_reject(state, key, text);
+    return duration_ns;
 }
 
 int bench_directory_make(const struct cli *cli, const char *parent, char dir[BENCH_PATH_BYTES])
@@ -110,6 +152,26 @@ static int remove_one(const char *path, const struct stat *attributes, int kind,
 void bench_remove_tree(const char *path)
 {
     nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+}
+
+static uint64_t counted_bytes; /* nftw() passes no context */
+
+static int count_file(const char *path, const struct stat *attributes, int kind, struct FTW *where)
+{
+    (void)path;
+    (void)where;
+    if (kind == FTW_NS)
+        return -1;
+    counted_bytes += (uint64_t)attributes->st_blocks * 512;
+    return 0;
+}
+
+bool bench_disk_bytes(const char *path, uint64_t *bytes)
+{
+    counted_bytes = 0;
+    bool is_complete = nftw(path, count_file, 16, FTW_PHYS) == 0;
+    *bytes = counted_bytes;
+    return is_complete;
 }
 
 static int compare(const void *a, const void *b)

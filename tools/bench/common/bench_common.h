@@ -1,4 +1,4 @@
-/* bench_common.h - what all benchmarks share: their temporary directory, and medians. */
+/* bench_common.h - what all benchmarks share: common options, their temporary directory, and medians. */
 #ifndef WALRUS_BENCH_BENCH_COMMON_H
 #define WALRUS_BENCH_BENCH_COMMON_H
 
@@ -37,6 +37,21 @@ enum { BENCH_KEY_DIR = CLI_KEY_PRIVATE + 0x80, BENCH_KEY_CSV, BENCH_KEY_PLOT, BE
             0                                                                                                          \
     }
 
+/* The values of --dir, --csv, --plot and --touch. An option that was not given is NULL or 0. */
+struct bench_shared {
+    const char *dir;
+    const char *csv_path;
+    const char *plot_path;
+    uint64_t touch_bytes; /* of memory, before each run */
+};
+
+/* The default case of a benchmark's parser. Returns ARGP_ERR_UNKNOWN for other keys. */
+error_t bench_parse_shared(int key, const char *argument, struct argp_state *state, struct bench_shared *shared);
+
+/* These return the value of an option, or exit through bench_reject(). A duration must be above 0. */
+uint64_t bench_count_option(struct argp_state *state, int key, const char *text, uint64_t least, uint64_t most);
+uint64_t bench_duration_option(struct argp_state *state, int key, const char *text);
+
 /* Exits with a usage error that names the option of `key` and says what it takes. */
 void bench_reject(struct argp_state *state, int key, const char *value);
 
@@ -60,6 +75,9 @@ struct walrus_slice bench_next_line(const char *text, size_t text_bytes, size_t 
 
 /* Removes everything in a directory, and the directory. */
 void bench_remove_tree(const char *path);
+
+/* The space that a directory takes, as du counts it. Returns false, with errno, if it could not count every file. */
+bool bench_disk_bytes(const char *path, uint64_t *bytes);
 
 /* Of up to BENCH_RUNS_MAX values; the lowest and the highest, too, unless NULL. */
 double bench_median(const double *values, unsigned count, double *low, double *high);

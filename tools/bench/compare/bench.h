@@ -50,10 +50,8 @@ struct bench_options {
     uint64_t batch_entries;
     struct walrus_sync_policy policies[4];
     unsigned policy_count;
-    const char *dir;
-    const char *csv_path;
-    const char *plot_path; /* NULL: no picture */
-    const char *backend;   /* NULL: as the environment says */
+    struct bench_shared shared;
+    const char *backend; /* NULL: as the environment says */
     bool mark_given;
     uint64_t mark_bytes; /* struct walrus_options, if given */
     bool journal_given;
@@ -61,7 +59,6 @@ struct bench_options {
     enum bench_peer peer;
     unsigned peers; /* bench peers: a bit for each enum peer */
     unsigned runs;
-    uint64_t touch_bytes; /* of memory, before each run */
     bool live;
     const char *jobs; /* the lines that fill a queue, over and over; see jobs.h */
     size_t jobs_bytes;
@@ -229,6 +226,8 @@ int bench_cursors_open(struct bench *bench);
 
 /* Closes them, all of them whatever fails. */
 int bench_cursors_close(struct bench *bench);
+/* Closes them, and then the log. */
+int bench_close_all(struct bench *bench);
 /* Every entry is there, whole, once, and each writer's in order. */
 int bench_log_verify(struct bench *bench);
 

@@ -150,3 +150,11 @@ int bench_cursors_close(struct bench *bench)
     }
     return status;
 }
+
+int bench_close_all(struct bench *bench)
+{
+    int status = bench_cursors_close(bench);
+    int closed = bench_log_close(bench);
+
+    return status != CLI_OK ? status : closed;
+}

@@ -72,56 +72,35 @@ static void watch(struct bench *bench, const struct bench_scenario *scenario, st
     bool running = true;
 
     while (running) {
-        struct timespec until;
-        uint64_t now_ns;
+        uint64_t entries;
+        uint64_t bytes;
 
-        clock_gettime(CLOCK_REALTIME, &until);
-        until.tv_nsec += 10000000;
-        if (until.tv_nsec >= 1000000000) {
-            until.tv_nsec -= 1000000000;
-            until.tv_sec++;
-        }
         pthread_mutex_lock(&start->mutex);
         if (start->running > 0)
-            pthread_cond_timedwait(&start->ended, &start->mutex, &until);
+            wait_ms(&start->ended, &start->mutex, 10);
         running = start->running > 0;
         pthread_mutex_unlock(&start->mutex);
-        now_ns = monotonic_ns();
+        uint64_t now_ns = monotonic_ns();
         if (now_ns - begin_ns >= scenario->duration_ns || cli_stop_signal() != 0)
             atomic_store(&bench->stop, true);
+        sum(bench, &entries, &bytes);
         if (bench->plot != NULL && now_ns - sample_ns >= BENCH_PLOT_SAMPLE_NS) {
-            uint64_t entries;
-            uint64_t bytes;
-
-            sum(bench, &entries, &bytes);
             bench_plot_sample(bench, (unsigned)(start->side - scenario->sides), (double)(now_ns - begin_ns) / 1e9,
                               (double)(entries - sample_entries) / ((double)(now_ns - sample_ns) / 1e9));
             sample_ns = now_ns;
             sample_entries = entries;
         }
         if (bench->live != NULL && now_ns - live_ns >= LIVE_SAMPLE_NS) {
-            uint64_t entries;
-            uint64_t bytes;
-
-            sum(bench, &entries, &bytes);
             live_add(bench->live, scenario->name, start->side->name,
                      (double)(entries - live_entries) / ((double)(now_ns - live_ns) / 1e9));
             live_ns = now_ns;
             live_entries = entries;
         }
         if (scenario->tick != NULL && now_ns - tick_ns >= BENCH_TICK_NS) {
-            uint64_t entries;
-            uint64_t bytes;
-
             tick_ns += BENCH_TICK_NS;
-            sum(bench, &entries, &bytes);
             scenario->tick(bench, (double)(tick_ns - begin_ns) / 1e9, entries, bytes);
         }
         if (recorded && (now_ns - row_ns >= 1000000000u || !running)) {
-            uint64_t entries;
-            uint64_t bytes;
-
-            sum(bench, &entries, &bytes);
             bench_csv_row(bench, scenario->name, (double)(now_ns - begin_ns) / 1e9, (double)(now_ns - row_ns) / 1e9,
                           entries, bytes, entries_before, bytes_before);
             row_ns = now_ns;
@@ -193,7 +172,7 @@ static int run_side(struct bench *bench, struct bench_scenario *scenario, struct
     int status = side->prepare(bench);
 
     if (status == CLI_OK)
-        status = bench_touch_memory(bench->cli, bench->options->touch_bytes);
+        status = bench_touch_memory(bench->cli, bench->options->shared.touch_bytes);
     if (status != CLI_OK)
         return status;
     status = bench_work(bench, scenario, side, &elapsed_s);

@@ -164,7 +164,7 @@ static void write_scaling(FILE *script, const struct bench_plot *plot)
 }
 
 /* Sides that differ by much in few numbers: bars say more than lines. */
-static int draw_peers(struct bench *bench, const char *path)
+static int draw_peers(struct bench *bench)
 {
     const struct bench_plot *plot = bench->plot;
     struct bars bars = {0};
@@ -174,20 +174,20 @@ static int draw_peers(struct bench *bench, const char *path)
 
         bars_add(&bars, line->heading, line->side, "entries per second", line->rate, line->rate_low, line->rate_high);
     }
-    return bars_end(bench->cli, CLI_OK, NULL, path,
+    return bars_end(bench->cli, CLI_OK, &(struct bench_shared){.plot_path = bench->options->shared.plot_path},
                     "Appends per second: walrus with retention=all, and other logs (longer is better)", &bars);
 }
 
 int bench_plot_draw(struct bench *bench)
 {
     struct bench_plot *plot = bench->plot;
-    const char *path = bench->options->plot_path;
+    const char *path = bench->options->shared.plot_path;
     bool scales = bench->options->threads_count > 1;
 
     if (plot == NULL || plot->line_count == 0)
         return CLI_OK;
     if (bench->options->kind == BENCH_PEERS)
-        return draw_peers(bench, path);
+        return draw_peers(bench);
     FILE *script = gnuplot_begin(bench->cli, path, 900, scales ? 1050 : 700);
     if (script == NULL)
         return CLI_UNAVAILABLE;

@@ -219,35 +219,30 @@ static int run_phases(struct bench *bench)
         {"read one, at-least-once:1000", 0, &relaxed, 15, "pread per entry", bench_peer_pread_one},
         {"read one, strict", 0, &strict, 0, "64-byte overwrite + fdatasync", bench_peer_checkpoint},
     };
-    struct bench_scenario *scenario = calloc(1, sizeof(*scenario));
     int status = CLI_OK;
 
-    if (scenario == NULL)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
     for (size_t i = 0; status == CLI_OK && i < sizeof(phases) / sizeof(phases[0]); i++) {
         const struct phase *phase = &phases[i];
+        struct bench_scenario scenario = {.name = phase->name,
+                                          .latency_of = "call",
+                                          .sample_mask = phase->sample_mask,
+                                          .duration_ns = bench->options->read_duration_ns,
+                                          .side_count = 2};
 
-        memset(scenario, 0, sizeof(*scenario));
-        scenario->name = phase->name;
-        scenario->latency_of = "call";
-        scenario->sample_mask = phase->sample_mask;
-        scenario->duration_ns = bench->options->read_duration_ns;
-        scenario->side_count = 2;
         bench->read_bytes = phase->read_bytes;
         if (phase->consistency != NULL)
             bench->consistency = *phase->consistency;
-        scenario->sides[0] =
+        scenario.sides[0] =
             phase->consistency == NULL
                 ? (struct bench_side){.name = "walrus read_stream", .prepare = prepare_nothing, .work = replay}
                 : (struct bench_side){.name = "walrus cursor_read",
                                       .prepare = bench_cursors_open,
                                       .work = consume,
                                       .finish = bench_cursors_close};
-        scenario->sides[1] =
+        scenario.sides[1] =
             (struct bench_side){.name = phase->peer_name, .prepare = bench_files_make_prewritten, .work = phase->peer};
-        status = bench_scenario_run(bench, scenario);
+        status = bench_scenario_run(bench, &scenario);
     }
-    free(scenario);
     return status;
 }
 
@@ -269,10 +264,8 @@ static int prepare_log(struct bench *bench, bool frees)
         status = cli_fail(bench->cli, &error, NULL);
     if (status == CLI_OK)
         status = bench_cursors_open(bench);
-    if (status != CLI_OK) {
-        (void)bench_cursors_close(bench);
-        (void)bench_log_close(bench);
-    }
+    if (status != CLI_OK)
+        (void)bench_close_all(bench);
     return status;
 }
 
@@ -286,35 +279,22 @@ static int prepare_keeping(struct bench *bench)
     return prepare_log(bench, false);
 }
 
-static int finish_log(struct bench *bench)
-{
-    int status = bench_cursors_close(bench);
-    int closed = bench_log_close(bench);
-
-    return status != CLI_OK ? status : closed;
-}
-
 static int run_freeing(struct bench *bench, const char *name, size_t read_bytes,
                        const struct walrus_consistency *consistency)
 {
-    struct bench_scenario *scenario = calloc(1, sizeof(*scenario));
+    struct bench_scenario scenario = {.name = name,
+                                      .latency_of = "call",
+                                      .sample_mask = read_bytes == 0 ? 15 : 0,
+                                      .duration_ns = bench->options->read_duration_ns,
+                                      .side_count = 2};
 
-    if (scenario == NULL)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
-    scenario->name = name;
-    scenario->latency_of = "call";
-    scenario->sample_mask = read_bytes == 0 ? 15 : 0;
-    scenario->duration_ns = bench->options->read_duration_ns;
-    scenario->side_count = 2;
-    scenario->sides[0] = (struct bench_side){
-        .name = "walrus, default retention", .prepare = prepare_freeing, .work = consume, .finish = finish_log};
-    scenario->sides[1] = (struct bench_side){
-        .name = "walrus, retention=all", .prepare = prepare_keeping, .work = consume, .finish = finish_log};
+    scenario.sides[0] = (struct bench_side){
+        .name = "walrus, default retention", .prepare = prepare_freeing, .work = consume, .finish = bench_close_all};
+    scenario.sides[1] = (struct bench_side){
+        .name = "walrus, retention=all", .prepare = prepare_keeping, .work = consume, .finish = bench_close_all};
     bench->read_bytes = read_bytes;
     bench->consistency = *consistency;
-    int status = bench_scenario_run(bench, scenario);
-    free(scenario);
-    return status;
+    return bench_scenario_run(bench, &scenario);
 }
 
 int bench_reads(struct bench *bench)

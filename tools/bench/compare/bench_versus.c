@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
+#include <sys/stat.h>
 
 #include "service/base/clock.h"
 #include "tools/bench/compare/peers.h"
@@ -13,14 +13,62 @@ const char *const peer_names[PEER_COUNT] = {"rocksdb", "redis", "nats"};
 const char *const peer_packages[PEER_COUNT] = {"librocksdb-dev", "redis-server", "nats-server"};
 
 static const struct {
-    bool (*is_there)(void);
     struct bench_side (*side)(const struct bench *bench, bool many);
     bool syncs; /* it can make each append durable */
 } kinds[PEER_COUNT] = {
-    [PEER_ROCKSDB] = {peer_rocksdb_is_there, peer_rocksdb_side, true},
-    [PEER_REDIS] = {peer_redis_is_there, peer_redis_side, true},
-    [PEER_NATS] = {peer_nats_is_there, peer_nats_side, false},
+    [PEER_ROCKSDB] = {peer_rocksdb_side, true},
+    [PEER_REDIS] = {peer_redis_side, true},
+    [PEER_NATS] = {peer_nats_side, false},
 };
+
+static pid_t server; /* the peer that is being measured, if it is a server */
+
+bool peer_is_there(enum peer peer)
+{
+    char path[BENCH_PATH_BYTES];
+
+    return peer == PEER_ROCKSDB ? peer_rocksdb_is_there() : wire_find_program(peer_packages[peer], path, sizeof(path));
+}
+
+void peer_directory(const struct bench *bench, enum peer peer, char dir[PEER_PATH_BYTES])
+{
+    snprintf(dir, PEER_PATH_BYTES, "%s/%s", bench->dir, peer_names[peer]);
+}
+
+int peer_server_start(struct bench *bench, enum peer peer, const char *dir, char *const argv[])
+{
+    char log_path[PEER_PATH_BYTES + 16];
+
+    if (!wire_find_program(peer_packages[peer], argv[0], BENCH_PATH_BYTES))
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot find %s any more; was it removed?", peer_packages[peer]);
+    if (mkdir(dir, 0700) != 0)
+        return cli_error(bench->cli, CLI_IO, "cannot write %s: %s", dir, strerror(errno));
+    snprintf(log_path, sizeof(log_path), "%s/log", dir);
+    int error = wire_start_daemon(argv, log_path, &server);
+    if (error != 0)
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start %s: %s", argv[0], strerror(error));
+    return CLI_OK;
+}
+
+bool peer_server_has_ended(void)
+{
+    return wire_has_ended(server);
+}
+
+int peer_server_end(struct bench *bench, enum peer peer, int status)
+{
+    char dir[PEER_PATH_BYTES];
+
+    for (unsigned i = 0; i < bench->threads; i++) {
+        wire_close(bench->loads[i].wire);
+        bench->loads[i].wire = NULL;
+    }
+    wire_stop(server);
+    server = 0;
+    peer_directory(bench, peer, dir);
+    bench_remove_tree(dir);
+    return status;
+}
 
 uint64_t peer_acknowledged(const struct bench *bench)
 {
@@ -84,16 +132,15 @@ int peer_exchange(struct bench_load *load, uint64_t window, const struct peer_pr
     return CLI_OK;
 }
 
-void peer_note_version(const struct bench *bench, enum peer server)
+void peer_note_version(const struct bench *bench, enum peer peer)
 {
     char program[BENCH_PATH_BYTES];
     char path[BENCH_PATH_BYTES + 16];
     char version[256];
-    pid_t pid;
 
     snprintf(path, sizeof(path), "%s/version", bench->dir);
-    if (!wire_find_program(peer_packages[server], program, sizeof(program)) ||
-        wire_start((char *[]){program, "--version", NULL}, path, &pid) != 0 || waitpid(pid, NULL, 0) < 0)
+    if (!wire_find_program(peer_packages[peer], program, sizeof(program)) ||
+        wire_run((char *[]){program, "--version", NULL}, path) < 0)
         return;
     FILE *output = fopen(path, "re");
     if (output == NULL)
@@ -105,20 +152,17 @@ void peer_note_version(const struct bench *bench, enum peer server)
 
 int bench_peers_look(struct bench *bench)
 {
-    unsigned there = 0;
-
     for (unsigned i = 0; i < PEER_COUNT; i++) {
         if ((bench->options->peers & 1u << i) == 0)
             continue;
-        if (kinds[i].is_there()) {
+        if (peer_is_there(i)) {
             bench->peers_there |= 1u << i;
-            there++;
         } else {
             cli_note(bench->cli, "%s is not installed (apt-get install %s); skipping it", peer_names[i],
                      peer_packages[i]);
         }
     }
-    if (there > 0)
+    if (bench->peers_there != 0)
         return CLI_OK;
     return cli_error(bench->cli, CLI_UNAVAILABLE, "nothing to measure against; install at least one of the other logs");
 }
@@ -126,28 +170,22 @@ int bench_peers_look(struct bench *bench)
 static int run_scenario(struct bench *bench, bool many)
 {
     bool synced = bench->sync.mode == WALRUS_SYNC_EACH;
-    struct bench_scenario *scenario = calloc(1, sizeof(*scenario));
     char name[64];
-    int status = CLI_OK;
 
-    if (scenario == NULL)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
     snprintf(name, sizeof(name), "peers, %" PRIu64 " at a time", bench->options->batch_entries);
-    scenario->name = many ? name : "peers, one at a time";
-    scenario->latency_of = many ? "batch, pipeline or window" : "entry";
-    scenario->sample_mask = synced ? 0 : 15;
-    scenario->duration_ns = bench->options->write_duration_ns;
-    scenario->sides[scenario->side_count++] = many ? bench_side_batches() : bench_side_append("walrus append");
+    struct bench_scenario scenario = {.name = many ? name : "peers, one at a time",
+                                      .latency_of = many ? "batch, pipeline or window" : "entry",
+                                      .sample_mask = synced ? 0 : 15,
+                                      .duration_ns = bench->options->write_duration_ns};
+    scenario.sides[scenario.side_count++] = many ? bench_side_batches() : bench_side_append("walrus append");
     for (unsigned i = 0; i < PEER_COUNT; i++) {
         if ((bench->peers_there & 1u << i) != 0 && (!synced || kinds[i].syncs))
-            scenario->sides[scenario->side_count++] = kinds[i].side(bench, many);
+            scenario.sides[scenario.side_count++] = kinds[i].side(bench, many);
     }
-    if (scenario->side_count > 1)
-        status = bench_scenario_run(bench, scenario);
-    else
-        cli_note(bench->cli, "skipping --fsync=each: none of the peers syncs before it acknowledges");
-    free(scenario);
-    return status;
+    if (scenario.side_count > 1)
+        return bench_scenario_run(bench, &scenario);
+    cli_note(bench->cli, "skipping --fsync=each: none of the peers syncs before it acknowledges");
+    return CLI_OK;
 }
 
 int bench_versus(struct bench *bench)

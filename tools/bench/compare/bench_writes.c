@@ -158,54 +158,40 @@ static void add_synced_peers(struct bench_scenario *scenario, enum bench_peer pe
 int bench_writes(struct bench *bench)
 {
     bool synced = bench->sync.mode == WALRUS_SYNC_EACH;
-    struct bench_scenario *scenario = calloc(1, sizeof(*scenario));
+    struct bench_scenario scenario = {.name = "writes",
+                                      .latency_of = "entry",
+                                      .sample_mask = synced ? 0 : 15, /* a clock call costs a tenth of an append */
+                                      .duration_ns = bench->options->write_duration_ns,
+                                      .side_count = 1};
     struct walrus_options options;
-    int status;
+    int status = bench_log_options(bench, &options);
 
-    if (scenario == NULL)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
-    status = bench_log_options(bench, &options);
-    if (status != CLI_OK) {
-        free(scenario);
+    if (status != CLI_OK)
         return status;
-    }
-    scenario->name = "writes";
-    scenario->latency_of = "entry";
-    scenario->sample_mask = synced ? 0 : 15; /* a clock call costs a tenth of an append */
-    scenario->duration_ns = bench->options->write_duration_ns;
-    scenario->side_count = 1;
-    scenario->sides[0] =
+    scenario.sides[0] =
         bench_side_append(options.backend == WALRUS_BACKEND_MMAP ? "walrus append, mmap" : "walrus append");
     if (synced)
-        add_synced_peers(scenario, bench->options->peer);
+        add_synced_peers(&scenario, bench->options->peer);
     else
-        add_unsynced_peers(scenario, options.backend == WALRUS_BACKEND_MMAP);
-    status = bench_scenario_run(bench, scenario);
-    free(scenario);
-    return status;
+        add_unsynced_peers(&scenario, options.backend == WALRUS_BACKEND_MMAP);
+    return bench_scenario_run(bench, &scenario);
 }
 
 int bench_batch(struct bench *bench)
 {
-    struct bench_scenario *scenario = calloc(1, sizeof(*scenario));
     char name[64];
-    int status;
+    struct bench_scenario scenario = {.name = name,
+                                      .latency_of = "batch (256 KiB for the staged loop, one entry for single appends)",
+                                      .sample_mask = bench->sync.mode == WALRUS_SYNC_EACH ? 0 : 15,
+                                      .duration_ns = bench->options->write_duration_ns,
+                                      .side_count = 3};
 
-    if (scenario == NULL)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
     snprintf(name, sizeof(name), "batch of %llu", (unsigned long long)bench->options->batch_entries);
-    scenario->name = name;
-    scenario->latency_of = "batch (256 KiB for the staged loop, one entry for single appends)";
-    scenario->sample_mask = bench->sync.mode == WALRUS_SYNC_EACH ? 0 : 15;
-    scenario->duration_ns = bench->options->write_duration_ns;
-    scenario->side_count = 3;
-    scenario->sides[0] = bench_side_batches();
-    scenario->sides[1] = (struct bench_side){.name = "staged 256 KiB, one pwrite",
-                                             .prepare = bench_files_prepare,
-                                             .work = bench_peer_staged,
-                                             .finish = bench_files_finish};
-    scenario->sides[2] = bench_side_append("walrus append, one by one");
-    status = bench_scenario_run(bench, scenario);
-    free(scenario);
-    return status;
+    scenario.sides[0] = bench_side_batches();
+    scenario.sides[1] = (struct bench_side){.name = "staged 256 KiB, one pwrite",
+                                            .prepare = bench_files_prepare,
+                                            .work = bench_peer_staged,
+                                            .finish = bench_files_finish};
+    scenario.sides[2] = bench_side_append("walrus append, one by one");
+    return bench_scenario_run(bench, &scenario);
 }

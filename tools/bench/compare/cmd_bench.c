@@ -8,7 +8,6 @@
 #include "tools/cmd/commands.h"
 #include "tools/bench/compare/bench.h"
 #include "tools/bench/compare/bench_plot.h"
-#include "tools/bench/common/gnuplot.h"
 #include "tools/bench/common/live.h"
 #include "tools/bench/compare/peers.h"
 
@@ -158,8 +157,6 @@ static bool parse_value(int key, const char *text, struct arguments *arguments)
         return cli_parse_bytes(text, &options->journal_bytes);
     case KEY_PEER:
         return options->kind == BENCH_PEERS ? parse_peers(text, &options->peers) : parse_peer(text, &options->peer);
-    case BENCH_KEY_TOUCH:
-        return cli_parse_bytes(text, &options->touch_bytes);
     case KEY_RUNS:
         options->runs = cli_parse_u64(text, &number) && number <= BENCH_RUNS_MAX ? (unsigned)number : 0;
         return options->runs > 0;
@@ -173,38 +170,16 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     struct arguments *arguments = state->input;
 
     switch (key) {
-    case BENCH_KEY_DIR:
-        arguments->options.dir = argument;
-        return 0;
-    case BENCH_KEY_PLOT:
-        gnuplot_require(state);
-        arguments->options.plot_path = argument;
-        return 0;
-    case BENCH_KEY_CSV:
-        arguments->options.csv_path = argument;
-        return 0;
     case BENCH_KEY_LIVE:
         arguments->options.live = true;
         return 0;
     case 't':
-    case KEY_TOPICS:
-    case KEY_DURATION:
-    case KEY_ENTRIES:
-    case KEY_MIN_SIZE:
-    case KEY_MAX_SIZE:
-    case KEY_BATCH:
-    case KEY_FSYNC:
-    case KEY_PEER:
-    case KEY_RUNS:
-    case KEY_BACKEND:
-    case KEY_MARK:
-    case KEY_JOURNAL:
-    case BENCH_KEY_TOUCH:
+    case KEY_TOPICS ... KEY_JOURNAL:
         if (!parse_value(key, argument, arguments))
             bench_reject(state, key, argument);
         return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return bench_parse_shared(key, argument, state, &arguments->options.shared);
     }
 }
 
@@ -260,14 +235,14 @@ static int run_one(struct bench *bench, unsigned threads, const struct walrus_sy
 static int run(struct bench *bench)
 {
     const struct bench_options *options = bench->options;
-    int status = bench_directory_make(bench->cli, options->dir, bench->dir);
+    int status = bench_directory_make(bench->cli, options->shared.dir, bench->dir);
 
     if (status != CLI_OK)
         return status;
-    if (options->csv_path != NULL) {
-        bench->csv = fopen(options->csv_path, "we");
+    if (options->shared.csv_path != NULL) {
+        bench->csv = fopen(options->shared.csv_path, "we");
         if (bench->csv == NULL)
-            status = cli_error(bench->cli, CLI_IO, "cannot write %s: %s", options->csv_path, strerror(errno));
+            status = cli_error(bench->cli, CLI_IO, "cannot write %s: %s", options->shared.csv_path, strerror(errno));
         bench_csv_header(bench);
     }
     if (options->live && status == CLI_OK)
@@ -281,7 +256,7 @@ static int run(struct bench *bench)
         status = bench_plot_draw(bench);
     bench_plot_free(bench);
     if (bench->csv != NULL && fclose(bench->csv) != 0)
-        status = cli_error(bench->cli, CLI_IO, "cannot write %s: %s", options->csv_path, strerror(errno));
+        status = cli_error(bench->cli, CLI_IO, "cannot write %s: %s", options->shared.csv_path, strerror(errno));
     bench_remove_tree(bench->dir);
     return status;
 }
@@ -324,7 +299,7 @@ static int run_bench(struct cli *cli, enum bench_kind kind, int argc, char **arg
     cli_catch_signals();
     bench.cli = cli;
     bench.options = &arguments.options;
-    bench.plot = arguments.options.plot_path != NULL ? &plot : NULL;
+    bench.plot = arguments.options.shared.plot_path != NULL ? &plot : NULL;
     if (kind == BENCH_PEERS)
         status = bench_peers_look(&bench);
     return status == CLI_OK ? run(&bench) : status;

@@ -7,7 +7,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "tools/bench/compare/jobs.h"
@@ -16,15 +15,6 @@
 
 #define SUBJECT_BYTES 256
 #define FILL_JOBS 1000U /* in flight */
-
-static pid_t server;
-
-bool peer_nats_is_there(void)
-{
-    char path[BENCH_PATH_BYTES];
-
-    return wire_find_program("nats-server", path, sizeof(path));
-}
 
 /* ---- its protocol ------------------------------------------------------------------------------------------------ */
 
@@ -88,11 +78,6 @@ json_t *peer_nats_ask(struct wire *wire, unsigned reply_to, const char *subject,
 
 /* ---- its life ---------------------------------------------------------------------------------------------------- */
 
-static void directory(const struct bench *bench, char *path, size_t size)
-{
-    snprintf(path, size, "%s/nats", bench->dir);
-}
-
 /* The server writes where it listens into NAME.ports: {"nats":["nats://127.0.0.1:4711"]}. 0: not yet. */
 static uint16_t read_port(const char *dir)
 {
@@ -125,25 +110,11 @@ static uint16_t wait_for_port(const char *dir)
     for (unsigned waited = 0; waited < WIRE_START_MS; waited++) {
         uint16_t port = read_port(dir);
 
-        if (port != 0 || wire_has_ended(server) || cli_stop_signal() != 0)
+        if (port != 0 || peer_server_has_ended() || cli_stop_signal() != 0)
             return port;
         usleep(1000);
     }
     return 0;
-}
-
-static void clean_up(struct bench *bench)
-{
-    char path[BENCH_PATH_BYTES + 16];
-
-    for (unsigned i = 0; i < bench->threads; i++) {
-        wire_close(bench->loads[i].wire);
-        bench->loads[i].wire = NULL;
-    }
-    wire_stop(server);
-    server = 0;
-    directory(bench, path, sizeof(path));
-    bench_remove_tree(path);
 }
 
 struct wire *peer_nats_connect(uint16_t port, unsigned inbox)
@@ -185,44 +156,24 @@ static int make_stream(struct bench *bench, unsigned topic)
     return CLI_OK;
 }
 
-static int start(struct bench *bench, const char *dir)
+static int prepare(struct bench *bench)
 {
+    char dir[PEER_PATH_BYTES];
     char program[BENCH_PATH_BYTES];
-    char log_path[BENCH_PATH_BYTES + 32];
     char store[BENCH_PATH_BYTES + 32];
-    char *argv[] = {program, "-a", "127.0.0.1", "-p", "-1", "-js", "-sd", store, "--ports_file_dir", (char *)dir, NULL};
-    int status = CLI_OK;
-    uint16_t port;
+    char *argv[] = {program, "-a", "127.0.0.1", "-p", "-1", "-js", "-sd", store, "--ports_file_dir", dir, NULL};
 
-    if (!wire_find_program("nats-server", program, sizeof(program)))
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot find nats-server any more; was it removed?");
-    if (mkdir(dir, 0700) != 0)
-        return cli_error(bench->cli, CLI_IO, "cannot write %s: %s", dir, strerror(errno));
+    peer_directory(bench, PEER_NATS, dir);
     snprintf(store, sizeof(store), "%s/store", dir);
-    snprintf(log_path, sizeof(log_path), "%s/log", dir);
-    int error = wire_start_daemon(argv, log_path, &server);
-    if (error != 0)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start %s: %s", program, strerror(error));
-    port = wait_for_port(dir);
-    if (port == 0)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "%s did not start", program);
+    int status = peer_server_start(bench, PEER_NATS, dir, argv);
+    uint16_t port = status == CLI_OK ? wait_for_port(dir) : 0;
+    if (status == CLI_OK && port == 0)
+        status = cli_error(bench->cli, CLI_UNAVAILABLE, "%s did not start", program);
     for (unsigned i = 0; status == CLI_OK && i < bench->threads; i++)
         status = greet(bench, &bench->loads[i], port);
     for (unsigned i = 0; status == CLI_OK && i < bench->topic_count; i++)
         status = make_stream(bench, i);
-    return status;
-}
-
-static int prepare(struct bench *bench)
-{
-    char path[BENCH_PATH_BYTES + 16];
-    int status;
-
-    directory(bench, path, sizeof(path));
-    status = start(bench, path);
-    if (status != CLI_OK)
-        clean_up(bench);
-    return status;
+    return status == CLI_OK ? CLI_OK : peer_server_end(bench, PEER_NATS, status);
 }
 
 static int finish(struct bench *bench)
@@ -242,8 +193,7 @@ static int finish(struct bench *bench)
         held += (uint64_t)json_integer_value(json_object_get(json_object_get(info, "state"), "messages"));
         json_decref(info);
     }
-    clean_up(bench);
-    return status == CLI_OK ? peer_check_count(bench, "NATS", held) : status;
+    return peer_server_end(bench, PEER_NATS, status == CLI_OK ? peer_check_count(bench, "NATS", held) : status);
 }
 
 /* ---- the work ---------------------------------------------------------------------------------------------------- */
@@ -331,7 +281,7 @@ static int prepare_jobs(struct bench *bench)
 
     if (wrong != NULL) {
         status = cli_error(bench->cli, CLI_IO, "cannot fill the stream of NATS: %s", wrong);
-        clean_up(bench);
+        (void)peer_server_end(bench, PEER_NATS, status);
     }
     return status;
 }
@@ -343,7 +293,7 @@ static int prepare_jobs(struct bench *bench)
 static int take_and_acknowledge(struct bench_load *load, uint64_t *bytes)
 {
     struct wire *wire = load->wire;
-    unsigned messages = wire->put_used > 0 ? 2 : 1;
+    unsigned messages = wire->put.length > 0 ? 2 : 1;
     char ack_subject[SUBJECT_BYTES] = "";
     char answer[PEER_ANSWER_BYTES];
 
@@ -368,7 +318,7 @@ static int run_worker(struct bench_load *load)
     char answer[PEER_ANSWER_BYTES];
     int status = jobs_work(load, take_and_acknowledge, NULL);
 
-    if (status != CLI_OK || load->wire->put_used == 0)
+    if (status != CLI_OK || load->wire->put.length == 0)
         return status;
     if (!wire_send(load->wire)) /* the acknowledgement of the last job */
         return bench_system_error(load, "cannot acknowledge a job to NATS");
@@ -381,7 +331,7 @@ static int finish_jobs(struct bench *bench)
     char answer[PEER_ANSWER_BYTES];
     json_t *info = peer_nats_ask(bench->loads[0].wire, 0, "CONSUMER.INFO.topic-0.workers", "", answer);
 
-    clean_up(bench);
+    (void)peer_server_end(bench, PEER_NATS, CLI_OK);
     if (info == NULL)
         return cli_error(bench->cli, CLI_IO, "nats-server did not report on its consumer: %s", answer);
     json_int_t unfinished = json_integer_value(json_object_get(info, "num_pending")) +

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "tools/bench/compare/jobs.h"
@@ -14,15 +13,6 @@
 
 #define FILL_JOBS 1000U /* in flight while the queue is filled */
 #define RESULTS_TOPIC 1U /* the jobs are in topic 0 */
-
-static pid_t server;
-
-bool peer_redis_is_there(void)
-{
-    char path[BENCH_PATH_BYTES];
-
-    return wire_find_program("redis-server", path, sizeof(path));
-}
 
 /* ---- its protocol ------------------------------------------------------------------------------------------------ */
 
@@ -58,11 +48,6 @@ static const char *take_id(struct bench_load *load, char *answer)
 
 /* ---- its life ---------------------------------------------------------------------------------------------------- */
 
-static void directory(const struct bench *bench, char *path, size_t size)
-{
-    snprintf(path, size, "%s/redis", bench->dir);
-}
-
 static struct wire *connect_when_up(const char *socket)
 {
     struct wire *wire = NULL;
@@ -75,32 +60,18 @@ static struct wire *connect_when_up(const char *socket)
             (line = wire_line(wire)) != NULL && strcmp(line, "+PONG") == 0)
             return wire;
         wire_close(wire);
-        if (wire_has_ended(server) || cli_stop_signal() != 0)
+        if (peer_server_has_ended() || cli_stop_signal() != 0)
             break;
         usleep(1000);
     }
     return NULL;
 }
 
-static void clean_up(struct bench *bench)
+static int prepare(struct bench *bench)
 {
-    char path[BENCH_PATH_BYTES + 16];
-
-    for (unsigned i = 0; i < bench->threads; i++) {
-        wire_close(bench->loads[i].wire);
-        bench->loads[i].wire = NULL;
-    }
-    wire_stop(server);
-    server = 0;
-    directory(bench, path, sizeof(path));
-    bench_remove_tree(path);
-}
-
-static int start(struct bench *bench, const char *dir)
-{
+    char dir[PEER_PATH_BYTES];
     char program[BENCH_PATH_BYTES];
     char socket[64];
-    char log_path[BENCH_PATH_BYTES + 32];
     const char *fsync = bench->sync.mode == WALRUS_SYNC_EACH ? "always" : "everysec";
     /* No copy of the whole in between, neither as a snapshot nor as a shorter append-only file. */
     char *argv[] = {program,
@@ -109,7 +80,7 @@ static int start(struct bench *bench, const char *dir)
                     "--unixsocket",
                     "socket", /* Redis changes to --dir first */
                     "--dir",
-                    (char *)dir,
+                    dir,
                     "--save",
                     "",
                     "--appendonly",
@@ -122,14 +93,10 @@ static int start(struct bench *bench, const char *dir)
                     "no",
                     NULL};
 
-    if (!wire_find_program("redis-server", program, sizeof(program)))
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot find redis-server any more; was it removed?");
-    if (mkdir(dir, 0700) != 0)
-        return cli_error(bench->cli, CLI_IO, "cannot write %s: %s", dir, strerror(errno));
-    snprintf(log_path, sizeof(log_path), "%s/log", dir);
-    int error = wire_start_daemon(argv, log_path, &server);
-    if (error != 0)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start %s: %s", program, strerror(error));
+    peer_directory(bench, PEER_REDIS, dir);
+    int status = peer_server_start(bench, PEER_REDIS, dir, argv);
+    if (status != CLI_OK)
+        return peer_server_end(bench, PEER_REDIS, status);
     /* A socket's address has room for 107 bytes, which the path of the directory may exceed. */
     int dir_fd = open(dir, O_PATH | O_CLOEXEC);
     bool connected = dir_fd >= 0;
@@ -140,19 +107,9 @@ static int start(struct bench *bench, const char *dir)
     }
     if (dir_fd >= 0)
         close(dir_fd);
-    return connected ? CLI_OK : cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not answer on %s/socket", program, dir);
-}
-
-static int prepare(struct bench *bench)
-{
-    char path[BENCH_PATH_BYTES + 16];
-    int status;
-
-    directory(bench, path, sizeof(path));
-    status = start(bench, path);
-    if (status != CLI_OK)
-        clean_up(bench);
-    return status;
+    if (!connected)
+        status = cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not answer on %s/socket", program, dir);
+    return connected ? CLI_OK : peer_server_end(bench, PEER_REDIS, status);
 }
 
 /* The streams from `first` on must hold what was acknowledged. */
@@ -176,8 +133,7 @@ static int finish_from(struct bench *bench, unsigned first)
         else
             held += entries;
     }
-    clean_up(bench);
-    return status == CLI_OK ? peer_check_count(bench, "Redis", held) : status;
+    return peer_server_end(bench, PEER_REDIS, status == CLI_OK ? peer_check_count(bench, "Redis", held) : status);
 }
 
 static int finish(struct bench *bench)
@@ -256,7 +212,7 @@ static int prepare_jobs(struct bench *bench)
     jobs_begin_live(bench);
     if (wrong != NULL) {
         status = cli_error(bench->cli, CLI_IO, "cannot fill the stream of Redis: %s", wrong);
-        clean_up(bench);
+        (void)peer_server_end(bench, PEER_REDIS, status);
     }
     return status;
 }
@@ -310,7 +266,7 @@ static int take_and_acknowledge(struct bench_load *load, uint64_t *bytes)
 {
     enum { ID_LINE = 8, LENGTH_LINE = 12 };
     struct wire *wire = load->wire;
-    bool has_answer = wire->put_used > 0;
+    bool has_answer = wire->put.length > 0;
     const char *line = ask(wire, put_xreadgroup(load));
     char id[48];
     char job[JOB_BYTES_MAX + 2];
@@ -350,7 +306,7 @@ static int run_worker(struct bench_load *load)
     struct wire *wire = load->wire;
     int status = jobs_work(load, take_and_acknowledge, add_job);
 
-    if (status != CLI_OK || wire->put_used == 0)
+    if (status != CLI_OK || wire->put.length == 0)
         return status;
     return take_answer(load, ask(wire, true)); /* of the last job */
 }
@@ -360,8 +316,7 @@ static int finish_jobs(struct bench *bench)
 {
     if (bench->options->has_results)
         return finish_from(bench, RESULTS_TOPIC);
-    clean_up(bench);
-    return CLI_OK;
+    return peer_server_end(bench, PEER_REDIS, CLI_OK);
 }
 
 struct bench_side jobs_redis_side(const struct bench *bench)

@@ -99,11 +99,6 @@ bool peer_rocksdb_is_there(void)
 static rocksdb_t *db;
 static rocksdb_writeoptions_t *write_options;
 
-static void directory(const struct bench *bench, char *path, size_t size)
-{
-    snprintf(path, size, "%s/rocksdb", bench->dir);
-}
-
 /* Frees what the library says; returns an exit code. */
 static int fail(struct bench *bench, char *error)
 {
@@ -123,11 +118,11 @@ static size_t memtable_bytes(const struct bench_options *options)
 
 static int prepare(struct bench *bench)
 {
-    char path[BENCH_PATH_BYTES + 16];
+    char path[PEER_PATH_BYTES];
     rocksdb_options_t *options = api.options_create();
     char *error = NULL;
 
-    directory(bench, path, sizeof(path));
+    peer_directory(bench, PEER_ROCKSDB, path);
     api.options_set_create_if_missing(options, 1);
     api.options_set_write_buffer_size(options, memtable_bytes(bench->options));
     db = api.open(options, path, &error);
@@ -141,7 +136,7 @@ static int prepare(struct bench *bench)
 
 static int finish(struct bench *bench)
 {
-    char path[BENCH_PATH_BYTES + 16];
+    char path[PEER_PATH_BYTES];
     rocksdb_readoptions_t *options = api.readoptions_create();
     rocksdb_iterator_t *iterator = api.create_iterator(db, options);
     uint64_t held = 0;
@@ -152,7 +147,7 @@ static int finish(struct bench *bench)
     api.readoptions_destroy(options);
     api.writeoptions_destroy(write_options);
     api.close(db);
-    directory(bench, path, sizeof(path));
+    peer_directory(bench, PEER_ROCKSDB, path);
     bench_remove_tree(path);
     return peer_check_count(bench, "RocksDB", held);
 }

@@ -13,12 +13,21 @@ enum peer { PEER_ROCKSDB, PEER_REDIS, PEER_NATS, PEER_COUNT };
 extern const char *const peer_names[PEER_COUNT];    /* as --peer has them */
 extern const char *const peer_packages[PEER_COUNT]; /* Debian's */
 
+#define PEER_PATH_BYTES (BENCH_PATH_BYTES + 16)
+
+bool peer_is_there(enum peer peer);
 bool peer_rocksdb_is_there(void);
-bool peer_redis_is_there(void);
-bool peer_nats_is_there(void);
+void peer_directory(const struct bench *bench, enum peer peer, char dir[PEER_PATH_BYTES]);
+
+/* Creates `dir` and starts the server. argv[0] is a buffer of BENCH_PATH_BYTES, which gets the program's path. */
+int peer_server_start(struct bench *bench, enum peer peer, const char *dir, char *const argv[]);
+bool peer_server_has_ended(void);
+
+/* Closes the loads' connections, kills the server and removes its files. Returns `status`. */
+int peer_server_end(struct bench *bench, enum peer peer, int status);
 
 /* Tells the user which version of a server is measured. */
-void peer_note_version(const struct bench *bench, enum peer server);
+void peer_note_version(const struct bench *bench, enum peer peer);
 
 /* bench->sync says whether each append is to be durable; `many`: options->batch_entries at a time. */
 struct bench_side peer_rocksdb_side(const struct bench *bench, bool many);

@@ -74,13 +74,26 @@ int wire_start_daemon(char *const argv[], const char *log_path, pid_t *server)
     return start(argv, log_path, true, server);
 }
 
+int wire_wait(pid_t child)
+{
+    int status = -1;
+
+    while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) {
+    }
+    return status;
+}
+
+int wire_run(char *const argv[], const char *log_path)
+{
+    pid_t child = 0;
+
+    return wire_start(argv, log_path, &child) == 0 ? wire_wait(child) : -1;
+}
+
 void wire_stop(pid_t server)
 {
-    if (server <= 0)
-        return;
     signal_process(server, SIGKILL);
-    while (waitpid(server, NULL, 0) < 0 && errno == EINTR) {
-    }
+    (void)wire_wait(server);
 }
 
 bool wire_has_ended(pid_t server)
@@ -100,8 +113,8 @@ static struct wire *connect_to(int family, const struct sockaddr *address, sockl
 
     if (wire == NULL)
         return NULL;
-    wire->begin = wire->end = wire->put_used = wire->put_room = 0;
-    wire->put = NULL;
+    wire->begin = wire->end = 0;
+    wire->put = (struct buffer){0};
     wire->fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (wire->fd < 0 || connect(wire->fd, address, size) != 0) {
         int error = errno;
@@ -142,24 +155,14 @@ void wire_close(struct wire *wire)
         return;
     if (wire->fd >= 0)
         close(wire->fd);
-    free(wire->put);
+    buffer_free(&wire->put);
     free(wire);
 }
 
 bool wire_queue(struct wire *wire, const void *data, size_t length)
 {
-    if (wire->put_room - wire->put_used < length) {
-        size_t room = (wire->put_used + length) * 2;
-        char *grown = realloc(wire->put, room);
-
-        if (grown == NULL)
-            return false;
-        wire->put = grown;
-        wire->put_room = room;
-    }
-    memcpy(wire->put + wire->put_used, data, length);
-    wire->put_used += length;
-    return true;
+    buffer_append(&wire->put, data, length);
+    return !wire->put.failed;
 }
 
 bool wire_queuef(struct wire *wire, const char *format, ...)
@@ -182,14 +185,14 @@ bool wire_send(struct wire *wire)
 {
     size_t done = 0;
 
-    while (done < wire->put_used) {
-        ssize_t sent = send(wire->fd, wire->put + done, wire->put_used - done, MSG_NOSIGNAL);
+    while (done < wire->put.length) {
+        ssize_t sent = send(wire->fd, wire->put.bytes + done, wire->put.length - done, MSG_NOSIGNAL);
 
         if (sent < 0 && errno != EINTR)
             return false;
         done += sent > 0 ? (size_t)sent : 0;
     }
-    wire->put_used = 0;
+    buffer_clear(&wire->put);
     return true;
 }
 

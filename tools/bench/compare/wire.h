@@ -10,16 +10,16 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "service/base/buffer.h"
+
 #define WIRE_START_MS 10000 /* a server that does not answer by then has failed */
 #define WIRE_ANSWER_S 30    /* nor does a connection wait longer for bytes: EAGAIN */
 
 struct wire {
     int fd;
-    size_t begin;    /* of what has come and is not taken */
-    size_t end;      /* likewise */
-    size_t put_used; /* of what is to be sent */
-    size_t put_room;
-    char *put;
+    size_t begin;      /* of what has come and is not taken */
+    size_t end;        /* likewise */
+    struct buffer put; /* what is to be sent */
     char buffer[65536];
 };
 
@@ -31,6 +31,10 @@ int wire_start(char *const argv[], const char *log_path, pid_t *server);
 
 /* The same in a session of its own. Its share of the processors then does not shrink with each client. */
 int wire_start_daemon(char *const argv[], const char *log_path, pid_t *server);
+
+/* Waits for the end of a child, or starts a program and waits. Both return the status as waitpid() gives it, or -1. */
+int wire_wait(pid_t child);
+int wire_run(char *const argv[], const char *log_path);
 
 /* Kills it and waits for its end: what it holds is thrown away. */
 void wire_stop(pid_t server);

@@ -39,46 +39,29 @@ static void check_arguments(struct kafka_bench *kafka, struct argp_state *state)
                    CONNECTION_PARTITIONS_MAX);
 }
 
-static bool parse_count(const char *text, uint64_t highest, uint64_t *count)
-{
-    return cli_parse_u64(text, count) && *count > 0 && *count <= highest;
-}
-
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct kafka_bench *kafka = state->input;
-    uint64_t runs = 0;
-    bool valid = true;
 
     switch (key) {
     case KEY_RUNS:
-        valid = parse_count(argument, BENCH_RUNS_MAX, &runs);
-        kafka->options.runs = (unsigned)runs;
-        break;
+        kafka->options.runs = (unsigned)bench_count_option(state, key, argument, 1, BENCH_RUNS_MAX);
+        return 0;
     case KEY_ENTRIES:
-        valid = parse_count(argument, INT64_MAX, &kafka->options.entries);
-        break;
+        kafka->options.entries = bench_count_option(state, key, argument, 1, INT64_MAX);
+        return 0;
     case KEY_CONNECTIONS:
-        valid = parse_count(argument, CONNECTIONS_MAX, &kafka->connections);
-        break;
+        kafka->connections = bench_count_option(state, key, argument, 1, CONNECTIONS_MAX);
+        return 0;
     case KEY_PARTITIONS:
-        valid = parse_count(argument, PARTITIONS_MAX, &kafka->partitions);
-        break;
-    case BENCH_KEY_TOUCH:
-        valid = cli_parse_bytes(argument, &kafka->options.touch_bytes);
-        break;
-    case BENCH_KEY_DIR:
-        kafka->options.dir = argument;
-        break;
+        kafka->partitions = bench_count_option(state, key, argument, 1, PARTITIONS_MAX);
+        return 0;
     case ARGP_KEY_END:
         check_arguments(kafka, state);
-        break;
+        return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return bench_parse_shared(key, argument, state, &kafka->options.shared);
     }
-    if (!valid)
-        bench_reject(state, key, argument);
-    return 0;
 }
 
 static int run_rows(struct kafka_bench *kafka)
@@ -113,7 +96,7 @@ static int run_bench_kafka(struct cli *cli, int argc, char **argv)
     if (problem != NULL)
         return cli_error(cli, CLI_UNAVAILABLE, "cannot load librdkafka: %s; install it (apt-get install librdkafka1)",
                          problem);
-    int status = bench_directory_make(cli, kafka.options.dir, kafka.bench.dir);
+    int status = bench_directory_make(cli, kafka.options.shared.dir, kafka.bench.dir);
     if (status != CLI_OK)
         return status;
     unsetenv("WALRUS_INSTANCE_KEY");

@@ -11,7 +11,6 @@
 #include "tools/cli/progress.h"
 #include "tools/bench/common/bars.h"
 #include "tools/bench/common/bench_common.h"
-#include "tools/bench/common/gnuplot.h"
 #include "tools/bench/limits/limits.h"
 
 #define KIB ((size_t)1 << 10)
@@ -55,9 +54,7 @@ const size_t limit_count = sizeof(all_limits) / sizeof(all_limits[0]);
 
 struct limits {
     struct cli *cli;
-    const char *parent;
-    const char *csv_path;
-    const char *plot_path;
+    struct bench_shared shared;
     uint64_t duration_ns;
     unsigned runs;
     char dir[BENCH_PATH_BYTES];
@@ -173,30 +170,16 @@ enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION };
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct limits *limits = state->input;
-    uint64_t number;
 
     switch (key) {
     case KEY_RUNS:
-        limits->runs = cli_parse_u64(argument, &number) && number <= BENCH_RUNS_MAX ? (unsigned)number : 0;
-        if (limits->runs == 0)
-            bench_reject(state, key, argument);
+        limits->runs = (unsigned)bench_count_option(state, key, argument, 1, BENCH_RUNS_MAX);
         return 0;
     case KEY_DURATION:
-        if (!cli_parse_duration_ns(argument, &limits->duration_ns) || limits->duration_ns == 0)
-            bench_reject(state, key, argument);
-        return 0;
-    case BENCH_KEY_DIR:
-        limits->parent = argument;
-        return 0;
-    case BENCH_KEY_CSV:
-        limits->csv_path = argument;
-        return 0;
-    case BENCH_KEY_PLOT:
-        limits->plot_path = argument;
-        gnuplot_require(state);
+        limits->duration_ns = bench_duration_option(state, key, argument);
         return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return bench_parse_shared(key, argument, state, &limits->shared);
     }
 }
 
@@ -207,14 +190,13 @@ static int run_bench_limits(struct cli *cli, int argc, char **argv)
 
     limits.cli = cli;
     cli_parse(cli, argc, argv, &limits);
-    status = bench_directory_make(cli, limits.parent, limits.dir);
+    status = bench_directory_make(cli, limits.shared.dir, limits.dir);
     if (status != CLI_OK)
         return status;
     cli_catch_signals();
     status = run_all(&limits);
     bench_remove_tree(limits.dir);
-    return bars_end(cli, status, limits.csv_path, limits.plot_path,
-                    "What this machine can do with one thread (longer is better)", &limits.bars);
+    return bars_end(cli, status, &limits.shared, "What this machine can do with one thread (longer is better)", &limits.bars);
 }
 
 static const struct argp_option bench_limits_options[] = {

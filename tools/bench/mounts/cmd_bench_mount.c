@@ -24,7 +24,7 @@
 #include "tools/cli/progress.h"
 #include "tools/bench/common/bars.h"
 #include "tools/bench/compare/bench.h"
-#include "tools/bench/common/gnuplot.h"
+#include "tools/bench/compare/wire.h"
 #include "tools/bench/mounts/cluster_mount.h"
 #include "tools/bench/mounts/mount_rows.h"
 #include "tools/bench/mounts/writers.h"
@@ -40,8 +40,7 @@ struct mount_bench {
     unsigned runs;
     uint64_t duration_ns;
     uint64_t input_bytes;
-    uint64_t touch_bytes;
-    const char *parent;
+    struct bench_shared shared;
     const char *transport;
     bool alone; /* only the sides of walrus */
     bool compares_revive;
@@ -58,10 +57,6 @@ struct mount_bench {
     struct cluster_mount cluster;
     pid_t server;
     int cpu; /* that the server and its caller are pinned to; -1: none */
-    char **rows;
-    unsigned row_count;
-    const char *csv_path;
-    const char *plot_path;
     struct progress progress;
     uint64_t done; /* sides of runs */
     struct bars bars;
@@ -155,8 +150,7 @@ static void stop(struct mount_bench *bench)
         cluster_mount_stop(&bench->cluster);
     } else if (bench->server > 0) {
         signal_process(bench->server, SIGTERM);
-        while (waitpid(bench->server, NULL, 0) < 0 && errno == EINTR) {
-        }
+        (void)wire_wait(bench->server);
         rmdir(bench->target);
         snprintf(data, sizeof(data), "%s/data", bench->dir);
         bench_remove_tree(data);
@@ -174,7 +168,6 @@ static int run_script(struct mount_bench *bench, const char *script, const char 
     char file[PATH_BYTES + 16];
     char data[PATH_BYTES];
     char number[24];
-    int status = 0;
     snprintf(file, sizeof(file), "%s/t0", bench->target);
     snprintf(data, sizeof(data), "%s/data", bench->dir);
     snprintf(number, sizeof(number), "%llu", (unsigned long long)count);
@@ -190,9 +183,7 @@ static int run_script(struct mount_bench *bench, const char *script, const char 
         execlp("bash", "bash", "-c", script, (char *)NULL);
         _exit(127);
     }
-    while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
-    }
-    return status == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "the benchmark's command failed: %s", script);
+    return wire_wait(child) == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "the benchmark's command failed: %s", script);
 }
 
 static int make_input(struct mount_bench *bench)
@@ -268,7 +259,7 @@ static int run_side(struct mount_bench *bench, const struct mount_row *row, stru
     do {
         status = start(bench, row->place, side);
         if (status == CLI_OK && row->before == NULL)
-            status = bench_touch_memory(bench->cli, bench->touch_bytes);
+            status = bench_touch_memory(bench->cli, bench->shared.touch_bytes);
         if (status == CLI_OK && script == NULL)
             status = writers_run(bench->cli, bench->target, side, bench->duration_ns, &done);
         else if (status == CLI_OK)
@@ -343,9 +334,9 @@ static bool is_wanted(const struct mount_bench *bench, const struct mount_row *r
 {
     /* Only the local mounts get -o revive. */
     bool can_run = row->place == PLACE_LOCAL || (cluster_mount_is_possible() && !bench->compares_revive);
-    bool wanted = bench->row_count == 0 && can_run && !row->is_sustained;
-    for (unsigned i = 0; i < bench->row_count; i++)
-        wanted = wanted || strcmp(bench->rows[i], row->name) == 0;
+    bool wanted = bench->cli->argument_count == 0 && can_run && !row->is_sustained;
+    for (unsigned i = 0; i < bench->cli->argument_count; i++)
+        wanted = wanted || strcmp(bench->cli->arguments[i], row->name) == 0;
     return wanted;
 }
 
@@ -425,34 +416,16 @@ static const struct mount_row *find_row(const char *name)
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct mount_bench *bench = state->input;
-    uint64_t number;
     switch (key) {
     case KEY_RUNS:
-        bench->runs = cli_parse_u64(argument, &number) && number <= BENCH_RUNS_MAX ? (unsigned)number : 0;
-        if (bench->runs == 0)
-            bench_reject(state, key, argument);
+        bench->runs = (unsigned)bench_count_option(state, key, argument, 1, BENCH_RUNS_MAX);
         return 0;
     case KEY_DURATION:
-        if (!cli_parse_duration_ns(argument, &bench->duration_ns) || bench->duration_ns == 0)
-            bench_reject(state, key, argument);
+        bench->duration_ns = bench_duration_option(state, key, argument);
         return 0;
     case KEY_SIZE:
         if (!cli_parse_bytes(argument, &bench->input_bytes) || bench->input_bytes < LINE_BYTES)
             bench_reject(state, key, argument);
-        return 0;
-    case BENCH_KEY_TOUCH:
-        if (!cli_parse_bytes(argument, &bench->touch_bytes))
-            bench_reject(state, key, argument);
-        return 0;
-    case BENCH_KEY_DIR:
-        bench->parent = argument;
-        return 0;
-    case BENCH_KEY_CSV:
-        bench->csv_path = argument;
-        return 0;
-    case BENCH_KEY_PLOT:
-        bench->plot_path = argument;
-        gnuplot_require(state);
         return 0;
     case KEY_LINES:
         bench->lines_path = argument;
@@ -479,7 +452,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         snprintf(bench->walrusfs, sizeof(bench->walrusfs), "%s", argument);
         return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return bench_parse_shared(key, argument, state, &bench->shared);
     }
 }
 
@@ -512,17 +485,14 @@ static int run_bench_mount(struct cli *cli, int argc, char **argv)
     bench.input_bytes = (uint64_t)256 << 20;
     bench.transport = "auto";
     cli_parse(cli, argc, argv, &bench);
-    bench.rows = cli->arguments;
-    bench.row_count = cli->argument_count;
     find_programs(&bench);
-    int status = bench_directory_make(cli, bench.parent, bench.dir);
+    int status = bench_directory_make(cli, bench.shared.dir, bench.dir);
     if (status != CLI_OK)
         return status;
     cli_catch_signals();
     status = run_rows(&bench);
     bench_remove_tree(bench.dir);
-    return bars_end(cli, status, bench.csv_path, bench.plot_path,
-                    "Lines per second through the mount (longer is better)", &bench.bars);
+    return bars_end(cli, status, &bench.shared, "Lines per second through the mount (longer is better)", &bench.bars);
 }
 
 static const struct argp_option bench_mount_options[] = {

@@ -309,7 +309,7 @@ static int run(struct reference *reference)
     fputs("scenario,phase,threads,sync,entries_per_second,megabytes_per_second,p50_ns,p99_ns,p999_ns,max_ns,"
           "dirty_ratio_percent_max\n",
           reference->latencies);
-    status = bench_directory_make(reference->cli, reference->options.dir, bench->dir);
+    status = bench_directory_make(reference->cli, reference->options.shared.dir, bench->dir);
     if (status == CLI_OK) {
         cli_catch_signals();
         if (reference->options.live)
@@ -427,7 +427,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 
     switch (key) {
     case BENCH_KEY_DIR:
-        reference->options.dir = argument;
+        reference->options.shared.dir = argument;
         return 0;
     case BENCH_KEY_LIVE:
         reference->options.live = true;

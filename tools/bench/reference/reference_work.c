@@ -158,16 +158,8 @@ struct bench_side reference_fill(void)
     return (struct bench_side){.name = "walrus append_batch", .prepare = bench_log_open, .work = append_large};
 }
 
-static int close_all(struct bench *bench)
-{
-    int status = bench_cursors_close(bench);
-    int closed = bench_log_close(bench);
-
-    return status != CLI_OK ? status : closed;
-}
-
 struct bench_side reference_consume(void)
 {
     return (struct bench_side){
-        .name = "walrus cursor_read", .prepare = bench_cursors_open, .work = read_large, .finish = close_all};
+        .name = "walrus cursor_read", .prepare = bench_cursors_open, .work = read_large, .finish = bench_close_all};
 }

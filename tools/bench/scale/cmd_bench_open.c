@@ -4,7 +4,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +20,6 @@
 #include "tools/cli/progress.h"
 #include "tools/bench/common/bars.h"
 #include "tools/bench/compare/bench.h"
-#include "tools/bench/common/gnuplot.h"
 
 #define ENTRY_BYTES 768u
 #define SMALL_BYTES 64u
@@ -30,15 +28,12 @@
 
 struct bench_open {
     struct cli *cli;
-    const char *parent;
+    struct bench_shared shared;
     bool many_topics; /* `bench topics` */
     uint64_t bytes;
     uint64_t topics;
     uint64_t since_bytes; /* appended before each kill */
     uint64_t rounds;
-    uint64_t touch_bytes; /* of memory, before each child */
-    const char *csv_path;
-    const char *plot_path;
     struct progress progress;
     uint64_t done; /* children that have ended */
     struct bars bars;
@@ -85,7 +80,7 @@ static int in_child(struct bench_open *bench, child_work *work, bool die, struct
     pid_t child;
 
     memset(outcome, 0, sizeof(*outcome));
-    int status = bench_touch_memory(bench->cli, bench->touch_bytes);
+    int status = bench_touch_memory(bench->cli, bench->shared.touch_bytes);
     if (status != CLI_OK)
         return status;
     if (pipe(ends) != 0 || (child = fork()) < 0)
@@ -234,27 +229,6 @@ static int run_open(struct bench_open *bench)
     return status;
 }
 
-/* ---- what it takes of the disk ------------------------------------------------------------------------------------
- */
-
-static uint64_t seen_bytes;
-
-static int add_file(const char *path, const struct stat *file, int kind, struct FTW *where)
-{
-    (void)path;
-    (void)kind;
-    (void)where;
-    seen_bytes += (uint64_t)file->st_blocks * 512;
-    return 0;
-}
-
-static uint64_t disk_bytes(const char *dir)
-{
-    seen_bytes = 0;
-    nftw(dir, add_file, 16, FTW_PHYS);
-    return seen_bytes;
-}
-
 /* ---- many topics ------------------------------------------------------------------------------------------------- */
 
 static int count_node(const struct walrus_node *node, void *context)
@@ -381,9 +355,11 @@ static int run_topics(struct bench_open *bench)
         status = in_child(bench, make_topics, true, &outcome);
         if (status != CLI_OK || (status = check_count(bench, &outcome)) != CLI_OK)
             break;
+        uint64_t disk_bytes;
+        (void)bench_disk_bytes(bench->dir, &disk_bytes);
         snprintf(detail, sizeof(detail), "CPU %.1f ms, %.0f MiB resident, %.0f MiB of disk",
                  (double)outcome.cpu_ns / 1e6, (double)outcome.memory_bytes / (1u << 20),
-                 (double)disk_bytes(bench->dir) / (1u << 20));
+                 (double)disk_bytes / (1u << 20));
         say_created(bench, "created, with one entry", &outcome, detail);
         status = in_child(bench, make_barely, true, &outcome);
         if (status != CLI_OK)
@@ -410,19 +386,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     bool valid = true;
 
     switch (key) {
-    case BENCH_KEY_DIR:
-        bench->parent = argument;
-        return 0;
-    case BENCH_KEY_CSV:
-        bench->csv_path = argument;
-        return 0;
-    case BENCH_KEY_PLOT:
-        bench->plot_path = argument;
-        gnuplot_require(state);
-        return 0;
-    case BENCH_KEY_TOUCH:
-        valid = cli_parse_bytes(argument, &bench->touch_bytes);
-        break;
     case KEY_BYTES:
         valid = cli_parse_bytes(argument, &bench->bytes);
         break;
@@ -430,13 +393,13 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         valid = cli_parse_bytes(argument, &bench->since_bytes);
         break;
     case KEY_TOPICS:
-        valid = cli_parse_u64(argument, &bench->topics) && bench->topics > 0 && bench->topics <= 1000000;
+        bench->topics = bench_count_option(state, key, argument, 1, 1000000);
         break;
     case KEY_ROUNDS:
-        valid = cli_parse_u64(argument, &bench->rounds) && bench->rounds > 0 && bench->rounds <= ROUNDS_MAX;
+        bench->rounds = bench_count_option(state, key, argument, 1, ROUNDS_MAX);
         break;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return bench_parse_shared(key, argument, state, &bench->shared);
     }
     if (!valid)
         bench_reject(state, key, argument);
@@ -449,7 +412,7 @@ static int run(struct bench_open *bench, int argc, char **argv)
     int status;
 
     cli_parse(bench->cli, argc, argv, bench);
-    status = bench_directory_make(bench->cli, bench->parent, top);
+    status = bench_directory_make(bench->cli, bench->shared.dir, top);
     if (status != CLI_OK)
         return status;
     cli_catch_signals();
@@ -459,7 +422,7 @@ static int run(struct bench_open *bench, int argc, char **argv)
     status = bench->many_topics ? run_topics(bench) : run_open(bench);
     progress_end(&bench->progress);
     bench_remove_tree(top);
-    return bars_end(bench->cli, status, bench->csv_path, bench->plot_path,
+    return bars_end(bench->cli, status, &bench->shared,
                     bench->many_topics ? "A log with many topics" : "Opening a log", &bench->bars);
 }
 

@@ -6,51 +6,31 @@
 
 #include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
-#include "tools/bench/common/gnuplot.h"
 #include "tools/bench/scale/scale.h"
 
 #define LEAST_BYTES ((uint64_t)1 << 20)
 #define STEP 10u
 
-struct arguments {
-    struct cli *cli;
-    struct scale_options options;
-};
-
 enum { KEY_BYTES = CLI_KEY_PRIVATE, KEY_TOPICS, KEY_GROUPS };
 
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
-    struct arguments *arguments = state->input;
-    struct scale_options *options = &arguments->options;
-    bool valid = true;
+    struct scale_options *options = state->input;
 
     switch (key) {
-    case BENCH_KEY_DIR:
-        options->dir = argument;
-        return 0;
-    case BENCH_KEY_CSV:
-        options->csv_path = argument;
-        return 0;
-    case BENCH_KEY_PLOT:
-        options->plot_path = argument;
-        gnuplot_require(state);
-        return 0;
     case KEY_BYTES:
-        valid = cli_parse_bytes(argument, &options->most_bytes);
-        break;
+        if (!cli_parse_bytes(argument, &options->most_bytes))
+            bench_reject(state, key, argument);
+        return 0;
     case KEY_TOPICS:
-        valid = cli_parse_u64(argument, &options->most_topics) && options->most_topics <= 1000000;
-        break;
+        options->most_topics = bench_count_option(state, key, argument, 0, 1000000);
+        return 0;
     case KEY_GROUPS:
-        valid = cli_parse_u64(argument, &options->most_groups) && options->most_groups <= 100000;
-        break;
+        options->most_groups = bench_count_option(state, key, argument, 0, 100000);
+        return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return bench_parse_shared(key, argument, state, &options->shared);
     }
-    if (!valid)
-        bench_reject(state, key, argument);
-    return 0;
 }
 
 /* How long a size takes in milliseconds, roughly: only the share of the whole matters. */
@@ -91,7 +71,7 @@ static int run(struct scale *scale)
 {
     const struct scale_options *options = scale->options;
     char top[BENCH_PATH_BYTES];
-    int status = bench_directory_make(scale->cli, options->dir, top);
+    int status = bench_directory_make(scale->cli, options->shared.dir, top);
 
     if (status != CLI_OK)
         return status;
@@ -113,14 +93,13 @@ static int run(struct scale *scale)
 
 static int run_bench_scale(struct cli *cli, int argc, char **argv)
 {
-    struct arguments arguments = {
-        .cli = cli, .options = {.most_bytes = (uint64_t)1 << 30, .most_topics = 100000, .most_groups = 1000}};
+    struct scale_options options = {.most_bytes = (uint64_t)1 << 30, .most_topics = 100000, .most_groups = 1000};
     static struct scale scale;
 
-    cli_parse(cli, argc, argv, &arguments);
+    cli_parse(cli, argc, argv, &options);
     cli_catch_signals();
     scale.cli = cli;
-    scale.options = &arguments.options;
+    scale.options = &options;
     return run(&scale);
 }
 

@@ -14,10 +14,8 @@
 #include "tools/bench/common/bench_common.h"
 
 struct scale_options {
-    const char *dir;
-    const char *csv_path;
-    const char *plot_path; /* .svg or .png */
-    uint64_t most_bytes;   /* of the largest log */
+    struct bench_shared shared;
+    uint64_t most_bytes; /* of the largest log */
     uint64_t most_topics;
     uint64_t most_groups;
 };

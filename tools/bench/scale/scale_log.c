@@ -14,11 +14,6 @@
 #define PROBES 2000u
 #define APPENDS 20000u
 
-static int fail(struct scale *scale, const struct walrus_error *error)
-{
-    return cli_fail(scale->cli, error, NULL);
-}
-
 static enum walrus_code open_log(struct scale *scale, struct walrus_log **log, struct walrus_error *error)
 {
     struct walrus_options options;
@@ -30,6 +25,14 @@ static enum walrus_code open_log(struct scale *scale, struct walrus_log **log, s
     /* Checkpoints and seeks are measured, not the disk's syncs: a crash may repeat what it likes here. */
     options.consistency = (struct walrus_consistency){.mode = WALRUS_AT_LEAST_ONCE, .interval_entries = 1000};
     return code == WALRUS_OK ? walrus_open(&options, log, error) : code;
+}
+
+/* Returns `code` if that is a failure, and else the result of the close. */
+static enum walrus_code close_log(struct walrus_log *log, enum walrus_code code, struct walrus_error *error)
+{
+    enum walrus_code closed = walrus_close(log, code == WALRUS_OK ? error : NULL);
+
+    return code == WALRUS_OK ? closed : code;
 }
 
 static enum walrus_code append_many(struct walrus_topic *topic, uint64_t count, size_t bytes,
@@ -132,7 +135,7 @@ static int fill_and_die(struct scale *scale, uint64_t bytes)
             code = walrus_topic_open(log, "t", WALRUS_CREATE, NULL, &topic, &error);
         if (code == WALRUS_OK)
             code = fill(topic, bytes, &error);
-        _exit(code == WALRUS_OK ? CLI_OK : fail(scale, &error));
+        _exit(code == WALRUS_OK ? CLI_OK : cli_fail(scale->cli, &error, NULL));
     }
     if (child < 0 || waitpid(child, &ended, 0) != child || !WIFEXITED(ended))
         return cli_error(scale->cli, CLI_UNAVAILABLE, "cannot start the process that fills the log");
@@ -156,18 +159,15 @@ int scale_by_bytes(struct scale *scale, uint64_t bytes)
     if (code == WALRUS_OK)
         code = measure_topic(scale, bytes, topic, &error);
     walrus_topic_close(topic);
-    struct walrus_error second;
-    enum walrus_code closed = walrus_close(log, code == WALRUS_OK ? &error : &second);
-    code = code == WALRUS_OK ? closed : code;
+    code = close_log(log, code, &error);
     if (code == WALRUS_OK) {
         log = NULL;
         begin_ns = monotonic_ns();
         code = open_log(scale, &log, &error);
         scale_add(scale, SCALE_BYTES, bytes, "open after a close", monotonic_ns() - begin_ns, 1);
-        closed = walrus_close(log, code == WALRUS_OK ? &error : &second);
-        code = code == WALRUS_OK ? closed : code;
+        code = close_log(log, code, &error);
     }
-    return code == WALRUS_OK ? CLI_OK : fail(scale, &error);
+    return code == WALRUS_OK ? CLI_OK : cli_fail(scale->cli, &error, NULL);
 }
 
 /* ---- the number of topics ---- */
@@ -238,23 +238,21 @@ static enum walrus_code measure_topics(struct scale *scale, struct walrus_log *l
 int scale_by_topics(struct scale *scale, uint64_t topics)
 {
     struct walrus_log *log = NULL;
-    struct walrus_error error = {0}, second;
+    struct walrus_error error = {0};
     enum walrus_code code = open_log(scale, &log, &error);
 
     if (code == WALRUS_OK)
         code = measure_topics(scale, log, topics, &error);
-    enum walrus_code closed = walrus_close(log, code == WALRUS_OK ? &error : &second);
-    code = code == WALRUS_OK ? closed : code;
+    code = close_log(log, code, &error);
     if (code == WALRUS_OK) {
         uint64_t begin_ns = monotonic_ns();
 
         log = NULL;
         code = open_log(scale, &log, &error);
         scale_add(scale, SCALE_TOPICS, topics, "open the log, per topic", monotonic_ns() - begin_ns, topics);
-        closed = walrus_close(log, code == WALRUS_OK ? &error : &second);
-        code = code == WALRUS_OK ? closed : code;
+        code = close_log(log, code, &error);
     }
-    return code == WALRUS_OK ? CLI_OK : fail(scale, &error);
+    return code == WALRUS_OK ? CLI_OK : cli_fail(scale->cli, &error, NULL);
 }
 
 /* ---- the number of groups ---- */
@@ -312,12 +310,11 @@ static enum walrus_code measure_groups(struct scale *scale, struct walrus_log *l
 int scale_by_groups(struct scale *scale, uint64_t groups)
 {
     struct walrus_log *log = NULL;
-    struct walrus_error error = {0}, second;
+    struct walrus_error error = {0};
     enum walrus_code code = open_log(scale, &log, &error);
 
     if (code == WALRUS_OK)
         code = measure_groups(scale, log, groups, &error);
-    enum walrus_code closed = walrus_close(log, code == WALRUS_OK ? &error : &second);
-    code = code == WALRUS_OK ? closed : code;
-    return code == WALRUS_OK ? CLI_OK : fail(scale, &error);
+    code = close_log(log, code, &error);
+    return code == WALRUS_OK ? CLI_OK : cli_fail(scale->cli, &error, NULL);
 }

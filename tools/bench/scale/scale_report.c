@@ -58,17 +58,17 @@ static void print_line(struct scale *scale, unsigned first)
 
 static int write_csv(struct scale *scale)
 {
-    FILE *csv = fopen(scale->options->csv_path, "we");
+    FILE *csv = fopen(scale->options->shared.csv_path, "we");
 
     if (csv == NULL)
-        return cli_error(scale->cli, CLI_IO, "cannot write %s: %s", scale->options->csv_path, strerror(errno));
+        return cli_error(scale->cli, CLI_IO, "cannot write %s: %s", scale->options->shared.csv_path, strerror(errno));
     fprintf(csv, "axis,size,operation,ns\n");
     for (unsigned i = 0; i < scale->point_count; i++)
         fprintf(csv, "%s,%" PRIu64 ",\"%s\",%.1f\n", scale_axis_name(scale->points[i].axis), scale->points[i].size,
                 scale->points[i].operation, scale->points[i].ns);
     return fclose(csv) == 0
                ? CLI_OK
-               : cli_error(scale->cli, CLI_IO, "cannot write %s: %s", scale->options->csv_path, strerror(errno));
+               : cli_error(scale->cli, CLI_IO, "cannot write %s: %s", scale->options->shared.csv_path, strerror(errno));
 }
 
 /* One graph for each axis: cost against size, both logarithmic; a flat line is the aim. */
@@ -112,12 +112,12 @@ static void write_script(const struct scale *scale, FILE *script)
 
 static int draw(struct scale *scale)
 {
-    FILE *script = gnuplot_begin(scale->cli, scale->options->plot_path, 900, 1100);
+    FILE *script = gnuplot_begin(scale->cli, scale->options->shared.plot_path, 900, 1100);
 
     if (script == NULL)
         return CLI_UNAVAILABLE;
     write_script(scale, script);
-    return gnuplot_end(scale->cli, scale->options->plot_path, script);
+    return gnuplot_end(scale->cli, scale->options->shared.plot_path, script);
 }
 
 int scale_report(struct scale *scale)
@@ -133,9 +133,9 @@ int scale_report(struct scale *scale)
         else if (is_first(scale, i))
             print_line(scale, i);
     }
-    if (scale->options->csv_path != NULL)
+    if (scale->options->shared.csv_path != NULL)
         status = write_csv(scale);
-    if (status == CLI_OK && scale->options->plot_path != NULL)
+    if (status == CLI_OK && scale->options->shared.plot_path != NULL)
         status = draw(scale);
     return status;
 }

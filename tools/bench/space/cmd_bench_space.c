@@ -54,48 +54,32 @@ static void check_arguments(const struct cli *cli, struct argp_state *state)
     }
 }
 
-static uint64_t count_option(struct argp_state *state, int key, const char *text, uint64_t highest)
-{
-    uint64_t count = 0;
-
-    if (!cli_parse_u64(text, &count) || count == 0 || count > highest)
-        bench_reject(state, key, text);
-    return count;
-}
-
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct space *space = state->input;
 
     switch (key) {
     case KEY_RUNS:
-        space->options.runs = (unsigned)count_option(state, key, argument, BENCH_RUNS_MAX);
+        space->options.runs = (unsigned)bench_count_option(state, key, argument, 1, BENCH_RUNS_MAX);
         break;
     case KEY_REPEAT:
-        space->repeats = count_option(state, key, argument, REPEATS_MAX);
+        space->repeats = bench_count_option(state, key, argument, 1, REPEATS_MAX);
         break;
     case KEY_TOPICS:
-        space->topic_count = count_option(state, key, argument, TOPICS_MAX);
+        space->topic_count = bench_count_option(state, key, argument, 1, TOPICS_MAX);
         break;
     case KEY_RATE:
-        space->steady_rate = count_option(state, key, argument, RATE_MAX) * (uint64_t)SPACE_MB;
+        space->steady_rate = bench_count_option(state, key, argument, 1, RATE_MAX) * (uint64_t)SPACE_MB;
         break;
     case KEY_DURATION:
         space->duration_ns = cli_duration_option(state, "--duration", argument, DURATION_MIN_NS, DURATION_MAX_NS,
                                                  "a time from 10ms to 10m");
         break;
-    case BENCH_KEY_TOUCH:
-        if (!cli_parse_bytes(argument, &space->options.touch_bytes))
-            bench_reject(state, key, argument);
-        break;
-    case BENCH_KEY_DIR:
-        space->options.dir = argument;
-        break;
     case ARGP_KEY_END:
         check_arguments(space->bench.cli, state);
         break;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return bench_parse_shared(key, argument, state, &space->options.shared);
     }
     return 0;
 }
@@ -137,7 +121,7 @@ static int run_bench_space(struct cli *cli, int argc, char **argv)
         return cli_error(cli, CLI_UNAVAILABLE,
                          "cannot load librdkafka: %s; install it (apt-get install librdkafka1), or name other rows",
                          problem);
-    int status = bench_directory_make(cli, space.options.dir, space.bench.dir);
+    int status = bench_directory_make(cli, space.options.shared.dir, space.bench.dir);
     if (status != CLI_OK)
         return status;
     (void)program_find("walrus", "..", BINDIR_FROM_PRIVATE_DIR, space.walrus);

@@ -171,7 +171,7 @@ static int run_side(struct space *space, const struct work *work, bool packs, st
 {
     struct histogram latency = {0};
     struct load load;
-    int status = bench_touch_memory(space->bench.cli, space->options.touch_bytes);
+    int status = bench_touch_memory(space->bench.cli, space->options.shared.touch_bytes);
 
     if (status == CLI_OK)
         status = open_load(space, work->sync, &load);

@@ -1,6 +1,5 @@
 /* space_sizes.c - the rows that measure disk space and memory. */
 #include <errno.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -13,24 +12,10 @@
 #define FEW_TOPICS 4U
 #define MEMORY_BYTES_PER_S 64e6 /* by default, several times what the cache of frames holds */
 
-static uint64_t counted_bytes; /* nftw() passes no context */
-
-static int count_file(const char *path, const struct stat *attributes, int kind, struct FTW *where)
-{
-    (void)path;
-    (void)where;
-    if (kind == FTW_NS)
-        return -1;
-    counted_bytes += (uint64_t)attributes->st_blocks * 512;
-    return 0;
-}
-
 int space_measure_directory(struct space *space, const char *path, uint64_t *bytes)
 {
-    counted_bytes = 0;
-    if (nftw(path, count_file, 16, FTW_PHYS) != 0)
+    if (!bench_disk_bytes(path, bytes))
         return cli_error(space->bench.cli, CLI_IO, "cannot measure %s: %s", path, strerror(errno));
-    *bytes = counted_bytes;
     return CLI_OK;
 }
 
