@@ -66,10 +66,8 @@ bool crate_index_apply(struct crate_log *log, struct crate_error *error)
     struct stat attributes;
     int fd = openat(log->directory, INDEX_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
 
-    if (fd < 0 && errno == ENOENT) {
-        log->index_missing = true;
+    if (fd < 0 && errno == ENOENT)
         return true;
-    }
     if (fd < 0 || fstat(fd, &attributes) != 0) {
         int error_number = errno;
 

@@ -88,7 +88,6 @@ struct crate_log {
     size_t damage_count;
     bool has_layout;
     struct crate_layout layout;
-    bool index_missing;
     bool index_damaged;
     /* Memory for one block. */
     uint8_t *buffer;

@@ -7,11 +7,6 @@
 
 #define NUMBER_MAX 24
 
-static const char *plural(long long count, const char *one, const char *many)
-{
-    return count == 1 ? one : many;
-}
-
 static const char *id_text(long long id, char text[NUMBER_MAX])
 {
     (void)snprintf(text, NUMBER_MAX, "%lld", id);
@@ -44,7 +39,7 @@ static void print_heading(const json_t *status)
     long long count = (long long)json_array_size(json_object_get(status, "shards"));
     long long copies = number_of(status, "copies");
     out_printf(&std_out, "cluster %s, %lld %s with %lld %s: %lld ok", text_of(status, "cluster"), count,
-               plural(count, "shard", "shards"), copies, plural(copies, "copy", "copies"), count_shards(status, "ok"));
+               noun_for(count, "shard", "shards"), copies, noun_for(copies, "copy", "copies"), count_shards(status, "ok"));
     for (size_t i = 0; i < sizeof troubles / sizeof troubles[0]; i++) {
         if (count_shards(status, troubles[i]) > 0)
             out_printf(&std_out, ", %lld %s", count_shards(status, troubles[i]), troubles[i]);
@@ -205,12 +200,12 @@ static void advise_on_silent_nodes(const json_t *status)
             buffer_printf(&ids, "%s%lld", count++ > 0 ? ", " : "", number_of(json_array_get(nodes, i), "id"));
     }
     if (count > 0 && !ids.failed) {
-        out_printf(&std_out, "\n%s %s %s again.\n", plural(count, "Node", "Nodes"), ids.chars,
-                   plural(count, "does not answer, and keeps its shards. Start it",
+        out_printf(&std_out, "\n%s %s %s again.\n", noun_for(count, "Node", "Nodes"), ids.chars,
+                   noun_for(count, "does not answer, and keeps its shards. Start it",
                           "do not answer, and keep their shards. Start them"));
         if (number_of(status, "leader") != 0 && count_shards(status, "unavailable") == 0)
             out_printf(&std_out, "If %s lost for good, run 'walrus cluster remove %s' to replace its copies.\n",
-                       plural(count, "it is", "one is"), plural(count, ids.chars, "ID"));
+                       noun_for(count, "it is", "one is"), noun_for(count, ids.chars, "ID"));
     }
     buffer_free(&ids);
 }

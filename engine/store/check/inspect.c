@@ -70,20 +70,26 @@ static int by_place(const void *a, const void *b)
            (x->block->segment_offset < y->block->segment_offset);
 }
 
+static struct walrus_item missing_item(enum walrus_item_kind kind, const char *file, const struct found_node *node,
+                                       uint64_t sequence)
+{
+    return (struct walrus_item){.kind = kind,
+                                .verdict = WALRUS_VERDICT_MISSING,
+                                .file = file,
+                                .segment = WALRUS_NOWHERE,
+                                .topic_id = node->id,
+                                .topic_name = node->record.name,
+                                .sequence = sequence};
+}
+
 /* A cursor never passes what is durable: where it stands behind its topic's end, entries are gone. */
 static void check_cursors(struct inspection *inspection, const struct found_node *node, uint64_t end)
 {
     const struct found_cursor *farthest = recovery_farthest_cursor(node);
     if (!farthest || farthest->record.sequence <= end)
         return;
-    struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
-                               .verdict = WALRUS_VERDICT_MISSING,
-                               .file = CURSOR_FILE_NAME,
-                               .file_offset = cursor_slot_place(farthest->slot),
-                               .segment = WALRUS_NOWHERE,
-                               .topic_id = node->id,
-                               .topic_name = node->record.name,
-                               .sequence = end};
+    struct walrus_item item = missing_item(WALRUS_ITEM_GAP, CURSOR_FILE_NAME, node, end);
+    item.file_offset = cursor_slot_place(farthest->slot);
     inspection_note(&item, "entries %" PRIu64 " to %" PRIu64 " were %s but are missing", end,
                     farthest->record.sequence - 1,
                     farthest->record.group_id == CURSOR_GROUP_RETAINED ? "trimmed" : "consumed");
@@ -94,13 +100,7 @@ static void check_batches(struct inspection *inspection, const struct found_node
 {
     if (node->lost_part_end <= end)
         return;
-    struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
-                               .verdict = WALRUS_VERDICT_MISSING,
-                               .file = CATALOG_NAME,
-                               .segment = WALRUS_NOWHERE,
-                               .topic_id = node->id,
-                               .topic_name = node->record.name,
-                               .sequence = end};
+    struct walrus_item item = missing_item(WALRUS_ITEM_GAP, CATALOG_NAME, node, end);
     inspection_note(&item, "entries %" PRIu64 " to %" PRIu64 " are missing; other topics have the rest of their batches",
                     end, node->lost_part_end - 1);
     inspection_show(inspection, &item);
@@ -108,13 +108,7 @@ static void check_batches(struct inspection *inspection, const struct found_node
 
 static void show_lost_begin(struct inspection *inspection, const struct found_node *node)
 {
-    struct walrus_item item = {.kind = WALRUS_ITEM_HEAD,
-                               .verdict = WALRUS_VERDICT_MISSING,
-                               .file = CURSOR_FILE_NAME,
-                               .segment = WALRUS_NOWHERE,
-                               .topic_id = node->id,
-                               .topic_name = node->record.name,
-                               .sequence = node->begin.sequence};
+    struct walrus_item item = missing_item(WALRUS_ITEM_HEAD, CURSOR_FILE_NAME, node, node->begin.sequence);
     inspection_note(&item, "the topic's first sequence is lost; trimmed entries may reappear");
     inspection_show(inspection, &item);
 }
@@ -127,13 +121,7 @@ static void check_end(struct inspection *inspection, const struct found_node *no
     check_batches(inspection, node, end);
     if (!last || last->next_sequence <= end)
         return;
-    struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
-                               .verdict = WALRUS_VERDICT_MISSING,
-                               .file = CATALOG_NAME,
-                               .segment = WALRUS_NOWHERE,
-                               .topic_id = node->id,
-                               .topic_name = node->record.name,
-                               .sequence = end};
+    struct walrus_item item = missing_item(WALRUS_ITEM_GAP, CATALOG_NAME, node, end);
     inspection_note(&item, "entries %" PRIu64 " to %" PRIu64 " are missing, before entries that a repair gave up", end,
                     last->first_sequence - 1);
     inspection_show(inspection, &item);

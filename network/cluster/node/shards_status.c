@@ -68,20 +68,11 @@ static json_t *describe_node(const struct census *census, unsigned index, const 
 
 /* ---- shards ---- */
 
-static bool is_voter(const struct shard_facts *facts, uint64_t node)
-{
-    for (unsigned i = 0; i < facts->voter_count; i++) {
-        if (facts->voters[i] == node)
-            return true;
-    }
-    return false;
-}
-
 static json_t *describe_copy(const struct roster_member *known, const struct shard_facts *facts,
                              const struct layout_shard *place, json_t *replica)
 {
     struct roster_member member = *known;
-    member.is_voter = is_voter(facts, member.id);
+    member.is_voter = shard_has_voter(facts, member.id);
     json_t *copy = overview_member(&member, replica);
     /* A replica that is still copying does not run Raft yet, but its progress matters. */
     if (replica != NULL && json_object_get(copy, "catch_up_bytes") == NULL) {
@@ -127,7 +118,7 @@ static json_t *describe_shard(const struct census *census, const struct layout *
     for (unsigned i = 0; i < census->roster.count; i++) {
         const struct roster_member *member = &census->roster.members[i];
         const struct open_copy *replica = node_report_find(&census->reports[i], id, place->group_id);
-        if (replica == NULL && !layout_wants(place, member->id) && !is_voter(facts, member->id))
+        if (replica == NULL && !layout_wants(place, member->id) && !shard_has_voter(facts, member->id))
             continue;
         json_t *copy = describe_copy(member, facts, place, status_of(replica));
         /* A copy that has failed to open may never open, so nobody should wait for its later attempts. */

@@ -31,7 +31,7 @@ static const struct node_facts *find_facts(const struct facts *facts, uint64_t i
     return NULL;
 }
 
-static bool has_voter(const struct shard_facts *facts, uint64_t node)
+bool shard_has_voter(const struct shard_facts *facts, uint64_t node)
 {
     for (unsigned i = 0; i < facts->voter_count; i++) {
         if (facts->voters[i] == node)
@@ -44,7 +44,7 @@ bool placement_is_settled(const struct layout_shard *shard, const struct shard_f
 {
     bool is_settled = facts->leader != 0 && !facts->is_changing && facts->voter_count == shard->wanted_count;
     for (unsigned i = 0; i < shard->wanted_count; i++)
-        is_settled &= has_voter(facts, shard->wanted[i]);
+        is_settled &= shard_has_voter(facts, shard->wanted[i]);
     return is_settled;
 }
 
@@ -57,7 +57,7 @@ unsigned placement_count_missing(unsigned copies, unsigned voters, unsigned soun
 bool placement_uses_node(const struct layout *layout, const struct facts *facts, uint64_t node)
 {
     for (unsigned id = 1; id <= layout->shard_count; id++) {
-        if (layout_wants(&layout->shards[id], node) || has_voter(&facts->shards[id], node))
+        if (layout_wants(&layout->shards[id], node) || shard_has_voter(&facts->shards[id], node))
             return true;
     }
     return false;
@@ -139,7 +139,7 @@ static bool is_receiving(const struct plan *plan, uint64_t node)
     for (unsigned id = 1; id <= plan->layout->shard_count; id++) {
         const struct layout_shard *shard = &plan->layout->shards[id];
         const struct shard_facts *facts = &plan->facts->shards[id];
-        if (shard->takes_names && facts->leader != 0 && layout_wants(shard, node) && !has_voter(facts, node))
+        if (shard->takes_names && facts->leader != 0 && layout_wants(shard, node) && !shard_has_voter(facts, node))
             return true;
     }
     return false;
@@ -174,7 +174,7 @@ static unsigned count_pairs(const struct layout *layout, const struct layout_sha
 static bool has_room(const struct plan *plan, unsigned id, uint64_t node, uint64_t further_bytes)
 {
     const struct shard_facts *facts = &plan->facts->shards[id];
-    return has_voter(facts, node) ||
+    return shard_has_voter(facts, node) ||
            find_facts(plan->facts, node)->room_bytes > facts->bytes + facts->bytes / 4 + further_bytes;
 }
 
@@ -190,7 +190,7 @@ static bool would_fill(const struct plan *plan, unsigned id, uint64_t node)
     const uint64_t share_bytes = find_facts(plan->facts, node)->total_bytes / COPY_RESERVE_SHARE;
     unsigned count = 1;
     for (unsigned other = 1; other <= plan->layout->shard_count; other++)
-        count += layout_wants(&plan->layout->shards[other], node) && !has_voter(&plan->facts->shards[other], node);
+        count += layout_wants(&plan->layout->shards[other], node) && !shard_has_voter(&plan->facts->shards[other], node);
     return !has_room(plan, id, node, count * (COPY_BASE_BYTES + MIN(share_bytes, COPY_RESERVE_BYTES_MAX)));
 }
 
@@ -207,7 +207,7 @@ static uint64_t choose_node(const struct plan *plan, unsigned id, uint64_t leavi
         if (!can_take(plan, id, node))
             continue;
         const uint64_t costs[COST_COUNT] = {
-            count_neighbors(layout, shard, node->id, leaving), !has_voter(&plan->facts->shards[id], node->id),
+            count_neighbors(layout, shard, node->id, leaving), !shard_has_voter(&plan->facts->shards[id], node->id),
             would_fill(plan, id, node->id), load_of(layout, node->id), count_pairs(layout, shard, node->id)};
         unsigned first = 0;
         while (first < COST_COUNT - 1 && costs[first] == best_costs[first])
@@ -222,7 +222,7 @@ static uint64_t choose_node(const struct plan *plan, unsigned id, uint64_t leavi
 
 static bool must_wait(const struct plan *plan, unsigned id, uint64_t node)
 {
-    return plan->layout->shards[id].takes_names && !has_voter(&plan->facts->shards[id], node) &&
+    return plan->layout->shards[id].takes_names && !shard_has_voter(&plan->facts->shards[id], node) &&
            is_receiving(plan, node);
 }
 
@@ -250,7 +250,7 @@ static void replace_unfit(struct plan *plan, unsigned id)
     for (unsigned slot = shard->wanted_count; slot-- > 0;) {
         uint64_t old = shard->wanted[slot];
         const struct layout_node *node = layout_find_node(plan->layout, old);
-        bool has_copy = has_voter(&plan->facts->shards[id], old);
+        bool has_copy = shard_has_voter(&plan->facts->shards[id], old);
         if (node != NULL && node->duty == DUTY_SERVING && (has_copy || answers(plan, old)))
             continue;
         uint64_t next = choose_node(plan, id, old);

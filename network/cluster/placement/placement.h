@@ -33,6 +33,8 @@ struct facts {
     struct shard_facts shards[SHARDS_MAX + 1];
 };
 
+bool shard_has_voter(const struct shard_facts *facts, uint64_t node);
+
 /* Copies the members, their zones and the shards' sizes into the layout. Returns true if that changed it. */
 bool placement_note_facts(struct layout *layout, const struct facts *facts);
 
