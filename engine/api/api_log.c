@@ -8,13 +8,11 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "api/api_check.h"
 #include "api/api_consume.h"
-#include "base/bytes.h"
 #include "base/error.h"
 #include "format/block_header.h"
 #include "format/name.h"

@@ -1,7 +1,6 @@
 #include "fs/callers/tail_name.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "fs/callers/tail_file.h"

@@ -1,6 +1,5 @@
 #include "fs/daemon/kafka.h"
 
-#include <stdio.h>
 #include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/stat.h>

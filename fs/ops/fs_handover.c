@@ -13,7 +13,6 @@
 #include "fs/views/kinds.h"
 #include "fs/inotify/notifier.h"
 #include "fs/views/view.h"
-#include "service/core/broker.h"
 #include "service/core/handover.h"
 
 static bool reply_stale(struct request *request, bool may_wait)

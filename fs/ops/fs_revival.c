@@ -20,7 +20,6 @@
 
 #include "fs/jobs/file_jobs.h"
 #include "fs/ops/fs_handover.h"
-#include "fs/ops/operations.h"
 #include "fs/revive/ledger.h"
 #include "fs/revive/pending.h"
 #include "fs/state/open_files.h"

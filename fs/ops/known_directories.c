@@ -1,7 +1,6 @@
 #include "fs/ops/known_directories.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

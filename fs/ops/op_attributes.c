@@ -12,7 +12,6 @@
 
 #include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
-#include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/remote/root_lock.h"

@@ -13,7 +13,6 @@
 #include "fs/views/file_append.h"
 #include "fs/views/file_requests.h"
 #include "fs/views/kinds.h"
-#include "fs/views/view.h"
 #include "fs/cache/page_cache.h"
 
 /* `refused` explains the EPERM of a file without a handler. If it is NULL, there is nothing to do for such a file. */

@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "fs/state/refusal.h"
-#include "fs/views/attributes.h"
 #include "service/report/figures.h"
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"

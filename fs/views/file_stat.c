@@ -1,7 +1,6 @@
 /*
  * file_stat.c - .stat: the figures of a topic (figures.h), and the last error that the mount met with it.
  */
-#include <errno.h>
 
 #include "fs/state/error_list.h"
 #include "service/report/figures.h"

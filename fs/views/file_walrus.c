@@ -2,7 +2,6 @@
  * file_walrus.c - .walrus: what there is to know of the mount itself. version; options: everything that is in force, as
  * lines of key=value; errors: the last ones, with their reasons. stats.json and metrics: log_report.h.
  */
-#include <errno.h>
 #include <unistd.h>
 
 #include "fs/state/access.h"
@@ -10,7 +9,6 @@
 #include "fs/views/file_text.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/last_known.h"
-#include "fs/views/kinds.h"
 #include "fs/views/log_report.h"
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"

@@ -12,7 +12,6 @@
 #include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"

@@ -5,7 +5,6 @@
  */
 #include "service/core/backend.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "service/parse/words.h"
 #include "tools/cli/time_options.h"
 
 error_t printing_parse(int key, char *argument, struct argp_state *state, struct printing *printing)

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "service/base/escape.h"
-#include "service/core/service.h"
 #include "service/base/clock.h"
 #include "service/net/credential.h"
 #include "network/tcp/text_protocol.h"

@@ -1,11 +1,9 @@
 /* walrus compress - packs a log or a topic at once, and turns compression on and off. */
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "service/partitions/partitions.h"
 #include "service/core/compression.h"
 #include "service/host/log_features.h"
-#include "tools/cli/format.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "service/consumer/topic_users.h"
 #include "service/parse/topic_config.h"
@@ -11,7 +10,6 @@
 #include "tools/cli/output.h"
 #include "tools/cli/topic_set.h"
 #include "tools/cli/rule_options.h"
-#include "tools/cli/shared_options.h"
 #include "tools/report/deleted.h"
 #include "tools/report/topics.h"
 

@@ -1,6 +1,5 @@
 /* walrus topic restore|purge - topics that were deleted through a mount and are kept for undo. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "service/partitions/partitions.h"

@@ -1,6 +1,5 @@
 /* walrus trim - gives up the oldest entries of a topic. */
 #include <inttypes.h>
-#include <unistd.h>
 
 #include "service/base/clock.h"
 #include "tools/cmd/commands.h"

@@ -1,8 +1,6 @@
 #include "tools/report/repair.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include <walrus/walrus_repair.h>
 

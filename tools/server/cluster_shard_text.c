@@ -39,7 +39,8 @@ static void print_heading(const json_t *status)
     long long count = (long long)json_array_size(json_object_get(status, "shards"));
     long long copies = number_of(status, "copies");
     out_printf(&std_out, "cluster %s, %lld %s with %lld %s: %lld ok", text_of(status, "cluster"), count,
-               noun_for(count, "shard", "shards"), copies, noun_for(copies, "copy", "copies"), count_shards(status, "ok"));
+               noun_for(count, "shard", "shards"), copies, noun_for(copies, "copy", "copies"),
+               count_shards(status, "ok"));
     for (size_t i = 0; i < sizeof troubles / sizeof troubles[0]; i++) {
         if (count_shards(status, troubles[i]) > 0)
             out_printf(&std_out, ", %lld %s", count_shards(status, troubles[i]), troubles[i]);
@@ -202,7 +203,7 @@ static void advise_on_silent_nodes(const json_t *status)
     if (count > 0 && !ids.failed) {
         out_printf(&std_out, "\n%s %s %s again.\n", noun_for(count, "Node", "Nodes"), ids.chars,
                    noun_for(count, "does not answer, and keeps its shards. Start it",
-                          "do not answer, and keep their shards. Start them"));
+                            "do not answer, and keep their shards. Start them"));
         if (number_of(status, "leader") != 0 && count_shards(status, "unavailable") == 0)
             out_printf(&std_out, "If %s lost for good, run 'walrus cluster remove %s' to replace its copies.\n",
                        noun_for(count, "it is", "one is"), noun_for(count, ids.chars, "ID"));

@@ -1,6 +1,5 @@
 /* walrus cluster status, remove, transfer, move, upgrade and key. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "tools/cli/output.h"

@@ -16,7 +16,6 @@
 #include "format/file_header.h"
 #include "format/mark_record.h"
 #include "store/queue/queue_file.h"
-#include "store/log/clean_mark.h"
 
 #define COSTS_NO_DATA "; no data is lost: the next open scans the log instead"
 

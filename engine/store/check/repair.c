@@ -1,17 +1,14 @@
 #include "store/check/repair.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
-#include "base/bytes.h"
 #include "base/error.h"
 #include "format/metadata.h"
-#include "store/log/clean_mark.h"
 #include "store/check/inspect.h"
 #include "store/files/journal.h"
 #include "store/log/journal_replay.h"

@@ -5,9 +5,7 @@
  * it: the mark has all that is in it but the salt, and of that the checksum by which the block's records prove that
  * they are of it. Without a mark to tell the rest, a header that more than one bit is wrong of is cleared.
  */
-#include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"

@@ -6,8 +6,6 @@
  * each first gets a name in between (`moved-...`), under which a later round, or a repair after a crash, finds it
  * again.
  */
-#include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +17,6 @@
 #include "format/cursor_slot.h"
 #include "format/file_header.h"
 #include "format/mark_record.h"
-#include "store/log/clean_mark.h"
 #include "store/check/repair.h"
 #include "store/check/which_log.h"
 

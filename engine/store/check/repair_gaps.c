@@ -2,10 +2,8 @@
  * repair_gaps.c - which entries of a topic are gone: all between where it begins and where it goes on that no valid
  * record has. Where it begins and ends is decided by recovery's walk.
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/bytes.h"
 #include "base/error.h"

@@ -1,7 +1,6 @@
 /* repair_meta.c - the catalogue, the cursors and the clean mark. */
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,7 +12,6 @@
 #include "format/cursor_slot.h"
 #include "format/file_header.h"
 #include "format/mark_record.h"
-#include "store/log/clean_mark.h"
 #include "store/check/repair.h"
 #include "store/queue/queue_open.h"
 

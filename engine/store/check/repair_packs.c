@@ -3,12 +3,10 @@
  *
  * Each step overwrites only bytes that are wrong, and never its own source. So a crash during a step loses nothing.
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/checksum.h"
 #include "store/block/pack_view.h"
 #include "store/check/block_map.h"

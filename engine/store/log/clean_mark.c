@@ -1,6 +1,5 @@
 #include "store/log/clean_mark.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 

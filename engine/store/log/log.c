@@ -1,11 +1,9 @@
 #include "store/log/log.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/system_clock.h"
@@ -28,7 +26,6 @@
 #include "store/pack/packer.h"
 #include "store/retain/room.h"
 #include "store/topic/log_settings.h"
-#include "store/topic/sync.h"
 #include "store/topic/watch.h"
 #include "store/write/producers.h"
 #include "store/write/derived.h"

@@ -6,7 +6,6 @@
  * that were never finished are freed too.
  */
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/array.h"

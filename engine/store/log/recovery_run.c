@@ -1,17 +1,14 @@
 #include "store/log/recovery.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "store/consume/group_table.h"
-#include "store/block/block_scan.h"
 #include "store/log/file_records.h"
 #include "store/log/journal_replay.h"
 #include "store/retain/retention.h"

@@ -6,7 +6,6 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/read/block_walk.h"
-#include "store/state/log_state.h"
 
 /* An entry that a walk has found. */
 struct found_entry {

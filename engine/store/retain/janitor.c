@@ -1,8 +1,6 @@
 #include "store/retain/janitor.h"
 
-#include <errno.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include <utlist.h>
 

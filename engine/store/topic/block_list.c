@@ -1,7 +1,5 @@
 #include "store/topic/block_list.h"
 
-#include <stdlib.h>
-
 #include "base/array.h"
 #include "store/files/must.h"
 #include "store/state/log_state.h"

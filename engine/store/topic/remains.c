@@ -7,7 +7,6 @@
 #include "base/error.h"
 #include "store/block/block_scan.h"
 #include "store/files/must.h"
-#include "store/state/log_state.h"
 
 struct erasure {
     struct walrus_topic *topic;

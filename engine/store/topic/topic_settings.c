@@ -4,7 +4,6 @@
  * A change is one record of the catalogue that carries all settings and attributes, so that it happens whole or not at
  * all. It is in force when the call returns, and durable with the topic's next sync.
  */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 

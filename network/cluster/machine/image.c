@@ -7,7 +7,6 @@
 
 #include "service/base/invariant.h"
 #include "service/core/holders.h"
-#include "service/core/local.h"
 #include "service/core/mutation_codec.h"
 
 static enum walrus_code malformed(struct walrus_error *error)

@@ -1,7 +1,6 @@
 #include "network/cluster/node/shards_status.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "network/cluster/calls/overview.h"

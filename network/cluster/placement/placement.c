@@ -190,7 +190,8 @@ static bool would_fill(const struct plan *plan, unsigned id, uint64_t node)
     const uint64_t share_bytes = find_facts(plan->facts, node)->total_bytes / COPY_RESERVE_SHARE;
     unsigned count = 1;
     for (unsigned other = 1; other <= plan->layout->shard_count; other++)
-        count += layout_wants(&plan->layout->shards[other], node) && !shard_has_voter(&plan->facts->shards[other], node);
+        count +=
+            layout_wants(&plan->layout->shards[other], node) && !shard_has_voter(&plan->facts->shards[other], node);
     return !has_room(plan, id, node, count * (COPY_BASE_BYTES + MIN(share_bytes, COPY_RESERVE_BYTES_MAX)));
 }
 

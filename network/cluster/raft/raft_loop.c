@@ -1,7 +1,5 @@
 #include "network/cluster/raft/raft_loop.h"
 
-#include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>

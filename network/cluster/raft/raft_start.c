@@ -1,7 +1,6 @@
 #include "network/cluster/raft/raft_start.h"
 
 #include <errno.h>
-#include <stdio.h>
 
 #include "service/base/clock.h"
 #include "service/base/say.h"

@@ -1,6 +1,5 @@
 #include "network/cluster/replica/clocks.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
 

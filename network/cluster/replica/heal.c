@@ -1,7 +1,6 @@
 #include "network/cluster/replica/heal.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <sys/param.h>
 
 #include <walrus/walrus_compress.h>
@@ -15,7 +14,6 @@
 #include "network/cluster/replica/identity_store.h"
 #include "network/cluster/replica/majority.h"
 #include "network/cluster/replica/replaced_logs.h"
-#include "network/cluster/replica/space.h"
 #include "network/cluster/replica/witness.h"
 #include "service/core/points.h"
 

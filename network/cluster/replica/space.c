@@ -1,7 +1,6 @@
 #include "network/cluster/replica/space.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <sys/param.h>
 #include <sys/statvfs.h>
 

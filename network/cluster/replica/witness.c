@@ -1,6 +1,5 @@
 #include "network/cluster/replica/witness.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <stdio.h>
@@ -10,7 +9,6 @@
 #include <unistd.h>
 
 #include "service/base/crc.h"
-#include "service/base/failure.h"
 
 #define NAME "witness"
 #define NEW_NAME "witness.new"

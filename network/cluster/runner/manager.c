@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "service/base/clock.h"
-#include "service/base/say.h"
 #include "network/cluster/placement/backup_part.h"
 #include "network/cluster/replica/applier.h"
 #include "network/cluster/shards/conversion.h"

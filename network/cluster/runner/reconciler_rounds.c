@@ -1,6 +1,5 @@
 #include "network/cluster/runner/reconciler_rounds.h"
 
-#include "network/cluster/shards/directory.h"
 #include "network/cluster/shards/reconciler.h"
 #include "network/cluster/shards/registration.h"
 #include "network/cluster/shards/restored_part.h"

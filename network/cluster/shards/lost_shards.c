@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "network/cluster/replica/replica_files.h"
 #include "network/cluster/shards/census.h"

@@ -1,8 +1,6 @@
 /* calls_admin.c - ListGroups, DescribeGroups and DeleteGroups. A group of the log without members is "Empty". */
-#include <stdlib.h>
 #include <strings.h>
 
-#include "service/core/broker.h"
 #include "network/kafka/groups/calls.h"
 
 enum { MAY_JOIN = 1 << 3, MAY_DELETE = 1 << 6, MAY_DESCRIBE = 1 << 8 };

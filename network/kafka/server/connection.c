@@ -5,7 +5,6 @@
 #include "network/kafka/server/connection.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
 #include <unistd.h>

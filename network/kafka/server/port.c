@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "service/base/say.h"
 #include "network/kafka/server/connection.h"
 #include "network/kafka/wire/topic_ids.h"
 #include "service/net/listener.h"

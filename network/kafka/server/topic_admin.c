@@ -1,7 +1,6 @@
 #include "network/kafka/server/topic_admin.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "service/partitions/partitions.h"

@@ -6,7 +6,6 @@
  */
 #include "network/remote/client/client_state.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 

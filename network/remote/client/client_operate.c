@@ -2,9 +2,6 @@
 #include "network/remote/client/client_state.h"
 
 #include <errno.h>
-#include <stdlib.h>
-
-#include "service/base/clock.h"
 
 static bool is_first_use(const struct service_batch_entry *batch, size_t index)
 {

@@ -5,7 +5,6 @@
  */
 #include "network/remote/gateway/gateway_state.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #include <walrus/walrus_broker.h>

@@ -1,6 +1,5 @@
 /* The summary of `walrus bench all`: on which machine, at which commit, and what came of each step, as Markdown. */
 #include <errno.h>
-#include <inttypes.h>
 #include <jansson.h>
 #include <libgen.h>
 #include <stdio.h>

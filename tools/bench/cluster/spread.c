@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "service/base/clock.h"
 #include "tools/bench/cluster/clients.h"

@@ -36,6 +36,7 @@ struct bar *bars_add(struct bars *bars, const char *group, const char *name, con
  * Writes the files that --csv and --plot ask for, if `status` is CLI_OK, and frees the bars. Returns `status`, or the
  * exit code of a failed write, having printed the reason.
  */
-int bars_end(const struct cli *cli, int status, const struct bench_shared *shared, const char *title, struct bars *bars);
+int bars_end(const struct cli *cli, int status, const struct bench_shared *shared, const char *title,
+             struct bars *bars);
 
 #endif

@@ -1,7 +1,6 @@
 /* The loops over plain files that walrus is compared with. */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/uio.h>

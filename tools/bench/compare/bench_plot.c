@@ -1,6 +1,5 @@
 #include "tools/bench/compare/bench_plot.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "tools/bench/common/bars.h"

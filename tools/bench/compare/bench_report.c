@@ -1,7 +1,5 @@
 /* The table, the JSON objects and the CSV file of a benchmark. */
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
 
 #include "tools/bench/compare/bench.h"

@@ -196,7 +196,8 @@ static int run_bench_limits(struct cli *cli, int argc, char **argv)
     cli_catch_signals();
     status = run_all(&limits);
     bench_remove_tree(limits.dir);
-    return bars_end(cli, status, &limits.shared, "What this machine can do with one thread (longer is better)", &limits.bars);
+    return bars_end(cli, status, &limits.shared, "What this machine can do with one thread (longer is better)",
+                    &limits.bars);
 }
 
 static const struct argp_option bench_limits_options[] = {

@@ -1,8 +1,6 @@
 /* The load of the reference's benchmarks. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "service/base/clock.h"
 #include "tools/bench/reference/reference.h"

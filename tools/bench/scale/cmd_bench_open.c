@@ -422,8 +422,8 @@ static int run(struct bench_open *bench, int argc, char **argv)
     status = bench->many_topics ? run_topics(bench) : run_open(bench);
     progress_end(&bench->progress);
     bench_remove_tree(top);
-    return bars_end(bench->cli, status, &bench->shared,
-                    bench->many_topics ? "A log with many topics" : "Opening a log", &bench->bars);
+    return bars_end(bench->cli, status, &bench->shared, bench->many_topics ? "A log with many topics" : "Opening a log",
+                    &bench->bars);
 }
 
 static int run_bench_open(struct cli *cli, int argc, char **argv)

@@ -1,8 +1,5 @@
 /* walrus bench scale: options, and the sizes to measure. */
 #include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"

@@ -1,12 +1,10 @@
 /* The measurements of `walrus bench scale`, each on a log of the size that is asked for. */
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "tools/bench/compare/bench.h"
 #include "tools/bench/scale/scale.h"
 
 #define ENTRY_BYTES 768u

@@ -1,7 +1,6 @@
 /* The table, the CSV file and the picture of `walrus bench scale`. */
 #include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "tools/bench/common/gnuplot.h"

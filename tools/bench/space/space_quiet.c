@@ -4,7 +4,6 @@
  * All topics of a workload get the same lines at the same times. That is the worst case, because their blocks then
  * reach their largest size on the same day.
  */
-#include <inttypes.h>
 #include <math.h>
 #include <stdatomic.h>
 #include <stdlib.h>

@@ -7,7 +7,6 @@
 
 #include <walrus/walrus_compress.h>
 
-#include "service/base/clock.h"
 #include "tools/bench/cluster/clients.h"
 #include "tools/bench/compare/wire.h"
 
