@@ -22,7 +22,7 @@ gzip_bytes=$({ cat "$tmp/lines" && echo && cat "$tmp/lines" && echo; } | gzip -6
 json "all(row['detail'].split()[3] == '$gzip_bytes;' for row in o[:3])"
 json "all(abs(row['value'] * $gzip_bytes / int(row['detail'].split()[0]) - 1) < 1e-3 for row in o[:3])"
 json "int(o[0]['detail'].split()[0]) < 2 * $(wc -c <"$tmp/lines")"
-json 'o[15]["value"] in (1, 2)'
+json 'o[16]["value"] in (1, 2)'
 
 # Only one row needs librdkafka.
 : >"$tmp/broken/librdkafka.so.1"
