@@ -127,11 +127,12 @@
 
 #define START_STAGES                                                                                                   \
     "for n in 0 1 2 3; do \"$WALRUS\" -D \"$DIR\" topic create --retention all t$n; done; "                            \
-    "for n in 0 1 2; do \"$WALRUS\" -D \"$DIR\" pipe --follow t$n t$((n + 1)) cat & echo $!; done >\"$DATA.pids\""
+    "for n in 0 1 2; do \"$WALRUS\" -D \"$DIR\" pipe --follow t$n t$((n + 1)) cat 2>/dev/null & echo $!; done "        \
+    ">\"$DATA.pids\""
 
 /* Appends each line once the one before has come out of the third stage. */
 #define PASS_LINES(number)                                                                                             \
-    "for ((i = 0; i < " number "; i++)); do echo $i >>\"$F\" && read -r line && [ $line = $i ] || exit; "              \
+    "for ((i = 0; i < " number "; i++)); do echo $i >>\"$F\" && read -rt 60 line && [ $line = $i ] || exit; "          \
     "done <\"$DIR/.consume/t3\""
 
 /* Real logs have equal lines, which a unique topic would leave out. So both sides get the lines with their numbers. */
