@@ -38,7 +38,8 @@ def expression(mark, depth=0):
         kind = random.random()
         if kind < 0.55:
             special = "\\.[*^$" + ("" if mark else "+?(){}|")
-            atom = "".join("\\" * (letter in special) + letter for letter in random.choice(WORDS[:-4] + ["ö", "7", " "]))
+            word = random.choice(WORDS[:-4] + ["ö", "7", " "])
+            atom = "".join("\\" * (letter in special) + letter for letter in word)
         elif kind < 0.85 or depth > 0:
             atom = random.choice(CLASSES)
         else:
