@@ -17,7 +17,7 @@
 #include "tools/cli/abbreviations.h"
 #include "tools/cli/advice.h"
 #include "tools/cli/location.h"
-#include "tools/cli/overview.h"
+#include "tools/cli/daily_commands.h"
 #include "tools/cli/remote_log.h"
 #include "tools/cli/rule_options.h"
 
@@ -179,7 +179,8 @@ static error_t parse_command(int key, char *argument, struct argp_state *state)
 static char *add_example(int key, const char *text, void *input)
 {
     const struct parse_input *parsed = input;
-    const char *example = key == ARGP_KEY_HELP_POST_DOC ? overview_example(parsed->cli->command) : NULL;
+    const struct daily_command *daily = key == ARGP_KEY_HELP_POST_DOC ? daily_command_find(parsed->cli->command) : NULL;
+    const char *example = daily != NULL ? daily->example : NULL;
     char *longer;
 
     if (example != NULL && asprintf(&longer, "Example: %s\n%s", example, text != NULL ? text : "") >= 0)

@@ -6,6 +6,7 @@ tool_sources += abbreviation_sources + files(
   'cli_log.c',
   'cli_paths.c',
   'cli_settings.c',
+  'daily_commands.c',
   'format.c',
   'location.c',
   'log_notes.c',

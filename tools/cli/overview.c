@@ -3,39 +3,9 @@
 #include <string.h>
 
 #include "tools/cli/command.h"
+#include "tools/cli/daily_commands.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
-
-struct daily_command {
-    const char *heading; /* begins a section, or is NULL */
-    const char *name;
-    const char *example; /* NULL if the command's own text has one */
-};
-
-/* A test runs the examples in this order, so each may use what the earlier ones have created. */
-static const struct daily_command daily_commands[] = {
-    {"Topics", "topic create", "walrus topic create --retention age:30d web"},
-    {NULL, "topic ls", "walrus topic ls -l"},
-    {NULL, "topic config", "walrus topic config web retention=age:30d,bytes:10G"},
-    {NULL, "produce", "echo ann@example.com | walrus produce --sync mail"},
-    {NULL, "cat", "walrus cat -o yesterday:today --format '%I %s\\n' web"},
-    {NULL, "tail", "walrus tail -n 20 --follow web"},
-    {NULL, "grep", NULL},
-    {"Queues and pipelines", "group create", "walrus group create mailers --max-deliveries 3 --dead-letter failed"},
-    {NULL, "group config", "walrus group config mailers --backoff 1s --job-timeout 10m"},
-    {NULL, "group describe", "walrus group describe mailers"},
-    {NULL, "job ls", "walrus job ls -g mailers --state held mail"},
-    {NULL, "job cancel", "walrus job cancel -g mailers mail 17"},
-    {NULL, "job redrive", "walrus job redrive --all failed"},
-    {NULL, "consume", "walrus consume -g mailers --follow -j 4 --exec ./send mail"},
-    {NULL, "pipe", NULL},
-    {"Running a log", "mount", "walrus -D data mount -o guard,revive mnt"},
-    {NULL, "umount", "walrus umount mnt"},
-    {NULL, "top", "walrus top --sort lag"},
-    {NULL, "stat", "walrus stat --json"},
-    {NULL, "trim", "walrus trim --dry-run web -7d"},
-    {NULL, "backup", "walrus backup --verify backup"},
-};
 
 /* The first words of commands that have two. */
 static const char *const families[][2] = {
@@ -62,22 +32,6 @@ static const struct command *find_command(const char *name)
     return NULL;
 }
 
-static const struct daily_command *find_daily_command(const struct command *command)
-{
-    for (size_t i = 0; i < COUNT(daily_commands); i++) {
-        if (strcmp(command->name, daily_commands[i].name) == 0)
-            return &daily_commands[i];
-    }
-    return NULL;
-}
-
-const char *overview_example(const struct command *command)
-{
-    const struct daily_command *daily = find_daily_command(command);
-
-    return daily != NULL ? daily->example : NULL;
-}
-
 static bool is_in_family(const struct command *command)
 {
     for (size_t i = 0; i < COUNT(families); i++) {
@@ -95,7 +49,7 @@ static void print_for_reader(FILE *stream)
                 "  $ echo cat.png | walrus -D data produce pictures\n"
                 "  $ walrus -D data consume pictures -- echo resize {}\n",
                 stream);
-    for (size_t i = 0; i < COUNT(daily_commands); i++) {
+    for (size_t i = 0; i < daily_command_count; i++) {
         const struct command *command = find_command(daily_commands[i].name);
 
         if (daily_commands[i].heading != NULL)
@@ -108,7 +62,7 @@ static void print_for_reader(FILE *stream)
         print_row(stream, families[i][0], families[i][1]);
     (void)fputs("\nOther commands:\n ", stream);
     for (size_t i = 0; i < command_count; i++) {
-        if (!commands[i]->hidden && find_daily_command(commands[i]) == NULL && !is_in_family(commands[i]))
+        if (!commands[i]->hidden && daily_command_find(commands[i]) == NULL && !is_in_family(commands[i]))
             (void)fprintf(stream, " %s", commands[i]->name);
     }
     (void)fputc('\n', stream);
