@@ -23,7 +23,7 @@ jobs:
       options: --privileged --init
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # Some tests build released versions.
           fetch-depth: 0
@@ -44,13 +44,13 @@ jobs:
     steps:
       # The mirror has the sources of only the newest version of a library.
       - run: apt-get update && apt-get upgrade -y && apt-get install -y --no-install-recommends ca-certificates git ccache
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
       - run: tools/release
       - run: tests/packaging/release.sh build-release
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: build-release/

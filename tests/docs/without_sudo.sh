@@ -35,8 +35,18 @@ same 'no sudo' "installing: meson
 $refusal
 exit 69" "$(quickstart meson)"
 same 'only raft is missing' "$refusal
-tools/install-packages: cannot get raft 0.22.1; walrus will be built without clusters
+building without clusters; to get them, install libraft 0.22.1 or later (see docs/installing.md#ubuntu)
 $build" "$(quickstart raft)"
+same 'the tests do without raft' 0 "$(MISSING=raft PATH=$bin "$top/tools/install-packages" test 2>/dev/null; echo $?)"
+same 'a release needs raft' 1 "$(MISSING=raft PATH=$bin "$top/tools/install-packages" release 2>/dev/null; echo $?)"
+
+mkdir "$scratch/tree/build"
+touch "$scratch/tree/build/build.ninja"
+stand_in meson 'echo "meson $*" >&2'
+same 'raft came after the first build' "meson setup build --reconfigure
+$build" "$(quickstart '')"
+echo 'ARGS = -DWALRUS_CLUSTER' >"$scratch/tree/build/build.ninja"
+same 'the build has clusters' "$build" "$(quickstart '')"
 
 stand_in sudo 'echo sudo refuses >&2; exit 1'
 same 'sudo refuses' "installing: meson

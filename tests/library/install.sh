@@ -66,6 +66,10 @@ same 'headers' \
 same 'libraries' "libwalrus.a libwalrus.so libwalrus.so.0 libwalrus.so.$version" \
     "$(find "$libdir" -maxdepth 1 -name 'lib*' -printf '%f\n' | sort | tr '\n' ' ' | sed 's/ $//')"
 same 'soname' libwalrus.so.0 "$(readelf -d "$libdir/libwalrus.so" | sed -n 's/.*SONAME.*\[\(.*\)\]/\1/p')"
+# The installed manual lacks most of the source tree, so a link that works there may be dead here.
+for readme in "$root"/usr/{,local/}share/doc/walrus/README.md; do
+    [ ! -e "$readme" ] || python3 "$source_dir/../tests/structure/test_links.py" "${readme%/*}" || fail 'links in the manual'
+done
 
 # The sysroot is put before the paths of packages that are installed for real too: those are found without it.
 flags() {

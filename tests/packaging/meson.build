@@ -5,6 +5,12 @@ if not with_network and get_option('mount') and get_option('tools')
     env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'plain', timeout: 120)
 endif
 
+# A skip tells the user what was left out, and fails under --strict.
+if with_network and with_programs and not have_cluster
+  test('clusters', bash, suite: 'plain', args: ['-c', 'echo "skipped: $0"; exit 77',
+    'all tests of clusters; to get them, install libraft 0.22.1 or later (see docs/installing.md#ubuntu)'])
+endif
+
 # These compile, so they run alone.
 test('meson wrap', bash, args: files('wrap.sh'), suite: ['plain', 'slow'], is_parallel: false, timeout: 600)
 test('Debian packages', bash, args: files('debian.sh'), suite: ['plain', 'slow'], is_parallel: false, timeout: 600)

@@ -41,10 +41,10 @@ create_tree() {
     local applet device
     mkdir "$root" && mount --bind "$root" "$root" || exit 99
     mkdir -p "$root"/{bin,dev,etc,proc,tmp,usr/local,work/mnt}
-    tar -xf "$files/$name.tar.gz" -C "$root/usr/local" --strip-components=1 || exit 1
     # This machine's busybox may need a C library. The image has a static one.
     tar -xf "$files/$name.oci.tar" -O "$(tar -xOf "$files/$name.oci.tar" manifest.json | jq -r '.[0].Layers[0]')" |
         tar -xz -C "$root" ./bin/busybox || exit 1
+    "$root/bin/busybox" tar -xzf "$files/$name.tar.gz" -C "$root/usr/local" --strip-components=1 || exit 1
     for applet in $("$root/bin/busybox" --list); do
         [ "$applet" = busybox ] || ln -s busybox "$root/bin/$applet"
     done
@@ -77,6 +77,7 @@ test_contents() {
         doc/walrus/licenses/{NOTICE,VERSIONS,glibc,fuse3,raft,libmicrohttpd,libseccomp,libzstd,common/LGPL-2.1}; do
         [ -s "$root/usr/local/share/$file" ] || fail "the tarball lacks $file"
     done
+    python3 "$top/tests/structure/test_links.py" "$root/usr/local/share/doc/walrus" || fail "the manual has dead links"
     expect "files that name the build directory" "" "$(grep -rlF "$top/" "$root/usr/local")"
 }
 
@@ -102,6 +103,10 @@ test_compression() {
     inside 'seq 100000 | walrus -D packed produce numbers && walrus -D packed --json compress' 2>said >printed
     expect "compression saves space" true "$(jq '.saved_bytes > 0' printed)"
     prints "$(seq 100000 | md5sum | xargs)" 'walrus -D packed cat numbers | md5sum'
+}
+
+test_grep() {
+    prints "99999" 'walrus -D packed grep "^9{5}$" numbers'
 }
 
 test_exec() {
@@ -212,6 +217,8 @@ test_image() {
     expect "the mode of /tmp" 1777 "$(stat -c %a bundle/rootfs/tmp)"
     container '' | grep -q '^Usage: walrus' || fail "the image's default command"
     expect "without privileges" A "$(container '' sh -c 'echo a | walrus produce t && walrus consume --exec "tr a A" t')"
+    expect "a time zone" "01:00 a" "$(container '' env TZ=Europe/Berlin sh -c 'date -d @0 +%R &&
+        walrus cat --since yesterday t' | xargs)"
     expect "a mount in the container" "a b" "$(container ,+sys_admin sh -c 'mkdir /queue &&
         walrusfs -o revive /data /queue && echo b >>/queue/t && cat /queue/t && walrus umount /queue' | xargs)"
 }
@@ -224,7 +231,7 @@ echo '127.0.0.1 localhost in-hosts.test' >"$root/etc/hosts"
 echo 'nameserver 127.0.0.1' >"$root/etc/resolv.conf"
 dnsmasq --conf-file=/dev/null --no-resolv --no-hosts --pid-file= --listen-address=127.0.0.1 --bind-interfaces \
     --local=/test/ --host-record=in-dns.test,127.0.0.1 || exit 99
-for part in restart revive compression exec http tls_and_names kafka three_nodes cluster_up bench uninstall image; do
+for part in restart revive compression grep exec http tls_and_names kafka three_nodes cluster_up bench uninstall image; do
     echo "== $part"
     "test_$part"
 done

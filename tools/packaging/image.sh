@@ -35,6 +35,10 @@ fill_image_root() {
         install -D -m 644 "$(dpkg -L ncurses-base | grep -m 1 "/terminfo/./$terminal$")" \
             "$root/usr/share/terminfo/${terminal:0:1}/$terminal"
     done
+    # For TZ. Nobody needs the copies in posix/, or those with leap seconds in right/.
+    cp -r /usr/share/zoneinfo "$root/usr/share"
+    rm -rf "$root"/usr/share/zoneinfo/{localtime,posix,right}
+    cp /usr/share/doc/tzdata/copyright "$root/$licences/tzdata"
     printf '%s\n' root:x:0:0::/root:/bin/sh nobody:x:65534:65534::/:/bin/false >"$root/etc/passwd"
     printf '%s\n' root:x:0: nogroup:x:65534: >"$root/etc/group"
     printf '%s\n' '127.0.0.1 localhost' '::1 localhost' >"$root/etc/hosts"

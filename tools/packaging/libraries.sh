@@ -1,6 +1,10 @@
 # shellcheck shell=bash disable=SC2154
 # The libraries of the static programs. tools/release sources this file.
 
+# Debian 12 has libuv's archive under another name.
+uv=uv
+[ -f "$(gcc -print-file-name=libuv.a)" ] || uv=uv_a
+
 # Every package whose code is in the programs. MODULE is the name for pkg-config. The archives of a row are linked in
 # this order. A release includes the source of the rows with "source", because their licence demands that.
 # PACKAGE           MODULE         SOURCE  ARCHIVES
@@ -15,17 +19,18 @@ libseccomp-dev      libseccomp     source  seccomp
 liburing-dev        liburing       -       uring
 libisal-dev         libisal        -       isal
 libzstd-dev         libzstd        -       zstd
-liblz4-dev          liblz4         -       lz4
+liblz4-dev          liblz4         -       lz4 xxhash
 zlib1g-dev          zlib           -       z
 libsnappy-dev       snappy         -       snappy stdc++
-libuv1-dev          libuv          -       uv_a
-libssl-dev          openssl        -       ssl crypto
+libuv1-dev          libuv          -       $uv
+libssl-dev          openssl        -       ssl crypto z zstd
 libjansson-dev      jansson        -       jansson
 libpcre2-dev        libpcre2-8     -       pcre2-8
 libncurses-dev      ncursesw       -       ncursesw tinfo
 libedit-dev         libedit        -       edit tinfo bsd md
 libbsd-dev          -              -
 libmd-dev           -              -
+libxxhash-dev       -              -
 uthash-dev          -              -
 "
 
