@@ -229,7 +229,7 @@ const struct command cmd_check = {
            "prints one line per step and then checks the result. Lost entries keep their sequence numbers, and readers "
            "skip them. The files repair-N.report and repair-N.bytes in the data directory hold what was "
            "dropped.\n--json prints one object of type item per finding and one of type summary. With --repair, "
-           "objects of type repair and repair_summary come first. docs/json.md lists the fields.",
+           "objects of type repair and repair_summary come first. walrus-json(7) lists the fields.",
     .options = check_options,
     .run = run_check,
 };

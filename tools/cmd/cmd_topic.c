@@ -274,7 +274,7 @@ const struct command cmd_topic_create = {
     .doc = "Creates empty topics and their namespaces. Fails if a topic already exists.\v`retention=age:30d` is the "
            "same as `--retention=age:30d`.\nA partitioned topic is a "
            "directory of the topics 0 to N-1. Commands take its name for all of them. If its creation was interrupted, "
-           "repeat the command. See docs/partitions.md.\n--json prints one object per "
+           "repeat the command. See walrus-queue(7).\n--json prints one object per "
            "topic, like `topic info --json`.",
     .options = topic_create_options,
     .rules = &topic_rule_table,
@@ -417,7 +417,7 @@ const struct command cmd_topic_info = {
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Prints the statistics and settings of each TOPIC, and the cursor of each group that consumes it.\v--json "
-           "prints one object per topic. docs/json.md lists its fields.",
+           "prints one object per topic. walrus-json(7) lists its fields.",
     .run = run_topic_info,
 };
 
