@@ -63,11 +63,9 @@ if have_kafka
   openssl = kafka_libraries[-1]
 endif
 
-foreach macro, found : {'CLUSTER': have_cluster, 'KAFKA': have_kafka, 'METRICS_HTTP': microhttpd.found(), 'LINE_EDITING': editline.found()}
-  if found
-    add_project_arguments('-DWALRUS_' + macro, language: 'c')
-  endif
-endforeach
+# In a header, so that builds with other features compile each file with the same command, and share ccache's objects.
+configure_file(output: 'build_features.h', configuration: {'WALRUS_CLUSTER': have_cluster,
+  'WALRUS_METRICS_HTTP': microhttpd.found(), 'WALRUS_LINE_EDITING': editline.found()})
 
 # Outside the engine, an include names its header from the top of the tree.
 project_root = include_directories('.')

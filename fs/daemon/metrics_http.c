@@ -12,6 +12,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "build_features.h"
 #include "service/base/say.h"
 
 void metrics_http_finish(struct metrics_http *metrics)

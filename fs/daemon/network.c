@@ -9,6 +9,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "build_features.h"
 #include "fs/daemon/kafka.h"
 #include "fs/daemon/network_options.h"
 #include "fs/node_options.h"

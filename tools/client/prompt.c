@@ -12,6 +12,8 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "build_features.h"
+
 #ifdef WALRUS_LINE_EDITING
 #include <editline/readline.h>
 #endif

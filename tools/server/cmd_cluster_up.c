@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "build_features.h"
 #include "network/cluster/replica/cluster_config.h"
 #include "service/core/operation.h"
 #include "service/host/mount_table.h"

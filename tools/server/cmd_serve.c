@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "build_features.h"
 #include "service/base/buffer.h"
 #include "tools/cli/programs.h"
 #include "tools/server/commands.h"
