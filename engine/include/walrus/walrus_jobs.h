@@ -227,9 +227,11 @@ struct walrus_limits {
     uint32_t rate_period_ms; /* 0 if and only if rate_entries is */
 };
 
-/* These store one limit of a group (NULL: "default"); durable on return. Deliveries that are running go on. */
+/* Stores that limit of a group (NULL: "default"); durable on return. Deliveries that are running go on. */
 enum walrus_code walrus_group_set_max_running(struct walrus_log *log, const char *group, uint32_t max_running,
                                               struct walrus_error *error);
+
+/* The same for the rate: at most `entries` in each period. */
 enum walrus_code walrus_group_set_rate(struct walrus_log *log, const char *group, uint32_t entries, uint32_t period_ms,
                                        struct walrus_error *error);
 
