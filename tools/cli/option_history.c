@@ -146,7 +146,7 @@ const struct added_options option_history[] = {
     {"0.2.5", "topic config", "recursive unique"},
     {"0.2.5", "topic create", "unique"},
     {"0.2.5", "topic rename", ""},
-    {"0.2.6", "bench cluster", "consistency retries workers"},
+    {"0.2.6", "bench cluster", "consistency retries revive workers"},
     {"0.2.6", "grep",
      "after-context before-context color context count extended-regexp files-with-matches fixed-strings follow format "
      "ignore-case invert-match line-regexp max-count merge no-filename only-matching quiet regexp since skip-damage "

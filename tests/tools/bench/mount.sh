@@ -15,7 +15,7 @@ expect "rows of the CSV file" 32 "$(wc -l <"$WORK/csv")"
 expect "walrus alone" 3 "$("$WALRUS" --json bench mount --peer=none --runs=1 --duration=10ms --size=1M --dir="$WORK" write each10x1 | wc -l)"
 expect "the sides that run commands" 4 "$("$WALRUS" --json bench mount --runs=1 --size=2K --dir="$WORK" commands commands-retries | wc -l)"
 seq 300 >"$WORK/lines"
-rows=(cat-drain sed-drain)
+rows=(cat-drain cat-drain-pipe sed-drain)
 [ "${1:-}" != --cluster ] || rows+=(cat-drain-follower cat-drain-remote)
 "$WALRUS" --json bench mount --runs=1 --size=1M --lines="$WORK/lines" --dir="$WORK" "${rows[@]}" >"$WORK/out" || fail "the rows with --lines"
 expect "their sides" $((2 * ${#rows[@]})) "$(wc -l <"$WORK/out")"

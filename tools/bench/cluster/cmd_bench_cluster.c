@@ -407,6 +407,7 @@ enum {
     KEY_NODES,
     KEY_SHARDS,
     KEY_RETRIES,
+    KEY_REVIVE,
     KEY_WORKERS,
 };
 
@@ -432,8 +433,8 @@ static void check_rows(const struct cluster_bench *cluster, struct argp_state *s
         argp_error(state, "--delay needs the row remote");
     if (!is_named(cli, "results") && cluster->lines_path != NULL)
         argp_error(state, "--lines needs the row results");
-    if (single_rows == 0 && cluster->worker_count != 0)
-        argp_error(state, "--workers needs one of the rows jobs-single, results and live");
+    if (single_rows == 0 && (cluster->worker_count != 0 || cluster->options.revives))
+        argp_error(state, "--workers and --revive need one of the rows jobs-single, results and live");
     if (single_rows == 0 && !is_named(cli, "jobs") &&
         (cluster->options.has_retries || cluster->options.consistency != NULL))
         argp_error(state, "--retries and --consistency need one of the rows jobs, jobs-single, results and live");
@@ -479,6 +480,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         break;
     case KEY_RETRIES:
         cluster->options.has_retries = true;
+        break;
+    case KEY_REVIVE:
+        cluster->options.revives = true;
         break;
     case CLI_KEY_CONSISTENCY:
         shared_parse_consistency(argument, state, &cluster->bench.consistency);
@@ -546,6 +550,7 @@ static const struct argp_option bench_cluster_options[] = {
     {"nodes", KEY_NODES, "N", 0, "the largest cluster of the row scale, 3 to 15 (default 9)", 0},
     {"shards", KEY_SHARDS, "N", 0, "shards of the row scale, 1 to 96 (default 12)", 0},
     {"retries", KEY_RETRIES, NULL, 0, "give the workers' group " BENCH_RETRIES, 0},
+    {"revive", KEY_REVIVE, NULL, 0, "mount the server of jobs-single, results and live with -o revive", 0},
     {"consistency", CLI_KEY_CONSISTENCY, "HOW", 0,
      "of the workers' group: strict (the default), or at-least-once:N, for which Redis gets appendfsync everysec", 0},
     {"workers", KEY_WORKERS, "N", 0, "run jobs-single, results and live only with N workers, 1 to 64", 0},

@@ -4,7 +4,7 @@
 
 #include "tools/cli/cli.h"
 
-#define BENCH_RETRIES "--backoff 1s --max-deliveries 3 --dead-letter failed" /* as in the guide */
+#define BENCH_RETRIES "--job-timeout 10m --backoff 1s --max-deliveries 3 --dead-letter failed" /* as in the README */
 #define BENCH_RUNS_MAX 101u
 #define BENCH_PATH_BYTES 4096u
 

@@ -63,7 +63,8 @@ struct bench_options {
     const char *jobs; /* the lines that fill a queue, over and over; see jobs.h */
     size_t jobs_bytes;
     bool has_results; /* a worker stores each job's line as its result */
-    bool has_retries; /* the workers' group has a backoff, a delivery limit and a dead-letter topic */
+    bool has_retries; /* the workers' group has a timeout, a backoff, a delivery limit and a dead-letter topic */
+    bool revives;     /* a single server has -o revive */
     bool has_producers; /* the queue starts empty, and every second thread adds jobs */
     const char *consistency; /* of the workers' group; NULL: strict */
 };

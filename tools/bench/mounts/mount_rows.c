@@ -61,14 +61,14 @@
 
 #define SED(group) "[ \"$(sed -n '$=' \"$DIR/.drain/@" group "/t0\")\" = \"$COUNT\" ]"
 
-#define CAT_DRAIN(row, words, where)                                                                                   \
+#define CAT_DRAIN(row, words, where, output)                                                                                   \
     {                                                                                                                  \
         .name = (row), .title = (words), .what = "lines", .place = (where), .takes_lines = true,                       \
         .before = FILL_DURABLY, .after = NOTHING_IS_LEFT, .side_count = 2,                                             \
-        .sides = {{.name = "walrus, cat .drain", .options = DEFAULTS, .script = "cat \"$DIR/.drain/t0\" >/dev/null"},  \
+        .sides = {{.name = "walrus, cat .drain", .options = DEFAULTS, .script = "cat \"$DIR/.drain/t0\"" output},  \
                   {.name = "walrus consume",                                                                           \
                    .options = DEFAULTS,                                                                                \
-                   .script = "\"$WALRUS\" -D \"$DIR\" consume t0 >/dev/null"}},                                        \
+                   .script = "\"$WALRUS\" -D \"$DIR\" consume t0" output}},                                        \
     }
 
 /* `walrus bench` turns compression off in the environment, so these rows restore the daemon's default. */
@@ -184,9 +184,10 @@ struct mount_row all_rows[] = {
                {"and with -o no_busy_poll", SERVER_WALRUS, "sync=none,no_colocation,no_busy_poll", 1, true}}},
     DRAIN("drain", "at-least-once:1000", 100000),
     DRAIN("drain-strict", "strict", 10000),
-    CAT_DRAIN("cat-drain", "Consume a topic: cat .drain/topic", PLACE_LOCAL),
-    CAT_DRAIN("cat-drain-follower", "Consume a topic on a follower of three nodes", PLACE_FOLLOWER),
-    CAT_DRAIN("cat-drain-remote", "Consume a topic on a remote mount", PLACE_REMOTE),
+    CAT_DRAIN("cat-drain", "Consume a topic: cat .drain/topic", PLACE_LOCAL, " >/dev/null"),
+    CAT_DRAIN("cat-drain-pipe", "Consume a topic into a pipe", PLACE_LOCAL, " | cat >/dev/null"),
+    CAT_DRAIN("cat-drain-follower", "Consume a topic on a follower of three nodes", PLACE_FOLLOWER, " >/dev/null"),
+    CAT_DRAIN("cat-drain-remote", "Consume a topic on a remote mount", PLACE_REMOTE, " >/dev/null"),
     {.name = "sed-drain",
      .title = "Consume one entry per read(): sed on .drain/topic",
      .what = "lines",
