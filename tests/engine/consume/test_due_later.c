@@ -181,7 +181,8 @@ static void a_clock_that_jumps_ahead_makes_jobs_due(void **state)
     struct jobs jobs = open_jobs(temp, 1);
     struct group_cursor *cursor = jobs.cursor->shared;
     const struct outstanding_span span = {0, 1, 0, 11};
-    OK(walrus_cursor_set(jobs.cursor, 1, &failure));
+    OK(walrus_cursor_set(jobs.cursor, 0, &failure));
+    cursor->claims.position = (struct walrus_position){.sequence = 1, .offset = 11};
     assert_true(
         outstanding_pass_over(&cursor->claims.outstanding, &span, NO_KEY, clock_monotonic_ns() + HOUR_NS, true));
     take_none(jobs.cursor);
