@@ -277,6 +277,8 @@ static void choose_for_group(struct mutation *mutation)
     if (mutation->kind == MUTATION_GROUP_SET_RULE) {
         mutation->id = GROUP_BACKOFF + below(GROUP_RULE_COUNT - GROUP_BACKOFF);
         mutation->sequence = below(2);
+        if (mutation->id == GROUP_RATE && mutation->sequence != 0)
+            mutation->sequence = rule_rate(1 + (uint32_t)below(3), 1000);
         return;
     }
     if (mutation->kind == MUTATION_GROUP_SET_QUEUE)
