@@ -174,9 +174,10 @@ bool consumer_take_at_hand(struct consumer *consumer, struct walrus_entries *ent
         return false;
     if (has_rules)
         terms_table_set(&consumer->terms, (struct sequence_run){0, UINT64_MAX}, (struct held_terms){0});
+    const unsigned flags = WALRUS_NONBLOCK | WALRUS_AT_HAND;
     enum walrus_code code =
-        has_rules ? service_cursor_take_jobs(consumer->cursor, &one, WALRUS_AT_HAND, &settings, entries, NULL, NULL)
-                  : service_cursor_take(consumer->cursor, &one, WALRUS_AT_HAND, 0, entries, NULL);
+        has_rules ? service_cursor_take_jobs(consumer->cursor, &one, flags, &settings, entries, NULL, NULL)
+                  : service_cursor_take(consumer->cursor, &one, flags, 0, entries, NULL);
     consumer_unlock(consumer);
     if (code != WALRUS_OK || entries->count == 0)
         return false;
