@@ -76,7 +76,7 @@ if [ ! -e shifted ]; then
     report
     exit
 fi
-# To keep this test short, it checks only what is new in the logs of 0.2.5. stored_kafka.py checks the rest.
+# To keep this test short, it checks only what is new in the logs of each version. stored_kafka.py checks the rest.
 for archive in "$here"/fixtures/{0.2.4-kafka*,0.2.5-kafka,0.2.5-kafka-closed}.tar.gz; do
     name=$(basename "$archive" .tar.gz)
     unpack "$archive"
@@ -89,6 +89,21 @@ for archive in "$here"/fixtures/{0.2.4-kafka*,0.2.5-kafka,0.2.5-kafka-closed}.ta
     fi
     walrus -D log check >check.txt || fail "$name: check fails after its jobs: $(cat check.txt)"
 done
+
+for name in 0.2.6-kafka 0.2.6-kafka-closed; do
+    unpack "$here/fixtures/$name.tar.gz"
+    # The page cache of the killed server is gone, so the open sees a power cut.
+    case $name in *-closed) reserved=check-certain ;; *) reserved=check-uncertain ;; esac
+    for action in $reserved check-replaced check-limits check-pipe; do check_jobs 600 "$action"; done
+    walrus -D log check >check.txt || fail "$name: check fails after its jobs: $(cat check.txt)"
+done
+
+unpack "$here/fixtures/0.2.6-rounds.tar.gz"
+cp -a log bare
+truncate -s 0 bare/journal
+same "results without the journal" <(seq -f result-%g 30) <(walrus -D bare cat results)
+same "jobs after rounds" <(seq -f job-%g 34 35) <(walrus -D log consume inputs)
+same "results of rounds" <(seq -f result-%g 33) <(walrus -D log cat results)
 
 # The log remembers an empty id. It still does, but a further one is refused and is no repeat.
 unpack "$here/fixtures/0.2.5-remains.tar.gz"
