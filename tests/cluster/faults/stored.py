@@ -61,6 +61,10 @@ def has_level_5_state(archive):
     return has_level_4_state(archive) and not archive.name.startswith("0.2.4")
 
 
+def has_level_6_state(archive):
+    return has_level_5_state(archive) and not archive.name.startswith("0.2.5")
+
+
 def is_backup(archive):
     return archive.name.endswith("-backup.tar.zst")
 
@@ -140,16 +144,21 @@ def look_at_queues(node):
     }
 
 
-def keep_key(cluster, node, prefix):
-    """Cancels the job of a frozen worker, which keeps the job's key until the cluster ends."""
-    queue = ("-g", f"{prefix}-ordered", f"{prefix}-kept")
-    node.walrus("produce", "--entry-key", "key", queue[-1], input="cancelled\nnext\n")
+def freeze_worker(cluster, node, queue):
+    """The worker holds the first job until the cluster ends."""
     worker = cluster.enter_context(subprocess.Popen(
         [node.program, "-D", node.data, "consume", *queue, "--exec", "echo; sleep 1h"], stdout=subprocess.PIPE))
     cluster.callback(worker.kill)
     expect(worker.stdout.readline(), "the worker has got no job")
     worker.send_signal(signal.SIGSTOP)
     os.waitid(os.P_PID, worker.pid, os.WSTOPPED)
+
+
+def keep_key(cluster, node, prefix):
+    """Cancels the job of a frozen worker, which keeps the job's key until the cluster ends."""
+    queue = ("-g", f"{prefix}-ordered", f"{prefix}-kept")
+    node.walrus("produce", "--entry-key", "key", queue[-1], input="cancelled\nnext\n")
+    freeze_worker(cluster, node, queue)
     node.walrus("job", "cancel", *queue, 0)
     expect(not node.walrus("consume", *queue, accepted=(0, 1)), "the key is not kept")
 
@@ -158,6 +167,19 @@ def check_key_is_free(node, prefix):
     """The worker of keep_key() has ended with its node."""
     found = node.walrus("consume", "-g", f"{prefix}-ordered", "--follow", "-n", 1, f"{prefix}-kept")
     expect(found == "next\n", f"the job after the cancelled one is {found!r}")
+
+
+def keep_place(cluster, node, prefix):
+    queue = ("-g", f"{prefix}-single", f"{prefix}-running")
+    node.walrus("group", "create", "--max-running", 1, queue[1])
+    node.walrus("produce", queue[-1], input="held\nnext\n")
+    freeze_worker(cluster, node, queue)
+
+
+def check_place_is_free(node, prefix):
+    """The worker of keep_place() has ended with its node."""
+    found = node.walrus("consume", "-g", f"{prefix}-single", "--follow", "-n", 2, f"{prefix}-running")
+    expect(found == "held\nnext\n", f"the jobs of the group with one place are {found!r}")
 
 
 def describe(cluster, archive):
@@ -179,6 +201,11 @@ def describe(cluster, archive):
         job_state(nodes[0], "check-renames", *PREFIXES)
         for prefix in PREFIXES:
             check_key_is_free(nodes[1], prefix)
+    if has_level_6_state(archive):
+        for node, action in zip(nodes, ("check-replaced", "check-limits", "check-pipe")):
+            job_state(node, action, *PREFIXES)
+        for prefix in PREFIXES:
+            check_place_is_free(nodes[0], prefix)
     nodes[1].walrus("topic", "restore", "deleted", "--as", "restored")
     return views[0] | {
         "restored": (nodes[2].mount / "restored").read_text().split(),
@@ -207,6 +234,12 @@ def write_level_5_state(cluster, node, prefix):
         job_state(node, action, prefix)
     keep_key(cluster, node, prefix)
     node.walrus("credential", "revoke", f"{prefix}-retired")
+
+
+def write_level_6_state(cluster, node, prefix):
+    for action in "write-replaced", "write-limits", "write-pipe":
+        job_state(node, action, prefix)
+    keep_place(cluster, node, prefix)
 
 
 def fill(cluster, has_shards):
@@ -250,6 +283,7 @@ def fill(cluster, has_shards):
         node.walrus("compress", f"{PREFIXES[0]}-history")
     job_state(two, "write-steering", PREFIXES[0])
     write_level_5_state(cluster, three, PREFIXES[0])
+    write_level_6_state(cluster, one, PREFIXES[0])
     holders = [os.open(node.mount / ".consume" / "@workers" / "jobs", os.O_RDWR) for node in cluster.nodes]
     for holder in holders:
         os.read(holder, 100)
@@ -264,6 +298,7 @@ def fill(cluster, has_shards):
     applied = applied_indexes(three)
     job_state(one, "write-steering", PREFIXES[1])
     write_level_5_state(cluster, two, PREFIXES[1])
+    write_level_6_state(cluster, three, PREFIXES[1])
     (three.mount / ".batch").write_text("jobs\tlate-job\nshop/orders\tlate-order\nlate\tentry\nCOMMIT\n")
     two.walrus("consume", "-g", "audit", "-n", 5, "jobs")
     one.walrus("backup", cluster.root / "backup")

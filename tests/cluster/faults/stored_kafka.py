@@ -10,11 +10,12 @@ import time
 import unittest
 
 from stored import (FIXTURES, FLAGS, LOG_FIXTURES, PREFIXES, has_job_state, has_level_4_state, has_level_5_state,
-                    is_backup, job_state, kafka_state, open_kafka_ports, prepare, require_namespaces, unpack)
+                    has_level_6_state, is_backup, job_state, kafka_state, open_kafka_ports, prepare, require_namespaces,
+                    unpack)
 from support.nodes import Cluster
 from support.programs import faketime_library, run, run_tests
 
-VERSIONS = ("0.2.2", "0.2.3", "0.2.4", "0.2.5")
+VERSIONS = ("0.2.2", "0.2.3", "0.2.4", "0.2.5", "0.2.6")
 DAY_SECONDS = 86_400
 NO_PERMISSION = 77
 LEVEL_4_CHECKS = FIXTURES.parents[1] / "service" / "kafka_groups" / "by_level.py"
@@ -85,6 +86,9 @@ class StoredKafka(unittest.TestCase):
                 unpack_log(node, archive)
                 node.start()
                 kafka_state(node, "check")
+                if has_level_6_state(archive):
+                    for action in "check-replaced", "check-limits", "check-pipe":
+                        job_state(node, action, "log")
                 if has_job_state(archive):
                     job_state(node, "check", "log")
                     check_configs_and_later_jobs([node], archive, version, "log")
@@ -107,6 +111,9 @@ class StoredKafka(unittest.TestCase):
                 with self.subTest(archive.name):
                     check_revocations(server, "log")
                     job_state(server, "check-abandoned", "log")
+                    if has_level_6_state(archive):
+                        was_killed = archive.name.endswith("-kafka.tar.gz")
+                        job_state(server, "check-uncertain" if was_killed else "check-certain", "log")
 
     def test_clusters(self):
         for version, kind in itertools.product(VERSIONS, ("", "-backup", "-shards", "-shards-backup")):
@@ -115,6 +122,8 @@ class StoredKafka(unittest.TestCase):
                 prepare_in_the_past(cluster, version)
                 nodes = unpack(cluster, archive)
                 kafka_state(nodes[2], "check")
+                if has_level_6_state(archive) and not is_backup(archive):  # a restored group starts with a full rate
+                    job_state(nodes[1], "check-rate", *PREFIXES)
                 if has_job_state(archive):
                     check_configs_and_later_jobs(nodes, archive, version, *PREFIXES)
                 if has_level_5_state(archive):
