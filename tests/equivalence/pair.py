@@ -3,6 +3,7 @@ import collections
 import contextlib
 import dataclasses
 import os
+import re
 
 import accounts
 import events
@@ -36,6 +37,7 @@ class OpenFile:
     is_lost: bool = False  # a restore has taken its topic away
     has_moved: bool = False  # an event may have made it open its topic again on another node
     last_job: int | None = None  # the sequence of its latest job, if that delivery was the last under a limit
+    result_topics: set = dataclasses.field(default_factory=set)  # of all that it has emitted, and may still hold
 
 
 def refusal_in(result):
@@ -196,7 +198,9 @@ class Pair:
             if file.view in ("work", "consume") and file.is_orphan and not self.name_of(file):
                 self.accept("closed cursor")
                 user = self.tested.user(name)
-                answer = user.call("put", slot, "ack\n")
+                # Only the tested side gets this answer, and even an `ack` that fails creates the topics of its results.
+                may_create = not file.result_topics <= set(views.topics(self.reference))
+                answer = user.call("put", slot, "nack\n" if may_create else "ack\n")
                 # After a write with results has failed, both sides take only a nack or a fail.
                 if answer == "EINVAL" and self.reference.user(name).call("put", slot, "ack\n") == "EINVAL":
                     answer = user.call("put", slot, "nack\n")
@@ -231,6 +235,8 @@ class Pair:
             demand(has_failed(got) or got == "" or "\n" not in str(step.arguments[-1]) and step.call == "put",
                    "a file outlives its topic", f"a restore has removed {file.topic}, but the call gives {got!r}")
             return got
+        if file and step.kind == "answer":
+            file.result_topics.update(re.findall(r"(?m)^emit (\S+)", step.arguments[1]))
         is_allowed = rules.is_allowed(self.reference, step)
         moves_letters = step.kind in ("get", "answer", "fail_job", "leave_job", "consume")
         may_write = {topic: rules.modes_allow(self.reference, USERS[step.user].uid, topic, "w")
