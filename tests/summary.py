@@ -24,6 +24,8 @@ MAY_SKIP = [
     ("", "no FUSE-over-io_uring here"),  # needs Linux 6.14
     ("", "skipped: .*git history"),  # a test builds a released commit, which a tarball or a shallow clone lacks
 ]
+# The build without network/ may also skip what needs it.
+LOCAL_MAY_SKIP = [("", "built without (clusters|remote)|this build has no walrus serve|a build with all features")]
 
 
 def output_of(test):
@@ -38,7 +40,8 @@ def skip_reasons(test):
 
 
 def may_skip(test):
-    return all(any(re.search(name, test["name"]) and re.search(pattern, reason) for name, pattern in MAY_SKIP)
+    allowed = MAY_SKIP + (LOCAL_MAY_SKIP if test["build"] == "local" else [])
+    return all(any(re.search(name, test["name"]) and re.search(pattern, reason) for name, pattern in allowed)
                for reason in skip_reasons(test))
 
 

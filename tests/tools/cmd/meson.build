@@ -18,6 +18,7 @@ test('tools monitoring', python, args: [files('monitoring.py', '../../../docs/gr
 
 manual_environment = environment()
 manual_environment.set('WALRUS', walrus_tool.full_path())
+manual_environment.set('WALRUS_HAS_NETWORK', with_network ? '1' : '0')
 mounting_programs = [walrus_tool]
 manual_depends = [walrus_tool, manual_pages]
 if get_option('mount')

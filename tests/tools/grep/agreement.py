@@ -130,6 +130,7 @@ class Agreement(unittest.TestCase):
             for locale in "C", "C.UTF-8":
                 self.compare(walrus, words, ["logs/plain"], locale)
 
+    @unittest.skipIf(os.environ.get("WALRUS_HAS_NETWORK") == "0", "this build has no walrus serve")
     def test_through_a_daemon(self):
         with Cluster() as cluster:
             server = cluster.prepare_single()
