@@ -140,11 +140,12 @@ static enum walrus_code read_bytes(const struct execution *run)
     void *room = buffer_reserve(run->sinks->bytes, read->count);
     if (room == NULL)
         return request_fail_memory(run->error);
-    enum walrus_code code =
-        run->request->number == READ_OPERATION(QUERY_FRAMES)
-            ? service_read_frames(read->topic, read->sequence, room, read->count, &got, run->error)
-            : service_read_stream(read->topic, &run->positions->stream, read->sequence, room, read->count, &got,
-                                  run->error);
+    enum walrus_code code;
+    if (run->request->number == READ_OPERATION(QUERY_FRAMES))
+        code = service_read_frames(read->topic, read->sequence, room, read->count, &got, run->error);
+    else
+        code = service_read_stream(read->topic, &run->positions->stream, read->sequence, room, read->count, &got,
+                                   run->error);
     run->sinks->bytes->length += got;
     return code;
 }

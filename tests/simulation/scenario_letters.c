@@ -9,7 +9,7 @@
 
 #include <walrus/walrus_metadata.h>
 
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "service/base/outage.h"
 #include "network/cluster/shards/node_state.h"
 #include "service/core/broker.h"

@@ -1,5 +1,5 @@
 /* cases_consume.c - conformance of groups, cursors, work queues and reports. */
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "cases.h"
 
 #include <stdatomic.h>

@@ -1,5 +1,5 @@
 /* cases_log.c - conformance of names, topics, appends, reads, undo, watches, listeners and named requests. */
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "cases.h"
 
 #include <errno.h>

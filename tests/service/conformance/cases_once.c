@@ -1,5 +1,5 @@
 /* cases_once.c - conformance of unique topics, and of results. */
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "cases.h"
 
 #include <stdatomic.h>

@@ -8,7 +8,7 @@
 #include "service/partitions/partitions.h"
 #include "service/core/backend.h"
 #include "service/core/broker.h"
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 
 static struct walrus_error error;
 static int steps_left = -1; /* mutations until all fail, as after a kill; -1: no limit */

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "control_rig.h"
 #include "service/control/control_session.h"
 #include "service/control/socket_backend.h"

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "races_letters.h"
 #include "network/cluster/shards/directory.h"
 #include "network/cluster/shards/letter_courier.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "fake_cluster.h"
 #include "moved_jobs.h"
 #include "service/base/clock.h"

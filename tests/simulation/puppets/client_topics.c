@@ -1,5 +1,5 @@
 /* client_topics.c - what a client knows of a topic never goes back, and never passes to another topic. */
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "service/base/clock.h"
 #include "tests/simulation/puppets/puppet.h"
 

@@ -1,4 +1,4 @@
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "tests/simulation/remote/callers.h"
 
 #include <inttypes.h>

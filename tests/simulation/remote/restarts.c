@@ -1,7 +1,7 @@
 /* restarts.c - a single server is killed in the middle of a change. The client's repeat must then apply it once. */
 #include <stdio.h>
 
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "service/core/operation.h"
 #include "tests/simulation/kernel.h"
 #include "tests/simulation/remote/remote.h"

@@ -61,14 +61,13 @@
 
 #define SED(group) "[ \"$(sed -n '$=' \"$DIR/.drain/@" group "/t0\")\" = \"$COUNT\" ]"
 
-#define CAT_DRAIN(row, words, where, output)                                                                                   \
+#define CAT_DRAIN(row, words, where, output)                                                                           \
     {                                                                                                                  \
         .name = (row), .title = (words), .what = "lines", .place = (where), .takes_lines = true,                       \
         .before = FILL_DURABLY, .after = NOTHING_IS_LEFT, .side_count = 2,                                             \
-        .sides = {{.name = "walrus, cat .drain", .options = DEFAULTS, .script = "cat \"$DIR/.drain/t0\"" output},  \
-                  {.name = "walrus consume",                                                                           \
-                   .options = DEFAULTS,                                                                                \
-                   .script = "\"$WALRUS\" -D \"$DIR\" consume t0" output}},                                        \
+        .sides = {                                                                                                     \
+            {.name = "walrus, cat .drain", .options = DEFAULTS, .script = "cat \"$DIR/.drain/t0\"" output},            \
+            {.name = "walrus consume", .options = DEFAULTS, .script = "\"$WALRUS\" -D \"$DIR\" consume t0" output}},   \
     }
 
 /* `walrus bench` turns compression off in the environment, so these rows restore the daemon's default. */

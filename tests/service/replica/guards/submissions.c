@@ -1,7 +1,7 @@
 /* What the node that is asked decides before a change or a barrier goes into the Raft log. */
 #include <time.h>
 
-#include "tests/support/short_calls.h"
+#include "tests/service/short_calls.h"
 #include "rig.h"
 #include "network/cluster/monitor/upkeep.h"
 #include "network/remote/gateway/access.h"
