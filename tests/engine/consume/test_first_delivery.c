@@ -145,6 +145,17 @@ static void a_job_that_arrives_after_the_reservation_is_covered(void **state)
     close_jobs(temp, jobs);
 }
 
+/* Nothing syncs the next reservation here, so the first take beyond the durable one must. */
+static void a_reservation_counts_only_once_it_is_durable(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_alone(temp, 3 * AHEAD);
+    take_each(jobs, 0, 2 * AHEAD, 1);
+    jobs = after_cut(temp, jobs);
+    take_each(jobs, 0, 2 * AHEAD, 2);
+    close_jobs(temp, jobs);
+}
+
 static void lost_acknowledgements_come_back_as_redeliveries(void **state)
 {
     struct temp_log *temp = *state;
@@ -197,6 +208,23 @@ static void uncertain_jobs_come_alone_and_outlast_a_close_and_a_compaction(void 
     OK(walrus_cursor_set(jobs.cursor, 4, &failure));
     take_each(jobs, 4, 5, 1);
     walrus_entries_free(&entries);
+    close_jobs(temp, jobs);
+}
+
+/* Giving back a read entry rewrites all records of the cursor. */
+static void uncertain_jobs_outlast_a_new_epoch(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_entries entries = {0};
+    struct jobs jobs = open_alone(temp, 10);
+    take_each(jobs, 0, 3, 1);
+    jobs = after_cut(temp, jobs);
+    finish_each(jobs, 0, 1, 2);
+    OK(walrus_cursor_read(jobs.cursor, &one, WALRUS_KEEP, &entries, &failure));
+    OK(walrus_cursor_give_back(jobs.cursor, 1, 1, &failure));
+    walrus_entries_free(&entries);
+    jobs = after_kill(temp, jobs);
+    take_each(jobs, 1, 3, 2);
     close_jobs(temp, jobs);
 }
 
@@ -259,9 +287,11 @@ int main(void)
         LOG_TEST(the_worker_syncs_the_next_reservation),
         LOG_TEST(a_power_cut_counts_the_reserved_jobs_and_a_kill_does_not),
         LOG_TEST(a_job_that_arrives_after_the_reservation_is_covered),
+        LOG_TEST(a_reservation_counts_only_once_it_is_durable),
         LOG_TEST(lost_acknowledgements_come_back_as_redeliveries),
         LOG_TEST(an_uncertain_job_keeps_its_time_and_runs_before_it_can_move),
         LOG_TEST(uncertain_jobs_come_alone_and_outlast_a_close_and_a_compaction),
+        LOG_TEST(uncertain_jobs_outlast_a_new_epoch),
         LOG_TEST(a_close_ends_the_reservation),
         LOG_TEST(a_point_has_no_reservation),
         LOG_TEST(without_an_id_of_the_page_cache_each_count_is_synced),

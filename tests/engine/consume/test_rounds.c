@@ -215,6 +215,75 @@ static void a_read_only_open_shows_the_rounds(void **state)
     close_jobs(*state, stage.jobs);
 }
 
+/* ---- a journal that is emptied ---- */
+
+struct clearing {
+    struct journal *journal;
+    pthread_t thread;
+    bool has_begun;
+};
+
+static void *clear_journal(void *journal)
+{
+    REQUIRE(journal_clear(journal, NULL) == WALRUS_OK);
+    return NULL;
+}
+
+/* The first write after the frame's sync is that of the result. By then the other thread waits, or has ended. */
+static void clear_before_result(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct clearing *clearing = context;
+    (void)kind;
+    if (clearing->journal->rounds.unwritten == 0)
+        return;
+    memory_disk_knobs(disk)->on_operation = NULL;
+    clearing->has_begun = pthread_create(&clearing->thread, NULL, clear_journal, clearing->journal) == 0;
+    REQUIRE(COMES_TRUE(other_threads_sleep()));
+}
+
+static void the_journal_keeps_a_result_until_its_topic_has_it(void **state)
+{
+    struct stage stage = open_stage(*state);
+    struct clearing clearing = {.journal = &stage.temp->log->journal};
+    memory_disk_knobs(stage.temp->disk)->on_operation = clear_before_result;
+    memory_disk_knobs(stage.temp->disk)->on_operation_context = &clearing;
+    run_new_job(&stage, 1);
+    assert_true(clearing.has_begun);
+    pthread_join(clearing.thread, NULL);
+    assert_durable(*state, (struct outcome){WARM_JOBS + 1, 0, WARM_JOBS + 1, WARM_JOBS});
+    close_jobs(*state, stage.jobs);
+}
+
+/* Such a journal lacks the feature that makes version 0.2.5 refuse it. */
+static void rounds_take_over_a_journal_that_appends_have_made(void **state)
+{
+    static const char *const names[] = {"a", "between", "b"};
+    struct temp_log *temp = *state;
+    temp->options.journal_bytes = JOURNAL_BYTES;
+    memory_disk_knobs(temp->disk)->threads = false;
+    struct stage stage = {temp, open_jobs(temp, 0)};
+    struct walrus_topic *topics[3];
+    for (size_t i = 0; i < 3; i++)
+        topics[i] = open_topic(temp, names[i], WALRUS_FRAMING_LINE, WALRUS_SYNC_EACH);
+    const uint64_t count = 10;
+    for (uint64_t entry = 0; entry < count; entry++) {
+        struct walrus_pending pending[3];
+        for (size_t i = 0; i < 3; i++)
+            OK(walrus_append_start(topics[i], &three[0].payload, 1, 0, &pending[i], NULL, &failure));
+        for (size_t i = 0; i < 3; i++)
+            OK(walrus_append_complete(topics[i], &pending[i], &failure));
+    }
+    assert_true(temp->log->journal.file && !temp->log->journal.has_rounds_feature);
+    while (stage.next_job < count) {
+        run_new_job(&stage, 0);
+        assert_durable(temp, (struct outcome){stage.next_job, 0, count, count});
+    }
+    assert_true(temp->log->journal.has_rounds_feature);
+    for (size_t i = 0; i < 3; i++)
+        walrus_topic_close(topics[i]);
+    close_jobs(temp, stage.jobs);
+}
+
 /* ---- all crashes of a call ---- */
 
 struct watch {
@@ -461,6 +530,8 @@ int main(void)
         LOG_TEST(durable_jobs_without_results_need_no_journal),
         LOG_TEST(a_nearly_full_disk_gets_no_journal),
         LOG_TEST(a_read_only_open_shows_the_rounds),
+        LOG_TEST(the_journal_keeps_a_result_until_its_topic_has_it),
+        LOG_TEST(rounds_take_over_a_journal_that_appends_have_made),
         LOG_TEST(a_result_that_is_too_large_for_the_journal_is_atomic_too),
         LOG_TEST(a_disk_error_keeps_all_or_nothing),
         LOG_TEST(a_replay_brings_no_erased_record_back),
