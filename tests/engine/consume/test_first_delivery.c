@@ -156,6 +156,35 @@ static void a_reservation_counts_only_once_it_is_durable(void **state)
     close_jobs(temp, jobs);
 }
 
+static void cut_after_last_write(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct memory_disk **left = context;
+    if (kind != MEMORY_DISK_SYNC)
+        return;
+    memory_disk_knobs(disk)->on_operation = NULL;
+    *left = memory_disk_crash_as(disk, 1, MEMORY_CRASH_ONLY_LAST);
+}
+
+/* The power cut could keep the reservation behind the later jobs, and lose the counts before them. */
+static void counts_outlast_a_leap_of_the_reservation(void **state)
+{
+    const uint64_t taken = 11, later = WALRUS_RESERVE_MAX + AHEAD;
+    struct temp_log *temp = *state;
+    struct memory_disk *left = NULL;
+    struct jobs jobs = open_alone(temp, taken);
+    for (uint64_t i = 0; i <= later; i++)
+        append_job(jobs.topic, NULL, i < later ? clock_realtime_ns() + HOUR_NS : 0);
+    OK(walrus_topic_sync(jobs.topic, &failure));
+    take_each(jobs, 0, taken, 1);
+    memory_disk_knobs(temp->disk)->on_operation = cut_after_last_write;
+    memory_disk_knobs(temp->disk)->on_operation_context = &left;
+    take_each(jobs, taken + later, taken + later + 1, 1);
+    assert_non_null(left);
+    jobs = reopen_on(temp, jobs, left);
+    take_each(jobs, 0, taken, 2);
+    close_jobs(temp, jobs);
+}
+
 static void lost_acknowledgements_come_back_as_redeliveries(void **state)
 {
     struct temp_log *temp = *state;
@@ -288,6 +317,7 @@ int main(void)
         LOG_TEST(a_power_cut_counts_the_reserved_jobs_and_a_kill_does_not),
         LOG_TEST(a_job_that_arrives_after_the_reservation_is_covered),
         LOG_TEST(a_reservation_counts_only_once_it_is_durable),
+        LOG_TEST(counts_outlast_a_leap_of_the_reservation),
         LOG_TEST(lost_acknowledgements_come_back_as_redeliveries),
         LOG_TEST(an_uncertain_job_keeps_its_time_and_runs_before_it_can_move),
         LOG_TEST(uncertain_jobs_come_alone_and_outlast_a_close_and_a_compaction),

@@ -371,6 +371,7 @@ static void a_disk_error_keeps_all_or_nothing(void **state)
 /* ---- records that are overwritten ---- */
 
 struct intruder {
+    enum memory_disk_kind before;
     struct walrus_cursor *cursor;
     bool has_finished;
 };
@@ -378,10 +379,19 @@ struct intruder {
 static void finish_meanwhile(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
 {
     struct intruder *intruder = context;
-    if (kind != MEMORY_DISK_ALLOCATE)
+    if (kind != intruder->before)
         return;
     memory_disk_knobs(disk)->on_operation = NULL;
     intruder->has_finished = finish(intruder->cursor, 0, &three[1], 1) == WALRUS_OK;
+}
+
+static struct intruder open_intruder(const struct stage *stage, enum memory_disk_kind before)
+{
+    struct intruder intruder = {before};
+    OK(walrus_group_create(stage->temp->log, "other", NULL, &failure));
+    OK(walrus_cursor_open(stage->jobs.topic, "other", &strict, &intruder.cursor, &failure));
+    (void)take_job(intruder.cursor, &no_settings, 0, 1);
+    return intruder;
 }
 
 /* Another group's round takes the record of a large result into the journal, and that result then finds no space. */
@@ -390,10 +400,7 @@ static void a_replay_brings_no_erased_record_back(void **state)
     static char large[4 << 20] = "result";
     struct temp_log *temp = *state;
     struct stage stage = open_stage(temp);
-    struct intruder intruder = {0};
-    OK(walrus_group_create(temp->log, "other", NULL, &failure));
-    OK(walrus_cursor_open(stage.jobs.topic, "other", &strict, &intruder.cursor, &failure));
-    (void)take_job(intruder.cursor, &no_settings, 0, 1);
+    struct intruder intruder = open_intruder(&stage, MEMORY_DISK_ALLOCATE);
     const uint64_t job = take_new_job(&stage);
     OK(walrus_topic_sync(stage.jobs.topic, &failure));
     memory_disk_knobs(temp->disk)->on_operation = finish_meanwhile;
@@ -409,6 +416,43 @@ static void a_replay_brings_no_erased_record_back(void **state)
     assert_durable(temp, (struct outcome){WARM_JOBS + 1, 1, WARM_JOBS, WARM_JOBS + 1});
     close_cursor(intruder.cursor);
     close_jobs(temp, stage.jobs);
+}
+
+/* The round copies the place of a move's outcome while it is blank. After a trim, only that outcome shows the move. */
+static void a_replay_brings_no_dead_letter_back(void **state)
+{
+    struct temp_log *temp = *state;
+    struct stage stage = open_stage(temp);
+    struct intruder intruder = open_intruder(&stage, MEMORY_DISK_SYNC);
+    (void)take_new_job(&stage); /* it hangs, so the slot stays behind */
+    OK(walrus_cursor_fail(stage.jobs.cursor, take_new_job(&stage), "dead", "", &failure));
+    const uint64_t job = take_new_job(&stage);
+    OK(walrus_sync(temp->log, &failure));
+    memory_disk_knobs(temp->disk)->on_operation = finish_meanwhile;
+    memory_disk_knobs(temp->disk)->on_operation_context = &intruder;
+    OK(walrus_cursor_fail(stage.jobs.cursor, job, "dead", "", &failure));
+    assert_true(intruder.has_finished);
+    struct walrus_topic *dead = line_topic(temp, "dead");
+    OK(walrus_topic_trim(dead, 2, &failure));
+    assert_durable(temp, (struct outcome){WARM_JOBS + 3, 1, WARM_JOBS, WARM_JOBS + 1});
+    walrus_topic_close(dead);
+    close_cursor(intruder.cursor);
+    close_jobs(temp, stage.jobs);
+}
+
+/* The append is behind the round's job in its topic, and is blotted if its own sync fails. */
+static void a_replay_brings_no_failed_append_back(void **state)
+{
+    struct stage stage = open_stage(*state);
+    struct walrus_pending pending;
+    const uint64_t job = take_new_job(&stage);
+    OK(walrus_append_start(stage.jobs.topic, &three[0].payload, 1, WALRUS_DURABLE, &pending, NULL, &failure));
+    assert_int_equal(finish(stage.jobs.cursor, job, three, 1), WALRUS_OK);
+    memory_disk_fail(stage.temp->disk, MEMORY_DISK_SYNC, 1, EIO, MEMORY_FAULT_ONCE);
+    const uint64_t added = walrus_append_complete(stage.jobs.topic, &pending, NULL) == WALRUS_OK;
+    memory_disk_clear_faults(stage.temp->disk);
+    assert_durable(*state, (struct outcome){WARM_JOBS + 1 + added, added, WARM_JOBS + 1, WARM_JOBS});
+    abandon(&stage);
 }
 
 /* The first job hangs, so only records say what is finished. A full disk has the file compacted in its own space. */
@@ -535,6 +579,8 @@ int main(void)
         LOG_TEST(a_result_that_is_too_large_for_the_journal_is_atomic_too),
         LOG_TEST(a_disk_error_keeps_all_or_nothing),
         LOG_TEST(a_replay_brings_no_erased_record_back),
+        LOG_TEST(a_replay_brings_no_dead_letter_back),
+        LOG_TEST(a_replay_brings_no_failed_append_back),
         LOG_TEST(a_replay_spares_a_queue_file_that_was_replaced),
         LOG_TEST(a_replay_spares_a_queue_file_that_was_compacted_in_place),
         LOG_TEST(rounds_of_several_topics_share_a_sync),
