@@ -332,12 +332,25 @@ class Daemon(Worker):
         file.write(text)
         self.expect(b"a\nack\n", [2, 3])
 
-    @unittest.skipUnless(os.path.ismount(WORK / "disk"), "a small disk needs root")
-    def test_full_disk(self):
-        file, payload = self.take(), os.urandom(4 << 20).hex()
+    def fill_disk(self):
         with contextlib.suppress(OSError), open(WORK / "disk/filler", "wb") as filler:
             filler.write(bytes(128 << 20))
         self.addCleanup((WORK / "disk/filler").unlink, missing_ok=True)
+
+    @unittest.skipUnless(os.path.ismount(WORK / "disk"), "a small disk needs root")
+    def test_write_repeated_after_a_full_disk_doubles_nothing(self):
+        pathlib.Path(self.out).touch()
+        file, text = self.take(), self.emit(os.urandom(24 << 10).hex()) + b"ack\n"
+        self.fill_disk()
+        self.refused(errno.ENOSPC, file, text)
+        (WORK / "disk/filler").unlink()
+        self.refused(errno.EINVAL, file, text)
+        self.expect(b"", [1, 2, 3])
+
+    @unittest.skipUnless(os.path.ismount(WORK / "disk"), "a small disk needs root")
+    def test_full_disk(self):
+        file, payload = self.take(), os.urandom(4 << 20).hex()
+        self.fill_disk()
         data = memoryview(self.emit(payload))
         while data:
             data = data[file.write(data):]

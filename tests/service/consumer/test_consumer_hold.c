@@ -109,6 +109,22 @@ static void an_ack_is_done_at_once_unless_it_needs_a_sync(void **state)
     OK(consumer_close(worker, NULL));
 }
 
+static void started_results_that_lose_their_topic_give_the_job_back(void **state)
+{
+    const struct walrus_result result = {"out", {"result", 6}};
+    struct service_topic *out = NULL;
+    (void)state;
+    struct consumer *worker = rig_open(CONSUMER_HOLDS);
+    OK(service_topic_open(rig_log, "out", WALRUS_CREATE, NULL, &out, NULL));
+    service_topic_close(out);
+    assert_int_equal(rig_take(worker), 0);
+    assert_int_equal(consumer_ack_start(worker, &result, 1), ACK_PENDING);
+    OK(service_topic_delete(rig_log, "out", NULL));
+    assert_int_equal(consumer_ack_complete(worker, &(struct consumer_tally){0}, NULL), WALRUS_E_DELETED);
+    assert_int_equal(rig_take(worker), 0);
+    OK(consumer_close(worker, NULL));
+}
+
 static void each_outcome_has_its_effect(void **state)
 {
     (void)state;
@@ -639,6 +655,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         RIG_TEST(a_job_with_rules_is_at_hand_unless_its_delivery_is_the_last),
         RIG_TEST(an_ack_is_done_at_once_unless_it_needs_a_sync),
+        RIG_TEST(started_results_that_lose_their_topic_give_the_job_back),
         RIG_TEST(each_outcome_has_its_effect),
         RIG_TEST(lost_entries_are_counted_and_the_others_settled),
         RIG_TEST(a_failed_settle_can_be_repeated),
