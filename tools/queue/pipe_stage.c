@@ -8,19 +8,6 @@
 #define BATCH_NS UINT64_C(1000000000) /* how long a batch should run */
 #define STARTS_PER_BATCH 4U           /* but it may take as long as so many starts of a slow program */
 
-/* False if a take must come first: to report a failure, or to create the cursor on an empty topic. */
-static bool find_backlog(const struct consume *consume, struct service_cursor_report *report)
-{
-    struct walrus_topic_info info;
-    enum walrus_code code = service_cursor_find(consume->lane->topic, consume->group, report, NULL);
-
-    if (code != WALRUS_E_NOT_FOUND || service_topic_info(consume->lane->topic, &info, NULL) != WALRUS_OK)
-        return code == WALRUS_OK;
-    report->cursor.lag_entries = info.next_sequence - info.first_sequence;
-    report->cursor.lag_bytes = info.next_offset - info.first_offset;
-    return report->cursor.lag_entries > 0;
-}
-
 bool pipe_lets_batch_fill(struct consume *consume)
 {
     const struct pipe_stage *stage = consume->pipe;
@@ -28,9 +15,10 @@ bool pipe_lets_batch_fill(struct consume *consume)
     const uint64_t now_ns = monotonic_ns();
     struct consume_lane *lane = consume->lane;
     struct service_cursor_report report = {0};
+    /* The first take cannot wait: it creates the cursor, and a group without one holds back all topics. */
     bool fills = stage->batch_wait_ns > 0 && consume->follow && !consume->topic->holder.is_former &&
-                 find_backlog(consume, &report) && report.cursor.lag_entries < full_entries &&
-                 report.cursor.lag_bytes < REQUEST_TAKE_BYTES_MAX;
+                 service_cursor_find(lane->topic, consume->group, &report, NULL) == WALRUS_OK &&
+                 report.cursor.lag_entries < full_entries && report.cursor.lag_bytes < REQUEST_TAKE_BYTES_MAX;
 
     if (fills && report.cursor.lag_entries > 0) {
         if (lane->fills_until_ns == 0)

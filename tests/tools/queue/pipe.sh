@@ -125,17 +125,19 @@ expect "all lines, in batches beyond 2,000 and within the limit" "400000 1" \
 fresh slow 1000
 piped 0 slow slow-out sh -c 'wc -l; [ "$WALRUS_ENTRY_SEQUENCE" != 0 ] || sleep 1'
 expect "batches after a slow one" "100 1" "$(w cat slow-out | awk 'NR == 1 { first = $1 } NR == 2 { print first, ($1 <= 401) }')"
-fresh fill 2
+fresh fill 1
 "$WALRUS" pipe --follow --batch 3 --batch-wait 1h fill fill-out xargs 2>said &
-eventually grep -q expire said
-seq 3 4 >>mnt/fill
-eventually is "1 2 3"
-stopped $!
-expect "a batch that has filled" "1 2 3" "$(w cat fill-out)"
-"$WALRUS" pipe --follow --batch-wait 300ms fill fill-out xargs &
+has_cursors() { [ "$(w group describe --json "$group" | wc -l)" = "$1" ]; }
+eventually has_cursors 1 # an unused group would hold back all topics
+eventually is 1
+for line in 2 3 4 5; do echo $line >>mnt/fill; done
 eventually is "1 2 3 4"
-echo 5 >>mnt/fill
+stopped $!
+expect "a batch that has filled" "2 3 4" "$(w tail -n 1 fill-out)"
+"$WALRUS" pipe --follow --batch-wait 300ms fill fill-out xargs &
 eventually is "1 2 3 4 5"
+echo 6 >>mnt/fill
+eventually is "1 2 3 4 5 6"
 stopped $!
 
 # ---- state ----
@@ -214,8 +216,7 @@ eventually test -e began
 mv mnt/rotated mnt/rotated.1
 echo 2 >>mnt/rotated
 "$WALRUS" pipe --state rotated rotated-out awk -f count.awk 2>/dev/null &
-has_two_cursors() { [ "$(w group describe --json "$group" | wc -l)" = 2 ]; }
-eventually has_two_cursors
+eventually has_cursors 2
 touch go
 wait $!
 eventually is "1 2"
