@@ -110,8 +110,8 @@ void job_command_explain_grep(const struct cli *cli, const struct job_command *c
     static bool has_told;
     const char *text = command->script != NULL ? command->script : command->words[0];
 
-    if (command->is_filter && is_shell(text))
-        text = command->words[command->word_count - 1];
+    for (unsigned i = 1; command->is_filter && i < command->word_count && strstr(text, "grep") == NULL; i++)
+        text = command->words[i];
     if (has_told || !WIFEXITED(wait_status) || WEXITSTATUS(wait_status) != 1 || strstr(text, "grep") == NULL ||
         strstr(text, "||") != NULL)
         return;

@@ -89,6 +89,8 @@ piped 69 grep grep-out grep '\('
 piped 69 grep grep-out false
 piped 69 grep grep-out sh -c 'grep 2'
 said "sh -c 'grep -a PATTERN"
+piped 69 grep grep-out nice grep 2
+said "sh -c 'grep -a PATTERN"
 
 # ---- a bad line loses nothing, and stops nothing if it has a place to go ----
 fresh bad 5000
