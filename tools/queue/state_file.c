@@ -10,12 +10,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #define VARIABLE "WALRUS_STATE="
 #define DIRECTORY "/walrus-state-"
 #define NAME "state"
 #define READ_BYTES ((size_t)1 << 20)
+#define FREE_BYTES_MIN ((uint64_t)64 << 10) /* some file systems refuse writes before the last block */
 #define OPEN_DIRECTORIES_MAX 8
 
 static char directory[PATH_MAX];
@@ -103,6 +105,14 @@ int state_file_read(struct buffer *content)
     if (fd >= 0)
         close(fd);
     return failure;
+}
+
+bool state_file_lacks_space(void)
+{
+    struct statvfs disk;
+
+    return fstatvfs(directory_fd, &disk) == 0 && disk.f_blocks > 0 &&
+           (geteuid() == 0 ? disk.f_bfree : disk.f_bavail) * disk.f_frsize < FREE_BYTES_MIN;
 }
 
 void state_file_remove(void)

@@ -22,6 +22,9 @@ int state_file_create(struct walrus_slice content);
 /* Replaces `content`. Returns 0 or an errno, which is EFBIG beyond the limit. */
 int state_file_read(struct buffer *content);
 
+/* True if the disk is full, so that the command may have been unable to write the whole file. */
+bool state_file_lacks_space(void);
+
 /* Does nothing if there is no file. */
 void state_file_remove(void);
 

@@ -289,6 +289,12 @@ static void finish_without_output(struct worker_slot *slot, int failure)
     }
 }
 
+static void finish_without_state(struct worker_slot *slot, int failure)
+{
+    (void)snprintf(slot->why, sizeof(slot->why), "cannot write the state to TMPDIR or /tmp: %s", strerror(failure));
+    finish_by_own_fault(slot);
+}
+
 static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
 {
     const struct job *job = &slot->runner.job;
@@ -312,6 +318,8 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
         finish_as_lost(slot);
     } else if (result->cut_off && !is_success) {
         finish_without_daemon(worker, slot, "was killed");
+    } else if (worker->state != NULL && state_file_lacks_space()) {
+        finish_without_state(slot, ENOSPC);
     } else if (job->output.lost_errno != 0) {
         finish_without_output(slot, job->output.lost_errno);
     } else if (!result->timed_out && is_success) {
@@ -447,8 +455,7 @@ static void start_attempt(struct worker *worker, struct worker_slot *slot)
     }
     int failure = worker->state != NULL ? state_file_create(*worker->state) : 0;
     if (failure != 0) {
-        (void)snprintf(slot->why, sizeof(slot->why), "cannot write the state to TMPDIR or /tmp: %s", strerror(failure));
-        finish_by_own_fault(slot);
+        finish_without_state(slot, failure);
         return;
     }
     if ((failure = prepare_attempt(worker, slot)) != 0) {

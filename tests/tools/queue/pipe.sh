@@ -224,6 +224,19 @@ wait $!
 eventually is "1 2"
 stopped $first
 
+# A full TMPDIR is not the fault of a line, and a state that it has cut must not be stored.
+mkdir small
+if mount -t tmpfs -o size=256k small small 2>/dev/null || leave_out "a small TMPDIR needs the right to mount"; then
+    fresh cut 2
+    for code in 0 1; do
+        TMPDIR=$WORK/small piped 69 --state --dead-letter cut-dead cut cut-out sh -c "seq 99999 >\$WALRUS_STATE; exit $code"
+        said "cannot write the state"
+    done
+    umount small
+    piped 0 --state cut cut-out awk -f count.awk
+    has "1 2"
+fi
+
 # ---- a user who has only the mount cannot set the group's limit ----
 if is_root || leave_out "another user needs root"; then
     fresh guest 3
