@@ -118,22 +118,34 @@ int pipe_open_lanes(struct consume *consume, struct consume_topic *topic)
     bool is_new = false;
     enum walrus_code code = find_readers(&topic->set, &readers, &error);
 
+    stage->state.log = consume->look.log;
+    stage->state.is_replicated = cli_log_is_replica(consume->cli, consume->look.log);
+    /* Before the group exists, because another copy can then store a state at once. */
+    const bool had_state = stage->has_state && !stage->has_started && !readers.has_own &&
+                           pipe_state_read(&stage->state, &(struct walrus_error){0}) == WALRUS_OK &&
+                           stage->state.version > 0;
     if (code == WALRUS_OK)
         code = find_or_create_group(consume, &is_new, &error);
     /* The copy that has created the group may not have come so far. Later, the setting is the user's to change. */
     if (code == WALRUS_OK && (is_new || (consume->group == stage->group && !readers.has_own && !stage->has_started)))
         code = run_one_at_a_time(consume, &error);
-    stage->state.log = consume->look.log;
-    stage->state.is_replicated = cli_log_is_replica(consume->cli, consume->look.log);
     if (stage->batch_entries == 0 && lacks_delimiter(consume, &topic->set))
         stage->batch_entries = 1;
     consume->worker.batch_entries = stage->batch_entries > 0 ? stage->batch_entries : PIPE_FIRST_BATCH_ENTRIES;
     topic->source.takes_batches = consume->source.takes_batches = consume->worker.batch_entries > 1;
-    int status = code == WALRUS_OK ? consume_open_lanes(consume, topic) : consume_fail(consume, &error);
+    int status = code == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
+    if (code == WALRUS_OK && is_new && had_state)
+        status = cli_error(consume->cli, CLI_DATA,
+                           "the group '%s' was removed, but its state is left, so entries would count twice; delete "
+                           "the state with --reset-state",
+                           consume->group);
+    else if (code == WALRUS_OK)
+        status = consume_open_lanes(consume, topic);
 
     /* A group without a cursor would hold back all topics. */
     if (is_new && status != CLI_OK && status != CONSUME_ALONE)
         (void)service_group_delete(consume->look.log, consume->group, &error);
+    cli_set_subject(NULL);
     if (status == CLI_OK && !stage->has_started && !readers.has_any && readers.frees_consumed)
         cli_note(consume->cli,
                  "nothing has consumed '%s' before, so its entries now expire once this pipe has read them; to keep "

@@ -224,6 +224,16 @@ wait $!
 eventually is "1 2"
 stopped $first
 
+# A new group reads the topic from its start, so the state of a removed one would count each line twice.
+fresh again 2
+piped 0 --state again again-out awk -f count.awk
+w group rm "$group"
+piped 65 --state again again-out awk -f count.awk
+said "--reset-state"
+piped 0 --reset-state again again-out
+piped 0 --state again again-out awk -f count.awk
+has "1 2 1 2"
+
 # A full TMPDIR is not the fault of a line, and a state that it has cut must not be stored.
 mkdir small
 if mount -t tmpfs -o size=256k small small 2>/dev/null || leave_out "a small TMPDIR needs the right to mount"; then
