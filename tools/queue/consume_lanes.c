@@ -194,8 +194,9 @@ int consume_open_topic(struct consume *consume, struct consume_topic *topic)
 
     if (status != CLI_OK || topic->holder.is_gone)
         return status;
-    if ((consume->follow ? rotation_open(&topic->holder, &topic->set, consume->look.log, &error)
-                         : topic_set_open(&topic->set, consume->look.log, topic->name, 0, NULL, &error)) != WALRUS_OK)
+    if ((consume_follows_name(consume, topic)
+             ? rotation_open(&topic->holder, &topic->set, consume->look.log, &error)
+             : topic_set_open(&topic->set, consume->look.log, topic->name, 0, NULL, &error)) != WALRUS_OK)
         return error_is_outage(&error) ? consume_fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
     job_source_begin(&topic->source, consume->look.log);
     return CLI_OK;

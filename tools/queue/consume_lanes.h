@@ -19,6 +19,12 @@ void consume_note_missed(struct consume *consume);
 /* Updates topic->finished_sequence. */
 void consume_note_cursor(const struct consume *consume, struct consume_topic *topic);
 
+/* Without --follow, only a pipe that has missed a rotation knows a holder of the name. */
+static inline bool consume_follows_name(const struct consume *consume, const struct consume_topic *topic)
+{
+    return consume->follow || topic->holder.id != 0;
+}
+
 /* The set stays closed if a follower's topic is gone. */
 int consume_open_topic(struct consume *consume, struct consume_topic *topic);
 

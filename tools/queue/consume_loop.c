@@ -293,7 +293,7 @@ static int take_or_wait(struct consume *consume, bool awaits_delayed)
     topic_sleep_note_look(&consume->sleep, false);
     if (has_room && refresh_topics(consume, &error) != WALRUS_OK)
         return consume_fail(consume, &error);
-    int status = has_room && consume->follow ? consume_names_follow(consume) : CLI_OK;
+    int status = has_room && consume_follows_name(consume, consume->topics) ? consume_names_follow(consume) : CLI_OK;
     if (status != CLI_OK)
         return status;
     struct consume_topic *topic = has_room ? choose_lane(consume, &index) : NULL;
@@ -383,6 +383,8 @@ static int consume_topics(struct consume *consume)
     INVARIANT(consume->topics != NULL);
     if (consume->pipe != NULL && pipe_awaits_input(consume))
         return CONSUME_ALONE;
+    if (consume->pipe != NULL)
+        pipe_find_former_input(consume);
     consume->has_retired = consume->must_reopen = false;
     consume->is_replicated = consume->follow && cli_log_is_replica(consume->cli, consume->look.log);
     consume->on_cluster = outlasts_outages(consume) && consume->is_replicated;

@@ -127,6 +127,7 @@ int consume_names_follow(struct consume *consume)
     static bool has_begun;
     int status = CLI_OK;
 
+    has_begun |= consume->pipe != NULL; /* see pipe_find_former_input() */
     for (const struct consume_topic *topic = consume->topics; !has_begun && topic != NULL; topic = topic->next)
         rotation_report_left(&topic->holder, consume->look.log, consume->group);
     has_begun = true;

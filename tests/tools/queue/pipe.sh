@@ -224,6 +224,36 @@ wait $!
 eventually is "1 2"
 stopped $first
 
+# A pipe that was stopped during rotations first finishes the topics that have had the name.
+for wait in "" --timeout=1s; do
+    fresh "missed${wait:+-follow}" 2
+    number=(awk 'BEGIN { file = ENVIRON["WALRUS_STATE"]; getline n <file; close(file) } { print ++n "=" $0 } END { print n >file }')
+    piped 0 --state "$in" "$out" "${number[@]}"
+    for day in 3 4 5; do
+        echo $day >>"mnt/$in"
+        mv "mnt/$in" "mnt/$in-2027010$day"
+    done
+    echo 6 >>"mnt/$in"
+    w pipe --state $wait "$in" "$out" "${number[@]}" 2>said
+    eventually is "1=1 2=2 3=3 4=4 5=5 6=6"
+    # Nothing is left in the topic that it knows.
+    mv "mnt/$in" "mnt/$in.2"
+    echo 7 >>"mnt/$in"
+    mv "mnt/$in" "mnt/$in.1"
+    echo 8 >>"mnt/$in"
+    piped 0 --state "$in" "$out" "${number[@]}"
+    has "1=1 2=2 3=3 4=4 5=5 6=6 7=7 8=8"
+    piped 0 --state "$in" "$out" "${number[@]}"
+    expect "a run after that" "" "$(cat said)"
+done
+fresh named 1
+piped 0 -g named named named-out cat
+echo 2 >>mnt/named
+mv mnt/named mnt/named.1
+echo 3 >>mnt/named
+piped 0 -g named named named-out cat
+said "has not finished 1 of the entries"
+
 # A new group reads the topic from its start, so the state of a removed one would count each line twice.
 fresh again 2
 piped 0 --state again again-out awk -f count.awk
