@@ -140,6 +140,8 @@ class OneCopy(Results):
         self.assertEqual(sorted(map(int, insist(node, "cat", "counts").split())), list(range(4, 121, 4)))
         states = sorted(path.read_text() for path in node.mount.glob("pipe:uncounted:counts.state*"))
         self.assertEqual(states, ["", "", "120\n"])
+        node.walrus("pipe", "--reset-state", "uncounted", "counts")
+        self.assertNotIn("counts.state", node.walrus("topic", "ls"))
 
     def test_target_is_down(self):
         """A worker that has opened its output goes on, and its results wait in transit."""

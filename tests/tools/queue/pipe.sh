@@ -127,6 +127,13 @@ expect "all lines, in batches beyond 2,000 and within the limit" "400000 1" \
 fresh slow 1000
 piped 0 slow slow-out sh -c 'wc -l; [ "$WALRUS_ENTRY_SEQUENCE" != 0 ] || sleep 1'
 expect "batches after a slow one" "100 1" "$(w cat slow-out | awk 'NR == 1 { first = $1 } NR == 2 { print first, ($1 <= 401) }')"
+fresh timed 1000
+piped 0 --job-timeout 5s timed timed-out sh -c 'wc -l; [ "$WALRUS_ENTRY_SEQUENCE" != 0 ] || sleep 1'
+expect "a batch that is to take half of its timeout" 1 "$(w cat timed-out | awk 'NR == 2 { print ($1 <= 251) }')"
+seq -f %0999g 10000 >>mnt/wide
+piped 0 --batch 10000 wide wide-out wc -c
+expect "batches of long lines" "10000000 1" \
+    "$(w cat wide-out | awk '{ sum += $1; if ($1 > most) most = $1 } END { print sum, (most < 4200000) }')"
 fresh fill 1
 "$WALRUS" pipe --follow --batch 3 --batch-wait 1h fill fill-out xargs 2>said &
 has_cursors() { [ "$(w group describe --json "$group" | wc -l)" = "$1" ]; }
@@ -141,6 +148,9 @@ eventually is "1 2 3 4 5"
 echo 6 >>mnt/fill
 eventually is "1 2 3 4 5 6"
 stopped $!
+echo 7 >>mnt/fill
+piped 124 --timeout 1s --batch-wait 2s fill fill-out xargs
+has "1 2 3 4 5 6 7"
 
 # ---- state ----
 echo 'BEGIN { file = ENVIRON["WALRUS_STATE"]; getline count <file; close(file) }
@@ -166,6 +176,10 @@ piped 0 --reset-state count count-out
 echo 1 >>mnt/count
 piped 0 --state count count-out awk -f count.awk
 has "1 2 3 4 5 6 7 1 2 1"
+
+fresh retried 2
+piped 0 --state --batch 1 --retries 1 --backoff 1ms retried retried-out sh -c 'awk -f count.awk; [ "$WALRUS_ENTRY_ATTEMPT" = 2 ]'
+has "1 2"
 
 fresh large 8
 piped 0 --state --batch 1 large large-out sh -c \
