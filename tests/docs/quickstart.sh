@@ -8,7 +8,8 @@ mkdir -p "$WORK/tree/tools" "$WORK/tree/build/fs" "$WORK/tree/build/tools" "$WOR
 ln -s "$top/tools/quickstart" "$WORK/tree/tools"
 ln -s "$WALRUSFS" "$WORK/tree/build/fs"
 ln -s "$WALRUS" "$WORK/tree/build/tools"
-echo -DWALRUS_CLUSTER >"$WORK/tree/build/build.ninja"
+touch "$WORK/tree/build/build.ninja"
+echo '#define WALRUS_CLUSTER' >"$WORK/tree/build/build_features.h"
 ln -s /bin/true "$WORK/tree/tools/install-packages"
 ln -s /bin/true "$WORK/bin/ninja"
 # A daemon that still has its log makes files in it, and then rm fails, now and then. Here the daemon is slow to end, and rm looks first.

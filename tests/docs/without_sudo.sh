@@ -42,10 +42,11 @@ same 'a release needs raft' 1 "$(MISSING=raft PATH=$bin "$top/tools/install-pack
 
 mkdir "$scratch/tree/build"
 touch "$scratch/tree/build/build.ninja"
+echo '#undef WALRUS_CLUSTER' >"$scratch/tree/build/build_features.h"
 stand_in meson 'echo "meson $*" >&2'
 same 'raft came after the first build' "meson setup build --reconfigure
 $build" "$(quickstart '')"
-echo 'ARGS = -DWALRUS_CLUSTER' >"$scratch/tree/build/build.ninja"
+echo '#define WALRUS_CLUSTER' >"$scratch/tree/build/build_features.h"
 same 'the build has clusters' "$build" "$(quickstart '')"
 
 stand_in sudo 'echo sudo refuses >&2; exit 1'
