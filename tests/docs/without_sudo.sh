@@ -38,6 +38,7 @@ same 'only raft is missing' "$refusal
 building without clusters; to get them, install libraft 0.22.1 or later (see docs/installing.md#ubuntu)
 $build" "$(quickstart raft)"
 same 'the tests do without raft' 0 "$(MISSING=raft PATH=$bin "$top/tools/install-packages" test 2>/dev/null; echo $?)"
+same 'busybox-static stays' '' "$(MISSING=busybox PATH=$bin "$top/tools/install-packages" test 2>&1)"
 same 'a release needs raft' 1 "$(MISSING=raft PATH=$bin "$top/tools/install-packages" release 2>/dev/null; echo $?)"
 
 mkdir "$scratch/tree/build"
