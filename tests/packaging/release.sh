@@ -106,7 +106,7 @@ test_compression() {
 }
 
 test_grep() {
-    prints "99999" 'walrus -D packed grep "^9{5}$" numbers'
+    prints "99999" 'walrus -D packed grep -E "^9{5}$" numbers'
 }
 
 test_exec() {
@@ -218,7 +218,7 @@ test_image() {
     container '' | grep -q '^Usage: walrus' || fail "the image's default command"
     expect "without privileges" A "$(container '' sh -c 'echo a | walrus produce t && walrus consume --exec "tr a A" t')"
     expect "a time zone" "01:00 a" "$(container '' env TZ=Europe/Berlin sh -c 'date -d @0 +%R &&
-        walrus cat --since yesterday t' | xargs)"
+        walrus cat -o yesterday t' | xargs)"
     expect "a mount in the container" "a b" "$(container ,+sys_admin sh -c 'mkdir /queue &&
         walrusfs -o revive /data /queue && echo b >>/queue/t && cat /queue/t && walrus umount /queue' | xargs)"
 }
