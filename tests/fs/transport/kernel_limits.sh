@@ -78,7 +78,9 @@ stop
 
 # A remote mount without remote_timeout waits for its server.
 echo 1 >$SETTINGS/max_request_timeout
-if "$WALRUS" serve --help 2>&1 | grep -q -- --cluster-key || leave_out "built without remote mounts"; then
+# The test's server needs TLS. A build without it exits with 69 before it looks for the key.
+"$WALRUS" serve -D "$WORK/unused" --cluster-key "$WORK/no-key" 2>/dev/null
+if [ $? != 69 ] || leave_out "built without clusters and TLS"; then
     WALRUS_TEST_REMOTE=1 start_here
     freeze "$SERVER"
     refused "Interrupted system call" stat "$MNT/whole"
