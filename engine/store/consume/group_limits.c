@@ -96,6 +96,12 @@ static struct allowance allowance_of(struct group_cursor *cursor)
     return left;
 }
 
+/* Now, if there is a token or no rate. */
+static uint64_t next_token_ns(const struct allowance *left)
+{
+    return left->tokens > 0 ? left->now_ns : (uint64_t)(left->empty_ns + left->interval_ns);
+}
+
 /* ---- running deliveries ---- */
 
 uint64_t limits_distinct_time_locked(const struct group_cursor *cursor, uint64_t first, uint64_t end, uint64_t now_ns)
@@ -190,7 +196,7 @@ static void refuse_and_unlock(struct group_cursor *cursor, const struct allowanc
 {
     cursor->limits.met_ns = left->now_ns;
     unlock_limits(cursor);
-    cursor->limits.wake_ns = left->has_place ? (uint64_t)(left->empty_ns + left->interval_ns) : 0;
+    cursor->limits.wake_ns = left->has_place ? next_token_ns(left) : 0;
     cursor_worker_note_leases(cursor);
 }
 
@@ -274,11 +280,11 @@ struct walrus_limits_info limits_describe_locked(struct group_cursor *cursor)
     const struct allowance left = allowance_of(cursor);
     unlock_limits(cursor);
     const bool is_blocked = !left.has_place || cursor->limits.wake_ns != 0;
-    return (struct walrus_limits_info){
-        .next_token_in_ns = left.tokens == 0 ? (uint64_t)(left.empty_ns + left.interval_ns) - left.now_ns : 0,
-        .running = left.running,
-        .is_blocked = is_blocked,
-        .is_limited = is_blocked || left.tokens == 0 || (left.met_ns != 0 && left.met_ns + RECENT_NS > left.now_ns)};
+    return (struct walrus_limits_info){.next_token_in_ns = next_token_ns(&left) - left.now_ns,
+                                       .running = left.running,
+                                       .is_blocked = is_blocked,
+                                       .is_limited = is_blocked || left.tokens == 0 ||
+                                                     (left.met_ns != 0 && left.met_ns + RECENT_NS > left.now_ns)};
 }
 
 void limits_follow_change_locked(struct group_cursor *cursor, bool had_rate)

@@ -6,6 +6,7 @@
 #include <walrus/walrus_broker.h>
 
 #include "base/stamp.h"
+#include "store/consume/group_limits.h"
 
 #define HOUR_MS 3600000U
 
@@ -169,6 +170,14 @@ static void the_rate_follows_the_clock_of_a_replica(void **state)
     take_none(jobs.cursor);
     stamp.time_ns += 500 * MS_NS;
     take_expect(jobs.cursor, 9, 0, 9, 2);
+
+    /* As if another partition had used some tokens of a batch. The period is longer than the clock has run. */
+    OK(walrus_group_set_rate(log, NULL, 0, 0, &failure));
+    OK(walrus_group_set_rate(log, NULL, 4, 24 * HOUR_MS, &failure));
+    pthread_mutex_lock(&jobs.cursor->shared->lock);
+    assert_false(limits_admit_locked(jobs.cursor->shared, 5));
+    group_cursor_unlock(jobs.cursor->shared);
+    assert_true(walrus_consumers_next_deadline(log) <= stamp.time_ns);
     walrus_watch_destroy(watcher);
     close_queue(jobs);
     OK(walrus_close(log, &failure));
