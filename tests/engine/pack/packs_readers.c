@@ -1,12 +1,15 @@
 /* packs_readers.c - every kind of reader gets the same from packs as from plain blocks. */
 #include "packs.h"
 
+#include <zstd.h>
+
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "store/block/pack_view.h"
+#include "store/topic/topic.h"
 
 #define SEEKS 60U
 #define LARGE_BYTES 700000U /* more than a frame */
@@ -305,6 +308,84 @@ static void a_read_of_the_stream_leaves_the_same_position(void **state)
     close_compressed(temp, topic);
 }
 
+#define LINE_BYTES UINT64_C(900) /* in the stream */
+
+static uint8_t stored_frame[WALRUS_FRAME_BYTES_MAX];
+
+static bool is_in_frame(struct walrus_topic *topic, uint64_t offset)
+{
+    return walrus_read_frame(topic, offset, &(struct walrus_frame){0}, stored_frame, sizeof(stored_frame));
+}
+
+/* The frame that has the offset, after a check of its lines. */
+static struct walrus_frame frame_at(struct walrus_topic *topic, uint64_t offset)
+{
+    static char text[WALRUS_FRAME_BYTES_MAX];
+    struct walrus_frame frame = {0};
+    if (!walrus_read_frame(topic, offset, &frame, stored_frame, sizeof(stored_frame)))
+        fail_msg("offset %" PRIu64 " is in no frame", offset);
+    assert_in_range(offset, frame.offset, frame.offset + frame.stream_bytes - 1);
+    assert_int_equal(frame.offset, frame.sequence * LINE_BYTES);
+    assert_int_equal(ZSTD_decompress(text, sizeof(text), stored_frame, frame.stored_bytes), frame.stream_bytes);
+    assert_int_equal(crc32c(0, text, frame.stream_bytes), frame.crc);
+    for (uint64_t at = 0; at < frame.stream_bytes; at += LINE_BYTES) {
+        assert_true(text_is(text + at, LINE_BYTES - 1, frame.sequence + at / LINE_BYTES));
+        assert_int_equal(text[at + LINE_BYTES - 1], '\n');
+    }
+    return frame;
+}
+
+static void frames_are_the_packed_part_of_the_stream(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_frame frame = {0};
+    temp->options.block_bytes_max = 1U << 20;
+    struct walrus_topic *topic = open_compressed(temp);
+    append_texts(topic, LINE_BYTES - 1, 3000);
+    assert_false(is_in_frame(topic, 100 * LINE_BYTES));
+    pack_all(temp);
+    uint64_t offset = block_of(topic, 100).first_sequence * LINE_BYTES; /* the first blocks stay plain */
+    for (; offset < 3000 * LINE_BYTES; offset += frame.stream_bytes) {
+        frame = frame_at(topic, offset);
+        assert_int_equal(frame.offset, offset);
+        assert_int_equal(frame_at(topic, offset + frame.stream_bytes - 1).offset, offset);
+    }
+    assert_int_equal(offset, 3000 * LINE_BYTES);
+    assert_false(is_in_frame(topic, offset));
+    append_texts(topic, LINE_BYTES - 1, 1);
+    assert_false(is_in_frame(topic, offset));
+    assert_false(is_in_frame(topic, UINT64_MAX));
+    assert_false(walrus_read_frame(topic, offset - 1, &frame, stored_frame, frame.stored_bytes - 1));
+    close_compressed(temp, topic);
+}
+
+static void a_frame_with_a_trimmed_or_lost_entry_is_refused(void **state)
+{
+    struct temp_log *temp = *state;
+    temp->options.block_bytes_max = 4U << 20;
+    struct walrus_topic *topic = open_compressed(temp);
+    append_texts(topic, LINE_BYTES - 1, 5000);
+    pack_all(temp);
+    const struct walrus_frame cut = frame_at(topic, 1500 * LINE_BYTES);
+    const struct walrus_frame next = frame_at(topic, cut.offset + cut.stream_bytes);
+    const struct walrus_frame later = frame_at(topic, next.offset + next.stream_bytes);
+    OK(walrus_topic_trim(topic, cut.sequence, &failure));
+    assert_false(is_in_frame(topic, cut.offset - 1));
+    assert_true(is_in_frame(topic, cut.offset));
+    OK(walrus_topic_trim(topic, cut.sequence + 1, &failure));
+    assert_false(is_in_frame(topic, cut.offset));
+    assert_false(is_in_frame(topic, next.offset - 1));
+    assert_true(is_in_frame(topic, next.offset));
+    /* As if a repair had given up the last entry of that frame. */
+    assert_true(gaps_add(&topic->gaps, &(struct entry_gap){.first_sequence = later.sequence - 1,
+                                                           .next_sequence = later.sequence,
+                                                           .first_offset = later.offset - LINE_BYTES,
+                                                           .next_offset = later.offset}));
+    assert_false(is_in_frame(topic, next.offset));
+    assert_true(is_in_frame(topic, later.offset));
+    close_compressed(temp, topic);
+}
+
 static struct walrus_numbered_batch produce(struct walrus_topic *topic, uint32_t number, uint64_t *sequence)
 {
     char text[3000];
@@ -354,6 +435,8 @@ int run_reader_tests(void)
         LOG_TEST(a_pack_may_be_larger_than_its_builder),
         LOG_TEST(a_small_read_decodes_at_most_two_frames),
         LOG_TEST(a_read_of_the_stream_leaves_the_same_position),
+        LOG_TEST(frames_are_the_packed_part_of_the_stream),
+        LOG_TEST(a_frame_with_a_trimmed_or_lost_entry_is_refused),
         LOG_TEST(producers_are_replayed_from_packs),
     };
     return cmocka_run_group_tests_name("readers", tests, NULL, NULL);
