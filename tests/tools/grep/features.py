@@ -47,6 +47,28 @@ class Features(MountTest):
             self.lines("compress")
         self.lines("grep", "--since", until, "--until", since, "", "web", code=1)
 
+    def test_line_that_is_larger_than_a_chunk(self):
+        lines = ["first", "a" * 3000000 + "b", *numbered("line", 30000).split(), "last"]
+        self.append("web", *lines)
+        for _ in "plain", "packed":
+            self.assertTrue(self.lines("grep", "", "web") == lines)
+            self.assertTrue(self.lines("grep", "-C", "1", "ab$", "web") == lines[:3])
+            self.lines("compress")
+
+    def test_trim_during_a_search(self):
+        lines = [os.urandom(250).hex() for _ in range(40000)]  # more than one thread reads ahead, also when packed
+        self.append("web", *lines)
+        self.lines("compress")
+        grep = self.spawn("taskset", "-c", str(min(os.sched_getaffinity(0))), WALRUS, "grep", "", "web",
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        first = os.read(grep.stdout.fileno(), 1)
+        self.lines("trim", "web", "30001")
+        rest, note = grep.communicate()
+        got = (first + rest).decode().splitlines()
+        self.assertTrue(got == lines[:len(got) - 9999] + lines[30001:])
+        self.assertIn(f" {len(lines) - len(got)} entries were removed", note.decode())
+        self.assertEqual(grep.returncode, 0)
+
     def test_merge(self):
         wanted = []
         for turn, name in enumerate("abacbbca"):
