@@ -91,6 +91,7 @@ static const char *argument_noun(const struct command *command)
 {
     static const char *const nouns[][2] = {{"TOPIC", "a topic"},
                                            {"FROM", "two topics and a command"},
+                                           {"PATTERN", "a pattern and a topic"},
                                            {"GROUP", "a group"},
                                            {"NAME", "a name"},
                                            {"MOUNTPOINT", "a mount point"},

@@ -126,6 +126,7 @@ class Features(MountTest):
 
     def test_refusals(self):
         self.append("web", "a")
+        self.assertIn("expected a pattern and a topic", self.walrus("grep", "a").stderr)
         for words in (["a"], ["[", "web"], ["-E", "(", "web"], ["[:digit:]", "web"], ["-A", "x", "a", "web"],
                       ["-c", "--follow", "a", "web"], ["--merge", "-C", "1", "a", "web"],
                       ["--since", "soon", "a", "web"]):
