@@ -319,7 +319,7 @@ static int await_jobs(struct job_wait *wait)
             progress_hide(&wait->progress);
         if (!has_looked && error.code != WALRUS_E_BUSY && !error_is_outage(&error) &&
             (wait->look.log == NULL || !service_is_cut_off(wait->look.log)))
-            return cli_fail(wait->cli, &error, NULL);
+            return cli_fail_group(wait->cli, &error);
         if (!has_looked && had_looked && error.code != WALRUS_E_BUSY)
             cli_note(wait->cli, "%s; still waiting", error.message);
         if (is_late)
