@@ -193,7 +193,7 @@ void results_add(struct results *results, struct source *source, struct chunk *c
         done = print_span(results, source, chunk, &spans[i], count);
         source->context_owed = results->after;
     }
-    if (prints)
+    if (prints && chunk->fault == CHUNK_SOUND) /* after a fault the rest is not searched, and may be missing */
         pass_over(results, source, chunk, done, chunk->end);
 }
 

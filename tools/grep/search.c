@@ -7,13 +7,13 @@ struct pass {
     struct search *search;
     struct source *source;
     struct replay *replay;
-    int status;
-    bool has_fault; /* later chunks are dropped */
+    int status; /* after a failure, later chunks are dropped */
 };
 
 static bool is_over(const struct pass *pass)
 {
-    return pass->has_fault || results_are_complete(&pass->search->results, pass->source) || out_is_stopped(&std_out);
+    return pass->status != CLI_OK || results_are_complete(&pass->search->results, pass->source) ||
+           out_is_stopped(&std_out);
 }
 
 static int report_fault(const struct pass *pass, enum chunk_fault fault)
@@ -29,25 +29,25 @@ static int report_fault(const struct pass *pass, enum chunk_fault fault)
     return cli_error(cli, CLI_UNAVAILABLE, "out of memory");
 }
 
-/* Returns false if no chunk is under way. */
-static bool finish_chunk(struct pass *pass)
+static void finish_chunk(struct pass *pass, struct chunk *chunk)
 {
-    struct chunk *chunk = pool_take(&pass->search->pool);
-
-    if (chunk == NULL || is_over(pass))
-        return chunk != NULL;
+    if (is_over(pass))
+        return;
     results_add(&pass->search->results, pass->source, chunk);
-    if (chunk->fault != CHUNK_SOUND) {
+    if (chunk->fault != CHUNK_SOUND)
         pass->status = report_fault(pass, chunk->fault);
-        pass->has_fault = true;
-    }
-    return true;
+}
+
+static void finish_chunks(struct pass *pass)
+{
+    for (struct chunk *chunk; (chunk = pool_take(&pass->search->pool)) != NULL;)
+        finish_chunk(pass, chunk);
 }
 
 static struct chunk *vacant_chunk(struct pass *pass)
 {
     if (pool_vacant(&pass->search->pool) == NULL)
-        finish_chunk(pass);
+        finish_chunk(pass, pool_take(&pass->search->pool));
     return pool_vacant(&pass->search->pool);
 }
 
@@ -138,7 +138,12 @@ static bool add_entries(struct pass *pass, uint64_t to)
 
     if (is_over(pass))
         return false;
-    pass->status = replay_read(pass->replay, to, UINT64_MAX);
+    if (replay_try_read(pass->replay, to, UINT64_MAX, &(struct walrus_error){0}) != WALRUS_OK) {
+        /* The lines before a failure are printed before its message, and no failure after the last result counts. */
+        finish_chunks(pass);
+        if (!is_over(pass))
+            pass->status = replay_read(pass->replay, to, UINT64_MAX);
+    }
     if (entries->count == 0)
         return false;
     chunk->kind = CHUNK_ENTRIES;
@@ -148,8 +153,7 @@ static bool add_entries(struct pass *pass, uint64_t to)
     pool_add(&pass->search->pool);
     /* Memory must not grow to a large entry for each chunk. */
     if (chunk->entries.items[0].length > RUN_BYTES) {
-        while (finish_chunk(pass))
-            continue;
+        finish_chunks(pass);
         chunk_free(chunk);
     }
     return true;
@@ -164,11 +168,7 @@ int search_range(struct search *search, struct source *source, struct replay *re
     do {
         if (can_use_stream)
             add_stream(&pass, to);
-        /* The lines before a failure are printed before its message, and no failure after the last result counts. */
-        while (can_use_stream && finish_chunk(&pass))
-            continue;
     } while (add_entries(&pass, to) && --reads_max > 0);
-    while (finish_chunk(&pass))
-        continue;
+    finish_chunks(&pass);
     return pass.status;
 }

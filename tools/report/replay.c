@@ -71,25 +71,29 @@ enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *his
     return WALRUS_OK;
 }
 
+enum walrus_code replay_try_read(struct replay *replay, uint64_t to, uint64_t count, struct walrus_error *error)
+{
+    struct walrus_read_limits limits = {.max_bytes = READ_BYTES};
+
+    replay->entries.count = 0;
+    if (replay->position.sequence >= to || count == 0 || out_is_stopped(&std_out))
+        return WALRUS_OK;
+    limits.max_entries = MIN(MIN(to - replay->position.sequence, count), WALRUS_BATCH_ENTRIES_MAX);
+    enum walrus_code code = service_read_entries(replay->topic, &replay->position, &limits, &replay->entries, error);
+    if (code != WALRUS_OK)
+        replay->entries.count = 0;
+    if (replay->trail != NULL && replay->entries.count > 0)
+        trail_add(replay->trail, &replay->entries);
+    replay->printed += replay->entries.count;
+    return code;
+}
+
 int replay_read(struct replay *replay, uint64_t to, uint64_t count)
 {
     struct walrus_error error = {0};
     enum walrus_code code = WALRUS_OK;
 
-    replay->entries.count = 0;
-    while (code == WALRUS_OK && replay->position.sequence < to && count > 0 && !out_is_stopped(&std_out)) {
-        uint64_t wanted = to - replay->position.sequence < count ? to - replay->position.sequence : count;
-        struct walrus_read_limits limits = {.max_bytes = READ_BYTES};
-
-        limits.max_entries = wanted < WALRUS_BATCH_ENTRIES_MAX ? (size_t)wanted : WALRUS_BATCH_ENTRIES_MAX;
-        code = service_read_entries(replay->topic, &replay->position, &limits, &replay->entries, &error);
-        if (code == WALRUS_OK) {
-            if (replay->trail != NULL && replay->entries.count > 0)
-                trail_add(replay->trail, &replay->entries);
-            replay->printed += replay->entries.count;
-            break;
-        }
-        replay->entries.count = 0;
+    while (code == WALRUS_OK && (code = replay_try_read(replay, to, count, &error)) != WALRUS_OK) {
         if (code == WALRUS_E_DAMAGED && replay->skip_damage)
             code = skip(replay, &error);
         else if (code == WALRUS_E_RANGE)

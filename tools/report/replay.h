@@ -31,6 +31,9 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count);
 /* One step of that, which leaves the entries in replay->entries instead. There are none if it has come to an end. */
 int replay_read(struct replay *replay, uint64_t to, uint64_t count);
 
+/* The same, but it prints nothing, and passes over neither damage nor freed entries. */
+enum walrus_code replay_try_read(struct replay *replay, uint64_t to, uint64_t count, struct walrus_error *error);
+
 /* Begins runs at the position, which may end before `to`. If it returns true, the second call moves past those read. */
 bool replay_begin_runs(const struct replay *replay, struct runs *runs, uint64_t to);
 void replay_end_runs(struct replay *replay, const struct runs *runs);

@@ -124,6 +124,24 @@ class Features(MountTest):
             self.assertTrue(grep.stdout == cat.stdout and 0 < cat.stdout.count("\n") < 60000)
         self.assertEqual(self.lines("grep", "-m", "1", "-o", "line", "web"), ["line"])
 
+    def test_results_come_before_a_failure(self):
+        self.append("web", *(f"line {number}" for number in range(10)), "victim", "last")
+        self.lines("umount", "mnt")
+        segment, = self.log.glob("segment-*")
+        with open(segment, "r+b") as file:
+            file.seek(segment.read_bytes().index(b"victim"))
+            file.write(b"damage")
+        for form in [], ["--format", "%s\\n"], ["--merge"]:
+            self.assertEqual(self.lines("grep", *form, "-m", "1", "line", "web"), ["line 0"])
+        for form in [], ["--format", "%s\\n"]:
+            both = subprocess.run([WALRUS, "grep", *form, "line [09]", "web"], stdout=subprocess.PIPE,
+                                  stderr=subprocess.STDOUT, text=True, cwd=self.work)
+            self.assertEqual((both.returncode, both.stdout.splitlines()[:2]), (65, ["line 0", "line 9"]))
+
+    def test_lines_that_were_not_searched_are_no_context(self):
+        self.append("web", "found", "a" * 60 + "!b", "found too")
+        self.assertEqual(self.lines("grep", "-A", "5", "-E", "found|^(a*)*\\1b", "web", code=69), ["found"])
+
     def test_refusals(self):
         self.append("web", "a")
         self.assertIn("expected a pattern and a topic", self.walrus("grep", "a").stderr)
