@@ -48,6 +48,7 @@ static int run_tail(struct cli *cli, int argc, char **argv)
     struct tail_command command = {.tail = {.cli = cli, .printing = {.count = 10}}};
 
     cli_parse(cli, argc, argv, &command);
+    cli_catch_signals();
     int status = tail_begin(&command.tail);
     if (status == CLI_OK && command.tail.follow)
         status = tail_follow(&command.tail);

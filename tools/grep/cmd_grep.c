@@ -1,4 +1,7 @@
-/* walrus grep - prints the lines of topics that match a pattern; consumes nothing. */
+/*
+ * walrus grep - prints the lines of topics that match a pattern. It changes nothing, and so it catches no signal: one
+ * call of the matcher can take minutes.
+ */
 #include <langinfo.h>
 #include <locale.h>
 #include <stdlib.h>

@@ -505,7 +505,6 @@ int tail_begin(struct tail *tail)
     tail->cli->only_reads = true;
     tail->look.cli = tail->replay.cli = tail->cli;
     tail->replay.skip_damage = tail->printing.skip_damage;
-    cli_catch_signals();
     int status = cli_open_log(tail->cli, false, &tail->look.log);
     if (status == CLI_OK)
         status = topic_choice_check_names(tail->cli);

@@ -2,6 +2,8 @@
 """What walrus grep has beyond grep: times, merging, following, entries, and its reports of damage."""
 import json
 import os
+import pathlib
+import signal
 import subprocess
 import time
 
@@ -141,6 +143,17 @@ class Features(MountTest):
     def test_lines_that_were_not_searched_are_no_context(self):
         self.append("web", "found", "a" * 60 + "!b", "found too")
         self.assertEqual(self.lines("grep", "-A", "5", "-E", "found|^(a*)*\\1b", "web", code=69), ["found"])
+
+    def test_a_signal_ends_a_slow_search(self):
+        self.append("logs/a", "found")
+        self.append("logs/b", *["a" * 20 + "!b"] * 40000)  # this takes many minutes
+        grep = self.spawn(WALRUS, "grep", "-E", "found|^(a*)*\\1b", "logs", stdout=subprocess.PIPE)
+        self.assertEqual(grep.stdout.readline(), b"logs/a:found\n")
+        stat = pathlib.Path(f"/proc/{grep.pid}/stat")
+        wait_until(lambda: int(stat.read_text().split()[13]) > 20, "grep is busy with the second topic")
+        grep.terminate()
+        grep.communicate()
+        self.assertEqual(grep.returncode, -signal.SIGTERM)
 
     def test_refusals(self):
         self.append("web", "a")
