@@ -10,7 +10,9 @@ walrus-grep - search topics
 a range of time without reading the rest. It works with a daemon, without one and through _walrus://_, and needs the
 right to read. The patterns run in the command, never in the daemon.
 
-Patterns are those of GNU grep. In a UTF-8 locale they match characters, and otherwise bytes.
+Patterns are those of GNU grep. In a UTF-8 locale they match characters, and otherwise bytes. A pattern with nested
+repetitions is fast if each alternative has three or more plain characters in a row, outside its groups. The patterns
+together may have about 25,000 characters.
 
 # COMMANDS
 

@@ -14,9 +14,11 @@ struct pattern {
     bool is_word;
     bool is_line;
 
-    pcre2_code *for_bytes;      /* NULL if the patterns need the other code for ASCII text too */
-    pcre2_code *for_utf8;       /* slower; NULL unless the locale uses UTF-8, and that matters */
-    pcre2_code *for_valid_utf8; /* PCRE2's matcher without backtracking refuses the code above */
+    pcre2_code *for_bytes;       /* NULL if the patterns need the other code for ASCII text too */
+    pcre2_code *for_utf8;        /* slower; NULL unless the locale uses UTF-8, and that matters */
+    pcre2_code *for_valid_utf8;  /* PCRE2's matcher without backtracking refuses the code above */
+    pcre2_code *clues_for_bytes; /* these find the lines that are worth trying; NULL: all are */
+    pcre2_code *clues_for_utf8;
 };
 
 /* Returns NULL, or why the patterns are invalid. */
@@ -27,7 +29,9 @@ void pattern_free(struct pattern *pattern);
 struct matcher {
     const pcre2_code *code;
     const pcre2_code *plain_code; /* for the matcher without backtracking */
+    const pcre2_code *clues;
     pcre2_match_data *data;
+    bool is_hard;    /* the JIT has given up on a line of this text, and would waste much time on the next ones */
     bool has_failed; /* a line was too hard, or there is no memory */
 };
 

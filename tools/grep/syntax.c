@@ -5,6 +5,7 @@
 #include <string.h>
 
 #define GROUP_DEPTH_MAX 100
+#define CLUE_BYTES_MIN 3
 #define DIGITS "0123456789"
 
 struct translation {
@@ -20,6 +21,11 @@ struct translation {
     size_t last_start; /* in the result */
     size_t group_starts[GROUP_DEPTH_MAX];
     unsigned depth;
+    struct clues *clues;
+    struct {
+        size_t start; /* in the result */
+        size_t end;
+    } plain, clue; /* the last run of plain characters in this alternative, and the longest */
 };
 
 static void add(struct translation *state, const char *text)
@@ -53,6 +59,33 @@ static bool take_operator(struct translation *state, char name)
 
     state->at += length;
     return length > 0;
+}
+
+/* Call it after a plain character. One in a group or before a repetition may be missing from a match. */
+static void extend_clue(struct translation *state)
+{
+    bool is_optional = state->depth > 0;
+
+    for (const char *name = "*+?{"; *name != '\0'; name++)
+        is_optional |= operator_at(state, state->at, *name) > 0;
+    if (is_optional)
+        return;
+    if (state->plain.end != state->last_start)
+        state->plain.start = state->last_start;
+    state->plain.end = state->result->length;
+    if (state->plain.end - state->plain.start > state->clue.end - state->clue.start)
+        state->clue = state->plain;
+}
+
+static void end_alternative(struct translation *state)
+{
+    const size_t length = state->clue.end - state->clue.start;
+
+    state->clues->are_useless |= length < CLUE_BYTES_MIN;
+    if (state->clues->text.length > 0)
+        buffer_append(&state->clues->text, "|", 1);
+    buffer_append(&state->clues->text, state->result->chars + state->clue.start, length);
+    state->clue.end = state->clue.start;
 }
 
 /* One [:class:], [=a=] or [.a.] */
@@ -136,6 +169,7 @@ static bool translate_repetition(struct translation *state)
         state->last_start = start;
     }
     state->last = LAST_COMPOUND;
+    state->clues->may_backtrack |= state->at[-1] != '?' && state->at[0] != '\0';
     return true;
 }
 
@@ -183,6 +217,7 @@ static void translate_atom(struct translation *state)
     } else {
         state->at += state->at[0] == '\\';
         copy_character(state);
+        extend_clue(state);
     }
 }
 
@@ -203,6 +238,8 @@ static bool translate_next(struct translation *state)
         add(state, ")");
         state->last = LAST_ATOM;
     } else if (take_operator(state, '|')) {
+        if (state->depth == 0)
+            end_alternative(state);
         add(state, "|");
         state->last = LAST_NOTHING;
     } else if (!translate_anchor(state)) {
@@ -224,9 +261,10 @@ static const char *find_fault(const struct syntax *syntax, const char *pattern)
     return fault;
 }
 
-const char *syntax_translate(const struct syntax *syntax, const char *pattern, struct buffer *result)
+const char *syntax_translate(const struct syntax *syntax, const char *pattern, struct buffer *result,
+                             struct clues *clues)
 {
-    struct translation state = {.syntax = syntax, .at = pattern, .result = result};
+    struct translation state = {.syntax = syntax, .at = pattern, .result = result, .clues = clues};
     const char *fault = syntax->kind == SYNTAX_FIXED ? NULL : find_fault(syntax, pattern);
 
     while (fault == NULL && *state.at != '\0') {
@@ -235,5 +273,6 @@ const char *syntax_translate(const struct syntax *syntax, const char *pattern, s
         else if (!translate_next(&state))
             fault = "its groups are nested too deeply";
     }
+    end_alternative(&state);
     return fault;
 }

@@ -12,7 +12,15 @@ struct syntax {
     bool is_utf8;
 };
 
-/* Appends the translation of `pattern`, which has no newline. Returns NULL, or why the pattern is invalid. */
-const char *syntax_translate(const struct syntax *syntax, const char *pattern, struct buffer *result);
+/* The longest plain text of each alternative. A line that has none of these clues cannot match. Zero-initialize it. */
+struct clues {
+    struct buffer text; /* a pattern of PCRE2 */
+    bool are_useless;   /* one is so short that most lines have it */
+    bool may_backtrack; /* something follows a repetition, so the patterns can be much slower than their clues */
+};
+
+/* Appends the translation of `pattern`, which has no newline, and its clues. Returns NULL, or why it is invalid. */
+const char *syntax_translate(const struct syntax *syntax, const char *pattern, struct buffer *result,
+                             struct clues *clues);
 
 #endif

@@ -144,6 +144,14 @@ class Features(MountTest):
         self.append("web", "found", "a" * 60 + "!b", "found too")
         self.assertEqual(self.lines("grep", "-A", "5", "-E", "found|^(a*)*\\1b", "web", code=69), ["found"])
 
+    def test_backtracking_is_avoided(self):
+        """Each search would otherwise take longer than the test may run."""
+        self.append("web", *["a" * 20 + "!b"] * 40000, "aa denied")
+        self.assertEqual(self.lines("grep", "-E", "(\\w+ ?)+denied$", "web"), ["aa denied"])
+        self.assertEqual(self.lines("grep", "-E", "^(a*)*\\1 denied", "web"), ["aa denied"])
+        self.append("long", *["a" * 40 + "!b"] * 40000, "aab")
+        self.assertEqual(self.lines("grep", "-E", "^(a*)*b", "long"), ["aab"])
+
     def test_a_signal_ends_a_slow_search(self):
         self.append("logs/a", "found")
         self.append("logs/b", *["a" * 20 + "!b"] * 40000)  # this takes many minutes
