@@ -4,6 +4,7 @@
  * Each look lists the first unfinished job of one partition. A listing makes the next finished job wake the topic's
  * watches (walrus_jobs.h), so the command sleeps in between. It has no cursor handle, and so is no worker.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
@@ -12,6 +13,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
+#include "service/base/wait_scope.h"
 #include "service/consumer/topic_users.h"
 #include "service/parse/words.h"
 #include "tools/cli/progress.h"
@@ -35,6 +37,7 @@ struct awaited_part {
 };
 
 struct job_wait {
+    struct wait_scope scope; /* the first member, so that gives_up() finds the rest */
     struct cli *cli;
     const char *group;
     bool has_group;
@@ -98,6 +101,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 }
 
 /* ---- asking the log ---- */
+
+/* A request to a remote log waits until a node answers. After the timeout, it only waits out a failover. */
+static int gives_up(struct wait_scope *scope, uint64_t silent_ms)
+{
+    return silent_ms > WAIT_FAILOVER_MS && monotonic_ns() >= ((struct job_wait *)scope)->until_ns ? ETIMEDOUT : 0;
+}
 
 static enum walrus_code fail_deleted(const struct job_wait *wait, struct walrus_error *error)
 {
@@ -309,7 +318,7 @@ static int await_jobs(struct job_wait *wait)
 
     while (cli_stop_signal() == 0 && std_out.error == 0) {
         struct walrus_error error = {0};
-        const bool is_late = monotonic_ns() >= wait->until_ns;
+        bool is_late = monotonic_ns() >= wait->until_ns;
         const bool had_looked = has_looked;
 
         has_looked = look(wait, &error) == WALRUS_OK;
@@ -320,8 +329,9 @@ static int await_jobs(struct job_wait *wait)
         if (!has_looked && error.code != WALRUS_E_BUSY && !error_is_outage(&error) &&
             (wait->look.log == NULL || !service_is_cut_off(wait->look.log)))
             return cli_fail_group(wait->cli, &error);
-        if (!has_looked && had_looked && error.code != WALRUS_E_BUSY)
-            cli_note(wait->cli, "%s; still waiting", error.message);
+        is_late |= !has_looked && monotonic_ns() >= wait->until_ns;
+        if (!has_looked && had_looked && error.code != WALRUS_E_BUSY && cli_stop_signal() == 0)
+            cli_note(wait->cli, "%s%s", error.message, is_late ? "" : "; still waiting");
         if (is_late)
             break;
         progress_update(&wait->progress, wait->progress.total - MIN(count_unfinished(wait), wait->progress.total));
@@ -364,7 +374,7 @@ static int wait_on_log(struct job_wait *wait)
 
 static int run_job_wait(struct cli *cli, int argc, char **argv)
 {
-    static struct job_wait wait = {.group = "default", .until_ns = UINT64_MAX};
+    static struct job_wait wait = {.scope.gives_up = gives_up, .group = "default", .until_ns = UINT64_MAX};
 
     wait.cli = cli;
     cli_parse(cli, argc, argv, &wait);
@@ -372,6 +382,8 @@ static int run_job_wait(struct cli *cli, int argc, char **argv)
     wait.look.cli = cli;
     wait.holder = (struct name_holder){.cli = cli, .name = cli->arguments[0]};
     wait.sleep.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    wait.scope.began_ms = monotonic_ms();
+    (void)wait_scope_enter(&wait.scope);
     int status = cli_open_log(cli, false, &wait.look.log);
     if (status == CLI_OK)
         status = wait_on_log(&wait);
@@ -397,7 +409,7 @@ const struct command cmd_job_wait = {
            "is finished once it is acknowledged, cancelled, removed or a dead letter. A terminal shows the progress.\v"
            "The exit code is 0 if the jobs are finished, 1 if they are but any job of TOPIC became a dead letter of "
            "the group during the wait, and 124 after --timeout. In a partitioned topic, sequences need a partition "
-           "such as TOPIC/0.\n"
+           "such as TOPIC/0. Without a daemon, start the wait before the workers, which keep the log locked.\n"
            "--json: one object: topic, group, unfinished, dead_letters.",
     .options = options,
     .run = run_job_wait,

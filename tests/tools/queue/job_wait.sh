@@ -81,6 +81,17 @@ sleepers+=($!)
 ends results 0 0
 expect "results" "1 2 3 4" "$("$WALRUS" cat out | xargs)"
 
+# The timeout also ends the wait for a server that is gone.
+if [ "$kind" = server ]; then
+    append lost job
+    "$WALRUS" group pause default >/dev/null
+    "$WALRUS" job wait --timeout 1s lost 2>lost.said &
+    sleepers+=($!) pids[lost]=$!
+    eventually grep -q paused lost.said
+    stop_server KILL
+    ends lost 124
+fi
+
 [ "$kind" = daemon ] || finish
 
 # A held job is unfinished, and a worker on the mount wakes the wait too.
