@@ -178,6 +178,17 @@ static void the_rate_follows_the_clock_of_a_replica(void **state)
     assert_false(limits_admit_locked(jobs.cursor->shared, 5));
     group_cursor_unlock(jobs.cursor->shared);
     assert_true(walrus_consumers_next_deadline(log) <= stamp.time_ns);
+
+    /* A plain read uses a token for each entry. One that races with another partition leaves a debt, which a change of
+     * the rate cancels. */
+    read_expect(jobs.cursor, 9, 11, 4);
+    take_none(jobs.cursor);
+    pthread_mutex_lock(&jobs.cursor->shared->lock);
+    limits_charge_locked(jobs.cursor->shared, 4);
+    group_cursor_unlock(jobs.cursor->shared);
+    OK(walrus_group_set_rate(log, NULL, 4, 1000, &failure));
+    stamp.time_ns += 250 * MS_NS;
+    take_expect(jobs.cursor, 9, 0, 15, 1);
     walrus_watch_destroy(watcher);
     close_queue(jobs);
     OK(walrus_close(log, &failure));
