@@ -42,7 +42,8 @@ class Features(MountTest):
         until = self.after_all_entries("web")
         self.append("web", *parts[2])
         for _ in "plain", "packed":
-            self.assertTrue(self.lines("grep", "--since", since, "--until", until, "", "web") == parts[1])
+            for form in [], ["--merge"]:
+                self.assertTrue(self.lines("grep", *form, "--since", since, "--until", until, "", "web") == parts[1])
             self.assertTrue(self.lines("cat", "-o", f"{since}:{until}", "web") == parts[1])
             self.assertTrue(self.lines("tail", "--since", until, "web") == parts[2])
             self.assertTrue(self.lines("cat", "-o", "29999", "-n", "30001", "web") == parts[0][-1:] + parts[1])
@@ -135,6 +136,7 @@ class Features(MountTest):
             file.write(b"damage")
         for form in [], ["--format", "%s\\n"], ["--merge"]:
             self.assertEqual(self.lines("grep", *form, "-m", "1", "line", "web"), ["line 0"])
+            self.assertEqual(self.lines("grep", *form, "--skip-damage", "last", "web"), ["last"])
         for form in [], ["--format", "%s\\n"]:
             both = subprocess.run([WALRUS, "grep", *form, "line [09]", "web"], stdout=subprocess.PIPE,
                                   stderr=subprocess.STDOUT, text=True, cwd=self.work)
