@@ -11,6 +11,7 @@
 #define SLEEP_MS_MAX 2000U
 #define PERIOD_MS 1000U
 #define VAIN_WAKES_MAX 40       /* in a period; polling looks half as often */
+#define WAKES_PER_JOB 4         /* its append, its sync and its answer can each wake the watch */
 #define PAUSE_MS_PER_WATCH 100U /* for the cost of creating it again */
 #define REFUSED_MS 10000U
 
@@ -62,7 +63,7 @@ void topic_sleep_note_look(struct topic_sleep *sleep, bool has_found_work)
     uint64_t now_ms = monotonic_ms();
 
     if (has_found_work)
-        sleep->vain_wakes--;
+        sleep->vain_wakes -= WAKES_PER_JOB;
     if (sleep->vain_wakes > VAIN_WAKES_MAX)
         poll_for(sleep, PERIOD_MS + sleep->count * PAUSE_MS_PER_WATCH);
     if (now_ms - sleep->counted_ms >= PERIOD_MS) {

@@ -69,6 +69,16 @@ eventually has paused "p $(seq 100 | xargs)"
 expect "the exit code after --timeout" 124 $?
 
 if [ "$kind" = daemon ]; then
+    # A steady flow of its own jobs does not make a worker poll, for which it would close the connection of its watch.
+    touch "$MNT"/{flow,flowed}
+    sleeper flow pipe --follow flow flowed cat
+    sockets() { find "/proc/${sleepers[-1]}/fd" -lname 'socket:*' -printf '%l\n' | sort; }
+    eventually sleeps flow
+    before=$(sockets)
+    for i in $(seq 200); do echo "$i" >>"$MNT/flow" && read -rt 60 _ || break; done <"$MNT/.consume/flowed"
+    eventually sleeps flow
+    expect "the connections after $i jobs" "$before" "$(sockets)"
+
     eventually sleeps new
     "$WALRUS" restart "$MNT" >/dev/null 2>&1 || fail "restart"
     eventually sleeps new
