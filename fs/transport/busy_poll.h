@@ -10,7 +10,8 @@
  * twice as many requests are slept for before the next try.
  *
  * A worker asks for its next job as soon as its `ack` is synced. So after an `ack` the thread looks for longer, and
- * counts those tries apart. On a slow disk they fail and become rare, without stopping the ordinary ones.
+ * counts those tries apart. On a slow disk they fail and become rare, without stopping the ordinary ones. It does so
+ * only for a lone worker, because several workers and the threads that serve them need the CPU.
  */
 #ifndef WALRUSFS_BUSY_POLL_H
 #define WALRUSFS_BUSY_POLL_H

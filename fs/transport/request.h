@@ -44,7 +44,9 @@ struct request_source {
     const struct request_host *host;
     bool (*park)(struct request *request);
     void (*release)(struct request *request);
-    bool has_pending_ack; /* the last request is an `ack` that waits for its sync; only its thread uses this */
+    /* Only the source's thread uses these. */
+    bool has_pending_ack;  /* the last request is an `ack` that waits for its sync, and its worker seems alone */
+    uintptr_t acking_file; /* the address of the last such request's file, which may be closed */
 };
 
 static inline void request_note_activity(const struct request_host *host)

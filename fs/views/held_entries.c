@@ -653,7 +653,8 @@ bool held_entries_write(struct request *request, bool may_wait)
         open_file_unlock(file);
         request->complete = complete_ack;
         if (!may_wait) { /* this is the receiving thread */
-            request->source->has_pending_ack = true;
+            request->source->has_pending_ack = request->source->acking_file == (uintptr_t)file;
+            request->source->acking_file = (uintptr_t)file;
         }
         durable_writes_add(&request->fs->durable_acks, ack_queue_of(request->fs, file), request);
         return true;
