@@ -9,7 +9,7 @@ import sys
 
 FACTORS = {'': 1, 'k': 1000, 'M': 1000000}
 WALRUS_COLOUR = 'rgb( 27, 108, 168)'
-HEADLINES = ['jobs, 1 worker', 'jobs, 64 workers', 'lines appended by `cat >>`', 'lines read by `cat`']
+HEADLINE_SECTIONS = ['Jobs', 'Pipes', 'Search']
 
 
 def section(page, heading):
@@ -32,6 +32,12 @@ def rates_by_work(text):
         work, *cells = row.values()
         rates[work] = [int(found[1].replace(',', '')) for cell in cells if (found := re.match(r'([\d,]+)( |$)', cell))]
     return rates
+
+
+def figures_by_work(text):
+    """The rates and the ratio of each row of the first table, by the row's first cell."""
+    ratios = {next(iter(row.values())): row['ratio'].split()[0] for row in first_table(text)}
+    return {work: (rates, ratios[work]) for work, rates in rates_by_work(text).items()}
 
 
 def rates_of_picture(picture):
@@ -66,11 +72,17 @@ def check_commands(root, benchmarks):
 
 
 def check_readme_rates(speed, benchmarks):
-    measured = rates_by_work(section(benchmarks, 'Jobs')) | rates_by_work(section(benchmarks, '`cat` in and out'))
-    found = rates_by_work(speed)
-    wanted = {work: measured[work] for work in HEADLINES}
-    if found != wanted:
+    measured = {}
+    for heading in HEADLINE_SECTIONS:
+        measured |= figures_by_work(section(benchmarks, heading))
+    found = figures_by_work(speed)
+    wanted = {work: measured.get(work) for work in found}
+    if not found or found != wanted:
         yield f'README.md says {found}, but docs/benchmarks.md says {wanted}'
+    ratios = [row['ratio'].split()[0] for row in first_table(section(benchmarks, '`cat` in and out'))]
+    paragraph = next(part for part in speed.split('\n\n') if '`cat >>`' in part)
+    if re.findall(r'\d\.\d\d', paragraph) != ratios:
+        yield f'README.md does not give the ratios {ratios} of cat'
 
 
 def check_readme_library(speed, benchmarks):
