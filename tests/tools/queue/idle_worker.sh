@@ -75,7 +75,10 @@ if [ "$kind" = daemon ]; then
     sockets() { find "/proc/${sleepers[-1]}/fd" -lname 'socket:*' -printf '%l\n' | sort; }
     eventually sleeps flow
     before=$(sockets)
-    for i in $(seq 200); do echo "$i" >>"$MNT/flow" && read -rt 60 _ || break; done <"$MNT/.consume/flowed"
+    for i in $(seq 200); do
+        echo "$i" >>"$MNT/flow"
+        read -rt 60 _ || { fail "job $i has no result"; break; }
+    done <"$MNT/.consume/flowed"
     eventually sleeps flow
     expect "the connections after $i jobs" "$before" "$(sockets)"
 
