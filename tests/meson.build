@@ -59,6 +59,9 @@ known_bugs = {}
 
 subdir('engine')
 subdir('service')
+if with_network
+  subdir('network')
+endif
 subdir('library')
 subdir('crash')
 subdir('fault')

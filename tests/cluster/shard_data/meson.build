@@ -1,7 +1,7 @@
 shard_data_environment = python_environment + {
   'PYTHONPATH': ':'.join([meson.project_source_root() / 'tests/cluster/faults',
-                          meson.project_source_root() / 'tests/service/gateway',
-                          meson.project_source_root() / 'tests/service/kafka_groups'])}
+                          meson.project_source_root() / 'tests/network/gateway',
+                          meson.project_source_root() / 'tests/network/kafka_groups'])}
 # libfaketime does not work with the sanitizers, so the test that needs it is in the suite 'plain'.
 foreach each : [
   ['compress.py', 'and compression', ['Compress'], 'programs'],

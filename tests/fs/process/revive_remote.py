@@ -20,7 +20,7 @@ from support.nodes import Cluster
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS, is_running, reserve_port
 
-sys.path.append(os.path.join(os.path.dirname(__file__), "../../service/gateway"))
+sys.path.append(os.path.join(os.path.dirname(__file__), "../../network/gateway"))
 import remote_rig  # noqa: E402
 
 FRAME = struct.Struct("<QIIQ4072s")

@@ -1,4 +1,4 @@
-#include "tests/service/gateway/single_server.h"
+#include "tests/network/gateway/single_server.h"
 
 #include <fcntl.h>
 #include <ftw.h>

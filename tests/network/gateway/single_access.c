@@ -2,7 +2,7 @@
 #include <sys/stat.h>
 
 #include "network/remote/gateway/access.h"
-#include "tests/service/gateway/single_server.h"
+#include "tests/network/gateway/single_server.h"
 
 #define USER 1000
 #define USERS_GROUP 1001

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "../conformance/cases.h"
-#include "../conformance/conformance.h"
+#include "tests/service/conformance/cases.h"
+#include "tests/service/conformance/conformance.h"
 #include "network/cluster/node/cluster_node.h"
 #include "service/net/listener.h"
 #include "service/base/say.h"

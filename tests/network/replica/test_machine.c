@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "../core/replica.h"
+#include "tests/service/core/replica.h"
 #include "network/cluster/machine/image.h"
 #include "service/core/mutation_codec.h"
 

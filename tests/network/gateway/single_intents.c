@@ -1,5 +1,5 @@
 /* After a kill, the repeat of a change gets a reply that is true, and the change has been applied once. */
-#include "tests/service/gateway/single_server.h"
+#include "tests/network/gateway/single_server.h"
 
 /* ---- names ---- */
 

@@ -1,5 +1,5 @@
 /* The parts of a gateway that need only a local log: its session file, and its checks of access. */
-#include "tests/service/gateway/single_server.h"
+#include "tests/network/gateway/single_server.h"
 
 int main(void)
 {

@@ -7,7 +7,7 @@
 
 #include "network/remote/client/client_state.h"
 #include "network/remote/gateway/positions.h"
-#include "tests/service/gateway/single_server.h"
+#include "tests/network/gateway/single_server.h"
 
 #define HOUR_MS 3600000
 #define LONG_BYTES ((size_t)1 << 20)

@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "../control/control_rig.h"
+#include "tests/service/control/control_rig.h"
 #include "service/net/address.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"

@@ -11,7 +11,7 @@
 
 #include <walrus/walrus_broker.h>
 
-#include "tests/service/gateway/single_server.h"
+#include "tests/network/gateway/single_server.h"
 
 #define BOOT_ID "/proc/sys/kernel/random/boot_id"
 #define APPENDS 4

@@ -5,7 +5,7 @@ endforeach
 
 if have_cluster
   subdir('guards')
-  test('cluster machine', executable('test_machine', 'test_machine.c', '../core/replica.c', include_directories: test_includes,
+  test('cluster machine', executable('test_machine', 'test_machine.c', '../../service/core/replica.c', include_directories: test_includes,
     link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
   # The test's model stands in for these functions.
   heal_renames = []
