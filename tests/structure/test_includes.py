@@ -28,7 +28,7 @@ FOLDERS = {
                 "cluster/node", "tcp", "kafka/wire", "kafka/groups", "kafka/server"],
     "fs": ["line", "process", "helpers", "revive", "transport", "state", "callers/consumers", "consuming", "views",
            "jobs", "cache", "inotify", "callers", "remote", "ops", "status", "", "daemon", "main.c"],
-    "tools": ["cli", "report", "queue", "server", "cmd", "client", "import", "grep",
+    "tools": ["cli", "report", "worker", "consume", "queue", "pipe", "server", "cmd", "client", "import", "grep",
               "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",
               "bench/cluster", "bench/mounts", "bench/kafka", "bench/space", "bench/all", "bench", "packaging", ""],
 }

@@ -8,8 +8,8 @@
 
 #include "service/base/clock.h"
 #include "service/parse/words.h"
-#include "tools/queue/consume_loop.h"
-#include "tools/queue/consume_names.h"
+#include "tools/consume/consume_loop.h"
+#include "tools/consume/consume_names.h"
 
 #define GRACE_NS 2000000000U /* for the reader to take what was begun, when a signal ends the program */
 #define SPARE_FILES 64U

@@ -2,7 +2,7 @@
 #ifndef WALRUS_TOOLS_CMD_CONSUME_H
 #define WALRUS_TOOLS_CMD_CONSUME_H
 
-#include "tools/queue/consume_turn.h"
+#include "tools/consume/consume_turn.h"
 
 enum {
     KEY_JOB_TIMEOUT = RULE_KEY(GROUP_JOB_TIMEOUT),

@@ -13,7 +13,7 @@
 #include "tools/cli/log_notes.h"
 #include "tools/cli/output.h"
 #include "tools/queue/letter_target.h"
-#include "tools/queue/queue_options.h"
+#include "tools/worker/queue_options.h"
 #include "tools/report/topics.h"
 
 /* The consistency comes with a group when it is listed or created. */

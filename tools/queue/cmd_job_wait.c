@@ -18,7 +18,7 @@
 #include "service/parse/words.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/shared_options.h"
-#include "tools/queue/topic_sleep.h"
+#include "tools/consume/topic_sleep.h"
 #include "tools/report/look.h"
 #include "tools/report/rotation.h"
 

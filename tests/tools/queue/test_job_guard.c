@@ -20,7 +20,7 @@
 
 #include "service/base/signals.h"
 #include "tests/support/comes_true.h"
-#include "tools/queue/job.h"
+#include "tools/worker/job.h"
 
 #define MARK "1-2"
 #define KILL_AFTER_NS UINT64_C(60000000000)

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tools/queue/shell_text.h"
+#include "tools/worker/shell_text.h"
 
 static void the_main_call_is_found_only_if_it_is_certain(void **state)
 {

@@ -1,0 +1,478 @@
+#include "tools/consume/consume_loop.h"
+
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "service/base/clock.h"
+#include "service/base/invariant.h"
+#include "service/base/outage.h"
+#include "service/report/queue_condition.h"
+#include "tools/cli/remote_log.h"
+#include "tools/consume/consume_idle.h"
+#include "tools/consume/consume_jobs.h"
+#include "tools/consume/consume_lanes.h"
+#include "tools/consume/consume_names.h"
+#include "tools/consume/pipe_group.h"
+#include "tools/report/replay.h"
+
+#define JOB_WAIT_MS 1000
+#define MISSED_CHECK_NS 1000000000U /* between two checks for entries that the group has missed */
+
+#define DRAINED (-2) /* in place of an exit code: nothing is left to take or to wait for */
+
+/* Nobody writes to the log when a delay ends, so look_again() needs the time. */
+static void note_due(struct consume *consume, const struct consume_lane *lane)
+{
+    struct service_cursor_report report;
+
+    if (consume->peek || service_cursor_find(lane->topic, consume->group, &report, NULL) != WALRUS_OK ||
+        report.cursor.lag_entries == 0 || report.is_paused)
+        return;
+    uint64_t due_ns = monotonic_ns() + MAX(report.backlog.next_due_in_ns, report.limits.next_token_in_ns);
+    if (consume->due_ns == 0 || due_ns < consume->due_ns)
+        consume->due_ns = due_ns;
+}
+
+static bool awaits_delayed_jobs(const struct consume *consume)
+{
+    uint64_t now_ns = monotonic_ns();
+
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+        if (now_ns < topic->source.delayed_until_ns)
+            return true;
+    }
+    return false;
+}
+
+/* True if jobs are ready, and only a limit of the group keeps them from this worker. */
+static bool awaits_limit(const struct consume *consume)
+{
+    for (struct consume_topic *topic = consume->topics; topic != NULL && !consume->peek; topic = topic->next) {
+        for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
+            struct service_cursor_report report;
+
+            if (lane->consumer != NULL &&
+                service_cursor_find(lane->topic, consume->group, &report, NULL) == WALRUS_OK &&
+                report.limits.is_limited && !report.is_paused && queue_ready_jobs(&report) > 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool is_due(const struct consume *consume)
+{
+    return (consume->due_ns != 0 && monotonic_ns() >= consume->due_ns) ||
+           (!consume->follow && !awaits_delayed_jobs(consume));
+}
+
+#define ASK_FOR_DELAYED_NS 1000000000U /* a report takes time for each job that waits */
+
+/* False if none of the jobs that this worker has delayed can be left, as after a cancel. */
+static bool may_have_delayed(const struct consume *consume, struct consume_topic *topic)
+{
+    for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
+        struct service_cursor_report report;
+
+        if (lane->consumer != NULL &&
+            (service_cursor_find(lane->topic, consume->group, &report, NULL) != WALRUS_OK ||
+             report.backlog.delayed_entries > report.schedule.due_later || report.queue.waiting_again > 0))
+            return true;
+    }
+    return false;
+}
+
+/* After a wait, each lane gets a turn again, unless a report shows that it would find nothing. */
+static enum walrus_code begin_round(struct consume *consume, struct walrus_error *error)
+{
+    consume->round++;
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+        if (rotation_rests(&topic->holder))
+            continue;
+        enum walrus_code code = consume_find_quiet_lanes(consume, topic, error);
+
+        if (code != WALRUS_OK)
+            return code;
+        if (topic->holder.is_former && topic->lanes[0].is_quiet)
+            rotation_note_look(&topic->holder, false);
+        for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
+            if (lane->is_quiet)
+                lane->empty_round = consume->round;
+        }
+    }
+    return WALRUS_OK;
+}
+
+static int look_at_empty_lanes(struct consume *consume, struct consume_topic *topic, bool is_served)
+{
+    struct walrus_topic_info info;
+    struct walrus_error error = {0};
+
+    for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
+        if (lane->consumer == NULL || lane->is_quiet || (is_served && topic->holder.is_former))
+            continue;
+        if (service_topic_info(lane->topic, &info, &error) != WALRUS_OK)
+            return consume_fail(consume, &error);
+        if (info.deleted && !topic->holder.is_former && !rotation_is_replaced(&topic->holder, consume->look.log, true))
+            return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", topic->name);
+        if (!is_served)
+            note_due(consume, lane);
+    }
+    return CLI_OK;
+}
+
+/* Nothing is there now, and no job runs. CLI_OK: look again. */
+static int wait_for_more(struct consume *consume)
+{
+    struct walrus_error error = {0};
+    bool is_served = look_is_served(&consume->look);
+
+    if (consume_has_timed_out(consume))
+        return CLI_TIMEOUT;
+    /* Without a daemon, this look may be the last one before the delay ends. */
+    if (!consume->follow && (!is_served || monotonic_ns() >= consume->asks_for_delayed_ns)) {
+        consume->asks_for_delayed_ns = monotonic_ns() + ASK_FOR_DELAYED_NS;
+        for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+            if (!may_have_delayed(consume, topic))
+                topic->source.delayed_until_ns = 0;
+        }
+    }
+    consume->due_ns = 0;
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+        int status = look_at_empty_lanes(consume, topic, is_served);
+
+        if (status != CLI_OK)
+            return status;
+    }
+    if (!is_served)
+        return CONSUME_ALONE;
+    worker_reap(&consume->worker);
+    (void)topic_sleep_wait(&consume->sleep, consume_prepare_sleep(consume));
+    return begin_round(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
+}
+
+/* Jobs run, and there is no room or no entry for another. */
+static enum walrus_code wait_for_jobs(struct consume *consume, struct walrus_error *error)
+{
+    bool has_room = consume_jobs_have_room(consume);
+    uint64_t round = consume->round;
+    enum walrus_code code = consume_jobs_wait(consume, has_room ? consume_prepare_sleep(consume) : JOB_WAIT_MS, error);
+
+    if (code == WALRUS_OK && has_room && consume->round == round)
+        code = begin_round(consume, error);
+    return code;
+}
+
+/* Otherwise a paused group would look like an empty one. */
+static void note_pause(const struct consume *consume)
+{
+    struct group_rules rules;
+    enum walrus_code code =
+        service_group_get_rules(consume->look.log, consume->group, RULE_BIT(GROUP_PAUSED), &rules, READ_STALE, NULL);
+
+    if (code == WALRUS_OK && rules.is_paused)
+        cli_note(consume->cli, "group '%s' is paused; `walrus group resume %s` ends that", consume->group,
+                 consume->group);
+}
+
+static int ended(const struct consume *consume)
+{
+    return consume->taken == 0 && std_out.error == 0 ? CLI_NOTHING : CLI_OK;
+}
+
+/* The lanes of a topic take turns. This finds the next that was not empty in this round, or in the last `rest_ns`. */
+static bool find_lane(const struct consume *consume, const struct consume_topic *topic, uint64_t rest_ns,
+                      uint32_t *index)
+{
+    uint32_t count = topic->set.found.count;
+    uint64_t now_ns = monotonic_ns();
+
+    if (rotation_rests(&topic->holder))
+        return false;
+    for (uint32_t step = 1; step <= count; step++) {
+        *index = (topic->last_lane + step) % count;
+        if (topic->lanes[*index].empty_round != consume->round && now_ns - topic->lanes[*index].empty_ns >= rest_ns)
+            return true;
+    }
+    return false;
+}
+
+/*
+ * An earlier topic comes first. A partition that was empty a moment ago is passed over while other lanes have entries,
+ * so that a single busy one does not pay for all the others. NULL if all were found empty since the last batch or wait.
+ */
+static struct consume_topic *choose_lane(const struct consume *consume, uint32_t *index)
+{
+    uint64_t rest_ns = (uint64_t)consume_poll_ms(consume) * 1000000U;
+
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+        if (find_lane(consume, topic, topic->set.found.count > 1 ? rest_ns : 0, index))
+            return topic;
+    }
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+        if (find_lane(consume, topic, 0, index))
+            return topic;
+    }
+    return NULL;
+}
+
+static enum walrus_code hand_on(struct consume *consume, struct walrus_error *error)
+{
+    if (consume->source.runs_jobs)
+        return consume_jobs_start(consume, error);
+    return consume->takes ? consume_ask(consume, error) : consume_deliver(consume, error);
+}
+
+static enum walrus_code take_turn(struct consume *consume, struct walrus_error *error)
+{
+    struct consume_lane *lane = consume->lane;
+    const bool reads = lane->consumer != NULL && (consume->pipe == NULL || !pipe_lets_batch_fill(consume));
+    enum walrus_code code = reads ? consume_read(consume, error) : WALRUS_OK;
+
+    if (code == WALRUS_OK)
+        consume->in_outage = false;
+    else if (error_is_outage(error) && consume->worker.busy_count > 0)
+        consume_jobs_retire_cursor(consume); /* also if the worker now stops, because its jobs may run for long */
+    if (code == WALRUS_OK && monotonic_ns() - lane->missed_checked_ns >= MISSED_CHECK_NS)
+        consume_note_missed(consume);
+    if (code == WALRUS_OK && (!reads || consume->entries.count == 0)) {
+        lane->empty_round = consume->round;
+        lane->empty_ns = monotonic_ns();
+        consume_names_note_turn(consume, false);
+        return WALRUS_OK;
+    }
+    if (code == WALRUS_OK) {
+        consume_names_note_turn(consume, true);
+        topic_sleep_note_look(&consume->sleep, true);
+    }
+    if (code == WALRUS_E_DAMAGED && consume->printing.skip_damage)
+        code = consume_skip_damage(consume, error);
+    else if (code == WALRUS_E_RANGE && consume->peek)
+        code = replay_pass_freed(consume->cli, lane->topic, &lane->place.position, UINT64_MAX, error);
+    else if (code == WALRUS_OK)
+        code = hand_on(consume, error);
+    if (code == WALRUS_OK)
+        consume->last_ns = monotonic_ns();
+    lane->empty_ns = 0;
+    consume->round++;
+    return code;
+}
+
+static enum walrus_code refresh_topics(struct consume *consume, struct walrus_error *error)
+{
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+        enum walrus_code code = topic_set_refresh(&topic->set, error);
+
+        if (code != WALRUS_OK)
+            return code;
+    }
+    return WALRUS_OK;
+}
+
+/* The running jobs need the log to stay open, and the free slots must not wait for them. */
+static int outlast_outage(struct consume *consume)
+{
+    struct walrus_error error = {0};
+
+    consume->has_retired = true;
+    consume_jobs_retire_cursor(consume);
+    enum walrus_code code = consume_jobs_wait(consume, CONSUME_ALONE_POLL_MS, &error);
+    consume->round++;
+    if (code == WALRUS_OK || consume_is_outage(consume, &error))
+        return CLI_OK;
+    return consume_fail(consume, &error);
+}
+
+static int take_or_wait(struct consume *consume, bool awaits_delayed)
+{
+    struct walrus_error error = {0};
+    bool has_room = consume_jobs_have_room(consume);
+    uint32_t index = 0;
+
+    topic_sleep_note_look(&consume->sleep, false);
+    if (has_room && refresh_topics(consume, &error) != WALRUS_OK)
+        return consume_fail(consume, &error);
+    int status = has_room && consume_follows_name(consume, consume->topics) ? consume_names_follow(consume) : CLI_OK;
+    if (status != CLI_OK)
+        return status;
+    struct consume_topic *topic = has_room ? choose_lane(consume, &index) : NULL;
+    if (topic != NULL) {
+        status = consume_enter_lane(consume, topic, index);
+        if (status != CLI_OK)
+            return status;
+        return take_turn(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
+    }
+    if (consume->worker.busy_count > 0)
+        return wait_for_jobs(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
+    if (consume->follow || awaits_delayed)
+        return wait_for_more(consume);
+    if (!awaits_limit(consume))
+        return DRAINED;
+    consume->has_met_limit = true;
+    return wait_for_more(consume);
+}
+
+/* Returns CLI_OK when there is nothing more to take. Jobs may still be running. */
+static int take_all(struct consume *consume)
+{
+    uint64_t round = 0;
+    bool awaits_delayed = false; /* an entry may have been due only after its lane was found empty */
+    int status = CLI_OK;
+
+    while (status == CLI_OK && consume->printing.count > 0 && std_out.error == 0 && cli_stop_signal() == 0) {
+        if (round != consume->round)
+            awaits_delayed = awaits_delayed_jobs(consume);
+        round = consume->round;
+        status = take_or_wait(consume, awaits_delayed);
+        if (status == CONSUME_ALONE && consume->worker.busy_count > 0 && !consume->must_reopen)
+            status = outlast_outage(consume);
+    }
+    return status == DRAINED ? CLI_OK : status;
+}
+
+static int consume_all(struct consume *consume)
+{
+    struct walrus_error error = {0};
+    int status = take_all(consume);
+
+    /* Whatever has gone wrong, the running jobs may finish. Only the first failure is reported. */
+    while (consume->worker.busy_count > 0) {
+        if (consume_jobs_wait(consume, JOB_WAIT_MS, &error) != WALRUS_OK && status == CLI_OK)
+            status = consume_fail(consume, &error);
+    }
+    if (status == CONSUME_ALONE && consume->printing.count == 0)
+        return consume->status;
+    if (status != CLI_OK)
+        return status;
+    return consume->status != CLI_OK ? consume->status : ended(consume);
+}
+
+/* Only --served overrides a time limit. A plain read needs it too: one that times out may still consume entries. */
+static bool outlasts_outages(const struct consume *consume)
+{
+    bool has_time_limit = cli_log_is_on_network(consume->cli) && remote_log_timeout() != NULL;
+
+    return consume->follow && (consume->served || ((consume->takes || consume->peek) && !has_time_limit));
+}
+
+/* A new one gets NUL framing from an input that has it, because the command will then print that too. */
+static int open_output(struct consume *consume)
+{
+    struct topic_set *input = &consume->topics->set;
+    struct walrus_topic_info info = {0};
+    struct walrus_error error = {0};
+    enum walrus_code code = input->found.count > 0 ? topic_set_read(input, 0, &error) : WALRUS_OK;
+
+    if (code == WALRUS_OK && input->topics[0] != NULL)
+        code = service_topic_info(input->topics[0], &info, &error);
+    bool is_nul =
+        info.settings.framing == WALRUS_FRAMING_NUL && consume->printing.format == NULL && !consume->cli->json;
+    if (code == WALRUS_OK)
+        code = output_topic_open(&consume->output, consume->look.log, is_nul ? WALRUS_FRAMING_NUL : WALRUS_FRAMING_LINE,
+                                 &error);
+    if (code == WALRUS_OK)
+        return CLI_OK;
+    return error_is_outage(&error) ? consume_fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
+}
+
+static int consume_topics(struct consume *consume)
+{
+    int status = CLI_OK;
+
+    INVARIANT(consume->topics != NULL);
+    if (consume->pipe != NULL && pipe_awaits_input(consume))
+        return CONSUME_ALONE;
+    if (consume->pipe != NULL)
+        pipe_find_former_input(consume);
+    consume->has_retired = consume->must_reopen = false;
+    consume->is_replicated = consume->follow && cli_log_is_replica(consume->cli, consume->look.log);
+    consume->on_cluster = outlasts_outages(consume) && consume->is_replicated;
+    consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
+    /* All topics first, so that a mistyped name leaves no cursor on the others. */
+    for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
+        status = consume_open_topic(consume, topic);
+    if (status == CLI_OK && consume->output.name != NULL)
+        status = open_output(consume);
+    for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
+        status = consume->pipe != NULL ? pipe_open_lanes(consume, topic) : consume_open_lanes(consume, topic);
+    bool runs = status == CLI_OK;
+    consume->round++;
+    if (runs)
+        status = consume_all(consume);
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
+        status = consume_close_lanes(consume, topic, runs, status);
+    worker_leave_log(&consume->worker);
+    output_topic_close(&consume->output);
+    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
+        topic_set_close(&topic->set);
+    return status;
+}
+
+static enum walrus_code open_served(struct consume *consume, struct walrus_error *error)
+{
+    struct walrus_options options;
+    enum walrus_code code = cli_read_options(consume->cli, &options, error);
+
+    return code == WALRUS_OK ? cli_connect(&options, true, &consume->look.log, error) : code;
+}
+
+/* A daemon that is away, about to end, or has more clients than it takes. */
+static bool may_come(enum walrus_code code)
+{
+    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_IO || code == WALRUS_E_NO_MEMORY;
+}
+
+/* Waits until a daemon serves the log or, unless that is asked for, until anybody has written to it. Open when it is
+ * CLI_OK and consume->look has a log. */
+static int look_again(struct consume *consume)
+{
+    struct walrus_error error = {0};
+    bool told = false;
+
+    do {
+        enum walrus_code code;
+
+        worker_reap(&consume->worker);
+        if (consume_has_timed_out(consume))
+            return CLI_TIMEOUT;
+        if (!consume->served && !is_due(consume) && look_is_same(&consume->look))
+            continue;
+        code = consume->served ? open_served(consume, &error) : look_begin(&consume->look, false, &error);
+        if (code == WALRUS_OK)
+            return CLI_OK;
+        if (code == WALRUS_E_NOT_FOUND && consume->served && !consume->follow)
+            return cli_error(consume->cli, CLI_UNAVAILABLE,
+                             "--served needs a daemon, but none serves the log; mount it, or add --follow to wait");
+        if (code != WALRUS_E_BUSY && !(consume->served && consume->follow && may_come(code)))
+            return cli_fail(consume->cli, &error, NULL);
+        if (consume->served && !told)
+            cli_note(consume->cli, "%s; waiting for a daemon", error.message);
+        told = true;
+    } while (out_idle(&std_out, CONSUME_ALONE_POLL_MS));
+    return ended(consume);
+}
+
+int consume_log(struct consume *consume)
+{
+    struct walrus_error error = {0};
+    int status = consume->served ? look_again(consume) : cli_open_log(consume->cli, false, &consume->look.log);
+    const bool has_runners = consume->worker.slots != NULL; /* then one wait serves for entries and for ended jobs */
+
+    consume->sleep.wake_fd = has_runners ? consume->worker.ended_fd : eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    while (status == CLI_OK && consume->look.log != NULL) {
+        status = consume_topics(consume);
+        if (status == CLI_NOTHING && !consume->follow)
+            note_pause(consume);
+        if (service_is_cut_off(consume->look.log) && consume->served && consume->follow && consume->printing.count > 0)
+            status = CONSUME_ALONE;
+        if (look_end(&consume->look, &error) != WALRUS_OK && (status == CLI_OK || status == CONSUME_ALONE))
+            status = cli_fail(consume->cli, &error, NULL);
+        if (status == CONSUME_ALONE)
+            status = out_idle(&std_out, CONSUME_ALONE_POLL_MS) ? look_again(consume) : ended(consume);
+    }
+    if (!has_runners && consume->sleep.wake_fd >= 0)
+        close(consume->sleep.wake_fd);
+    walrus_entries_free(&consume->entries);
+    return status;
+}

@@ -1,0 +1,333 @@
+/*
+ * consume_turn.c - takes entries through the checkpointed cursor.
+ *
+ * strict: the engine moves the cursor (durably) before it hands entries out, so a kill between that and our write loses
+ * them: at most once. When a write fails, entries of which no byte was written are given back.
+ *
+ * at-least-once:N: a read checkpoints only what earlier reads handed out, and a batch is written whole before the next
+ * read. So a kill re-delivers at most N, and loses none. When a write fails, what was not written whole is given back.
+ *
+ * --peek reads by position and leaves the cursor alone.
+ *
+ * --ack=manual takes one entry at a time and acknowledges it or gives it back, through job_source.c. A kill gives it
+ * back.
+ *
+ * --follow --served outlasts a cluster without a majority. A call that times out there may still be applied later, and
+ * a late read would consume entries that nobody gets. So on a cluster the command takes each batch, and acknowledges it
+ * once it is written. After a take has timed out, it opens the cursor anew; the close gives back whatever a late take
+ * got. An acknowledgement that has timed out is repeated.
+ */
+#include "tools/consume/consume_turn.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "service/base/clock.h"
+#include "service/base/outage.h"
+#include "service/core/mutation.h"
+#include "tools/report/replay.h"
+
+#define READ_BYTES ((size_t)512 << 10)
+
+/* ---- outages of a cluster ---- */
+
+bool consume_has_timed_out(const struct consume *consume)
+{
+    return consume->has_timeout && monotonic_ns() - consume->last_ns >= consume->timeout_ns;
+}
+
+/* The cluster closes the cursors of a node that was out of reach. Opening the cursor again tells that from a deletion.
+ */
+bool consume_is_outage(struct consume *consume, const struct walrus_error *error)
+{
+    if (!consume->on_cluster || (!error_is_outage(error) && error->code != WALRUS_E_DELETED))
+        return false;
+    if (!consume->in_outage && error_is_outage(error))
+        cli_note(consume->cli, "%s; waiting for a majority", error->message);
+    consume->in_outage |= error_is_outage(error);
+    return true;
+}
+
+/* The work is done, so --timeout does not apply. */
+bool consume_repeats(struct consume *consume, enum walrus_code code, const struct walrus_error *error)
+{
+    return code != WALRUS_OK && error_is_outage(error) && consume_is_outage(consume, error) &&
+           out_idle(&std_out, CONSUME_ALONE_POLL_MS);
+}
+
+static enum walrus_code take_batch(struct consume *consume, struct walrus_read_limits limits,
+                                   struct walrus_error *error)
+{
+    if (consume->consistency.mode == WALRUS_AT_LEAST_ONCE && consume->consistency.interval_entries < limits.max_entries)
+        limits.max_entries = consume->consistency.interval_entries;
+    struct mutation take = {.kind = MUTATION_CURSOR_TAKE, .limits = limits, .result.entries = &consume->entries};
+    return consumer_submit(consume->lane->consumer, &take, error);
+}
+
+/* Acknowledges the first `count` entries of the batch. The close gives back the others. */
+static enum walrus_code acknowledge_batch(struct consume *consume, size_t count, struct walrus_error *error)
+{
+    const struct walrus_entry *items = consume->entries.items;
+    enum walrus_code code = WALRUS_OK;
+
+    for (size_t first = 0, end = 1; code == WALRUS_OK && first < count; first = end++) {
+        while (end < count && items[end].sequence == items[end - 1].sequence + 1)
+            end++;
+        struct mutation done = {.kind = MUTATION_ACKNOWLEDGE, .sequence = items[first].sequence, .count = end - first};
+        do
+            code = consumer_submit(consume->lane->consumer, &done, error);
+        while (consume_repeats(consume, code, error));
+        /* An earlier attempt was applied, or the cursor was moved. */
+        code = code == WALRUS_E_RANGE ? WALRUS_OK : code;
+    }
+    return code;
+}
+
+/* ---- consuming ---- */
+
+const char *consume_subject(const struct consume *consume)
+{
+    bool is_one_of_many = consume->topic->set.found.is_directory || consume->topic_count > 1;
+
+    return is_one_of_many && consume->lane->topic != NULL ? service_topic_name(consume->lane->topic) : NULL;
+}
+
+struct peek_read {
+    struct consume *consume;
+    const struct walrus_read_limits *limits;
+    struct consumer_peek before;
+};
+
+static enum walrus_code read_peek(void *context, struct walrus_position *end, struct walrus_error *error)
+{
+    const struct peek_read *read = context;
+    struct consume_lane *lane = read->consume->lane;
+    struct walrus_entries *entries = &read->consume->entries;
+
+    lane->place = read->before;
+    enum walrus_code code = consumer_peek(lane->consumer, lane->topic, &lane->place, read->limits, entries, error);
+    end->sequence = lane->place.position.sequence;
+    return code;
+}
+
+static enum walrus_code peek(struct consume *consume, const struct walrus_read_limits *limits,
+                             struct walrus_error *error)
+{
+    struct consume_lane *lane = consume->lane;
+
+    for (;;) {
+        struct peek_read read = {consume, limits, lane->place};
+        uint64_t sequence = lane->place.position.sequence;
+        enum walrus_code code =
+            topic_history_read(&lane->history, lane->topic, read.before.position, read_peek, &read, error);
+
+        if (code == WALRUS_OK)
+            trail_add(&lane->trail, &consume->entries);
+        if (code == WALRUS_OK && !topic_history_is_undecided(&lane->history))
+            trail_confirm(&lane->trail, topic_history_mark(&lane->history), lane->place.position.sequence);
+        if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DAMAGED)
+            return code;
+        lane->place = read.before;
+        code = replay_go_back(consume->cli, &lane->history, &lane->trail, lane->topic, &sequence, code, error);
+        if (code != WALRUS_OK)
+            return code;
+        lane->place = (struct consumer_peek){.position = {.sequence = sequence}};
+    }
+}
+
+static uint32_t entries_of_next_job(const struct consume *consume)
+{
+    uint32_t most = consume->lane->search.most > 0 ? consume->lane->search.most : consume->worker.batch_entries;
+
+    return most > 1 ? (uint32_t)MIN(most, consume->printing.count - worker_count_entries(&consume->worker)) : 1;
+}
+
+enum walrus_code consume_read(struct consume *consume, struct walrus_error *error)
+{
+    struct walrus_read_limits limits = {.max_bytes = READ_BYTES, .max_entries = WALRUS_BATCH_ENTRIES_MAX};
+    /* Each partition gets its share of -n. */
+    uint64_t share = (consume->printing.count - 1) / consume->topic->set.found.count + 1;
+
+    if (share < limits.max_entries)
+        limits.max_entries = (size_t)share;
+    if (consume->peek)
+        return peek(consume, &limits, error);
+    if (consume->takes)
+        return job_source_take(&consume->topic->source, entries_of_next_job(consume), &consume->entries, error);
+    if (consume->acknowledges)
+        return take_batch(consume, limits, error);
+    return consumer_read(consume->lane->consumer, &limits, WALRUS_KEEP, &consume->entries, error);
+}
+
+enum walrus_code consume_skip_damage(struct consume *consume, struct walrus_error *error)
+{
+    struct walrus_error damage = *error;
+    uint64_t skipped = 0;
+    struct mutation skip = {.kind = MUTATION_CURSOR_SKIP, .result.number = &skipped};
+    enum walrus_code code;
+
+    if (consume->peek)
+        code = service_skip_damage(consume->lane->topic, &consume->lane->place.position, &skipped, error);
+    else
+        code = consumer_submit(consume->lane->consumer, &skip, error);
+    if (code == WALRUS_OK)
+        cli_note(consume->cli, "skipped %" PRIu64 " %s: %s", skipped, noun_for(skipped, "entry", "entries"),
+                 damage.message);
+    return code;
+}
+
+/* Entries from items[from] on. Other workers of the group keep what they have. */
+static enum walrus_code give_back(struct consume *consume, size_t from, struct walrus_error *error)
+{
+    const struct walrus_entries *entries = &consume->entries;
+    uint64_t first = entries->items[from].sequence, last = entries->items[entries->count - 1].sequence;
+    struct mutation back = {.kind = MUTATION_GIVE_BACK, .sequence = first, .count = last + 1 - first};
+    enum walrus_code code = consumer_submit(consume->lane->consumer, &back, error);
+
+    if (code != WALRUS_E_RANGE)
+        return code;
+    cli_note(consume->cli,
+             "entry %" PRIu64 " was not given back: the cursor of group '%s' was moved, "
+             "or the job was cancelled",
+             first, consume->group);
+    return WALRUS_OK;
+}
+
+enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *error)
+{
+    const struct walrus_entries *entries = &consume->entries;
+    uint64_t start = std_out.queued;
+    size_t complete = 0;
+    size_t begun = 0;
+
+    for (size_t i = 0; i < entries->count; i++) {
+        print_entry(&std_out, &consume->lane->printer, &entries->items[i]);
+        consume->ends[i] = std_out.queued;
+    }
+    out_flush(&std_out);
+    while (complete < entries->count && consume->ends[complete] <= std_out.written)
+        complete++;
+    while (begun < entries->count && (begun == 0 ? start : consume->ends[begun - 1]) < std_out.written)
+        begun++;
+    if (std_out.error == 0)
+        complete = begun = entries->count;
+    if (std_out.error == EINTR && begun > complete)
+        cli_note(consume->cli, "entry %" PRIu64 " was written only in part: the reader did not take the rest",
+                 entries->items[complete].sequence);
+    consume->taken += complete;
+    consume->printing.count -= consume->printing.count == UINT64_MAX ? 0 : complete;
+    if (consume->acknowledges && !consume->peek)
+        return acknowledge_batch(consume, consume->consistency.mode == WALRUS_AT_LEAST_ONCE ? complete : begun, error);
+    if (consume->peek || complete == entries->count)
+        return WALRUS_OK;
+    if (consume->consistency.mode == WALRUS_AT_LEAST_ONCE)
+        return give_back(consume, complete, error);
+    return begun == entries->count ? WALRUS_OK : give_back(consume, begun, error);
+}
+
+/* Handles the answers after which the entry is still held, and returns true for them. */
+static bool keeps_entry(struct consume *consume, const struct walrus_entry *entry, const struct job_answer *given)
+{
+    struct walrus_error error;
+
+    if (given->verb == JOB_FAIL && consume->topic->source.rules.dead_letter[0] == '\0') {
+        cli_note(consume->cli, "entry %" PRIu64 " is still held: `fail` needs a dead-letter topic; use --dead-letter",
+                 entry->sequence);
+        return true;
+    }
+    if (given->verb == JOB_EXTEND && job_source_extend(&consume->topic->source, given->time_ms, &error) != WALRUS_OK)
+        cli_note(consume->cli, "entry %" PRIu64 " keeps its deadline: %s", entry->sequence, error.message);
+    return given->verb == JOB_EXTEND;
+}
+
+static enum consumer_outcome outcome_of(enum job_verb verb)
+{
+    switch (verb) {
+    case JOB_ACK:
+        return CONSUMER_ACKNOWLEDGE;
+    case JOB_SNOOZE:
+        return CONSUMER_SNOOZE;
+    case JOB_FAIL:
+        return CONSUMER_DEAD_LETTER;
+    default:
+        return CONSUMER_REJECT;
+    }
+}
+
+/* Prints the entry and reads the answer. Without one, this entry is the last. */
+static enum consumer_outcome ask(struct consume *consume, const struct walrus_entry *entry)
+{
+    struct job_answer given = {0};
+    bool was_refused = false;
+    enum ack_answer answer;
+
+    print_entry(&std_out, &consume->lane->printer, entry);
+    if (!out_flush(&std_out))
+        return CONSUMER_RELEASE;
+    while ((answer = ack_input_read(consume->cli, &consume->input, &given)) == ANSWER_GIVEN &&
+           keeps_entry(consume, entry, &given))
+        was_refused |= given.verb == JOB_FAIL;
+    if (answer == ANSWER_GIVEN) {
+        consume->topic->source.has_delay = given.has_time;
+        consume->topic->source.delay_ms = given.time_ms;
+        memcpy(consume->topic->source.detail, given.reason, sizeof given.reason);
+        return outcome_of(given.verb);
+    }
+    if (answer == ANSWER_INVALID || was_refused)
+        consume->status = CLI_DATA;
+    return cli_stop_signal() != 0 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK;
+}
+
+enum walrus_code consume_ask(struct consume *consume, struct walrus_error *error)
+{
+    const struct walrus_entry *entry = &consume->entries.items[0];
+    enum consumer_outcome outcome = ask(consume, entry);
+    const char *why =
+        outcome == CONSUMER_DEAD_LETTER ? "the answer was `fail`" : "it has reached the limit of --max-deliveries";
+
+    consume->taken++;
+    consume_count_outcome(consume, outcome, 1);
+    return consume_settle(consume, &consume->topic->source, &consume->entries, outcome, why, error);
+}
+
+void consume_count_entries(struct consume *consume, uint64_t count)
+{
+    if (consume->printing.count != UINT64_MAX)
+        consume->printing.count -= MIN(count, consume->printing.count);
+}
+
+void consume_count_outcome(struct consume *consume, enum consumer_outcome outcome, uint64_t count)
+{
+    if (outcome == CONSUMER_GIVE_BACK || outcome == CONSUMER_RELEASE)
+        consume->printing.count = 0;
+    else
+        consume_count_entries(consume, count);
+}
+
+/* A limit such as topic_bytes_max has EDQUOT too, but it names a sequence and no segment. */
+static bool is_disk_full(const struct walrus_error *error)
+{
+    bool is_limit_of_log = error->segment == WALRUS_NOWHERE && error->sequence != WALRUS_NOWHERE;
+
+    return error->system_errno == ENOSPC || (error->system_errno == EDQUOT && !is_limit_of_log);
+}
+
+enum walrus_code consume_settle(struct consume *consume, struct job_source *source,
+                                const struct walrus_entries *entries, enum consumer_outcome outcome, const char *why,
+                                struct walrus_error *error)
+{
+    enum walrus_code code = job_source_settle(source, entries, outcome, why, error);
+
+    while (consume_repeats(consume, code, error))
+        code = job_source_settle(source, entries, outcome, why, error);
+    /* On a full disk the jobs after it must go on, because only they can free space. */
+    if (code != WALRUS_E_NO_SPACE || !is_disk_full(error) || outcome != CONSUMER_DEAD_LETTER ||
+        !job_source_postpone_letter(source, entries->items[0].sequence, error))
+        return code;
+    if (!consume->follow && consume->status == CLI_OK)
+        consume->status = CLI_IO;
+    return WALRUS_OK;
+}

@@ -1,0 +1,15 @@
+tool_sources += files(
+  'ack_input.c',
+  'consume_idle.c',
+  'consume_jobs.c',
+  'consume_lanes.c',
+  'consume_loop.c',
+  'consume_names.c',
+  'consume_turn.c',
+  'output_topic.c',
+  'pipe_group.c',
+  'pipe_stage.c',
+  'pipe_state.c',
+  'shared_group.c',
+  'topic_sleep.c',
+)

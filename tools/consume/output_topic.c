@@ -1,0 +1,104 @@
+#include "tools/consume/output_topic.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/base/array.h"
+#include "service/core/result_list.h"
+#include "service/parse/binary.h"
+#include "tools/cli/cli.h"
+
+enum walrus_code output_topic_open(struct output_topic *output, struct service *log, enum walrus_framing framing,
+                                   struct walrus_error *error)
+{
+    const struct walrus_topic_settings settings = {.attributes = cli_new_attributes(), .framing = framing};
+    struct topic_set *set = &output->set;
+    enum walrus_code code =
+        topic_set_open(set, log, output->name, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    output->turn = topic_set_any(set);
+    code = topic_set_learn(set, output->turn, error);
+    output->delimiter = set->framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
+    return code;
+}
+
+void output_topic_close(struct output_topic *output)
+{
+    topic_set_close(&output->set);
+    free(output->results);
+    output->results = NULL;
+    output->result_capacity = 0;
+    buffer_free(&output->fields);
+}
+
+/* output->fields may still move, so the result gets its pointer only when it is routed. */
+static bool add_fields(struct output_topic *output, struct walrus_result *result)
+{
+    if (produce_metadata_add(output->metadata, 0, &result->payload, &output->refusal) != WALRUS_OK)
+        return false;
+    const struct walrus_slice *fields = produce_metadata_list(output->metadata, 1);
+
+    buffer_append(&output->fields, fields->data, fields->length);
+    result->metadata.length = fields->length;
+    return true;
+}
+
+enum output_verdict output_topic_add(struct output_topic *output, const struct buffer *lines)
+{
+    size_t count = output->result_count;
+    /* Reading such a topic adds no delimiter, so its entries keep theirs. */
+    bool is_raw = output->set.framing == WALRUS_FRAMING_WRITE;
+    bool is_open = lines->length > 0 && lines->chars[lines->length - 1] != output->delimiter;
+    bool is_file = (is_open || is_raw) && binary_format_of(lines->bytes, lines->length) != NULL;
+    /* Other binary data is one intact entry if it has no delimiter, as on the mount. */
+    bool is_binary = is_file || (is_open && memchr(lines->bytes, output->delimiter, lines->length) != NULL &&
+                                 binary_is_likely(lines->bytes, lines->length));
+
+    if (is_binary && !is_raw)
+        return is_file ? OUTPUT_BINARY_FILE : OUTPUT_BINARY;
+    if (count == 0)
+        buffer_clear(&output->fields);
+    for (size_t start = 0, length; start < lines->length; start += length) {
+        const char *line = lines->chars + start;
+        const char *end = is_binary ? NULL : memchr(line, output->delimiter, lines->length - start);
+
+        if (count == RESULTS_MAX)
+            return OUTPUT_TOO_MANY_LINES;
+        if (!ARRAY_RESERVE(&output->results, &output->result_capacity, count + 1))
+            return OUTPUT_NO_MEMORY;
+        length = end != NULL ? (size_t)(end + 1 - line) : lines->length - start;
+        output->results[count++] = (struct walrus_result){.payload = {line, length - (end != NULL && !is_raw)}};
+        if (output->metadata != NULL && !add_fields(output, &output->results[count - 1]))
+            return OUTPUT_INVALID_KEY;
+    }
+    if (output->fields.failed || !ARRAY_RESERVE(&output->results, &output->result_capacity, count + 1))
+        return OUTPUT_NO_MEMORY;
+    output->result_count = count;
+    return OUTPUT_ADDED;
+}
+
+enum walrus_code output_topic_route(struct output_topic *output, struct walrus_error *error)
+{
+    struct topic_set *set = &output->set;
+
+    if (output->result_count == 0)
+        return WALRUS_OK;
+    enum walrus_code code = topic_set_refresh(set, error);
+    output->turn = (output->turn + 1) % set->found.count;
+    if (code == WALRUS_OK && set->found.is_directory)
+        code = topic_set_learn(set, output->turn, error);
+    for (size_t i = 0, at = 0; code == WALRUS_OK && i < output->result_count; i++) {
+        struct walrus_result *result = &output->results[i];
+        uint32_t index = output->turn;
+
+        result->metadata.data = result->metadata.length > 0 ? output->fields.bytes + at : NULL;
+        at += result->metadata.length;
+        if (set->found.is_directory)
+            (void)partitions_of_entry(result->payload, result->metadata, set->is_unique, set->found.count, &index);
+        code = topic_set_write(set, index, error);
+        result->topic = code == WALRUS_OK ? service_topic_name(set->topics[index]) : NULL;
+    }
+    return code;
+}

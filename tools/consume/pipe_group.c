@@ -1,0 +1,216 @@
+#include "tools/consume/pipe_group.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "service/base/clock.h"
+#include "service/base/crc.h"
+#include "tools/consume/consume_lanes.h"
+
+#define CREATION_POLL_MS 5
+
+/* A group's name cannot have a slash, and a colon separates the two topics. */
+static char *put_escaped(char *at, const char *topic)
+{
+    *at++ = ':';
+    for (; *topic != '\0'; topic++)
+        at += strchr("/:%", *topic) != NULL ? sprintf(at, "%%%02X", (unsigned)*topic) : sprintf(at, "%c", *topic);
+    return at;
+}
+
+void pipe_name_group(struct pipe_stage *stage, const char *from, const char *to)
+{
+    char whole[sizeof("pipe::") + 2 * sizeof("%2F") * WALRUS_NAME_MAX] = "pipe";
+    size_t length = (size_t)(put_escaped(put_escaped(whole + strlen(whole), from), to) - whole);
+
+    if (length <= PIPE_GROUP_BYTES_MAX)
+        memcpy(stage->group, whole, length + 1);
+    else
+        (void)snprintf(stage->group, sizeof(stage->group), "pipe:%016" PRIx64, crc64_sum(0, whole, length));
+}
+
+bool pipe_awaits_input(struct consume *consume)
+{
+    const struct consume_topic *topic = consume->topics;
+    struct partitions found;
+
+    /* Once the topic has been open, its rotation or deletion is for the worker to handle. */
+    if (!consume->follow || consume->pipe->has_started ||
+        partitions_find(consume->look.log, topic->name, &found, &(struct walrus_error){0}) != WALRUS_E_NOT_FOUND)
+        return false;
+    if (!consume->pipe->awaits_input)
+        cli_note(consume->cli, "waiting for the topic '%s', which does not exist yet", topic->name);
+    consume->pipe->awaits_input = true;
+    return true;
+}
+
+/* ---- rotations that the pipe has missed ---- */
+
+static int note_topic_name(const struct service_cursor_report *report, void *names)
+{
+    buffer_append(names, report->topic, strlen(report->topic) + 1);
+    return 0;
+}
+
+/* False if the group has no cursor on that topic. */
+static bool find_lag(const struct consume *consume, const char *name, struct walrus_topic_info *info, bool *has_lag)
+{
+    struct service_topic *topic = NULL;
+    struct service_cursor_report report;
+    bool is_found = service_topic_open(consume->look.log, name, 0, NULL, &topic, NULL) == WALRUS_OK &&
+                    service_topic_info(topic, info, NULL) == WALRUS_OK &&
+                    service_cursor_find(topic, consume->group, &report, NULL) == WALRUS_OK;
+
+    service_topic_close(topic);
+    *has_lag = is_found && report.cursor.lag_entries > 0;
+    return is_found;
+}
+
+void pipe_find_former_input(struct consume *consume)
+{
+    struct name_holder *holder = &consume->topics->holder;
+    struct service *log = consume->look.log;
+    struct walrus_topic_info unfinished = {0}, newest = {0}, info;
+    struct walrus_node node;
+    struct buffer names = {0};
+    bool has_lag;
+
+    if (consume->pipe->has_started || service_lookup(log, holder->name, &node, &(struct walrus_error){0}) != WALRUS_OK)
+        return;
+    const bool knows_input = find_lag(consume, holder->name, &info, &has_lag);
+    /* Another group may read other names too. And an ordinary start must not wait for every shard of a cluster. */
+    if (consume->group != consume->pipe->group || node.kind != WALRUS_NODE_TOPIC ||
+        (knows_input && cli_log_is_replica(consume->cli, log))) {
+        rotation_report_left(holder, log, consume->group);
+        return;
+    }
+    (void)service_cursor_reports(log, consume->group, note_topic_name, &names, &(struct walrus_error){0});
+    for (size_t at = 0; at < names.length; at += strlen(names.chars + at) + 1) {
+        if (strcmp(names.chars + at, holder->name) == 0 || !find_lag(consume, names.chars + at, &info, &has_lag))
+            continue;
+        if (has_lag && (unfinished.id == 0 || info.id < unfinished.id))
+            unfinished = info;
+        /* Further topics may have had the name between that one and the present one. */
+        if (!knows_input && info.id > newest.id)
+            newest = info;
+    }
+    buffer_free(&names);
+    info = unfinished.id != 0 ? unfinished : newest;
+    holder->id = info.id;
+    holder->created_ns = holder->since_ns = info.created_ns;
+    holder->seen_ns = monotonic_ns();
+}
+
+/* ---- opening ---- */
+
+/* The groups that have a cursor on the input. */
+struct readers {
+    const char *own_group;
+    bool has_any;
+    bool has_own;
+    bool frees_consumed; /* the input's retention does so, but only once it has a reader */
+};
+
+static int note_reader(const struct walrus_cursor_info *cursor, void *context)
+{
+    struct readers *readers = context;
+
+    readers->has_any = true;
+    readers->has_own |= strcmp(cursor->group, readers->own_group) == 0;
+    return 0;
+}
+
+static enum walrus_code find_readers(struct topic_set *input, struct readers *readers, struct walrus_error *error)
+{
+    struct walrus_topic_info info = {0};
+    enum walrus_code code = WALRUS_OK;
+
+    for (uint32_t i = 0; code == WALRUS_OK && i < input->found.count && !readers->has_own; i++) {
+        if ((code = topic_set_read(input, i, error)) != WALRUS_OK || input->topics[i] == NULL)
+            continue;
+        if ((code = service_topic_info(input->topics[i], &info, error)) == WALRUS_OK)
+            code = service_cursor_list(input->topics[i], note_reader, readers, error);
+        readers->frees_consumed = info.settings.retention.mode == WALRUS_RETAIN_CONSUMED;
+    }
+    return code;
+}
+
+static enum walrus_code find_or_create_group(const struct consume *consume, bool *is_new, struct walrus_error *error)
+{
+    enum walrus_code code;
+
+    /* While another copy is creating the group, it can be neither found nor created. */
+    do {
+        code = service_group_find(consume->look.log, consume->group, &(struct walrus_group_info){0}, error);
+        if (code == WALRUS_E_NOT_FOUND)
+            *is_new = (code = service_group_create(consume->look.log, consume->group, NULL, error)) == WALRUS_OK;
+    } while (code == WALRUS_E_EXISTS && out_idle(&std_out, CREATION_POLL_MS));
+    return code;
+}
+
+/* Only then do several copies keep the order. An older daemon or cluster level lacks the setting. */
+static enum walrus_code run_one_at_a_time(const struct consume *consume, struct walrus_error *error)
+{
+    enum walrus_code code = service_group_set_rules(
+        consume->look.log, consume->group, &(struct group_rules){.max_running = 1}, RULE_BIT(GROUP_MAX_RUNNING), error);
+
+    if (code == WALRUS_E_PERMISSION)
+        cli_note(consume->cli,
+                 "several copies of this pipe keep the order only after the log's owner has run `walrus group config "
+                 "%s --max-running 1`",
+                 consume->group);
+    return code == WALRUS_E_VERSION || code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
+}
+
+/* Nothing would separate the entries of such a topic in a batch. */
+static bool lacks_delimiter(const struct consume *consume, struct topic_set *input)
+{
+    return consume->printing.format == NULL && !consume->cli->json && input->found.count > 0 &&
+           topic_set_learn(input, 0, &(struct walrus_error){0}) == WALRUS_OK && input->framing == WALRUS_FRAMING_WRITE;
+}
+
+int pipe_open_lanes(struct consume *consume, struct consume_topic *topic)
+{
+    struct pipe_stage *stage = consume->pipe;
+    struct walrus_error error = {0};
+    struct readers readers = {.own_group = consume->group};
+    bool is_new = false;
+    enum walrus_code code = find_readers(&topic->set, &readers, &error);
+
+    stage->state.log = consume->look.log;
+    stage->state.is_replicated = cli_log_is_replica(consume->cli, consume->look.log);
+    /* Before the group exists, because another copy can then store a state at once. */
+    const bool had_state = stage->has_state && !stage->has_started && !readers.has_own &&
+                           pipe_state_read(&stage->state, &(struct walrus_error){0}) == WALRUS_OK &&
+                           stage->state.version > 0;
+    if (code == WALRUS_OK)
+        code = find_or_create_group(consume, &is_new, &error);
+    /* The copy that has created the group may not have come so far. Later, the setting is the user's to change. */
+    if (code == WALRUS_OK && (is_new || (consume->group == stage->group && !readers.has_own && !stage->has_started)))
+        code = run_one_at_a_time(consume, &error);
+    if (stage->batch_entries == 0 && lacks_delimiter(consume, &topic->set))
+        stage->batch_entries = 1;
+    consume->worker.batch_entries = stage->batch_entries > 0 ? stage->batch_entries : PIPE_FIRST_BATCH_ENTRIES;
+    topic->source.takes_batches = consume->source.takes_batches = consume->worker.batch_entries > 1;
+    int status = code == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
+    if (code == WALRUS_OK && is_new && had_state)
+        status = cli_error(consume->cli, CLI_DATA,
+                           "the group '%s' was removed, but its state is left, so entries would count twice; delete "
+                           "the state with --reset-state",
+                           consume->group);
+    else if (code == WALRUS_OK)
+        status = consume_open_lanes(consume, topic);
+
+    /* A group without a cursor would hold back all topics. */
+    if (is_new && status != CLI_OK && status != CONSUME_ALONE)
+        (void)service_group_delete(consume->look.log, consume->group, &error);
+    cli_set_subject(NULL);
+    if (status == CLI_OK && !stage->has_started && !readers.has_any && readers.frees_consumed)
+        cli_note(consume->cli,
+                 "nothing has consumed '%s' before, so its entries now expire once this pipe has read them; to keep "
+                 "them, run `walrus topic config %s retention=all`",
+                 topic->name, topic->name);
+    stage->has_started |= status == CLI_OK;
+    return status;
+}

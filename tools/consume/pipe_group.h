@@ -1,0 +1,19 @@
+/* pipe_group.h - the group of a pipe. A group without a cursor holds back all topics, so it is created last. */
+#ifndef WALRUS_TOOLS_PIPE_GROUP_H
+#define WALRUS_TOOLS_PIPE_GROUP_H
+
+#include "tools/consume/pipe_stage.h"
+
+/* Fills stage->group. Different pairs get different names. */
+void pipe_name_group(struct pipe_stage *stage, const char *from, const char *to);
+
+/* True if the pipe follows a topic that does not exist yet. Tells the user once. */
+bool pipe_awaits_input(struct consume *consume);
+
+/* If the input was rotated while the pipe did not run, lets the pipe begin with the topic in which it has stopped. */
+void pipe_find_former_input(struct consume *consume);
+
+/* As consume_open_lanes(), but first creates the group if it is missing. */
+int pipe_open_lanes(struct consume *consume, struct consume_topic *topic);
+
+#endif

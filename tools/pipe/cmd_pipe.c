@@ -1,0 +1,169 @@
+/* walrus pipe - its options. The worker of `walrus consume` does the work, with pipe_stage.h and pipe_state.h. */
+#include <string.h>
+
+#include "service/core/request.h"
+#include "tools/queue/cmd_consume.h"
+#include "tools/consume/pipe_group.h"
+#include "tools/worker/state_file.h"
+
+#define BATCH_WAIT_LIMIT_NS (UINT64_C(24) * 3600 * 1000000000)
+
+enum { KEY_BATCH_WAIT = KEY_CONSUME_END, KEY_STATE, KEY_SHOW_STATE, KEY_RESET_STATE };
+
+static struct pipe_stage stage;
+static struct produce_metadata metadata;
+static int state_action; /* KEY_SHOW_STATE, KEY_RESET_STATE or 0 */
+
+static void take_arguments(struct consume *consume, struct argp_state *state)
+{
+    struct cli *cli = consume->cli;
+    const unsigned skipped = cli->argument_count > 2 && strcmp(cli->arguments[2], "--") == 0 ? 3 : 2;
+    struct job_command *command = &consume->worker.command;
+
+    job_command_set_filter(command, cli->arguments + skipped, cli->argument_count - skipped);
+    if (cli->arguments[1][0] == '-' || (command->word_count > 0 && command->words[0][0] == '-'))
+        argp_error(state, "options must come before the two topics");
+    if (state_action == 0 && command->word_count == 0)
+        argp_error(state, "missing argument: expected a command after the two topics");
+    if (state_action != 0 && command->word_count > 0)
+        argp_error(state, "--show-state and --reset-state take only the two topics");
+    if (consume->has_group && strlen(consume->group) > PIPE_GROUP_BYTES_MAX)
+        argp_error(state, "the group of a pipe can have at most %d bytes", PIPE_GROUP_BYTES_MAX);
+    consume->output.name = cli->arguments[1];
+    consume->output.metadata = metadata.is_used ? &metadata : NULL;
+    cli->argument_count = 1;
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct consume *consume = state->input;
+    uint64_t count = 0;
+
+    switch (key) {
+    case KEY_BATCH:
+        if (!cli_parse_u64(argument, &count) || count == 0 || count > REQUEST_TAKE_ENTRIES_MAX)
+            argp_error(state, "invalid value '%s' for --batch (expected 1 to %u)", argument, REQUEST_TAKE_ENTRIES_MAX);
+        stage.batch_entries = (uint32_t)count;
+        return 0;
+    case KEY_BATCH_WAIT:
+        stage.batch_wait_ns = cli_duration_option(state, "--batch-wait", argument, 0, BATCH_WAIT_LIMIT_NS,
+                                                  "a time such as 500ms or 30s; the limit is 24h");
+        return 0;
+    case KEY_STATE:
+        stage.has_state = true;
+        return 0;
+    case KEY_SHOW_STATE:
+    case KEY_RESET_STATE:
+        if (state_action != 0 && state_action != key)
+            argp_error(state, "--show-state cannot be combined with --reset-state");
+        state_action = key;
+        return 0;
+    case KEY_ENTRY_KEY:
+    case KEY_KEY_SEPARATOR:
+    case KEY_HEADER:
+        return produce_metadata_parse(consume->cli, &metadata, key, argument, state);
+    case ARGP_KEY_END:
+        take_arguments(consume, state);
+        return produce_metadata_parse(consume->cli, &metadata, key, argument, state);
+    default:
+        return consume_parse_option(key, argument, state);
+    }
+}
+
+static int act_on_state(struct service *log, void *context)
+{
+    const struct consume *consume = context;
+    struct walrus_error error = {0};
+
+    stage.state.log = log;
+    stage.state.is_replicated = cli_log_is_replica(consume->cli, log);
+    /* Otherwise a mistyped topic would look like an empty state. */
+    if (service_group_find(log, consume->group, &(struct walrus_group_info){0}, &error) == WALRUS_E_NOT_FOUND &&
+        state_action == KEY_SHOW_STATE)
+        return cli_error(consume->cli, CLI_NO_INPUT, "no such pipe has run: there is no group '%s'", consume->group);
+    enum walrus_code code;
+    do
+        code = state_action == KEY_SHOW_STATE ? pipe_state_read(&stage.state, &error)
+                                              : pipe_state_reset(&stage.state, &error);
+    while (code == WALRUS_E_RANGE); /* a running pipe has replaced the state */
+    if (code != WALRUS_OK)
+        return cli_fail(consume->cli, &error, NULL);
+    if (stage.state.stored.length > 0)
+        out_write(&std_out, stage.state.stored.data, stage.state.stored.length);
+    return CLI_OK;
+}
+
+static int run(struct cli *cli, int argc, char **argv)
+{
+    static struct consume consume = {.pipe = &stage, .takes = true, .source.runs_jobs = true};
+    int status = consume_parse_command(&consume, cli, argc, argv);
+
+    if (status != CLI_OK || (status = cli_check_topic_name(cli, cli->arguments[0])) != CLI_OK)
+        return status;
+    pipe_name_group(&stage, cli->arguments[0], consume.output.name);
+    consume.group = stage.state.group = consume.has_group ? consume.group : stage.group;
+    consume.has_group = consume.worker.collects_output = true;
+    consume.worker.input_kind = JOB_INPUT_FILE; /* a pipe would need another process for a large batch */
+    consume.worker.state = stage.has_state ? &stage.state.stored : NULL;
+    cli->only_reads = state_action == KEY_SHOW_STATE;
+    if (stage.has_state)
+        state_file_sweep();
+    status = state_action != 0 ? cli_on_log(cli, false, act_on_state, &consume) : consume_run(&consume);
+    if (stage.has_state)
+        state_file_sweep(); /* the guard of a killed predecessor may have had its lock at our start */
+    pipe_state_free(&stage.state);
+    produce_metadata_free(&metadata);
+    return status == CLI_NOTHING ? CLI_OK : status;
+}
+
+static const struct argp_option options[] = {
+    {"follow", CLI_KEY_FOLLOW, NULL, 0, "wait for new entries, and for FROM if it does not exist yet", 0},
+    {"timeout", KEY_TIMEOUT, "TIME", 0, "like --follow, but exit with code 124 after TIME without a new entry", 0},
+    {"served", KEY_SERVED, NULL, 0,
+     "use the log only through its daemon; with --follow, wait whenever the daemon is down", 0},
+    {"group", 'g', "GROUP", 0, "use this group, and create it if it is missing (default: pipe:FROM:TO)", 0},
+    {"batch", KEY_BATCH, "N", 0,
+     "give the command at most N entries at a time (default: what it handles in about a second, up to 4 MiB)", 1},
+    {"batch-wait", KEY_BATCH_WAIT, "TIME", 0, "with --follow, let an entry wait up to TIME for its batch to fill", 1},
+    {"format", 'f', "FMT", 0, "give the command each entry in this format: " FORMAT_HELP, 1},
+    {"key-separator", KEY_KEY_SEPARATOR, "BYTE", 0, "take the text before a result's first BYTE as its key", 1},
+    {"entry-key", KEY_ENTRY_KEY, "KEY", 0, "give this key to every result that has none", 1},
+    {"header", KEY_HEADER, "NAME=VALUE", 0, "give every result this header; may be repeated", 1},
+    {"state", KEY_STATE, NULL, 0,
+     "give the command a file, named in WALRUS_STATE and empty at first. What it holds when the command succeeds, up "
+     "to 64 MiB, is stored together with the results, and the next batch gets it",
+     2},
+    {"show-state", KEY_SHOW_STATE, NULL, 0, "print the stored state, and exit", 2},
+    {"reset-state", KEY_RESET_STATE, NULL, 0, "delete the stored state, and exit; stop the pipe first", 2},
+    {"dead-letter", KEY_DEAD_LETTER, "TOPIC", 0, "move an entry that makes the command fail to TOPIC, and go on", 3},
+    {"retries", KEY_RETRIES, "N", 0, "first run the command up to N more times for that entry", 3},
+    {"backoff", KEY_BACKOFF, "TIME", 0, "pause before the first retry (default 1s); it then doubles, up to 1m", 3},
+    {"job-timeout", KEY_JOB_TIMEOUT, "TIME", 0, "end a command that runs longer than TIME, and count it as failed", 3},
+    {"stop-timeout", KEY_STOP_TIMEOUT, "TIME", 0,
+     "on SIGTERM, SIGINT or SIGHUP, let the command go on for up to TIME (default: end it at once)", 3},
+    {"kill-after", KEY_KILL_AFTER, "TIME", 0, "send SIGKILL this long after asking it to exit (default 5s)", 3},
+    {0},
+};
+
+const struct command cmd_pipe = {
+    .name = "pipe",
+    .summary = "run a filter from one topic to another, exactly once",
+    .waits_for_mount = true,
+    .ends_options_early = true,
+    .parse = parse,
+    .arguments = "FROM TO COMMAND [ARGUMENT...]\n--show-state|--reset-state FROM TO",
+    .arguments_min = 2,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Runs COMMAND for each batch of the topic FROM, and appends the lines that it prints to the topic TO. Each "
+           "result is stored exactly once and in order, even if the command, the pipe or the daemon is killed.\v"
+           "Example: walrus pipe --follow web errors grep ERROR\n"
+           "Options come before FROM. COMMAND runs without a shell, and reads the batch from its standard input. Each "
+           "pair of topics has its own group, so every pipe gets every entry.\n"
+           "If COMMAND is grep, it gets the option -a, and a batch without a match is no failure.\n"
+           "If the command fails, the pipe stores nothing, and halves the batch until the entry at fault is alone. "
+           "Without a dead-letter topic it then exits with code 69, and the next run begins with that entry. The exit "
+           "code is 0 if there is nothing to do.\n"
+           "--json: the command reads one object per entry, as `walrus cat --json` prints it.",
+    .options = options,
+    .run = run,
+};

@@ -1,0 +1,3 @@
+tool_sources += files(
+  'cmd_pipe.c',
+)

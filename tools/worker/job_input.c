@@ -1,0 +1,144 @@
+#include "tools/worker/job_input.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "tools/worker/job_processes.h"
+
+#define PIPE_DEFAULT_BYTES ((size_t)64 << 10)
+#define PIPE_MOST_BYTES ((size_t)1 << 20) /* the kernel's default limit */
+#define ANCHOR_FD_MIN 10                  /* shells leave the lower numbers to scripts */
+
+/* Writes the bytes from *done on. Returns 0 or an errno. */
+static int write_rest(int fd, const struct buffer *bytes, size_t *done)
+{
+    while (*done < bytes->length) {
+        ssize_t count = write(fd, bytes->bytes + *done, bytes->length - *done);
+
+        if (count < 0 && errno != EINTR)
+            return errno;
+        *done += count > 0 ? (size_t)count : 0;
+    }
+    return 0;
+}
+
+static int open_file(struct job_input *input, const struct buffer *bytes)
+{
+    struct rlimit limit;
+    size_t done = 0;
+
+    /* The write would raise SIGXFSZ. */
+    if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && bytes->length > limit.rlim_cur)
+        return EFBIG;
+    input->fd = memfd_create("walrus-entry", MFD_CLOEXEC);
+    int failure = input->fd < 0 ? errno : write_rest(input->fd, bytes, &done);
+    return failure == 0 && lseek(input->fd, 0, SEEK_SET) != 0 ? errno : failure;
+}
+
+static int send_descriptor(int socket, int fd)
+{
+    union {
+        struct cmsghdr header;
+        char room[CMSG_SPACE(sizeof(int))];
+    } control = {0};
+    struct iovec byte = {.iov_base = "", .iov_len = 1};
+    struct msghdr message = {
+        .msg_iov = &byte, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof(control)};
+
+    control.header =
+        (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof(int)), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+    memcpy(CMSG_DATA(&control.header), &fd, sizeof(fd));
+    return sendmsg(socket, &message, MSG_NOSIGNAL) == 1 ? 0 : errno;
+}
+
+/* The feeder keeps only these three descriptors, so that it holds neither the log nor the worker's output. */
+static _Noreturn void run_feeder(int pipe_end, int anchor, int lifeline, const struct buffer *bytes, size_t done)
+{
+    char byte;
+
+    if (dup2(anchor, 0) < 0 || dup2(pipe_end, 1) < 0 || dup2(lifeline, 2) < 0 || fcntl(1, F_SETFL, 0) != 0)
+        _exit(1);
+    job_processes_become_helper("job-feeder");
+    int failure = write_rest(1, bytes, &done);
+    /* Receiving the byte without room for its descriptor closes that descriptor. */
+    _exit((failure == 0 || failure == EPIPE) && recv(0, &byte, 1, MSG_DONTWAIT) == 1 ? 0 : 1);
+}
+
+static int start_feeder(struct job_input *input, int pipe_end, const struct buffer *bytes, size_t done)
+{
+    int ends[2];
+
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
+        return errno;
+    input->anchor = fcntl(ends[0], F_DUPFD_CLOEXEC, ANCHOR_FD_MIN);
+    int failure = input->anchor < 0 ? errno : send_descriptor(ends[1], pipe_end);
+    if (failure == 0) {
+        pid_t feeder = fork();
+
+        if (feeder == 0)
+            run_feeder(pipe_end, ends[0], ends[1], bytes, done);
+        failure = feeder < 0 ? errno : 0;
+    }
+    close(ends[0]);
+    close(ends[1]);
+    return failure;
+}
+
+static int open_pipe(struct job_input *input, const struct buffer *bytes)
+{
+    size_t done = 0;
+    int ends[2];
+
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return errno;
+    input->fd = ends[0];
+    if (bytes->length > PIPE_DEFAULT_BYTES)
+        (void)fcntl(ends[1], F_SETPIPE_SZ, (int)(bytes->length < PIPE_MOST_BYTES ? bytes->length : PIPE_MOST_BYTES));
+    int failure = fcntl(ends[1], F_SETFL, O_NONBLOCK) != 0 ? errno : write_rest(ends[1], bytes, &done);
+    if (failure == EAGAIN)
+        failure = start_feeder(input, ends[1], bytes, done);
+    close(ends[1]);
+    return failure;
+}
+
+int job_input_open(struct job_input *input, enum job_input_kind kind, const struct buffer *bytes)
+{
+    *input = (struct job_input){.fd = -1, .anchor = -1};
+    if (bytes->failed)
+        return ENOMEM;
+    return kind == JOB_INPUT_FILE ? open_file(input, bytes) : open_pipe(input, bytes);
+}
+
+bool job_input_complete(struct job_input *input)
+{
+    char byte;
+
+    if (recv(input->anchor, &byte, 1, MSG_PEEK | MSG_DONTWAIT) != 0)
+        return false;
+    close(input->anchor);
+    input->anchor = -1;
+    return true;
+}
+
+bool job_input_has_rest(const struct job_input *input)
+{
+    int unread_bytes = 0;
+
+    /* A file's offset stays 0 if the job maps it, or opens /dev/stdin. */
+    return ioctl(input->fd, FIONREAD, &unread_bytes) == 0 && unread_bytes > 1 && lseek(input->fd, 0, SEEK_CUR) != 0;
+}
+
+void job_input_close(struct job_input *input)
+{
+    if (input->fd >= 0)
+        close(input->fd);
+    if (input->anchor >= 0)
+        close(input->anchor);
+    *input = (struct job_input){.fd = -1, .anchor = -1};
+}

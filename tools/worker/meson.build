@@ -1,0 +1,17 @@
+tool_sources += files(
+  'job.c',
+  'job_blame.c',
+  'job_command.c',
+  'job_environment.c',
+  'job_errors.c',
+  'job_guard.c',
+  'job_input.c',
+  'job_output.c',
+  'job_processes.c',
+  'job_runner.c',
+  'job_source.c',
+  'queue_options.c',
+  'shell_text.c',
+  'state_file.c',
+  'worker.c',
+)

@@ -1,0 +1,608 @@
+#include "tools/worker/worker.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "service/base/clock.h"
+#include "service/base/invariant.h"
+#include "service/parse/rule_text.h"
+#include "tools/cli/child.h"
+#include "tools/worker/delivery_time.h"
+#include "tools/worker/state_file.h"
+
+#define NS_PER_MS 1000000U
+#define HOLD_CHECK_NS 250000000U        /* between two questions to the log whether a running job is still ours */
+#define HOLD_CHECK_PER_JOB_NS 10000000U /* the same for each job, if there are many */
+#define SPARE_SLOTS_MAX 8U
+#define ARGUMENT_BYTES_MAX 131071U /* the kernel's limit, with pages of 4 KiB */
+
+int worker_open(struct worker *worker)
+{
+    /* A single job is settled before the next is taken, so that a kill repeats no other. */
+    unsigned spare_count = worker->job_count > 1 ? MIN(worker->job_count, SPARE_SLOTS_MAX) : 0;
+
+    worker->slot_count = MIN(worker->job_count + spare_count, WORKER_JOBS_MAX);
+    worker->ended_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (worker->ended_fd < 0)
+        return errno;
+    worker->slots = calloc(worker->slot_count, sizeof(*worker->slots));
+    if (worker->slots != NULL)
+        return 0;
+    close(worker->ended_fd);
+    return ENOMEM;
+}
+
+void worker_close(struct worker *worker)
+{
+    if (worker->slots == NULL)
+        return;
+    for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
+        job_runner_close(&slot->runner);
+        buffer_free(&slot->runner.job.output.bytes);
+        job_environment_free(&slot->environment);
+        buffer_free(&slot->argument);
+        free(slot->arguments);
+        walrus_entries_free(&slot->entries);
+    }
+    free(worker->slots);
+    worker->slots = NULL;
+    close(worker->ended_fd);
+}
+
+void worker_reap(struct worker *worker)
+{
+    pid_t child;
+
+    /* A job's leader is the child of a runner's thread. */
+    while (worker->slots != NULL && (child = waitpid(-1, NULL, WNOHANG | __WNOTHREAD)) > 0) {
+        if (child == worker->guard.pid)
+            worker->guard.pid = 0;
+    }
+}
+
+void worker_leave_log(struct worker *worker)
+{
+    INVARIANT(worker->busy_count == 0);
+    job_guard_stop(&worker->guard);
+}
+
+uint64_t worker_count_entries(const struct worker *worker)
+{
+    uint64_t count = 0;
+
+    for (const struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++)
+        count += slot->state != SLOT_FREE ? slot->entries.count : 0;
+    return count;
+}
+
+unsigned worker_count_successes(const struct worker *worker)
+{
+    unsigned count = 0;
+
+    for (const struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++)
+        count += slot->state == SLOT_DONE && slot->outcome == CONSUMER_ACKNOWLEDGE;
+    return count;
+}
+
+bool worker_has_room(const struct worker *worker)
+{
+    if (worker->busy_count == 0)
+        return true;
+    /* A guard that was killed can be replaced only between jobs. */
+    if (worker->busy_count == worker->slot_count || worker->guard.pid <= 0)
+        return false;
+    return worker->busy_count - worker_count_successes(worker) < worker->job_count;
+}
+
+void worker_select(const struct worker_slot *slot)
+{
+    job_source_use(slot->origin.source, slot->origin.topic, slot->origin.consumer);
+    cli_set_subject(slot->origin.subject);
+}
+
+void worker_free_slot(struct worker *worker, struct worker_slot *slot)
+{
+    INVARIANT(slot->state == SLOT_DONE);
+    slot->state = SLOT_FREE;
+    worker->busy_count--;
+}
+
+static uint64_t sequence_of(const struct worker_slot *slot)
+{
+    return slot->entries.items[0].sequence;
+}
+
+/* ---- how a job ends ---- */
+
+static void finish(struct worker_slot *slot, enum consumer_outcome outcome)
+{
+    slot->outcome = outcome;
+    slot->state = SLOT_DONE;
+}
+
+static void explain(struct worker_slot *slot, const char *why)
+{
+    (void)snprintf(slot->why, sizeof(slot->why), "%s", why);
+}
+
+/* The delivery does not count, and no other job is taken. */
+static void finish_by_own_fault(struct worker_slot *slot)
+{
+    slot->stops_worker = true;
+    finish(slot, CONSUMER_RELEASE);
+}
+
+static void finish_without_start(const struct worker *worker, struct worker_slot *slot, int failure)
+{
+    if (worker->command.script != NULL)
+        (void)snprintf(slot->why, sizeof(slot->why), "cannot start the command: %s", strerror(failure));
+    else
+        (void)snprintf(slot->why, sizeof(slot->why), "cannot run '%.200s': %s", worker->command.words[0],
+                       strerror(failure));
+    finish_by_own_fault(slot);
+}
+
+static void finish_without_daemon(const struct worker *worker, struct worker_slot *slot, const char *what)
+{
+    cli_note(worker->cli, "%s: the daemon is gone, so the job %s; the %s will be delivered again", slot->name, what,
+             noun_for(slot->entries.count, "entry", "entries"));
+    explain(slot, "the daemon was lost");
+    slot->cut_off = true;
+    finish(slot, CONSUMER_RELEASE);
+}
+
+/* Settling reports the loss. */
+static void finish_as_lost(struct worker_slot *slot)
+{
+    explain(slot, "the job was taken away");
+    slot->cut_off = true;
+    finish(slot, CONSUMER_RELEASE);
+}
+
+static void finish_as_failed(struct worker_slot *slot)
+{
+    const struct walrus_queue_settings *rules = &slot->origin.source->rules;
+
+    if (slot->entries.count > 1) {
+        *slot->origin.search =
+            (struct batch_search){(uint32_t)(slot->entries.count + 1) / 2, job_run_of(&slot->entries).end};
+        slot->is_split = true;
+        finish(slot, CONSUMER_RELEASE);
+    } else if (rules->max_deliveries > 0) {
+        finish(slot, CONSUMER_REJECT);
+    } else if (rules->dead_letter[0] != '\0') {
+        finish(slot, CONSUMER_DEAD_LETTER);
+    } else {
+        slot->stops_worker = true;
+        finish(slot, CONSUMER_GIVE_BACK);
+    }
+}
+
+void worker_refuse_output(struct worker_slot *slot, const char *why, bool is_own_fault)
+{
+    explain(slot, why);
+    if (is_own_fault)
+        finish_by_own_fault(slot);
+    else
+        finish_as_failed(slot);
+}
+
+static void retry_or_fail(const struct worker *worker, struct worker_slot *slot)
+{
+    char pause[NUMBER_TEXT_MAX];
+
+    if (slot->attempt > worker->retries || slot->entries.count > 1) {
+        finish_as_failed(slot);
+        return;
+    }
+    cli_note(worker->cli, "%s: %s; retry %" PRIu64 " of %" PRIu64 " in %s", slot->name, slot->why, slot->attempt,
+             worker->retries, duration_text(slot->pause_ns, pause));
+    slot->retry_at_ns = monotonic_ns() + slot->pause_ns;
+    slot->pause_ns = retry_pause_after(slot->pause_ns);
+    slot->state = SLOT_PAUSED;
+}
+
+static bool has_success_code(const struct job *job)
+{
+    return WIFEXITED(job->result.wait_status) && WEXITSTATUS(job->result.wait_status) <= job->last_success_code;
+}
+
+static void explain_failure(struct worker_slot *slot, const struct job_result *result)
+{
+    const struct group_rules rules = {.queue.job_timeout_ms = (uint32_t)(slot->timeout_ns / NS_PER_MS)};
+    char text[CHILD_END_MAX];
+    char timeout[RULE_TEXT_MAX];
+
+    if (result->timed_out)
+        (void)snprintf(slot->why, sizeof(slot->why), "the command did not finish within %s (--job-timeout)",
+                       rule_text(&group_rule_table.rows[GROUP_JOB_TIMEOUT], &rules, timeout));
+    else if (has_success_code(&slot->runner.job))
+        explain(slot, "the command was ended before its output was complete");
+    else
+        (void)snprintf(slot->why, sizeof(slot->why), "the command %s", child_end_text(result->wait_status, text));
+}
+
+static void judge_failure(const struct worker *worker, struct worker_slot *slot, const struct job_result *result)
+{
+    char why[JOB_WHY_MAX];
+
+    explain_failure(slot, result);
+    if (result->starved) {
+        explain(slot, "the process that wrote the entry to the command was killed");
+        finish_by_own_fault(slot);
+    } else if (cli_stop_signal() != 0) {
+        /* Without --stop-timeout, a Ctrl-C also reaches the job itself. */
+        bool was_stopped = !result->timed_out && (result->was_ended || worker->limits.stop_ns == 0);
+
+        finish(slot, was_stopped || slot->entries.count > 1 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK);
+    } else if (!result->was_ended && !result->timed_out &&
+               job_blame_worker(&worker->command, result->wait_status, why)) {
+        explain(slot, why);
+        finish_by_own_fault(slot);
+    } else {
+        if (worker->collects_output || worker->batch_entries > 0)
+            job_command_explain_grep(worker->cli, &worker->command, result->wait_status);
+        retry_or_fail(worker, slot);
+    }
+}
+
+static void widen_batches(const struct worker *worker, const struct worker_slot *slot)
+{
+    struct batch_search *search = slot->origin.search;
+
+    if (job_run_of(&slot->entries).end >= search->end)
+        search->most = search->most * 2 < worker->batch_entries ? search->most * 2 : 0;
+}
+
+/* The batch is acknowledged all the same, because commands such as `head` and `grep -q` stop early on purpose. */
+static void warn_of_unread_input(const struct worker *worker, const struct worker_slot *slot)
+{
+    static bool has_told;
+
+    if (has_told || slot->entries.count == 1 || !slot->runner.job.result.left_input)
+        return;
+    has_told = true;
+    cli_note(
+        worker->cli,
+        "warning: the command did not read all of %s, but its exit code 0 acknowledges them all. If it handles one "
+        "job, %s; `walrus cursor set` brings the jobs back. Later batches are not reported",
+        slot->name, worker->command.is_filter ? "add --batch 1" : "leave out --batch");
+}
+
+static void finish_without_output(struct worker_slot *slot, int failure)
+{
+    if (failure == EFBIG) {
+        (void)snprintf(slot->why, sizeof(slot->why), "the command printed more than the limit of %zu MiB",
+                       JOB_OUTPUT_BYTES_MAX >> 20);
+        finish_as_failed(slot);
+    } else {
+        (void)snprintf(slot->why, sizeof(slot->why), "cannot read the command's output: %s", strerror(failure));
+        finish_by_own_fault(slot);
+    }
+}
+
+static void finish_without_state(struct worker_slot *slot, int failure)
+{
+    (void)snprintf(slot->why, sizeof(slot->why), "cannot write the state to TMPDIR or /tmp: %s", strerror(failure));
+    finish_by_own_fault(slot);
+}
+
+static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
+{
+    const struct job *job = &slot->runner.job;
+    const struct job_result *result = &job->result;
+    /* A command that was ended may exit with 0, but its output is cut short. */
+    bool was_ended = result->was_ended || (cli_stop_signal() != 0 && worker->limits.stop_ns == 0);
+    bool is_success = has_success_code(job) && !(worker->collects_output && was_ended);
+
+    if (result->start_failure == E2BIG && job_command_takes_argument(&worker->command)) {
+        explain(slot, "the job is too long for the command's arguments");
+        finish_as_failed(slot);
+    } else if (result->start_failure == JOB_TOO_LATE) {
+        finish_as_lost(slot);
+        explain(slot, "its time had passed before the command could start");
+    } else if (result->start_failure != 0) {
+        finish_without_start(worker, slot, result->start_failure);
+    } else if (job->is_lost) {
+        if (result->was_ended)
+            cli_note(worker->cli, "%s: ended the command, because the job was taken away", slot->name);
+        slot->was_taken_away = slot->entries.count == 1; /* the rest of a batch comes again */
+        finish_as_lost(slot);
+    } else if (result->cut_off && !is_success) {
+        finish_without_daemon(worker, slot, "was killed");
+    } else if (worker->state != NULL && state_file_lacks_space()) {
+        finish_without_state(slot, ENOSPC);
+    } else if (job->output.lost_errno != 0) {
+        finish_without_output(slot, job->output.lost_errno);
+    } else if (!result->timed_out && is_success) {
+        warn_of_unread_input(worker, slot);
+        widen_batches(worker, slot);
+        finish(slot, CONSUMER_ACKNOWLEDGE);
+    } else {
+        judge_failure(worker, slot, result);
+    }
+}
+
+/* ---- starting ---- */
+
+static void print_into(struct buffer *bytes, const struct worker_slot *slot)
+{
+    static struct out printed;
+
+    out_init(&printed, -1);
+    printed.memory = bytes;
+    for (size_t i = 0; i < slot->entries.count; i++)
+        bytes->failed |= !print_entry(&printed, slot->origin.printer, &slot->entries.items[i]);
+    printed.memory = NULL;
+}
+
+/* The payload, or what -f or --json prints without its last newline. False if that cannot be an argument. */
+static bool fill_argument(struct worker_slot *slot)
+{
+    const struct entry_printer *printer = slot->origin.printer;
+    struct buffer *text = &slot->argument;
+
+    buffer_free(text);
+    if (printer->format == NULL && !printer->json) {
+        buffer_append(text, slot->entries.items[0].data, MIN(slot->entries.items[0].length, ARGUMENT_BYTES_MAX + 1));
+    } else {
+        print_into(text, slot);
+        text->length -= text->length > 0 && text->chars[text->length - 1] == '\n';
+    }
+    bool fits =
+        text->length == 0 || (text->length <= ARGUMENT_BYTES_MAX && memchr(text->chars, 0, text->length) == NULL);
+    buffer_append(text, "", 1);
+    return fits;
+}
+
+/* Fills the runner's job. Returns 0 or an errno. */
+static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
+{
+    struct job *job = &slot->runner.job;
+    struct buffer bytes = {0};
+    /* First, so that the guard inherits nothing of the input. */
+    int failure = worker->busy_count == 1 ? job_guard_start(&worker->guard, worker->slot_count) : 0;
+
+    if (failure != 0 || (failure = job_runner_open(&slot->runner, worker->ended_fd)) != 0)
+        return failure;
+    job->cli = worker->cli;
+    job->limits = worker->limits;
+    job->limits.timeout_ns = slot->timeout_ns;
+    job->ends_by_ns = slot->deadline_ns > 0 ? slot->deadline_ns - (uint64_t)DELIVERY_GUARD_MS * NS_PER_MS : 0;
+    job->record = &worker->guard.records[slot - worker->slots];
+    job->is_lost = false;
+    job->last_success_code = worker->command.grep_end > 0;
+    job_identify(job);
+    const struct job_facts facts = {.printer = slot->origin.printer,
+                                    .entry = &slot->entries.items[0],
+                                    .batch_entries = worker->batch_entries > 0 ? slot->entries.count : 0,
+                                    .deliveries = slot->deliveries,
+                                    .attempt = slot->attempt,
+                                    .mark = job->record->identity.mark};
+    free(slot->arguments);
+    slot->arguments = job_command_arguments(&worker->command, slot->argument.chars);
+    if (slot->arguments == NULL || slot->argument.failed || job_environment_fill(&slot->environment, &facts) != 0)
+        return ENOMEM;
+    job->arguments = slot->arguments;
+    job->variables = slot->environment.variables;
+    print_into(&bytes, slot);
+    failure = job_input_open(&job->input, worker->input_kind, &bytes);
+    buffer_free(&bytes);
+    if (failure == 0 && (failure = job_output_open(&job->output, worker->collects_output)) != 0)
+        job_output_close(&job->output);
+    if (failure != 0)
+        job_input_close(&job->input);
+    job_errors_open(&job->errors, failure == 0 && slot->origin.source->rules.dead_letter[0] != '\0');
+    return failure;
+}
+
+/* After a stall of the worker, the attempts that are left may not fit before the log's deadline any more. */
+static enum walrus_code secure_time(const struct worker *worker, struct worker_slot *slot, struct walrus_error *error)
+{
+    const struct delivery_plan rest = {.timeout_ms = (uint32_t)(slot->timeout_ns / NS_PER_MS),
+                                       .kill_after_ns = worker->limits.kill_after_ns,
+                                       .retries = worker->retries - (slot->attempt - 1),
+                                       .backoff_ns = slot->pause_ns};
+    uint64_t rest_ms = delivery_time_ms(&rest);
+    uint64_t call_ms = 0; /* a slow log gets as much more as its last answer took */
+
+    while (slot->deadline_ns > 0 && monotonic_ms() + rest_ms > slot->deadline_ns / NS_PER_MS + DELIVERY_LATE_MS) {
+        uint64_t asked_ms = monotonic_ms();
+        uint32_t timeout_ms = (uint32_t)MIN(rest_ms + call_ms, UINT32_MAX);
+        enum walrus_code code =
+            job_source_extend_one(slot->origin.source, job_run_of(&slot->entries), timeout_ms, error);
+
+        if (code != WALRUS_OK)
+            return code;
+        slot->deadline_ns = (asked_ms + timeout_ms) * NS_PER_MS;
+        call_ms = monotonic_ms() - asked_ms;
+    }
+    return WALRUS_OK;
+}
+
+static void start_attempt(struct worker *worker, struct worker_slot *slot)
+{
+    struct walrus_error error = {0};
+
+    slot->attempt++;
+    if (cli_stop_signal() != 0) {
+        explain(slot, "the worker was stopped");
+        finish(slot, CONSUMER_RELEASE);
+        return;
+    }
+    if (job_daemon_is_lost(&worker->limits)) {
+        finish_without_daemon(worker, slot, slot->attempt > 1 ? "is not retried" : "was not started");
+        return;
+    }
+    if (slot->attempt > 1 && job_source_has_lost(slot->origin.source, job_run_of(&slot->entries))) {
+        finish_as_lost(slot);
+        return;
+    }
+    enum walrus_code code = secure_time(worker, slot, &error);
+    if (code != WALRUS_OK) {
+        finish_as_lost(slot);
+        if (code != WALRUS_E_RANGE)
+            (void)snprintf(slot->why, sizeof(slot->why), "too little of its time is left: %.200s", error.message);
+        return;
+    }
+    int failure = worker->state != NULL ? state_file_create(*worker->state) : 0;
+    if (failure != 0) {
+        finish_without_state(slot, failure);
+        return;
+    }
+    if ((failure = prepare_attempt(worker, slot)) != 0) {
+        finish_without_start(worker, slot, failure);
+        return;
+    }
+    slot->state = SLOT_RUNNING;
+    slot->held_ns = slot->started_ns = monotonic_ns();
+    job_runner_start(&slot->runner);
+}
+
+static void end_command(struct worker_slot *slot)
+{
+    slot->runner.job.is_lost = true;
+    job_runner_wake(&slot->runner);
+}
+
+/* Gives back the entries of `run` that lie outside `kept`. A failure leaves them to the close of the cursor. */
+static void release_others(const struct worker_slot *slot, struct walrus_run run, struct walrus_run kept)
+{
+    const struct walrus_run parts[] = {{run.first, kept.first}, {kept.end, run.end}};
+
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+        if (parts[i].first < parts[i].end)
+            (void)consumer_settle_run(slot->origin.consumer, parts[i], CONSUMER_RELEASE, NULL,
+                                      &(struct consumer_tally){0}, &(struct walrus_error){0});
+    }
+}
+
+/* After a move of the cursor, the worker can take a job that it is still running. That run is void, and ends first. */
+static uint64_t drop_earlier_runs(struct worker *worker, const struct service_topic *topic, struct walrus_run taken)
+{
+    uint64_t count = 0;
+
+    for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
+        if (slot->state == SLOT_FREE || slot->origin.topic != topic)
+            continue;
+        const struct walrus_run run = job_run_of(&slot->entries);
+        if (run.end <= taken.first || run.first >= taken.end)
+            continue;
+        if (slot->state == SLOT_RUNNING)
+            end_command(slot);
+        while (job_runner_is_busy(&slot->runner))
+            sleep_ms(1);
+        cli_note(worker->cli, "%s was delivered again, so its earlier run was ended", slot->name);
+        release_others(slot, run, taken);
+        count += MIN(run.end, taken.end) - MAX(run.first, taken.first);
+        finish_as_lost(slot);
+        worker_free_slot(worker, slot);
+    }
+    return count;
+}
+
+uint64_t worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries)
+{
+    struct worker_slot *slot = worker->slots;
+
+    INVARIANT(worker->busy_count < worker->slot_count);
+    uint64_t dropped_count = drop_earlier_runs(worker, origin->topic, job_run_of(entries));
+    while (slot->state != SLOT_FREE)
+        slot++;
+    const struct walrus_entries spare = slot->entries;
+    slot->entries = *entries;
+    *entries = spare;
+    worker->busy_count++;
+    worker->limits.daemon_fd = service_connection_fd(origin->source->service);
+    slot->origin = *origin;
+    slot->deliveries = job_source_deliveries(origin->source, sequence_of(slot));
+    slot->timeout_ns = (uint64_t)origin->source->rules.job_timeout_ms * NS_PER_MS;
+    slot->deadline_ns = origin->source->deadline_ns;
+    slot->pause_ns = worker->backoff_ns;
+    slot->attempt = 0;
+    job_errors_open(&slot->runner.job.errors, false);
+    slot->cut_off = slot->was_taken_away = slot->is_split = slot->stops_worker = false;
+    (void)job_name(job_run_of(&slot->entries), slot->name);
+    if (job_command_takes_argument(&worker->command) && !fill_argument(slot)) {
+        explain(slot, "the job cannot be an argument, because it has a NUL byte or 128 KiB or more");
+        finish_as_failed(slot);
+    } else {
+        start_attempt(worker, slot);
+    }
+    return dropped_count;
+}
+
+/* ---- waiting ---- */
+
+static uint64_t next_hold_check_ns(const struct worker *worker, const struct worker_slot *slot)
+{
+    return slot->held_ns + MAX(HOLD_CHECK_NS, (uint64_t)worker->busy_count * HOLD_CHECK_PER_JOB_NS);
+}
+
+static void check_hold(const struct worker *worker, struct worker_slot *slot)
+{
+    if (monotonic_ns() < next_hold_check_ns(worker, slot))
+        return;
+    bool is_lost = job_source_has_lost(slot->origin.source, job_run_of(&slot->entries));
+    slot->held_ns = monotonic_ns();
+    if (is_lost && slot->state == SLOT_RUNNING)
+        end_command(slot);
+    else if (is_lost)
+        finish_as_lost(slot);
+}
+
+static void tend(struct worker *worker, struct worker_slot *slot)
+{
+    worker_select(slot);
+    if (slot->state == SLOT_RUNNING && !job_runner_is_busy(&slot->runner))
+        judge_attempt(worker, slot);
+    else if (slot->state == SLOT_PAUSED &&
+             (monotonic_ns() >= slot->retry_at_ns || cli_stop_signal() != 0 || job_daemon_is_lost(&worker->limits)))
+        start_attempt(worker, slot);
+    else
+        check_hold(worker, slot);
+}
+
+static bool is_active(const struct worker_slot *slot)
+{
+    return slot->state == SLOT_RUNNING || slot->state == SLOT_PAUSED;
+}
+
+static int time_to_sleep_ms(const struct worker *worker, int most_ms)
+{
+    uint64_t now_ns = monotonic_ns();
+    uint64_t until_ns = now_ns + (uint64_t)most_ms * NS_PER_MS;
+
+    for (const struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
+        if (is_active(slot))
+            until_ns = MIN(until_ns, next_hold_check_ns(worker, slot));
+        if (slot->state == SLOT_PAUSED)
+            until_ns = cli_stop_signal() != 0 ? now_ns : MIN(until_ns, slot->retry_at_ns);
+    }
+    return until_ns > now_ns ? (int)((until_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS) : 0;
+}
+
+void worker_wait(struct worker *worker, int ms)
+{
+    struct worker_slot *end = worker->slots + worker->slot_count;
+
+    for (const struct worker_slot *slot = worker->slots; cli_stop_signal() != 0 && slot < end; slot++) {
+        if (slot->state == SLOT_RUNNING)
+            job_runner_wake(&slot->runner);
+    }
+    if (poll(&(struct pollfd){.fd = worker->ended_fd, .events = POLLIN}, 1, time_to_sleep_ms(worker, ms)) > 0)
+        (void)eventfd_read(worker->ended_fd, &(eventfd_t){0});
+    worker_reap(worker);
+    for (struct worker_slot *slot = worker->slots; slot < end; slot++) {
+        if (is_active(slot))
+            tend(worker, slot);
+    }
+}
