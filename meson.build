@@ -1,5 +1,5 @@
 project('walrus', 'c',
-  version: '0.2.6',
+  version: '0.3.0',
   license: 'MIT',
   meson_version: '>=1.0',
   default_options: ['c_std=gnu17', 'warning_level=2', 'buildtype=release', 'b_ndebug=false'])

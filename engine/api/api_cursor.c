@@ -298,7 +298,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
     if (!limits || !entries)
         return entries_outcome(entries,
                                error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
-    unsigned before_last = log_has_level_5(topic->log) ? WALRUS_BEFORE_LAST : 0;
+    unsigned before_last = log_has_level(topic->log, 5) ? WALRUS_BEFORE_LAST : 0;
     unsigned at_hand = topic->log->is_replica ? 0 : WALRUS_AT_HAND;
     enum walrus_code code = api_check_flags(flags, WALRUS_NONBLOCK | at_hand | before_last, error);
     if (code == WALRUS_OK)
@@ -529,7 +529,7 @@ enum walrus_code walrus_cursor_claim_jobs(struct walrus_cursor *cursor, uint64_t
     if (code != WALRUS_OK || count == 0)
         return code;
     const struct take_terms terms = {.lease_ms = settings->job_timeout_ms,
-                                     .max_deliveries = log_has_level_5(topic->log) ? max_deliveries : 0,
+                                     .max_deliveries = log_has_level(topic->log, 5) ? max_deliveries : 0,
                                      .dead_letter = settings->dead_letter,
                                      .is_groups_target = is_groups_target(cursor, settings->dead_letter)};
     api_prepare_timer(topic->log);

@@ -177,14 +177,9 @@ bool walrus_replica_free_bytes(int directory_fd, uint64_t *bytes)
     return freed_space_measure(directory_fd, bytes) == 0;
 }
 
-void walrus_replica_enable_level_5(struct walrus_log *log)
+void walrus_replica_set_level(struct walrus_log *log, unsigned level)
 {
-    atomic_store(&log->replica_has_level_5, true);
-}
-
-void walrus_replica_enable_level_6(struct walrus_log *log)
-{
-    atomic_store(&log->replica_has_level_6, true);
+    atomic_store(&log->replica_level, level);
 }
 
 void walrus_replica_schedule_jobs(struct walrus_log *log)

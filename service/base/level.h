@@ -14,7 +14,8 @@ enum cluster_level {
     LEVEL_4 = 4,
     LEVEL_5 = 5,
     LEVEL_6 = 6,
-    LEVEL_NEWEST = LEVEL_6,
+    LEVEL_7 = 7,
+    LEVEL_NEWEST = LEVEL_7,
 };
 
 #endif

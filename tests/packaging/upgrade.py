@@ -177,7 +177,7 @@ def start_released(machines):
     share_cluster_key(machines)
     start_node_units(machines)
     await_no_lag(machines[0])
-    expect("the cluster's level", 5, cluster_status(machines[0])["level"])
+    expect("the cluster's level", 6, cluster_status(machines[0])["level"])
     url = "walrus://" + ",".join(f"{machine.address}:8080" for machine in machines)
     for machine in machines:
         machine.sh("umask 077; walrus credential create far --cluster-key /etc/walrus/cluster.key "
@@ -222,7 +222,7 @@ def try_upgrade(machines):
         upgrade_packages(machine)
         go_on()
         first.succeeds(raise_level)
-        expect("the level while a node is old", 5, cluster_status(first)["level"])
+        expect("the level while a node is old", 6, cluster_status(first)["level"])
         step(f"upgrading.md: node {machine.number}")
         machine.sh(f"systemctl restart {NODE_UNIT}")
         expect("the node runs the new program", True, runs_installed_program(machine, NODE_UNIT))
@@ -236,7 +236,7 @@ def try_upgrade(machines):
     expect(f"'{refusal}' names the remedy", True, "cluster upgrade" in refusal)
     first.sh(raise_level)
     expect("the replaced topic", "new", first.sh(f"{replace}; {ON_CLUSTER} walrus cat older"))
-    expect("the new level", 6, cluster_status(first)["level"])
+    expect("the new level", 7, cluster_status(first)["level"])
     go_on()
 
     step("upgrading.md: the new features")

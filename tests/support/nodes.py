@@ -21,7 +21,7 @@ from support.checks import PATIENCE_SECONDS, expect, wait_until
 from support.daemon import Daemon
 from support.programs import WALRUS, faketime_library, reserve_port, run
 
-NEWEST_LEVEL = 6
+NEWEST_LEVEL = 7
 SHUTDOWN_IOCTL = 0x8004587D
 WITHOUT_LOG_FLUSH = 2
 SANITIZER_REPORT = re.compile(r"((WARNING|ERROR): \w+Sanitizer|runtime error:)(?s:.*)")

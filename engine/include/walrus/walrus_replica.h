@@ -87,21 +87,17 @@ void walrus_replica_schedule_jobs(struct walrus_log *log);
 void walrus_replica_steer_jobs(struct walrus_log *log);
 
 /*
- * Makes a replica follow the rules of cluster level 5. Version 0.2.4 differs, so all replicas must call this at the
- * same change, and again after each open.
+ * Makes a replica follow the rules of a cluster level. All replicas must call this at the same change, and again after
+ * each open.
  *
- * walrus_consumers_expire() then moves overdue jobs, as on other logs, and WALRUS_BEFORE_LAST is allowed. A topic that
- * is restored under another name counts as renamed, which a redrive needs to know. An at-least-once cursor is stored
- * with each call, up to where that call began. An append whose stamp is behind the topic's newest time adds up to 1 ms
- * to that time, so that a restored log does not repeat the times of lost entries.
+ * From level 5 on, walrus_consumers_expire() moves overdue jobs, as on other logs, and WALRUS_BEFORE_LAST is allowed. A
+ * topic that is restored under another name counts as renamed, which a redrive needs to know. An at-least-once cursor
+ * is stored with each call, up to where that call began. An append whose stamp is behind the topic's newest time adds
+ * up to 1 ms to that time, so that a restored log does not repeat the times of lost entries.
+ *
+ * From level 6 on, closing a supervising handle delays none of its jobs; see walrus_group_set_backoff().
  */
-void walrus_replica_enable_level_5(struct walrus_log *log);
-
-/*
- * The same for cluster level 6, in which version 0.2.5 differs. Closing a supervising handle then delays none of its
- * jobs; see walrus_group_set_backoff().
- */
-void walrus_replica_enable_level_6(struct walrus_log *log);
+void walrus_replica_set_level(struct walrus_log *log, unsigned level);
 
 /* The namespace in which dead letters wait for another log. */
 #define WALRUS_TRANSIT_NAMESPACE "walrus-transit-5d1c7e40"

@@ -80,7 +80,7 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     uint64_t first = run->first, end = run->after.sequence;
     uint64_t repeated = run->again ? outstanding_delivered(&cursor->claims.outstanding, first, end) : 0;
     bool is_last = is_last_delivery_locked(cursor, run, terms);
-    bool is_marked = is_last && log_has_level_5(cursor->topic->log);
+    bool is_marked = is_last && log_has_level(cursor->topic->log, 5);
     if (is_marked && !overdue_set_target_locked(cursor, terms->dead_letter, terms->is_groups_target))
         return group_cursor_no_memory(cursor->topic, error);
     enum walrus_code code = WALRUS_OK;

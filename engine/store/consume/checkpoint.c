@@ -620,7 +620,7 @@ static enum walrus_code leave_to_worker_locked(struct group_cursor *cursor, cons
 
 bool checkpoint_stores_each_step(const struct group_cursor *cursor)
 {
-    return log_of(cursor)->is_replica && log_has_level_5(log_of(cursor));
+    return log_of(cursor)->is_replica && log_has_level(log_of(cursor), 5);
 }
 
 /* Whether the step has to wait until the cursor is durable at `place`. */

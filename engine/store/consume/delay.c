@@ -33,7 +33,7 @@ void delay_run_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
 
 bool delay_spares_held_locked(const struct walrus_cursor *handle)
 {
-    return handle->holder_id != 0 && handle->key_keeper.holder && log_has_level_6(handle->shared->topic->log);
+    return handle->holder_id != 0 && handle->key_keeper.holder && log_has_level(handle->shared->topic->log, 6);
 }
 
 bool delay_held_locked(struct walrus_cursor *handle)

@@ -447,7 +447,7 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
     }
     struct catalog_record record = {.type = CATALOG_TOPIC_RESTORED, .node_id = topic->id, .time_ns = stamp_time_ns()};
     snprintf(record.name, sizeof(record.name), "%s", node->name);
-    if (strcmp(node->name, topic->name) != 0 && log_has_level_5(log))
+    if (strcmp(node->name, topic->name) != 0 && log_has_level(log, 5))
         record.named_ns = names_rename_time_locked(topic);
     code = catalog_append(&log->catalog, &record, ticket, error);
     if (code != WALRUS_OK) {

@@ -148,8 +148,7 @@ struct walrus_log {
     atomic_bool replica_forwards_dead_letters;
     atomic_bool replica_schedules_jobs;
     atomic_bool replica_steers_jobs;
-    atomic_bool replica_has_level_5;
-    atomic_bool replica_has_level_6;
+    atomic_uint replica_level;
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;
@@ -241,16 +240,10 @@ static inline bool log_steers_jobs(const struct walrus_log *log)
     return !log->is_replica || atomic_load(&log->replica_steers_jobs);
 }
 
-/* See walrus_replica_enable_level_5(). */
-static inline bool log_has_level_5(const struct walrus_log *log)
+/* See walrus_replica_set_level(). A log that is no replica follows the newest rules. */
+static inline bool log_has_level(const struct walrus_log *log, unsigned level)
 {
-    return !log->is_replica || atomic_load(&log->replica_has_level_5);
-}
-
-/* See walrus_replica_enable_level_6(). */
-static inline bool log_has_level_6(const struct walrus_log *log)
-{
-    return !log->is_replica || atomic_load(&log->replica_has_level_6);
+    return !log->is_replica || atomic_load(&log->replica_level) >= level;
 }
 
 /* Some cursor has jobs that are overdue from that time on. On a replica, only a stamped call may move them. */

@@ -59,7 +59,7 @@ static uint64_t replica_time_behind(struct walrus_topic *topic, uint64_t stamp_n
 uint64_t topic_tick(struct walrus_topic *topic)
 {
     uint64_t now_ns = stamp_time_ns();
-    if (now_ns < topic->writer.append_ns && topic->log->is_replica && log_has_level_5(topic->log)) {
+    if (now_ns < topic->writer.append_ns && topic->log->is_replica && log_has_level(topic->log, 5)) {
         topic->writer.append_ns = replica_time_behind(topic, now_ns);
         return topic->writer.append_ns;
     }

@@ -477,10 +477,7 @@ void machine_apply_level(struct machine *machine)
         walrus_replica_schedule_jobs(machine->service->log);
     if (machine->level >= LEVEL_4)
         walrus_replica_steer_jobs(machine->service->log);
-    if (machine->level >= LEVEL_5)
-        walrus_replica_enable_level_5(machine->service->log);
-    if (machine->level >= LEVEL_6)
-        walrus_replica_enable_level_6(machine->service->log);
+    walrus_replica_set_level(machine->service->log, (unsigned)machine->level);
 }
 
 static enum walrus_code command_fence(struct step *step, const uint8_t *body, size_t size)

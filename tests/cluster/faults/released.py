@@ -16,7 +16,7 @@ import unittest
 
 RELEASES = {"0.2.1": ("be0dd80", "WALRUS_TEST_RELEASED"), "0.2.2": ("047bfb3a", "WALRUS_TEST_RELEASED_0_2_2"),
             "0.2.3": ("0cc4f60a", "WALRUS_TEST_RELEASED_0_2_3"), "0.2.4": ("e0a24877", "WALRUS_TEST_RELEASED_0_2_4"),
-            "0.2.5": ("a802b989", "WALRUS_TEST_RELEASED_0_2_5")}
+            "0.2.5": ("a802b989", "WALRUS_TEST_RELEASED_0_2_5"), "0.2.6": ("c201f7a6", "WALRUS_TEST_RELEASED_0_2_6")}
 LAST_VERSION = list(RELEASES)[-1]
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 TARGETS = ("fs/walrusfs", "tools/walrus", "tools/client/walrus-cli")

@@ -33,7 +33,7 @@ HELPER void open_replica(struct replica *replica)
     OK(walrus_open_replica(&replica->options, &replica->log, &failure));
     pack_only_on_demand(replica->log);
     if (!replica->starts_at_level_4)
-        walrus_replica_enable_level_5(replica->log);
+        walrus_replica_set_level(replica->log, 5);
 }
 
 HELPER void begin_replica(struct temp_log *temp, struct replica *replica, const char *name, uint64_t block_bytes)

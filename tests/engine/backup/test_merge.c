@@ -51,7 +51,7 @@ static void apply(struct replica *replica, uint64_t seed, uint64_t step, bool ma
     struct walrus_slice slices[BATCH_MAX];
     struct walrus_batch_entry shared[BATCH_MAX];
     if (step >= LEVEL_5_STEP)
-        walrus_replica_enable_level_5(replica->log);
+        walrus_replica_set_level(replica->log, 5);
     (void)walrus_stamp_use(&stamp);
     for (size_t i = 0; i < TOPICS; i++)
         topics[i] = topic_of(replica, i);

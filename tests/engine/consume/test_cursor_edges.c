@@ -232,7 +232,7 @@ static void a_replica_reads_without_blocking_and_stores_the_step_later(void **st
     const struct walrus_consistency lazy = at_least_once(10);
     struct walrus_entries entries = {0};
     OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
-    walrus_replica_enable_level_5(temp->log);
+    walrus_replica_set_level(temp->log, 5);
     struct jobs jobs = open_jobs(temp, 2);
     struct walrus_cursor *cursor = open_cursor(jobs.topic, &lazy);
     read_expect(cursor, 1, 0, 1);

@@ -179,7 +179,7 @@ static void a_replica_spares_the_jobs_of_a_supervisor_from_level_6_on(void **sta
         close_cursor(jobs.cursor);
         jobs.cursor = open_cursor(jobs.topic, &strict);
         expect_next(jobs.cursor, 1);
-        walrus_replica_enable_level_6(temp->log);
+        walrus_replica_set_level(temp->log, 6);
     }
     close_jobs(temp, jobs);
 }

@@ -47,7 +47,7 @@ static void open_replica(struct replica *replica)
     for (size_t i = 0; i < HANDLES; i++)
         open_handle(replica, i);
     if (replica->has_level_5)
-        walrus_replica_enable_level_5(replica->log);
+        walrus_replica_set_level(replica->log, 5);
     if (replica->schedules) {
         walrus_replica_schedule_jobs(replica->log);
         replica->handles[0]->shared->schedule.runs_max = 60;

@@ -183,7 +183,7 @@ static void a_restore_under_another_name_is_a_rename(void **state)
     else
         OK(walrus_open_replica(&temp->options, &temp->log, &failure));
     assert_false(looks_renamed_after_restore(temp, "c", "d")); /* as the replicas of 0.2.4 */
-    walrus_replica_enable_level_5(temp->log);
+    walrus_replica_set_level(temp->log, 5);
     assert_true(looks_renamed_after_restore(temp, "e", "f"));
     temp_log_close(temp);
 }

@@ -157,7 +157,7 @@ static void open_replica(struct temp_log *temp, bool has_level_5)
     else
         OK(walrus_open_replica(&temp->options, &temp->log, &failure));
     if (has_level_5)
-        walrus_replica_enable_level_5(temp->log);
+        walrus_replica_set_level(temp->log, 5);
 }
 
 /* One entry every ten minutes, with a life of an hour: none goes early, and none stays much over two hours. */
@@ -216,7 +216,7 @@ static void histories_of_a_replica_differ(void **state)
     assert_int_equal(append_at(old, BEHIND_NS), AHEAD_NS); /* as in 0.2.4 */
     walrus_topic_close(old);
 
-    walrus_replica_enable_level_5(temp->log);
+    walrus_replica_set_level(temp->log, 5);
     struct walrus_topic *lost = topic_at(temp, "lost", AHEAD_NS), *restored = topic_at(temp, "restored", AHEAD_NS);
     uint64_t lost_ns = append_at(lost, BEHIND_NS), restored_ns = append_at(restored, BEHIND_NS + MINUTE_NS);
     assert_in_range(lost_ns, AHEAD_NS, AHEAD_NS + 1000000);
@@ -326,7 +326,7 @@ static void an_empty_block_changes_no_time_after_level_4(void **state)
 {
     struct temp_log *temp = *state;
     struct walrus_topic *topic = expire_after_a_refusal(temp, false);
-    walrus_replica_enable_level_5(temp->log);
+    walrus_replica_set_level(temp->log, 5);
     assert_in_range(append_at(topic, BEHIND_NS), AHEAD_NS, AHEAD_NS + 1000000);
     walrus_topic_close(topic);
     temp_log_close(temp);

@@ -93,7 +93,7 @@ struct service *queued_backend_open(const struct walrus_options *options)
     walrus_replica_label_dead_letters(log);
     walrus_replica_schedule_jobs(log);
     walrus_replica_steer_jobs(log);
-    walrus_replica_enable_level_5(log);
+    walrus_replica_set_level(log, LEVEL_NEWEST);
     require(service_create(&backend, queue, log, 2, &service, NULL) == WALRUS_OK);
     local_set_directory(service, options->data_dir);
     require(pthread_create(&queue->thread, NULL, apply_commands, service) == 0);

@@ -51,8 +51,7 @@ static void open_log(struct replica *replica)
     walrus_replica_label_dead_letters(log);
     walrus_replica_schedule_jobs(log);
     walrus_replica_steer_jobs(log);
-    if (replica->level >= LEVEL_5)
-        walrus_replica_enable_level_5(log);
+    walrus_replica_set_level(log, replica->level);
     OK(service_create(&backend, NULL, log, 0, &replica->service, NULL));
 }
 
@@ -69,7 +68,7 @@ void replica_start(struct replica *replica)
 void replica_raise_level(struct replica *replica)
 {
     replica->level = LEVEL_5;
-    walrus_replica_enable_level_5(replica->service->log);
+    walrus_replica_set_level(replica->service->log, 5);
 }
 
 static int remove_file(const char *path, const struct stat *attributes, int type, struct FTW *walk)

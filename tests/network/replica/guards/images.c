@@ -25,9 +25,13 @@ NOTE_FEATURE(walrus_replica_keep_dead_letters_private, PRIVATE)
 NOTE_FEATURE(walrus_replica_label_dead_letters, LABELS)
 NOTE_FEATURE(walrus_replica_schedule_jobs, SCHEDULES)
 NOTE_FEATURE(walrus_replica_steer_jobs, STEERS)
-NOTE_FEATURE(walrus_replica_enable_level_5, RULES_OF_5)
-NOTE_FEATURE(walrus_replica_enable_level_6, RULES_OF_6)
 NOTE_FEATURE(walrus_replica_forward_dead_letters, FORWARDS)
+
+REPLACE(void, walrus_replica_set_level, struct walrus_log *log, unsigned level)
+{
+    features |= (level >= LEVEL_5 ? RULES_OF_5 : 0) | (level >= LEVEL_6 ? RULES_OF_6 : 0);
+    REAL(walrus_replica_set_level)(log, level);
+}
 
 REPLACE(void, walrus_replica_set_time, struct walrus_log *log, uint64_t now_ns)
 {
