@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "tools/cmd/commands.h"
-#include "tools/cli/abbreviations.h"
 #include "tools/cli/output.h"
 #include "tools/cli/overview.h"
 #include "tools/cli/suggest.h"
@@ -186,7 +185,7 @@ int main(int argc, char **argv)
     sigaction(SIGPIPE, &ignore, &inherited); /* a log is closed before the process ends: see the end of main */
     signal(SIGCHLD, SIG_DFL);                /* where our caller ignores it, no command that we run has an exit code */
     argp_err_exit_status = CLI_USAGE;
-    if (abbreviations_parse("walrus", &argp, argc, argv, ARGP_IN_ORDER | ARGP_NO_HELP, &arguments) != 0)
+    if (argp_parse(&argp, argc, argv, ARGP_IN_ORDER | ARGP_NO_HELP, NULL, &arguments) != 0)
         return CLI_USAGE;
     if (arguments.count == 0) {
         overview_print(stderr, false);

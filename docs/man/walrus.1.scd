@@ -24,8 +24,8 @@ powers of 1024. In a pipe or a file they show the exact number of bytes.
 These options may come before or after the command.
 
 You can shorten any long option to a beginning that no other option of the command has, such as *--delim* for
-*--delimiter*. An abbreviation that worked in one version keeps its meaning in later ones. Command names cannot be
-shortened.
+*--delimiter*. A beginning that several options share is an error. A later version can add such an option, so write
+whole names in scripts. Command names cannot be shortened.
 
 *-D*, *--data-dir*=_DIR_
 	The data directory, or a mount point of the log. The default is *$WALRUS\_DATA\_DIR*, or else _wal\_files_. A TOPIC

@@ -12,9 +12,9 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/signals.h"
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
-#include "tools/cli/abbreviations.h"
 #include "tools/cli/advice.h"
 #include "tools/cli/location.h"
 #include "tools/cli/daily_commands.h"
@@ -206,7 +206,7 @@ void cli_parse(struct cli *cli, int argc, char **argv, void *args)
     argp_err_exit_status = CLI_USAGE;
     if (cli->command->ends_options_early)
         input.quoted = (unsigned)argc;
-    failed = abbreviations_parse(cli->command->name, &argp, argc, argv, cli->command->ends_options_early ? ARGP_IN_ORDER : 0, &input);
+    failed = argp_parse(&argp, argc, argv, cli->command->ends_options_early ? ARGP_IN_ORDER : 0, NULL, &input);
     if (failed != 0)
         exit(cli_error(cli, failed == ENOMEM ? CLI_UNAVAILABLE : CLI_USAGE, "%s", strerror(failed)));
     if (!cli->command->waits_for_mount && cli_resolve_paths(cli, &error) != WALRUS_OK)
@@ -496,9 +496,9 @@ void cli_catch_signals(void)
     struct sigaction action = {.sa_handler = on_signal}; /* no SA_RESTART: blocked reads and writes must wake */
 
     sigemptyset(&action.sa_mask);
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGTERM, &action, NULL);
-    sigaction(SIGHUP, &action, NULL);
+    signal_set_unless_ignored(SIGINT, &action);
+    signal_set_unless_ignored(SIGTERM, &action);
+    signal_set_unless_ignored(SIGHUP, &action);
     sigaction(SIGALRM, &action, NULL);
 }
 

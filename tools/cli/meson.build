@@ -1,5 +1,4 @@
-abbreviation_sources = files('abbreviations.c', 'option_history.c')
-tool_sources += abbreviation_sources + files(
+tool_sources += files(
   'advice.c',
   'child.c',
   'cli.c',

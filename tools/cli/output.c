@@ -195,7 +195,7 @@ bool out_idle(struct out *out, int milliseconds)
     struct pollfd reader = {.fd = out->fd};
 
     poll(&reader, 1, milliseconds);
-    if (reader.revents & POLLERR)
+    if ((reader.revents & (POLLERR | POLLHUP)) != 0) /* a pipe reports the first, and a socket the second */
         out->error = EPIPE;
     return out->error == 0 && cli_stop_signal() == 0;
 }

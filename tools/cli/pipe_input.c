@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/signals.h"
 #include "service/host/proc.h"
 
 #define KEPT_BYTES_MAX ((uint64_t)1 << 30)
@@ -59,8 +60,8 @@ static void end_now(int signal_number)
 static void end_soon(int signal_number)
 {
     told_by = signal_number;
-    for (size_t i = 0; i < ENDING_SIGNALS; i++)
-        signal(ending_signals[i], SIG_DFL); /* a second one means it */
+    for (size_t i = 0; i < ENDING_SIGNALS; i++) /* a second signal ends the program at once */
+        signal_set_unless_ignored(ending_signals[i], &(struct sigaction){.sa_handler = SIG_DFL});
     alarm(OUTLIVE_SECONDS);
 }
 
@@ -72,7 +73,7 @@ void pipe_input_outlive_writer(void)
     if (!is_pipe())
         return;
     for (size_t i = 0; i < ENDING_SIGNALS; i++)
-        sigaction(ending_signals[i], &soon, NULL);
+        signal_set_unless_ignored(ending_signals[i], &soon);
     sigaction(SIGALRM, &now, NULL);
 }
 
@@ -96,8 +97,10 @@ static void hold_signals(void)
         return;
     holds = true;
     sigfillset(&holding.sa_mask);
-    for (size_t i = 0; i < ENDING_SIGNALS; i++)
-        sigaction(ending_signals[i], &holding, &actions_before[i]);
+    for (size_t i = 0; i < ENDING_SIGNALS; i++) {
+        sigaction(ending_signals[i], NULL, &actions_before[i]);
+        signal_set_unless_ignored(ending_signals[i], &holding);
+    }
     if (told_by != 0) {
         alarm(0);
         hold(told_by);

@@ -18,6 +18,7 @@
 #include <editline/readline.h>
 #endif
 
+#include "service/base/signals.h"
 #include "service/parse/words.h"
 
 #define PROMPT "walrus> "
@@ -92,7 +93,7 @@ static void on_interrupt(int number)
 void prompt_begin(const char *address)
 {
     at_terminal = tcgetattr(STDIN_FILENO, &terminal_modes) == 0;
-    (void)sigaction(SIGINT, &(struct sigaction){.sa_handler = on_interrupt}, NULL);
+    signal_set_unless_ignored(SIGINT, &(struct sigaction){.sa_handler = on_interrupt});
     if (!at_terminal)
         return;
     (void)fprintf(stderr, "Server: %s. Type REGISTER, PUT, GET, STATE or METRICS requests, or exit.\n", address);

@@ -12,7 +12,6 @@
 #include "service/base/clock.h"
 #include "service/net/credential.h"
 #include "network/tcp/text_protocol.h"
-#include "tools/cli/abbreviations.h"
 #include "tools/client/prompt.h"
 
 #define CONNECT_TIMEOUT_MS 10000
@@ -251,7 +250,7 @@ int main(int argc, char **argv)
     struct client client = {.address = "127.0.0.1:9091", .subcommand = &subcommands[0], .link.fd = -1};
     struct walrus_error error;
     argp_err_exit_status = EXIT_FAILURE;
-    (void)abbreviations_parse("walrus-cli", &parser, argc, argv, 0, &client);
+    (void)argp_parse(&parser, argc, argv, 0, NULL, &client);
     (void)signal(SIGPIPE, SIG_IGN);
     if (client.credential_path != NULL
             ? credential_load(client.credential_path, NULL, &client.key, &error) != WALRUS_OK

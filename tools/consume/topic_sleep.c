@@ -1,6 +1,5 @@
 #include "tools/consume/topic_sleep.h"
 
-#include <errno.h>
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
@@ -86,7 +85,5 @@ bool topic_sleep_wait(struct topic_sleep *sleep, int ms)
 
     if (cli_stop_signal() == 0 && poll(fds, 2, ms) > 0 && fds[0].revents != 0)
         (void)eventfd_read(sleep->wake_fd, &(eventfd_t){0});
-    if ((fds[1].revents & POLLERR) != 0)
-        std_out.error = EPIPE;
-    return std_out.error == 0 && cli_stop_signal() == 0;
+    return out_idle(&std_out, 0);
 }

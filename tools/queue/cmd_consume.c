@@ -243,6 +243,7 @@ static int open_worker(struct consume *consume)
 {
     struct worker *worker = &consume->worker;
 
+    std_out.fd = -1; /* a worker prints nothing itself, so it goes on if its output is closed */
     worker->cli = consume->cli;
     consume->source.plan = (struct delivery_plan){
         .kill_after_ns = worker->limits.kill_after_ns, .retries = worker->retries, .backoff_ns = worker->backoff_ns};

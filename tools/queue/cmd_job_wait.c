@@ -316,7 +316,7 @@ static int await_jobs(struct job_wait *wait)
 {
     bool has_looked = true;
 
-    while (cli_stop_signal() == 0 && std_out.error == 0) {
+    while (cli_stop_signal() == 0) {
         struct walrus_error error = {0};
         bool is_late = monotonic_ns() >= wait->until_ns;
         const bool had_looked = has_looked;
@@ -367,7 +367,9 @@ static int wait_on_log(struct job_wait *wait)
         return status;
     cli_catch_signals();
     progress_begin(&wait->progress, "jobs finished", false, count_unfinished(wait));
+    std_out.fd = -1; /* the wait prints nothing, so it goes on if the output is closed */
     status = await_jobs(wait);
+    std_out.fd = STDOUT_FILENO;
     progress_end(&wait->progress);
     return (status == CLI_OK || status == CLI_TIMEOUT) && cli_stop_signal() == 0 ? report(wait, status) : status;
 }

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/signals.h"
 #include "tools/cli/output.h"
 
 #define NEVER UINT64_MAX
@@ -215,7 +216,7 @@ static void let_finish(const struct run *run, uint64_t timeout_at_ns)
     char time[NUMBER_TEXT_MAX];
 
     if (!atomic_flag_test_and_set(&has_told)) {
-        sigaction(SIGINT, &(struct sigaction){.sa_handler = on_second_interrupt}, NULL);
+        signal_set_unless_ignored(SIGINT, &(struct sigaction){.sa_handler = on_second_interrupt});
         cli_error(job->cli, 0, "stopping: waiting up to %s for the running job; press Ctrl-C to end it now",
                   duration_text(job->limits.stop_ns, time));
     }

@@ -181,12 +181,13 @@ static bool has_no_reader(int fd)
     return poll(&output, 1, 0) > 0 && (output.revents & (POLLERR | POLLHUP)) != 0;
 }
 
-bool job_blame_worker(const struct job_command *command, int wait_status, char why[JOB_WHY_MAX])
+bool job_blame_worker(const struct job_command *command, int wait_status, bool shares_output, char why[JOB_WHY_MAX])
 {
     int code = WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : EXIT_SIGNAL + WTERMSIG(wait_status);
     struct shell_call call;
 
-    if (has_no_reader(STDOUT_FILENO) || (code == EXIT_SIGNAL + SIGPIPE && has_no_reader(STDERR_FILENO))) {
+    if ((shares_output && has_no_reader(STDOUT_FILENO)) ||
+        (code == EXIT_SIGNAL + SIGPIPE && has_no_reader(STDERR_FILENO))) {
         (void)snprintf(why, JOB_WHY_MAX, "nobody reads the worker's output any more");
         return true;
     }

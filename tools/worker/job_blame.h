@@ -11,7 +11,10 @@
 
 #define JOB_WHY_MAX 512
 
-/* If the failure with `wait_status` is the worker's, fills `why` and returns true. It may run a shell to find out. */
-bool job_blame_worker(const struct job_command *command, int wait_status, char why[JOB_WHY_MAX]);
+/*
+ * If the failure with `wait_status` is the worker's, fills `why` and returns true. It may run a shell to find out.
+ * `shares_output`: the command has printed to the worker's standard output.
+ */
+bool job_blame_worker(const struct job_command *command, int wait_status, bool shares_output, char why[JOB_WHY_MAX]);
 
 #endif

@@ -244,7 +244,7 @@ static void judge_failure(const struct worker *worker, struct worker_slot *slot,
 
         finish(slot, was_stopped || slot->entries.count > 1 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK);
     } else if (!result->was_ended && !result->timed_out &&
-               job_blame_worker(&worker->command, result->wait_status, why)) {
+               job_blame_worker(&worker->command, result->wait_status, !worker->collects_output, why)) {
         explain(slot, why);
         finish_by_own_fault(slot);
     } else {

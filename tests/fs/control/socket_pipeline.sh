@@ -20,7 +20,7 @@ while kill -0 "$producer" 2>/dev/null; do
 done
 expect "lines that cat cut in two" "" "$(head -n 3 "$WORK/cut")"
 
-setsid bash -c "'$WALRUS' consume growing | '$WALRUS' produce taken" 2>/dev/null &
+env --default-signal=INT setsid bash -c "'$WALRUS' consume growing | '$WALRUS' produce taken" 2>/dev/null &
 pipeline=$!
 eventually has_begun
 kill -INT -- "-$pipeline" 2>/dev/null

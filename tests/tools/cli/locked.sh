@@ -86,7 +86,7 @@ err_has "held by process"
 # Ctrl-C ends both, and what one has passed on the other still appends
 expect 0 "$WALRUS" produce endless "$tmp/many"
 printf '"%s" consume --follow endless | "%s" produce caught\n' "$WALRUS" "$WALRUS" >"$tmp/both"
-TMPDIR=$tmp setsid bash "$tmp/both" 2>/dev/null &
+TMPDIR=$tmp env --default-signal=INT setsid bash "$tmp/both" 2>/dev/null &
 both=$!
 has_passed_some() { compgen -G "$tmp/walrus-input-*" || "$WALRUS" dump --topic caught | grep -q '^entry'; }
 until_true has_passed_some || fail "nothing passes the pipeline"

@@ -18,13 +18,13 @@ foreach self : [[], ['--self']]
 endforeach
 
 if with_network
-  test('tools abbreviations', python, args: [files('abbreviations.py', '../../../tools/cli/option_history.c'), walrus_cli],
-    env: tool_environment, depends: walrus_tool, suite: 'programs', timeout: 120)
   test('tools client replies', python, args: [files('client_replies.py'), walrus_cli], suite: 'programs', timeout: 120)
 endif
 
 if get_option('mount')
   test('tools first steps', bash, args: files('first_steps.sh'), depends: [walrus_tool, walrusfs],
+    env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)
+  test('tools manners', bash, args: files('manners.sh'), depends: [walrus_tool, walrusfs],
     env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)
   test('tools every command', bash, args: files('every_command.sh'), depends: [walrus_tool, walrusfs],
     env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 180)

@@ -27,7 +27,7 @@ expect 0 "$WALRUS" stat --watch=100ms -n 2
 [ "$(grep -c 'TOPIC$' "$tmp/out")" = 2 ] || fail "not two rounds: $(cat "$tmp/out")"
 expect 0 "$WALRUS" stat --watch=100ms -n 2 --json
 json 'len(o) == 6 and [x["in_per_second"] for x in o] == [None] * 3 + [0] * 3 and o[3]["syncs_per_second"] == 0'
-"$WALRUS" stat --watch=100ms --json >"$tmp/watched" 2>"$tmp/watch-err" &
+env --default-signal=INT "$WALRUS" stat --watch=100ms --json >"$tmp/watched" 2>"$tmp/watch-err" &
 watch=$!
 rates() { jq -es "any(.topic == \"busy\" and ($1))" "$tmp/watched"; }
 until_true test -s "$tmp/watched" || fail "nothing is shown"

@@ -118,9 +118,9 @@ static pid_t start(const struct all_run *run, const struct all_step *step, struc
     if (child == 0) {
         dup2(out_fd, STDOUT_FILENO);
         dup2(log_fd, STDERR_FILENO);
-        signal(SIGINT, SIG_DFL);
-        signal(SIGTERM, SIG_DFL);
-        signal(SIGHUP, SIG_DFL);
+        signal_set_unless_ignored(SIGINT, &(struct sigaction){.sa_handler = SIG_DFL});
+        signal_set_unless_ignored(SIGTERM, &(struct sigaction){.sa_handler = SIG_DFL});
+        signal_set_unless_ignored(SIGHUP, &(struct sigaction){.sa_handler = SIG_DFL});
         execv(words->argv[0], words->argv);
         _exit(127);
     }
