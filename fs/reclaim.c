@@ -77,15 +77,12 @@ static void *reclaim_main(void *argument)
         }
         atomic_store(&reclaim->listens, true);
         give_back(reclaim);
-        reclaim->after_round(reclaim->context);
     }
 }
 
-void reclaim_start(struct reclaim *reclaim, struct fs *fs, void (*after_round)(void *context), void *context)
+void reclaim_start(struct reclaim *reclaim, struct fs *fs)
 {
     reclaim->fs = fs;
-    reclaim->after_round = after_round;
-    reclaim->context = context;
     /* One round in any case, for what opening the log has used. */
     sem_init(&reclaim->wake, 0, 1);
     reclaim->has_thread = pthread_create(&reclaim->thread, NULL, reclaim_main, reclaim) == 0;

@@ -5,7 +5,7 @@
  * the log's staging areas, notes on processes and topics that are gone, free pages in the middle of the heap. Together
  * they are many times what a mount at rest needs, and they fill slowly for hours. So a thread lets go of all that is
  * unused, every two seconds while requests come and once after the last; then it sleeps. The rings see to their own
- * memory (uring_queue.c). After each round, the thread calls `after_round`.
+ * memory (uring_queue.c).
  */
 #ifndef WALRUSFS_RECLAIM_H
 #define WALRUSFS_RECLAIM_H
@@ -25,8 +25,6 @@ struct reclaim {
     atomic_bool stopping;
     sem_t wake;
     struct fs *fs;
-    void (*after_round)(void *context);
-    void *context;
     bool has_thread;
     pthread_t thread;
     struct stale_nodes stale_nodes;
@@ -39,7 +37,7 @@ void reclaim_tune_malloc(void);
 void reclaim_tune_malloc_for_cluster(void);
 
 /* When the workers run, before the first request. Without a thread the memory stays. */
-void reclaim_start(struct reclaim *reclaim, struct fs *fs, void (*after_round)(void *context), void *context);
+void reclaim_start(struct reclaim *reclaim, struct fs *fs);
 
 /* Before the workers stop. reclaim_note() may still be called. */
 void reclaim_stop(struct reclaim *reclaim);

@@ -117,11 +117,6 @@ static bool holds_log(const char *data_dir, const char *name)
     return access(path, F_OK) == 0;
 }
 
-bool data_dir_has_log(const struct walrus_options *options)
-{
-    return holds_log(options->data_dir, has_key(options) ? options->instance_key : ".");
-}
-
 bool data_dir_key_adds_log(const struct walrus_options *options)
 {
     if (!has_key(options) || holds_log(options->data_dir, options->instance_key)) {

@@ -27,7 +27,4 @@ bool data_dir_is_foreign(const struct walrus_options *options);
 /* True if the key names no log yet, and the data directory holds another log. */
 bool data_dir_key_adds_log(const struct walrus_options *options);
 
-/* True if the log exists already. */
-bool data_dir_has_log(const struct walrus_options *options);
-
 #endif

@@ -211,11 +211,6 @@ void mounted_replay(struct mounted *mounted, const struct handover *state)
     }
 }
 
-static void note_format(void *server)
-{
-    server_note_format(server);
-}
-
 bool mounted_run(struct mounted *mounted)
 {
     struct fs *fs = &mounted->fs;
@@ -223,7 +218,7 @@ bool mounted_run(struct mounted *mounted)
     if (!fs->options->no_colocation) {
         colocation_start(&fs->transport.colocation, mounter_restore_threads, &mounted->mounter);
     }
-    reclaim_start(&mounted->reclaim, fs, note_format, mounted->server);
+    reclaim_start(&mounted->reclaim, fs);
     int status = transport_run(&fs->transport);
     reclaim_stop(&mounted->reclaim);
     colocation_stop(&fs->transport.colocation);

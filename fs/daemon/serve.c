@@ -80,7 +80,6 @@ static void on_hangup(void *context)
     notify_reloading();
     log_file_reopen();
     reload_options(daemon->server.service, daemon->server.node_options, daemon->server.options, errors, sizeof errors);
-    server_note_format(&daemon->server);
     if (errors[0] != '\0') {
         note_error(daemon, EINVAL, errors);
     }
@@ -96,10 +95,6 @@ static void on_stop(void *context)
 static void on_tick(void *context)
 {
     struct daemon *daemon = context;
-    /* A mount looks at the format after its requests. It does not see those of the ports. */
-    if (options_extra(daemon->server.options, "serve") != NULL) {
-        server_note_format(&daemon->server);
-    }
     /* A replica looks by itself, and gets what it has lost from its peers. */
     if (daemon->is_local && server_find_lost_files(&daemon->server)) {
         note_error(daemon, EIO, daemon->server.loss);
@@ -339,17 +334,6 @@ static int open_log(struct daemon *daemon)
     return 0;
 }
 
-/* The user of a new log needs no warning that older versions refuse it. */
-static void start_compression(struct server *server, bool had_log)
-{
-    reload_start_compression(server->service, server->options);
-    if (had_log) {
-        server_note_format(server);
-    } else {
-        server->watched_features = 0;
-    }
-}
-
 static int serve_log(struct daemon *daemon)
 {
     struct server *server = &daemon->server;
@@ -357,18 +341,15 @@ static int serve_log(struct daemon *daemon)
     if (daemon->restoring != NULL) {
         restart_adopt(&daemon->restart, daemon->restoring);
     }
-    bool had_log = data_dir_has_log(&server->options->log);
     int code = open_log(daemon);
     restart_drop_locks(&daemon->restart);
     if (code != 0) {
         return code;
     }
-    server_watch_format(server);
     if (daemon->is_local) {
-        start_compression(server, had_log);
+        reload_start_compression(server->service, server->options);
     }
     code = serve_extensions(daemon, extension_next(server->options, NULL));
-    server_note_format(server);
     if (server->directory_fd >= 0) {
         close(server->directory_fd);
     }

@@ -6,7 +6,6 @@
 #include "fs/transport/transport.h"
 #include "service/base/say.h"
 #include "service/core/file_check.h"
-#include "service/host/log_features.h"
 
 void server_init(struct server *server, struct fs_options *options)
 {
@@ -67,26 +66,6 @@ void server_set_transport(struct server *server, struct transport *transport)
         transport_interrupt(transport);
     }
     pthread_mutex_unlock(&server->mutex);
-}
-
-void server_watch_format(struct server *server)
-{
-    uint32_t features = server->options->log.quiet ? 0 : log_features_read(server->directory_fd, "catalog");
-    server->watched_features = log_features_may_change(features) ? features : 0;
-}
-
-void server_note_format(struct server *server)
-{
-    uint32_t before = server->watched_features;
-    if (before == 0) {
-        return;
-    }
-    uint32_t after = log_features_read(server->directory_fd, "catalog");
-    const char *change = log_features_change(before, after);
-    uint32_t watched = log_features_may_change(after) ? after : 0;
-    if (change != NULL && atomic_compare_exchange_strong(&server->watched_features, &before, watched)) {
-        report_note("%s", change);
-    }
 }
 
 bool server_find_lost_files(struct server *server)

@@ -30,7 +30,6 @@ struct server {
     bool log_read_only;                /* it could not be opened for writing */
     int directory_fd; /* of the log: the data directory, or the key's directory in it; -1 if it is remote */
     uint64_t started_ns;
-    _Atomic uint32_t watched_features; /* of the log at its open or at the last note; 0: nothing is left to announce */
     struct control_server control;
     atomic_bool has_lost_files;
     char loss[ERROR_TEXT_BYTES]; /* says which; constant once that flag is set */
@@ -57,10 +56,6 @@ void server_set_transport(struct server *server, struct transport *transport);
 
 /* Ends transport_run() without a request to stop. Any thread. */
 void server_interrupt(struct server *server);
-
-/* Call it when the log is open. Then server_note_format(), on any thread, says once that older versions refuse it. */
-void server_watch_format(struct server *server);
-void server_note_format(struct server *server);
 
 /*
  * For a local log, on one thread. Returns true once: when it finds that the log's files are no longer in place, which

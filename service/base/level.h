@@ -15,6 +15,7 @@ enum cluster_level {
     LEVEL_5 = 5,
     LEVEL_6 = 6,
     LEVEL_7 = 7,
+    LEVEL_OLDEST = LEVEL_6, /* at which a cluster runs; lower levels are only rules for the replay of stored entries */
     LEVEL_NEWEST = LEVEL_7,
 };
 

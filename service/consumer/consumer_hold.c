@@ -107,8 +107,6 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
     enum walrus_code code = service_cursor_take_jobs(consumer->cursor, &limits, consumer->take_flags,
                                                      rules->follows_group ? NULL : settings, entries, &moved, error);
     tally->dead_letters += moved;
-    if (code == WALRUS_E_VERSION && settings->max_deliveries == 0) /* a daemon of 0.2.0 has only leases */
-        return service_cursor_take(consumer->cursor, &limits, 0, settings->job_timeout_ms, entries, error);
     if (settings->max_deliveries > 0 && error != NULL && may_concern_letters(code, error))
         return take_without_letters_locked(consumer, settings, entries, error);
     if (code == WALRUS_OK && entries->count > 0 && rules->forbidden_limit > 0)

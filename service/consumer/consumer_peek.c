@@ -8,17 +8,6 @@
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
 
-/* A daemon before 0.2.2 cannot list runs. It shows every entry from `fallback` on. */
-static enum walrus_code find_run(struct consumer *consumer, uint64_t from, uint64_t fallback, struct walrus_run *run,
-                                 struct walrus_error *error)
-{
-    enum walrus_code code = service_cursor_find_run(consumer->cursor, WALRUS_RUN_NEXT, from, run, error);
-    if (code != WALRUS_E_VERSION)
-        return code;
-    *run = (struct walrus_run){fallback, UINT64_MAX};
-    return WALRUS_OK;
-}
-
 enum walrus_code consumer_peek_begin(struct consumer *consumer, struct consumer_peek *peek, struct walrus_error *error)
 {
     uint64_t sequence = 0;
@@ -26,7 +15,7 @@ enum walrus_code consumer_peek_begin(struct consumer *consumer, struct consumer_
     enum walrus_code code = service_cursor_get(consumer->cursor, &sequence, error); /* waits for the other nodes */
     /* Jobs that wait for their key can lie before the cursor, so the search starts at 0. */
     if (code == WALRUS_OK)
-        code = find_run(consumer, 0, sequence, &run, error);
+        code = service_cursor_find_run(consumer->cursor, WALRUS_RUN_NEXT, 0, &run, error);
     *peek = (struct consumer_peek){.position = {.sequence = run.first}, .run = run};
     return code;
 }
@@ -48,7 +37,7 @@ struct due_jobs {
     uint64_t known_end;      /* the list is complete before this sequence */
     struct buffer sequences; /* of due jobs, ascending */
     size_t passed;           /* so many of them lie behind */
-    bool is_listed;          /* false: nothing was asked, or the daemon is older than 0.2.4 and reschedules nothing */
+    bool is_listed;          /* false: nothing was asked, or the listing has failed */
 };
 
 static void add_due_job(const struct service_job *job, void *context)
@@ -72,7 +61,7 @@ static enum walrus_code list_due_jobs(struct due_jobs *due, uint64_t from, size_
     if (due->sequences.failed)
         return service_fail_memory(error, "peek");
     /* The read itself reports damage, when it gets there. */
-    return code == WALRUS_E_VERSION || code == WALRUS_E_DAMAGED ? WALRUS_OK : code;
+    return code == WALRUS_E_DAMAGED ? WALRUS_OK : code;
 }
 
 /* The first sequence from `from` on that may be due. */
@@ -94,7 +83,7 @@ static enum walrus_code keep_next(struct consumer *consumer, struct due_jobs *du
     for (size_t i = 0; i < entries->count && code == WALRUS_OK; i++) {
         uint64_t sequence = entries->items[i].sequence;
         if (sequence >= run->end)
-            code = find_run(consumer, sequence, sequence, run, error);
+            code = service_cursor_find_run(consumer->cursor, WALRUS_RUN_NEXT, sequence, run, error);
         if (code != WALRUS_OK || sequence < run->first)
             continue;
         bool is_due = header_is_due(&entries->items[i]);
@@ -134,7 +123,8 @@ enum walrus_code consumer_peek(struct consumer *consumer, struct service_topic *
     for (;;) {
         enum walrus_code code = WALRUS_OK;
         if (peek->position.sequence >= peek->run.end)
-            code = find_run(consumer, peek->position.sequence, peek->position.sequence, &peek->run, error);
+            code =
+                service_cursor_find_run(consumer->cursor, WALRUS_RUN_NEXT, peek->position.sequence, &peek->run, error);
         if (code != WALRUS_OK)
             return code;
         if (peek->position.sequence < peek->run.first)

@@ -91,7 +91,6 @@ struct consumer {
     /* guessed_rules.c */
     struct walrus_queue_settings *last_queue; /* the group's settings at the last take; or NULL */
     unsigned take_flags;                      /* for walrus_cursor_take_jobs() */
-    uint64_t omits_flags_until_ms;            /* after an older server or level has refused them */
 
     const char *group; /* in `names`, after the topic */
     char names[];

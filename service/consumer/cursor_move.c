@@ -9,17 +9,6 @@
 #define UNDELAYED_COUNT_MAX 1000U
 #define TEXT_BYTES (200U + WALRUS_NAME_COMPONENT_MAX)
 
-/* A report does not say where the held and waiting jobs are, so each may be before the target. */
-static uint64_t most_dropped_by_set(const struct service_cursor_report *report, const struct cursor_move *move)
-{
-    if (move->to <= report->cursor.durable_sequence)
-        return 0;
-    uint64_t most = report->queue.in_flight + report->backlog.delayed_entries + report->schedule.waiting_for_key;
-    if (move->to > report->cursor.sequence)
-        most += move->to - report->cursor.sequence;
-    return most < report->cursor.lag_entries ? most : report->cursor.lag_entries;
-}
-
 static void note_delayed(const struct service_job *job, void *context)
 {
     struct cursor_move *move = context;
@@ -52,7 +41,7 @@ static void compare_lags(struct cursor_move *move, const struct service_cursor_r
     if (move->to < move->from)
         explained += move->from - move->to;
     uint64_t unfinished = after.cursor.lag_entries + move->dropped;
-    if (unfinished > explained && !move->is_estimate)
+    if (unfinished > explained)
         move->revived = unfinished - explained;
 }
 
@@ -71,11 +60,6 @@ enum walrus_code cursor_move_submit(struct service_cursor *cursor, struct cursor
     if (found == WALRUS_OK && before.backlog.delayed_entries > 0)
         count_delayed(move);
     enum walrus_code code = service_submit_held(cursor, &mutation, error);
-    if (code == WALRUS_E_VERSION) {
-        move->dropped = found == WALRUS_OK ? most_dropped_by_set(&before, move) : passed;
-        move->is_estimate = found != WALRUS_E_NOT_FOUND && move->dropped > 0;
-        code = service_cursor_set(cursor, move->to, error);
-    }
     if (code == WALRUS_OK && found == WALRUS_OK)
         compare_lags(move, &before);
     return code;
@@ -88,12 +72,10 @@ static const char *jobs_noun(uint64_t count)
 
 void cursor_move_warn(const struct cursor_move *move, void (*warn)(const char *text, void *context), void *context)
 {
-    const char *reason = "; jobs that are held or wait are kept only from version 0.2.4 and cluster level 4 on";
     char text[TEXT_BYTES];
     if (move->dropped > 0) {
-        (void)snprintf(text, sizeof text, "the move to %" PRIu64 " dropped %s%" PRIu64 " unfinished %s%s", move->to,
-                       move->is_estimate ? "up to " : "", move->dropped, jobs_noun(move->dropped),
-                       move->is_estimate && !move->is_to_end ? reason : "");
+        (void)snprintf(text, sizeof text, "the move to %" PRIu64 " dropped %" PRIu64 " unfinished %s", move->to,
+                       move->dropped, jobs_noun(move->dropped));
         warn(text, context);
     }
     if (move->revived > 0) {

@@ -13,7 +13,6 @@ struct cursor_move {
     bool is_to_end; /* the user has asked for `end`, which drops the held and waiting jobs too */
     /* results */
     uint64_t dropped;   /* unfinished jobs */
-    bool is_estimate;   /* an older daemon or cluster has dropped all jobs before `to`; `dropped` is an upper limit */
     uint64_t revived;   /* finished or cancelled jobs after both positions; other clients can only lower this count */
     uint64_t undelayed; /* jobs that have lost their delay, as far as they were counted */
     uint64_t first_undelayed; /* the sequence of the first */
@@ -21,7 +20,7 @@ struct cursor_move {
     struct topic_users users; /* only if the group is implied and had no cursor */
 };
 
-/* As walrus_cursor_move(). A daemon before 0.2.4, or a cluster before level 4, gets service_cursor_set() instead. */
+/* As walrus_cursor_move(). */
 enum walrus_code cursor_move_submit(struct service_cursor *cursor, struct cursor_move *move,
                                     struct walrus_error *error);
 

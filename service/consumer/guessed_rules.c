@@ -3,11 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/base/clock.h"
 #include "service/consumer/consumer_state.h"
 #include "service/core/backend.h"
-
-#define OMIT_FLAGS_MS 10000
 
 /* Remembers nothing where reading the rules is cheap. Without memory, the next take reads them first too. */
 static void remember_rules(struct consumer *consumer, const struct consumer_rules *rules)
@@ -42,10 +39,6 @@ static bool guess_rules(struct consumer *consumer, const struct rule_source *sou
     rules->follows_group = source->uid == 0;
     if (rules->follows_group || !source->is_far)
         return source->is_far;
-    if (monotonic_ms() < consumer->omits_flags_until_ms) {
-        rules->settings.max_deliveries = UINT32_MAX; /* any limit makes the delivery count durable */
-        return true;
-    }
     if (rules->settings.max_deliveries == 1) /* each delivery is the last */
         return false;
     consumer->take_flags = WALRUS_BEFORE_LAST;
@@ -62,21 +55,16 @@ static bool ask_after_take(struct consumer *consumer, enum query_kind kind, void
 
 /*
  * True if the limit would have changed the take. A take moves an entry that is past the limit. It gives the last
- * delivery no backoff, and a log that knows WALRUS_BEFORE_LAST moves the entry after its timeout.
+ * delivery no backoff, and the log moves the entry after its timeout.
  */
 static bool has_reached_limit(struct consumer *consumer, uint64_t sequence, const struct walrus_queue_settings *queue)
 {
     uint32_t deliveries = 0;
-    uint64_t backoff_ms = 0;
     if (queue->max_deliveries == 0 || strcmp(queue->dead_letter, consumer_topic_name(consumer)) == 0)
         return false;
     if (service_cursor_deliveries(consumer_cursor(consumer), sequence, &deliveries, NULL) != WALRUS_OK)
         return true;
-    if (deliveries != queue->max_deliveries)
-        return deliveries > queue->max_deliveries;
-    if (monotonic_ms() >= consumer->omits_flags_until_ms)
-        return true;
-    return !ask_after_take(consumer, QUERY_GROUP_BACKOFF, &backoff_ms) || backoff_ms != 0;
+    return deliveries >= queue->max_deliveries;
 }
 
 /* True if a take with the present rules would have had the same effect. `rules` gets the present settings. */
@@ -107,9 +95,7 @@ static enum walrus_code take_by_guess(struct consumer *consumer, struct consumer
     enum walrus_code code = consumer_take(consumer, rules, entries, tally, error);
     bool has_flags = consumer->take_flags != 0;
     consumer->take_flags = 0;
-    if (has_flags && code == WALRUS_E_INVALID)
-        consumer->omits_flags_until_ms = monotonic_ms() + OMIT_FLAGS_MS;
-    if (has_flags && (code == WALRUS_E_INVALID || code == WALRUS_E_BUSY))
+    if (has_flags && code == WALRUS_E_BUSY)
         return WALRUS_OK;
     *is_done = code != WALRUS_OK || was_guess_right(consumer, entries, rules);
     if (*is_done)

@@ -97,9 +97,9 @@ static void prune(struct terms_table *table, struct service_cursor *cursor)
         enum walrus_code code = WALRUS_OK;
         if (held.end <= row.first)
             code = service_cursor_find_run(cursor, WALRUS_RUN_HELD, row.first, &held, NULL);
-        /* If the log cannot ever say what is held, no restart uses the terms. After other failures, keep the rest. */
+        /* After a failure, keep the rest. */
         if (code != WALRUS_OK)
-            held = (struct walrus_run){code == WALRUS_E_VERSION ? UINT64_MAX : 0, UINT64_MAX};
+            held = (struct walrus_run){0, UINT64_MAX};
         if (held.first < held.end && held.first < row.end)
             table->rows[kept++] = row;
     }

@@ -130,7 +130,6 @@ struct service {
     /* Names the holders that are opened from now on. A back end may change it after its session was ended. */
     _Atomic uint64_t session;
     _Atomic uint64_t last_holder_number;
-    _Atomic uint64_t omits_worker_until_ms; /* after an older daemon or level has refused one */
     struct holder_table *holders;
     struct last_consumers *last_consumers;
     _Atomic uint64_t move_count;    /* of the changes after which a topic may have another name */

@@ -16,7 +16,6 @@
 #include "service/core/backend.h"
 #include "service/core/points.h"
 #include "service/core/rows.h"
-#include "service/host/log_features.h"
 
 #define RANGE_BYTES 24U /* the argument of those two: segment, offset and size */
 #define READ_BYTES_MAX ((uint64_t)1 << 20)
@@ -137,21 +136,6 @@ enum walrus_code service_offer_backup(struct service *service, struct walrus_err
         code = service_offer(service, &offer, error);
     }
     return code;
-}
-
-enum walrus_code backup_check_without_packs(const char *name, const struct walrus_slice *argument,
-                                            const struct service_reply *reply, struct walrus_error *error)
-{
-    struct wire_reader from = {.at = argument->data, .left = argument->length};
-    if (strcmp(name, BACKUP_SHARD_REQUEST) == 0) {
-        (void)wire_number(&from);
-        name = row_get_text(&from);
-    }
-    if (strcmp(name, BACKUP_BEGIN_REQUEST) != 0 || !log_features_point_has_packs(reply->data, reply->length))
-        return WALRUS_OK;
-    return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
-                        "the log is compressed, so this version could neither read nor update the backup; use walrus "
-                        "0.2.4 or later");
 }
 
 /* ---- the client -------------------------------------------------------------------------------------------------- */

@@ -39,13 +39,6 @@ enum walrus_code backup_answer_range(struct service *service, const struct held_
 #define BACKUP_CUT_REQUEST "backup.cut"
 #define BACKUP_SHARD_REQUEST "backup.shard"
 
-/*
- * For a client that cannot read packs, after any request has been answered. WALRUS_E_VERSION if the reply would begin
- * a backup that this client could neither read nor update.
- */
-enum walrus_code backup_check_without_packs(const char *name, const struct walrus_slice *argument,
-                                            const struct service_reply *reply, struct walrus_error *error);
-
 /* A file in a restored data directory, with a revoked name on each line. The node that founds the directory ends it. */
 #define BACKUP_REVOKED_FILE ".revoked"
 

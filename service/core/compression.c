@@ -75,7 +75,7 @@ enum walrus_code service_compression_apply(struct service *service, const struct
         return WALRUS_OK;
     bool is_wanted = options->setting != WALRUS_COMPRESSION_OFF;
     enum walrus_code code = service_space_info(service, &space, error);
-    /* Older versions and cluster levels know no setting, and are off without one. */
+    /* A log without a setting is off already. */
     if (code != WALRUS_OK || (!is_wanted && space.compression == WALRUS_COMPRESSION_UNSET))
         return code;
     /* A node's copy of the setting can be out of date, so the mutation is also sent if it seems to change nothing. */
@@ -89,11 +89,7 @@ enum walrus_code service_topic_space(struct service_topic *topic, struct walrus_
                                      struct walrus_error *error)
 {
     struct query query = {QUERY_TOPIC_SPACE, .topic = topic, .row = space};
-    enum walrus_code code = service_query(topic->service, &query, READ_FRESH, error);
-    if (code != WALRUS_E_VERSION)
-        return code;
-    *space = (struct walrus_space){0};
-    return WALRUS_OK;
+    return service_query(topic->service, &query, READ_FRESH, error);
 }
 
 /* ---- packing at once: the argument is the progress and the topic's name or "", and the reply is the progress ---- */

@@ -29,14 +29,12 @@ enum walrus_code compression_read_environment(struct compression_options *option
 /* Gives an open log the delay, if the options have one. */
 void compression_use_delay(struct walrus_log *log, const struct compression_options *options);
 
-/* WALRUS_E_VERSION before cluster level 4, or with a daemon before 0.2.4. */
 enum walrus_code service_compression_set(struct service *service, bool is_on, struct walrus_error *error);
 
 /* Puts the options into force. Without a setting in them, the log keeps its own. `changed` may be NULL. */
 enum walrus_code service_compression_apply(struct service *service, const struct compression_options *options,
                                            bool *changed, struct walrus_error *error);
 
-/* With a daemon before 0.2.4, all of `space` is zero. */
 enum walrus_code service_topic_space(struct service_topic *topic, struct walrus_space *space,
                                      struct walrus_error *error);
 
@@ -52,7 +50,7 @@ struct service_packing {
 
 /*
  * As walrus_compress_step(), on the copies that the process or node at the other end has. `topic` NULL: all topics.
- * WALRUS_E_NOT_FOUND if it has no copy of the topic, and WALRUS_E_VERSION with a daemon before 0.2.4.
+ * WALRUS_E_NOT_FOUND if it has no copy of the topic.
  */
 enum walrus_code service_compress_step(struct service *service, const char *topic, struct service_packing *packing,
                                        struct walrus_error *error);

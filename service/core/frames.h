@@ -16,8 +16,7 @@
 #define FRAMES_BYTES (FRAME_HEAD_BYTES + WALRUS_FRAME_BYTES_MAX) /* a list of this size has room for any frame */
 
 /*
- * Reads a list whose first frame has the stream offset. The list is empty where walrus_read_frame() fails. A daemon of
- * 0.2.5 or earlier gives WALRUS_E_VERSION.
+ * Reads a list whose first frame has the stream offset. The list is empty where walrus_read_frame() fails.
  */
 enum walrus_code service_read_frames(struct service_topic *topic, uint64_t offset, void *list, size_t size, size_t *got,
                                      struct walrus_error *error);

@@ -88,7 +88,7 @@ static inline bool mutation_renames(enum mutation_kind kind)
     return kind == MUTATION_TOPIC_RENAME || kind == MUTATION_TOPIC_REPLACE;
 }
 
-/* A flag of MUTATION_TOPIC_CREATE: MUTATION_TOPIC_SET_RULE will follow, so a level without it creates no topic. */
+/* A flag of MUTATION_TOPIC_CREATE that stored Raft entries and the last release have. It has no effect. */
 #define CREATE_FOR_TAGS (1U << 15)
 
 /* An entry of MUTATION_OFFSETS_COMMIT is the offset in so many bytes, little-endian, and then the text. */

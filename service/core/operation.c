@@ -297,35 +297,25 @@ const struct field_type field_types[FIELD_BITS] = {
                     .noun = "settings"},
     FIELD(UNDO) = {{{ROW(undo, row_undo)}}},
     FIELD(DELAY) = {{{NUMBER(delay_ms)}}},
-    FIELD(PARTITIONS) = {{{NUMBER(partitions)}}, PRESENT(IF_NONZERO, partitions), .need = {LEVEL_2, "make partitions"}},
+    FIELD(PARTITIONS) = {{{NUMBER(partitions)}}, PRESENT(IF_NONZERO, partitions)},
     FIELD(PRODUCER) = {{{NUMBER(producer.id)}, {NUMBER(producer.epoch)}, {NUMBER(producer.first_number)}},
-                       PRESENT(IF_FLAG, has_producer),
-                       .need = {LEVEL_2, "append as an idempotent producer"}},
-    /* An earlier level would store the header, and deliver the entry at once. */
-    FIELD(DUE_TIME) = {.presence = {PRESENT_IF_DUE_TIME}, .need = {LEVEL_3, "deliver an entry later"}},
-    FIELD(KEEPS_KEYS) = {PRESENT(IF_FLAG, keeps_keys), .need = {LEVEL_5, "keep the keys of lost jobs"}},
+                       PRESENT(IF_FLAG, has_producer)},
+    FIELD(DUE_TIME) = {.presence = {PRESENT_IF_DUE_TIME}},
+    FIELD(KEEPS_KEYS) = {PRESENT(IF_FLAG, keeps_keys)},
     FIELD(WORKER) = {{{NUMBER(worker_pid)}, {SHORT_TEXT(worker_machine, WALRUS_MACHINE_MAX)}},
-                     PRESENT(IF_NONZERO, worker_pid),
-                     .need = {LEVEL_4, "name the worker of a cursor"}},
-    FIELD(DETAIL) = {{{SHORT_TEXT(detail, WALRUS_DETAIL_MAX)}},
-                     PRESENT(IF_FLAG, has_detail),
-                     .need = {LEVEL_4, "record why a job failed"}},
-    FIELD(CHOICE) = {{{SHORT_TEXT(choice, CHOICE_LENGTH_MAX)}},
-                     PRESENT(IF_FLAG, has_choice),
-                     .need = {LEVEL_5, "redrive scattered dead letters in one step"}},
+                     PRESENT(IF_NONZERO, worker_pid)},
+    FIELD(DETAIL) = {{{SHORT_TEXT(detail, WALRUS_DETAIL_MAX)}}, PRESENT(IF_FLAG, has_detail)},
+    FIELD(CHOICE) = {{{SHORT_TEXT(choice, CHOICE_LENGTH_MAX)}}, PRESENT(IF_FLAG, has_choice)},
     FIELD(EXTRAS) = {{{NUMBER(retention_bytes)},
                       {NUMBER(extras_version)},
                       {SHORT_TEXT(annotation, WALRUS_ANNOTATION_MAX)}},
-                     PRESENT(IF_FLAG, has_extras),
-                     .need = {LEVEL_3, "store Kafka's topic configs, or both an age limit and a size limit,"}},
+                     PRESENT(IF_FLAG, has_extras)},
     FIELD(TICKET) = {{{NUMBER(ticket)}}, PRESENT(IF_NONZERO, ticket)},
-    FIELD(METADATA) = {{{PART_METADATA}}, PRESENT(IF_FLAG, has_metadata), .need = {LEVEL_2, "store keys and headers"}},
+    FIELD(METADATA) = {{{PART_METADATA}}, PRESENT(IF_FLAG, has_metadata)},
     FIELD(NAMES) = {{{PART_NAMES}}},
     FIELD(ENTRIES) = {{{PART_SLICES}}},
     FIELD(BATCH) = {{{PART_BATCH}}},
-    FIELD(NAMESPACE_TIME) = {{{NUMBER(namespace_ns)}},
-                             PRESENT(IF_NONZERO, namespace_ns),
-                             .need = {LEVEL_5, "record which partitions belong together"}},
+    FIELD(NAMESPACE_TIME) = {{{NUMBER(namespace_ns)}}, PRESENT(IF_NONZERO, namespace_ns)},
 };
 
 static inline bool has_field(const struct mutation *arguments, const struct field_type *field)
@@ -483,18 +473,12 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
 static struct level_need need_of_settings(const struct mutation *mutation)
 {
     struct level_need need = {0};
-    if (mutation->kind == MUTATION_TOPIC_CONFIGURE) {
-        need.level = topic_rules_level(mutation->flags, &need.action);
-    } else if (mutation->kind == MUTATION_GROUP_SET_RULE) {
+    if (mutation->kind == MUTATION_GROUP_SET_RULE) {
         const struct rule *rule = group_rule_of_tag(mutation->id);
         need = (struct level_need){rule->level, rule->action};
     } else if (mutation->kind == MUTATION_TOPIC_SET_RULE) {
         const struct rule *rule = topic_rule_of_tag(mutation->id);
         need = (struct level_need){rule->level, rule->action};
-    } else if (mutation->kind == MUTATION_TOPIC_CREATE && (mutation->flags & CREATE_FOR_TAGS) != 0) {
-        need = (struct level_need){LEVEL_5, "create a topic with these settings"};
-    } else if (mutation->kind == MUTATION_CLAIM && mutation->has_queue) {
-        need = (struct level_need){LEVEL_5, "claim jobs under a delivery limit"};
     }
     if (need.action == NULL)
         need.action = mutation_name(mutation->kind);
@@ -522,7 +506,7 @@ enum walrus_code mutation_check_level(const struct mutation *mutation, uint64_t 
     if (level >= LEVEL_NEWEST) /* the usual case */
         return WALRUS_OK;
     struct level_need need = need_of(mutation);
-    if (need.level == LEVEL_1 || need.level <= level)
+    if (need.level <= LEVEL_OLDEST || need.level <= level)
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
                         "cannot %s before cluster level %u; run 'walrus cluster upgrade'", need.action, need.level);

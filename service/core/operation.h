@@ -250,8 +250,8 @@ enum walrus_code mutation_check_choice(const struct mutation *mutation, struct w
 enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error);
 
 /*
- * WALRUS_E_VERSION if a replica of this cluster level could not decode the mutation, or would apply it differently. The
- * mutation must have passed mutation_check().
+ * WALRUS_E_VERSION if a replica of this cluster level could not decode the mutation, or would apply it differently.
+ * What LEVEL_OLDEST knows always passes. The mutation must have passed mutation_check().
  */
 enum walrus_code mutation_check_level(const struct mutation *mutation, uint64_t level, struct walrus_error *error);
 

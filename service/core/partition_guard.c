@@ -21,8 +21,7 @@ static enum walrus_code find_directory(struct service *service, const char *name
     enum walrus_code code = service_lookup(service, parent, &node, &own);
     if (code == WALRUS_OK && strtoull(slash + 1, NULL, 10) < node.partitions)
         *directory = node;
-    /* A daemon without lookups has no partitions. */
-    if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE || code == WALRUS_E_VERSION)
+    if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE)
         return WALRUS_OK;
     if (error != NULL)
         *error = own;

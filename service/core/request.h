@@ -14,7 +14,7 @@
 
 /*
  * A take of jobs that asks for more than WALRUS_BATCH_ENTRIES_MAX entries, but for no more than this, may also return
- * more bytes. A daemon before 0.2.6 or a cluster before level 6 applies the usual limits instead.
+ * more bytes.
  */
 #define REQUEST_TAKE_ENTRIES_MAX (1U << 17)
 #define REQUEST_TAKE_BYTES_MAX ((uint64_t)4 << 20)

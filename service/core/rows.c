@@ -125,13 +125,12 @@ static const struct row_field topic_info_fields[] = {
 TABLE(topic_info, 368);
 #undef STRUCT
 
-/* Version 0.2.4 expects the space after its own fields of the info, so the later ones follow the space. */
-#define INFO_FIELDS_AFTER_0_2_4 1
+/* In a report, the last fields of the info follow the space. */
+#define INFO_FIELDS_AFTER_SPACE 1
 static const struct row_type row_topic_info_of_report = {
-    topic_info_fields, sizeof topic_info_fields / sizeof topic_info_fields[0] - INFO_FIELDS_AFTER_0_2_4,
+    topic_info_fields, sizeof topic_info_fields / sizeof topic_info_fields[0] - INFO_FIELDS_AFTER_SPACE,
     sizeof(struct walrus_topic_info)};
 
-/* Versions before 0.2.4 send and read only the info. */
 #define STRUCT struct service_topic_report
 static const struct row_field topic_report_fields[] = {
     NUMBER(space.disk_bytes), NUMBER(space.packed_bytes), NUMBER(space.plain_bytes), NUMBER(space.waiting_bytes),
@@ -321,7 +320,6 @@ static const struct row_field deleted_fields[] = {
 TABLE(deleted, 80);
 #undef STRUCT
 
-/* Versions before 0.2.5 send and read only the topic. */
 #define STRUCT struct walrus_deleted_details
 static const struct row_field deleted_details_fields[] = {NUMBER(named_ns), NUMBER(namespace_ns), NUMBER(partitions)};
 TABLE(deleted_details, 104, .base = &row_deleted);

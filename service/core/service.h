@@ -178,7 +178,7 @@ enum walrus_code service_topic_unique_info(struct service_topic *topic, const st
 enum walrus_code service_topic_create(struct service *service, const char *name, unsigned flags,
                                       const struct topic_template *template, struct walrus_error *error);
 
-/* `extras` may be NULL. Any other gives WALRUS_E_VERSION before cluster level 3, or with a daemon before 0.2.3. */
+/* `extras` may be NULL. */
 enum walrus_code service_topic_open_with_extras(struct service *service, const char *name, unsigned flags,
                                                 const struct walrus_topic_settings *settings,
                                                 const struct walrus_topic_extras *extras, struct service_topic **topic,
@@ -188,7 +188,6 @@ enum walrus_code service_topic_configure_with_extras(struct service_topic *topic
                                                      const struct walrus_topic_extras *extras, unsigned which,
                                                      struct walrus_error *error);
 
-/* With a daemon before 0.2.3, the extras are all zero. */
 enum walrus_code service_topic_get_extras(struct service_topic *topic, struct walrus_topic_extras *extras,
                                           struct walrus_error *error);
 
@@ -244,7 +243,7 @@ bool service_topic_has_lost_name(struct service_topic *topic);
 
 typedef int service_deleted_visitor(const struct walrus_deleted_topic *topic, void *context);
 
-/* The rest of the row that such a visitor gets. A daemon before 0.2.5 leaves it 0. */
+/* The rest of the row that such a visitor gets. */
 static inline const struct walrus_deleted_details *service_deleted_details(const struct walrus_deleted_topic *topic)
 {
     return (const struct walrus_deleted_details *)topic;
@@ -267,7 +266,6 @@ struct service_space {
     uint64_t free_bytes; /* of the log's file system, for users other than root; both are 0 if unknown */
     uint64_t total_bytes;
     struct walrus_undo_info undo;
-    /* The rest is 0 from a daemon before 0.2.4. */
     enum walrus_compression compression;
     bool may_have_packs;
     struct walrus_space blocks;
@@ -397,8 +395,7 @@ enum walrus_code service_group_list(struct service *service, service_group_visit
 
 /*
  * Reads the settings in `which` (service/rules/group_rules.h) of a group, or of "default" for NULL. The others get
- * their defaults, and so does one that an older daemon does not know. A daemon of 0.2.0 has no work queues, and gives
- * WALRUS_E_VERSION for their three settings.
+ * their defaults, and so does one that an older daemon does not know.
  */
 enum walrus_code service_group_get_rules(struct service *service, const char *group, unsigned which,
                                          struct group_rules *rules, enum read_mode mode, struct walrus_error *error);
@@ -409,8 +406,7 @@ enum walrus_code service_group_get_queue(struct service *service, const char *gr
 
 /*
  * Changes the settings in `which`, which has all of GROUP_RULES_QUEUE or none. The change is not atomic. It starts with
- * the newest setting, so that an older daemon or cluster level refuses it before anything else has changed. Only a
- * daemon of 0.2.0 takes the consistency and then refuses the work queue.
+ * the newest setting, so that an older daemon or cluster level refuses it before anything else has changed.
  */
 enum walrus_code service_group_set_rules(struct service *service, const char *group, const struct group_rules *rules,
                                          unsigned which, struct walrus_error *error);
@@ -429,7 +425,7 @@ struct service_worker {
 /* A process of this machine. */
 struct service_worker service_worker_here(uint32_t pid);
 
-/* service_cursor_open() for a worker. An older daemon or cluster level opens the handle without it. */
+/* service_cursor_open() for a worker. */
 enum walrus_code service_cursor_open_for(struct service_topic *topic, const char *group,
                                          const struct walrus_consistency *consistency,
                                          const struct service_worker *worker, struct service_cursor **cursor,
@@ -527,16 +523,15 @@ struct service_cursor_report {
     const char *topic;
     uint64_t next_sequence; /* of the topic, a moment before `cursor` was read */
     struct walrus_cursor_info cursor;
-    struct walrus_queue_info queue; /* an older daemon reports only in_flight */
+    struct walrus_queue_info queue;
     struct service_last_consumer last_consumer;
-    struct walrus_backlog_info backlog;   /* all 0 from a daemon before 0.2.2 */
-    struct walrus_schedule_info schedule; /* all 0 from a daemon before 0.2.3 */
-    /* The rest is 0 from a daemon before 0.2.4. */
+    struct walrus_backlog_info backlog;
+    struct walrus_schedule_info schedule;
     uint64_t held_sequence;            /* of the earliest job that is held */
     struct service_worker held_worker; /* pid 0: no job is held, or its worker is unknown */
     bool is_paused;
-    struct walrus_activity_info activity; /* all 0 from a daemon before 0.2.5 */
-    uint64_t ready_ns;                /* as backlog.lag_ns, but without delayed jobs; 0 from a daemon before 0.2.6 */
+    struct walrus_activity_info activity;
+    uint64_t ready_ns;                /* as backlog.lag_ns, but without delayed jobs */
     struct walrus_limits_info limits; /* likewise */
 };
 
@@ -549,7 +544,7 @@ struct service_worker_report {
     uint64_t held_ns;
 };
 
-/* `visit` may not use the service. WALRUS_E_VERSION from a daemon before 0.2.5. */
+/* `visit` may not use the service. */
 enum walrus_code service_workers_list(struct service_topic *topic, const char *group,
                                       void (*visit)(const struct service_worker_report *worker, void *context),
                                       void *context, struct walrus_error *error);
@@ -596,7 +591,7 @@ enum walrus_code service_cursor_reschedule(struct service_cursor *cursor, const 
 enum walrus_code service_cursor_snooze(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                        uint32_t delay_ms, struct walrus_error *error);
 
-/* In these two calls, `detail` has at most WALRUS_DETAIL_MAX bytes. An older daemon or cluster level leaves it out. */
+/* In these two calls, `detail` has at most WALRUS_DETAIL_MAX bytes. */
 enum walrus_code service_cursor_fail(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,
                                      const char *detail, struct walrus_error *error);
 
@@ -615,7 +610,6 @@ enum walrus_code service_cursor_redrive(struct service_cursor *cursor, uint64_t 
 
 /*
  * The same for scattered letters. `choice` has a character for each entry from `sequence` on; see mutation.h.
- * WALRUS_E_VERSION from a daemon before 0.2.5, or a cluster before level 5.
  */
 enum walrus_code service_cursor_redrive_chosen(struct service_cursor *cursor, uint64_t sequence, const char *choice,
                                                const char *target, uint64_t *moved, struct walrus_error *error);
@@ -624,7 +618,7 @@ typedef int service_report_visitor(const struct service_cursor_report *report, v
 
 struct service_topic_report {
     struct walrus_topic_info info;
-    struct walrus_space space; /* all 0 from a daemon before 0.2.4 */
+    struct walrus_space space;
     struct walrus_unique_info unique;
     /* The rest is 0 from a daemon before 0.2.6, and through the files of a mount. */
     uint64_t waiting_letters;

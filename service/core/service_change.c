@@ -474,7 +474,7 @@ enum walrus_code service_append_batch(struct service_topic *topic, const struct 
     return service_append_with_metadata(topic, entries, NULL, entry_count, flags, receipt, error);
 }
 
-/* An append whose metadata is all empty stays one that older daemons and nodes understand. */
+/* Metadata that is all empty does not travel. */
 static void set_metadata(struct mutation *append, const struct walrus_slice *metadata)
 {
     for (size_t i = 0; metadata != NULL && !append->has_metadata && i < append->count; i++)
@@ -564,26 +564,13 @@ static const char *name_or_default(const char *group)
     return group != NULL ? group : "default";
 }
 
-/* A cluster may be upgraded at any time, so a refused worker is tried again after this time. */
-#define WORKER_RETRY_MS 10000U
-
 static enum walrus_code submit_open(struct service_cursor *cursor, struct mutation *open,
                                     const struct service_worker *worker, struct walrus_error *error)
 {
-    struct service *service = cursor->service;
-    if (worker != NULL && worker->pid != 0 && monotonic_ms() >= service->omits_worker_until_ms) {
-        struct mutation named = *open;
-        named.worker_pid = worker->pid;
-        named.worker_machine = worker->machine;
-        named.keeps_keys = worker->keeps_keys;
-        enum walrus_code code = service_submit_held(cursor, &named, error);
-        if (code == WALRUS_E_VERSION && named.keeps_keys) {
-            named.keeps_keys = false;
-            code = service_submit_held(cursor, &named, error);
-        }
-        if (code != WALRUS_E_VERSION)
-            return code;
-        service->omits_worker_until_ms = monotonic_ms() + WORKER_RETRY_MS;
+    if (worker != NULL && worker->pid != 0) {
+        open->worker_pid = worker->pid;
+        open->worker_machine = worker->machine;
+        open->keeps_keys = worker->keeps_keys;
     }
     return service_submit_held(cursor, open, error);
 }

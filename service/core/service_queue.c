@@ -21,17 +21,10 @@ enum walrus_code service_put_queue(struct mutation *mutation, const struct walru
     return WALRUS_OK;
 }
 
-/* A job must move even if the daemon or the cluster's level cannot record why. */
 static enum walrus_code submit_with_detail(struct service_cursor *cursor, struct mutation *mutation,
                                            struct walrus_error *error)
 {
-    if (mutation->detail != NULL && mutation->detail[0] != '\0') {
-        struct mutation detailed = *mutation;
-        detailed.has_detail = true;
-        enum walrus_code code = service_submit_held(cursor, &detailed, error);
-        if (code != WALRUS_E_VERSION)
-            return code;
-    }
+    mutation->has_detail = mutation->detail != NULL && mutation->detail[0] != '\0';
     return service_submit_held(cursor, mutation, error);
 }
 

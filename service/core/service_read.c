@@ -176,12 +176,8 @@ enum walrus_code service_topic_info(struct service_topic *topic, struct walrus_t
 enum walrus_code service_topic_get_extras_with(struct service_topic *topic, struct walrus_topic_extras *extras,
                                                enum read_mode mode, struct walrus_error *error)
 {
-    enum walrus_code code =
-        service_query(topic->service, &(struct query){QUERY_TOPIC_EXTRAS, .topic = topic, .row = extras}, mode, error);
-    if (code != WALRUS_E_VERSION)
-        return code;
-    *extras = (struct walrus_topic_extras){0};
-    return WALRUS_OK;
+    struct query query = {QUERY_TOPIC_EXTRAS, .topic = topic, .row = extras};
+    return service_query(topic->service, &query, mode, error);
 }
 
 enum walrus_code service_topic_get_extras(struct service_topic *topic, struct walrus_topic_extras *extras,

@@ -70,8 +70,7 @@ static enum walrus_code locate(struct search *search)
     enum walrus_code code = search->ask(search->context, &query, search->error);
     if (code == WALRUS_OK && search->name[0] != '\0')
         return WALRUS_OK;
-    bool cannot_tell = code == WALRUS_E_VERSION || code == WALRUS_E_PERMISSION;
-    return mutation_failed_locally(code) && !cannot_tell ? code : fail_gone(search);
+    return mutation_failed_locally(code) && code != WALRUS_E_PERMISSION ? code : fail_gone(search);
 }
 
 /* WALRUS_E_DELETED if the name stands neither for the wanted topic nor for the namespace that its split has left. */

@@ -1,7 +1,7 @@
 /*
  * service_rules.c - the calls of service.h that read and change the settings of a topic or a group.
  *
- * A released setting keeps the operation that it was released with, so that older daemons and nodes understand it.
+ * During a roll-out, a daemon or the level of a cluster may not know a new setting. It then reads as its default.
  */
 #include "service/core/backend.h"
 
@@ -72,41 +72,16 @@ enum walrus_code service_topic_set_rules(struct service_topic *topic, const stru
                                                change.flags, error);
 }
 
-static int ignore_row(const void *row, void *context)
-{
-    (void)row, (void)context;
-    return 0;
-}
-
-/*
- * Fails if the daemon is too old for the tagged settings. Their own query needs a topic, so this sends another query of
- * the same version, with an id that belongs to no shard.
- */
-static enum walrus_code check_knows_tags(struct service *service, struct walrus_error *error)
-{
-    struct query probe = {QUERY_TOPIC_LOCATE, .start = UINT64_MAX, .visit = ignore_row};
-    struct walrus_error own;
-    if (service_query(service, &probe, READ_STALE, &own) != WALRUS_E_VERSION)
-        return WALRUS_OK;
-    if (error != NULL)
-        *error = own;
-    return WALRUS_E_VERSION;
-}
-
 enum walrus_code service_topic_create(struct service *service, const char *name, unsigned flags,
                                       const struct topic_template *template, struct walrus_error *error)
 {
     struct service_topic *topic = NULL;
     struct topic_change change;
     const unsigned others = rules_not_default(&topic_rule_table, &template->rules) & ~TOPIC_RULES_AT_CREATION;
-    const bool has_tags = others >= RULE_BIT(TOPIC_RULE_FIRST_TAGGED);
-    enum walrus_code code = has_tags ? check_knows_tags(service, error) : WALRUS_OK;
-    if (code != WALRUS_OK)
-        return code;
     topic_template_to_change(template, TOPIC_RULES_AT_CREATION, &change);
-    flags |= WALRUS_CREATE | WALRUS_EXCLUSIVE | (has_tags ? CREATE_FOR_TAGS : 0);
-    code = service_topic_open_with_extras(service, name, flags, &change.settings,
-                                          change.has_extras ? &change.extras : NULL, &topic, error);
+    flags |= WALRUS_CREATE | WALRUS_EXCLUSIVE;
+    enum walrus_code code = service_topic_open_with_extras(service, name, flags, &change.settings,
+                                                           change.has_extras ? &change.extras : NULL, &topic, error);
     if (code == WALRUS_OK && others != 0 &&
         (code = service_topic_set_rules(topic, &template->rules, others, error)) != WALRUS_OK && error != NULL) {
         const size_t length = strlen(error->message);
@@ -182,13 +157,8 @@ static enum walrus_code set_number(struct service *service, struct mutation chan
         change.sequence = number;
     }
     enum walrus_code code = service_submit(service, &change, error);
-    /*
-     * Where a setting is unknown, every group has its default already. But `--backoff none` has always failed there,
-     * so it still does.
-     */
-    if (code == WALRUS_E_VERSION && number == 0 && row != GROUP_BACKOFF)
-        return WALRUS_OK;
-    return code;
+    /* Where a setting is unknown, every group has its default already. */
+    return code == WALRUS_E_VERSION && number == 0 ? WALRUS_OK : code;
 }
 
 static enum walrus_code set_consistency(struct service *service, struct mutation change,

@@ -81,7 +81,7 @@ bool topic_history_is_undecided(struct topic_history *history);
 /* After a loss, it is what the log lacks. */
 struct topic_mark topic_history_mark(struct topic_history *history);
 
-/* For a restart. A record without the fields, as from version 0.2.4, changes nothing. */
+/* For a restart. */
 void topic_history_save(struct topic_history *history, struct handover *state);
 void topic_history_restore(struct topic_history *history, const struct handover_record *record);
 

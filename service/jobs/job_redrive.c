@@ -40,7 +40,6 @@ struct window {
     size_t batch_count, batch_capacity;
     struct walrus_run refused; /* neighbors that stay for one reason, and are not reported yet */
     struct walrus_error why;
-    bool needs_neighbors; /* the daemon or the cluster is too old for a choice */
 };
 
 /* ---- letters that stay ------------------------------------------------------------------------------------------- */
@@ -117,24 +116,14 @@ static enum walrus_code send_run(struct job_redrive *redrive, const struct batch
 }
 
 /* Ends at the first letter that has to stay. */
-static enum walrus_code send_together(struct window *window, struct batch *batch, struct walrus_error *error)
+static enum walrus_code send_together(struct job_redrive *redrive, struct batch *batch, struct walrus_error *error)
 {
-    struct job_redrive *redrive = window->redrive;
-    enum walrus_code code = WALRUS_OK;
     uint64_t moved = 0;
-    if (batch->count < batch->choice.length && !window->needs_neighbors) {
-        code = service_cursor_redrive_chosen(redrive->cursor, batch->first, batch->choice.chars, batch->target, &moved,
-                                             error);
-        note_moved(redrive, batch, moved);
-        window->needs_neighbors = code == WALRUS_E_VERSION;
-        if (!window->needs_neighbors)
-            return code;
-    }
-    for (struct walrus_run run = {0}; next_run(batch, UINT64_MAX, &run);) {
-        code = send_run(redrive, batch, run, &moved, error);
-        if (code != WALRUS_OK || moved < run.end - run.first)
-            break;
-    }
+    if (batch->count == batch->choice.length)
+        return send_run(redrive, batch, (struct walrus_run){batch->first, batch->first + batch->count}, &moved, error);
+    enum walrus_code code =
+        service_cursor_redrive_chosen(redrive->cursor, batch->first, batch->choice.chars, batch->target, &moved, error);
+    note_moved(redrive, batch, moved);
     return code;
 }
 
@@ -153,7 +142,7 @@ static enum walrus_code send_letters(struct window *window, struct batch *batch,
     const uint64_t moved_before = window->redrive->moved;
     enum walrus_code code = check_no_kafka_members(window->redrive->log, batch->target, batch->group, error);
     if (code == WALRUS_OK) {
-        code = send_together(window, batch, error);
+        code = send_together(window->redrive, batch, error);
         /* One letter has ended the batch, or another redrive was faster. */
         if (window->redrive->moved - moved_before < batch->count && !mutation_failed_locally(code))
             return send_singly(window, batch, error);

@@ -30,7 +30,7 @@ enum walrus_code partitions_find(struct service *service, const char *name, stru
         return code;
     code = service_lookup(service, name, &node, &own);
     uint32_t count = node.partitions;
-    if (code == WALRUS_E_VERSION || (code == WALRUS_OK && count == 0))
+    if (code == WALRUS_OK && count == 0)
         return WALRUS_E_NOT_TOPIC;
     if (code != WALRUS_OK) {
         *error = own;
@@ -238,10 +238,7 @@ enum walrus_code partitions_create_directory(struct service *service, const char
                                   .namespace_ns = created_ns, .has_settings = true, .settings.attributes = attributes};
 
         create.settings.attributes.mode |= PARTITIONS_DATED;
-        code = service_submit(service, &create, error);
-        if (code != WALRUS_E_VERSION)
-            return code;
-        code = WALRUS_OK;
+        return service_submit(service, &create, error);
     }
     return code == WALRUS_OK ? service_partitions_create(service, name, &attributes, count, error) : code;
 }
@@ -286,7 +283,6 @@ static enum walrus_code impose(const struct partitions *partitions, uint32_t ind
     struct topic_change change;
     enum walrus_code code = partitions_open(partitions, index, 0, &topic, error);
 
-    /* An older daemon or cluster level would refuse the other settings, even with their defaults. */
     topic_template_to_change(model, TOPIC_RULES_AT_CREATION | rules_not_default(&topic_rule_table, &model->rules),
                              &change);
     if (code == WALRUS_OK)

@@ -3,7 +3,7 @@
  *
  * Undo keeps topics, but no directory. The record of each unlinked partition has the count, and the time at which the
  * directory was created. That time identifies the topic, so it comes from the directory's home and not from the copy on
- * the partition's shard. A daemon before 0.2.5 records neither, and a cluster below level 5 no time.
+ * the partition's shard. Records stored before 0.2.5 have neither, and those of a cluster below level 5 no time.
  *
  * For such records the count must follow from the kept partitions. They are unlinked from 0 upwards, and undo frees the
  * oldest first, so on one shard the highest index stays longest. A partition that undo cannot keep leaves a stand-in:
@@ -27,8 +27,6 @@ static enum walrus_code submit_unlink(struct service *service, const char *name,
         .kind = MUTATION_TOPIC_UNLINK, .name = name, .namespace_ns = directory_ns, .result.number = &number};
     enum walrus_code code = service_submit(service, &unlink, error);
 
-    if (code == WALRUS_E_VERSION && directory_ns != 0)
-        return submit_unlink(service, name, 0, kept, error);
     *kept = number != 0;
     return code;
 }

@@ -178,8 +178,6 @@ static uint32_t find_call(const struct operation_request *request, uint64_t call
         return 0;
     if (request->number == MUTATION_TOPIC_CREATE || request->number == READ(CURSOR_PEEK))
         return request->number == MUTATION_TOPIC_CREATE ? TOPIC_OPEN : CURSOR_READ;
-    if (request->number == MUTATION_TOPIC_CONFIGURE && topic_rules_level(request->arguments.flags, NULL) > LEVEL_1)
-        return 0;
     for (uint32_t call = CALL_END - 1; call > 0; call--) {
         unsigned left = request_fields(request);
         for (const enum operation_field *field = calls[call].fields; *field != 0; field++)

@@ -269,7 +269,7 @@ static void read_family(struct holds *holds, const struct family *family)
 
 /* ---- unused groups ---- */
 
-/* A daemon before 0.2.5 calls no group used. So the reports must also show that the group has no cursor. */
+/* After a gap in the reports, only the process that holds the log is sure that the group has no cursor. */
 static bool is_unused(const struct holds *holds, const struct walrus_group_info *group)
 {
     points_use_log(holds->service->points);

@@ -70,7 +70,6 @@ enum queue_condition queue_condition_of(const struct service_cursor_report *repo
 
     if (report->is_paused)
         return QUEUE_PAUSED;
-    /* A daemon before 0.2.5 counts only the handles. */
     if (has_work && report->cursor.handle_count == 0 && !activity->has_kafka_members)
         return QUEUE_NO_WORKERS;
     if (has_hung_job(report) || has_hung_workers(report))

@@ -57,7 +57,7 @@ static enum walrus_code add_partition(struct queue_workers *workers, struct serv
     if (code == WALRUS_OK)
         code = service_workers_list(handle, group, add_worker, &adding, error);
     service_topic_close(handle);
-    if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED || code == WALRUS_E_VERSION)
+    if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED)
         return WALRUS_OK;
     return adding.has_failed ? service_fail_memory(error, "list the workers") : code;
 }

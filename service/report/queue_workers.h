@@ -15,7 +15,7 @@ struct queue_workers {
     size_t capacity;
 };
 
-/* A process with a handle in each partition is one worker. A daemon before 0.2.5 lists none. */
+/* A process with a handle in each partition is one worker. */
 enum walrus_code queue_workers_read(struct queue_workers *workers, struct service *log, const char *topic,
                                     const char *group, struct walrus_error *error);
 

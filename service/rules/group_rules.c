@@ -95,7 +95,6 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             MEMBER(is_paused),
             .hides_default = true,
             .level = LEVEL_4,
-            .action = "pause a group",
             .help = "deliver nothing, as after `walrus group pause`",
             .opposite = "resumed",
             .opposite_help = "deliver again, as after `walrus group resume` (the default)",
@@ -110,7 +109,6 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             MEMBER(max_running),
             .hides_default = true,
             .level = LEVEL_6,
-            .action = "limit a group's running jobs",
             .help = "run at most N jobs or batches of each topic at a time, across all workers; none turns this off",
             .set_number = walrus_group_set_max_running,
             .get_number = get_max_running,
@@ -123,7 +121,6 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             MEMBER(rate),
             .hides_default = true,
             .level = LEVEL_6,
-            .action = "limit a group's rate",
             .help = "deliver N entries of each topic per TIME, as in 10/s or 500/15m, across all workers; up to N "
                     "can come at once; none turns this off",
         },

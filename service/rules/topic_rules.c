@@ -31,7 +31,7 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             .json_key = "retention",
             .type = RULE_RETENTION,
             MEMBER(retention),
-            .level = LEVEL_1, /* a second limit travels in the extras, which have their own level */
+            .level = LEVEL_1,
             .help = "which entries to keep: consumed (until every group has consumed them), all, bytes:SIZE (such as "
                     "10G) or age:TIME (such as 7d); age:TIME,bytes:SIZE sets both limits. 7d or 10G alone also works",
             .help_to_create = " (default: the log's setting)",
@@ -59,7 +59,6 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             .words = unfinished_words,
             .hides_default = true,
             .level = LEVEL_2,
-            .action = "set 'unfinished'",
             .engine_flags = WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP,
         },
     [TOPIC_RULE_UNIQUE] =
@@ -70,7 +69,6 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             MEMBER(unique_ms),
             .hides_default = true,
             .level = LEVEL_5,
-            .action = "set 'unique'",
             .help = "store no entry whose id was appended within TIME; the id is that of `produce --id`, or else the "
                     "key and payload",
             .help_to_change = "; none turns this off, and forgets the ids",
@@ -192,17 +190,4 @@ void topic_template_to_change(const struct topic_template *template, unsigned wh
     change->has_extras |= template->annotation[0] != '\0';
     if (change->has_extras)
         change->flags |= WALRUS_SET_ANNOTATION;
-}
-
-enum cluster_level topic_rules_level(unsigned engine_flags, const char **action)
-{
-    enum cluster_level level = LEVEL_1;
-    for (const struct rule *rule = rows; rule < rows + TOPIC_RULE_COUNT; rule++) {
-        if ((rule->engine_flags & engine_flags) == 0 || rule->level <= level)
-            continue;
-        level = rule->level;
-        if (action != NULL)
-            *action = rule->action;
-    }
-    return level;
 }

@@ -71,7 +71,7 @@ void topic_template_from_settings(struct topic_template *template, const struct 
 struct topic_change {
     struct walrus_topic_settings settings;
     struct walrus_topic_extras extras;
-    bool has_extras; /* false unless they are needed, because an older daemon or cluster level refuses any extras */
+    bool has_extras; /* false unless they are needed */
     unsigned flags;
 };
 
@@ -79,8 +79,5 @@ void topic_rules_to_change(const struct topic_rules *rules, unsigned which, stru
 
 /* The same, with the attributes and the annotation. */
 void topic_template_to_change(const struct topic_template *template, unsigned which, struct topic_change *change);
-
-/* The first level that knows all of these flags of the engine. Above level 1, `action` gets that of the newest row. */
-enum cluster_level topic_rules_level(unsigned engine_flags, const char **action);
 
 #endif

@@ -114,7 +114,6 @@ enum walrus_code cli_connect(const struct walrus_options *options, bool only_ser
         return service_open_mounted(cli_location()->root, log, error);
     if (client_is_url(options->data_dir))
         return remote_log_open(options, cli_stop_signal, log, error);
-    log_watch_format(options);
     return only_served ? service_open_served(options, log, error) : open_here_or_served(options, log, error);
 }
 

@@ -129,8 +129,6 @@ enum walrus_code location_choose_way(struct location *location, struct walrus_er
         return code;
     (void)snprintf(directory, sizeof(directory), "%s/%s", location->data_dir, location->key);
     pid_t sockets_daemon = socket_find_daemon(directory);
-    if (opened == WALRUS_E_VERSION && sockets_daemon != 0)
-        return WALRUS_OK; /* an older daemon has only the socket */
     location->through_mount = sockets_daemon != mounts_daemon;
     return opened;
 }

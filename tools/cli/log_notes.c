@@ -8,37 +8,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/host/log_features.h"
-
-static struct {
-    char catalog[PATH_MAX];
-    uint32_t features;
-    pid_t process; /* a child must not repeat the note */
-} watched;
-
-static void note_format(void)
-{
-    const char *change = log_features_change(watched.features, log_features_read(AT_FDCWD, watched.catalog));
-    if (change != NULL && watched.process == getpid())
-        (void)fprintf(stderr, "walrus: %s\n", change);
-}
-
-void log_watch_format(const struct walrus_options *options)
-{
-    if (watched.process != 0 || options->quiet || options->access == WALRUS_READ_ONLY)
-        return;
-    (void)snprintf(watched.catalog, sizeof watched.catalog, "%s/%s/catalog", options->data_dir,
-                   options->instance_key != NULL ? options->instance_key : "");
-    watched.features = log_features_read(AT_FDCWD, watched.catalog);
-    watched.process = getpid();
-    (void)atexit(note_format);
-}
-
-void log_unwatch_format(void)
-{
-    watched.features = 0;
-}
-
 bool log_wants_notes(void)
 {
     struct walrus_options options;

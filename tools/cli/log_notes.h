@@ -15,10 +15,4 @@ bool log_is_new_beside_another(const struct walrus_options *options);
 /* False with WALRUS_QUIET. */
 bool log_wants_notes(void);
 
-/* From the first call on: says at the exit if the log has changed so that older versions refuse it. */
-void log_watch_format(const struct walrus_options *options);
-
-/* For a command that has said so itself. */
-void log_unwatch_format(void);
-
 #endif

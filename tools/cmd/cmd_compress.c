@@ -3,7 +3,6 @@
 
 #include "service/partitions/partitions.h"
 #include "service/core/compression.h"
-#include "service/host/log_features.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
@@ -159,7 +158,7 @@ static void print_summary(const struct compress *compress, bool is_on, const str
 static int refuse_while_off(const struct cli *cli)
 {
     (void)cli_error(cli, 0, "compression is off for this log");
-    (void)fputs("  hint: `walrus compress --on` turns it on; versions before 0.2.4 then cannot open the log\n", stderr);
+    (void)fputs("  hint: `walrus compress --on` turns it on\n", stderr);
     return CLI_UNAVAILABLE;
 }
 
@@ -176,11 +175,6 @@ static int compress_log(struct service *log, void *args)
         service_compression_apply(log, &options, &changed, &error) != WALRUS_OK)
         return cli_fail(cli, &error, NULL);
     bool is_on = (before.compression == WALRUS_COMPRESSION_ON) != changed;
-    /* The note at the exit sees only a log in a local directory. */
-    if (changed && is_on && !before.may_have_packs && log_wants_notes()) {
-        cli_note(cli, "%s", LOG_FEATURES_COMPRESSED);
-        log_unwatch_format();
-    }
     if (!is_on && compress->setting == WALRUS_COMPRESSION_UNSET)
         return refuse_while_off(cli);
     if ((is_on && pack_all(compress, log, &error) != WALRUS_OK) ||

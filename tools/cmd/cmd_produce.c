@@ -516,15 +516,13 @@ static int wait_for_input(struct produce *produce)
     return status == CLI_OK && pipe_input_wait(&produce->standard_input) ? open_topic(produce) : status;
 }
 
-/* A node that lags must not answer. A daemon that is too old for this question also lacks the setting. */
+/* A node that lags must not answer. */
 static enum walrus_code read_current_info(struct produce *produce, struct walrus_topic_info *info,
                                           struct walrus_error *error)
 {
     enum walrus_code code = topic_set_write(&produce->set, 0, error);
 
-    if (code == WALRUS_OK)
-        code = service_topic_info_awaited(produce->set.topics[0], info, error);
-    return code == WALRUS_E_VERSION ? read_info(produce, info, error) : code;
+    return code == WALRUS_OK ? service_topic_info_awaited(produce->set.topics[0], info, error) : code;
 }
 
 static bool is_stream(int fd)

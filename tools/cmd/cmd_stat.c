@@ -331,7 +331,6 @@ static void print_all(const struct stat_command *stat)
         print_queues(&stat->now);
 }
 
-/* A daemon before 0.2.5 does not tell whether such a group has had a cursor before. */
 static void print_unused_group(const char *group, struct hold_lag lag, void *context)
 {
     (void)context;

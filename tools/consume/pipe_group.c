@@ -149,7 +149,7 @@ static enum walrus_code find_or_create_group(const struct consume *consume, bool
     return code;
 }
 
-/* Only then do several copies keep the order. An older daemon or cluster level lacks the setting. */
+/* Only then do several copies keep the order. */
 static enum walrus_code run_one_at_a_time(const struct consume *consume, struct walrus_error *error)
 {
     enum walrus_code code = service_group_set_rules(
@@ -160,7 +160,7 @@ static enum walrus_code run_one_at_a_time(const struct consume *consume, struct 
                  "several copies of this pipe keep the order only after the log's owner has run `walrus group config "
                  "%s --max-running 1`",
                  consume->group);
-    return code == WALRUS_E_VERSION || code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
+    return code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
 }
 
 /* Nothing would separate the entries of such a topic in a batch. */

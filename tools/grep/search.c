@@ -81,11 +81,8 @@ static bool add_frames(struct pass *pass, struct runs *runs)
     struct walrus_position end;
     uint64_t offset = runs->done.offset;
 
-    if (search->lacks_frames)
-        return false;
     enum walrus_code code =
         service_read_frames(pass->replay->topic, offset, search->frames, sizeof(search->frames), &list.left, NULL);
-    search->lacks_frames = code == WALRUS_E_VERSION;
     if (code != WALRUS_OK || !find_end_of_frames(runs, list, &end))
         return false;
     for (const uint8_t *stored;

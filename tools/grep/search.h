@@ -16,7 +16,6 @@ struct search {
     struct selection selection;
     struct results results;
     struct pool pool;
-    bool lacks_frames; /* the daemon is too old to send them */
     uint8_t frames[FRAMES_BYTES];
 };
 

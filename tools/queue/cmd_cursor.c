@@ -216,7 +216,7 @@ static void print_move(const struct arguments *arguments, const struct topic_par
     }
     json_t *object = json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(topic), "group", json_name(move->group),
                                "from", json_u64(move->from), "to", json_u64(move->to), "moved", (int)!arguments->dry_run);
-    if (!arguments->dry_run && !move->is_estimate)
+    if (!arguments->dry_run)
         (void)json_object_set_new(object, "dropped", json_u64(move->dropped));
     out_json(&std_out, topic_part_json(part, object));
 }

@@ -115,8 +115,8 @@ static enum walrus_code ls_group(const struct listing *listing, const struct wal
     enum walrus_code code =
         service_group_get_rules(listing->log, group->name, OTHER_THAN_CONSISTENCY, &rules, READ_FRESH, error);
 
-    /* An old daemon has no such settings, and the group may have been deleted meanwhile. */
-    if (code == WALRUS_E_VERSION || code == WALRUS_E_NOT_FOUND)
+    /* The group may have been deleted meanwhile. */
+    if (code == WALRUS_E_NOT_FOUND)
         rules = (struct group_rules){0};
     else if (code != WALRUS_OK)
         return code;

@@ -21,7 +21,6 @@ void job_source_begin(struct job_source *source, struct service *service)
 {
     source->service = service;
     source->rules_ns = 0;
-    source->old_daemon = false;
     source->is_repeat = false;
 }
 
@@ -48,17 +47,14 @@ static enum walrus_code read_rules(struct job_source *source, struct walrus_erro
     enum walrus_code code = service_group_get_rules(
         source->service, source->group, GROUP_RULES_QUEUE | RULE_BIT(GROUP_BACKOFF), &group, READ_FRESH, error);
 
-    source->old_daemon = code == WALRUS_E_VERSION;
     /* The take reports a group that was deleted. */
-    if (source->old_daemon || code == WALRUS_E_NOT_FOUND)
+    if (code == WALRUS_E_NOT_FOUND)
         group = (struct group_rules){0};
     else if (code != WALRUS_OK)
         return code;
     queue_options_apply(&source->options, &group);
     *rules = group.queue;
     source->group_backoff_ms = group.backoff_ms;
-    if (source->old_daemon && rules->max_deliveries > 0)
-        return code;
     if (rules->max_deliveries > 0 && rules->dead_letter[0] == '\0')
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "--max-deliveries needs --dead-letter, because group '%s' has no dead-letter topic",
@@ -90,9 +86,8 @@ enum walrus_code job_source_take(struct job_source *source, uint32_t most, struc
         code = read_rules(source, error);
     if (code != WALRUS_OK)
         return code;
-    struct consumer_rules rules = {.settings = source->rules,
-                                   .batch_entries = most,
-                                   .stores_deliveries = source->runs_jobs && !source->old_daemon};
+    struct consumer_rules rules = {
+        .settings = source->rules, .batch_entries = most, .stores_deliveries = source->runs_jobs};
     /* If the worker dies with a batch, each entry must get a delivery of its own. A failure still counts at once. */
     if (source->takes_batches && rules.settings.max_deliveries == 1)
         rules.settings.max_deliveries = 2;
@@ -117,8 +112,7 @@ uint32_t job_source_deliveries(const struct job_source *source, uint64_t sequenc
     struct walrus_error error;
     uint32_t deliveries;
 
-    if (source->old_daemon ||
-        service_cursor_deliveries(consumer_cursor(source->consumer), sequence, &deliveries, &error) != WALRUS_OK)
+    if (service_cursor_deliveries(consumer_cursor(source->consumer), sequence, &deliveries, &error) != WALRUS_OK)
         return 0;
     return deliveries;
 }
@@ -140,7 +134,7 @@ bool job_source_has_lost(const struct job_source *source, struct walrus_run run)
     struct walrus_topic_info topic;
     struct walrus_group_info group;
     struct walrus_error error;
-    enum walrus_code code = source->old_daemon ? WALRUS_OK : ask_for_hold(source, run);
+    enum walrus_code code = ask_for_hold(source, run);
 
     if (code != WALRUS_E_RANGE && code != WALRUS_E_DELETED)
         return false;
@@ -156,28 +150,6 @@ bool job_source_has_lost(const struct job_source *source, struct walrus_run run)
            service_group_find(source->service, source->group, &group, &error) == WALRUS_OK;
 }
 
-/* For a daemon of 0.2.0. A kill before the acknowledgement leaves the entry in both topics. */
-static enum walrus_code append_dead_letter(const struct job_source *source, const struct walrus_entry *entry,
-                                           struct walrus_error *error)
-{
-    struct walrus_topic_info info;
-    struct walrus_receipt receipt;
-    struct service_topic *dead;
-    enum walrus_code code = service_topic_info(source->topic, &info, error);
-
-    if (code != WALRUS_OK)
-        return code;
-    const struct walrus_topic_settings settings = {.attributes = info.settings.attributes,
-                                                   .framing = info.settings.framing};
-    code = service_topic_open(source->service, source->rules.dead_letter, WALRUS_CREATE | WALRUS_CREATE_PARENTS,
-                              &settings, &dead, error);
-    if (code != WALRUS_OK)
-        return code;
-    code = service_append(dead, entry->data, entry->length, WALRUS_DURABLE, &receipt, error);
-    service_topic_close(dead);
-    return code;
-}
-
 static enum walrus_code submit(const struct job_source *source, const struct walrus_entries *entries,
                                enum consumer_outcome outcome, struct consumer_tally *tally, struct walrus_error *error)
 {
@@ -187,16 +159,7 @@ static enum walrus_code submit(const struct job_source *source, const struct wal
                                          .delay_ms = source->delay_ms,
                                          .detail = may_move ? source->detail : NULL};
 
-    if (outcome == CONSUMER_DEAD_LETTER && source->old_daemon) {
-        enum walrus_code code = append_dead_letter(source, &entries->items[0], error);
-
-        if (code != WALRUS_OK)
-            return code;
-        tally->dead_letters++;
-        outcome = CONSUMER_ACKNOWLEDGE;
-    }
-    if ((outcome == CONSUMER_REJECT && rules.settings.max_deliveries == 0 && !rules.has_delay) ||
-        (outcome == CONSUMER_RELEASE && source->old_daemon))
+    if (outcome == CONSUMER_REJECT && rules.settings.max_deliveries == 0 && !rules.has_delay)
         outcome = CONSUMER_GIVE_BACK;
     return consumer_settle_run(source->consumer, job_run_of(entries), outcome, &rules, tally, error);
 }
@@ -230,8 +193,7 @@ bool job_source_postpone_letter(struct job_source *source, uint64_t sequence, co
     const struct consumer_rules rules = {.settings = source->rules, .has_delay = true, .delay_ms = LETTER_RETRY_MS};
     struct walrus_error error;
 
-    if (source->old_daemon ||
-        consumer_settle_run(source->consumer, (struct walrus_run){sequence, sequence + 1}, CONSUMER_SNOOZE, &rules,
+    if (consumer_settle_run(source->consumer, (struct walrus_run){sequence, sequence + 1}, CONSUMER_SNOOZE, &rules,
                             &(struct consumer_tally){0}, &error) != WALRUS_OK)
         return false;
     cli_note(source->cli, "entry %" PRIu64 " stays in its queue, and will come again: %s", sequence, refusal->message);
@@ -239,15 +201,14 @@ bool job_source_postpone_letter(struct job_source *source, uint64_t sequence, co
 }
 
 /* The source applies even the group's backoff itself, so that it knows how long to wait. */
-static bool choose_backoff(struct job_source *source, uint64_t sequence)
+static void choose_backoff(struct job_source *source, uint64_t sequence)
 {
     uint32_t backoff_ms = source->has_backoff ? source->backoff_ms : source->group_backoff_ms;
 
     if (source->has_delay || (backoff_ms == 0 && source->group_backoff_ms == 0))
-        return false;
+        return;
     source->has_delay = true;
     source->delay_ms = walrus_backoff_delay_ms(backoff_ms, job_source_deliveries(source, sequence), monotonic_ns());
-    return true;
 }
 
 /* Returns true if the job was lost, and says so. An attempt that has timed out may be why it is no longer held. */
@@ -290,24 +251,19 @@ enum walrus_code job_source_settle(struct job_source *source, const struct walru
 {
     const struct walrus_run run = job_run_of(entries);
     struct consumer_tally tally = {0};
-    bool is_backoff = outcome == CONSUMER_REJECT && choose_backoff(source, run.first);
+    if (outcome == CONSUMER_REJECT)
+        choose_backoff(source, run.first);
     enum walrus_code code = submit(source, entries, outcome, &tally, error);
     char delay[NUMBER_TEXT_MAX];
     char name[JOB_NAME_MAX];
 
-    /* Workers have had --backoff for longer than daemons and clusters have had delays. */
-    if (code == WALRUS_E_VERSION && is_backoff) {
-        cli_note(source->cli, "--backoff applies only to --retries: %s", error->message);
-        source->has_backoff = source->has_delay = false;
-        code = submit(source, entries, outcome, &tally, error);
-    }
     bool is_delayed =
         (outcome == CONSUMER_REJECT || outcome == CONSUMER_SNOOZE) && source->has_delay && source->delay_ms > 0;
     uint64_t due_ns = monotonic_ns() + ((uint64_t)source->delay_ms + DELAY_SLACK_MS) * 1000000U;
     bool was_repeat = note_attempt(source, code);
 
     /* The log keeps the key of a lost job for us until then. */
-    if (tally.lost > 0 && source->runs_jobs && outcome != CONSUMER_RELEASE && !source->old_daemon)
+    if (tally.lost > 0 && source->runs_jobs && outcome != CONSUMER_RELEASE)
         code = consumer_settle_run(source->consumer, run, CONSUMER_RELEASE, NULL, &(struct consumer_tally){0}, error);
     if (code != WALRUS_OK || note_loss(source, run, &tally, was_repeat))
         return code;

@@ -36,8 +36,7 @@ struct job_source {
     uint32_t delay_ms;
     char detail[WALRUS_DETAIL_MAX + 1]; /* for that entry, if it becomes a dead letter */
     uint64_t delayed_until_ns; /* by then, all entries that this source has delayed are due; on the monotonic clock */
-    bool old_daemon;
-    bool is_repeat; /* the last attempt to settle timed out, and may have been applied since */
+    bool is_repeat;            /* the last attempt to settle timed out, and may have been applied since */
 };
 
 /* Call it for each connection to the log. */

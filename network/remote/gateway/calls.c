@@ -400,8 +400,6 @@ static enum walrus_code answer_named(struct served_call *call, struct wire_reade
     code = service_answer(service, &client->caller, name, &argument, &reply, &call->error);
     if (keeps_state)
         pthread_mutex_unlock(&client->asking);
-    if (code == WALRUS_OK && client->lacks_packs)
-        code = backup_check_without_packs(name, &argument, &reply, &call->error);
     if (code == WALRUS_OK && reply.length > 0)
         buffer_append(&call->reply, reply.data, reply.length);
     free(reply.data);

@@ -107,7 +107,6 @@ struct remote_client {
     _Atomic unsigned heard_classes;
     bool checks_history;     /* see GATEWAY_NAMES_LOG */
     bool wants_cursor_state; /* see GATEWAY_ADDS_CURSOR */
-    bool lacks_packs;        /* it is older than version 0.2.4, which brought packs and GATEWAY_NAMES_GENERATIONS */
 
     atomic_bool is_heard;   /* since the last SESSION_TOUCH */
     atomic_bool has_left;   /* it has sent BYE */

@@ -151,7 +151,6 @@ enum walrus_code call_greet(struct served_call *call, struct wire_reader *body)
     client->session = attach.id;
     client->heard_classes = classes;
     client->checks_history = (wishes & GATEWAY_NAMES_LOG) != 0;
-    client->lacks_packs = (wishes & GATEWAY_NAMES_GENERATIONS) == 0;
     client->wants_cursor_state = (wishes & GATEWAY_ADDS_CURSOR) != 0;
     client->shard->hearing += classes != 0;
     put_greeting(call, wishes);

@@ -13,7 +13,6 @@ from support.programs import WALRUS
 os.environ["WALRUS_RETENTION"] = "all"
 
 LINES = "".join(f"10.0.0.{number % 50} GET /shop/item/{number} 200\n" for number in range(20000))
-LOCKED_OUT = "versions before 0.2.4 cannot open it"
 FEATURE_PACKS = 1 << 5
 
 
@@ -34,7 +33,7 @@ class Compress(MountTest):
     def report(self, *arguments):
         return json.loads(self.tool(*arguments, "--json").stdout.splitlines()[0])
 
-    def locks_out_older_versions(self):
+    def may_have_packs(self):
         return struct.unpack_from("<I", (self.log / "catalog").read_bytes(), 16)[0] & FEATURE_PACKS != 0
 
     def messages(self):
@@ -49,7 +48,7 @@ class Compress(MountTest):
 
     def test_a_new_log_of_the_command_is_compressed(self):
         self.pack_only_on_request()
-        self.assertNotIn(LOCKED_OUT, self.tool("produce", "t", given=LINES).stderr)
+        self.tool("produce", "t", given=LINES)
         self.tool("produce", "other", given=LINES)
         self.tool("topic", "create", "--partitions=2", "parts")
         self.tool("produce", "parts", given=LINES)
@@ -82,10 +81,10 @@ class Compress(MountTest):
         self.tool("cat", "t", WALRUS_COMPRESS="on")
         self.tool("compress", "--off")
         self.assertIn("compress --on", self.tool("compress", code=69).stderr)
-        self.assertFalse(self.locks_out_older_versions())
+        self.assertFalse(self.may_have_packs())
 
-        self.assertEqual(self.tool("compress", "--on").stderr.count(LOCKED_OUT), 1)
-        self.assertTrue(self.locks_out_older_versions())
+        self.tool("compress", "--on")
+        self.assertTrue(self.may_have_packs())
         self.assertGreater(self.report("stat")["packed_bytes"], 0)
         self.assertFalse(self.report("compress", "--off")["compress"])
         self.assertEqual(self.tool("produce", "t", given="last\n", WALRUS_COMPRESS="on").stderr, "")
@@ -145,7 +144,6 @@ class Compress(MountTest):
         with open(self.mnt / "t") as topic:
             wait_until(lambda: os.fstat(topic.fileno()).st_blocks * 512 < len(LINES) // 4, "du shows the packs")
             self.assertEqual(topic.read(), LINES)
-        self.assertNotIn(LOCKED_OUT, self.messages())
 
     def test_a_running_mount_is_turned_on_and_off(self):
         self.pack_only_on_request()
@@ -153,13 +151,12 @@ class Compress(MountTest):
         (self.mnt / "t").write_text(LINES)
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
         self.mount_logged()
-        self.assertFalse(self.locks_out_older_versions())
+        self.assertFalse(self.may_have_packs())
         self.assertEqual(self.figures("t")["pack_waiting_bytes"], 0)
 
         (self.work / "conf").write_text("compress = on\n")
         os.kill(self.daemon(), signal.SIGHUP)
-        wait_until(lambda: LOCKED_OUT in self.messages(), "the daemon announces it")
-        self.assertIn("changed now: compress", self.messages())
+        wait_until(lambda: "changed now: compress" in self.messages(), "the daemon reloads")
         waiting = self.figures("t")["pack_waiting_bytes"]
         self.assertGreater(waiting, len(LINES))
         self.assertIn(f'walrus_topic_pack_waiting_bytes{{topic="t"}} {waiting}\n', self.tool("metrics").stdout)
@@ -172,7 +169,6 @@ class Compress(MountTest):
         self.tool("compress", "--off")
         self.assertIn("compress=off\n", (self.mnt / ".walrus/options").read_text())
         self.assertEqual((self.mnt / "t").read_text(), LINES)
-        self.assertEqual(self.messages().count(LOCKED_OUT), 1)
 
     def test_a_reload_without_the_option_leaves_a_new_log_plain(self):
         (self.work / "conf").write_text("compress = off\n")
@@ -180,18 +176,17 @@ class Compress(MountTest):
         (self.work / "conf").write_text("")
         os.kill(self.daemon(), signal.SIGHUP)
         wait_until(lambda: "was reloaded" in self.messages(), "the daemon reloads")
-        self.assertFalse(self.locks_out_older_versions())
+        self.assertFalse(self.may_have_packs())
 
     def test_a_read_only_mount_neither_stores_the_option_nor_packs(self):
         self.pack_only_on_request()
         self.tool("produce", "t", given=LINES, WALRUS_COMPRESS="off")
         self.mount("-o", "ro,compress=on")
         self.tool("compress", "--on", code=77)
-        self.assertFalse(self.locks_out_older_versions())
+        self.assertFalse(self.may_have_packs())
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
-        started = subprocess.run(self.mount_command("-o", "compress"), cwd=self.work, capture_output=True, text=True,
-                                 check=True)
-        self.assertEqual(started.stderr.count(LOCKED_OUT), 1)
+        self.mount("-o", "compress")
+        self.assertTrue(self.may_have_packs())
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
         self.mount("-o", "ro")
         self.tool("compress", code=77)

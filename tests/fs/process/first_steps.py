@@ -31,10 +31,6 @@ class Tool(MountTest):
         self.assertEqual(done.returncode, code, (arguments, done.stderr))
         return done
 
-    def use_the_oldest_format(self):
-        """In a compressed log, keys and partitions lock out no further version, so there is nothing to announce."""
-        self.set_environment(WALRUS_COMPRESS="off")
-
     def credential(self):
         self.tool("cluster", "key", "key")
         text = self.tool("credential", "create", "app", "--cluster-key=key", "--rights=read, write").stdout.decode()
@@ -73,24 +69,11 @@ class Server(Tool):
         self.assertNotIn(f"{'0' * 24}01000000:{port_of(done):04X} {'0' * 32}:0000 0A",
                          "".join(table.read_text() for table in pathlib.Path("/proc/net").glob("tcp6")))
 
-    def test_a_quiet_one_does_not_announce_a_new_format(self):
-        self.use_the_oldest_format()
-        pid = int(self.tool(*SERVE, "--log-file=messages", WALRUS_QUIET="1").stdout)
-        self.tool("topic", "create", "--partitions=2", "t")
-        os.kill(pid, signal.SIGTERM)
-        wait_until(lambda: not is_running(pid), "the server exits")
-        self.assertEqual((self.work / "messages").read_text(), "")
-
-    def test_its_log_has_one_format_and_announces_a_new_format_while_it_runs(self):
-        self.use_the_oldest_format()
+    def test_its_log_has_one_format(self):
         log = self.work / "messages"
-        self.tool("topic", "create", "old")
         done = self.tool(*SERVE, "--log-file=messages")
-        self.assertIn(b"before 0.2.2", self.tool("topic", "create", "--partitions=2", "t").stderr)
-        wait_until(lambda: "partitioned topic" in log.read_text(), "the server announces it")
         os.kill(int(done.stdout), signal.SIGTERM)
         wait_until(lambda: not is_running(int(done.stdout)), "the server exits")
-        self.assertEqual(log.read_text().count("before 0.2.2"), 1)
         for line in (done.stderr.decode() + log.read_text()).splitlines():
             self.assertRegex(line, "^" + EVENT)
 
@@ -258,29 +241,6 @@ class Files(Tool):
         done = self.tool("batch", given=saved * 2 + BOM + b"t\t2\n  @key\tcy\nt\t3\n@key =2\nb\r\nt\t4\nCOMMIT\r\n")
         self.assertNotIn(b"key", done.stderr)
         self.assertEqual(self.keys(), b"ann=1\r;ann=1\r;=2;cy=3;b\r=4;")
-
-    def test_a_new_format_is_announced_once(self):
-        self.use_the_oldest_format()
-        for log in "data", "quiet":
-            self.tool("-D", log, "produce", "t", given=b"a\n")
-        keyed = ("produce", "--entry-key=a", "t")
-        self.assertIn(b"before 0.2.2", self.tool(*keyed, given=b"a\n").stderr)
-        self.assertEqual(self.tool(*keyed, given=b"a\n").stderr, b"")
-        self.assertEqual(self.tool("-D", "quiet", *keyed, given=b"a\n", WALRUS_QUIET="1").stderr, b"")
-
-    def test_a_mount_that_created_the_log_does_not_announce_it(self):
-        self.use_the_oldest_format()
-        self.mount("-o", f"log_file={self.work}/messages")
-        (self.mnt / ".batch").write_text("@key\ta\nt\t1\nCOMMIT\n")
-        self.tool("umount", "mnt")
-        self.assertNotIn("before 0.2.2", (self.work / "messages").read_text())
-
-    def test_a_mount_announces_it_while_it_runs(self):
-        self.use_the_oldest_format()
-        self.tool("topic", "create", "old")
-        self.mount("-o", f"log_file={self.work}/messages")
-        (self.mnt / ".batch").write_text("@key\ta\nt\t1\nCOMMIT\n")
-        wait_until(lambda: "before 0.2.2" in (self.work / "messages").read_text(), "the server announces it")
 
     def test_a_cluster_key_keeps_its_comment_and_says_so(self):
         plain = self.credential()

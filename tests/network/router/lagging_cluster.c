@@ -24,7 +24,6 @@ struct lagging_node *far;
 uint64_t lagging_age_ns;
 uint64_t lagging_slow_ns[LAGGING_SHARDS + 1];
 uint8_t lagging_level;
-bool lagging_checks_level;
 unsigned lagging_old_shard_count;
 struct neighbors lagging_neighbors;
 
@@ -176,10 +175,6 @@ static enum submit_outcome submit(struct service *own, struct mutation *mutation
     if (mutation_must_not_wait(mutation))
         return SUBMIT_WOULD_WAIT;
 
-    mutation->result.code = mutation_check_level(mutation, lagging_level, mutation->result.error);
-    if (lagging_checks_level && mutation->result.code != WALRUS_OK)
-        return SUBMIT_DONE;
-
     (void)strikes(MISHAP_PAUSE | MISHAP_DEATH);
     if (strikes(MISHAP_TIMEOUT) || copy->is_cut_off || (copy->loses_trims && mutation->kind == MUTATION_TOPIC_TRIM)) {
         mutation->result.code = time_out(mutation->result.error);
@@ -330,7 +325,6 @@ int lagging_open(void **state)
     lagging_age_ns = 0;
     memset(lagging_slow_ns, 0, sizeof lagging_slow_ns);
     lagging_level = LEVEL_NEWEST;
-    lagging_checks_level = false;
     lagging_old_shard_count = 0;
     lagging_neighbors.roster.count = 0;
     near = open_node(1);

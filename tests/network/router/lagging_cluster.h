@@ -38,7 +38,6 @@ extern uint64_t lagging_slow_ns[LAGGING_SHARDS + 1];
 
 /* Copies apply their changes at this level. Let them catch up before it changes. */
 extern uint8_t lagging_level;
-extern bool lagging_checks_level; /* a change that needs a higher level is refused before it is committed */
 
 /* Unless it is 0, a read of the layout without a barrier finds only so many shards. */
 extern unsigned lagging_old_shard_count;

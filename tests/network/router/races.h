@@ -98,7 +98,6 @@ void test_letters_follow_a_split_and_no_other_partitions(void **state);
 void test_a_redriven_job_creates_no_topic(void **state);
 void test_the_courier_knows_every_kind_of_setback(void **state);
 void test_a_unique_target_leaves_no_letter_out(void **state);
-void test_level_4_refuses_the_flags_of_unique_topics(void **state);
 void test_letters_arrive_after_their_transit_topic_was_deleted(void **state);
 
 /* races_results.c */
@@ -130,7 +129,6 @@ void test_a_restore_reports_a_taken_place_on_a_slow_shard(void **state);
 void test_no_partition_is_unlinked_without_its_home(void **state);
 void test_the_repeat_of_a_restore_finishes_its_topic(void **state);
 void test_a_topic_that_is_unlinked_in_two_attempts_comes_back_whole(void **state);
-void test_partitions_that_level_4_has_unlinked_come_back(void **state);
 
 /* races_backups.c */
 void test_a_backup_has_one_moment_of_all_shards(void **state);

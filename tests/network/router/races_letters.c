@@ -179,24 +179,6 @@ void test_a_unique_target_leaves_no_letter_out(void **state)
                            make_target_unique, judge_later_letter});
 }
 
-/* A node of 0.2.4 passes unknown flags on to all replicas, and its own replica refuses them. */
-void test_level_4_refuses_the_flags_of_unique_topics(void **state)
-{
-    struct service_batch batch = {
-        .entries = &(struct walrus_slice){"a", 1}, .count = 1, .flags = WALRUS_KEEP_REPEATS, .has_producer = true};
-    (void)lagging_open(state);
-    set_up_equal_letters_at_level_4();
-    const struct topic_template unique = {.attributes.mode = 0644, .rules.unique_ms = HOUR_MS};
-    assert_int_equal(service_topic_create(near->router, "unique", 0, &unique, &error), WALRUS_E_INVALID);
-    OK(service_topic_open(near->router, "dead", 0, NULL, &batch.topic, &error));
-    enum walrus_code code = service_batch_start(&batch, &error);
-    assert_int_equal(code == WALRUS_OK ? service_batch_complete(&batch, &error) : code, WALRUS_E_INVALID);
-    service_topic_close(batch.topic);
-    forward_all(near);
-    assert_string_equal(read_letters(near->router, "dead"), "aaa");
-    assert_int_equal(lagging_close(state), 0);
-}
-
 /* ---- the target has forgotten the producer ---- */
 
 static void set_up_old_letters(void)

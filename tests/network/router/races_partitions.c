@@ -263,28 +263,3 @@ void test_a_topic_that_is_unlinked_in_two_attempts_comes_back_whole(void **state
     (void)state;
     race_run((struct race){MISHAP_DEATH, set_up_a_live_topic, unlink_and_restore, do_nothing, judge_second_unlink});
 }
-
-/* ---- level 4 ---- */
-
-static void set_level(uint8_t level)
-{
-    lagging_catch_up(near);
-    lagging_level = level;
-    lagging_checks_level = true;
-}
-
-void test_partitions_that_level_4_has_unlinked_come_back(void **state)
-{
-    (void)state;
-    set_up(0);
-    create_and_unlink("123", 1);
-    set_level(LEVEL_4);
-    create_and_unlink("AB", 1);
-    expect_restore("o", "AB");
-    OK(service_submit(far->router, &(struct mutation){MUTATION_TOPIC_UNLINK, .name = "o/0"}, &error));
-    set_level(LEVEL_5);
-    OK(partitions_unlink(far->router, "o", NULL, &error));
-    expect_restore("new", "AB");
-    set_level(LEVEL_4);
-    expect_restore("o", "123");
-}

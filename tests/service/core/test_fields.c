@@ -86,76 +86,36 @@ static void a_value_must_fit_its_member(void **state)
     assert_int_equal(decode_creation(0, WALRUS_ANNOTATION_MAX + 1), WALRUS_E_INVALID);
 }
 
+/* A node that still replays the entries of an old level must accept all that LEVEL_OLDEST has. */
 static void expect_need(struct mutation mutation, unsigned needed, const char *action)
 {
     struct walrus_error error;
     char message[sizeof error.message];
-    (void)snprintf(message, sizeof message, "cannot %s before cluster level %u; run 'walrus cluster upgrade'", action,
-                   needed);
-    for (unsigned level = LEVEL_1; level < needed; level++) {
-        assert_int_equal(mutation_check_level(&mutation, level, &error), WALRUS_E_VERSION);
-        assert_string_equal(error.message, message);
+    (void)snprintf(message, sizeof message, "cannot %s before cluster level %u; run 'walrus cluster upgrade'",
+                   action != NULL ? action : mutation_name(mutation.kind), needed);
+    for (unsigned level = LEVEL_1; level <= LEVEL_NEWEST; level++) {
+        const bool is_refused = needed > LEVEL_OLDEST && level < needed;
+        assert_int_equal(mutation_check_level(&mutation, level, &error), is_refused ? WALRUS_E_VERSION : WALRUS_OK);
+        if (is_refused)
+            assert_string_equal(error.message, message);
     }
-    for (unsigned level = needed; level <= LEVEL_NEWEST; level++)
-        assert_int_equal(mutation_check_level(&mutation, level, &error), WALRUS_OK);
 }
 
-static void an_append_needs_the_level_of_its_newest_field(void **state)
-{
-    const struct walrus_field due = {
-        .kind = WALRUS_FIELD_HEADER, .name = {WALRUS_NOT_BEFORE, sizeof WALRUS_NOT_BEFORE - 1}, .value = {"@1000", 5}};
-    uint8_t bytes[64];
-    struct walrus_slice metadata = {bytes, 0};
-    struct mutation append = {.kind = MUTATION_APPEND, .count = 1, .metadata = &metadata};
-    (void)state;
-    expect_need(append, LEVEL_1, "append");
-    append.has_producer = true;
-    expect_need(append, LEVEL_2, "append as an idempotent producer");
-    append.has_metadata = true;
-    expect_need(append, LEVEL_2, "store keys and headers");
-    assert_int_equal(walrus_metadata_add(bytes, sizeof bytes, &metadata.length, &due, NULL), WALRUS_OK);
-    expect_need(append, LEVEL_3, "deliver an entry later");
-}
-
-static void an_operation_is_named_only_if_it_is_newer_than_its_fields(void **state)
+static void only_what_the_last_release_lacks_waits_for_the_upgrade(void **state)
 {
     (void)state;
-    expect_need((struct mutation){.kind = MUTATION_EXTEND}, LEVEL_2, "extend a job timeout");
-    expect_need((struct mutation){.kind = MUTATION_NAMESPACE_CREATE, .partitions = 2}, LEVEL_2, "make partitions");
-    expect_need((struct mutation){.kind = MUTATION_PARTITIONS_GROW, .partitions = 2}, LEVEL_2, "make partitions");
-    expect_need((struct mutation){.kind = MUTATION_TOPIC_SPLIT, .partitions = 2}, LEVEL_3,
-                "add partitions to a plain topic");
-    expect_need((struct mutation){.kind = MUTATION_TOPIC_RENAME}, LEVEL_5, "rename a topic");
-    expect_need((struct mutation){.kind = MUTATION_TOPIC_REPLACE}, LEVEL_6, "replace a topic");
-    expect_need((struct mutation){.kind = MUTATION_TOPIC_UNLINK, .namespace_ns = 1}, LEVEL_5,
-                "record which partitions belong together");
-}
-
-/* The nodes of a cluster at the newest level may be of a release that lacks the operation. */
-static void a_tagged_setting_needs_level_4(void **state)
-{
-    (void)state;
-    expect_need((struct mutation){.kind = MUTATION_TOPIC_SET_RULE, .id = TOPIC_RULE_UNIQUE}, LEVEL_5, "set 'unique'");
-    expect_need((struct mutation){.kind = MUTATION_FINISH}, LEVEL_5, "store results");
-    expect_need((struct mutation){.kind = MUTATION_GROUP_SET_RULE, .id = GROUP_BACKOFF}, LEVEL_4,
-                "change this setting of a group");
-}
-
-static void a_field_counts_even_if_the_operation_does_not_use_it(void **state)
-{
-    (void)state;
-    expect_need((struct mutation){.kind = MUTATION_TOPIC_DELETE, .partitions = 2}, LEVEL_2, "make partitions");
-}
-
-static void topic_settings_have_their_own_levels(void **state)
-{
-    struct mutation configure = {.kind = MUTATION_TOPIC_CONFIGURE, .flags = WALRUS_SET_SYNC};
-    (void)state;
-    expect_need(configure, LEVEL_1, "configure a topic");
-    configure.flags = WALRUS_SET_UNFINISHED_DROP;
-    expect_need(configure, LEVEL_2, "set 'unfinished'");
-    configure.has_extras = true;
-    expect_need(configure, LEVEL_3, "store Kafka's topic configs, or both an age limit and a size limit,");
+    for (unsigned kind = 0; kind < OPERATIONS_END; kind++) {
+        if (operation_is_change(kind) && kind != MUTATION_GROUP_SET_RULE && kind != MUTATION_TOPIC_SET_RULE)
+            expect_need((struct mutation){.kind = kind}, operation_of(kind)->level, NULL);
+    }
+    for (unsigned row = GROUP_BACKOFF; row < GROUP_RULE_COUNT; row++) {
+        const struct rule *rule = group_rule_of_tag(row);
+        expect_need((struct mutation){.kind = MUTATION_GROUP_SET_RULE, .id = row}, rule->level, rule->action);
+    }
+    for (unsigned row = TOPIC_RULE_FIRST_TAGGED; row < TOPIC_RULE_COUNT; row++) {
+        const struct rule *rule = topic_rule_of_tag(row);
+        expect_need((struct mutation){.kind = MUTATION_TOPIC_SET_RULE, .id = row}, rule->level, rule->action);
+    }
 }
 
 int main(void)
@@ -165,11 +125,7 @@ int main(void)
         cmocka_unit_test(a_field_with_a_level_can_be_absent),
         cmocka_unit_test(a_missing_field_is_named),
         cmocka_unit_test(a_value_must_fit_its_member),
-        cmocka_unit_test(an_append_needs_the_level_of_its_newest_field),
-        cmocka_unit_test(an_operation_is_named_only_if_it_is_newer_than_its_fields),
-        cmocka_unit_test(a_tagged_setting_needs_level_4),
-        cmocka_unit_test(a_field_counts_even_if_the_operation_does_not_use_it),
-        cmocka_unit_test(topic_settings_have_their_own_levels),
+        cmocka_unit_test(only_what_the_last_release_lacks_waits_for_the_upgrade),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

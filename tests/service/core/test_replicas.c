@@ -508,7 +508,7 @@ static bool run(uint64_t seed, enum scenario scenario)
             set_back_and_upgrade(step);
         do
             choose(&mutation);
-        while (mutation_check_level(&mutation, replicas[0].level, NULL) != WALRUS_OK);
+        while (operation_of(mutation.kind)->level > replicas[0].level);
         if (drops_time)
             mutation.stamp.time_ns = 0;
         agree = apply_to_both(&mutation, drops_time);

@@ -266,7 +266,8 @@ static enum submit_outcome submit_to_older(struct service *service, struct mutat
 {
     (void)service;
     older_submit_count++;
-    mutation->result.code = mutation_check_level(mutation, LEVEL_2, mutation->result.error);
+    const bool is_tagged = mutation->kind == MUTATION_GROUP_SET_RULE || mutation->kind == MUTATION_TOPIC_SET_RULE;
+    mutation->result.code = is_tagged ? WALRUS_E_VERSION : WALRUS_OK;
     return SUBMIT_DONE;
 }
 

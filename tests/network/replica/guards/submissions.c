@@ -150,16 +150,6 @@ static void the_quota_of_each_topic_counts_for_a_whole_batch(void **state)
 
 /* ---- levels, stalls and holds ---- */
 
-static void nothing_is_sent_that_an_older_member_cannot_apply(void **state)
-{
-    const struct holder_id one = {9, 1};
-    (void)state;
-    rig_found(LEVEL_2);
-    FAILS(WALRUS_E_VERSION, replicated_exchange_holders(replica->service, &one, &one, NULL));
-    FAILS(WALRUS_E_VERSION, service_members_store(replica->service, 0, (struct walrus_slice){"m", 1}, NULL));
-    assert_false(outbox_has_begun(replica->outbox));
-}
-
 static void a_stalled_node_refuses_commits_and_exchanges_at_once(void **state)
 {
     const struct holder_id one = {9, 1};
@@ -337,7 +327,6 @@ int run_submission_tests(void)
         CASE(a_read_is_current_or_is_judged_as_stale),
         CASE(a_full_cluster_refuses_only_what_adds_to_it),
         CASE(the_quota_of_each_topic_counts_for_a_whole_batch),
-        CASE(nothing_is_sent_that_an_older_member_cannot_apply),
         CASE(a_stalled_node_refuses_commits_and_exchanges_at_once),
         CASE(a_close_arrives_however_late),
         CASE(a_change_waits_for_the_hold_of_a_backup),
