@@ -23,7 +23,6 @@
 #include "fs/process/log_file.h"
 #include "fs/process/mountpoint.h"
 #include "fs/process/notify.h"
-#include "fs/process/own_paths.h"
 #include "fs/process/spawn.h"
 #include "fs/reclaim.h"
 #include "fs/revive/keeper.h"
@@ -56,10 +55,6 @@ static int prepare_mountpoint(struct fs_options *options)
     if (code != 0) {
         return code;
     }
-    const char *hidden = own_paths_hidden_input(options, NULL);
-    if (hidden != NULL) {
-        report_note("the mount hides %s, so the daemon cannot read it again for a reload, a restart or a revival", hidden);
-    }
     if (options->replaces_dead_mount) {
         options->guard = guard_begin(options->mountpoint, options->guard_mountpoint);
     } else if (options->guard_mountpoint) {
@@ -75,6 +70,7 @@ static int check_revive(struct fs_options *options)
     const struct extension *extension = extension_against_successor(options);
     struct rlimit file_size;
     char why[160] = "";
+    bool is_surprise = false; /* the other reasons follow from the user's own options */
     if (!options->revive || options->is_successor) {
         return 0;
     }
@@ -86,12 +82,19 @@ static int check_revive(struct fs_options *options)
         (void)snprintf(why, sizeof why, "with -o transport=uring: the kernel ends such a mount when its daemon dies");
     } else if (getrlimit(RLIMIT_FSIZE, &file_size) == 0 && file_size.rlim_cur != RLIM_INFINITY) {
         (void)snprintf(why, sizeof why, "under a file size limit (ulimit -f): it also limits the daemon's saved state");
+        is_surprise = true;
     } else {
         return 0;
     }
     options->revive = false;
-    report("%s -o revive %s", options->revive_is_optional ? "not using" : "cannot use", why);
-    return options->revive_is_optional ? 0 : EX_USAGE;
+    if (!options->revive_is_optional) {
+        report("cannot use -o revive %s", why);
+        return EX_USAGE;
+    }
+    if (is_surprise) {
+        report_note("the mount cannot be revived %s", why);
+    }
+    return 0;
 }
 
 static int start(struct fs_options *options)

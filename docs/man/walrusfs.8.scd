@@ -71,8 +71,10 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	mounts, the directory becomes immutable, so *rm*(1) fails on it with EPERM even for root. To remove it, mount once
 	without this option, or run *chattr -i* on it.
 
-*-o revive*
-	Start a new daemon after a crash. Open files, locks and waiting readers go on. A call that was in progress completes or fails with EIO. Uses /dev/fuse, and is refused with *transport*=uring, a TCP port, a cluster node or a file size limit. With *revive=auto*, the daemon logs the reason and runs without it in these cases.
+*-o revive*=auto|yes|no
+	Start a new daemon after a crash. Open files, locks and waiting readers go on. A call that was in progress completes or
+	fails with EIO. That is impossible with *transport*=uring, a network port, a cluster node or a file size limit. The
+	default, auto, then runs without it, and yes (or *-o revive* alone) refuses to start.
 
 *-o revive_limit*=_N_
 	Exit with 70 and leave the mount dead after more than _N_ crashes in a row. Default: 10.

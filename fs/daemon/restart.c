@@ -34,6 +34,7 @@
 #include "fs/process/spawn.h"
 #include "fs/process/stand_in.h"
 #include "fs/daemon/remote.h"
+#include "fs/revive/keeper.h"
 #include "fs/revive/ledger.h"
 #include "fs/revive/pending.h"
 #include "service/base/say.h"
@@ -555,6 +556,9 @@ bool restart_commit(struct restart *restart, const struct handover *state)
     restart_take_messages(restart);
     close_fd(&restart->predecessor_fd);
     restart->mounted->owns_mount = true;
+    if (restart->server->options->revive && getppid() == (pid_t)ledger_header()->keeper) {
+        keeper_share_fate(restart->server->options);
+    }
     stand_in_tell_daemon(restart->stand_in_fds[1], getpid());
     return true;
 }

@@ -69,7 +69,7 @@ void options_print_help(void)
           "    -o ro                   refuse writing, consuming and moving cursors\n"
           "    -o remount              make an existing mount read-only (with ro) or writable\n"
           "    -o allow_other          let other users use the mount (allow_root: only root)\n"
-          "    -o auto_unmount         unmount if the daemon is killed\n"
+          "    -o auto_unmount         unmount if the daemon is killed and not revived\n"
           "                            (with libfuse 3.14, only if root started the daemon)\n"
           "    -o nonblock=ACTION      what reading a topic with O_NONBLOCK does: consume (default),\n"
           "                            peek or off\n"
@@ -91,14 +91,16 @@ void options_print_help(void)
           "Daemon:\n"
           "    -o config=FILE          read `option = value` lines from FILE, or none\n"
           "                            (default " CONFIG_DEFAULT_PATH "); the command line wins\n"
-          "    -o revive[=auto]        start a new daemon after a crash; open files go on working\n"
+          "    -o revive=auto|yes|no   start a new daemon after a crash, so that open files go on working:\n"
+          "                            where that is possible (default), always (or fail), or never\n"
           "    -o revive_limit=N       give up after more than N crashes in a row (default 10)\n"
           "    -o revive_reset=TIME    a daemon that served this long ends such a row (default 10s)\n"
           "    -o metrics=HOST:PORT    serve a status page, /metrics and /healthz (default: off)\n"
           "    -o log_file=/PATH       append messages to this file; SIGHUP reopens it\n"
           "    -o sandbox=MODE         drop unneeded rights: try (default), on (or fail) or off\n"
           "    -o transport=KIND       how requests arrive: auto (default), uring or plain (/dev/fuse).\n"
-          "                            uring needs Linux 6.14; walrus restart needs plain\n"
+          "                            uring needs Linux 6.14, and prevents revival and walrus restart;\n"
+          "                            auto chooses it only with revive=no\n"
           "    -o backend=KIND         how the log's files are accessed: fd (default) or mmap\n"
           "    -o batch_io=KIND        how .batch commits are written: uring (default), or auto,\n"
           "                            which uses io_uring only where it is faster\n"
@@ -454,6 +456,7 @@ static bool take_defaults(struct fs_options *options)
     options->log.batch_entries_max = 1u << 20;
     options->batch_bytes_max = (uint64_t)1 << 30;
     options->batch_uring = true;
+    options->revive = options->revive_is_optional = true;
     options->revive_limit = 10;
     options->revive_reset_ms.value = 10000;
     if (options->source.config != NULL) {

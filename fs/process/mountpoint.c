@@ -129,18 +129,35 @@ static bool is_dying(const char *path)
     return dying != 0;
 }
 
-static bool is_empty(const char *path)
+/* Neither an empty hidden file, such as .gitkeep, nor the lost+found of a file system has lines that were meant for us. */
+static bool is_harmless(DIR *directory, const char *name)
+{
+    struct stat st;
+    if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "lost+found") == 0) {
+        return true;
+    }
+    return name[0] == '.' && fstatat(dirfd(directory), name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode) &&
+           st.st_size == 0;
+}
+
+/* What a program has appended while nothing was mounted is in an ordinary file, which the mount would hide. */
+static int check_empty(const char *path)
 {
     DIR *directory = opendir(path);
-    bool empty = true;
-    const struct dirent *item;
-    while (empty && directory != NULL && (item = readdir(directory)) != NULL) {
-        empty = strcmp(item->d_name, ".") == 0 || strcmp(item->d_name, "..") == 0;
+    const struct dirent *item = NULL;
+    if (directory == NULL) {
+        return 0;
     }
-    if (directory != NULL) {
-        closedir(directory);
+    while ((item = readdir(directory)) != NULL && is_harmless(directory, item->d_name)) {
     }
-    return empty;
+    int code = item != NULL ? EX_UNAVAILABLE : 0;
+    if (code != 0) {
+        report("cannot mount on %s: it is not empty, and the mount would hide '%s'; move the files away, mount, and append "
+               "to its topic each file that was written while the log was not mounted",
+               path, item->d_name);
+    }
+    closedir(directory);
+    return code;
 }
 
 /* `walrusfs data` without a mount point would hide the log in it, and make a new one. */
@@ -249,10 +266,7 @@ int mountpoint_prepare(char **mountpoint, const char *data_dir, bool *dead)
                strerror(status));
         return status == EACCES || status == EPERM ? EX_NOPERM : EX_UNAVAILABLE;
     }
-    if (!*dead && !is_empty(path)) {
-        report_note("the mount point %s is not empty; the mount hides its files", path);
-    }
-    return 0;
+    return *dead ? 0 : check_empty(path);
 }
 
 int mountpoint_is_where_it_was(const char *path)

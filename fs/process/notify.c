@@ -97,6 +97,13 @@ void notify_trouble(const char *text)
     }
 }
 
+void notify_mounted(void)
+{
+    if (address_length > 0) {
+        send_state("READY=1\n");
+    }
+}
+
 void notify_main_process(pid_t daemon)
 {
     char state[40];

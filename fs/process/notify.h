@@ -20,6 +20,9 @@ void notify_export(void);
 /* This process stays the main one for the service manager, whichever daemon serves. Call before any thread. */
 void notify_fix_main_process(pid_t keeper);
 
+/* For the keeper, once the log is mounted. A unit without NotifyAccess=all hears only this, its main process. */
+void notify_mounted(void);
+
 /* Another process is the daemon from now on. */
 void notify_main_process(pid_t daemon);
 

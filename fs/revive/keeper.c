@@ -24,6 +24,7 @@
 
 #include "fs/process/daemon.h"
 #include "fs/process/mounter.h"
+#include "fs/process/notify.h"
 #include "fs/process/sandbox.h"
 #include "fs/revive/ledger.h"
 #include "service/base/clock.h"
@@ -315,6 +316,7 @@ static int keep(struct keeper *keeper)
         bury(keeper);
         return WIFEXITED(keeper->wait_status) ? WEXITSTATUS(keeper->wait_status) : EX_SOFTWARE;
     }
+    notify_mounted();
     if (!options->foreground) {
         daemon_leave_terminal();
     }
@@ -346,6 +348,13 @@ static void close_line_in_child(void)
     daemon_line = -1;
 }
 
+void keeper_share_fate(const struct fs_options *options)
+{
+    if (options->foreground) {
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    }
+}
+
 int keeper_start(struct fs_options *options)
 {
     int ends[2];
@@ -367,6 +376,9 @@ int keeper_start(struct fs_options *options)
         int status = child < 0 ? errno : 0;
         sigprocmask(SIG_SETMASK, &before, NULL);
         close(ends[0]);
+        if (child == 0) {
+            keeper_share_fate(options);
+        }
         options->keeper_fd = daemon_line = ends[1];
         return status != 0 ? status : pthread_atfork(NULL, NULL, close_line_in_child);
     }

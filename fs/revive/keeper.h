@@ -14,4 +14,10 @@
  */
 int keeper_start(struct fs_options *options);
 
+/*
+ * For a daemon whose parent is the keeper. With -f, killing the process that the user started kills the daemon too.
+ * Otherwise the daemon would go on holding the log, and a supervisor could not start another.
+ */
+void keeper_share_fate(const struct fs_options *options);
+
 #endif

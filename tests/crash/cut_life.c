@@ -75,8 +75,9 @@ static bool start_daemon(struct life *life)
     char options[200], consistency[40] = "strict", preload[500], log[500];
     if (cut_margin(&life->setup, 0) > 0)
         snprintf(consistency, sizeof(consistency), "at-least-once:%u", cut_margin(&life->setup, 0));
-    snprintf(options, sizeof(options), "config=none,retention=all,sync=%s,consistency=%s%s%s", syncs[life->one->sync],
-             consistency, ways[life->one->way], life->setup.packs ? ",compress=on,compress_delay=0" : "");
+    snprintf(options, sizeof(options), "config=none,revive=no,retention=all,sync=%s,consistency=%s%s%s",
+             syncs[life->one->sync], consistency, ways[life->one->way],
+             life->setup.packs ? ",compress=on,compress_delay=0" : "");
     char *arguments[] = {(char *)(uintptr_t)run->daemon,
                          life->setup.data_dir,
                          life->setup.mount_point,

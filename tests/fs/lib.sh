@@ -74,6 +74,18 @@ eventually() {
 # process_has_exited PID: also true of a zombie.
 process_has_exited() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
 
+# has_no_thread PID: the first thread of a killed process can be a zombie while the others still have its files.
+has_no_thread() { ! grep -qs '^State:.[^Z]' "/proc/$1"/task/*/status; }
+
+# The process that serves the mount. $DAEMON is the job, which is that process's keeper unless the mount has revive=no.
+serving_process() {
+    if grep -qsx walrus-keeper "/proc/$DAEMON/comm"; then
+        pgrep -n -P "$DAEMON" -r D,R,S,T,t -x "$(basename "$WALRUSFS" | cut -c 1-15)|walrusfs"
+    else
+        echo "$DAEMON"
+    fi
+}
+
 # waits_in_open_file PID: the process has opened its first file, and waits for an answer of a mount.
 waits_in_open_file() { [[ $(<"/proc/$1/wchan") == *request_wait* ]] && [ -L "/proc/$1/fd/3" ]; }
 
@@ -227,10 +239,13 @@ stop() {
     expect "exit code of the daemon" 0 "$STOPPED"
 }
 
-# Kills the daemon as a crash would.
+# Kills the daemon as a crash would, and its keeper first, so that it stays dead.
 crash() {
-    kill -9 "$DAEMON"
+    local serving
+    serving=$(serving_process)
+    kill -9 "$DAEMON" "$serving" 2>/dev/null
     wait "$DAEMON" 2>/dev/null
+    holds_in_time has_no_thread "$serving" || fail "the daemon outlives its kill"
     DAEMON=
     stop_server KILL
 }

@@ -46,7 +46,7 @@ are_asleep() {
 
 # settled PID...: waits until each process has exited or sleeps, and the daemon sleeps too.
 # Work that waits for a timer, such as a periodic sync, may still be undone. Wait for its result with `eventually`.
-settled() { eventually are_asleep "$@" "$DAEMON" ${SERVER:+"$SERVER"}; }
+settled() { eventually are_asleep "$@" "$(serving_process)" ${SERVER:+"$SERVER"}; }
 
 # blocked PID...: as `settled`, but no process may have exited. So each sleeps in some call.
 blocked() {

@@ -262,7 +262,7 @@ class Soak:
     def start(self):
         sync = self.rng.choice(('each', 'every:20ms', 'none'))
         self.daemon = subprocess.Popen(
-            [self.walrusfs, self.data, self.mnt, '-f', '-o', f'sync={sync},consistency={self.consistency}'],
+            [self.walrusfs, self.data, self.mnt, '-f', '-o', f'revive=no,sync={sync},consistency={self.consistency}'],
             stderr=self.stderr)
         for _ in range(1200):
             if os.path.ismount(self.mnt):

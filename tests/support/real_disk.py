@@ -120,7 +120,8 @@ class Daemon:
         said = self.mnt.with_suffix(".stderr")
         environment = os.environ | ({"LD_PRELOAD": os.path.abspath(self.preload)} if self.preload else {})
         with open(said, "w") as stderr:
-            self.process = subprocess.Popen([os.environ["WALRUSFS"], self.data, self.mnt, "-f", "-o", f"config=none,{self.options}"],
+            self.process = subprocess.Popen([os.environ["WALRUSFS"], self.data, self.mnt, "-f", "-o",
+                                             f"config=none,revive=no,{self.options}"],
                                             stderr=stderr, env=environment)
         wait_until(lambda: self.process.poll() is not None or "walrusfs: serving" in said.read_text(), "no mount comes")
         if self.process.poll() is not None:

@@ -20,10 +20,12 @@ def url_of(*ports):
 
 
 class RemoteMount(Daemon):
+    """It has no keeper, so that `process` is the daemon, which tests freeze and kill."""
+
     def __init__(self, cluster, url, *options, name="remote", credential_file=None, enter=(), program=WALRUS):
         super().__init__(cluster, name)
         command = [*enter, program, "-D", url, "--credential", credential_file or credential(cluster), "mount", "-f",
-                   self.mount, *(f"-o{option}" for option in options)]
+                   self.mount, "-orevive=no", *(f"-o{option}" for option in options)]
         path = os.path.join(os.path.dirname(program), "..", "fs") + os.pathsep + os.environ["PATH"]  # for walrusfs
         environment = os.environ | ({"PATH": path} if os.sep in program else {})
         self.spawn(command, env=environment)

@@ -19,7 +19,7 @@ const struct daily_command daily_commands[] = {
     {NULL, "job redrive", "walrus job redrive --all failed"},
     {NULL, "consume", "walrus consume -g mailers --follow -j 4 --exec ./send mail"},
     {NULL, "pipe", NULL},
-    {"Running a log", "mount", "walrus -D data mount -o guard,revive mnt"},
+    {"Running a log", "mount", "walrus -D data mount -o guard mnt"},
     {NULL, "umount", "walrus umount mnt"},
     {NULL, "top", "walrus top --sort lag"},
     {NULL, "stat", "walrus stat --json"},

@@ -1,5 +1,4 @@
 /* walrus cluster up and down - nodes with their mounts on this machine, for trying out and testing. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -104,24 +103,6 @@ static int prepare_key(struct up *up, bool is_new)
     return status;
 }
 
-/* The node says this too, but only in its log file. */
-static void warn_of_hidden_files(const struct cli *cli, const struct local_node *node)
-{
-    struct mount_entry mount;
-    DIR *directory = mount_table_find(node->mount, &mount) ? NULL : opendir(node->mount);
-    unsigned names = 0;
-    if (directory == NULL) {
-        return;
-    }
-    while (names <= 2 && readdir(directory) != NULL) {
-        names++;
-    }
-    closedir(directory);
-    if (names > 2) { /* more than . and .. */
-        cli_note(cli, "'%s' has files that are not in the log; the mount hides them", node->mount);
-    }
-}
-
 /*
  * In a new cluster node 1 is the founder and the others join it. Later each node names all others, so that a node
  * whose data was deleted never founds a second cluster.
@@ -155,7 +136,6 @@ static int start_node(struct up *up, unsigned index, bool is_new)
     }
     memcpy(argv + count, up->cli->arguments + 1, extra * sizeof *argv);
 
-    warn_of_hidden_files(up->cli, node);
     struct stat log;
     up->log_start[index] = stat(node->log_file, &log) == 0 ? log.st_size : 0;
     pid_t child = local_node_start(node, argv);

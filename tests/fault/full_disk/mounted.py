@@ -47,7 +47,7 @@ class Mount:
                 f"compress={'off' if shape.compress == 'off' else 'on'},compress_delay={delay_ms}ms")
 
     def spawn(self, data, options):
-        self.daemon.spawn([os.environ["WALRUSFS"], data, self.mount, "-f", "-o", options])
+        self.daemon.spawn([os.environ["WALRUSFS"], data, self.mount, "-f", "-o", f"revive=no,{options}"])
 
     def start(self, data, delay_ms):
         self.spawn(data, self.options(delay_ms))

@@ -72,7 +72,7 @@ class KilledDaemon(MountTest):
         self.assertEqual(self.kill_during_a_fault("-o", "revive", stops_keeper=True), ["", ""])
 
     def test_another_mount_fails_its_callers(self):
-        self.assertEqual(self.kill_during_a_fault(), ["", ""])
+        self.assertEqual(self.kill_during_a_fault("-o", "revive=no"), ["", ""])
 
 
 if __name__ == "__main__":

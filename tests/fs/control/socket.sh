@@ -210,7 +210,7 @@ grep -qF 'walrus_topic_entries{topic="quo\"te\\d"} 0' "$WORK/metrics" || fail "a
 "$WALRUS" check >/dev/null 2>"$WORK/message"
 expect "exit code of check" 75 $?
 grep -q "walrus umount MOUNTPOINT" "$WORK/message" || fail "check does not say what to do: $(cat "$WORK/message")"
-expect "nothing left in the daemon" 0 "$(ls -l "/proc/$DAEMON/fd" | grep -c deleted)"
+expect "nothing left in the daemon" 0 "$(ls -l "/proc/$(serving_process)/fd" | grep -c deleted)"
 stop
 [ -e "$DATA/control.sock" ] && fail "the socket outlived the daemon"
 

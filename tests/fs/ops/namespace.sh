@@ -114,7 +114,7 @@ expect "after a remount: the newest of what is there" "$kept" "$(changed)"
 # Many topics: made, listed and looked at in linear time.
 count=12000
 mkdir "$MNT/many"
-python3 - "$MNT/many" $count "$DAEMON" <<'PY' || fail "many topics"
+python3 - "$MNT/many" $count "$(serving_process)" <<'PY' || fail "many topics"
 import os, sys
 os.chdir(sys.argv[1])
 count = int(sys.argv[2])

@@ -9,7 +9,7 @@ setup
 replace_killed() {
     local mounter
     start "$@"
-    mounter=$(pgrep -P "$DAEMON" -x walrus-mounter) || fail "no mounter"
+    mounter=$(pgrep -P "$(serving_process)" -x walrus-mounter) || fail "no mounter"
     kill -STOP "$mounter"
     crash
     : >"$WORK/stderr"

@@ -517,7 +517,7 @@ class Local(MountTest):
         self.same(b"".join(self.read_all(fd)), text[offset:])
 
     def test_a_kill_of_the_daemon_loses_at_most_256_kib(self):
-        self.start(lines(count := 100000))
+        self.start(lines(count := 100000), "-o", "revive=no")
         self.become_cat()
         fd, got, source = self.open(".drain/t"), b"", random.Random(SEED)
         while len(got) < count * LINE_BYTES // 2:

@@ -8,13 +8,13 @@ setup
 
 mounts_there() { awk -v place="$MNT" '$5 == place { $1 = $2 = $3 = ""; sub(/ (shared|master):[0-9]+/, ""); print }' /proc/self/mountinfo; }
 
-: >"$MNT/below"
+: >"$MNT/.below"
 start -o sync=none
 echo kept >>"$MNT/topic"
 first=$(mounts_there)
 (
     while [ ! -e "$WORK/enough" ]; do
-        [ -e "$MNT/below" ] && : >"$WORK/uncovered"
+        [ -e "$MNT/.below" ] && : >"$WORK/uncovered"
     done
 ) &
 watcher=$!

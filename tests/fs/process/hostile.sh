@@ -90,7 +90,7 @@ grep -q '^sandbox=try$' .walrus/options || fail "options: $(grep sandbox .walrus
 filters_here=$(awk '/^Seccomp_filters/ { print $2 }' /proc/self/status) # of a container
 if is_root || leave_out "the checks of the sandbox need root"; then
     grep -q '^sandbox_in_force=capabilities' .walrus/options || fail "options: $(grep sandbox .walrus/options)"
-    for thread in /proc/"$DAEMON"/task/*; do
+    for thread in /proc/"$(serving_process)"/task/*; do
         [ $((0x$(awk '/^CapEff/ { print $2 }' "$thread/status") & ~2)) = 0 ] || fail "capabilities of a thread: $(grep Cap "$thread/status")"
         [ $((0x$(awk '/^CapBnd/ { print $2 }' "$thread/status") & ~2)) = 0 ] || fail "bounding set of a thread: $(grep Cap "$thread/status")"
         grep -q '^NoNewPrivs:.1' "$thread/status" || fail "no_new_privs of a thread"
@@ -104,7 +104,7 @@ stop
 if is_root; then
     start -o sandbox=off
     grep -q '^sandbox_in_force=no: switched off' "$MNT/.walrus/options" || fail "sandbox=off"
-    [ $((0x$(awk '/^CapEff/ { print $2 }' "/proc/$DAEMON/status") & ~2)) != 0 ] || fail "sandbox=off gives up capabilities"
+    [ $((0x$(awk '/^CapEff/ { print $2 }' "/proc/$(serving_process)/status") & ~2)) != 0 ] || fail "sandbox=off gives up capabilities"
     stop
     start -o sandbox=on
     grep -qE '^sandbox_in_force=capabilities .*, (system calls|no system calls: built without libseccomp), files elsewhere$' "$MNT/.walrus/options" ||

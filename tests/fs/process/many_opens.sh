@@ -6,7 +6,7 @@
 setup
 start
 
-descriptors() { find "/proc/$DAEMON/fd" -mindepth 1 | wc -l; }
+descriptors() { find "/proc/$(serving_process)/fd" -mindepth 1 | wc -l; }
 has_released() { [ "$(descriptors)" -le $((before + 4)) ]; }
 
 seq 10 >>"$MNT/t"

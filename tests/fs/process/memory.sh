@@ -4,8 +4,8 @@
 . "$(dirname "$0")/../lib.sh"
 setup
 
-status_of() { awk -v key="$1:" '$1 == key { print $2 }' "${2:-/proc/$DAEMON}/status"; }
-threads_named() { grep -lx "$1" /proc/"$DAEMON"/task/*/comm 2>/dev/null; }
+status_of() { awk -v key="$1:" '$1 == key { print $2 }' "${2:-/proc/$(serving_process)}/status"; }
+threads_named() { grep -lx "$1" /proc/"$(serving_process)"/task/*/comm 2>/dev/null; }
 worker_count() { threads_named walrus-worker | wc -l; }
 
 # Large requests side by side, which wait for syncs and so each have a worker or a buffer of their own.
@@ -61,7 +61,7 @@ for name in names:
     os.unlink(name)
 os.chdir("/")
 print("done", flush=True)
-select.select([daemon], [], [])' "$DAEMON" "$MNT" "${views[@]}"
+select.select([daemon], [], [])' "$(serving_process)" "$MNT" "${views[@]}"
 }
 read -r -u "${churn[0]}" || fail "making and deleting topics"
 comes_to_rest "topics came and went"

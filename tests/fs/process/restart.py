@@ -259,7 +259,7 @@ class Restart(MountTest):
         self.assertFalse(is_running(self.daemon()))
 
     def foreground(self, **more):
-        first = self.spawn(*self.mount_command("-f"), stderr=subprocess.PIPE, **more)
+        first = self.spawn(*self.mount_command("-f", "-o", "revive=no"), stderr=subprocess.PIPE, **more)
         self.assertIn(b"serving", first.stderr.readline())
         return first
 

@@ -25,7 +25,7 @@ class Revive(MountTest):
     def start_empty(self, options, **more):
         self.messages = self.work / "messages"
         with open(self.messages, "wb") as messages:
-            self.keeper = self.spawn(*self.mount_command("-f", "-o", "revive,revive_reset=0,transport=auto," + options),
+            self.keeper = self.spawn(*self.mount_command("-f", "-o", "revive_reset=0,transport=auto," + options),
                                      stderr=messages, **more)
         self.await_message("serving")
 
@@ -283,8 +283,18 @@ class Revive(MountTest):
             self.start(env={**os.environ, "NOTIFY_SOCKET": str(self.work / "notify")})
             self.crash()
             self.restart()
-            for _ in range(3):
-                self.assertIn(f"READY=1\nMAINPID={self.keeper.pid}\n", manager.recv(4096).decode())
+            told = sorted(manager.recv(4096).decode() for _ in range(4))
+            self.assertEqual(told[0], "READY=1\n")
+            for message in told[1:]:
+                self.assertIn(f"READY=1\nMAINPID={self.keeper.pid}\n", message)
+
+    def test_killing_the_foreground_process_kills_the_daemon(self):
+        for prepare in (lambda: None), self.crash, self.restart:
+            self.start_empty("")
+            prepare()
+            daemon = self.daemon()
+            self.keeper.kill()
+            wait_until(lambda pid=daemon: not is_running(pid), "the daemon dies")
 
     def test_refusals(self):
         for arguments, code, reason in [(["data", "mnt", "-o", "transport=uring"], 64, "transport=uring"),
@@ -302,7 +312,6 @@ class Revive(MountTest):
         with subprocess.Popen([WALRUSFS, "-f", "-o", "config=none,revive=auto", "other", "--no-mount"], cwd=self.work,
                               text=True, stderr=subprocess.PIPE) as daemon:
             try:
-                self.assertIn("not using -o revive without a mount", daemon.stderr.readline())
                 self.assertIn("serving", daemon.stderr.readline())
             finally:
                 daemon.terminate()

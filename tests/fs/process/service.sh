@@ -32,7 +32,8 @@ for socket in "$WORK/notify" "@walrusfs-test-$$"; do
     tr '\0' '\n' <"/proc/$DAEMON/environ" | grep -q NOTIFY_SOCKET || fail "the test does not test"
     kill -HUP "$DAEMON"
     told 1 "^RELOADING=1 MONOTONIC_USEC=[0-9]"
-    told 2 "^READY=1"
+    told 2 "^READY=1 MAINPID"
+    told 1 "^READY=1 $" # from the keeper, which is all that a unit without NotifyAccess=all hears
     stop
     told 1 "^STOPPING=1"
     expect "the last word" "STOPPING=1" "$(tail -n1 "$WORK/told" | xargs)"
@@ -44,7 +45,7 @@ done
 python3 "$WORK/listen.py" "$WORK/notify2" "$WORK/told" &
 listener=$!
 told 1 listening
-NOTIFY_SOCKET=$WORK/notify2 "$WALRUSFS" "$DATA" "$MNT" -o config=none || fail "start in the background"
+NOTIFY_SOCKET=$WORK/notify2 "$WALRUSFS" "$DATA" "$MNT" -o config=none,revive=no || fail "start in the background"
 told 1 "MAINPID=$(grep -o '[0-9]*' "$DATA/lock" | head -n1) "
 unmount
 told 1 "^STOPPING=1"
@@ -108,9 +109,7 @@ start_unit
 exec 7>>"$MNT/access"
 kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n1)"
 echo one >&7 || fail "the unit does not revive its daemon"
-revived=$(grep -o '[0-9]*' "$DATA/lock" | head -n1)
-crash # the keeper
-kill -9 "$revived"
+crash
 is_dead() { ! stat -f "$MNT"; }
 eventually is_dead
 run_unit ExecStop

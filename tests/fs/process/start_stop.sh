@@ -22,17 +22,17 @@ restart_at_once() {
     local i
     for ((i = 0; i < 5; i++)); do
         kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
-        "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message" || fail "start right after kill -9: $(cat "$WORK/message")"
+        "$WALRUSFS" "$DATA" "$MNT" -o revive=no 2>"$WORK/message" || fail "start right after kill -9: $(cat "$WORK/message")"
     done
 }
 
 # With auto_unmount, and root's daemon, the dead mount goes by itself.
 goes_by_itself() {
     unmount
-    "$WALRUSFS" "$DATA" "$MNT" -o auto_unmount || fail "start with auto_unmount"
+    "$WALRUSFS" "$DATA" "$MNT" -o auto_unmount,revive=no || fail "start with auto_unmount"
     kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
     eventually not_listed
-    "$WALRUSFS" "$DATA" "$MNT" || fail "start after auto_unmount"
+    "$WALRUSFS" "$DATA" "$MNT" -o revive=no || fail "start after auto_unmount"
 }
 
 if is_uring_twin; then
@@ -105,10 +105,13 @@ expect "data directory" 700 "$(stat -c %a "$DATA")"
 refused 75 "$DATA" "$DATA" "$WORK/other"
 refused 69 "the log in $DATA is mounted there; unmount it first: walrus umount $MNT" "$WORK/other" "$MNT"
 expect "mounts on one place" 1 "$(grep -c " $MNT " /proc/self/mountinfo)"
-mkdir "$WORK/full" && : >"$WORK/full/was there"
-"$WALRUSFS" "$WORK/other" "$WORK/full" 2>"$WORK/message" || fail "a mount on a directory that is not empty"
-grep -q "not empty" "$WORK/message" || fail "said nothing of what it hides: $(cat "$WORK/message")"
-MNT=$WORK/full unmount && [ -e "$WORK/full/was there" ] || fail "what was hidden"
+mkdir "$WORK/full" && echo line >"$WORK/full/was there"
+refused 69 "it is not empty, and the mount would hide 'was there'" "$WORK/other" "$WORK/full"
+mv "$WORK/full/was there" "$WORK/full/.batch"
+refused 69 "would hide '.batch'" "$WORK/other" "$WORK/full"
+rm "$WORK/full/.batch" && : >"$WORK/full/.gitkeep" && mkdir "$WORK/full/lost+found"
+"$WALRUSFS" "$WORK/other" "$WORK/full" || fail "a mount point that holds no data"
+MNT=$WORK/full unmount
 cd "$MNT" && fusermount3 -u "$MNT" 2>/dev/null && fail "unmounted while in use"
 cd "$WORK" && unmount || fail "fusermount3 -u"
 
@@ -213,7 +216,7 @@ start
 echo before >>"$MNT/topic"
 crash
 ls "$MNT" 2>/dev/null && fail "the mount outlived its daemon"
-"$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message" || fail "start on a dead mount"
+"$WALRUSFS" "$DATA" "$MNT" -o revive=no 2>"$WORK/message" || fail "start on a dead mount"
 grep -q "replaced the mount" "$WORK/message" || fail "said nothing of the dead mount"
 expect "after the crash" "lazy before" "$(tail -n2 "$MNT/topic" | xargs)"
 
@@ -245,7 +248,7 @@ expect "after it" "lazy before" "$(tail -n2 "$MNT/topic" | xargs)"
 # And right after the one before was told to end, as scripts do that restart it.
 for ((i = 0; i < 5; i++)); do
     kill "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
-    "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message" || fail "start right after kill: $(cat "$WORK/message")"
+    "$WALRUSFS" "$DATA" "$MNT" -o revive=no 2>"$WORK/message" || fail "start right after kill: $(cat "$WORK/message")"
 done
 expect "after restarts" "lazy before" "$(tail -n2 "$MNT/topic" | xargs)"
 
@@ -268,7 +271,7 @@ if is_root && chattr +i "$WORK" 2>/dev/null && chattr -i "$WORK" || leave_out "t
     for _ in 1 2 3; do
         writers_go_on
         kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
-        "$WALRUSFS" "$DATA" "$MNT" 2>/dev/null || fail "restart under writers"
+        "$WALRUSFS" "$DATA" "$MNT" -o revive=no 2>/dev/null || fail "restart under writers"
     done
     writers_go_on
     : >"$WORK/enough"

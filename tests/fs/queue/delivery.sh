@@ -18,7 +18,7 @@ on_cpu() {
 
 # With io_uring, the daemon polls until the first answer has arrived, so it never stays asleep.
 has_come_to_rest() {
-    are_asleep "$1" "$DAEMON" || grep -qs nanosleep "/proc/$DAEMON"/task/*/wchan
+    are_asleep "$1" "$(serving_process)" || grep -qs nanosleep "/proc/$(serving_process)"/task/*/wchan
 }
 
 # loses_nothing FIRST SECOND: how the two read.

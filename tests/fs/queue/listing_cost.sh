@@ -7,7 +7,7 @@ setup
 start -o retention=all
 
 # The fields are the user and system time of a process, and of its children.
-ticks() { cat "/proc/$DAEMON/stat" "/proc/$$/stat" | awk '{ sum += $14 + $15 + $16 + $17 } END { print sum }'; }
+ticks() { cat "/proc/$(serving_process)/stat" "/proc/$$/stat" | awk '{ sum += $14 + $15 + $16 + $17 } END { print sum }'; }
 
 seq 30000 >>"$MNT/jobs"
 file_ticks=0

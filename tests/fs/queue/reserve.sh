@@ -15,7 +15,7 @@ import os, sys
 fd = os.open(sys.argv[1], os.O_RDONLY)
 lines = [os.read(fd, 4096) for _ in range(int(sys.argv[2]))]
 os.kill(int(sys.argv[3]), 9)
-os.write(1, b"".join(lines))' "$MNT/.drain/t" "$1" "$DAEMON" >>"$WORK/got"
+os.write(1, b"".join(lines))' "$MNT/.drain/t" "$1" "$(serving_process)" >>"$WORK/got"
     crash 2>/dev/null
 }
 

@@ -26,7 +26,7 @@ untrace() { kill "$tracer" && wait "$tracer"; }
 "$WALRUS" group create limited --max-deliveries 3 --dead-letter failed
 seq 128 >>"$MNT/jobs"
 for queue in jobs @limited/jobs; do
-    trace "$DAEMON" -e trace=fdatasync,fsync -e inject=fdatasync:delay_exit=40000
+    trace "$(serving_process)" -e trace=fdatasync,fsync -e inject=fdatasync:delay_exit=40000
     python3 "$FS_TESTS/queue/workers.py" "$MNT/.work/$queue" 32 4 >"$WORK/done" || fail "the workers of $queue"
     untrace
     expect "the jobs of $queue" "$(seq 128)" "$(sort -n "$WORK/done")"
@@ -40,7 +40,7 @@ if [[ $(stat -f -c %T "$DATA") =~ ^(ext2/ext3|xfs|btrfs|f2fs|tmpfs)$ ]]; then
         consistency=${row#*:}
         "$WALRUS" group create "${row%%:*}" --consistency "${consistency%:*}" --max-deliveries 3 --backoff 1s \
             --job-timeout 1h --dead-letter failed
-        trace "$DAEMON" -e trace=fdatasync,fsync
+        trace "$(serving_process)" -e trace=fdatasync,fsync
         python3 "$FS_TESTS/queue/workers.py" "$MNT/.work/@${row%%:*}/jobs" 1 128 >"$WORK/done" || fail "the worker $row"
         untrace
         syncs=$(grep -c 'sync(' "$WORK/calls")
@@ -78,7 +78,7 @@ expect "the idle worker after a deletion" 66 $?
 seq 8 >>"$MNT/doomed"
 sync "$MNT/doomed"
 for fd in 11 12 13 14 15 16 17 18; do eval "exec $fd<>'$MNT/.work/doomed'" && read -r _ <&"$fd"; done
-trace "$DAEMON" -e trace=fdatasync -e inject=fdatasync:error=EIO:delay_exit=40000
+trace "$(serving_process)" -e trace=fdatasync -e inject=fdatasync:error=EIO:delay_exit=40000
 writers=()
 for fd in 11 12 13 14 15 16 17 18; do
     echo ack 1>&"$fd" 2>/dev/null &

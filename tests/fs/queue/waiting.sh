@@ -124,7 +124,7 @@ kill -ALRM $!
 wait $! || fail "EINTR"
 
 # --- a signal that comes before the daemon has seen the request, here because it is stopped, ends the wait, too ---
-python3 - "$DAEMON" <<'PY' || fail "a signal that came too early"
+python3 - "$(serving_process)" <<'PY' || fail "a signal that came too early"
 import fcntl, os, signal, sys
 from support.checks import PATIENCE_SECONDS, poll, wait_until
 daemon = int(sys.argv[1])

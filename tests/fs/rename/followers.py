@@ -379,7 +379,7 @@ class Remounts:
 class Socket(Cases, Remounts, MountTest):
     def setUp(self):
         super().setUp()
-        self.mount()
+        self.mount("-o", "revive=no")
         self.client = [WALRUS, "-D", self.log]
 
     def test_a_name_with_a_number_keeps_to_its_own_topics(self):
@@ -424,7 +424,7 @@ class MountOnly(Cases, Remounts, MountTest):
     def setUp(self):
         super().setUp()
         self.work.chmod(0o755)
-        self.mount("-o", "allow_other")
+        self.mount("-o", "allow_other,revive=no")
         self.log.chmod(0o700)
         self.mnt.chmod(0o777)
         self.client = [shutil.copy(WALRUS, self.work), "-D", self.mnt]  # the user may not reach the build

@@ -16,7 +16,7 @@ noted() {
 # The packer waits here, because its buffers would count in the daemon's memory.
 start -o batch_bytes=16777216,compress_delay=1d "${options[@]}"
 chmod 777 "$MNT"
-python3 - "$MNT" "$DAEMON" <<'PYTHON' || fail "unfinished lines"
+python3 - "$MNT" "$(serving_process)" <<'PYTHON' || fail "unfinished lines"
 import errno, os, sys
 os.chdir(sys.argv[1])
 MIB = 1 << 20

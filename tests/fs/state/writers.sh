@@ -155,7 +155,7 @@ for round in range(10):
 for n in range(10000):
     os.close(os.open('many', flags(n), 0o644))
 PY
-resident=$(awk '/^VmRSS/ { print $2 }' "/proc/$DAEMON/status")
+resident=$(awk '/^VmRSS/ { print $2 }' "/proc/$(serving_process)/status")
 echo "resident after it: $resident KiB"
 cd /
 finish

@@ -53,11 +53,11 @@ if is_root || leave_out "a bind mount needs root"; then
 fi
 "$WALRUS" umount mnt || fail "umount"
 
-# A configuration file that the mount hides still serves for the start.
-echo "nonblock = peek" >mnt/conf
-start -o config=mnt/conf,transport=plain
-grep -q "the mount hides $WORK/mnt/conf" stderr || fail "no note of the hidden file: $(<stderr)"
+# The path of the configuration file changes, and then leads into the mount.
+echo "nonblock = peek" >conf
+start -o "config=$WORK/conf,transport=plain"
 echo "nonblock = off" >>mnt/conf
+ln -sf mnt/conf conf
 kill -HUP "$DAEMON"
 eventually grep -q "cannot reload .*$REASON" mnt/.walrus/errors
 refused "$REASON" "$WALRUS" restart mnt

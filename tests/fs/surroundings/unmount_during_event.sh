@@ -81,7 +81,7 @@ if [ -n "${IS_IN_NAMESPACE-}" ] || leave_out "remounting and another user need r
     # The helper is slow to let go, so the kernel still has the file system when the daemon is told to stop.
     mount -t tmpfs walrus-test "$MNT"
     start -o transport=plain
-    helper=$(pgrep -P "$DAEMON" -x walrus-notify)
+    helper=$(pgrep -P "$(serving_process)" -x walrus-notify)
     freeze "$helper"
     unmount
     kill -TERM "$DAEMON"

@@ -48,7 +48,7 @@ if is_uring_twin; then
     finish
 fi
 
-LD_PRELOAD=$WORK/stock.so start_here -o transport=plain
+LD_PRELOAD=$WORK/stock.so start_here -o revive=no,transport=plain
 survives restart "${WALRUS:?}" restart "$MNT"
 stop
 

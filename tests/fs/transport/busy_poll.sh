@@ -8,7 +8,7 @@ strace -V >/dev/null 2>&1 || skip "no strace"
 looks() {
     local i tracer
     start -o transport=plain,no_colocation "$@"
-    strace -p "$DAEMON" -e trace=poll,ppoll -o "$WORK/calls" 2>"$WORK/tracer" &
+    strace -p "$(serving_process)" -e trace=poll,ppoll -o "$WORK/calls" 2>"$WORK/tracer" &
     tracer=$!
     until grep -qs attached "$WORK/tracer"; do
         kill -0 $tracer 2>/dev/null || skip "the daemon may not be traced here"
@@ -29,5 +29,5 @@ stop
 looks
 [ "$LOOKS" -gt 0 ] || fail "the loop never looks"
 expect "switched on" "busy_poll=yes" "$(grep '^busy_poll=' "$MNT/.walrus/options")"
-holds_in_time grep -q '^State:.S' "/proc/$DAEMON/status" || fail "the loop never sleeps"
+holds_in_time grep -q '^State:.S' "/proc/$(serving_process)/status" || fail "the loop never sleeps"
 finish

@@ -29,7 +29,7 @@ with_idle_cpu() {
 }
 
 BUSY=no
-with_idle_cpu "a lone writer" python3 - "$DAEMON" "$MNT/t" "$PATIENCE" <<'PY'
+with_idle_cpu "a lone writer" python3 - "$(serving_process)" "$MNT/t" "$PATIENCE" <<'PY'
 import os, sys, time
 daemon, topic, patience = sys.argv[1:]
 
@@ -57,7 +57,7 @@ if not until(int(patience), lambda: not idle_threads() and os.sched_getaffinity(
 PY
 
 # A mounter that does not answer ends it, and does not keep the log from being closed.
-mounter=$(pgrep -P "$DAEMON" -x walrus-mounter)
+mounter=$(pgrep -P "$(serving_process)" -x walrus-mounter)
 kill -STOP "$mounter"
 [ $BUSY = yes ] || with_idle_cpu "a mounter that was stopped is not noticed" timeout 30 sh -c \
     'until grep -qx colocation=no "$0/.walrus/options"; do yes | dd of="$0/t" bs=2 count=2000 oflag=append conv=notrunc status=none; done' "$MNT"

@@ -33,7 +33,7 @@ expect "no such transport" 64 $?
 is_uring_twin || finish
 
 command -v cc >/dev/null || skip "no C compiler, to make things fail"
-with_switch N start_here
+with_switch N start_here -o revive=no
 [[ $(through) == "/dev/fuse (switched off: $URING_SWITCH is N); only io_uring is off" ]] || fail "switched off: $(through)"
 works off
 stop
@@ -46,7 +46,7 @@ mountpoint -q "$MNT" && fail "mounted all the same"
 none_in_iowait() { holds_in_time grep -qx "procs_blocked 0" /proc/stat; }
 others_wait=no
 none_in_iowait || others_wait=yes
-with_uring start_here
+with_uring start_here -o revive=no
 [[ $(through) == "io_uring, "* ]] || fail "switched on: $(through)"
 works uring
 refused "mount with -o transport=plain" "${WALRUS:?}" restart "$MNT"
@@ -67,7 +67,7 @@ wait $wait_for_jobs
 stop
 
 # Those who wait use nothing up: more of them than entries were registered.
-with_uring start_here
+with_uring start_here -o revive=no
 : >"$MNT/lock"
 exec 8>>"$MNT/lock"
 flock 8
@@ -90,7 +90,7 @@ stop
 # The topic's directory exists only in the mount, so each client exits when the mount is gone.
 topic=$MNT/load/t
 for how in TERM KILL unmount abort; do
-    with_uring start_here -o sync=every:10ms
+    with_uring start_here -o revive=no,sync=every:10ms
     mkdir "$MNT/load"
     : >"$topic"
     pids=()
@@ -207,7 +207,7 @@ C
 if cc -shared -fPIC -O1 -o "$WORK/broken.so" "$WORK/broken.c" 2>"$WORK/cc"; then
     for how in setup setup-second enter refused refused-second lost lost-second; do
         export BREAK=$how
-        LD_PRELOAD="$WORK/broken.so" with_uring start_here
+        LD_PRELOAD="$WORK/broken.so" with_uring start_here -o revive=no
         case $(through) in
         "io_uring,"*) [ "$(nproc)" -lt 2 ] && [[ $how == *second ]] || fail "$how: nothing was broken" ;;
         "/dev/fuse ("*) ;;
@@ -233,13 +233,13 @@ if cc -shared -fPIC -O1 -o "$WORK/broken.so" "$WORK/broken.c" 2>"$WORK/cc"; then
         mountpoint -q "$MNT" && fail "late: a mount was left"
     fi
     export BREAK=refused-later
-    LD_PRELOAD="$WORK/broken.so" with_uring timeout "$PATIENCE" "$WALRUSFS" -f "$DATA" "$MNT" 2>"$WORK/message"
+    LD_PRELOAD="$WORK/broken.so" with_uring timeout "$PATIENCE" "$WALRUSFS" -f -o revive=no "$DATA" "$MNT" 2>"$WORK/message"
     expect "exit code after an entry was refused later" 71 $?
     grep -q "refused a ring entry" "$WORK/message" || fail "refused later: $(cat "$WORK/message")"
     mountpoint -q "$MNT" && fail "refused later: a mount was left"
     export BREAK=offer
     for transport in uring plain; do
-        LD_PRELOAD="$WORK/broken.so" with_uring start_here -o "transport=$transport"
+        LD_PRELOAD="$WORK/broken.so" with_uring start_here -o "revive=no,transport=$transport"
         expect "transport=$transport" "libfuse sees the offer: no" "$(grep "sees the offer" "$WORK/stderr" | tail -n1)"
         stop
     done
@@ -254,7 +254,7 @@ for call in "io_uring_setup 1" "io_uring_setup 38" "io_uring_enter 1"; do
     # shellcheck disable=SC2086
     forbid $call
     WALRUSFS=$WORK/forbidden
-    with_uring start_here
+    with_uring start_here -o revive=no
     [[ $(through) == "/dev/fuse (io_uring: "* ]] || fail "forbidden ($call): $(through)"
     works forbidden
     rm -f "$MNT/works"

@@ -137,7 +137,7 @@ cd / || exit 99
 stop
 
 # A commit of one small entry is an io_uring submission, unless batch_io=auto.
-submissions() { awk '/^SqTail/ { sum += $2 } END { print sum + 0 }' /proc/"$DAEMON"/fdinfo/* 2>/dev/null; }
+submissions() { awk '/^SqTail/ { sum += $2 } END { print sum + 0 }' /proc/"$(serving_process)"/fdinfo/* 2>/dev/null; }
 for choice in uring auto; do
     start -o "batch_io=$choice,sync=none,transport=plain"
     if ! grep -q '^io_uring=no' "$MNT/.walrus/options" || leave_out "a part needs io_uring"; then

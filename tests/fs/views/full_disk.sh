@@ -106,7 +106,7 @@ has_one_block() { grep -qx 'blocks [01]' "$MNT/.stat/$1"; }
 # The janitor frees block by block in the background. It has finished when the segment files hold only their headers, the
 # reserve and the blocks of existing topics, and it has gone to sleep after removing the empty files.
 all_is_freed() {
-    python3 - "$MNT" "$DATA" <<'PY' && ! grep -q '(walrus-janitor) [^S]' /proc/"$DAEMON"/task/*/stat
+    python3 - "$MNT" "$DATA" <<'PY' && ! grep -q '(walrus-janitor) [^S]' /proc/"$(serving_process)"/task/*/stat
 import glob, json, os, re, sys
 mount, data = sys.argv[1:]
 with open(f'{mount}/.walrus/stats.json') as f:

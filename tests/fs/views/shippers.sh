@@ -54,7 +54,7 @@ assert not os.path.exists('.walrus/2'), 'only the notifying process may find nod
 PY
 
 # The process that raised those events has at most CAP_FOWNER and one capability for searching directories.
-status=/proc/$(pgrep -P "$DAEMON" walrus-notify)/status
+status=/proc/$(pgrep -P "$(serving_process)" walrus-notify)/status
 expect "no new privileges" 1 "$(awk '/^NoNewPrivs/ { print $2 }' "$status")"
 [[ $(awk '/^CapPrm/ { print $2 }' "$status") =~ ^0+[08ac]$ ]] || fail "capabilities: $(grep ^Cap "$status")"
 if grep -q '^sandbox_in_force=.*, system calls' .walrus/options || leave_out "a part needs seccomp"; then

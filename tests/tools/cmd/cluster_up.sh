@@ -55,8 +55,9 @@ expect "a second down" 0 "$(code_of cluster down "$dir")"
 refused "No such file" tee -a "$dir/mnt1/orders" <<<late
 
 mkdir -p "$dir/mnt2" && echo stray >"$dir/mnt2/orders"
-up >/dev/null 2>said || fail "resume"
-expect "warnings of hidden files" "mnt2" "$(grep "not in the log" said | grep -o "mnt[0-9]")"
+refused "mnt2: it is not empty" up
+rm "$dir/mnt2/orders"
+up >/dev/null || fail "resume"
 expect "ports" "$ports" "$(cat "$dir/ports")"
 expect "entries after resuming" "hello again" "$(xargs <"$dir/mnt3/orders")"
 

@@ -97,7 +97,7 @@ static void exec_server(const struct mount_bench *bench, const struct mount_side
     if (side->server == SERVER_WALRUS) {
         char options[128];
         snprintf(options, sizeof(options), "%s,transport=%s%s", side->options, bench->transport,
-                 side->revives ? ",revive" : "");
+                 side->revival != NULL ? side->revival : "");
         execl(bench->walrusfs, "walrusfs", data, bench->target, "-f", "-o", options, (char *)NULL);
     } else if (side->server == SERVER_BARE) {
         execl(bench->bare, "walrusfs-bare", bench->target, bench->input, (char *)NULL);
@@ -365,7 +365,8 @@ static void compare_revive(void)
         sides[0].label = NULL;
         sides[1] = sides[0];
         sides[0].name = "walrus with -o revive";
-        sides[0].revives = true;
+        sides[0].revival = ",revive";
+        sides[1].revival = ",revive=no";
         sides[1].name = "the same without it";
         all_rows[i].side_count = 2;
     }

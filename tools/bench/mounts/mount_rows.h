@@ -15,9 +15,9 @@ struct mount_side {
     const char *options; /* of walrusfs */
     unsigned threads;    /* that write; one file each unless `one_file` */
     bool one_file;
-    const char *script; /* instead of the row's */
-    const char *label;  /* in the picture, for a side of walrus whose name does not give its settings */
-    bool revives;       /* -o revive */
+    const char *script;  /* instead of the row's */
+    const char *label;   /* in the picture, for a side of walrus whose name does not give its settings */
+    const char *revival; /* that option, after a comma; NULL: the default */
     double rates[BENCH_RUNS_MAX];
 };
 
