@@ -47,7 +47,6 @@ FOLDERS = {
     "service/net": "network/tcp network/gateway",
     "service/parse": "service/text fuzz",
     "service/partitions": "service/consumer service/conformance",
-    "service/released": "service/released service/control",
     "service/report": "service/text service/core tools/cmd fs/status",
     "service/request": "service/control service/released guards",
     "service/rules": "service/core service/conformance",

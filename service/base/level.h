@@ -1,11 +1,22 @@
 /*
- * level.h - the cluster levels.
+ * level.h - the cluster levels, and the oldest version that this one works with.
  *
  * A level names what nodes may send and store. A cluster uses the features of a level only after every member has
  * reported it. docs/internals/cluster.md lists them.
  */
 #ifndef WALRUS_SERVICE_LEVEL_H
 #define WALRUS_SERVICE_LEVEL_H
+
+#include <stdbool.h>
+#include <string.h>
+
+/* The last release. Its programs may run beside this one during a roll-out, and earlier ones are refused. */
+#define LAST_RELEASE "0.2.6"
+
+static inline bool version_is_too_old(const char *version)
+{
+    return strverscmp(version, LAST_RELEASE) < 0;
+}
 
 enum cluster_level {
     LEVEL_1 = 1,

@@ -1,8 +1,8 @@
 /*
  * control_calls.c - executes one call of the control socket.
  *
- * Apart from HELLO and named requests, every call is decoded into a request (request.h), directly or by the adapter for
- * released calls. request_execute() runs it, unless it waits.
+ * Apart from HELLO and named requests, every call is decoded into a request (request.h). request_execute() runs it,
+ * unless it waits.
  *
  * A wait ends early when the client sends anything or goes. During a restart it gets no reply, and the next daemon
  * executes the call again.
@@ -18,7 +18,6 @@
 
 #include "service/base/clock.h"
 #include "service/control/control_session.h"
-#include "service/released/released_calls.h"
 #include "service/request/reply.h"
 
 #define LIST_PART_BYTES ((size_t)256 << 10) /* a long list is sent in parts of about this size */
@@ -177,31 +176,22 @@ static enum walrus_code answer_named(struct control_session *session, struct wir
     return code;
 }
 
-/* free(request->storage) must follow, also after a failure. */
-static enum walrus_code decode(struct control_session *session, uint32_t call, struct operation_request *request,
-                               struct walrus_error *error)
-{
-    struct operation_source source = {
-        {.at = session->body.bytes, .left = session->body.length}, handles_topic, handles_cursor, &session->handles};
-    *request = (struct operation_request){.is_released = call != CONTROL_OPERATE};
-    if (call == CONTROL_OPERATE)
-        return request_decode(&source, request, error);
-    enum walrus_code code =
-        released_call_writes(call) ? require(session, RIGHT_WRITE | RIGHT_ADMIN, "change the log", error) : WALRUS_OK;
-    return code == WALRUS_OK ? released_decode(call, &source, request, error) : code;
-}
-
 enum walrus_code control_execute(struct control_session *session, uint32_t call, struct walrus_error *error)
 {
     struct wire_reader body = {.at = session->body.bytes, .left = session->body.length};
-    struct operation_request request;
     if (call == CONTROL_HELLO)
         return greet(session, &body, error);
     if (!session->greeted)
         return service_fail(error, WALRUS_E_INVALID, EPROTO, "the first request on the control socket must be HELLO");
     if (call == CONTROL_REQUEST)
         return answer_named(session, &body, error);
-    enum walrus_code code = decode(session, call, &request, error);
+    if (call != CONTROL_OPERATE)
+        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "this program is too old for the daemon, which is version %s; upgrade it",
+                            walrus_version());
+    struct operation_source source = {body, handles_topic, handles_cursor, &session->handles};
+    struct operation_request request = {0};
+    enum walrus_code code = request_decode(&source, &request, error);
     if (code == WALRUS_OK)
         code = operate(session, &request, error);
     free(request.storage);

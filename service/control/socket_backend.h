@@ -8,7 +8,7 @@
  * Connects to the daemon that serves the log, or else opens the log in this process. If somebody holds the log without
  * serving it, waits up to options->lock_wait_ms for either. `error` must not be NULL here.
  *
- * A call that the daemon is too old for fails with WALRUS_E_VERSION and leaves the connection usable.
+ * An operation that the daemon lacks fails with WALRUS_E_VERSION and leaves the connection usable.
  */
 enum walrus_code service_open(const struct walrus_options *options, struct service **service,
                               struct walrus_error *error);

@@ -1,7 +1,7 @@
 /*
  * socket_calls.c - the client's end of the control socket.
  *
- * The client connects, sends HELLO, and learns which calls the daemon knows. Then it sends one call at a time and
+ * The client connects, sends HELLO, and refuses a daemon that is too old. Then it sends one call at a time and
  * collects the parts of the reply.
  */
 #include "service/control/socket_calls.h"
@@ -15,7 +15,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "service/released/released_calls.h"
+#include "service/core/request.h"
 
 /* ---- calls ------------------------------------------------------------------------------------------------------- */
 
@@ -118,10 +118,14 @@ static enum walrus_code greet(struct socket_connection *own, struct walrus_error
         return code;
     if (wire_number(&connection->reply) != CONTROL_VERSION)
         return service_fail(error, WALRUS_E_VERSION, EPROTO, CONTROL_OTHER_VERSION);
-    (void)row_get_text(&connection->reply); /* its version */
-    (void)wire_number(&connection->reply);  /* its process */
-    if (connection->reply.left > 0)
-        connection->call_end = wire_number(&connection->reply);
+    const char *version = row_get_text(&connection->reply);
+    if (version_is_too_old(version))
+        return service_fail(error, WALRUS_E_VERSION, ENOEXEC,
+                            "the daemon that holds the log is version %.20s, which is too old for this program; stop "
+                            "the daemon, and start it again",
+                            version);
+    (void)wire_number(&connection->reply); /* its process */
+    (void)wire_number(&connection->reply); /* its first unknown call */
     if (connection->reply.left > 0 && is_linked_copy(own->directory, wire_number(&connection->reply)))
         return service_fail(error, WALRUS_E_NOT_FOUND, ECONNREFUSED, "no daemon serves the log");
     own->has_room_for_watch = connection->reply.left > 0 && wire_number(&connection->reply) != 0;
@@ -137,7 +141,6 @@ enum walrus_code socket_open(const struct walrus_options *options, struct socket
         free(made);
         return service_fail_memory(error, "connect to the daemon");
     }
-    made->connection.call_end = RELEASED_0_2_0_CALL_END;
     made->connection.exchange = exchange;
     made->connection.fd = connect_in(made->directory);
     enum walrus_code code = made->connection.fd >= 0

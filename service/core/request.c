@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-void request_set_operation(struct operation_request *request, unsigned number)
+static void request_set_operation(struct operation_request *request, unsigned number)
 {
     request->number = number;
     request->results = operation_of(number)->results;
@@ -65,7 +65,7 @@ struct query request_to_query(const struct operation_request *request)
                           .settings = arguments->has_settings ? &arguments->settings : NULL};
 }
 
-unsigned request_fields(const struct operation_request *request)
+static unsigned request_fields(const struct operation_request *request)
 {
     unsigned fields = operation_of(request->number)->fields;
     return fields & ~operation_absent_fields(&request->arguments, fields);
@@ -131,11 +131,6 @@ static void put_field(struct buffer *wire, const struct operation_request *reque
 {
     for (size_t i = 0; i < FIELD_PARTS_MAX && field->parts[i].form != PART_NONE; i++)
         put_part(wire, request, &field->parts[i]);
-}
-
-void request_encode_field(struct buffer *wire, const struct operation_request *request, enum operation_field field)
-{
-    put_field(wire, request, field_of(field));
 }
 
 void request_encode(struct buffer *wire, const struct operation_request *request)
@@ -272,14 +267,8 @@ static void get_field(struct operation_source *source, struct operation_request 
         get_part(source, request, &field->parts[i]);
 }
 
-void request_decode_field(struct operation_source *source, struct operation_request *request,
-                          enum operation_field field)
-{
-    get_field(source, request, field_of(field));
-}
-
-enum walrus_code request_end(struct operation_source *source, struct operation_request *request,
-                             struct walrus_error *error)
+static enum walrus_code request_end(struct operation_source *source, struct operation_request *request,
+                                    struct walrus_error *error)
 {
     struct mutation *arguments = &request->arguments;
     bool appends = (operation_of(request->number)->fields & (FIELD_ENTRIES | FIELD_BATCH)) != 0;
@@ -292,8 +281,8 @@ enum walrus_code request_end(struct operation_source *source, struct operation_r
     if (appends && arguments->count > 0 && arguments->slices == NULL && arguments->batch == NULL)
         return request_fail_memory(error);
     struct walrus_read_limits *limits = &arguments->limits;
-    bool is_large = request->number == MUTATION_TAKE_JOBS && !request->is_released &&
-                    limits->max_entries > WALRUS_BATCH_ENTRIES_MAX && limits->max_entries <= REQUEST_TAKE_ENTRIES_MAX;
+    bool is_large = request->number == MUTATION_TAKE_JOBS && limits->max_entries > WALRUS_BATCH_ENTRIES_MAX &&
+                    limits->max_entries <= REQUEST_TAKE_ENTRIES_MAX;
     limits->max_bytes = MIN(limits->max_bytes, is_large ? REQUEST_TAKE_BYTES_MAX : REQUEST_READ_BYTES_MAX);
     limits->max_entries = MIN(limits->max_entries, is_large ? REQUEST_TAKE_ENTRIES_MAX : WALRUS_BATCH_ENTRIES_MAX);
     return WALRUS_OK;

@@ -27,9 +27,7 @@
 
 struct operation_request {
     unsigned number;           /* of the operation */
-    unsigned results;          /* what the reply has; normally the operation's results */
-    bool is_released;          /* it travels as a released call, whose RESULT_ENTRIES has no metadata */
-    bool is_brief;             /* RESULT_REPORTS has a row_cursor for each cursor, not a row_report */
+    unsigned results;          /* of the operation */
     struct mutation arguments; /* also those of a read, whose kind is 0 here */
     struct walrus_position position;
     char *const *names; /* to send: arguments.count of them */
@@ -39,7 +37,6 @@ struct operation_request {
     uint64_t cursor_number;
     struct wire_reader name_list;
     struct wire_reader metadata_list;
-    struct walrus_slice only_entry;
     void *storage; /* of a batch; end it with free() */
 };
 
@@ -54,21 +51,14 @@ static inline size_t request_receipt_count(const struct operation_request *reque
                                                      : (request->results & RESULT_RECEIPTS) != 0;
 }
 
-/* Sets the number, and what follows from it. */
-void request_set_operation(struct operation_request *request, unsigned number);
-
 void request_from_mutation(struct operation_request *request, const struct mutation *mutation);
 void request_from_query(struct operation_request *request, const struct query *query);
 
 /* The arguments of a read, except its position and names. */
 struct query request_to_query(const struct operation_request *request);
 
-/* The fields of the operation that the request has. */
-unsigned request_fields(const struct operation_request *request);
-
-/* These leave out the payloads of an append, which the caller sends after them. */
+/* This leaves out the payloads of an append, which the caller sends after it. */
 void request_encode(struct buffer *wire, const struct operation_request *request);
-void request_encode_field(struct buffer *wire, const struct operation_request *request, enum operation_field field);
 
 /* A received message, and the handles that its sender has open. The functions return NULL for other numbers. */
 struct operation_source {
@@ -85,12 +75,6 @@ struct operation_source {
  */
 enum walrus_code request_decode(struct operation_source *source, struct operation_request *request,
                                 struct walrus_error *error);
-
-/* For other layouts: decodes one field; and checks that the message was well-formed and has ended. */
-void request_decode_field(struct operation_source *source, struct operation_request *request,
-                          enum operation_field field);
-enum walrus_code request_end(struct operation_source *source, struct operation_request *request,
-                             struct walrus_error *error);
 
 /* WALRUS_E_INVALID with EPROTO. The server ends the connection after it. */
 enum walrus_code request_fail_malformed(struct walrus_error *error);

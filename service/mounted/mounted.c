@@ -406,7 +406,7 @@ enum walrus_code service_open_mounted(const char *root, struct service **service
     struct mounted *mounted = malloc(sizeof *mounted);
     if (mounted == NULL)
         return service_fail_memory(error, "use the mount");
-    *mounted = (struct mounted){.connection = {.fd = -1, .call_end = CONTROL_CALL_END, .exchange = mounted_exchange}};
+    *mounted = (struct mounted){.connection = {.fd = -1, .exchange = mounted_exchange}};
     enum walrus_code code = greet(mounted, root, error);
     if (code == WALRUS_OK)
         code = service_create(&backend, mounted, NULL, MOUNTED_SESSION, service, error);

@@ -2,7 +2,7 @@
 #ifndef WALRUS_REQUEST_CALL_NUMBERS_H
 #define WALRUS_REQUEST_CALL_NUMBERS_H
 
-/* The numbers between these belong to service/released. */
+/* Programs that are too old send the numbers between these. */
 enum control_call { CONTROL_HELLO = 1, CONTROL_REQUEST = 43, CONTROL_OPERATE = 46, CONTROL_CALL_END };
 
 #endif

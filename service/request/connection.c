@@ -45,8 +45,6 @@ enum walrus_code connection_call(struct connection *connection, uint32_t call, c
     uint32_t reply_code = WALRUS_OK;
     if (connection->broken)
         return connection_break(connection, ECONNRESET, error);
-    if (call == 0 || call >= connection->call_end)
-        return request_fail_too_new(error);
     if (connection->request.failed)
         return service_fail_memory(error, "send a request to the daemon");
     int status = connection->exchange(connection, call, payloads, payload_count, &reply_code);

@@ -11,8 +11,7 @@
 #include "service/request/call_numbers.h"
 
 struct connection {
-    int fd;            /* for service_connection_fd(), or -1 */
-    uint64_t call_end; /* the daemon knows the calls below this one */
+    int fd; /* for service_connection_fd(), or -1 */
     _Atomic bool broken;
     struct buffer request;    /* of the current call, without its payloads */
     struct buffer body;       /* of the last reply; the caller may take it over */
@@ -28,10 +27,7 @@ struct connection {
 /* Where the fields of the next call go. */
 struct buffer *connection_begin(struct connection *connection);
 
-/*
- * Sends the fields and the payloads, and waits for the reply. Returns the failure that the daemon reports, if any.
- * WALRUS_E_VERSION, with nothing sent, for the call 0 or one that the daemon is too old for.
- */
+/* Sends the fields and the payloads, and waits for the reply. Returns the failure that the daemon reports, if any. */
 enum walrus_code connection_call(struct connection *connection, uint32_t call, const struct walrus_slice *payloads,
                                  size_t payload_count, struct walrus_error *error);
 

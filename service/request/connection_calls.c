@@ -1,9 +1,8 @@
 /*
  * connection_calls.c - sends mutations and queries to the daemon, and reads their results.
  *
- * Each operation becomes one request, and the table of operations says what its reply holds. An older daemon gets the
- * released call instead; if it has none, the operation fails with WALRUS_E_VERSION. A malformed reply breaks the
- * connection, so that entries which did not reach the caller are never acknowledged by a later call.
+ * Each operation becomes one request, and the table of operations says what its reply holds. A malformed reply breaks
+ * the connection, so that entries which did not reach the caller are never acknowledged by a later call.
  */
 #include "service/request/connection_calls.h"
 
@@ -12,28 +11,22 @@
 #include <sys/param.h>
 
 #include "service/base/array.h"
-#include "service/released/released_calls.h"
 #include "service/request/reply.h"
 
 enum walrus_code connection_send_request(struct connection *connection, struct operation_request *request,
                                          struct walrus_error *error)
 {
     const struct mutation *arguments = &request->arguments;
-    uint32_t call = CONTROL_OPERATE;
-    request->is_released = call >= connection->call_end;
-    if (!request->is_released)
-        request_encode(connection_begin(connection), request);
-    else
-        call = released_encode(connection_begin(connection), request, connection->call_end);
+    request_encode(connection_begin(connection), request);
     if (arguments->batch == NULL)
-        return connection_call(connection, call, arguments->slices, arguments->slices != NULL ? arguments->count : 0,
-                               error);
+        return connection_call(connection, CONTROL_OPERATE, arguments->slices,
+                               arguments->slices != NULL ? arguments->count : 0, error);
     struct walrus_slice *payloads = calloc(arguments->count + 1, sizeof *payloads);
     if (payloads == NULL)
         return service_fail_memory(error, "append a batch");
     for (size_t i = 0; i < arguments->count; i++)
         payloads[i] = (struct walrus_slice){arguments->batch[i].data, arguments->batch[i].length};
-    enum walrus_code code = connection_call(connection, call, payloads, arguments->count, error);
+    enum walrus_code code = connection_call(connection, CONTROL_OPERATE, payloads, arguments->count, error);
     free(payloads);
     return code;
 }
@@ -73,19 +66,9 @@ static const void *get_payload(struct wire_reader *reply, size_t before, size_t 
     return NULL;
 }
 
-/* An older daemon sends no metadata. The payload moves `distance` bytes forward, to get a length of 0 before it. */
-static const void *get_bare_payload(struct wire_reader *reply, size_t distance, size_t length)
-{
-    uint8_t *bytes = (uint8_t *)wire_take(reply, length);
-    if (bytes == NULL)
-        return NULL;
-    memset(bytes - distance - REQUEST_METADATA_LENGTH_BYTES, 0, REQUEST_METADATA_LENGTH_BYTES);
-    return distance > 0 ? memmove(bytes - distance, bytes, length) : bytes;
-}
-
 /* Swaps the memory of the reply with that of `entries`, so that no payload is copied. */
-static enum walrus_code get_entries(struct connection *connection, const struct operation_request *request,
-                                    struct walrus_entries *entries, struct walrus_error *error)
+static enum walrus_code get_entries(struct connection *connection, struct walrus_entries *entries,
+                                    struct walrus_error *error)
 {
     struct wire_reader *reply = &connection->reply;
     const struct buffer body = connection->body;
@@ -99,15 +82,8 @@ static enum walrus_code get_entries(struct connection *connection, const struct 
                                        .sequence = wire_load64(row + 8),
                                        .offset = wire_load64(row + 16),
                                        .time_ns = wire_load64(row + 24)};
-        if (request->is_released)
-            reply->failed = wire_load32(row + 4) != 0;
-        else
-            entry->data = get_payload(reply, wire_load32(row + 4), entry->length);
+        entry->data = get_payload(reply, wire_load32(row + 4), entry->length);
     }
-    /* The rows have been read, so their bytes are free. */
-    for (size_t i = 0; request->is_released && i < count && !reply->failed; i++)
-        entries->items[i].data =
-            get_bare_payload(reply, (count - 1 - i) * REQUEST_METADATA_LENGTH_BYTES, entries->items[i].length);
     if (reply->failed)
         return connection_break(connection, EPROTO, error);
     connection->body = (struct buffer){.bytes = entries->buffer, .capacity = entries->buffer_capacity};
@@ -126,7 +102,7 @@ static bool next_row(struct wire_reader *reply, const struct row_type *type, voi
 }
 
 /* For each name: 0, or 1 and the topic's info, then 1 and a row for each cursor, then 0. */
-static void get_reports(struct wire_reader *reply, const struct query *query, bool is_brief)
+static void get_reports(struct wire_reader *reply, const struct query *query)
 {
     const struct service_report_reader *reader = query->reader;
     struct service_topic_report topic;
@@ -137,12 +113,8 @@ static void get_reports(struct wire_reader *reply, const struct query *query, bo
         bool wants_more = true;
         if (reader->topic != NULL)
             reader->topic(query->names[i], &topic, reader->context);
-        while (wire_number(reply) != 0 &&
-               (is_brief ? next_row(reply, &row_cursor, &report.cursor) : next_row(reply, &row_report, &report))) {
-            if (is_brief)
-                report.queue.in_flight = report.cursor.taken_entries;
+        while (wire_number(reply) != 0 && next_row(reply, &row_report, &report))
             wants_more = wants_more && service_give_report(reader, &report) == 0;
-        }
     }
 }
 
@@ -155,7 +127,7 @@ static enum walrus_code get_rows(struct connection *connection, const struct ope
     union any_row row;
     connection->body = (struct buffer){0};
     if ((request->results & RESULT_REPORTS) != 0) {
-        get_reports(&reply, query, request->is_brief);
+        get_reports(&reply, query);
     } else {
         while (next_row(&reply, operation_of(request->number)->row, &row) && query->visit(&row, query->context) == 0) {
         }
@@ -171,12 +143,11 @@ static enum walrus_code end_reply(struct connection *connection, struct walrus_e
 
 /* ---- mutations --------------------------------------------------------------------------------------------------- */
 
-static enum walrus_code get_taken(struct connection *connection, const struct operation_request *request,
-                                  const struct mutation_result *result)
+static enum walrus_code get_taken(struct connection *connection, const struct mutation_result *result)
 {
     struct wire_reader rest = connection->reply;
     if (wire_number(&rest) != 0 || wire_number(&rest) != REPLY_SEARCHING || rest.failed)
-        return get_entries(connection, request, result->entries, result->error);
+        return get_entries(connection, result->entries, result->error);
     connection->reply = rest;
     result->entries->count = 0;
     if (result->is_searching != NULL)
@@ -201,7 +172,7 @@ enum walrus_code connection_change(struct connection *connection, struct service
     for (size_t i = 0; i < request_receipt_count(&request); i++)
         row_get(&connection->reply, &row_receipt,
                 result->receipts != NULL ? &result->receipts[i] : &(struct walrus_receipt){0});
-    return (request.results & RESULT_ENTRIES) != 0 ? get_taken(connection, &request, result)
+    return (request.results & RESULT_ENTRIES) != 0 ? get_taken(connection, result)
                                                    : end_reply(connection, result->error);
 }
 
@@ -232,9 +203,8 @@ static enum walrus_code get_values(struct connection *connection, const struct o
         row_get(reply, operation_of(request->number)->row, query->row);
     if ((request->results & RESULT_BYTES) != 0 && (*query->got = MIN(reply->left, query->count)) > 0)
         memcpy(query->bytes, reply->at, *query->got);
-    enum walrus_code code = (request->results & RESULT_ENTRIES) != 0
-                                ? get_entries(connection, request, query->entries, error)
-                                : end_reply(connection, error);
+    enum walrus_code code = (request->results & RESULT_ENTRIES) != 0 ? get_entries(connection, query->entries, error)
+                                                                     : end_reply(connection, error);
     if (code == WALRUS_OK && moved != NULL)
         *moved = position;
     return code;
@@ -247,8 +217,6 @@ enum walrus_code connection_ask(struct connection *connection, struct service *s
     struct walrus_error own;
     if (query->at_hand)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "cannot read through a daemon without waiting");
-    if (query->kind == QUERY_CURSOR_REPORTS && connection->call_end <= RELEASED_0_2_0_CALL_END)
-        return released_cursor_reports(service, query, error);
     request_from_query(&request, query);
     if ((request.results & RESULT_ENTRIES) != 0)
         query->entries->count = 0;

@@ -247,9 +247,6 @@ static enum walrus_code execute_change(const struct execution *run)
     const struct operation_request *request = run->request;
     struct request_results *results = run->results;
     struct mutation change = request->arguments;
-    /* A released client knows no partitions, so it has not checked that the topic is none. */
-    if (request->is_released && change.kind == MUTATION_TOPIC_DELETE)
-        return service_topic_delete(run->caller->service, change.name, run->error);
     results->receipt_count = request_receipt_count(request);
     if (results->receipt_count > 1)
         results->receipts = calloc(results->receipt_count, sizeof *results->receipts);

@@ -15,8 +15,7 @@ static void put_entries(const struct reply *reply)
     (void)buffer_extend(to, entries->count * REPLY_ENTRY_ROW_BYTES);
     for (size_t i = 0; i < entries->count && !to->failed; i++) {
         const struct walrus_entry *entry = &entries->items[i];
-        size_t before =
-            reply->request->is_released ? 0 : walrus_entry_metadata(entry).length + REQUEST_METADATA_LENGTH_BYTES;
+        size_t before = walrus_entry_metadata(entry).length + REQUEST_METADATA_LENGTH_BYTES;
         struct walrus_slice bytes = {(const uint8_t *)entry->data - before, before + entry->length};
         uint8_t *row = to->bytes + rows + i * REPLY_ENTRY_ROW_BYTES;
         wire_store32(row, (uint32_t)entry->length);
@@ -66,8 +65,6 @@ static int put_cursor(const struct service_cursor_report *report, void *context)
 {
     const struct reply *reply = context;
     wire_put_number(reply->bytes, 1);
-    if (reply->request->is_brief)
-        return put_typed_row(reply, &row_cursor, &report->cursor);
     return put_typed_row(reply, &row_report, report);
 }
 

@@ -7,7 +7,6 @@
 
 #include "service/control/control_server.h"
 #include "service/control/control_session.h"
-#include "service/control/released_numbers.h"
 #include "service/core/local.h"
 #include "fault/corrupt_sample.h"
 #include "fuzz.h"
@@ -45,8 +44,7 @@ static struct service *open_service(struct memory_disk *disk)
 static bool waits(uint8_t call, const uint8_t *body, size_t length)
 {
     uint64_t number = call == CONTROL_OPERATE && length >= 8 ? wire_load64(body) : 0;
-    return call == CONTROL_TOPIC_WAIT || call == CONTROL_TOPIC_WATCH || number == READ_OPERATION(QUERY_TOPIC_WAIT) ||
-           number == READ_OPERATION(QUERY_TOPIC_WATCH);
+    return number == READ_OPERATION(QUERY_TOPIC_WAIT) || number == READ_OPERATION(QUERY_TOPIC_WATCH);
 }
 
 static enum walrus_code ask(struct control_session *session, uint8_t call, const void *body, size_t length)
@@ -64,10 +62,11 @@ static enum walrus_code ask(struct control_session *session, uint8_t call, const
 /* A topic and a cursor on it, as numbers 1 and 2. */
 static void open_handles(struct control_session *session)
 {
-    static const char topic[26] = {1, [8] = 't'};
-    static const char cursor[32] = {1, [8] = 7, [16] = 'd', 'e', 'f', 'a', 'u', 'l', 't'};
-    MUST(ask(session, CONTROL_TOPIC_OPEN, topic, sizeof topic) == WALRUS_OK);
-    MUST(ask(session, CONTROL_CURSOR_OPEN, cursor, sizeof cursor) == WALRUS_OK);
+    static const uint8_t topic[34] = {READ_OPERATION(QUERY_TOPIC_OPEN), [8] = FIELD_NAME | FIELD_FLAGS, [16] = 1, [24] = 't'};
+    static const uint8_t cursor[40] = {
+        MUTATION_CURSOR_OPEN, [8] = FIELD_TOPIC | FIELD_NAME, [16] = 1, [24] = 7, [32] = 'd', 'e', 'f', 'a', 'u', 'l', 't'};
+    MUST(ask(session, CONTROL_OPERATE, topic, sizeof topic) == WALRUS_OK);
+    MUST(ask(session, CONTROL_OPERATE, cursor, sizeof cursor) == WALRUS_OK);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

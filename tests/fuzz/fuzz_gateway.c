@@ -73,7 +73,9 @@ static bool ask(struct link *link, uint8_t call, const void *body, size_t length
 
 static void converse(struct gateway *gateway, const uint8_t *data, size_t size)
 {
-    static const uint8_t hello[32] = {GATEWAY_VERSION, [8] = 1, [24] = GATEWAY_HEAR_CHANGES | GATEWAY_HEAR_APPENDS};
+    static const uint8_t hello[136] = {
+        GATEWAY_VERSION, [8] = 1, [24] = GATEWAY_IS_CURRENT | GATEWAY_HEAR_CHANGES | GATEWAY_HEAR_APPENDS,
+        [32] = GATEWAY_FIRST_SHARD};
     struct served served = {gateway, {"app", RIGHT_ANY & ~data[0], (data[0] & 8) != 0 ? 1000 : CREDENTIAL_NO_ID}};
     struct link link;
     pthread_t thread;

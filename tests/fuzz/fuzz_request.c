@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "service/control/control_message.h"
-#include "service/released/released_calls.h"
+#include "service/core/request.h"
 #include "fuzz.h"
 
 /* What the request gives out lies in its body. */
@@ -63,8 +63,7 @@ static void look_at_request(uint32_t call, const uint8_t *body, size_t length)
 {
     struct operation_source source = {{.at = body, .left = length}, find_topic, find_cursor};
     struct operation_request request = {0};
-    if ((call == CONTROL_OPERATE ? request_decode(&source, &request, NULL)
-                                 : released_decode(call, &source, &request, NULL)) == WALRUS_OK) {
+    if (call == CONTROL_OPERATE && request_decode(&source, &request, NULL) == WALRUS_OK) {
         look_at_fields(&request, body, length);
     }
     free(request.storage);

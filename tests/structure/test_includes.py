@@ -20,7 +20,7 @@ FOLDERS = {
                "store/read", "store/claims", "store/queue", "store/write", "store/consume", "store/jobs",
                "store/retain", "store/pack", "store/log",
                "store/check", "store/backup", "api"],
-    "service": ["base", "host", "rules", "core", "parse", "net", "partitions", "consumer", "released", "request",
+    "service": ["base", "host", "rules", "core", "parse", "net", "partitions", "consumer", "request",
                 "report", "jobs", "control", "mounted"],
     "network": ["remote/protocol", "remote/gateway", "remote/client", "remote/router",
                 "cluster/machine", "cluster/replica", "cluster/monitor", "cluster/raft_log", "cluster/raft",

@@ -370,8 +370,9 @@ int cli_fail(const struct cli *cli, const struct walrus_error *error, const char
     if (hint == NULL && is_held_without_daemon(error))
         hint = "try again after that process exits; to let commands share the log, start a daemon before them, with "
                "`walrus mount MOUNTPOINT` or `walrusfs --no-mount DIR`";
-    /* EPERM: the message says what to change. */
-    if (hint == NULL && !(error->code == WALRUS_E_PERMISSION && error->system_errno == EPERM))
+    /* With EPERM and ENOEXEC, the message says what to change. */
+    if (hint == NULL && error->system_errno != ENOEXEC &&
+        !(error->code == WALRUS_E_PERMISSION && error->system_errno == EPERM))
         hint = default_hint(error->code);
     cli_error(cli, 0, "%s", error->message[0] != '\0' ? error->message : walrus_code_name(error->code));
     if (hint != NULL)

@@ -30,7 +30,7 @@ struct client_home {
     _Atomic uint64_t log;
     _Atomic uint64_t cluster;
     struct client_generation generations[2]; /* of the directory, and of the first shard */
-    _Atomic uint64_t joined_ns[2];           /* of those. It is last, because the ledger of version 0.2.4 lacks it */
+    _Atomic uint64_t joined_ns[2];           /* of those */
 };
 
 /* What the clients for the shards of one cluster share. Only `mutex` needs a first value other than zero. */

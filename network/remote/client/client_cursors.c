@@ -50,18 +50,13 @@ static void free_cursor(struct known_cursor *known)
 }
 
 /* Several threads may open one handle again at once. The first answer counts. */
-static enum walrus_code open_in_session(struct client *client, struct known_cursor *known, bool names_worker,
-                                        struct walrus_error *error)
+static enum walrus_code open_in_session(struct client *client, struct known_cursor *known, struct walrus_error *error)
 {
     struct service_cursor opened = {0};
     struct mutation open = known->open;
     struct exchange exchange;
     open.cursor = &opened;
     open.result.error = error;
-    if (!names_worker) {
-        open.worker_pid = 0;
-        open.keeps_keys = false;
-    }
     exchange_begin(&exchange, client, &open);
     enum walrus_code code = connection_change(&exchange.connection, client->service, &open);
     pthread_mutex_lock(&client->mutex);
@@ -92,7 +87,7 @@ enum walrus_code cursors_open(struct client *client, struct mutation *open)
     if (open->worker_pid != 0)
         (void)snprintf(known->machine, sizeof known->machine, "%s", open->worker_machine);
     known->open.worker_machine = known->machine;
-    enum walrus_code code = open_in_session(client, known, true, open->result.error);
+    enum walrus_code code = open_in_session(client, known, open->result.error);
     if (code == WALRUS_OK) {
         pthread_mutex_lock(&client->mutex);
         HASH_ADD(hh, client->cursors, holder, sizeof known->holder, known);
@@ -139,9 +134,7 @@ enum walrus_code cursors_resolve(struct exchange *exchange, const struct service
     struct known_cursor *known = find_locked(client, cursor->holder.number);
     if (known->session != client->session) {
         pthread_mutex_unlock(&client->mutex);
-        code = open_in_session(client, known, true, error);
-        if (code == WALRUS_E_VERSION) /* the server has gone back to a version that knows no workers */
-            code = open_in_session(client, known, false, error);
+        code = open_in_session(client, known, error);
         pthread_mutex_lock(&client->mutex);
     }
     exchange->session = known->session;

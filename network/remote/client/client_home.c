@@ -81,44 +81,11 @@ static struct gateway_generations met_locked(const struct client *client, const 
                                         .directory = load(client, home, GATEWAY_DIRECTORY_SHARD)};
 }
 
-/*
- * Version 0.2.3 names only its history, which is the id of the group XOR that of the generation. That shows whether the
- * group was ever recovered, but not how often.
- */
-static struct gateway_generation infer_from_history(uint64_t group, uint64_t history, struct gateway_generation met)
-{
-    if (history == group)
-        return (struct gateway_generation){.group = group};
-    if (group == met.group && met.number > 0)
-        return (struct gateway_generation){0};
-    return (struct gateway_generation){.group = group, .number = 1, .id = history ^ group};
-}
-
-static struct gateway_generations offered_by(const struct client_greeting *greeting,
-                                             const struct gateway_generations *met)
-{
-    const struct gateway_names *names = &greeting->names;
-    struct gateway_generations offered = {0};
-    if ((greeting->flags & GATEWAY_HAS_GENERATIONS) != 0)
-        return greeting->generations;
-    if (!greeting->is_cluster)
-        return offered;
-    if ((greeting->flags & GATEWAY_NAMED) == 0) { /* version 0.2.2 takes part in no recovery */
-        offered.shard.group = met->shard.group;
-        offered.directory.group = met->directory.group;
-    } else if ((greeting->flags & GATEWAY_SHARDED) == 0) { /* the cluster's id is that of its only group */
-        offered.shard = infer_from_history(names->cluster, names->history, met->shard);
-    } else if (names->history == met->shard.group || names->history == met->shard.former_group) {
-        offered.shard.group = names->history;
-    }
-    return offered;
-}
-
 static bool accept_generations(struct client *client, struct client_home *home, const struct client_greeting *greeting)
 {
     lock_home(client);
     const struct gateway_generations met = met_locked(client, home);
-    const struct gateway_generations offered = offered_by(greeting, &met);
+    const struct gateway_generations offered = greeting->generations;
     bool is_accepted = !gateway_generations_are_behind(&offered, &met);
     if (is_accepted) {
         advance(client, home, client->config.shard, offered.shard);
@@ -143,7 +110,6 @@ void home_put_wanted(struct client *client, struct buffer *hello)
     wire_put_number(hello, home != NULL ? home->log : 0);
     wire_put_number(hello, home != NULL ? home->cluster : 0);
     gateway_generations_put(hello, &met);
-    gateway_generations_put_times(hello, &met);
 }
 
 bool home_accept(struct client *client, const struct client_greeting *greeting)

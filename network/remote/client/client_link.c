@@ -139,7 +139,7 @@ static void note_expiry(struct client *client)
         return;
     }
     tell(client, error.message, "", "");
-    client->has_new_history = true; /* version 0.2.2 does not name its history, but no session outlives a restore */
+    client->has_new_history = true; /* no session outlives a restore */
     pthread_mutex_lock(&client->mutex);
     choose_session_locked(client);
     calls_fail_locked(client, false, &error);
@@ -178,8 +178,8 @@ static uint64_t wishes_of(const struct client *client)
 {
     unsigned heard = client->is_lazy ? client->service->heard_classes : CHANGE_ANY;
     heard = client->config.hears_changes && !client->has_predecessor ? heard : 0;
-    return GATEWAY_NAMES_LOG | GATEWAY_NAMES_GENERATIONS | GATEWAY_NAMES_TIMES | GATEWAY_ADDS_CURSOR |
-           (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) | ((heard & CHANGE_APPEND) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
+    return GATEWAY_IS_CURRENT | (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
+           ((heard & CHANGE_APPEND) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
            (client->is_sharded || client->status.connections > 0 ? 0 : GATEWAY_UNLESS_SHARDED);
 }
 
@@ -213,19 +213,14 @@ static int say_hello(struct client *client, struct gateway_header *header, struc
     return room != NULL ? link_read(&client->link, room, header->body_bytes, deadline_ms) : ENOMEM;
 }
 
-static struct client_greeting read_greeting(const struct client *client, uint32_t flags, struct wire_reader *reply)
+static struct client_greeting read_greeting(struct wire_reader *reply)
 {
-    struct client_greeting greeting = {.flags = flags, .names.history = client->history};
-    greeting.is_cluster = wire_number(reply) != 0;
-    if ((flags & GATEWAY_NAMED) != 0) {
-        greeting.names.log = wire_number(reply);
-        greeting.names.cluster = wire_number(reply);
-        greeting.names.history = wire_number(reply);
-    }
-    if ((flags & GATEWAY_HAS_GENERATIONS) != 0)
-        greeting.generations = gateway_generations_get(reply);
-    if ((flags & GATEWAY_HAS_TIMES) != 0)
-        gateway_generations_get_times(reply, &greeting.generations);
+    struct client_greeting greeting = {0};
+    (void)wire_number(reply); /* whether it is a cluster */
+    greeting.names.log = wire_number(reply);
+    greeting.names.cluster = wire_number(reply);
+    greeting.names.history = wire_number(reply);
+    greeting.generations = gateway_generations_get(reply);
     return greeting;
 }
 
@@ -247,12 +242,18 @@ static enum contact judge_hello(struct client *client, const char *address, stru
     if (code != WALRUS_OK)
         return code == WALRUS_E_DELETED && client->has_session ? CONTACT_EXPIRED : CONTACT_REFUSED;
     uint64_t version = wire_number(&reply);
-    (void)row_get_text(&reply); /* the library's version */
+    const char *release = row_get_text(&reply);
+    if (!reply.failed && version_is_too_old(release)) {
+        (void)service_fail(error, WALRUS_E_VERSION, ENOEXEC,
+                           "%s runs version %.20s, which is too old for this client; upgrade the server", address,
+                           release);
+        return CONTACT_REFUSED;
+    }
     uint64_t rights = wire_number(&reply);
     uint64_t uid = wire_number(&reply);
     (void)wire_number(&reply); /* the gid */
     uint64_t ping_ms = wire_number(&reply);
-    const struct client_greeting greeting = read_greeting(client, header.flags, &reply);
+    const struct client_greeting greeting = read_greeting(&reply);
     if (reply.failed || version != GATEWAY_VERSION) {
         (void)service_fail(error, WALRUS_E_VERSION, EPROTO, "%s uses another version of the protocol", address);
         return CONTACT_REFUSED;

@@ -116,9 +116,8 @@ static int run_exchange(struct connection *connection, uint32_t call_number, con
 
 void exchange_begin(struct exchange *exchange, struct client *client, const struct mutation *arguments)
 {
-    *exchange = (struct exchange){.connection = {.fd = -1, .call_end = CONTROL_CALL_END, .exchange = run_exchange},
-                                  .client = client,
-                                  .arguments = arguments};
+    *exchange =
+        (struct exchange){.connection = {.fd = -1, .exchange = run_exchange}, .client = client, .arguments = arguments};
 }
 
 void exchange_end(struct exchange *exchange)

@@ -33,8 +33,7 @@ struct stream_reader {
     uint64_t adapted_ns;   /* when that last changed */
     uint64_t used_ns;
     uint64_t topic_id;
-    uint64_t connection;           /* on which the parts were asked for */
-    uint64_t unbounded_connection; /* whose node does not know GATEWAY_READ_BOUNDED */
+    uint64_t connection; /* on which the parts were asked for */
     bool is_busy;
     bool is_outdated;
     struct stream_reader *prev; /* NULL unless it is among client->readers */
@@ -183,8 +182,6 @@ void calls_fail_topic_locked(struct client *client, uint64_t id, const char *nam
 
 /* What a node has said of itself in its reply to HELLO. */
 struct client_greeting {
-    uint32_t flags;
-    bool is_cluster;
     struct gateway_names names;
     struct gateway_generations generations;
 };

@@ -7,7 +7,7 @@
  * connection.
  *
  * A read must name the entry in which it has ended. So a part either ends where the reader's read will, or it comes
- * with the bounds of its entries. Those cost the node a second pass, and version 0.2.2 does not send them.
+ * with the bounds of its entries. Those cost the node a second pass.
  */
 #include "network/remote/client/client_state.h"
 
@@ -177,10 +177,7 @@ static void ask_ahead_locked(struct client *client, const struct query *query, u
 {
     struct stream_reader *reader = reader_of(query->topic);
     bool is_steady = query->count == reader->last_count && query->count <= REQUEST_READ_BYTES_MAX;
-    bool has_bounds =
-        (!is_steady || query->count < LARGE_READ_BYTES) && reader->unbounded_connection != client->status.connections;
-    if (!has_bounds && !is_steady)
-        return;
+    bool has_bounds = !is_steady || query->count < LARGE_READ_BYTES;
     if (reader->prev == NULL) {
         reader->topic_id = query->topic->id;
         reader->connection = client->status.connections;
@@ -293,8 +290,6 @@ static enum walrus_code await_part(struct client *client, struct stream_reader *
     pthread_mutex_lock(&client->mutex);
     bool is_valid = are_parts_valid_locked(client, reader);
     pthread_mutex_unlock(&client->mutex);
-    if (call->code == WALRUS_E_VERSION)
-        reader->unbounded_connection = call->connection;
     *is_usable = is_valid && call->code == WALRUS_OK && call->reply.length >= POSITION_BYTES + part->count;
     return WALRUS_OK;
 }

@@ -353,7 +353,7 @@ static enum walrus_code recall(struct served_call *call)
 
 bool call_lacks_cursor_state(const struct served_call *call)
 {
-    return call->client->wants_cursor_state && call->code == WALRUS_OK && call->awaits_result && !call->is_recalled &&
+    return call->code == WALRUS_OK && call->awaits_result && !call->is_recalled &&
            (call->request.results & RESULT_ENTRIES) != 0;
 }
 

@@ -68,7 +68,7 @@ struct served_call {
     bool awaits_result; /* the reply comes from the session's slot */
     bool is_recalled;   /* `reply` and `kept_code` have that slot's result */
     enum walrus_code kept_code;
-    uint32_t greeting_flags; /* GATEWAY_NAMED and GATEWAY_HAS_GENERATIONS */
+    uint32_t greeting_flags; /* GATEWAY_GREETING_FLAGS, or 0 */
     enum walrus_code code;
     uint32_t flags;
     struct walrus_error error;
@@ -105,8 +105,6 @@ struct remote_client {
     uint64_t history;
     _Atomic uint64_t session;
     _Atomic unsigned heard_classes;
-    bool checks_history;     /* see GATEWAY_NAMES_LOG */
-    bool wants_cursor_state; /* see GATEWAY_ADDS_CURSOR */
 
     atomic_bool is_heard;   /* since the last SESSION_TOUCH */
     atomic_bool has_left;   /* it has sent BYE */

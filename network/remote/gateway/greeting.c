@@ -62,30 +62,13 @@ static enum walrus_code check_generations(struct served_call *call, const struct
     return WALRUS_OK;
 }
 
-static void put_generations(struct served_call *call, uint64_t wishes)
-{
-    const struct gateway_generations own = gateway_generations_of(call->client);
-    call->greeting_flags |= GATEWAY_HAS_GENERATIONS;
-    gateway_generations_put(&call->reply, &own);
-    if ((wishes & GATEWAY_NAMES_TIMES) == 0)
-        return;
-    call->greeting_flags |= GATEWAY_HAS_TIMES;
-    gateway_generations_put_times(&call->reply, &own);
-}
-
-static void put_names(struct served_call *call)
-{
-    const struct gateway_names names = names_of(call->client);
-    call->greeting_flags |= GATEWAY_NAMED;
-    wire_put_number(&call->reply, names.log);
-    wire_put_number(&call->reply, names.cluster);
-    wire_put_number(&call->reply, names.history);
-}
-
-static void put_greeting(struct served_call *call, uint64_t wishes)
+static void put_greeting(struct served_call *call)
 {
     struct remote_client *client = call->client;
     const struct credential *credential = &client->credential;
+    const struct gateway_names names = names_of(client);
+    const struct gateway_generations generations = gateway_generations_of(client);
+    call->greeting_flags = GATEWAY_GREETING_FLAGS;
     wire_put_number(&call->reply, GATEWAY_VERSION);
     row_put_text(&call->reply, walrus_version());
     wire_put_number(&call->reply, credential->rights);
@@ -93,10 +76,10 @@ static void put_greeting(struct served_call *call, uint64_t wishes)
     wire_put_number(&call->reply, credential->gid);
     wire_put_number(&call->reply, MIN(client->gateway->config.claim_timeout_ms / 4, PING_MS_MAX));
     wire_put_number(&call->reply, client->shard->session_file == NULL);
-    if ((wishes & GATEWAY_NAMES_LOG) != 0)
-        put_names(call);
-    if ((wishes & GATEWAY_NAMES_GENERATIONS) != 0)
-        put_generations(call, wishes);
+    wire_put_number(&call->reply, names.log);
+    wire_put_number(&call->reply, names.cluster);
+    wire_put_number(&call->reply, names.history);
+    gateway_generations_put(&call->reply, &generations);
     served_shard_put_addresses(client->shard, &call->reply);
 }
 
@@ -113,18 +96,15 @@ enum walrus_code call_greet(struct served_call *call, struct wire_reader *body)
     attach.id = wire_number(body) | CLIENT_SESSION_BIT;
     attach.verb = row_get_bounded(body, 1) != 0 ? SESSION_RESUME : SESSION_CREATE;
     uint64_t wishes = wire_number(body);
+    if (!body->failed && (wishes & GATEWAY_IS_CURRENT) != GATEWAY_IS_CURRENT)
+        return service_fail(&call->error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "this client is too old for the server, which is version %s; upgrade it", walrus_version());
     unsigned classes = notices_classes(wishes);
-    uint64_t shard = body->left > 0 ? row_get_bounded(body, GATEWAY_SHARD_MAX) : GATEWAY_FIRST_SHARD;
+    uint64_t shard = row_get_bounded(body, GATEWAY_SHARD_MAX);
     struct gateway_names wanted = {0};
-    if ((wishes & GATEWAY_NAMES_LOG) != 0) {
-        wanted.log = wire_number(body);
-        wanted.cluster = wire_number(body);
-    }
-    struct gateway_generations met = {0};
-    if ((wishes & GATEWAY_NAMES_GENERATIONS) != 0)
-        met = gateway_generations_get(body);
-    if ((wishes & GATEWAY_NAMES_TIMES) != 0)
-        gateway_generations_get_times(body, &met);
+    wanted.log = wire_number(body);
+    wanted.cluster = wire_number(body);
+    const struct gateway_generations met = gateway_generations_get(body);
     if (body->failed || client->shard != NULL)
         return call_fail_malformed(call);
     bool is_here = gateway_join(client, shard);
@@ -150,9 +130,7 @@ enum walrus_code call_greet(struct served_call *call, struct wire_reader *body)
     client->token = attach.number;
     client->session = attach.id;
     client->heard_classes = classes;
-    client->checks_history = (wishes & GATEWAY_NAMES_LOG) != 0;
-    client->wants_cursor_state = (wishes & GATEWAY_ADDS_CURSOR) != 0;
     client->shard->hearing += classes != 0;
-    put_greeting(call, wishes);
+    put_greeting(call);
     return WALRUS_OK;
 }

@@ -112,7 +112,7 @@ void intent_put_append(const struct mutation *change, uint64_t time_ns, struct b
 {
     wire_put_number(to, PLACED_APPEND);
     wire_put_number(to, time_ns);
-    row_put_text(to, ""); /* version 0.2.2 finds no such topic, and so does not repeat the append */
+    row_put_text(to, ""); /* the name, which only records of the older form use */
     if (change->kind == MUTATION_APPEND)
         put_run(change->topic, 1, to);
     for (size_t first = 0, end = 0; change->kind == MUTATION_APPEND_TOPICS && first < change->count; first = end) {

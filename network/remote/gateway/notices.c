@@ -30,14 +30,13 @@ struct watched_topic {
 };
 
 /*
- * Only an id reaches a renamed topic, and two kinds of clients must not use one without its name. A client of version
- * 0.2.2 does not notice when a restored log gives its id to another topic. A credential that may not list the log could
- * try all ids. Both keep a renamed topic as long as this connection watches it.
+ * Only an id reaches a renamed topic. A credential that may not list the log must not use one without its name, because
+ * it could try all ids. It keeps a renamed topic as long as this connection watches it.
  */
 enum walrus_code topic_open_exact(const struct remote_client *client, uint64_t id, const char *name,
                                   struct service_topic **topic, struct walrus_error *error)
 {
-    const bool follows_ids = client->checks_history && (client->credential.rights & RIGHT_READ) != 0;
+    const bool follows_ids = (client->credential.rights & RIGHT_READ) != 0;
     const struct topic_identity wanted = {id, .name = name, .needs_name = !follows_ids};
     return service_topic_reopen(client->shard->service, &wanted, topic, READ_STALE, error);
 }

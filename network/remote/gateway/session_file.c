@@ -3,11 +3,11 @@
  * and after each change. These are not synced: they outlive a crash of the process, as the log's own writes do. After a
  * restart of the machine they prove nothing, so all sessions have then expired and only the revocations remain.
  *
- * The log stores the revocations. The file has them too, because versions before 0.2.5 look nowhere else.
+ * The log stores the revocations. A file from before 0.2.5 may have some that the log lacks.
  *
  * A full disk must not keep clients from reading, consuming and deleting. If a record does not fit, the server takes
  * the write permission off the file, which needs no room, and goes on in memory until a new file fits. Such a file is
- * incomplete, so its sessions have expired too. The server also erases the file's boot id if it can.
+ * incomplete, so its sessions have expired too.
  *
  * Changes share the lock. A command or a new file takes it alone, so no change is between its two records then.
  */
@@ -204,39 +204,9 @@ static int make_read_only(int fd)
     return fchown(fd, file.st_uid, (gid_t)-1) == 0 ? status : errno;
 }
 
-/*
- * Version 0.2.2 ignores the mode, and a chmod can undo it. A replay would then repeat appends. The change lies within
- * the file's first sector, so a power cut keeps all or none of it. It may fail on a file system that copies on write.
- */
-static void erase_boot_id(struct session_file *stored)
-{
-    struct buffer bytes = {0};
-    struct wire_reader table;
-    int fd = stored->fd;
-    if (fd < 0)
-        fd = openat(stored->directory_fd, SESSION_FILE_NAME, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (fd >= 0 && read_file(stored->directory_fd, SESSION_FILE_NAME, &bytes) == 0 &&
-        next_record(&(struct wire_reader){bytes.bytes, bytes.length}, &table)) {
-        const size_t size = table.left;
-        (void)wire_take(&table, 2 * sizeof(uint64_t)); /* the kind and the version */
-        const char *boot_id = row_get_text(&table);
-        if (!table.failed && boot_id[0] != '\0') {
-            const size_t at = (size_t)((const uint8_t *)boot_id - bytes.bytes);
-            bytes.bytes[at] = '?';
-            wire_store64(bytes.bytes + 8, crc64_sum(0, bytes.bytes + RECORD_HEADER_BYTES, size));
-            (void)!pwrite(fd, bytes.bytes, at + 1, 0);
-        }
-    }
-    if (fd >= 0 && fd != stored->fd)
-        close(fd);
-    buffer_free(&bytes);
-}
-
 /* Needs the mutex, or the lock alone. Returns 0 or an errno. */
 static int mark_incomplete(struct session_file *stored)
 {
-    if (stored->retry_ms == 0)
-        erase_boot_id(stored);
     int fd = openat(stored->directory_fd, SESSION_FILE_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     int status = fd >= 0 ? make_read_only(fd) : errno;
     if (fd >= 0)

@@ -41,12 +41,6 @@ static void put_one(struct buffer *to, struct gateway_generation generation)
     wire_put_number(to, generation.former_group);
 }
 
-void gateway_generations_put(struct buffer *to, const struct gateway_generations *generations)
-{
-    put_one(to, generations->shard);
-    put_one(to, generations->directory);
-}
-
 static struct gateway_generation get_one(struct wire_reader *from)
 {
     struct gateway_generation generation = {0};
@@ -55,14 +49,6 @@ static struct gateway_generation get_one(struct wire_reader *from)
     generation.id = wire_number(from);
     generation.former_group = wire_number(from);
     return generation;
-}
-
-struct gateway_generations gateway_generations_get(struct wire_reader *from)
-{
-    struct gateway_generations generations = {0};
-    generations.shard = get_one(from);
-    generations.directory = get_one(from);
-    return generations;
 }
 
 /* A time travels as its age, so the clocks of two machines are never compared. */
@@ -86,14 +72,20 @@ static uint64_t get_time(struct wire_reader *from)
     return age_ns == AGE_UNKNOWN || age_ns >= now_ns ? 0 : now_ns - age_ns;
 }
 
-void gateway_generations_put_times(struct buffer *to, const struct gateway_generations *generations)
+void gateway_generations_put(struct buffer *to, const struct gateway_generations *generations)
 {
+    put_one(to, generations->shard);
+    put_one(to, generations->directory);
     put_age(to, generations->shard.joined_ns);
     put_age(to, generations->directory.joined_ns);
 }
 
-void gateway_generations_get_times(struct wire_reader *from, struct gateway_generations *generations)
+struct gateway_generations gateway_generations_get(struct wire_reader *from)
 {
-    generations->shard.joined_ns = get_time(from);
-    generations->directory.joined_ns = get_time(from);
+    struct gateway_generations generations = {0};
+    generations.shard = get_one(from);
+    generations.directory = get_one(from);
+    generations.shard.joined_ns = get_time(from);
+    generations.directory.joined_ns = get_time(from);
+    return generations;
 }

@@ -38,8 +38,4 @@ bool gateway_generations_are_behind(const struct gateway_generations *offered, c
 void gateway_generations_put(struct buffer *to, const struct gateway_generations *generations);
 struct gateway_generations gateway_generations_get(struct wire_reader *from);
 
-/* The times of joining travel apart from the other numbers, because version 0.2.4 does not know them. */
-void gateway_generations_put_times(struct buffer *to, const struct gateway_generations *generations);
-void gateway_generations_get_times(struct wire_reader *from, struct gateway_generations *generations);
-
 #endif

@@ -39,14 +39,8 @@ static inline bool gateway_call_has_operation(uint32_t kind)
 #define GATEWAY_HEAR_APPENDS 2U
 /* A sharded cluster makes no session, and answers as for a shard that is elsewhere. */
 #define GATEWAY_UNLESS_SHARDED 4U
-/* The client's log and cluster follow the shard, and it wants to hear the server's. Version 0.2.2 ignores this. */
-#define GATEWAY_NAMES_LOG 8U
-/* The reply to a read or take from a cursor may end with the cursor's state. Version 0.2.2 ignores this. */
-#define GATEWAY_ADDS_CURSOR 16U
-/* The client's generations follow its cluster, and it wants to hear the server's. Version 0.2.3 ignores this. */
-#define GATEWAY_NAMES_GENERATIONS 32U
-/* Likewise for the times of joining, which follow the generations. Version 0.2.4 ignores this. */
-#define GATEWAY_NAMES_TIMES 64U
+/* Every client sets these bits, so a server refuses one without them as too old. */
+#define GATEWAY_IS_CURRENT (8U | 16U | 32U | 64U)
 
 #define GATEWAY_DIRECTORY_SHARD 0U
 #define GATEWAY_FIRST_SHARD 1U /* the only one of a single server, and of a cluster that is not sharded */
@@ -58,17 +52,13 @@ static inline bool gateway_call_has_operation(uint32_t kind)
 #define GATEWAY_SHARDED 2U
 /* With GATEWAY_RETRY, for HELLO: the shard is not on this node. Client addresses follow the error. */
 #define GATEWAY_ELSEWHERE 4U
-/* A flag of the reply to HELLO: the log, the cluster and the history come before the client addresses. */
-#define GATEWAY_NAMED 8U
 /*
  * With GATEWAY_RETRY, for HELLO: this node does not serve the client's log, or serves an older generation of it.
  * Nothing else in the reply counts.
  */
 #define GATEWAY_FOREIGN 16U
-/* A flag of the reply to HELLO: the generations (generations.h) come before the client addresses. */
-#define GATEWAY_HAS_GENERATIONS 32U
-/* Likewise for the times of joining, which follow the generations. */
-#define GATEWAY_HAS_TIMES 64U
+/* Every successful reply to HELLO has these flags. Clients of the last release need them. */
+#define GATEWAY_GREETING_FLAGS (8U | 32U | 64U)
 
 /* What a server says of the shard that it serves. 0: none, or unknown. */
 struct gateway_names {

@@ -64,7 +64,7 @@ enum walrus_code directory_list(struct service *directory, const char *topic, bo
 enum walrus_code directory_shards(struct service *directory, bool is_current, unsigned *count,
                                   struct walrus_error *error);
 
-/* Has a node call router_spread_group(), for a client that may not commit offsets. Nodes before 0.2.4 refuse it. */
+/* Has a node call router_spread_group(), for a client that may not commit offsets. */
 enum walrus_code directory_spread(struct service *directory, const char *group, uint64_t shard,
                                   struct walrus_error *error);
 

@@ -119,16 +119,6 @@ class FullDisk(Case):
         admin.delete_topics(["old"])["old"].result(PATIENCE_SECONDS)
 
     def test_a_crash_repeats_no_append_that_the_server_could_not_note(self):
-        self.check_unnoted_append(lambda: None)
-
-    def test_nor_does_a_server_that_misses_the_mode_of_the_session_file(self):
-        """Version 0.2.2 is one."""
-        def tidy_up():
-            (self.server.disk / "filler").unlink()
-            (self.server.data / ".sessions").chmod(0o600)
-        self.check_unnoted_append(tidy_up)
-
-    def check_unnoted_append(self, meanwhile):
         self.serve(lambda _: ["--compress=off"])  # on the full disk, the append needs room in a plain block
         way = self.proxy(self.server)
         remote = RemoteMount(self.cluster, url_of(way.port))
@@ -141,7 +131,6 @@ class FullDisk(Case):
         wait_until(lambda: "once" in (self.server.mount / "old").read_text(), "the append is applied")
         self.server.kill()
         way.cut()
-        meanwhile()
         self.server.start()
         self.assertRaises(ConnectionResetError, writing.result, PATIENCE_SECONDS)
         self.assertEqual((remote.mount / "old").read_text(), numbered("old", 300) + "once\n")

@@ -19,6 +19,7 @@ ROOT = os.path.join(os.path.dirname(__file__), "../../..")
 HELLO, OPERATE, REQUEST, WATCH, UNWATCH, PING, BYE = range(1, 8)
 PUSH_TOPIC, PUSH_CHANGE, PUSH_END = 1, 2, 3
 RETRY = 1
+IS_CURRENT = 8 | 16 | 32 | 64
 FIELDS = {"topic": 0, "cursor": 1, "name": 2, "other": 3, "id": 4, "flags": 5, "start": 6, "count": 7, "ms": 8,
           "position": 9, "limits": 10, "consistency": 11, "settings": 12, "defaults": 13, "queue": 14, "undo": 15,
           "delay": 16, "partitions": 17, "entries": 28, "batch": 29}
@@ -144,9 +145,13 @@ class Client:
         self.link, self.replies, self.pushes = Tls(server.port, self.credential), {}, []
         self.link.write(b"WOPS")
 
+    def greeting(self, shard=1):
+        """It names no log, no cluster and no generations."""
+        return numbers(1, self.session, self.resumes, IS_CURRENT | self.hear, shard, *[0] * 12)
+
     def hello(self, server):
         self.open(server)
-        reply = self.call(HELLO, numbers(1, self.session, self.resumes, self.hear))
+        reply = self.call(HELLO, self.greeting())
         self.resumes |= reply.code == "OK"
         return reply
 
@@ -159,7 +164,7 @@ class Client:
         """The error with which the server ends the connection for good."""
         def ask():
             self.open(server)
-            self.send(HELLO, numbers(1, self.session, self.resumes, self.hear))
+            self.send(HELLO, self.greeting())
             return (end := self.push(PUSH_END)).flags != RETRY and end.body
         return wait_until(ask, "the server refuses")
 

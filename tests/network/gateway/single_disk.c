@@ -73,22 +73,6 @@ static void a_change_of_a_name_waits_for_its_note(void **state)
     OK(service_lookup(server.service, "a", &(struct walrus_node){0}, &server.error));
 }
 
-static void a_chmod_does_not_bring_an_incomplete_file_back(void **state)
-{
-    (void)state;
-    OK(revoke_name("other"));
-    disk_fault = (struct disk_fault){ENOSPC, .passes = true};
-    OK(server_append(1, "a"));
-    server_kill();
-    assert_int_equal(fchmodat(server.directory_fd, SESSION_FILE_NAME, 0600, 0), 0);
-    server_start();
-    assert_true(sessions_is_revoked(session_file_sessions(server.session_file), "other"));
-    /* On a slow machine, the server may have written a new file already. */
-    if (server_attach(SESSION_RESUME) == WALRUS_OK)
-        OK(server_append(1, "a"));
-    assert_int_equal(local_count("a", 1), 1);
-}
-
 static void a_start_on_a_full_disk_leaves_no_outdated_file(void **state)
 {
     (void)state;
@@ -270,7 +254,6 @@ int run_disk_tests(void)
     const struct CMUnitTest disk[] = {
         SERVER_TEST(no_failed_write_makes_an_append_count_twice),
         SERVER_TEST(a_change_of_a_name_waits_for_its_note),
-        SERVER_TEST(a_chmod_does_not_bring_an_incomplete_file_back),
         SERVER_TEST(a_start_on_a_full_disk_leaves_no_outdated_file),
         SERVER_TEST(a_failed_start_of_the_file_is_made_up_for),
         SERVER_TEST(sessions_are_safe_again_once_the_disk_has_room),

@@ -1,7 +1,7 @@
 """What a cluster tells its clients about its nodes."""
 import contextlib
 
-from remote_rig import HELLO, Case, Client, numbers
+from remote_rig import HELLO, Case, Client
 from support.checks import await_step, wait_until
 from support.programs import run_tests
 
@@ -11,7 +11,7 @@ DIRECTORY, FIRST_SHARD = 0, 1
 class Addresses(Case):
     def greeting(self, client, shard):
         client.open(self.servers.nodes[0])
-        reply = client.call(HELLO, numbers(1, client.session, 0, 0, shard))
+        reply = client.call(HELLO, client.greeting(shard))
         return reply.code == "OK" and reply.body
 
     def add_node(self, shard):

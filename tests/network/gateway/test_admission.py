@@ -214,6 +214,8 @@ class Admission(Case):
                 client.connect(server)
         client.open(server)
         self.assertIn(b"another version", client.call(HELLO, numbers(2)).body)
+        client.open(server)
+        self.assertIn(b"this client is too old", client.call(HELLO, numbers(1, client.session, 0, 0)).body)
 
 
 if __name__ == "__main__":

@@ -43,12 +43,6 @@ class Single(Commands):
     def take(self, cursor):
         return self.user.attempt("CURSOR_TAKE", cursor=cursor, flags=0, ms=0, limits=row(0, 1)).code
 
-    def test_a_client_that_asks_for_no_history_reaches_no_topic_by_its_id_alone(self):
-        """Version 0.2.2 would not notice that a restored log has given the id to another topic."""
-        topic = self.root.create("t")
-        self.root.change("TOPIC_RENAME", name="t", other="u")
-        self.assertEqual(self.root.attempt("APPEND", topic=topic, flags=0, entries=[b"x"]).code, "DELETED")
-
     def test_a_handle_follows_its_topic(self):
         topic = self.root.create("t", settings=owned(0o644, 0))
         self.root.append(topic, b"x")

@@ -160,5 +160,5 @@ int conformance_run(const struct conformance_backend *backend)
     tested = backend;
     print_message("back end: %s\n", backend->name);
     int failed = cmocka_run_group_tests_name(backend->name, tests, NULL, NULL);
-    return backend->is_released ? failed : failed + cmocka_run_group_tests_name(backend->name, of_brokers, NULL, NULL);
+    return failed + cmocka_run_group_tests_name(backend->name, of_brokers, NULL, NULL);
 }

@@ -15,7 +15,6 @@ struct conformance_backend {
     void (*close)(struct service *service);
     /* The service in the process that holds the log, for notes, offers and listeners. NULL: the same one. */
     struct service *(*holder)(void);
-    bool is_released; /* it has only the calls of 0.2.1 */
 };
 
 /* Returns the number of tests that failed. */

@@ -38,14 +38,6 @@ static struct service *open_remote(const struct walrus_options *options)
     return connect_to(open_local(options), options);
 }
 
-/* The client believes that the daemon is of 0.2.1, and makes only the released calls. */
-static struct service *open_remote_released(const struct walrus_options *options)
-{
-    struct service *opened = open_remote(options);
-    ((struct connection *)opened->own)->call_end = CONTROL_OPERATE;
-    return opened;
-}
-
 static struct service *open_remote_queued(const struct walrus_options *options)
 {
     return connect_to(queued_backend_open(options), options);
@@ -69,7 +61,6 @@ int main(void)
     static const struct conformance_backend backends[] = {
         {"local", open_local, close_plainly, NULL},
         {"remote", open_remote, close_remote, served_service},
-        {"remote with released calls", open_remote_released, close_remote, served_service, true},
         {"queued", queued_backend_open, close_plainly, NULL},
         {"remote to queued", open_remote_queued, close_remote, served_service},
     };

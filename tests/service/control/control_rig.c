@@ -195,15 +195,29 @@ int client_greet(void)
     return fd;
 }
 
-uint64_t client_open_topic(int fd, const char *name)
+void client_begin(struct buffer *request, unsigned operation, unsigned fields)
+{
+    request->length = 0;
+    wire_put_number(request, operation);
+    wire_put_number(request, fields);
+}
+
+int client_try_topic(int fd, const char *name, unsigned flags, uint64_t *topic)
 {
     struct buffer request = {0};
-    uint64_t topic;
+    client_begin(&request, (flags & WALRUS_CREATE) != 0 ? MUTATION_TOPIC_CREATE : READ_OPERATION(QUERY_TOPIC_OPEN),
+                 FIELD_NAME | FIELD_FLAGS);
     row_put_text(&request, name);
-    wire_put_number(&request, WALRUS_CREATE);
-    wire_put_number(&request, 0);
-    assert_int_equal(client_ask(fd, CONTROL_TOPIC_OPEN, &request, &topic), WALRUS_OK);
+    wire_put_number(&request, flags);
+    int code = client_ask(fd, CONTROL_OPERATE, &request, topic);
     buffer_free(&request);
+    return code;
+}
+
+uint64_t client_open_topic(int fd, const char *name)
+{
+    uint64_t topic = 0;
+    assert_int_equal(client_try_topic(fd, name, WALRUS_CREATE, &topic), WALRUS_OK);
     return topic;
 }
 
@@ -213,11 +227,11 @@ uint64_t client_open_cursor(int fd, uint64_t topic, enum walrus_consistency_mode
                                                    .interval_entries = mode == WALRUS_AT_LEAST_ONCE ? 100 : 0};
     struct buffer request = {0};
     uint64_t cursor;
+    client_begin(&request, MUTATION_CURSOR_OPEN, FIELD_TOPIC | FIELD_NAME | FIELD_CONSISTENCY);
     wire_put_number(&request, topic);
     row_put_text(&request, "default");
-    wire_put_number(&request, 1);
     row_put(&request, &row_consistency, &consistency);
-    assert_int_equal(client_ask(fd, CONTROL_CURSOR_OPEN, &request, &cursor), WALRUS_OK);
+    assert_int_equal(client_ask(fd, CONTROL_OPERATE, &request, &cursor), WALRUS_OK);
     buffer_free(&request);
     return cursor;
 }
@@ -225,10 +239,13 @@ uint64_t client_open_cursor(int fd, uint64_t topic, enum walrus_consistency_mode
 void client_append(int fd, uint64_t topic, const char *text)
 {
     struct buffer request = {0};
+    client_begin(&request, MUTATION_APPEND, FIELD_TOPIC | FIELD_FLAGS | FIELD_ENTRIES);
     wire_put_number(&request, topic);
     wire_put_number(&request, 0);
+    wire_put_number(&request, 1);
+    wire_put_number(&request, strlen(text));
     buffer_append(&request, text, strlen(text));
-    assert_int_equal(client_ask(fd, CONTROL_APPEND, &request, NULL), WALRUS_OK);
+    assert_int_equal(client_ask(fd, CONTROL_OPERATE, &request, NULL), WALRUS_OK);
     buffer_free(&request);
 }
 

@@ -7,7 +7,6 @@
 
 #include "service/control/control_message.h"
 #include "service/control/control_server.h"
-#include "service/control/released_numbers.h"
 #include "service/core/request.h"
 #include "support/random.h"
 
@@ -48,6 +47,12 @@ int client_receive(int fd, uint8_t **body, struct wire_reader *reply);
 
 /* Asks for what is in `request`, which is emptied. The code; the first number of the reply. */
 int client_ask(int fd, uint32_t call, struct buffer *request, uint64_t *number);
+
+/* Makes `request` the beginning of an operation. The caller adds the fields, in the order of their bits. */
+void client_begin(struct buffer *request, unsigned operation, unsigned fields);
+
+/* The code of a request that opens a topic. With WALRUS_CREATE, it is the operation that creates one. */
+int client_try_topic(int fd, const char *name, unsigned flags, uint64_t *topic);
 
 /* Connects and greets. */
 int client_greet(void);

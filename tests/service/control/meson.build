@@ -6,7 +6,3 @@ foreach name : ['control', 'control_fuzz', 'control_handover', 'control_message'
     c_args: have_cluster and name == 'control_message' ? ['-DTEST_PEERS'] : [],
     include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 endforeach
-if with_network and get_option('mount') and get_option('tools')
-  test('service released calls', python, args: ['-B', files('test_released_calls.py'), walrus_tool.full_path()],
-    depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 120)
-endif

@@ -35,10 +35,11 @@ static void send_read(int fd, uint64_t cursor, uint64_t most)
 {
     const struct walrus_read_limits limits = {.max_bytes = 1000, .max_entries = most};
     struct buffer request = {0};
+    client_begin(&request, MUTATION_CURSOR_READ, FIELD_CURSOR | FIELD_FLAGS | FIELD_LIMITS);
     wire_put_number(&request, cursor);
     wire_put_number(&request, 0);
     row_put(&request, &row_limits, &limits);
-    assert_true(client_send(fd, CONTROL_CURSOR_READ, &request));
+    assert_true(client_send(fd, CONTROL_OPERATE, &request));
     buffer_free(&request);
 }
 
@@ -126,8 +127,9 @@ static void a_killed_client_loses_nothing_at_least_once(void **state)
     assert_int_equal(consume(fd, cursor, 2, &first), 2);
     assert_int_equal(first, 3);
     struct buffer request = {0};
+    client_begin(&request, MUTATION_CURSOR_CLOSE, FIELD_CURSOR);
     wire_put_number(&request, cursor);
-    assert_int_equal(client_ask(fd, CONTROL_CURSOR_CLOSE, &request, NULL), WALRUS_OK);
+    assert_int_equal(client_ask(fd, CONTROL_OPERATE, &request, NULL), WALRUS_OK);
     cursor = client_open_cursor(fd, topic, WALRUS_STRICTLY_AT_ONCE);
     assert_int_equal(consume(fd, cursor, 1, &first), 1);
     assert_int_equal(first, 5);
@@ -163,6 +165,7 @@ static void no_more_comes_again_than_the_consistency_says(void **state)
 
 static void put_wait(struct buffer *request, uint64_t topic, uint64_t sequence, uint64_t timeout_ms)
 {
+    client_begin(request, READ_OPERATION(QUERY_TOPIC_WAIT), FIELD_TOPIC | FIELD_START | FIELD_MILLISECONDS);
     wire_put_number(request, topic);
     wire_put_number(request, sequence);
     wire_put_number(request, timeout_ms);
@@ -180,21 +183,20 @@ static void waiting_ends(void **state)
     uint64_t others_topic = client_open_topic(other, "t");
 
     put_wait(&request, topic, 0, 1);
-    assert_int_equal(client_ask(waiter, CONTROL_TOPIC_WAIT, &request, NULL), WALRUS_E_TIMED_OUT);
+    assert_int_equal(client_ask(waiter, CONTROL_OPERATE, &request, NULL), WALRUS_E_TIMED_OUT);
 
     /* by an entry */
     put_wait(&request, topic, 0, UINT32_MAX);
-    assert_true(client_send(waiter, CONTROL_TOPIC_WAIT, &request));
+    assert_true(client_send(waiter, CONTROL_OPERATE, &request));
     client_append(other, others_topic, "entry");
     assert_int_equal(client_receive(waiter, &body, &reply), WALRUS_OK);
     free(body);
 
     /* by another request */
-    request.length = 0;
     put_wait(&request, topic, 1, UINT32_MAX);
-    assert_true(client_send(waiter, CONTROL_TOPIC_WAIT, &request));
-    request.length = 0;
-    assert_true(client_send(waiter, CONTROL_SYNC, &request));
+    assert_true(client_send(waiter, CONTROL_OPERATE, &request));
+    client_begin(&request, MUTATION_SYNC, 0);
+    assert_true(client_send(waiter, CONTROL_OPERATE, &request));
     assert_int_equal(client_receive(waiter, &body, &reply), WALRUS_E_TIMED_OUT);
     free(body);
     assert_int_equal(client_receive(waiter, &body, &reply), WALRUS_OK);
@@ -202,16 +204,15 @@ static void waiting_ends(void **state)
 
     /* by the client's end */
     put_wait(&request, topic, 1, UINT32_MAX);
-    assert_true(client_send(waiter, CONTROL_TOPIC_WAIT, &request));
+    assert_true(client_send(waiter, CONTROL_OPERATE, &request));
     close(waiter);
     close(other);
     rig_wait_until_alone();
 
     /* by the daemon's end: rig_stop() would hang here */
     waiter = client_greet();
-    request.length = 0;
     put_wait(&request, client_open_topic(waiter, "t"), 1, UINT32_MAX);
-    assert_true(client_send(waiter, CONTROL_TOPIC_WAIT, &request));
+    assert_true(client_send(waiter, CONTROL_OPERATE, &request));
     control_server_stop(&rig_server);
     close(waiter);
     buffer_free(&request);
@@ -241,37 +242,44 @@ static void what_is_no_request_ends_the_connection(void **state)
     expect_end(fd);
 
     fd = client_connect(); /* without a greeting */
-    assert_true(client_send(fd, CONTROL_SYNC, &request));
+    client_begin(&request, MUTATION_SYNC, 0);
+    assert_true(client_send(fd, CONTROL_OPERATE, &request));
     expect_end(fd);
 
     fd = client_greet(); /* handles that are not open, and of the other kind */
+    client_begin(&request, READ_OPERATION(QUERY_TOPIC_INFO), FIELD_TOPIC);
     wire_put_number(&request, 1);
-    assert_true(client_send(fd, CONTROL_TOPIC_INFO, &request));
+    assert_true(client_send(fd, CONTROL_OPERATE, &request));
     expect_end(fd);
 
     fd = client_greet();
     uint64_t topic = client_open_topic(fd, "t");
-    request.length = 0;
+    client_begin(&request, READ_OPERATION(QUERY_CURSOR_GET), FIELD_CURSOR);
     wire_put_number(&request, topic);
-    assert_true(client_send(fd, CONTROL_CURSOR_GET, &request));
+    assert_true(client_send(fd, CONTROL_OPERATE, &request));
     expect_end(fd);
 
     fd = client_greet(); /* more than the call takes */
-    request.length = 0;
+    client_begin(&request, MUTATION_SYNC, 0);
     wire_put_number(&request, 1);
-    assert_true(client_send(fd, CONTROL_SYNC, &request));
+    assert_true(client_send(fd, CONTROL_OPERATE, &request));
     expect_end(fd);
 
     fd = client_greet(); /* more entries than there are bytes */
     topic = client_open_topic(fd, "t");
-    request.length = 0;
+    client_begin(&request, MUTATION_APPEND, FIELD_TOPIC | FIELD_FLAGS | FIELD_ENTRIES);
     wire_put_number(&request, topic);
     wire_put_number(&request, 0);
     wire_put_number(&request, UINT64_MAX / 8);
-    assert_true(client_send(fd, CONTROL_APPEND_BATCH, &request));
+    assert_true(client_send(fd, CONTROL_OPERATE, &request));
     expect_end(fd);
 
-    fd = client_connect(); /* another version is told so */
+    fd = client_greet(); /* a program that is too old is told so */
+    request.length = 0;
+    assert_int_equal(client_ask(fd, CONTROL_HELLO + 1, &request, NULL), WALRUS_E_VERSION);
+    close(fd);
+
+    fd = client_connect(); /* and so is another version */
     request.length = 0;
     wire_put_number(&request, CONTROL_VERSION + 1);
     assert_int_equal(client_ask(fd, CONTROL_HELLO, &request, NULL), WALRUS_E_VERSION);
@@ -286,7 +294,7 @@ static void promises_cost_nothing(void **state)
     (void)state;
     int fds[16];
     uint8_t head[CONTROL_HEADER_BYTES];
-    struct control_header header = {.body_bytes = (uint32_t)CONTROL_BODY_MAX, .kind = CONTROL_APPEND};
+    struct control_header header = {.body_bytes = (uint32_t)CONTROL_BODY_MAX, .kind = CONTROL_OPERATE};
     control_header_encode(&header, head);
     for (unsigned i = 0; i < 16; i++) {
         fds[i] = client_greet();
@@ -318,12 +326,13 @@ static void a_client_that_never_reads_holds_nobody_up(void **state)
     int fd = client_greet();
     uint64_t topic = client_open_topic(fd, "t");
     client_append(fd, topic, large);
+    client_begin(&request, READ_OPERATION(QUERY_ENTRIES), FIELD_TOPIC | FIELD_POSITION | FIELD_LIMITS);
     wire_put_number(&request, topic);
     wire_put_number(&request, 0);
     wire_put_number(&request, 0);
     row_put(&request, &row_limits, &limits);
     for (unsigned i = 0; i < 20; i++) {
-        assert_true(client_send(fd, CONTROL_READ_ENTRIES, &request));
+        assert_true(client_send(fd, CONTROL_OPERATE, &request));
     }
     rig_still_serves();
     control_server_stop(&rig_server);
@@ -372,10 +381,11 @@ static void the_last_request_is_answered(void **state)
     int fd = client_greet();
     uint64_t topic = client_open_topic(fd, "t");
     client_append(fd, topic, large);
+    client_begin(&request, MUTATION_CURSOR_READ, FIELD_CURSOR | FIELD_FLAGS | FIELD_LIMITS);
     wire_put_number(&request, client_open_cursor(fd, topic, WALRUS_STRICTLY_AT_ONCE));
     wire_put_number(&request, 0);
     row_put(&request, &row_limits, &limits);
-    assert_true(client_send(fd, CONTROL_CURSOR_READ, &request));
+    assert_true(client_send(fd, CONTROL_OPERATE, &request));
     assert_true(client_receive_bytes(fd, head, sizeof head));
     control_header_decode(head, &header);
     assert_int_equal(header.kind, WALRUS_OK);
@@ -490,19 +500,14 @@ static void there_is_an_end_to_handles(void **state)
     int fd = client_greet();
     (void)client_open_topic(fd, "t");
     for (; code == WALRUS_OK && count <= HANDLES_MAX; count++) {
-        row_put_text(&request, "t");
-        wire_put_number(&request, 0);
-        wire_put_number(&request, 0);
-        code = client_ask(fd, CONTROL_TOPIC_OPEN, &request, &number);
+        code = client_try_topic(fd, "t", 0, &number);
     }
     assert_int_equal(code, WALRUS_E_TOO_MANY);
     assert_int_equal(count, HANDLES_MAX);
+    client_begin(&request, READ_OPERATION(QUERY_TOPIC_CLOSE), FIELD_TOPIC);
     wire_put_number(&request, 17);
-    assert_int_equal(client_ask(fd, CONTROL_TOPIC_CLOSE, &request, NULL), WALRUS_OK);
-    row_put_text(&request, "t");
-    wire_put_number(&request, 0);
-    wire_put_number(&request, 0);
-    assert_int_equal(client_ask(fd, CONTROL_TOPIC_OPEN, &request, &number), WALRUS_OK);
+    assert_int_equal(client_ask(fd, CONTROL_OPERATE, &request, NULL), WALRUS_OK);
+    assert_int_equal(client_try_topic(fd, "t", 0, &number), WALRUS_OK);
     assert_int_equal(number, 17);
     buffer_free(&request);
     close(fd);
@@ -533,49 +538,44 @@ static void a_stale_socket_is_replaced_and_nothing_else(void **state)
     control_server_stop(&rig_server); /* of what did not start: nothing */
 }
 
-/* The code of a call whose arguments do not matter: it is refused before they are looked at. */
-static int ask_blindly(int fd, uint32_t call)
-{
-    struct buffer request = {0};
-    int code = client_ask(fd, call, &request, NULL);
-    buffer_free(&request);
-    return code;
-}
-
-static int open_topic_with(int fd, const char *name, unsigned flags, uint64_t *topic)
-{
-    struct buffer request = {0};
-    row_put_text(&request, name);
-    wire_put_number(&request, flags);
-    wire_put_number(&request, 0);
-    int code = client_ask(fd, CONTROL_TOPIC_OPEN, &request, topic);
-    buffer_free(&request);
-    return code;
-}
-
 static int read_cursor_with(int fd, uint64_t cursor, unsigned flags)
 {
     const struct walrus_read_limits limits = {.max_entries = 10};
     struct buffer request = {0};
+    client_begin(&request, flags == WALRUS_PEEK ? READ_OPERATION(QUERY_CURSOR_PEEK) : MUTATION_CURSOR_READ,
+                 FIELD_CURSOR | FIELD_FLAGS | FIELD_LIMITS);
     wire_put_number(&request, cursor);
     wire_put_number(&request, flags);
     row_put(&request, &row_limits, &limits);
-    int code = client_ask(fd, CONTROL_CURSOR_READ, &request, NULL);
+    int code = client_ask(fd, CONTROL_OPERATE, &request, NULL);
     buffer_free(&request);
     return code;
 }
 
-/* Each call is either known to change nothing, or refused. */
+/* The daemon refuses these before it looks at their fields, so zeros will do. */
+static void assert_changes_are_refused(int fd, uint64_t topic)
+{
+    static const unsigned changes[] = {
+        MUTATION_TOPIC_DELETE, MUTATION_TOPIC_TRIM,      MUTATION_TOPIC_CONFIGURE, MUTATION_APPEND,
+        MUTATION_APPEND_TOPICS, MUTATION_GROUP_CREATE,   MUTATION_GROUP_CONFIGURE, MUTATION_GROUP_DELETE,
+        MUTATION_CURSOR_TAKE,  MUTATION_CURSOR_SET,      MUTATION_CURSOR_SKIP,     MUTATION_CURSOR_DELETE,
+        MUTATION_ACKNOWLEDGE,  MUTATION_FORGET_DAMAGED,  MUTATION_NAMESPACE_REMOVE};
+    struct service_topic named = {.number = topic};
+    struct service_cursor cursor = {.number = client_open_cursor(fd, topic, WALRUS_STRICTLY_AT_ONCE)};
+    struct buffer bytes = {0};
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        struct operation_request request;
+        request_from_mutation(&request, &(struct mutation){changes[i], .topic = &named, .cursor = &cursor,
+                                                           .holder.number = 1, .name = "t", .has_settings = true});
+        request_encode(&bytes, &request);
+        assert_int_equal(client_ask(fd, CONTROL_OPERATE, &bytes, NULL), WALRUS_E_READ_ONLY);
+    }
+    buffer_free(&bytes);
+}
+
 static void what_is_served_read_only_stays_as_it_is(void **state)
 {
     (void)state;
-    static const uint32_t changing[] = {
-        CONTROL_TOPIC_DELETE,    CONTROL_TOPIC_TRIM,         CONTROL_TOPIC_CONFIGURE,
-        CONTROL_APPEND,          CONTROL_APPEND_BATCH,       CONTROL_APPEND_TOPICS,
-        CONTROL_GROUP_CREATE,    CONTROL_GROUP_CONFIGURE,    CONTROL_GROUP_DELETE,
-        CONTROL_CURSOR_TAKE,     CONTROL_CURSOR_SET,         CONTROL_CURSOR_SKIP_DAMAGE,
-        CONTROL_CURSOR_DELETE,   CONTROL_CURSOR_ACKNOWLEDGE, CONTROL_CURSORS_FORGET_DAMAGED,
-        CONTROL_NAMESPACE_REMOVE};
     uint64_t topic;
     int fd = client_greet();
     client_append(fd, client_open_topic(fd, "t"), "entry");
@@ -583,12 +583,10 @@ static void what_is_served_read_only_stays_as_it_is(void **state)
     control_server_stop(&rig_server);
     assert_int_equal(control_server_start(&rig_server, rig_log, rig_directory, true), 0);
     fd = client_greet();
-    for (size_t i = 0; i < sizeof changing / sizeof changing[0]; i++) {
-        assert_int_equal(ask_blindly(fd, changing[i]), WALRUS_E_READ_ONLY);
-    }
-    assert_int_equal(open_topic_with(fd, "new", WALRUS_CREATE, &topic), WALRUS_E_READ_ONLY);
-    assert_int_equal(open_topic_with(fd, "t", WALRUS_CREATE | WALRUS_EXCLUSIVE, &topic), WALRUS_E_READ_ONLY);
-    assert_int_equal(open_topic_with(fd, "t", WALRUS_CREATE, &topic), WALRUS_OK);
+    assert_int_equal(client_try_topic(fd, "new", WALRUS_CREATE, &topic), WALRUS_E_READ_ONLY);
+    assert_int_equal(client_try_topic(fd, "t", WALRUS_CREATE | WALRUS_EXCLUSIVE, &topic), WALRUS_E_READ_ONLY);
+    assert_int_equal(client_try_topic(fd, "t", 0, &topic), WALRUS_OK);
+    assert_changes_are_refused(fd, topic);
     for (int mode = WALRUS_STRICTLY_AT_ONCE; mode <= WALRUS_AT_LEAST_ONCE; mode++) {
         uint64_t cursor = client_open_cursor(fd, topic, (enum walrus_consistency_mode)mode);
         assert_int_equal(read_cursor_with(fd, cursor, 0), WALRUS_E_READ_ONLY);

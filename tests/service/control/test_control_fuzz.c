@@ -59,58 +59,6 @@ static void bytes_at_random_are_read_safely(void **state)
 
 /* ---- fuzzing ----------------------------------------------------------------------------------------------------- */
 
-/* What each call takes: h a topic, k a cursor, n a number, t a text, f a number of flags, s settings, c a consistency
- * behind its flag, l limits, e entries with their lengths, E with their topics too, p payload, T a text behind its
- * flag, o any operation with its fields. */
-static const char *const shapes[CONTROL_CALL_END] = {
-    [CONTROL_HELLO] = "n",
-    [CONTROL_LOG_INFO] = "",
-    [CONTROL_SYNC] = "",
-    [CONTROL_TOPIC_LIST] = "",
-    [CONTROL_TOPIC_OPEN] = "tfS",
-    [CONTROL_TOPIC_CLOSE] = "h",
-    [CONTROL_TOPIC_DELETE] = "t",
-    [CONTROL_TOPIC_INFO] = "h",
-    [CONTROL_TOPIC_SYNC] = "h",
-    [CONTROL_TOPIC_TRIM] = "hn",
-    [CONTROL_TOPIC_CONFIGURE] = "hsf",
-    [CONTROL_TOPIC_WAIT] = "hnf",
-    [CONTROL_APPEND] = "hfp",
-    [CONTROL_APPEND_BATCH] = "hfe",
-    [CONTROL_APPEND_TOPICS] = "fE",
-    [CONTROL_SEEK_SEQUENCE] = "hn",
-    [CONTROL_SEEK_OFFSET] = "hn",
-    [CONTROL_SEEK_TIME] = "hn",
-    [CONTROL_READ_ENTRIES] = "hnnl",
-    [CONTROL_READ_STREAM] = "hnf",
-    [CONTROL_SKIP_DAMAGE] = "hnn",
-    [CONTROL_GROUP_LIST] = "",
-    [CONTROL_GROUP_CREATE] = "tc",
-    [CONTROL_GROUP_CONFIGURE] = "tc",
-    [CONTROL_GROUP_DELETE] = "t",
-    [CONTROL_CURSOR_LIST] = "h",
-    [CONTROL_CURSOR_OPEN] = "htc",
-    [CONTROL_CURSOR_CLOSE] = "k",
-    [CONTROL_CURSOR_READ] = "kfl",
-    [CONTROL_CURSOR_TAKE] = "kffl",
-    [CONTROL_CURSOR_GET] = "k",
-    [CONTROL_CURSOR_SET] = "kn",
-    [CONTROL_CURSOR_SKIP_DAMAGE] = "k",
-    [CONTROL_CURSOR_ACKNOWLEDGE] = "knn",
-    [CONTROL_CURSOR_GIVE_BACK] = "knn",
-    [CONTROL_CURSOR_DELETE] = "ht",
-    [CONTROL_CURSORS_FORGET_DAMAGED] = "",
-    [CONTROL_GROUP_FIND] = "t",
-    [CONTROL_TOPIC_REPORTS] = "t",
-    [CONTROL_NAMESPACE_REMOVE] = "t",
-    [CONTROL_MUTATE] = "hkfp",
-    [CONTROL_QUERY] = "fhkTnn",
-    [CONTROL_REQUEST] = "tp",
-    [CONTROL_TOPIC_WATCH] = "h",
-    [CONTROL_FULL_REPORTS] = "t",
-    [CONTROL_OPERATE] = "o",
-};
-
 static uint64_t any_number(struct random_source *seed)
 {
     switch (random_below(seed, 12)) {
@@ -169,6 +117,8 @@ static void put_any_metadata(struct buffer *body, struct random_source *seed)
     buffer_free(&list);
 }
 
+/* The shapes of fields: h a topic, k a cursor, n a number, t a text, f a number of flags, s settings, l limits,
+ * e entries with their lengths, E with their topics too, m metadata, p payload, o any operation with its fields. */
 static void put_any(struct buffer *body, struct random_source *seed, char kind);
 
 static void put_any_operation(struct buffer *body, struct random_source *seed)
@@ -202,16 +152,11 @@ static void put_any(struct buffer *body, struct random_source *seed, char kind)
 {
     static const char *const texts[] = {"t",       "a/b", "default", "g",        "",     "..",
                                         ".hidden", "@g",  "new",     "\x01\x02", "a/b/c"};
-    struct walrus_consistency consistency = {.mode = (enum walrus_consistency_mode)random_below(seed, 3),
-                                             .interval_entries = (uint32_t)any_number(seed)};
     struct walrus_read_limits limits = {.max_bytes = (size_t)any_number(seed), .max_entries = (size_t)any_number(seed)};
     switch (kind) {
     case 'o':
         put_any_operation(body, seed);
         break;
-    case 'T':
-        wire_put_number(body, 1);
-        /* fall through */
     case 't':
         row_put_text(body, texts[random_below(seed, sizeof texts / sizeof texts[0])]);
         break;
@@ -227,22 +172,6 @@ static void put_any(struct buffer *body, struct random_source *seed, char kind)
     case 's':
         put_any_settings(body, seed);
         break;
-    case 'S': {
-        bool given = random_below(seed, 2) == 0;
-        wire_put_number(body, given);
-        if (given) {
-            put_any_settings(body, seed);
-        }
-        break;
-    }
-    case 'c': {
-        bool given = random_below(seed, 2) == 0;
-        wire_put_number(body, given);
-        if (given) {
-            row_put(body, &row_consistency, &consistency);
-        }
-        break;
-    }
     case 'l':
         row_put(body, &row_limits, &limits);
         break;
@@ -268,8 +197,8 @@ static bool fuzz_request(int fd, struct random_source *seed, uint64_t *served)
     struct buffer body = {0};
     struct wire_reader reply;
     uint8_t *reply_body;
-    uint32_t call = random_below(seed, 2) == 0 ? CONTROL_OPERATE : (uint32_t)(1 + random_below(seed, CONTROL_CALL_END));
-    const char *shape = call < CONTROL_CALL_END ? shapes[call] : "nn";
+    uint32_t call = random_below(seed, 8) != 0 ? CONTROL_OPERATE : (uint32_t)(1 + random_below(seed, CONTROL_CALL_END));
+    const char *shape = call == CONTROL_OPERATE ? "o" : call == CONTROL_REQUEST ? "tp" : "n";
     bool goes_on = true;
     for (; *shape != '\0'; shape++) {
         put_any(&body, seed, *shape);
@@ -294,8 +223,7 @@ static bool fuzz_request(int fd, struct random_source *seed, uint64_t *served)
     goes_on = client_send_bytes(fd, head, sizeof head) && client_send_bytes(fd, body.bytes, body.length) && honest;
     /* A wait with a long time-out, and a length that is not true, have no answer that one could wait for. */
     uint64_t number = call == CONTROL_OPERATE && body.length >= 8 ? wire_load64(body.bytes) : 0;
-    goes_on = goes_on && call != CONTROL_TOPIC_WAIT && call != CONTROL_TOPIC_WATCH &&
-              number != READ_OPERATION(QUERY_TOPIC_WAIT) && number != READ_OPERATION(QUERY_TOPIC_WATCH);
+    goes_on = goes_on && number != READ_OPERATION(QUERY_TOPIC_WAIT) && number != READ_OPERATION(QUERY_TOPIC_WATCH);
     if (goes_on) {
         int code = client_receive(fd, &reply_body, &reply);
         free(reply_body);
@@ -309,13 +237,7 @@ static bool fuzz_request(int fd, struct random_source *seed, uint64_t *served)
 /* A random request may have made a directory of "t". The later handles keep their numbers with another topic. */
 static void open_first_topic(int fd)
 {
-    struct buffer request = {0};
-    uint64_t topic;
-    row_put_text(&request, "t");
-    wire_put_number(&request, WALRUS_CREATE);
-    wire_put_number(&request, 0);
-    int code = client_ask(fd, CONTROL_TOPIC_OPEN, &request, &topic);
-    buffer_free(&request);
+    int code = client_try_topic(fd, "t", WALRUS_CREATE, NULL);
     if (code == WALRUS_E_NOT_TOPIC) {
         (void)client_open_topic(fd, "w");
     } else {

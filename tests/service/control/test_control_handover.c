@@ -112,10 +112,11 @@ static void test_wait_goes_on_and_newcomers_queue(void **state)
     int waiter = client_greet();
     int unread = 0;
     (void)state;
+    client_begin(&request, READ_OPERATION(QUERY_TOPIC_WAIT), FIELD_TOPIC | FIELD_START | FIELD_MILLISECONDS);
     wire_put_number(&request, client_open_topic(waiter, "t"));
     wire_put_number(&request, 0);
     wire_put_number(&request, UINT32_MAX);
-    assert_true(client_send(waiter, CONTROL_TOPIC_WAIT, &request));
+    assert_true(client_send(waiter, CONTROL_OPERATE, &request));
     while (ioctl(waiter, SIOCOUTQ, &unread) == 0 && unread > 0)
         sched_yield();
 
@@ -156,13 +157,14 @@ static void test_handle_does_not_pass_to_a_new_topic_of_its_name(void **state)
     struct buffer request = {0};
     int fd = client_greet();
     (void)state;
+    client_begin(&request, READ_OPERATION(QUERY_TOPIC_INFO), FIELD_TOPIC);
     wire_put_number(&request, client_open_topic(fd, "t"));
     OK(service_topic_delete(rig_log, "t", NULL));
     OK(service_topic_open(rig_log, "t", WALRUS_CREATE, NULL, &successor, NULL));
     service_topic_close(successor);
     start_daemon(stop_daemon());
     uint8_t byte;
-    assert_false(client_send(fd, CONTROL_TOPIC_INFO, &request) && client_receive_bytes(fd, &byte, 1));
+    assert_false(client_send(fd, CONTROL_OPERATE, &request) && client_receive_bytes(fd, &byte, 1));
     buffer_free(&request);
     close(fd);
 }

@@ -14,7 +14,6 @@
 #include "service/request/connection_calls.h"
 #include "service/core/compression.h"
 #include "service/core/mutation_codec.h"
-#include "service/released/released_calls.h"
 #include "tests/service/sample_settings.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
@@ -323,39 +322,6 @@ static void test_reads_change_nothing_whatever_their_flags(void **state)
     walrus_entries_free(&entries);
 }
 
-static int count_report(const struct service_cursor_report *report, void *count)
-{
-    *(uint64_t *)count += 1 + 10 * report->queue.in_flight;
-    return 0;
-}
-
-static void test_client_of_a_daemon_of_0_2_0(void **state)
-{
-    struct walrus_entries entries = {0};
-    struct service_cursor_report report;
-    struct service_cursor *cursors[2];
-    uint64_t count = 0;
-    (void)state;
-    ((struct connection *)client->own)->call_end = RELEASED_0_2_0_CALL_END;
-    OK(service_append(opened, "x", 1, 0, NULL, NULL));
-    OK(service_group_create(client, "g", NULL, NULL));
-    OK(service_cursor_open(opened, NULL, NULL, &cursors[0], NULL));
-    OK(service_cursor_open(opened, "g", NULL, &cursors[1], NULL));
-    OK(service_cursor_set(cursors[0], 1, NULL));
-    OK(service_cursor_take(cursors[1], &(struct walrus_read_limits){0}, 0, 0, &entries, NULL));
-    OK(service_cursor_reports(client, NULL, count_report, &count, NULL));
-    assert_int_equal(count, 12);
-    OK(service_cursor_reports(client, "g", count_report, &count, NULL));
-    assert_int_equal(count, 12 + 11);
-    OK(service_cursor_find(opened, NULL, &report, NULL));
-    assert_int_equal(report.cursor.sequence, 1);
-    assert_int_equal(service_topic_purge(client, NULL, 0, NULL, NULL), WALRUS_E_VERSION);
-    assert_int_equal(service_space_info(client, &(struct service_space){0}, NULL), WALRUS_E_VERSION);
-    OK(service_cursor_close(cursors[0], NULL));
-    OK(service_cursor_close(cursors[1], NULL));
-    walrus_entries_free(&entries);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -365,7 +331,6 @@ int main(void)
         cmocka_unit_test(test_released_clients_hear_no_routine),
         cmocka_unit_test_setup_teardown(test_refusals, rig_start, rig_stop),
         cmocka_unit_test_setup_teardown(test_reads_change_nothing_whatever_their_flags, connect_client, close_client),
-        cmocka_unit_test_setup_teardown(test_client_of_a_daemon_of_0_2_0, connect_client, close_client),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

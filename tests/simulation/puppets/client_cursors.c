@@ -81,9 +81,8 @@ static void expire_during_opening(void)
     PROMISE(act_has_failed(late, ECONNRESET) && puppet->queue == NULL, "no session gets the handle of an earlier one");
 
     (void)act((struct task){give_back, .cursor = cursor});
-    puppet_refuse(puppet, puppet_expect(puppet, MUTATION_CURSOR_OPEN), WALRUS_E_VERSION, 0);
     const uint64_t number = grant_handle(puppet, puppet_expect(puppet, MUTATION_CURSOR_OPEN));
-    PROMISE(serve_cursor(puppet, MUTATION_GIVE_BACK) == number, "a cursor opens again, also on an older server");
+    PROMISE(serve_cursor(puppet, MUTATION_GIVE_BACK) == number, "a cursor opens again in a new session");
     puppet_end(puppet);
 }
 

@@ -105,11 +105,23 @@ static void keep_session_despite_strangers(void)
     }
     puppet_reply_append(puppet, puppet_next(puppet), &puppet->topics[1]);
 
-    puppet->greeting_flags = 0;
+    puppet->names.log = puppet->names.cluster = 0;
     puppet_hang_up(puppet);
     puppet_hang_up(puppet);
     PROMISE(puppet->wanted_names.log == 1 && puppet->wanted_names.cluster == 2,
             "a client names its log and its cluster, also after it has met a node that names none");
+    puppet_end(puppet);
+}
+
+static void refuse_old_server(void)
+{
+    struct puppet *puppet = puppet_start();
+    puppet->version = "0.2.5";
+    puppet_hang_up(puppet);
+    const struct task *open = act((struct task){act_open, puppet->client, "first"});
+    sim_sleep_ms(2 * (uint64_t)REFUSED_MS);
+    PROMISE(open->is_done && strstr(open->error.message, "0.2.5, which is too old") != NULL,
+            "a client refuses a server from before the last release");
     puppet_end(puppet);
 }
 
@@ -119,28 +131,16 @@ static void keep_session_despite_strangers(void)
 #define FORMER_GROUP UINT64_C(20)
 #define RECOVERY UINT64_C(64)
 
-enum release {
-    RELEASE_0_2_2 = 0,
-    RELEASE_0_2_3 = GATEWAY_NAMED,
-    RELEASE_0_2_4 = RELEASE_0_2_3 | GATEWAY_HAS_GENERATIONS,
-    RELEASE_NOW = RELEASE_0_2_4 | GATEWAY_HAS_TIMES
-};
-
-struct node_kind {
-    enum release release;
-    struct gateway_generation generation;
-};
-
-static void become(struct puppet *puppet, struct node_kind kind, bool is_sharded)
+static void become(struct puppet *puppet, struct gateway_generation generation, bool is_sharded)
 {
     puppet->is_cluster = true;
-    puppet->greeting_flags = kind.release | (is_sharded ? GATEWAY_SHARDED : 0);
-    puppet->generations.shard = kind.generation;
-    puppet->names.cluster = is_sharded ? 1 : kind.generation.group;
-    puppet->names.history = kind.generation.group ^ kind.generation.id;
+    puppet->greeting_flags = is_sharded ? GATEWAY_SHARDED : 0;
+    puppet->generations.shard = generation;
+    puppet->names.cluster = is_sharded ? 1 : generation.group;
+    puppet->names.history = generation.group ^ generation.id;
 }
 
-/* These nodes accept every client, as released versions do. So the client alone must tell them apart. */
+/* These nodes accept every client, so the client alone must tell them apart. */
 static void refuse_nodes_from_before_recovery(void)
 {
     const struct gateway_generation first = {.group = GROUP};
@@ -157,28 +157,25 @@ static void refuse_nodes_from_before_recovery(void)
     const struct gateway_generation timed_refounded = {GROUP, .former_group = FORMER_GROUP,
                                                        .joined_ns = 10 * second_ns};
     const struct {
-        struct node_kind met[2]; /* in this order */
-        struct node_kind offered;
+        struct gateway_generation met[2]; /* in this order */
+        struct gateway_generation offered;
         bool is_sharded;
         bool is_usable;
     } cases[] = {
-        {{{RELEASE_NOW, first}, {RELEASE_NOW, recovered}}, {RELEASE_NOW, first}, false, false},
-        {{{RELEASE_NOW, first}, {RELEASE_NOW, recovered}}, {RELEASE_0_2_3, first}, false, false},
-        {{{RELEASE_NOW, first}, {RELEASE_NOW, recovered}}, {RELEASE_0_2_3, first}, true, false},
-        {{{RELEASE_NOW, first}, {RELEASE_NOW, recovered}}, {RELEASE_0_2_2, first}, false, false},
-        {{{RELEASE_0_2_3, first}, {RELEASE_0_2_3, recovered}}, {RELEASE_0_2_3, first}, false, false},
-        {{{RELEASE_NOW, twice}, {RELEASE_0_2_3, twice}}, {RELEASE_NOW, recovered}, false, false},
-        {{{RELEASE_NOW, refounded}, {RELEASE_NOW, first}}, {RELEASE_NOW, former}, false, false},
-        {{{RELEASE_NOW, former}, {RELEASE_NOW, refounded}}, {RELEASE_0_2_3, former}, true, false},
-        {{{RELEASE_NOW, first}, {RELEASE_0_2_2, first}}, {RELEASE_0_2_3, recovered}, false, true},
-        {{{RELEASE_0_2_3, first}, {RELEASE_0_2_3, recovered}}, {RELEASE_NOW, recovered}, false, true},
-        {{{RELEASE_NOW, recovered}, {RELEASE_NOW, twice}}, {RELEASE_0_2_3, twice}, true, true},
-        {{{RELEASE_NOW, old_founder}, {RELEASE_NOW, restored}}, {RELEASE_NOW, old_member}, false, false},
-        {{{RELEASE_NOW, later_member}, {RELEASE_0_2_4, restored}}, {RELEASE_NOW, old_member}, false, false},
-        {{{RELEASE_NOW, later_member}, {RELEASE_NOW, later_member}}, {RELEASE_NOW, restored}, false, true},
-        {{{RELEASE_NOW, old_member}, {RELEASE_NOW, old_with_fast_clock}}, {RELEASE_NOW, restored}, false, true},
-        {{{RELEASE_NOW, old_with_fast_clock}, {RELEASE_NOW, timed_refounded}}, {RELEASE_NOW, restored}, false, true},
-        {{{RELEASE_NOW, old_founder}, {RELEASE_NOW, old_member}}, {RELEASE_0_2_4, restored}, false, true},
+        {{first, recovered}, first, false, false},
+        {{first, recovered}, first, true, false},
+        {{twice, twice}, recovered, false, false},
+        {{refounded, first}, former, false, false},
+        {{former, refounded}, former, true, false},
+        {{first, first}, recovered, false, true},
+        {{first, recovered}, recovered, false, true},
+        {{recovered, twice}, twice, true, true},
+        {{old_founder, restored}, old_member, false, false},
+        {{later_member, restored}, old_member, false, false},
+        {{later_member, later_member}, restored, false, true},
+        {{old_member, old_with_fast_clock}, restored, false, true},
+        {{old_with_fast_clock, timed_refounded}, restored, false, true},
+        {{old_founder, old_member}, restored, false, true},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct puppet *puppet = puppet_create();
@@ -206,7 +203,7 @@ static void refuse_nodes_from_before_recovery(void)
 static struct puppet *create_shard(uint64_t shard, struct client_family *family)
 {
     struct puppet *puppet = puppet_create();
-    become(puppet, (struct node_kind){RELEASE_NOW, {.group = GROUP + shard}}, true);
+    become(puppet, (struct gateway_generation){.group = GROUP + shard}, true);
     puppet->generations.directory.group = GROUP;
     puppet->config.shard = shard;
     if (family != NULL)
@@ -315,6 +312,7 @@ void drill_client_links(void)
     end_only_when_refused_for_good();
     outlast_wrong_version();
     keep_session_despite_strangers();
+    refuse_old_server();
     refuse_nodes_from_before_recovery();
     leave_with_sibling();
     fail_calls_to_unavailable_shard();

@@ -135,6 +135,5 @@ void drill_client_reading(void)
     }
     read_what_part_lacks(WALRUS_OK);
     read_what_part_lacks(WALRUS_E_DAMAGED);
-    read_what_part_lacks(WALRUS_E_VERSION);
     refuse_surplus_bytes();
 }

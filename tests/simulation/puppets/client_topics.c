@@ -251,21 +251,6 @@ static void close_around_new_history(void)
     puppet_end(puppet);
 }
 
-/* Version 0.2.2 names no history. */
-static void doubt_topics_after_expiry(void)
-{
-    struct puppet *puppet = puppet_create();
-    puppet->greeting_flags = 0;
-    puppet_connect(puppet);
-    struct service_topic *topic = puppet_open(puppet, 1);
-    replace_first_topic(puppet);
-    puppet->expired_session = puppet->session;
-    puppet_hang_up(puppet);
-    PROMISE(act_has_failed(act((struct task){task_append, .topic = topic}), ESTALE),
-            "a handle does not reach a successor on a restored server of version 0.2.2");
-    puppet_end(puppet);
-}
-
 /* ---- names that a client remembers ---- */
 
 static enum walrus_code open_stale(struct task *task)
@@ -342,6 +327,5 @@ void drill_client_topics(void)
     open_across_new_history(false);
     open_across_new_history(true);
     close_around_new_history();
-    doubt_topics_after_expiry();
     forget_doubtful_names();
 }

@@ -209,7 +209,7 @@ static struct guest *greet(struct hello hello)
     wire_put_number(&body, GATEWAY_VERSION);
     wire_put_number(&body, guest->session);
     wire_put_number(&body, hello.session != 0);
-    wire_put_number(&body, GATEWAY_NAMES_LOG | GATEWAY_NAMES_GENERATIONS | hello.wishes);
+    wire_put_number(&body, GATEWAY_IS_CURRENT | hello.wishes);
     wire_put_number(&body, hello.shard);
     wire_put_number(&body, hello.names.log);
     wire_put_number(&body, hello.names.cluster);

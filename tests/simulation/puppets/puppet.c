@@ -64,7 +64,6 @@ static bool greet(struct puppet *puppet, struct link *link, const struct message
     puppet->wanted_names.log = wire_number(&from);
     puppet->wanted_names.cluster = wire_number(&from);
     puppet->met = gateway_generations_get(&from);
-    gateway_generations_get_times(&from, &puppet->met);
 
     const enum walrus_code refusal = session == puppet->expired_session ? WALRUS_E_DELETED : puppet->refusal;
     if (refusal != WALRUS_OK) {
@@ -73,21 +72,16 @@ static bool greet(struct puppet *puppet, struct link *link, const struct message
     }
 
     wire_put_number(&body, GATEWAY_VERSION);
-    row_put_text(&body, "puppet");
+    row_put_text(&body, puppet->version);
     wire_put_number(&body, RIGHT_ANY);
     wire_put_number(&body, CREDENTIAL_NO_ID);
     wire_put_number(&body, CREDENTIAL_NO_ID);
     wire_put_number(&body, PING_MS);
     wire_put_number(&body, puppet->is_cluster);
-    if ((puppet->greeting_flags & GATEWAY_NAMED) != 0) {
-        wire_put_number(&body, puppet->names.log);
-        wire_put_number(&body, puppet->names.cluster);
-        wire_put_number(&body, puppet->names.history);
-    }
-    if ((puppet->greeting_flags & GATEWAY_HAS_GENERATIONS) != 0)
-        gateway_generations_put(&body, &puppet->generations);
-    if ((puppet->greeting_flags & GATEWAY_HAS_TIMES) != 0)
-        gateway_generations_put_times(&body, &puppet->generations);
+    wire_put_number(&body, puppet->names.log);
+    wire_put_number(&body, puppet->names.cluster);
+    wire_put_number(&body, puppet->names.history);
+    gateway_generations_put(&body, &puppet->generations);
     message_send(link, (struct gateway_header){0, WALRUS_OK, puppet->greeting_flags, hello->header.number}, &body);
     puppet->session = session;
     puppet->connection_count++;
@@ -172,7 +166,7 @@ struct puppet *puppet_create(void)
 {
     static unsigned port;
     struct puppet *puppet = sim_allocate(sizeof *puppet);
-    *puppet = (struct puppet){.greeting_flags = GATEWAY_NAMED | GATEWAY_HAS_GENERATIONS,
+    *puppet = (struct puppet){.version = LAST_RELEASE,
                               .names = {.log = 1, .history = 1},
                               .config = {.url = puppet->url,
                                          .timeout_ms = PUPPET_TIMEOUT_MS,

@@ -28,6 +28,7 @@ struct message {
 
 struct puppet {
     /* A drill may set these at any time. */
+    const char *version;
     uint32_t greeting_flags;
     bool is_cluster;
     struct gateway_names names;

@@ -309,9 +309,7 @@ static void judge_generations(void)
 
 static struct client_greeting greeting_of(uint64_t shard_recoveries, uint64_t directory_recoveries)
 {
-    return (struct client_greeting){.flags = GATEWAY_NAMED | GATEWAY_HAS_GENERATIONS | GATEWAY_SHARDED,
-                                    .is_cluster = true,
-                                    .names = {.cluster = 1, .history = 1 + shard_recoveries},
+    return (struct client_greeting){.names = {.cluster = 1, .history = 1 + shard_recoveries},
                                     .generations = {.shard = {2, shard_recoveries, shard_recoveries},
                                                     .directory = {3, directory_recoveries, directory_recoveries}}};
 }

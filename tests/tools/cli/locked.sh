@@ -161,10 +161,9 @@ kill -9 "$holder"
 wait "$holder" 2>/dev/null
 in_turn "$WALRUS" -k one topic ls
 
-# After an upgrade the daemon is the old one until the log is mounted anew: one that knows nothing but the greeting.
+# A daemon from before the last release is refused by the version in its greeting.
 "$python" - "$WALRUS_DATA_DIR/control.sock" <<'PY' &
-import errno, os, socket, struct, sys
-INVALID = 1 # enum walrus_code
+import os, socket, struct, sys
 server = socket.socket(socket.AF_UNIX)
 server.bind(sys.argv[1])
 server.listen()
@@ -172,11 +171,8 @@ text = lambda words: struct.pack("<Q", len(words)) + words + b"\0"
 while True:
     client = server.accept()[0]
     client.recv(1000)
-    greeting = struct.pack("<Q", 1) + text(b"0.1.0") + struct.pack("<Q", os.getpid())
+    greeting = struct.pack("<Q", 1) + text(b"0.2.5") + struct.pack("<Q", os.getpid())
     client.send(struct.pack("<III", len(greeting), 0, 0) + greeting)
-    client.recv(1000)
-    error = struct.pack("<QQQQQ", INVALID, errno.EPROTO, 2**64 - 1, 2**64 - 1, 2**64 - 1) + text(b"control socket: not a request")
-    client.send(struct.pack("<III", len(error) + 8, INVALID, 0) + struct.pack("<Q", len(error)) + error)
     client.close()
 PY
 holder=$!
@@ -184,8 +180,7 @@ until_true test -S "$WALRUS_DATA_DIR/control.sock" || fail "no old daemon"
 for command in metrics stat "topic rm t"; do
     # shellcheck disable=SC2086
     expect 69 "$WALRUS" $command
-    err_has "older than this program"
-    err_has "mount the log again"
+    err_has "version 0.2.5, which is too old for this program; stop the daemon"
 done
 kill "$holder"
 wait "$holder" 2>/dev/null

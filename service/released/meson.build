@@ -1,1 +1,0 @@
-service_sources += files('released_calls.c')

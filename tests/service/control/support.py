@@ -1,4 +1,0 @@
-"""Lets the scripts of this folder import tests/support as the package `support`."""
-import pathlib
-
-__path__ = [str(pathlib.Path(__file__).resolve().parents[2] / "support")]
