@@ -88,6 +88,7 @@ int kafka_prepare(const struct serve_settings *settings, const struct link_key *
     config->certificate = kafka.certificate;
     config->cluster_key = cluster_key;
     config->requires_login = !is_open || settings->requires_credential;
+    config->checks_local_users = !config->requires_login && !settings->insecure;
     config->idle_timeout_ms = settings->text.idle_timeout_ms;
     config->request_timeout_ms = settings->text.request_timeout_ms;
     /* A connection has two descriptors. The client port may take half of all, and the log needs the last quarter. */

@@ -30,6 +30,7 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include "fs/daemon/data_dir.h"
 #include "fs/daemon/extension.h"
 #include "fs/daemon/remote.h"
+#include "fs/process/option_values.h"
 #include "fs/state/access.h"
 #include "fs/status/status_files.h"
 #include "fs/status/status_watch.h"
@@ -37,6 +38,7 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include "service/base/clock.h"
 #include "service/base/wait_scope.h"
 #include "service/net/address.h"
+#include "service/net/local_user.h"
 #include "service/report/prometheus.h"
 #include "service/report/queue_condition.h"
 
@@ -204,6 +206,22 @@ static struct MHD_Response *respond_with_metrics(struct metrics_http *metrics, u
     return response;
 }
 
+/* The page tells more than names and numbers, such as why a command fails. `refusal` gets the reason for a false. */
+static bool admits_to_page(const struct metrics_http *metrics, struct MHD_Connection *connection,
+                           struct buffer *refusal)
+{
+    struct local_user user;
+    if (!metrics->checks_local_users) {
+        return true;
+    }
+    local_user_find(MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd, &user);
+    if (user.standing == LOCAL_STRANGER) {
+        buffer_printf(refusal, "on loopback, the status page admits only the users of the log; other users of this "
+                               "machine need -o allow_other, and the daemon needs AF_NETLINK sockets to tell\n");
+    }
+    return user.standing != LOCAL_STRANGER;
+}
+
 static struct MHD_Response *respond(struct metrics_http *metrics, struct MHD_Connection *connection, const char *method,
                                     const char *url, unsigned *status, const char **type)
 {
@@ -224,6 +242,8 @@ static struct MHD_Response *respond(struct metrics_http *metrics, struct MHD_Con
         bool healthy = is_healthy(metrics->server, &text);
         buffer_printf(&text, "%s\n", healthy ? "ok" : "");
         *status = healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+    } else if (!admits_to_page(metrics, connection, &text)) {
+        *status = MHD_HTTP_FORBIDDEN;
     } else if (strcmp(url, "/status.json") == 0) {
         *type = JSON_TEXT;
         render_status(metrics, MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "find"), &text);
@@ -269,6 +289,9 @@ int metrics_http_prepare(struct metrics_http *metrics, const char *address)
 {
     struct walrus_error error;
     bool is_loopback;
+    if (address != NULL) {
+        (void)local_users_open(); /* monitoring works without it, and the page's refusal names the cause */
+    }
     if (address != NULL && metrics->fd >= 0 && address_is_bound(metrics->fd, address)) {
         return 0;
     }
@@ -285,6 +308,13 @@ bool metrics_http_start(struct metrics_http *metrics, struct server *server, str
     if (metrics->fd < 0) {
         return true;
     }
+    const char *insecure = options_extra(server->options, "insecure");
+    bool is_insecure = false;
+    if (insecure != NULL) {
+        (void)walrus_boolean_parse(insecure, &is_insecure, NULL);
+    }
+    local_users_admit(server->options->data_dir, option_has_fuse_flag(server->options, "allow_other"));
+    metrics->checks_local_users = address_is_loopback(metrics->fd) && !is_insecure;
     metrics->server = server;
     metrics->fs = fs;
     (void)setsockopt(metrics->fd, SOL_SOCKET, SO_SNDBUF, &(int){SEND_BYTES}, sizeof(int));

@@ -15,7 +15,8 @@ struct MHD_Daemon;
 struct status_watch;
 
 struct metrics_http {
-    int fd; /* the listening socket, or -1; it stays open across a restart */
+    int fd;                  /* the listening socket, or -1; it stays open across a restart */
+    bool checks_local_users; /* the status page admits a client by its user (local_user.h) */
     struct MHD_Daemon *http;
     struct server *server;
     struct fs *fs;

@@ -13,6 +13,7 @@
 #include "fs/daemon/kafka.h"
 #include "fs/daemon/network_options.h"
 #include "fs/node_options.h"
+#include "fs/process/option_values.h"
 #include "fs/process/workers.h"
 #include "fs/reclaim.h"
 #include "fs/daemon/serve_settings.h"
@@ -22,6 +23,7 @@
 #include "network/cluster/node/cluster_node.h"
 #include "network/cluster/node/shard_metrics.h"
 #include "service/net/listener.h"
+#include "service/net/local_user.h"
 
 #define CONFIGURE_RETRY_MS 250U
 
@@ -97,11 +99,20 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
         if (settings->text.connections_max > files.rlim_max / 2)
             settings->text.connections_max = (unsigned)(files.rlim_max / 2);
     }
-    int status = open_port("client", "client", settings->client_address, &settings->text.fd, &is_loopback);
+    local_users_admit(rules->data_dir, option_has_fuse_flag(server->options, "allow_other"));
+    int status = local_users_open();
+    if (status != 0 && !settings->insecure && !settings->requires_credential) {
+        report("cannot ask the kernel for the users of local clients: %s; allow AF_NETLINK sockets, or use "
+               "--require-credential",
+               strerror(status));
+        return EX_UNAVAILABLE;
+    }
+    status = open_port("client", "client", settings->client_address, &settings->text.fd, &is_loopback);
     if (status == 0)
         settings->text.twin_fd = listener_open_twin(settings->text.fd, options_extra(server->options, "client-host"));
     settings->text.key = network.key;
     settings->text.admits_plain = (is_loopback || settings->insecure) && !settings->requires_credential;
+    settings->text.checks_local_users = settings->text.admits_plain && !settings->insecure;
     settings->text.explains_refusal = settings->requires_credential;
     if (status == 0)
         status = kafka_prepare(settings, network.key);
@@ -112,6 +123,7 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
     /* All replicas share libuv's pool, and a sync occupies one of its threads. */
     (void)setenv("UV_THREADPOOL_SIZE", "16", 0);
     settings->cluster.key = network.key;
+    settings->cluster.checks_local_users = network.key == NULL && !settings->insecure;
     status = open_port("Raft", "raft", settings->raft_address, &settings->cluster.listen_fd, &is_loopback);
     if (status == 0)
         address_warn_if_unreachable(settings->cluster.listen_fd, settings->raft_address, settings->cluster.address,

@@ -9,6 +9,7 @@
 #include "service/net/address.h"
 #include "service/base/clock.h"
 #include "service/net/listener.h"
+#include "service/net/local_user.h"
 #include "service/base/say.h"
 
 /* Pipelined PUTs in the buffer become one batch. Pages that a quiet client never fills cost nothing. */
@@ -33,6 +34,7 @@ struct client {
     size_t input_limit;
     bool has_credential; /* or the cluster key, on a port with a gateway */
     struct credential credential;
+    struct local_user user;
     uint64_t partial_since_ms; /* when the first bytes of an incomplete request were seen */
 };
 
@@ -160,6 +162,8 @@ static void turn_away(struct client *client, const char *reason)
 static bool admit(struct client *client, int fd, const char *peer)
 {
     const struct text_server_config *config = client->config;
+    if (config->checks_local_users)
+        local_user_find(fd, &client->user);
     uint64_t timeout_ms = config->admits_plain ? config->idle_timeout_ms : config->request_timeout_ms;
     enum opening opening = config->key != NULL
                                ? peek_opening(fd, timeout_ms > 0 ? monotonic_ms() + timeout_ms : LINK_NEVER)
@@ -171,6 +175,12 @@ static bool admit(struct client *client, int fd, const char *peer)
     if (status == 0 && opening == OPENING_TLS && config->gateway != NULL) {
         client->has_credential = credential_of_link(&client->link, &client->credential);
         status = client->has_credential ? 0 : EKEYREJECTED;
+    }
+    if (status == 0 && opening == OPENING_TEXT && config->checks_local_users &&
+        client->user.standing == LOCAL_STRANGER) {
+        say(SAY_WARN, "refused the client at %s: %s", peer, client->user.refusal);
+        turn_away(client, client->user.refusal);
+        return false;
     }
     bool lacks_tls = opening == OPENING_TEXT && config->key != NULL && !config->admits_plain;
     if (status == EKEYREJECTED || lacks_tls)
@@ -206,6 +216,8 @@ static void converse(struct client *client)
             gateway_serve(config->gateway, &client->link, &client->credential);
             return;
         }
+    } else if (client->link.tls == NULL && client->user.standing == LOCAL_GUEST) {
+        text_session_limit(client->session, &client->user.credential);
     }
     /* A length of 0 or beyond the limit has its reply at once. */
     for (bool is_new = true; (is_new && client->filled > 0) || receive(client); is_new = false) {

@@ -16,6 +16,7 @@ struct text_server_config {
     const struct link_key *key; /* NULL: no TLS */
     bool admits_plain;          /* with a key: a client may do without TLS */
     bool explains_refusal;      /* otherwise it is told so, and not just disconnected */
+    bool checks_local_users;    /* a client without TLS is admitted by its user (local_user.h) */
     struct gateway *gateway;    /* with a key; NULL: no credentials */
     struct text_reports reports;
     unsigned connections_max;

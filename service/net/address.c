@@ -161,6 +161,13 @@ enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback,
     return code;
 }
 
+bool address_is_loopback(int fd)
+{
+    struct sockaddr_storage bound = {0};
+    return getsockname(fd, (struct sockaddr *)&bound, &(socklen_t){sizeof bound}) == 0 &&
+           only_loopback((const struct sockaddr *)&bound);
+}
+
 bool address_is_bound(int fd, const char *address)
 {
     struct sockaddr_storage bound;

@@ -23,6 +23,9 @@ enum walrus_code address_check_reachable(const char *address, struct walrus_erro
  */
 enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback, struct walrus_error *error);
 
+/* The same answer for a socket that listens already. */
+bool address_is_loopback(int fd);
+
 /*
  * Warns if others are told to use `advertised`, although only this machine can reach the socket. `listened` is the
  * address that address_listen() got, and `flag` the option that sets it.

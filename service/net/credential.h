@@ -7,6 +7,8 @@
 #ifndef WALRUS_SERVICE_CREDENTIAL_H
 #define WALRUS_SERVICE_CREDENTIAL_H
 
+#include <sys/types.h>
+
 #include "service/net/link.h"
 
 #define CREDENTIAL_NAME_MAX 64
@@ -19,6 +21,9 @@ struct credential {
     uint32_t uid;       /* CREDENTIAL_NO_ID: the client's machine is trusted for user ids */
     uint32_t gid;       /* CREDENTIAL_NO_ID: a member of no group */
     uint64_t expires_s; /* since 1970; 0: never */
+    /* Only a local user (local_user.h) has supplementary groups. Its credential has no name. */
+    const gid_t *groups;
+    size_t group_count;
 };
 
 /* Letters, digits, '.', '_' and '-', starting with a letter or digit. */

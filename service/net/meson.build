@@ -4,6 +4,7 @@ service_sources += files(
   'credential.c',
   'link.c',
   'listener.c',
+  'local_user.c',
   'log_url.c',
   openssl.found() ? 'tls.c' : 'tls_missing.c',
 )

@@ -48,7 +48,7 @@ static const struct argp_option serve_options[] = {
      "use TLS with this key for peers and for a client port beyond loopback, and admit its credentials", 0},
     {"require-credential", KEY_PASSED + 19, NULL, 0,
      "admit only clients with a credential or the key, also on loopback", 0},
-    {"insecure", KEY_PASSED + 16, NULL, 0, "allow ports beyond loopback without TLS", 0},
+    {"insecure", KEY_PASSED + 16, NULL, 0, "admit everybody without TLS: other local users, and other machines", 0},
     {NULL, 0, NULL, 0, "Kafka clients:", 4},
     {"kafka-port", KEY_PASSED + 30, "PORT", 0, "also serve Kafka's protocol on this port, such as 9092", 0},
     {"kafka-host", KEY_PASSED + 31, "HOST", 0, "address to listen on for Kafka clients (default: 127.0.0.1)", 0},

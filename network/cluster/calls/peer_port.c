@@ -9,6 +9,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/net/listener.h"
+#include "service/net/local_user.h"
 #include "network/remote/router/directory_calls.h"
 
 #define CONNECTIONS_MAX 4096
@@ -97,6 +98,20 @@ static void drain(int fd, uint64_t deadline_ms)
     }
 }
 
+/* A peer controls the cluster, so allow_other does not admit one. */
+static enum walrus_code check_user(const struct peer_port *port, int fd, struct walrus_error *error)
+{
+    struct local_user user;
+    if (!port->config->checks_local_users)
+        return WALRUS_OK;
+    local_user_find(fd, &user);
+    if (user.standing == LOCAL_OWNER)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_PERMISSION, EACCES,
+                        "%s admits only peers of its own user and machine; others need --cluster-key or --insecure",
+                        port->config->address);
+}
+
 /* Enters a replica in any case. */
 static bool greet(struct peer_port *port, struct peer_visit *visit, struct link *link, struct greeting *greeting)
 {
@@ -121,6 +136,8 @@ static bool greet(struct peer_port *port, struct peer_visit *visit, struct link 
     struct replica *replica = visit->transport != NULL ? visit->transport->replica : NULL;
     if (replica != NULL)
         (void)say_of_shard(replica->config.order.is_placed ? (int)replica->id : SAY_ONLY_SHARD);
+    if (code == WALRUS_OK)
+        code = check_user(port, visit->fd, &error);
     if (code == WALRUS_OK)
         code = check_greeting(port, replica, greeting, &error);
     if (code != WALRUS_OK && code != WALRUS_E_WOULD_BLOCK)

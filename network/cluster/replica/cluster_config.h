@@ -50,6 +50,7 @@ struct cluster_config {
     char client_address[ADDRESS_MAX]; /* only for the status */
     int listen_fd;
     const struct link_key *key; /* NULL: no TLS */
+    bool checks_local_users;    /* a peer must run as an owner of the log (local_user.h) */
     /* The peers that a new node asks for its cluster. discover.h says when it founds one. */
     const char *seeds[CLUSTER_SEEDS_MAX];
     unsigned seed_count;

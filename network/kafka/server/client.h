@@ -10,6 +10,7 @@
 #include "network/kafka/server/port_config.h"
 #include "network/kafka/server/time_index.h"
 #include "network/kafka/wire/records.h"
+#include "service/net/local_user.h"
 
 #define KAFKA_SMALL_BYTES ((size_t)32 << 10) /* a connection may hold so much beside the budget */
 
@@ -27,6 +28,8 @@ struct kafka_shared {
 
 enum login_state { LOGIN_NONE, LOGIN_IN_REQUESTS, LOGIN_IN_BARE_TOKENS, LOGIN_DONE };
 
+#define KAFKA_LOGIN_FIRST "the client must log in with SASL first"
+
 struct kafka_client {
     struct kafka_shared *shared;
     struct link link;
@@ -37,6 +40,8 @@ struct kafka_client {
     enum login_state login_state;
     struct login *login; /* while a login is in progress */
     struct credential credential;
+    struct local_user user;
+    const char *login_reason; /* why the client must log in; NULL if it need not */
 
     /* A handler runs twice. The first run is a trial: it only reads the request, and what it writes is dropped. */
     bool is_trial;

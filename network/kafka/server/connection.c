@@ -109,7 +109,7 @@ static bool await_length(struct connection *connection)
     struct kafka_client *client = &connection->client;
     const struct kafka_port_config *config = &client->shared->config;
     uint64_t end_ms = config->idle_timeout_ms != 0 ? monotonic_ms() + config->idle_timeout_ms : LINK_NEVER;
-    if (config->requires_login && kafka_awaits_login(client))
+    if (client->login_reason != NULL && kafka_awaits_login(client))
         end_ms = MIN(end_ms, connection->login_end_ms);
     for (;;) {
         bool has_upkeep = client->counted_bytes > 0 || client->slots != NULL || client->login_state == LOGIN_DONE;
@@ -131,7 +131,7 @@ static bool receive(struct connection *connection, struct walrus_slice *frame)
     size_t size = kafka_load32(client->in.bytes + client->in_start);
     if (size > (kafka_awaits_login(client) ? LOGIN_BYTES_MAX : REQUEST_BYTES_MAX)) {
         refuse(client, size >> 16 == TLS_HELLO      ? "the client uses TLS, but this port has no --kafka-cert"
-                       : kafka_awaits_login(client) ? "the client must log in with SASL first"
+                       : kafka_awaits_login(client) ? KAFKA_LOGIN_FIRST
                                                     : "it exceeds 64 MiB, or is not in Kafka's protocol");
         return false;
     }
@@ -175,6 +175,12 @@ static bool begin(struct connection *connection, int fd)
     if (kafka_broker_parse(0, client->host, &peer))
         memcpy(client->host, peer.host, sizeof client->host);
     client->credential = (struct credential){.rights = RIGHT_ANY, .uid = CREDENTIAL_NO_ID, .gid = CREDENTIAL_NO_ID};
+    client->login_reason = config->requires_login ? KAFKA_LOGIN_FIRST : NULL;
+    if (config->checks_local_users) {
+        local_user_find(fd, &client->user);
+        client->credential = client->user.credential;
+        client->login_reason = client->user.standing == LOCAL_STRANGER ? client->user.refusal : NULL;
+    }
     client->waiter = (struct kafka_waiter){.socket_fd = fd, .wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
     connection->login_end_ms = monotonic_ms() + config->request_timeout_ms;
     if (client->waiter.wake_fd < 0 || !budget_join(&client->shared->budget, 0, &client->share)) {

@@ -66,8 +66,7 @@ static void api_versions(struct kafka_client *client, struct kafka_request *requ
 
 bool kafka_awaits_login(const struct kafka_client *client)
 {
-    return client->login_state != LOGIN_DONE &&
-           (client->shared->config.requires_login || client->login_state != LOGIN_NONE);
+    return client->login_state != LOGIN_DONE && (client->login_reason != NULL || client->login_state != LOGIN_NONE);
 }
 
 /* `api` is NULL for a call that has no reply at all. */
@@ -86,7 +85,7 @@ static bool is_admitted(const struct kafka_client *client, const struct kafka_re
         kafka_log_refusal(request, "walrus supports the versions %d to %d, and not %d", api->first_version,
                           api->last_version, request->version);
     else if (kafka_awaits_login(client) && !is_for_login)
-        kafka_log_refusal(request, "the client must log in with SASL first");
+        kafka_log_refusal(request, "%s", client->login_reason != NULL ? client->login_reason : KAFKA_LOGIN_FIRST);
     else
         return true;
     return false;

@@ -17,6 +17,7 @@ struct kafka_port_config {
     const struct link_key *cluster_key; /* NULL: no logins */
     struct gateway *gateway;            /* with a cluster key: knows the revoked credentials */
     bool requires_login;
+    bool checks_local_users;      /* a client without a login is admitted by its user (local_user.h) */
     const atomic_bool *read_only; /* clients then have only the right to read */
     unsigned connections_max;
     uint64_t idle_timeout_ms; /* 0: never */

@@ -18,7 +18,8 @@ static bool is_limited(const struct credential *credential)
 
 static struct user user_of(const struct credential *credential)
 {
-    return (struct user){credential->uid, credential->gid != CREDENTIAL_NO_ID ? credential->gid : PERMISSION_NO_GROUP};
+    return (struct user){credential->uid, credential->gid != CREDENTIAL_NO_ID ? credential->gid : PERMISSION_NO_GROUP,
+                         credential->groups, credential->group_count};
 }
 
 /* ---- the owner of a new name ---- */
@@ -140,7 +141,7 @@ static enum walrus_code check_user(struct permission_scope scope, const struct c
     enum walrus_code code = permission_check(scope, &user, number, arguments, &own);
     if (code == WALRUS_OK && operation_of(number)->permission == PERMIT_CREATE)
         code = set_owner(scope, credential, number, arguments, &own);
-    if (code == WALRUS_E_PERMISSION)
+    if (code == WALRUS_E_PERMISSION && credential->name[0] != '\0')
         return service_fail(error, code, EACCES, "%s of the credential '%s'", own.message, credential->name);
     if (code != WALRUS_OK && error != NULL)
         *error = own;

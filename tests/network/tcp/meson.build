@@ -18,3 +18,6 @@ if not have_cluster
   test('tcp without clusters', python, args: files('test_without_cluster.py'), env: tcp_environment,
     depends: [walrusfs, walrus_tool, walrus_cli], suite: 'programs')
 endif
+
+test('tcp local users', python, args: ['-B', files('test_local_users.py')], env: tcp_environment,
+  depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 300)
