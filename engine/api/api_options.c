@@ -52,9 +52,9 @@ static const char *age_advice(enum value_verdict verdict)
 {
     switch (verdict) {
     case VALUE_NO_UNIT:
-        return "add a unit: ms, s, m, h, d, weeks, months or years";
+        return "add a unit: ms, s, min, h, d, weeks, months or years";
     case VALUE_AMBIGUOUS:
-        return "'M' could mean minutes or months; write the unit as a word";
+        return "'m' could mean minutes or months; write the unit as in 6min or 6months";
     case VALUE_INVALID:
         return "expected a duration such as 30s, 1.5h, 7d, 6months or 1year";
     default:
@@ -132,7 +132,7 @@ enum walrus_code walrus_consistency_parse(const char *text, struct walrus_consis
     return WALRUS_OK;
 }
 
-static const char *const times[] = {"ms", "s", "m", "h", "d"};
+static const char *const times[] = {"ms", "s", "min", "h", "d"};
 static const uint64_t time_factors[] = {1, 1000, 60000, 3600000, 86400000};
 
 /*

@@ -178,6 +178,7 @@ static enum value_verdict read_duration(struct value_text text, uint64_t bare_un
 {
     long double total = 0;
     bool first = true;
+    bool may_be_months = has_calendar;
     do {
         long double number;
         if (!take_number(&text, &number))
@@ -187,10 +188,11 @@ static enum value_verdict read_duration(struct value_text text, uint64_t bare_un
                folded(text.bytes[name.length]) <= 'z')
             name.length++;
         text = trimmed(after(text, name.length));
-        if (name.length == 1 && name.bytes[0] == 'M')
+        if (name.length == 1 && (name.bytes[0] == 'M' || (name.bytes[0] == 'm' && may_be_months)))
             return VALUE_AMBIGUOUS;
         bool bare = first && name.length == 0 && text.length == 0;
         uint64_t factor = bare ? bare_unit_ns : factor_of(name, time_units);
+        may_be_months = may_be_months && factor == 0;
         if (factor == 0 && has_calendar)
             factor = factor_of(name, calendar_units);
         if (factor == 0 && !bare)

@@ -20,7 +20,7 @@ enum value_verdict {
     VALUE_INVALID,
     VALUE_TOO_LARGE,
     VALUE_NO_UNIT,
-    VALUE_AMBIGUOUS, /* a duration in "M", which other programs read as months */
+    VALUE_AMBIGUOUS, /* a duration in "M", or an age in "m", which other programs read as months */
 };
 
 /* The text without a byte order mark, surrounding white space and one pair of quotes. NULL counts as "". */
@@ -41,7 +41,10 @@ enum value_verdict value_size(struct value_text text, uint64_t *bytes);
 enum value_verdict value_duration(struct value_text text, uint64_t bare_unit_ns, uint64_t result_unit_ns,
                                   uint64_t *duration);
 
-/* A duration in ms that needs a unit, and may be in months or years. They count as 31 and 366 days. */
+/*
+ * A duration in ms that needs a unit, and may be in months or years. They count as 31 and 366 days. An age frees data,
+ * so "m" is ambiguous unless a shorter unit than a month precedes it, as in "1h30m".
+ */
 enum value_verdict value_age_ms(struct value_text text, uint64_t *age_ms);
 
 #endif

@@ -86,6 +86,28 @@ static bool parse_time_ms(const char *text, void *field, struct walrus_error *er
     return valid;
 }
 
+/* Entries are freed after this time, so it has the spellings of a retention's age. */
+static bool parse_undo(const char *text, void *field, struct walrus_error *error)
+{
+    char age[128];
+    struct walrus_retention retention;
+    struct optional_number *time = field;
+    snprintf(age, sizeof age, "age:%s", text);
+    if (walrus_retention_parse(age, &retention, NULL) == WALRUS_OK) {
+        *time = (struct optional_number){true, retention.limit};
+        return true;
+    }
+    if (!parse_time_ms(text, field, error)) {
+        return false;
+    }
+    time->given = time->value == 0;
+    if (!time->given) {
+        (void)service_fail(error, WALRUS_E_INVALID, EINVAL,
+                           "'%s' could mean minutes or months; write the unit as in 6min or 6months", text);
+    }
+    return time->given;
+}
+
 static bool parse_undo_bytes(const char *text, void *field, struct walrus_error *error)
 {
     struct optional_number *bytes = field;
@@ -185,7 +207,7 @@ static const struct option_rule {
     {"sync", parse_sync, AT(log.sync)},
     {"consistency", parse_consistency, AT(log.consistency)},
     {"retention", parse_retention, AT(log.retention)},
-    {"undo", parse_time_ms, AT(undo_ms)},
+    {"undo", parse_undo, AT(undo_ms)},
     {"undo_bytes", parse_undo_bytes, AT(undo_bytes)},
     {"compress", parse_compress, AT(compression)},
     {"compress_delay", parse_compress_delay, AT(compression)},

@@ -147,7 +147,7 @@ static void note_range(const struct request *request, struct service_topic *topi
 static int parse(const struct request *request, struct offset *offset)
 {
     char text[ERROR_TEXT_BYTES];
-    const struct time_context context = {.now_ns = realtime_ns(), .knows_local_zone = false};
+    const struct time_context context = {.now_ns = realtime_ns()};
     const char *why = offset_target_from_text(request->data, request->size, &context, offset);
     if (why == NULL && offset->kind != OFFSET_STORED) {
         return 0;

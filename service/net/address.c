@@ -163,9 +163,9 @@ enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback,
 
 bool address_is_loopback(int fd)
 {
-    struct sockaddr_storage bound = {0};
-    return getsockname(fd, (struct sockaddr *)&bound, &(socklen_t){sizeof bound}) == 0 &&
-           only_loopback((const struct sockaddr *)&bound);
+    char bound[ADDRESS_MAX];
+    address_of(fd, false, bound);
+    return names_loopback(bound);
 }
 
 bool address_is_bound(int fd, const char *address)

@@ -166,13 +166,13 @@ static bool read_time(struct batch_parser *parser, struct walrus_slice text, uin
     memcpy(string, start, text.length);
     string[text.length] = '\0';
 
-    const struct time_context context = {.now_ns = realtime_ns(), .knows_local_zone = parser->knows_local_zone};
+    const struct time_context context = {.now_ns = realtime_ns()};
     struct typed_time time;
     const char *problem = time_text_parse(string, &context, &time);
     if (problem != NULL) {
         return fail(parser, EINVAL, "invalid @time: %s", problem);
     }
-    if (parser->knows_local_zone && parser->doubtful_time_line == 0 && time_doubt_needs_note(time.time_ns, time.doubt)) {
+    if (parser->doubtful_time_line == 0 && (time.doubt == TIME_SKIPPED || time.doubt == TIME_REPEATED)) {
         parser->doubtful_time = time;
         parser->doubtful_time_line = parser->line;
     }

@@ -89,12 +89,10 @@ struct batch_parser {
     const char *doubt;
     const char *doubt_noun;
     uint64_t doubt_line;
-    /* with knows_local_zone, the first @time that needs a note; a reset keeps it */
+    /* the first @time that needs a note; a reset keeps it */
     struct typed_time doubtful_time;
     uint64_t doubtful_time_line; /* 0 if there is none */
-    /* set by a command after batch_parser_init(): @time may be in the local zone */
-    bool knows_local_zone;
-    /* set likewise by result_parser.h: a call takes only one entry or field, and there are no commands or comments */
+    /* set by result_parser.h: a call takes only one entry or field, and there are no commands or comments */
     bool takes_results;
 
     /* private, except to a restart, which saves and sets state, line, head and bytes_left, and reads the next two */

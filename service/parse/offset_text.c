@@ -13,12 +13,7 @@
 
 #define EXPECTED_POSITION                                                                                              \
     "expected start, end, a sequence number, +N, -N, an age such as -1.5h, now, or a time such as "                    \
-    "2026-01-31T12:00+01:00"
-
-static const char *unknown_position(const struct time_context *context)
-{
-    return context->knows_local_zone ? EXPECTED_POSITION " or 'yesterday 09:00'" : EXPECTED_POSITION;
-}
+    "2026-01-31T12:00+01:00 or 'yesterday 09:00'"
 
 static bool is_number(const char *text)
 {
@@ -38,14 +33,14 @@ static const char *parse_time(const char *word, const struct time_context *conte
     const char *reason = time_text_parse(word, context, time);
     /* The time parser's examples include times in the future, which a cursor and trim refuse. */
     if (reason != NULL && word[0] == '+') {
-        return unknown_position(context);
+        return EXPECTED_POSITION;
     }
     if (reason != NULL && strncmp(reason, TIME_TEXT_EXPECTED, strlen(TIME_TEXT_EXPECTED)) == 0) {
         bool resembles_time = strlen(word) >= 8 && strpbrk(word, DIGITS) != NULL;
-        return resembles_time ? TIME_TEXT_EXPECTED : unknown_position(context);
+        return resembles_time ? TIME_TEXT_EXPECTED : EXPECTED_POSITION;
     }
     if (time->form == TIME_AGO) {
-        *offset = (struct offset){.kind = OFFSET_AGO, .value = time->distance_ns};
+        *offset = (struct offset){.kind = OFFSET_AGO, .value = time->distance_ns, .doubt = time->doubt};
     } else {
         *offset = (struct offset){.kind = OFFSET_TIME, .value = time->time_ns, .doubt = time->doubt, .form = time->form};
     }
@@ -100,7 +95,7 @@ static const char *parse_position(const void *bytes, size_t length, const struct
         length -= 2;
     }
     if (length == 0 || length > OFFSET_TEXT_MAX || memchr(start, '\0', length) != NULL) {
-        return unknown_position(context);
+        return EXPECTED_POSITION;
     }
     memcpy(word, start, length);
     word[length] = '\0';
@@ -132,12 +127,22 @@ const char *offset_target_from_text(const void *bytes, size_t length, const stru
     return NULL;
 }
 
+/* In a range, 10:20 is two sequences, and never a time of day. */
+static const char *parse_range_part(const char *text, size_t length, const struct time_context *context,
+                                    struct offset *offset, struct typed_time *time)
+{
+    if (strspn(text, DIGITS ": \t") >= length && memchr(text, ':', length) != NULL) {
+        return "a time of day in a range needs its day, as in 'today 09:00:today 10:30'";
+    }
+    return parse_position(text, length, context, offset, time);
+}
+
 /* Parses the B of a range. */
 static const char *parse_range_end(const char *text, const struct time_context *context, const struct offset *from,
                                    struct offset *to)
 {
     struct typed_time time = {.form = TIME_ABSOLUTE};
-    const char *reason = parse_position(text, strlen(text), context, to, &time);
+    const char *reason = parse_range_part(text, strlen(text), context, to, &time);
     if (reason != NULL || time.form != TIME_AHEAD) {
         return reason;
     }
@@ -160,7 +165,8 @@ static bool splits_seconds(const char *text, const char *colon)
 const char *offset_range_from_text(const char *text, const struct time_context *context, struct offset *from,
                                    struct offset *to)
 {
-    const char *reason = offset_from_text(text, strlen(text), context, from);
+    struct typed_time time;
+    const char *reason = parse_range_part(text, strlen(text), context, from, &time);
     *to = (struct offset){.kind = OFFSET_END};
     if (reason == NULL) {
         return NULL;
@@ -173,7 +179,7 @@ const char *offset_range_from_text(const char *text, const struct time_context *
         }
         *from = (struct offset){.kind = OFFSET_START};
         *to = (struct offset){.kind = OFFSET_END};
-        const char *start_reason = at > 0 ? offset_from_text(text, at, context, from) : NULL;
+        const char *start_reason = at > 0 ? parse_range_part(text, at, context, from, &time) : NULL;
         if (start_reason != NULL) {
             needs_valid_tz = needs_valid_tz || start_reason == time_text_invalid_tz;
             continue;

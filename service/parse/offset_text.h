@@ -24,7 +24,7 @@ enum offset_kind {
 struct offset {
     enum offset_kind kind;
     uint64_t value;
-    enum time_doubt doubt; /* of OFFSET_TIME */
+    enum time_doubt doubt; /* of OFFSET_TIME and OFFSET_AGO */
     enum time_form form;   /* of OFFSET_TIME */
 };
 

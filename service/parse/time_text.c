@@ -2,6 +2,8 @@
 
 #include <ctype.h>
 #include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <time.h>
@@ -19,9 +21,6 @@
 
 const char time_text_invalid_tz[] = "TZ names no time zone that this machine has; correct TZ, install tzdata, or write "
                                     "a time with an offset, such as 2026-01-31T12:00+01:00";
-
-static const char zone_is_unknown[] = "the mount does not know your time zone; write a time such as "
-                                      "2026-01-31T12:00+01:00, as `date -Is -d 'yesterday 00:00'` prints it";
 
 static void put_digits(char *end, unsigned value, int count)
 {
@@ -56,6 +55,7 @@ const char *time_text(uint64_t time_ns, char text[TIME_TEXT_MAX])
 struct scan {
     const char *at;
     int year, month, day; /* month from 1 */
+    bool lacks_year;
     int hour, minute, second;
     uint64_t fraction_ns;
     bool has_zone;
@@ -151,12 +151,16 @@ static bool take_word(struct scan *scan, const char *word)
     return true;
 }
 
-/* 12:00, 12:00:30 or 12:00:30.5, and then AM or PM. */
+/* 12:00, 12:00:30 or 12:00:30.5, and then AM or PM. With one of those, the hour is enough. */
 static bool take_clock(struct scan *scan)
 {
     static const char *const halves[] = {"am", "pm"};
     struct scan next = *scan;
-    if (!take_number(&next, 1, 2, &next.hour) || !take_char(&next, ":") || !take_number(&next, 1, 2, &next.minute)) {
+    if (!take_number(&next, 1, 2, &next.hour)) {
+        return false;
+    }
+    bool has_minute = take_char(&next, ":");
+    if (has_minute && !take_number(&next, 1, 2, &next.minute)) {
         return false;
     }
     if (take_char(&next, ":")) {
@@ -167,7 +171,7 @@ static bool take_clock(struct scan *scan)
     }
     skip_spaces(&next);
     int half = take_name(&next, halves, COUNT(halves));
-    if (half != 0 && next.hour > 12) {
+    if (half != 0 ? next.hour > 12 : !has_minute) {
         return false;
     }
     if (half != 0) {
@@ -234,21 +238,24 @@ static bool take_zone(struct scan *scan)
     return found;
 }
 
-/* 20260131T1200 or 20260131T120000. */
+/* 20260131, 20260131T1200 or 20260131T120000. The T may be missing, or be followed by 12:00. */
 static bool take_compact(struct scan *scan)
 {
     scan->year = take_digits(scan, 4);
     scan->month = take_digits(scan, 2);
     scan->day = take_digits(scan, 2);
-    size_t digits = take_char(scan, "Tt") ? strspn(scan->at, DIGITS) : 0;
-    if (digits != 4 && digits != 6) {
+    bool needs_time = take_char(scan, "Tt_");
+    skip_spaces(scan);
+    size_t digits = strspn(scan->at, DIGITS);
+    if (digits == 4 || digits == 6) {
+        scan->hour = take_digits(scan, 2);
+        scan->minute = take_digits(scan, 2);
+        scan->second = take_digits(scan, digits - 4);
+        take_fraction(scan);
+        skip_spaces(scan);
+    } else if (!take_clock(scan) && needs_time) {
         return false;
     }
-    scan->hour = take_digits(scan, 2);
-    scan->minute = take_digits(scan, 2);
-    scan->second = take_digits(scan, digits - 4);
-    take_fraction(scan);
-    skip_spaces(scan);
     (void)take_zone(scan);
     return true;
 }
@@ -269,28 +276,34 @@ static bool take_iso(struct scan *scan)
     return true;
 }
 
-/* The month has a name, so the order of the fields leaves no doubt. The year stands before or after the time. */
+/*
+ * The month has a name, so the order of the fields leaves no doubt. The year stands before or after the time, or is
+ * missing as in syslog. A web server writes 31/Jan/2026:12:00:00 +0100.
+ */
 static bool take_english(struct scan *scan)
 {
     static const char *const months[] = {"january", "february", "march",     "april",   "may",      "june",
                                          "july",    "august",   "september", "october", "november", "december"};
+    static const char *const ordinals[] = {"st", "nd", "rd", "th"};
     scan->month = take_name(scan, months, COUNT(months));
     if (!take_number(scan, 1, 2, &scan->day)) {
         return false;
     }
+    (void)take_name(scan, ordinals, COUNT(ordinals));
+    bool is_joined = scan->month == 0 && take_char(scan, "/-");
     (void)take_char(scan, ",.");
     skip_spaces(scan);
     if (scan->month == 0 && (scan->month = take_name(scan, months, COUNT(months))) == 0) {
         return false;
     }
+    (void)take_char(scan, is_joined ? "/-" : "");
     bool has_year = take_number(scan, 4, 4, &scan->year);
-    (void)take_char(scan, ",");
+    (void)take_char(scan, is_joined ? ",:" : ",");
     skip_spaces(scan);
+    (void)take_word(scan, "at");
     (void)take_clock(scan);
     bool has_zone = take_zone(scan);
-    if (!has_year && !take_number(scan, 4, 4, &scan->year)) {
-        return false;
-    }
+    scan->lacks_year = !has_year && !take_number(scan, 4, 4, &scan->year);
     skip_spaces(scan);
     if (!has_zone) {
         (void)take_zone(scan);
@@ -337,15 +350,6 @@ static bool find_zone(const char *name, const struct tm *parts, long *seconds_ea
         }
     }
     return false;
-}
-
-/* Returns why the local forms cannot be used, or NULL. */
-static const char *check_local_zone(const struct time_context *context)
-{
-    if (!context->knows_local_zone) {
-        return zone_is_unknown;
-    }
-    return local_zone_is_valid() ? NULL : time_text_invalid_tz;
 }
 
 static enum time_doubt convert_local(int64_t clock_seconds, int64_t *seconds)
@@ -399,10 +403,12 @@ static const char *convert(struct scan *scan, struct typed_time *time)
     int64_t midnight = days_since_1970(scan->year, scan->month, scan->day) * 24 * 3600;
     int64_t seconds = midnight + scan->hour * 3600L + scan->minute * 60L + scan->second;
     if (time->form == TIME_LOCAL_DATE || time->form == TIME_LOCAL_DAY) {
+        if (!local_zone_is_valid()) {
+            return time_text_invalid_tz;
+        }
         time->doubt = convert_local(seconds, &seconds);
     } else if (find_zone(scan->zone_name, &parts, &scan->seconds_east)) {
         seconds -= scan->seconds_east;
-        time->doubt = scan->has_zone ? TIME_CERTAIN : TIME_LACKS_ZONE;
     } else {
         return "the time zone name is unknown or ambiguous; use an offset such as +01:00";
     }
@@ -438,20 +444,67 @@ uint64_t time_after(uint64_t time_ns, uint64_t duration_ns)
     return time_ns < latest_ns && duration_ns < latest_ns - time_ns ? time_ns + duration_ns : latest_ns;
 }
 
+/* The local date, `days_ahead` from today. Days are counted in the calendar, because one may have 23 or 25 hours. */
+static struct scan local_date(uint64_t now_ns, int days_ahead)
+{
+    int64_t now_seconds = (int64_t)(now_ns / NS_PER_SECOND);
+    time_t clock_seconds = (time_t)(now_seconds + local_zone_seconds_east(now_seconds) + days_ahead * 24 * 3600L);
+    struct tm date = {0};
+    (void)gmtime_r(&clock_seconds, &date);
+    return (struct scan){.year = date.tm_year + 1900, .month = date.tm_mon + 1, .day = date.tm_mday};
+}
+
+/* Months and years are those of the calendar. A day that the other month lacks becomes its last. */
+static bool parse_months(const char *text, uint64_t now_ns, int direction, uint64_t *distance_ns)
+{
+    struct scan scan = {.at = text};
+    int count = 0;
+    if (!take_number(&scan, 1, 3, &count)) {
+        return false;
+    }
+    skip_spaces(&scan);
+    bool is_months = take_word(&scan, "mo") || take_word(&scan, "month") || take_word(&scan, "months");
+    bool is_years = !is_months && (take_word(&scan, "y") || take_word(&scan, "year") || take_word(&scan, "years"));
+    const struct scan today = local_date(now_ns, 0);
+    int months = today.year * 12 + today.month - 1 + direction * count * (is_years ? 12 : 1);
+    int last_day = days_in_month(months / 12, months % 12 + 1);
+    int64_t days = days_since_1970(months / 12, months % 12 + 1, today.day < last_day ? today.day : last_day) -
+                   days_since_1970(today.year, today.month, today.day);
+    uint64_t seconds = (uint64_t)llabs(days) * 24 * 3600;
+    *distance_ns = (seconds < SECONDS_MAX ? seconds : SECONDS_MAX) * NS_PER_SECOND;
+    return (is_months || is_years) && *scan.at == '\0';
+}
+
 /* The unit is required, because a position such as -10 or +10 counts entries. */
+static bool parse_distance(const char *text, uint64_t now_ns, int direction, struct typed_time *time)
+{
+    return walrus_duration_parse(text, 0, &time->distance_ns, NULL) == WALRUS_OK ||
+           parse_months(text, now_ns, direction, &time->distance_ns);
+}
+
+/* A retention refuses the same spellings, so this asks its parser. */
+static bool may_mean_months(const char *duration)
+{
+    char age[AGE_TEXT_MAX + sizeof "age:"];
+    struct walrus_retention retention;
+    (void)snprintf(age, sizeof age, "age:%s", duration);
+    return walrus_retention_parse(age, &retention, NULL) != WALRUS_OK;
+}
+
 static const char *parse_ago(const char *duration, uint64_t now_ns, struct typed_time *time)
 {
-    if (walrus_duration_parse(duration, 0, &time->distance_ns, NULL) != WALRUS_OK) {
-        return "expected an age with a unit, such as -90s, -1.5h or -7days";
+    if (!parse_distance(duration, now_ns, -1, time)) {
+        return "expected an age with a unit, such as -90s, -1.5h, -7days or -1month";
     }
     time->form = TIME_AGO;
+    time->doubt = time->distance_ns > 0 && may_mean_months(duration) ? TIME_MAY_MEAN_MONTHS : TIME_CERTAIN;
     time->time_ns = time->distance_ns < now_ns ? now_ns - time->distance_ns : 0;
     return NULL;
 }
 
 static const char *parse_ahead(const char *duration, uint64_t now_ns, struct typed_time *time)
 {
-    if (walrus_duration_parse(duration, 0, &time->distance_ns, NULL) != WALRUS_OK) {
+    if (!parse_distance(duration, now_ns, 1, time)) {
         return "expected a duration with a unit after +, such as +90s, +1.5h or +7days";
     }
     time->form = TIME_AHEAD;
@@ -488,19 +541,13 @@ static bool take_day_word(struct scan *scan, int *days_ahead)
     return false;
 }
 
-/* Converts the scanned time of day. Days are counted in the calendar, because a local day may have 23 or 25 hours. */
 static const char *convert_on_local_day(struct scan *scan, int days_ahead, const struct time_context *context,
                                         struct typed_time *time)
 {
-    int64_t now_seconds = (int64_t)(context->now_ns / NS_PER_SECOND);
-    time_t clock_seconds = (time_t)(now_seconds + local_zone_seconds_east(now_seconds) + days_ahead * 24 * 3600L);
-    struct tm date;
-    if (gmtime_r(&clock_seconds, &date) == NULL) {
-        return "that date does not exist";
-    }
-    scan->year = date.tm_year + 1900;
-    scan->month = date.tm_mon + 1;
-    scan->day = date.tm_mday;
+    const struct scan date = local_date(context->now_ns, days_ahead);
+    scan->year = date.year;
+    scan->month = date.month;
+    scan->day = date.day;
     time->form = TIME_LOCAL_DAY;
     return convert(scan, time);
 }
@@ -509,10 +556,6 @@ static const char *convert_on_local_day(struct scan *scan, int days_ahead, const
 static const char *parse_after_day_word(struct scan *scan, int days_ahead, const struct time_context *context,
                                         struct typed_time *time)
 {
-    const char *problem = check_local_zone(context);
-    if (problem != NULL) {
-        return problem;
-    }
     bool needs_clock = take_word(scan, "at");
     bool has_clock = take_clock(scan);
     (void)take_word(scan, "local");
@@ -522,16 +565,24 @@ static const char *parse_after_day_word(struct scan *scan, int days_ahead, const
     return convert_on_local_day(scan, days_ahead, context, time);
 }
 
-/* What follows a time of day that starts the text. Without `local`, even the day would be a guess. */
+/* What follows a time of day that starts the text. In another zone, even the day would be a guess. */
 static const char *parse_after_clock(struct scan *scan, const struct time_context *context, struct typed_time *time)
 {
-    if (!take_word(scan, "local") || *scan->at != '\0') {
-        return context->knows_local_zone
-                   ? "a time of day needs its day before it, as in 'today 09:30' or '2026-01-31 09:30 local'"
-                   : "a time of day needs its date and zone, as in 2026-01-31T09:30+01:00";
+    int days_ahead = 0;
+    (void)take_day_word(scan, &days_ahead);
+    (void)take_word(scan, "local");
+    if (*scan->at != '\0') {
+        return "a date and a zone go around the time of day, as in '2026-01-31 09:30 UTC'";
     }
-    const char *problem = check_local_zone(context);
-    return problem != NULL ? problem : convert_on_local_day(scan, 0, context, time);
+    return convert_on_local_day(scan, days_ahead, context, time);
+}
+
+/* The year that puts the month into the past or the future, as the caller expects, or at most one month beyond now. */
+static int choose_year(int month, const struct time_context *context)
+{
+    const struct scan today = local_date(context->now_ns, 0);
+    int earliest = today.year * 12 + today.month - 1 - (context->looks_ahead ? 1 : 10);
+    return earliest / 12 + (month - 1 < earliest % 12);
 }
 
 static const char *parse_date(struct scan *scan, const struct time_context *context, struct typed_time *time)
@@ -540,7 +591,7 @@ static const char *parse_date(struct scan *scan, const struct time_context *cont
     bool found;
     (void)take_name(scan, days, COUNT(days));
     size_t digits = strspn(scan->at, DIGITS);
-    if (digits == 8) {
+    if (digits == 8 || digits == 12 || digits == 14) {
         found = take_compact(scan);
     } else if (digits == 4) {
         found = take_iso(scan);
@@ -551,14 +602,12 @@ static const char *parse_date(struct scan *scan, const struct time_context *cont
         found = take_english(scan);
     }
     if (!found || *scan->at != '\0') {
-        return context->knows_local_zone ? TIME_TEXT_EXPECTED ", or now, +1h or 'tomorrow 09:00'"
-                                         : TIME_TEXT_EXPECTED ", or now or -1h";
+        return TIME_TEXT_EXPECTED ", or now, 11:15, 'Jan 5', +1h or 'tomorrow 09:00'";
     }
-    if (strcasecmp(scan->zone_name, "local") == 0) {
-        const char *problem = check_local_zone(context);
-        if (problem != NULL) {
-            return problem;
-        }
+    if (scan->lacks_year) {
+        scan->year = choose_year(scan->month, context);
+    }
+    if (!scan->has_zone || strcasecmp(scan->zone_name, "local") == 0) {
         time->form = TIME_LOCAL_DATE;
     }
     return convert(scan, time);
@@ -570,6 +619,7 @@ const char *time_text_parse(const char *text, const struct time_context *context
     char age[AGE_TEXT_MAX + 1];
     int days_ahead;
     *time = (struct typed_time){.doubt = TIME_CERTAIN, .form = TIME_ABSOLUTE};
+    skip_spaces(&scan);
     if (take_char(&scan, "@")) {
         return parse_epoch(&scan, &time->time_ns);
     }
@@ -592,14 +642,6 @@ const char *time_text_parse(const char *text, const struct time_context *context
         return parse_after_clock(&scan, context, time);
     }
     return parse_date(&scan, context, time);
-}
-
-bool time_doubt_needs_note(uint64_t time_ns, enum time_doubt doubt)
-{
-    if (doubt == TIME_LACKS_ZONE) {
-        return local_zone_seconds_east((int64_t)(time_ns / NS_PER_SECOND)) != 0;
-    }
-    return doubt != TIME_CERTAIN;
 }
 
 bool time_text_is_day_word(const char *text)

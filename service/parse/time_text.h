@@ -17,21 +17,21 @@ const char *time_text(uint64_t time_ns, char text[TIME_TEXT_MAX]);
 /* What relative and local times depend on. */
 struct time_context {
     uint64_t now_ns;
-    bool knows_local_zone; /* the text comes from this process's user; a daemon does not know the zone of a writer */
+    bool looks_ahead; /* a date without a year is rather in the future than in the past */
 };
 
 /* Why the user may have meant another time. */
 enum time_doubt {
     TIME_CERTAIN,
-    TIME_LACKS_ZONE, /* it was read as UTC */
-    TIME_SKIPPED,    /* the local clock jumps over it; it was read as the moment of the jump */
-    TIME_REPEATED,   /* the local clock shows it twice; it was read as the first */
+    TIME_MAY_MEAN_MONTHS, /* an age such as 6m; it was read as minutes */
+    TIME_SKIPPED,         /* the local clock jumps over it; it was read as the moment of the jump */
+    TIME_REPEATED,        /* the local clock shows it twice; it was read as the first */
 };
 
 enum time_form {
     TIME_ABSOLUTE,
-    TIME_LOCAL_DATE, /* a date with `local` */
-    TIME_LOCAL_DAY,  /* a word for a day, or a time of day with `local` */
+    TIME_LOCAL_DATE, /* a date without a zone */
+    TIME_LOCAL_DAY,  /* a word for a day, or a time of day alone */
     TIME_AGO,        /* also `now` */
     TIME_AHEAD,
 };
@@ -56,17 +56,17 @@ extern const char time_text_invalid_tz[];
  *   2026-01-31  2026/01/31  20260131T120000Z     ISO 8601 and RFC 3339, with an optional time and zone
  *   Sat Jan 31 12:00:00 PM CET 2026              date(1) in English locales
  *   Sat, 31 Jan 2026 12:00:00 +0100              RFC 5322
- *   now  +1h  -1.5h  2 hours ago                 counted from now
+ *   Jan 31  Jan 31 12:00:00  31/Jan/2026:12:00   syslog and web servers
+ *   now  +1h  -1.5h  1 month ago                 counted from now
  *   yesterday  today  tomorrow 09:00             in the local zone; a day alone is its start
- *   2026-01-31 12:00 local  09:30 local          in the local zone; a time of day alone is today's
+ *   09:30  9pm                                   today, in the local zone
  *
- * A time without a zone is UTC. An abbreviation that several zones share (CST, IST) is accepted only if the local zone
- * uses it. Returns NULL on success, or else a constant phrase that says why the text is invalid.
+ * A time without a zone, or with the zone `local`, is in the zone of this process. An abbreviation that several zones
+ * share (CST, IST) is accepted only if the local zone uses it.
+ *
+ * Returns NULL on success, or else a constant phrase that says why the text is invalid.
  */
 const char *time_text_parse(const char *text, const struct time_context *context, struct typed_time *time);
-
-/* False for a certain time, and for one without a zone at which the local clock shows UTC. */
-bool time_doubt_needs_note(uint64_t time_ns, enum time_doubt doubt);
 
 /* True for yesterday, today or tomorrow without a time of day. */
 bool time_text_is_day_word(const char *text);

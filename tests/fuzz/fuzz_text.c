@@ -51,7 +51,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memcpy(text, data, size);
     text[size] = '\0';
     struct offset from, to;
-    const struct time_context context = {.now_ns = UINT64_C(1769860800000000000), .knows_local_zone = true};
+    const struct time_context context = {.now_ns = UINT64_C(1769860800000000000)};
     const char *invalid = offset_from_text(data, size, &context, &offset);
     const char *invalid_range = offset_range_from_text(text, &context, &from, &to);
     MUST(invalid || (!invalid_range && from.kind == offset.kind && from.value == offset.value));

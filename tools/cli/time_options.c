@@ -5,26 +5,21 @@
 #include <string.h>
 
 #include "service/base/clock.h"
-#include "service/parse/offset_text.h"
+#include "service/parse/words.h"
 
 struct time_context time_option_context(void)
 {
-    return (struct time_context){.now_ns = realtime_ns(), .knows_local_zone = true};
+    return (struct time_context){.now_ns = realtime_ns()};
 }
 
 static void note(const struct cli *cli, const char *prefix, uint64_t time_ns, enum time_doubt doubt)
 {
     char text[TIME_TEXT_MAX];
 
-    if (!time_doubt_needs_note(time_ns, doubt))
-        return;
     time_text(time_ns, text);
     switch (doubt) {
     case TIME_CERTAIN:
-        break;
-    case TIME_LACKS_ZONE:
-        cli_note(cli, "%sthe time was read as %.19sZ (times without a zone are UTC); add `local` for your own zone",
-                 prefix, text);
+    case TIME_MAY_MEAN_MONTHS:
         break;
     case TIME_SKIPPED:
         cli_note(cli, "%sthe local clock skips that time, so it was read as the moment of the change, %.19sZ", prefix,
@@ -90,22 +85,28 @@ uint64_t time_option_parse(const struct cli *cli, struct argp_state *state, cons
 uint64_t time_option_parse_past(const struct cli *cli, struct argp_state *state, const char *option, const char *text)
 {
     const struct time_context context = time_option_context();
-    const uint64_t now_ns = realtime_ns();
-    struct offset past = {.kind = OFFSET_AGO};
+    struct typed_time time;
+    char age[128];
+    size_t length = strlen(text);
+    const char *word = word_trim(text, &length);
+    const bool is_number = length > 0 && strspn(word, "0123456789") == length;
 
     time_option_check_quotes(cli, state, text, state->argv[state->next]);
-    if (!cli_parse_duration_ns(text, &past.value) && (offset_from_text(text, strlen(text), &context, &past) != NULL ||
-                                                      (past.kind != OFFSET_TIME && past.kind != OFFSET_AGO)))
-        argp_error(state, "invalid value '%s' for %s: expected " PAST_TIME_HELP, text, option);
-    if (past.kind == OFFSET_AGO)
-        return past.value < now_ns ? now_ns - past.value : 0;
-    time_option_note(cli, past.value, past.doubt);
-    return past.value;
+    /* Four digits may be a year or a time of day, and ten are rather seconds since 1970. Dates have 8, 12 or 14. */
+    if (is_number && (length == 4 || length == 10))
+        argp_error(state,
+                   "'%s' is ambiguous for %s; write an age with a unit, such as %.*ss, a time such as 11:15 or "
+                   "2026-01-31, or @SECONDS since 1970",
+                   text, option, (int)length, word);
+    (void)snprintf(age, sizeof(age), "-%.*s%s", (int)length, word, is_number && length < 8 ? "s" : "");
+    if (word[0] != '+' && time_text_parse(age, &context, &time) == NULL)
+        return time.time_ns;
+    return parse(cli, state, option, age + 1, &context);
 }
 
 uint64_t time_option_parse_due(const struct cli *cli, struct argp_state *state, const char *option, const char *text)
 {
-    const struct time_context context = time_option_context();
+    const struct time_context context = {.now_ns = realtime_ns(), .looks_ahead = true};
     uint64_t due_ns = parse(cli, state, option, text, &context);
     char due[TIME_TEXT_MAX];
     char now[TIME_TEXT_MAX];

@@ -6,7 +6,7 @@
 #include "service/parse/time_text.h"
 #include "tools/cli/cli.h"
 
-/* A command runs in its user's zone, so it accepts every form of a time. */
+/* For a time that is rather in the past. */
 struct time_context time_option_context(void);
 
 /* Says on standard error how a time was read, if its user may have meant another. */
@@ -24,7 +24,7 @@ void time_option_check_quotes(const struct cli *cli, struct argp_state *state, c
 /* The value of an option, with that note. An invalid time exits with a usage error. */
 uint64_t time_option_parse(const struct cli *cli, struct argp_state *state, const char *option, const char *text);
 
-#define PAST_TIME_HELP "an age such as 10m or 2h, or a time such as today, 'yesterday 09:30' or 2026-01-31T12:00+02:00"
+#define PAST_TIME_HELP "an age such as 10m or 2h, or a time such as 11:15, 'yesterday 09:30', 'Jan 5' or 2026-01-31"
 
 /* The same for a time in the past, which may be an age. The age may have a minus, as in `cat -o`, or none. */
 uint64_t time_option_parse_past(const struct cli *cli, struct argp_state *state, const char *option, const char *text);

@@ -391,7 +391,6 @@ static int run_batch(struct cli *cli, int argc, char **argv)
         batch.file = cli->arguments[0];
     cli_catch_signals();
     batch_parser_init(&batch.parser, &limits);
-    batch.parser.knows_local_zone = true;
     status = batch.command != NULL ? batch_of_command(&batch) : batch_of_file(&batch);
     batch_parser_fini(&batch.parser);
     status = cli_close_log(cli, batch.log, status);

@@ -22,20 +22,21 @@ static void take_range(struct cat *cat, const char *text, struct argp_state *sta
     const struct offset *from = &cat->range.from;
     const struct offset *to = &cat->range.to;
     const char *reason = offset_range_from_text(text, &context, &cat->range.from, &cat->range.to);
-    char start[TIME_TEXT_MAX];
 
     if (reason != NULL)
         argp_error(state, "invalid offset or range '%s': %s", text, reason);
+    /* 10:20 is the usual way to write two sequences, but nobody writes a sequence with a 0 in front. */
+    if (from->kind == OFFSET_SEQUENCE && offset_range_resembles_clock(text) &&
+        (text[0] == '0' || strstr(text, ":0") != NULL))
+        argp_error(state, "'%s' would be a range of sequences; for the time of day, write -o 'today %s'", text, text);
     if (from->kind == OFFSET_SEQUENCE && offset_range_resembles_clock(text))
-        cli_note(cat->cli,
-                 "'%s' was read as a range from sequence %" PRIu64
-                 "; a time of day needs its day, as in -o 'today 09:30'",
-                 text, from->value);
+        cli_note(cat->cli, "'%s' was read as a range of sequences; for the time of day, write -o 'today %s'", text,
+                 text);
     if (from->kind == OFFSET_TIME && to->kind == OFFSET_SEQUENCE && offset_range_ends_in_two_clocks(text))
-        cli_note(cat->cli,
-                 "'%s' was read as a range from %.19sZ to sequence %" PRIu64
-                 "; a time at the end needs its day too, as in -o 'today 09:00:today 10:30'",
-                 text, time_text(from->value, start), to->value);
+        argp_error(state,
+                   "'%s' would end at the sequence %" PRIu64
+                   "; a time at the end needs its day too, as in -o 'today 09:00:today 10:30'",
+                   text, to->value);
     time_option_note(cat->cli, from->value, from->doubt);
     time_option_note(cat->cli, to->value, to->doubt);
     cat->has_range = true;

@@ -776,7 +776,7 @@ static const struct argp_option produce_options[] = {
     {"delay", KEY_DELAY, "TIME", 0, "deliver each entry to consumers only TIME after it was read, such as 30s or 10m", 0},
     {"at", KEY_AT, "DATE", 0,
      "deliver the entries to consumers only from DATE on, such as +1h, 'tomorrow 09:00', 2026-01-31T12:00:00Z or "
-     "@1769860800. Without a zone, DATE is UTC; add `local` for your own zone. The words for days use your zone", 0},
+     "@1769860800. Without a zone, DATE is local", 0},
     {0},
 };
 

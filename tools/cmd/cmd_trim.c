@@ -67,24 +67,23 @@ static int trim(const struct topic_part *part, void *args)
     return CLI_OK;
 }
 
-/* A time that is read in the wrong zone may remove more than the user meant. */
+/* A trim cannot be undone, so it refuses a time that may be a slip. */
 static int check_time(const struct cli *cli, const struct offset *time)
 {
     char given[TIME_TEXT_MAX];
     char now[TIME_TEXT_MAX];
-    const char *advice = "Use";
+    const double count = (double)time->value / 60e9;
 
-    /* A local time that is in doubt has had its note. */
-    if ((time->form == TIME_LOCAL_DATE || time->form == TIME_LOCAL_DAY) && time->doubt == TIME_CERTAIN)
-        cli_note(cli, "the local time was read as %.19sZ", time_text(time->value, given));
-    if (time->value <= realtime_ns())
+    if (time->doubt == TIME_MAY_MEAN_MONTHS)
+        return cli_error(cli, CLI_USAGE,
+                         "'m' could mean minutes or months, so nothing was removed; write -%gmin or -%gmonths", count,
+                         count);
+    if (time->kind != OFFSET_TIME || time->value <= realtime_ns())
         return CLI_OK;
-    if (time->doubt == TIME_LACKS_ZONE)
-        advice = "Times without a zone are UTC: add a zone such as +01:00, or use";
     return cli_error(cli, CLI_USAGE,
-                     "%.19sZ is in the future (it is now %.19sZ), so nothing was removed. %s `end` to remove all "
+                     "%.19sZ is in the future (it is now %.19sZ), so nothing was removed. Use `end` to remove all "
                      "entries",
-                     time_text(time->value, given), time_text(realtime_ns(), now), advice);
+                     time_text(time->value, given), time_text(realtime_ns(), now));
 }
 
 static int run_trim(struct cli *cli, int argc, char **argv)
@@ -93,7 +92,7 @@ static int run_trim(struct cli *cli, int argc, char **argv)
 
     cli_parse(cli, argc, argv, &arguments);
     cli->only_reads = arguments.dry_run;
-    if (arguments.to.at.from.kind == OFFSET_TIME && check_time(cli, &arguments.to.at.from) != CLI_OK)
+    if (check_time(cli, &arguments.to.at.from) != CLI_OK)
         return CLI_USAGE;
     return cli_on_topic(cli, cli->arguments[0], trim, &arguments);
 }

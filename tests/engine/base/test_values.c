@@ -64,11 +64,11 @@ static void policies(void **state)
 {
     (void)state;
     static const char *const retentions[][2] = {{"Age: 7 days", "age:7d"},
-                                                {"age:1.5h", "age:90m"},
+                                                {"age:1.5h", "age:90min"},
                                                 {"bytes:1k", "bytes:1024"},
                                                 {"7days", "age:7d"},
                                                 {"24h", "age:1d"},
-                                                {"1d30m", "age:1470m"},
+                                                {"1d30m", "age:1470min"},
                                                 {"1 MB", "bytes:1048576"},
                                                 {"ALL\r\n", "all"},
                                                 {"age:18446744073709551615ms", "age:18446744073709551615ms"}};

@@ -45,7 +45,7 @@ static void retentions_are_parsed(void **state)
     parse("bytes:18446744073709551615", WALRUS_RETAIN_BYTES, UINT64_MAX);
     parse("age:1500ms", WALRUS_RETAIN_AGE, 1500);
     parse("age:30s", WALRUS_RETAIN_AGE, 30000);
-    parse("age:5m", WALRUS_RETAIN_AGE, 300000);
+    parse("age:5min", WALRUS_RETAIN_AGE, 300000);
     parse("age:2h", WALRUS_RETAIN_AGE, 7200000);
     parse("age:7d", WALRUS_RETAIN_AGE, 604800000);
     parse("age:2weeks", WALRUS_RETAIN_AGE, UINT64_C(14) * 86400000);
@@ -95,8 +95,8 @@ static void policies_have_a_text(void **state)
     static const char *const retentions[][2] = {
         {"consumed", "consumed"},   {"all", "all"},
         {"bytes:2K", "bytes:2048"}, {"bytes:18446744073709551615", "bytes:18446744073709551615"},
-        {"age:1m", "age:1m"},       {"age:168h", "age:7d"},
-        {"age:90m", "age:90m"},     {"age:1500ms", "age:1500ms"}};
+        {"age:1min", "age:1min"},       {"age:168h", "age:7d"},
+        {"age:90min", "age:90min"},     {"age:1500ms", "age:1500ms"}};
     static const char *const consistencies[][2] = {
         {"strict", "strict"}, {"strictly-at-once", "strict"}, {"at-least-once:4294967295", "at-least-once:4294967295"}};
     static const char *const framings[] = {"line", "write", "nul"};

@@ -70,8 +70,8 @@ undo_is() {
 }
 : >"$CONF"
 undo_is '' undo=1d undo_bytes=1073741824
-undo_is ,undo=1.5h undo=90m undo_bytes=1073741824
-undo_is ,undo_bytes=2MiB undo=90m undo_bytes=2097152
+undo_is ,undo=1.5h undo=90min undo_bytes=1073741824
+undo_is ,undo_bytes=2MiB undo=90min undo_bytes=2097152
 start -o "config=$CONF"
 echo 'undo = 0' >"$CONF"
 kill -HUP "$DAEMON"

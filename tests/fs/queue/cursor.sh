@@ -53,10 +53,11 @@ for word in '' ' ' x 1x +x 5,6 stored @ 2026-13-01 '1 2' --; do
     refused_move "Invalid argument" "$word"
 done
 grep -q " EINVAL uid=[0-9]* .*\.cursor/t: invalid position: .*-1" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
-for word in yesterday '2020-01-01 10:00 local'; do
-    refused_move "Invalid argument" "$word"
+for word in yesterday '2020-01-01 10:00'; do
+    echo "$word" >.cursor/t
+    expect "a local time" 0 "$(at)"
+    echo 5 >.cursor/t
 done
-grep -q "does not know your time zone.* prints it" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
 refused_move "Invalid argument" +1h
 grep -q "past every entry; write -1h" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
 expect "unmoved by all that" 5 "$(at)"

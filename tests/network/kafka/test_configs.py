@@ -124,8 +124,9 @@ class Single(Case):
         self.start("-o", "retention=all")
         for own in "log", "age:30d":
             walrus(self.server, "topic", "create", "--retention", own, own)
-            self.assertEqual((self.admin.change(own, retention_ms=60000), rule(self.server, own)), (0, "age:1m"))
-            self.assertEqual((self.admin.change(own, retention_bytes=9), rule(self.server, own)), (0, "age:1m,bytes:9"))
+            self.assertEqual((self.admin.change(own, retention_ms=60000), rule(self.server, own)), (0, "age:1min"))
+            self.assertEqual((self.admin.change(own, retention_bytes=9), rule(self.server, own)),
+                             (0, "age:1min,bytes:9"))
             self.assertEqual((self.admin.delete(own, "retention_ms"), rule(self.server, own)), (0, "bytes:9"))
             self.assertEqual((self.admin.delete(own, "retention_bytes"), rule(self.server, own)), (0, "log"))
 
@@ -227,7 +228,7 @@ class Single(Case):
         def check(*_):
             self.assertEqual([rule(self.server, f"p/{index}") for index in (1, 2, 3)], others)
         self.send_in_every_way(self.admin.all("p"), lambda: "p", check)
-        self.assertEqual((self.admin.change("p", retention_ms=60000), rule(self.server, "p/2")), (0, "age:1m"))
+        self.assertEqual((self.admin.change("p", retention_ms=60000), rule(self.server, "p/2")), (0, "age:1min"))
 
     def test_sending_back_a_limit_from_outside_shortens_no_limit_of_a_client(self):
         self.start()

@@ -361,7 +361,7 @@ class Administration(Served):
             self.assertEqual(self.configs("p", version, ["retention.bytes", "other"]), {"retention.bytes": "4096"})
         self.assertEqual(alter("IncrementalAlterConfigs", 0, retention_ms="-1"), (0, "-1", "4096", "70"))
         self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms="60000"), (0, "60000", "4096", "70"))
-        self.assertIn("retention=age:1m,bytes:4096", self.server.attempt("topic", "config", "p/1").stdout)
+        self.assertIn("retention=age:1min,bytes:4096", self.server.attempt("topic", "config", "p/1").stdout)
         self.assertEqual(alter("IncrementalAlterConfigs", 1, 1, retention_ms="5"), (0, "60000", "4096", "70"))
         self.assertEqual(alter("IncrementalAlterConfigs", 1, cleanup_policy="keep", flush_ms="1"),
                          (40, "60000", "4096", "70"))

@@ -15,7 +15,7 @@
 #define NOON 1769860800u /* 2026-01-31T12:00:00Z */
 #define NS_PER_SECOND UINT64_C(1000000000)
 
-static const struct time_context context = {.now_ns = NOON * NS_PER_SECOND, .knows_local_zone = true};
+static const struct time_context context = {.now_ns = NOON * NS_PER_SECOND};
 
 static void expect(const char *text, enum offset_kind kind, uint64_t value, const char *rest)
 {

@@ -21,7 +21,7 @@
 
 static struct time_context context_at(const char *zone, const char *now)
 {
-    struct time_context context = {.knows_local_zone = true};
+    struct time_context context = {0};
     struct typed_time time;
     assert_int_equal(setenv("TZ", zone, 1), 0);
     tzset();
@@ -74,7 +74,7 @@ static void relative_times_count_from_now(void **state)
 static void dates_agree_with_the_c_library(void **state)
 {
     (void)state;
-    const struct time_context context = {.knows_local_zone = false};
+    const struct time_context context = context_at("UTC", "2026-01-31T12:00Z");
     for (int year = 1970; year <= 2261; year++) {
         for (int month = 0; month <= 13; month++) {
             for (int day = 0; day <= 32; day++) {
@@ -91,13 +91,13 @@ static void dates_agree_with_the_c_library(void **state)
     }
 }
 
-static void only_a_time_without_a_zone_is_in_doubt(void **state)
+static void a_time_without_a_zone_is_local(void **state)
 {
     (void)state;
     const struct time_context context = context_at(BERLIN, "2026-01-31T12:00Z");
-    expect(&context, "2026-01-31 12:00", "2026-01-31T12:00:00", TIME_LACKS_ZONE);
-    expect(&context, "2026-01-31", "2026-01-31T00:00:00", TIME_LACKS_ZONE);
-    expect(&context, "Sat Jan 31 12:00:00 2026", "2026-01-31T12:00:00", TIME_LACKS_ZONE);
+    expect(&context, "2026-01-31 12:00", "2026-01-31T11:00:00", TIME_CERTAIN);
+    expect(&context, "2026-01-31", "2026-01-30T23:00:00", TIME_CERTAIN);
+    expect(&context, "Sat Jan 31 12:00:00 2026", "2026-01-31T11:00:00", TIME_CERTAIN);
     expect(&context, "Sat Jan 31 12:00:00 UTC 2026", "2026-01-31T12:00:00", TIME_CERTAIN);
     expect(&context, "2026-01-31 12:00+00:00", "2026-01-31T12:00:00", TIME_CERTAIN);
     expect(&context, "@1769860800", "2026-01-31T12:00:00", TIME_CERTAIN);
@@ -127,7 +127,7 @@ static void days_are_those_of_the_local_calendar(void **state)
     expect_refusal(&context, "tomorrow 9", "local time of day");
     expect_refusal(&context, "tomorrow at", "local time of day");
     expect_refusal(&context, "tomorrow 24:00", "does not exist");
-    expect_refusal(&context, "09:30", "needs its day");
+    expect_refusal(&context, "09:30 UTC", "a date and a zone");
     expect_refusal(&context, "tom", "expected a time");
     context = context_at("PST8", "2026-03-01T03:00Z");
     expect(&context, "tomorrow 09:00", "2026-03-01T17:00:00", TIME_CERTAIN);
@@ -149,47 +149,45 @@ static void daylight_saving_time_changes_the_length_of_a_day(void **state)
     expect(&context, "tomorrow", "2026-03-08T05:00:00", TIME_SKIPPED);
 }
 
-static void a_daemon_refuses_local_times(void **state)
+static void dates_are_read_as_people_type_them(void **state)
 {
     (void)state;
-    struct time_context context = context_at(BERLIN, "2026-01-31T12:00Z");
-    context.knows_local_zone = false;
-    expect_refusal(&context, "yesterday", "date -Is -d 'yesterday 00:00'");
-    expect_refusal(&context, "tomorrow 9", "your time zone");
-    expect_refusal(&context, "09:30 local", "your time zone");
-    expect_refusal(&context, "2026-01-31 12:00 local", "your time zone");
-    expect(&context, "+1h", "2026-01-31T13:00:00", TIME_CERTAIN);
-}
-
-static void expect_no_local_example(const char *reason)
-{
-    assert_non_null(reason);
-    assert_null(strstr(reason, "local"));
-    assert_null(strstr(reason, "yesterday"));
-    assert_null(strstr(reason, "today"));
-    assert_null(strstr(reason, "tomorrow"));
-}
-
-static void a_daemon_suggests_only_what_it_accepts(void **state)
-{
-    (void)state;
-    static const char *const texts[] = {"", "x", "09:30", "2026-01-31 at noon", "+1x"};
-    const struct time_context context = {.knows_local_zone = false};
+    static const char *const texts[][2] = {{"11:15", "2026-03-31T09:15:00"},
+                                           {"9pm", "2026-03-31T19:00:00"},
+                                           {"11:15 yesterday", "2026-03-30T09:15:00"},
+                                           {"20260107", "2026-01-06T23:00:00"},
+                                           {"202601071115", "2026-01-07T10:15:00"},
+                                           {"20260107 11:15", "2026-01-07T10:15:00"},
+                                           {"Jan 5", "2026-01-04T23:00:00"},
+                                           {"jan  5 11:15:07", "2026-01-05T10:15:07"},
+                                           {"5th January at 9am", "2026-01-05T08:00:00"},
+                                           {"Apr 30", "2026-04-29T22:00:00"},
+                                           {"May 1", "2025-04-30T22:00:00"},
+                                           {"05/Jan/2026:11:15:00 +0000", "2026-01-05T11:15:00"},
+                                           {"5-Jan-2026", "2026-01-04T23:00:00"},
+                                           {"1 month ago", "2026-02-28T12:00:00"},
+                                           {"-2years", "2024-03-31T12:00:00"},
+                                           {"+10months", "2027-01-31T12:00:00"},
+                                           {"-999y", "1970-01-01T00:00:00"},
+                                           {"-1h30m", "2026-03-31T10:30:00"},
+                                           {"-6min", "2026-03-31T11:54:00"}};
+    struct time_context context = context_at(BERLIN, "2026-03-31T12:00Z");
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        struct typed_time time;
-        struct offset offset;
-        expect_no_local_example(time_text_parse(texts[i], &context, &time));
-        const char *reason = offset_target_from_text(texts[i], strlen(texts[i]), &context, &offset);
-        expect_no_local_example(reason);
-        assert_null(strstr(reason, "+1h"));
-        assert_null(strstr(reason, "+90s"));
+        expect(&context, texts[i][0], texts[i][1], TIME_CERTAIN);
     }
+    expect(&context, "6m ago", "2026-03-31T11:54:00", TIME_MAY_MEAN_MONTHS);
+    expect_refusal(&context, "Feb 30", "does not exist");
+    expect_refusal(&context, "20261301", "does not exist");
+    expect_refusal(&context, "1/5/2026", "ambiguous");
+    context.looks_ahead = true;
+    expect(&context, "Jan 5", "2027-01-04T23:00:00", TIME_CERTAIN);
+    expect(&context, "Feb 5", "2026-02-04T23:00:00", TIME_CERTAIN);
 }
 
 static void expect_zone(const char *zone, bool is_valid)
 {
-    static const char *const texts[] = {"today", "09:30 local", "2026-01-31 12:00:00 local", "2026-01-31 local:end",
-                                        "5:today 09:30"};
+    static const char *const texts[] = {
+        "today", "2026-01-31", "09:30 local", "2026-01-31 12:00:00 local", "2026-01-31 local:end", "5:today 09:30"};
     printf("TZ=%s\n", zone);
     const struct time_context context = context_at(zone, "2026-01-31T12:00Z");
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
@@ -198,7 +196,7 @@ static void expect_zone(const char *zone, bool is_valid)
         assert_ptr_equal(offset_range_from_text(texts[i], &context, &from, &to),
                          is_valid ? NULL : time_text_invalid_tz);
     }
-    expect(&context, "2026-01-31 12:00", "2026-01-31T12:00:00", TIME_LACKS_ZONE);
+    expect(&context, "2026-01-31 12:00Z", "2026-01-31T12:00:00", TIME_CERTAIN);
 }
 
 static void write_file(const char *path, const void *bytes, size_t length)
@@ -309,12 +307,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(relative_times_count_from_now),
         cmocka_unit_test(dates_agree_with_the_c_library),
-        cmocka_unit_test(only_a_time_without_a_zone_is_in_doubt),
+        cmocka_unit_test(a_time_without_a_zone_is_local),
         cmocka_unit_test(local_uses_the_offset_of_its_date),
         cmocka_unit_test(days_are_those_of_the_local_calendar),
         cmocka_unit_test(daylight_saving_time_changes_the_length_of_a_day),
-        cmocka_unit_test(a_daemon_refuses_local_times),
-        cmocka_unit_test(a_daemon_suggests_only_what_it_accepts),
+        cmocka_unit_test(dates_are_read_as_people_type_them),
         cmocka_unit_test(local_times_need_a_valid_zone),
         cmocka_unit_test(a_target_is_not_counted_into_the_future),
         cmocka_unit_test(a_duration_ends_a_range_of_times),

@@ -27,48 +27,58 @@ with_time() {
 
 seq 40 | expect 0 "$WALRUS" produce t
 
-# ---- a time without a zone is UTC, and users in other zones are told
+# ---- a time without a zone is local
 export TZ=PST8
-with_time '2020-01-01 10:00' err_has "read as 2020-01-01T10:00:00Z"
+with_time '2020-01-01 10:00' is_silent
 with_time '2020-01-01 10:00 local' is_silent
 expect 0 "$WALRUS" cat stamped --json
-json '[e["producer_time"][:16] for e in o] == ["2020-01-01T10:00"] * 2 + ["2020-01-01T18:00"] * 2'
+json '[e["producer_time"][:16] for e in o] == ["2020-01-01T18:00"] * 4'
 with_time yesterday is_silent
 
-# ---- trim cannot be undone, so it also shows how it read a local time
-expect 0 "$WALRUS" trim t '2020-01-01 10:00'
-err_has "read as 2020-01-01T10:00:00Z"
-expect 0 "$WALRUS" trim t '2020-01-01 10:00 local'
-err_has "read as 2020-01-01T18:00:00Z"
-expect 0 "$WALRUS" trim t yesterday
-err_has "T08:00:00Z"
-expect 0 "$WALRUS" trim t 2020-01-01T10:00Z
-is_silent
+# ---- --since and --until take an age or a time, or give the parser's reason
+for time in 10m 600 '1 month ago' 1month 20200107 'Jan 5, 2020' ' yesterday '; do
+    expect 0 "$WALRUS" grep -c --since "$time" --until +10m '' t
+    out_is <(echo 40)
+done
+expect 1 "$WALRUS" grep --since 22000107 '' t
+expect 64 "$WALRUS" grep --since 2020-02-30 '' t
+err_has "that date does not exist"
+expect 64 "$WALRUS" grep --since 1115 '' t
+err_has "ambiguous"
+
+# ---- what frees data does not take 6m for six minutes
+for age in -6m '6m ago'; do
+    expect 64 "$WALRUS" trim t "$age"
+    err_has "write -6min or -6months"
+done
+for age in -6min -6months -1h30m; do
+    expect 0 "$WALRUS" trim t "$age"
+done
+expect 64 "$WALRUS" topic config t retention=age:6m
+err_has "6min or 6months"
+expect 0 "$WALRUS" topic config t retention=age:6000000s
+expect 0 "$WALRUS" topic config t
+out_has "retention=age:100000min"
 
 # ---- an unknown zone is not taken for UTC
 export TZ=Asia/Tokio
 expect 64 "$WALRUS" trim t today
 err_has "TZ names no time zone"
-expect 0 "$WALRUS" cat t -o '2020-01-01 10:00'
+expect 0 "$WALRUS" cat t -o '2020-01-01 10:00Z'
 
-# London has the time of UTC only in winter.
+# ---- London's clock skips one hour, and repeats another
 export TZ=GMT0BST,M3.5.0/1,M10.5.0
-expect 0 "$WALRUS" cat t -o '2020-01-01 10:00'
-is_silent
-expect 0 "$WALRUS" cat t -o '2020-07-01 10:00'
-err_has "without a zone are UTC"
 expect 0 "$WALRUS" cat t -o '2020-03-29 01:30 local'
 err_has "skips that time"
 expect 0 "$WALRUS" cat t -o '2020-10-25 01:30 local'
 err_has "twice"
-printf '@time\t%s 12:00\nstamped\tx\n' 2020-01-01 2020-07-01 2020-08-01 2020-12-01 | expect 0 "$WALRUS" batch
-err_has "line 3: the time was read as 2020-07-01T12:00:00Z"
+printf '@time\t%s 01:30\nstamped\tx\n' 2020-01-01 2020-10-25 2020-03-29 | expect 0 "$WALRUS" batch
+err_has "line 3: the local clock shows that time twice"
 
 # ---- --at stores UTC, and warns about the past
 export TZ=PST8
 echo past | expect 0 "$WALRUS" produce --at '2020-01-01 10:00' jobs
-err_has "without a zone are UTC"
-err_has "2020-01-01T10:00:00Z is in the past"
+err_has "2020-01-01T18:00:00Z is in the past"
 for time in now +1h 'tomorrow 09:00'; do
     echo "$time" | expect 0 "$WALRUS" produce --at "$time" jobs
     is_silent
@@ -109,18 +119,18 @@ echo x | expect 0 "$WALRUS" produce --producer-time 2020-01-01 09:00
 err_has "quote the whole time"
 
 # ---- a time of day is never a silent range of sequences
-expect 0 "$WALRUS" cat t -o 09:30
+expect 64 "$WALRUS" cat t -o 09:30
+err_has "write -o 'today 09:30'"
+expect 0 "$WALRUS" cat t -o 9:30
 out_is <(seq 10 30)
-err_has "range from sequence 9"
+err_has "range of sequences"
 expect 0 "$WALRUS" cat t -o 9:+21
 out_is <(seq 10 30)
 is_silent
-expect 0 "$WALRUS" cat t -o 'yesterday 09:00:10:30'
-out_is <(seq 30)
-err_has "T17:00:10Z to sequence 30"
+expect 64 "$WALRUS" cat t -o 'yesterday 09:00:10:30'
+err_has "needs its day too"
 expect 0 "$WALRUS" cat t -o 'yesterday 09:00:yesterday 10:30'
 is_silent
-expect 64 "$WALRUS" cursor set t 09:30
-err_has "needs its day"
+expect 0 "$WALRUS" cursor set t 00:00
 
 finish

@@ -18,12 +18,10 @@ done
 expect 64 "$WALRUS" cat t -o 01/02/2024
 err_has "ambiguous"
 
-# ---- trim refuses the future, which is what a local time east of Greenwich looks like
-expect 64 "$WALRUS" trim t "$(TZ=UTC-5 date -d '30 minutes ago' '+%F %H:%M')"
+# ---- trim refuses the future, which is what a time of another zone may look like
+expect 64 env TZ=UTC "$WALRUS" trim t "$(TZ=UTC-5 date -d '30 minutes ago' '+%F %H:%M')"
 err_has "in the future"
-err_has "without a zone are UTC"
-expect 0 env TZ=UTC-5 "$WALRUS" trim t '2020-01-01 10:00'
-err_has "read as 2020-01-01T10:00:00Z"
+expect 0 env TZ=UTC-5 "$WALRUS" trim t "$(TZ=UTC-5 date -d '30 minutes ago' '+%F %H:%M')"
 expect 0 "$WALRUS" cat t
 out_is "$tmp/all"
 

@@ -63,7 +63,7 @@ consume_and_move() {
 
 both_limits() {
     local t=$1-limited value
-    expect "$t: create" age:1h,bytes:1024 "$(walrus topic create --json --partitions 1 --retention 'bytes:1K, age:60m' "$t" | jq -r .retention)"
+    expect "$t: create" age:1h,bytes:1024 "$(walrus topic create --json --partitions 1 --retention 'bytes:1K, age:60min' "$t" | jq -r .retention)"
     walrus topic grow --partitions 2 "$t"
     expect "$t: new partition" age:1h,bytes:1024 "$(walrus topic info --json "$t/1" | jq -r .retention)"
     for value in age:1h,age:2h all,bytes:1 'age:1h,' age:1h,bytes:0 age:1h,bytes:1,bytes:2; do

@@ -61,9 +61,9 @@ start
 check_topic_config served
 
 fill young script
-says "nothing goes yet" "" walrus topic config script retention=age:60m
+says "nothing goes yet" "" walrus topic config script retention=age:60min
 if command -v script >/dev/null || leave_out "a terminal needs script"; then
-    script -qec "'$WALRUS' -D '$DATA' topic config young retention=age:61m" /dev/null </dev/null >"$WORK/out"
+    script -qec "'$WALRUS' -D '$DATA' topic config young retention=age:61min" /dev/null </dev/null >"$WORK/out"
     grep -q "for 61 minutes, so it will soon free the topic's 1000 entries" "$WORK/out" || fail "no note on a terminal"
 fi
 
