@@ -29,8 +29,7 @@ const struct walrus_stamp *walrus_stamp_use(const struct walrus_stamp *stamp)
 
 struct expiry_walk {
     uint64_t now_ns;
-    uint64_t horizon_ns;
-    uint64_t unlinked_horizon_ns;
+    struct undo_plan plan;
     int (*visit)(const struct walrus_expiry *expiry, void *context);
     void *context;
     bool ended;
@@ -50,9 +49,10 @@ static enum walrus_code visit_topic(struct walrus_topic *topic, void *context, s
     bool due;
     if (since_ns != 0) {
         expiry.kind = WALRUS_EXPIRY_PURGE;
-        due = is_too_large || (since_ns != UNDO_HELD_NS && since_ns <= walk->unlinked_horizon_ns);
+        due = (is_too_large && walk->plan.takes_too_large) ||
+              (since_ns != UNDO_HELD_NS && since_ns <= walk->plan.unlinked_ns);
     } else {
-        expiry.sequence = retention_first_kept(topic, walk->now_ns, walk->horizon_ns);
+        expiry.sequence = retention_first_kept(topic, walk->now_ns, walk->plan.consumed_ns);
         due = expiry.sequence > atomic_load(&topic->first.sequence);
     }
     walk->ended = due && walk->visit(&expiry, walk->context) != 0;
@@ -85,11 +85,20 @@ enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
     enum walrus_code code = log_undo_is_on(log) ? topic_table_each(&log->names, account, &clock_ns, error) : WALRUS_OK;
     if (code != WALRUS_OK)
         return code;
-    uint64_t by_bytes_ns = undo_horizon_of_the_rest(log, missing_bytes(log, UNDO_HEADROOM_BYTES));
-    uint64_t horizon_ns = max_u64(undo_horizon_by_time(log, now_ns), by_bytes_ns);
-    struct expiry_walk walk = {.now_ns = now_ns, .horizon_ns = horizon_ns, .visit = visit, .context = context};
-    walk.unlinked_horizon_ns = max_u64(horizon_ns, undo_horizon_by_count(log));
+    /* What earlier expiries have given up comes free with the next point. */
+    const uint64_t leaving = atomic_load(&log->undo.leaving_bytes);
+    const uint64_t missing =
+        max_u64(missing_bytes(log, UNDO_HEADROOM_BYTES), atomic_load(&log->undo.missing_for_appends_bytes));
+    struct expiry_walk walk = {now_ns, undo_plan(log, missing - min_u64(missing, leaving)), visit, context};
+    walk.plan.unlinked_ns = max_u64(walk.plan.unlinked_ns, undo_horizon_by_time(log, now_ns));
     return topic_table_each(&log->names, visit_topic, &walk, error);
+}
+
+void walrus_replica_set_room(struct walrus_log *log, uint64_t room_bytes, uint64_t least_room_bytes)
+{
+    atomic_store(&log->undo.missing_for_appends_bytes, UNDO_HEADROOM_BYTES - min_u64(UNDO_HEADROOM_BYTES, room_bytes));
+    atomic_store(&log->undo.missing_on_a_node_bytes,
+                 WALRUS_LOW_ROOM_BYTES - min_u64(WALRUS_LOW_ROOM_BYTES, least_room_bytes));
 }
 
 static enum walrus_code forget_consumed(struct walrus_topic *topic, void *context, struct walrus_error *error)

@@ -5,6 +5,7 @@
 
 #include "api/api_check.h"
 #include "api/api_room.h"
+#include "store/retain/undo.h"
 #include "store/retain/unlinked.h"
 #include "store/topic/log_settings.h"
 #include "store/topic/topic_table.h"
@@ -32,6 +33,11 @@ enum walrus_code walrus_undo_info(struct walrus_log *log, struct walrus_undo_inf
     info->deleted_topics = log->names.unlinked_count;
     pthread_mutex_unlock(&log->names.lock);
     return WALRUS_OK;
+}
+
+void walrus_undo_set_notice(struct walrus_log *log, void (*notice)(void))
+{
+    undo_set_notice(log, notice);
 }
 
 enum walrus_code walrus_topic_unlink(struct walrus_log *log, const char *name, bool *restorable,

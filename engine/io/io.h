@@ -93,6 +93,7 @@ struct io_ops {
     void (*own_space)(struct io *io, const char *name);
     int (*list)(struct io *io, void (*visit)(const char *name, void *context), void *context);
     int (*free_bytes)(struct io *io, uint64_t *bytes); /* that the file system has left for who is not root */
+    uint64_t (*total_bytes)(struct io *io);            /* the size of the file system; 0 or NULL: unknown */
     /* Whether somebody keeps something of his own under a name that list() told: a file, or a directory that is not
      * empty and has no file `member`. NULL: there is nothing but a log's files. */
     bool (*is_foreign)(struct io *io, const char *name, const char *member);

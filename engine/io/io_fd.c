@@ -19,6 +19,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -447,6 +448,12 @@ static int fd_free_bytes(struct io *io, uint64_t *bytes)
     return freed_space_measure(of(io)->directory_fd, bytes);
 }
 
+static uint64_t fd_total_bytes(struct io *io)
+{
+    struct statvfs status;
+    return fstatvfs(of(io)->directory_fd, &status) == 0 ? (uint64_t)status.f_blocks * status.f_frsize : 0;
+}
+
 static int fd_list(struct io *io, void (*visit)(const char *name, void *context), void *context)
 {
     return list_names(of(io)->directory_fd, visit, context);
@@ -691,6 +698,7 @@ const struct io_ops io_fd_ops = {
     .own_space = fd_own_space,
     .list = fd_list,
     .free_bytes = fd_free_bytes,
+    .total_bytes = fd_total_bytes,
     .is_foreign = fd_is_foreign,
     .find_lost = fd_find_lost,
     .read_replacement = fd_read_replacement,

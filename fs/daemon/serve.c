@@ -285,6 +285,7 @@ static enum walrus_code open_service(struct daemon *daemon, struct walrus_error 
         code = service_open_local(&server->options->log, &server->service, error);
         (void)walrus_compress_new_logs(before);
         if (code == WALRUS_OK) {
+            retention_report_low_disk(server->service);
             reload_undo(server->service, server->options);
         }
     }

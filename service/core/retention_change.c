@@ -40,7 +40,7 @@ static bool may_free_more(const struct own_retention *before, const struct own_r
     if (after->rule.mode == WALRUS_RETAIN_CONSUMED)
         return before->rule.mode != WALRUS_RETAIN_CONSUMED;
     if (after->rule.mode == WALRUS_RETAIN_DEFAULT)
-        return before->rule.mode != WALRUS_RETAIN_CONSUMED && before->rule.mode != WALRUS_RETAIN_DEFAULT;
+        return false;
     return age_limit_ms(after) < age_limit_ms(before) || size_limit(after) < size_limit(before);
 }
 
@@ -51,15 +51,6 @@ static struct own_retention settle_default(struct walrus_retention rule, const s
     if (rule.mode == WALRUS_RETAIN_DEFAULT && !has_undo)
         rule.mode = WALRUS_RETAIN_CONSUMED;
     return (struct own_retention){.rule = rule};
-}
-
-/* The disk space of the entries that a rule frees only later. */
-static uint64_t spared_bytes(const struct own_retention *retention, const struct walrus_undo_info *undo)
-{
-    uint64_t used_bytes = undo->consumed_bytes + undo->deleted_bytes;
-    if (retention->rule.mode != WALRUS_RETAIN_DEFAULT || used_bytes >= undo->settings.bytes)
-        return 0;
-    return undo->settings.bytes - used_bytes;
 }
 
 static bool get_rule_of_log(struct service *log, struct own_retention *rule, struct walrus_undo_info *undo)
@@ -126,7 +117,7 @@ static struct new_start start_by_cursors(struct service_topic *topic, const stru
 static struct new_start find_start(struct service_topic *topic, const struct walrus_topic_info *info,
                                    const struct own_retention *retention)
 {
-    if (retention->rule.mode == WALRUS_RETAIN_CONSUMED || retention->rule.mode == WALRUS_RETAIN_DEFAULT)
+    if (retention->rule.mode == WALRUS_RETAIN_CONSUMED)
         return start_by_cursors(topic, info);
     if (retention->rule.mode == WALRUS_RETAIN_BYTES)
         return start_by_size(topic, info, retention->rule.limit);
@@ -147,10 +138,8 @@ static void add_topic(struct retention_change *change, struct service_topic *top
     if (start.position.sequence <= info->first_sequence)
         return;
     uint64_t entry_count = start.position.sequence - info->first_sequence;
-    double share = (double)entry_count / (double)(info->next_sequence - info->first_sequence);
     change->topic_count++;
     change->entry_count += entry_count;
-    change->disk_bytes += share * (double)info->block_bytes;
     change->stream_bytes += start.position.offset - info->first_offset;
     change->is_upper_bound = change->is_upper_bound || start.is_upper_bound;
 }
@@ -173,7 +162,6 @@ void retention_change_of_topic(struct retention_change *change, struct service *
     if (!may_free_more(&before, &after))
         return;
     change->rule = after;
-    change->spared_bytes = spared_bytes(&after, &undo);
     add_topic(change, topic, &info);
 }
 
@@ -205,7 +193,6 @@ void retention_change_of_log(struct retention_change *change, struct service *lo
     change->rule = settle_default(*wanted, &undo);
     if (!may_free_more(&before, &change->rule))
         return;
-    change->spared_bytes = spared_bytes(&change->rule, &undo);
     (void)service_list_topics(log, collect_name, &names, NULL);
     for (size_t at = 0; at < names.length; at += strlen(names.chars + at) + 1)
         add_if_following(change, log, names.chars + at);
@@ -262,8 +249,6 @@ static void describe_rule(const struct own_retention *retention, char *text, siz
     char bytes[PART_BYTES];
     if (rule->mode == WALRUS_RETAIN_BYTES)
         (void)snprintf(text, size, "the newest %s", in_words(rule->limit, sizes, bytes));
-    else if (rule->mode == WALRUS_RETAIN_DEFAULT)
-        (void)snprintf(text, size, "consumed entries only while undo has room");
     else if (rule->mode != WALRUS_RETAIN_AGE)
         (void)snprintf(text, size, "only entries that are not consumed");
     else if (retention->size_limit == 0)
@@ -278,7 +263,7 @@ bool retention_change_text(const struct retention_change *change, char text[RETE
     char rule[3 * PART_BYTES];
     char count[PART_BYTES];
     char topics[PART_BYTES] = "";
-    if (change->entry_count == 0 || change->disk_bytes < (double)change->spared_bytes)
+    if (change->entry_count == 0)
         return false;
     describe_rule(&change->rule, rule, sizeof rule);
     if (change->topic_count > 1)
@@ -311,4 +296,16 @@ void retention_change_report(const struct retention_change *change, const char *
         report_note("topic '%s': %s", topic, text);
     else
         report_note("%s", text);
+}
+
+static void report_low_disk(void)
+{
+    report_note(
+        "the disk is low, so consumed entries and deleted topics now make room, oldest first; to keep a topic's "
+        "entries, set its retention to `all`");
+}
+
+void retention_report_low_disk(struct service *log)
+{
+    walrus_undo_set_notice(log->log, report_low_disk);
 }

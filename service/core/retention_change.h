@@ -17,10 +17,8 @@ struct retention_change {
     uint64_t topic_count;
     uint64_t entry_count;
     uint64_t stream_bytes;
-    double disk_bytes;     /* an estimate */
-    uint64_t spared_bytes; /* the room that undo has for them; nothing goes at once if disk_bytes is less */
-    bool is_upper_bound;   /* only whole blocks go, or something else may hold entries back */
-    uint64_t held_count;   /* all entries of the topics that were measured */
+    bool is_upper_bound; /* only whole blocks go, or something else may hold entries back */
+    uint64_t held_count; /* all entries of the topics that were measured */
 };
 
 void retention_change_of_topic(struct retention_change *change, struct service *log, struct service_topic *topic,
@@ -42,5 +40,8 @@ bool retention_change_warning(const struct retention_change *change, char text[R
 
 /* Writes retention_change_text() to the daemon's log. `topic` is NULL for the log's own retention. */
 void retention_change_report(const struct retention_change *change, const char *topic);
+
+/* Has a daemon say when undo begins to give way to a low disk. `log` must have an engine of its own. */
+void retention_report_low_disk(struct service *log);
 
 #endif

@@ -552,6 +552,11 @@ static int memory_free_bytes(struct io *io, uint64_t *bytes)
     return result;
 }
 
+static uint64_t memory_total_bytes(struct io *io)
+{
+    return disk_of(io)->knobs.capacity_bytes;
+}
+
 static void memory_destroy(struct io *io)
 {
     struct memory_disk *disk = disk_of(io);
@@ -581,6 +586,7 @@ static const struct io_ops memory_disk_ops = {
     .unlink = memory_unlink,
     .list = memory_list,
     .free_bytes = memory_free_bytes,
+    .total_bytes = memory_total_bytes,
     .sync_directory = memory_sync_directory,
     .lock = memory_lock,
     .destroy = memory_destroy,

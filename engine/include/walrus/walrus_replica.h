@@ -150,13 +150,22 @@ struct walrus_expiry {
 
 /*
  * Calls visit for everything that retention and undo would free at `now_ns`, at most once for each topic, and frees
- * nothing. That includes what undo keeps while the disk has less than 64 MiB above free_bytes_min. visit may call the
+ * nothing. Appends need what undo keeps while the disk has less than 64 MiB above free_bytes_min. visit may call the
  * library, and a non-zero return ends the walk. Takes time in proportion to the number of topics. Entries whose time is
  * after `now_ns` grow older by the monotonic clock, from the call that first finds them.
  */
 enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
                                     int (*visit)(const struct walrus_expiry *expiry, void *context), void *context,
                                     struct walrus_error *error);
+
+#define WALRUS_LOW_ROOM_BYTES ((uint64_t)256 << 20)
+
+/*
+ * Tells walrus_expiry_list() about the disks of the cluster. `room_bytes` is what appends may still take, and below
+ * 64 MiB they need what undo keeps. `least_room_bytes` is the room of the fullest node. Below WALRUS_LOW_ROOM_BYTES,
+ * the disk counts as low.
+ */
+void walrus_replica_set_room(struct walrus_log *log, uint64_t room_bytes, uint64_t least_room_bytes);
 
 /* As walrus_topic_trim(), on behalf of retention: the entries linger as those that retention frees. */
 enum walrus_code walrus_topic_expire(struct walrus_topic *topic, uint64_t sequence, struct walrus_error *error);

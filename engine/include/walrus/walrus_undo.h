@@ -1,13 +1,14 @@
 /*
  * walrus_undo.h - recovering from an accidental read or unlink.
  *
- * With undo on, a log keeps two things for a limited time: entries that were consumed under the default retention, and
+ * With undo on, a log keeps two things while it has room: entries that were consumed under the default retention, and
  * topics that were removed with walrus_topic_unlink(). An explicit retention (also "consumed"), walrus_topic_trim() and
  * walrus_topic_delete() keep nothing. Undo is off until walrus_undo_configure() turns it on.
  *
- * The log frees what it keeps, oldest first, when the time is over, when the total exceeds the byte limit, and before
- * an append or the creation of a name would fail for lack of space or quota. An append with WALRUS_NONBLOCK returns
- * WALRUS_E_WOULD_BLOCK in that last case.
+ * Consumed entries go only while they take more than the byte limit and less than 15 % of the disk is free. Unlinked
+ * topics go in the same way, and also when their time is over. Both go before an append or the creation of a name would
+ * fail for lack of space or quota, and an append with WALRUS_NONBLOCK then returns WALRUS_E_WOULD_BLOCK. The oldest
+ * goes first. While a group has never been used, the retention "consumed" keeps entries as the default does.
  *
  * A restorable topic stays in memory. The log keeps at most 16,384 of them, or one for each 64 KiB of the byte limit if
  * that is more, and purges the oldest first.
@@ -21,14 +22,14 @@
 extern "C" {
 #endif
 
-/* What a mount stores in a log that has no undo settings yet. */
+/* What a mount or a command stores in a log that has no undo settings yet. */
 #define WALRUS_UNDO_TIME_MS_DEFAULT ((uint64_t)24 * 60 * 60 * 1000)
 #define WALRUS_UNDO_BYTES_DEFAULT ((uint64_t)1 << 30)
 
 /* Undo is off if either value is 0. */
 struct walrus_undo_settings {
-    uint64_t time_ms; /* counted from when the entry was consumed or the topic was unlinked */
-    uint64_t bytes;   /* limit on the disk space kept for undo in the whole log */
+    uint64_t time_ms; /* how long an unlinked topic stays */
+    uint64_t bytes;   /* the disk space that each of the two kinds may take on a low disk */
 };
 
 /* Stores the settings in the log. Durable on return. Writes nothing if they are already stored. */
@@ -48,9 +49,15 @@ struct walrus_undo_info {
 enum walrus_code walrus_undo_info(struct walrus_log *log, struct walrus_undo_info *info, struct walrus_error *error);
 
 /*
+ * Has the log call `notice` when it begins to free for room what undo keeps, and again if that happens after a day
+ * without. `notice` may run in any thread, and must not call the library.
+ */
+void walrus_undo_set_notice(struct walrus_log *log, void (*notice)(void));
+
+/*
  * Removes a topic like walrus_topic_delete(), but keeps it restorable with its entries, settings and cursors. Durable
- * on return. The deletion is final if undo is off, the topic alone exceeds the byte limit, or the disk is full.
- * `restorable` (may be NULL) tells which happened.
+ * on return. The deletion is final if undo is off, if the disk is full, or if the disk is low and the topic alone
+ * exceeds the byte limit. `restorable` (may be NULL) tells which happened.
  *
  * Version 0.2.0 refuses to open a log from the first such call until the log is opened with no restorable topic left.
  */

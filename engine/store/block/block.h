@@ -31,6 +31,7 @@ struct block {
     uint64_t created_ns;     /* at or before the time of its first entry, at or after that of any entry before */
     uint64_t newest_ns;      /* topic's lock: time of its newest entry, once somebody wanted to know; else 0 */
     uint64_t consumed_ns;    /* topic's lock: since when only undo keeps it (retain/undo.h); else 0 */
+    uint64_t leaving_bytes;  /* its part of log_undo.leaving_bytes */
     uint64_t freed_ns;       /* topic's lock: when it began to linger, by the monotonic clock (topic/linger.h) */
     uint32_t first_place;    /* of the first record, from the start of the block */
     uint32_t seed;           /* of the record headers' checksums */

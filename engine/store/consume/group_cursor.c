@@ -217,7 +217,9 @@ bool topic_consumed_locked(const struct walrus_topic *topic, uint64_t *sequence)
 {
     bool any = false;
     *sequence = 0;
-    if (cursor_file_has_unowned(&topic->log->cursors) || atomic_load(&log_groups(topic->log)->unused_count) > 0)
+    /* A group that has never been used may read any topic. Undo keeps the entries for it, if undo is on. */
+    const bool awaits_group = atomic_load(&log_groups(topic->log)->unused_count) > 0 && !log_undo_is_on(topic->log);
+    if (awaits_group || cursor_file_has_unowned(&topic->log->cursors))
         return true;
     for (const struct group_cursor *cursor = topic->cursors; cursor; cursor = cursor->next) {
         if (atomic_load(&cursor->group->deleted))

@@ -308,19 +308,12 @@ struct walrus_attributes names_path_attributes_locked(struct topic_table *table,
     return attributes;
 }
 
-/* Keeping a topic that is over the byte limit by itself would only push everything older out. */
-static bool undo_has_room_for(struct walrus_topic *topic)
+enum walrus_code names_prepare_removal(struct walrus_topic *topic, bool *keep, struct walrus_error *error)
 {
     pthread_mutex_lock(&topic->lock);
     uint64_t bytes = topic->blocks.bytes;
     pthread_mutex_unlock(&topic->lock);
-    return log_undo_is_on(topic->log) && !undo_disk_is_tight(topic->log) &&
-           (topic->log->is_replica || bytes <= atomic_load(&topic->log->undo.bytes_max));
-}
-
-enum walrus_code names_prepare_removal(struct walrus_topic *topic, bool *keep, struct walrus_error *error)
-{
-    *keep = *keep && undo_has_room_for(topic);
+    *keep = *keep && undo_has_room_for(topic->log, bytes);
     /* To recovery, the deletion says that the topic's batches with others need it no more: they are durable. */
     enum walrus_code code = *keep ? catalog_require(&topic->log->catalog, FORMAT_UNLINKED, error)
                                   : topic_settle_batches(topic, true, error);

@@ -29,6 +29,7 @@
 #define SLEEP_MAX_NS (10 * SECOND_NS) /* with dates ahead: the clock may be set */
 #define MOVES_MAX 1024u               /* heads that move together, and share the syncs that it takes */
 #define TURN_NS (SECOND_NS / 10)      /* for topics between two runs of a busy timer */
+#define DISK_LOOK_NS SECOND_NS
 #define NO_YIELD UINT64_MAX
 
 #define PUNCH_BYTES_MAX ((uint64_t)64 << 20) /* appends to a file wait while a hole is punched in it */
@@ -83,10 +84,12 @@ static bool clear_blocks(struct janitor *janitor)
             blocks = block->next_gone;
             if (cleared && block->freed_ns != 0)
                 atomic_fetch_sub(&log->lingering_bytes, block->disk_bytes);
-            if (cleared)
+            if (cleared) {
+                atomic_fetch_sub(&log->undo.leaving_bytes, block->leaving_bytes);
                 free(block);
-            else
+            } else {
                 janitor_add_block_locked(janitor, block);
+            }
         }
         pthread_mutex_unlock(&janitor->worker.lock);
     }
@@ -126,13 +129,14 @@ static bool is_near_free_bytes_min(struct walrus_log *log)
            free_bytes - min_u64(free_bytes, log->options.free_bytes_min) < UNDO_HEADROOM_BYTES;
 }
 
-/* Appends must see what was freed, and a log that has shrunk needs less ballast. */
+/* Appends and undo must see what was freed, and a log that has shrunk needs less ballast. */
 static bool clear_and_fit(struct janitor *janitor)
 {
     struct walrus_log *log = janitor->log;
     uint64_t gains = atomic_load(&log->room.gains);
     bool all = clear(janitor);
-    if (log->room.ballast.io->copies_on_write && atomic_load(&log->room.gains) != gains && is_near_free_bytes_min(log))
+    if (log->room.ballast.io->copies_on_write && atomic_load(&log->room.gains) != gains &&
+        (undo_depends_on_disk(log) || is_near_free_bytes_min(log)))
         freed_space_await(log->room.ballast.io);
     log_fit_ballast(log);
     return all;
@@ -306,7 +310,7 @@ static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t ho
             topic_release(topic);
             break;
         }
-        if (decide(topic, now_ns, max_u64(horizon_ns, undo_horizon_by_time(janitor->log, now_ns)), hold, &moves[count]))
+        if (decide(topic, now_ns, horizon_ns, hold, &moves[count]))
             count++;
         else
             finish(janitor, topic, moves[count].code != WALRUS_OK);
@@ -381,7 +385,7 @@ static enum walrus_code note_if_expired(struct walrus_topic *topic, void *horizo
     return WALRUS_OK;
 }
 
-/* Frees unlinked topics that have expired, and the oldest of what is over a limit or wanted for an append. */
+/* Frees unlinked topics that have expired, and what must give way to a low disk or an append. */
 static void release_undo(struct janitor *janitor, uint64_t now_ns, uint64_t wanted_bytes, bool due)
 {
     struct walrus_log *log = janitor->log;
@@ -396,15 +400,21 @@ static void release_undo(struct janitor *janitor, uint64_t now_ns, uint64_t want
     uint64_t purged, horizon_ns = undo_horizon_by_time(log, now_ns);
     if (due)
         (void)unlinked_purge(log, &(struct unlinked_match){.horizon_ns = min_u64(horizon_ns, INT64_MAX)}, &purged, NULL);
-    horizon_ns = undo_horizon_by_count(log);
-    if (horizon_ns != 0)
-        (void)unlinked_purge(log, &(struct unlinked_match){.horizon_ns = horizon_ns}, &purged, NULL);
-    horizon_ns = undo_horizon_by_bytes(log, undo_excess_bytes(log, wanted_bytes));
-    if (horizon_ns == 0)
-        return;
-    (void)unlinked_purge(log, &(struct unlinked_match){.horizon_ns = horizon_ns}, &purged, NULL);
-    (void)topic_table_each(&log->names, note_if_expired, &horizon_ns, NULL);
-    look_at_queued(janitor, now_ns, horizon_ns);
+    const uint64_t releases = atomic_load(&log->undo.releases);
+    const struct undo_plan plan = undo_plan(log, wanted_bytes);
+    const struct unlinked_match match = {.horizon_ns = plan.unlinked_ns, .takes_too_large = plan.takes_too_large};
+    if (plan.unlinked_ns != 0 || plan.takes_too_large)
+        (void)unlinked_purge(log, &match, &purged, NULL);
+    horizon_ns = plan.consumed_ns;
+    if (horizon_ns != 0) {
+        (void)topic_table_each(&log->names, note_if_expired, &horizon_ns, NULL);
+        look_at_queued(janitor, now_ns, horizon_ns);
+    }
+    /* A plan may be one step of several. */
+    const uint64_t wait_ns = atomic_load(&log->undo.releases) != releases ? LOOK_MIN_NS : DISK_LOOK_NS;
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->disk_at_ns = undo_depends_on_disk(log) ? clock_monotonic_ns() + wait_ns : UINT64_MAX;
+    pthread_mutex_unlock(&janitor->worker.lock);
 }
 
 /* ---- for a call that has found no room ---- */
@@ -508,7 +518,8 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
 
 static uint64_t wake_time_locked(const struct janitor *janitor)
 {
-    return min_u64(min_u64(janitor->idle_at_ns, janitor->timer_at_ns), janitor->unsaved_at_ns);
+    return min_u64(min_u64(janitor->idle_at_ns, janitor->timer_at_ns),
+                   min_u64(janitor->unsaved_at_ns, janitor->disk_at_ns));
 }
 
 static bool is_due_locked(const struct janitor *janitor)
@@ -620,7 +631,7 @@ void janitor_init(struct janitor *janitor, struct walrus_log *log)
 {
     *janitor = (struct janitor){
         .log = log, .run = log->io->no_threads ? NULL : run, .clear_now = clear, .blocks_end = &janitor->blocks};
-    janitor->idle_at_ns = janitor->timer_at_ns = janitor->unsaved_at_ns = UINT64_MAX;
+    janitor->idle_at_ns = janitor->timer_at_ns = janitor->unsaved_at_ns = janitor->disk_at_ns = UINT64_MAX;
     pthread_mutex_init(&janitor->round_lock, NULL);
     worker_thread_init(&janitor->worker, "walrus-janitor");
 }
@@ -630,6 +641,8 @@ void janitor_start(struct janitor *janitor)
     pthread_mutex_lock(&janitor->worker.lock);
     janitor->started = true;
     janitor->undo_allowed_bytes = log_undo_bytes(janitor->log);
+    if (!janitor->log->is_replica && undo_depends_on_disk(janitor->log))
+        janitor->disk_at_ns = 0;
     if (is_due_locked(janitor) || has_dates_locked(janitor))
         janitor_wake_locked(janitor);
     pthread_mutex_unlock(&janitor->worker.lock);

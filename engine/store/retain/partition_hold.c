@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "store/consume/group_cursor.h"
+#include "store/consume/group_table.h"
 #include "store/state/log_state.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/table_node.h"
@@ -74,9 +75,11 @@ static uint64_t hold_locked(struct walrus_topic *topic)
     uint64_t consumed = 0;
     /*
      * A group that has no cursor anywhere may get its first one during the walk below, in a partition that the walk has
-     * passed. The walk would miss it, but nothing counts as consumed while such a group exists.
+     * passed. The walk would miss it. So undo keeps what this answer covers, or without undo nothing counts as
+     * consumed.
      */
     pthread_mutex_lock(&topic->lock);
+    topic->undo.awaits_group = atomic_load(&log_groups(topic->log)->unused_count) > 0;
     bool may_free = topic->blocks.count > 1 && retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED &&
                     topic_consumed_locked(topic, &consumed) && consumed > 0 && list_groups_locked(topic, &own);
     pthread_mutex_unlock(&topic->lock);

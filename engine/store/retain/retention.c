@@ -203,6 +203,8 @@ bool retention_frees_next(struct walrus_topic *topic, uint64_t sequence)
 /* Returns whether undo decides what the topic keeps. */
 static bool account_locked(struct walrus_topic *topic, uint64_t since_ns, uint64_t hold)
 {
+    if (hold == UINT64_MAX) /* it is no partition */
+        topic->undo.awaits_group = false;
     bool applies = may_free_locked(topic) && undo_applies_locked(topic);
     undo_mark_locked(topic, applies ? consumed_blocks_locked(topic, hold) : 0, since_ns);
     return applies;
@@ -436,27 +438,12 @@ uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint6
     return sequence;
 }
 
-/* The moment at which an open is measured. */
-struct measuring {
-    uint64_t now_ns;
-    uint64_t horizon_ns;
-};
-
-static enum walrus_code account_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
+static enum walrus_code measure_topic(struct walrus_topic *topic, void *now_ns, struct walrus_error *error)
 {
-    const struct measuring *measuring = context;
-    (void)error;
-    retention_account(topic, measuring->now_ns);
-    return WALRUS_OK;
-}
-
-static enum walrus_code measure_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
-{
-    const struct measuring *measuring = context;
     (void)error;
     if (topic->retention.mode != WALRUS_RETAIN_INHERIT || atomic_load(&topic->deleted))
         return WALRUS_OK;
-    uint64_t sequence = retention_first_kept(topic, measuring->now_ns, measuring->horizon_ns);
+    uint64_t sequence = retention_first_kept(topic, *(const uint64_t *)now_ns, 0);
     if (sequence <= topic->first.sequence)
         return WALRUS_OK;
     struct walrus_position position;
@@ -468,19 +455,14 @@ static enum walrus_code measure_topic(struct walrus_topic *topic, void *context,
 
 void retention_measure_open(struct walrus_log *log)
 {
-    struct measuring measuring = {.now_ns = clock_realtime_ns()};
-    (void)topic_table_each(&log->names, account_topic, &measuring, NULL);
-    measuring.horizon_ns =
-        max_u64(undo_horizon_by_time(log, measuring.now_ns), undo_horizon_by_bytes(log, undo_excess_bytes(log, 0)));
-    (void)topic_table_each(&log->names, measure_topic, &measuring, NULL);
+    uint64_t now_ns = clock_realtime_ns();
+    (void)topic_table_each(&log->names, measure_topic, &now_ns, NULL);
 }
 
-/* When undo is next due for the topic. */
+/* When an unlinked topic expires. */
 static uint64_t due_by_undo_locked(const struct walrus_topic *topic)
 {
-    if (topic->undo.since_ns != 0)
-        return undo_expiry_ns(topic->log, topic->undo.since_ns);
-    return topic->undo.block_count > 0 ? undo_expiry_ns(topic->log, topic->blocks.items[0]->consumed_ns) : UINT64_MAX;
+    return topic->undo.since_ns != 0 ? undo_expiry_ns(topic->log, topic->undo.since_ns) : UINT64_MAX;
 }
 
 void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)

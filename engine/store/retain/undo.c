@@ -7,21 +7,33 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "store/consume/group_table.h"
 #include "store/files/must.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_table.h"
 
 #define MS_NS UINT64_C(1000000)
 #define TIGHT_NS (60000 * MS_NS)
-#define MARGIN_SHARE 16u /* finding a horizon visits every topic, so each time frees at least this part */
+#define NOTICE_PAUSE_NS (MS_NS * 1000 * 3600 * 24)
+#define LOW_DISK_PERCENT 15U
+/* Finding a horizon visits every block, so each time frees at least this part, up to UNDO_HEADROOM_BYTES. */
+#define MARGIN_SHARE 16U
+/* Several logs may share a low disk, and each sees all that is missing. So each frees at most this part at a time. */
+#define STEP_SHARE 8U
 /* An unlinked topic stays in memory however small it is, so their number has a limit, which grows with undo_bytes. */
 #define BYTES_PER_UNLINKED (UINT64_C(64) << 10)
 #define UNLINKED_LIMIT_MIN (WALRUS_UNDO_BYTES_DEFAULT / BYTES_PER_UNLINKED)
 
 bool undo_applies_locked(const struct walrus_topic *topic)
 {
-    return topic->retention.mode == WALRUS_RETAIN_INHERIT && log_undo_is_on(topic->log) &&
-           log_retention_is_default(topic->log);
+    struct walrus_log *log = topic->log;
+    if (!log_undo_is_on(log))
+        return false;
+    if (topic->retention.mode == WALRUS_RETAIN_INHERIT && log_retention_is_default(log))
+        return true;
+    /* A group that has never been used may be about to read this queue. */
+    return retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED &&
+           (topic->undo.awaits_group || atomic_load(&log_groups(log)->unused_count) > 0);
 }
 
 void undo_mark_locked(struct walrus_topic *topic, size_t count, uint64_t now_ns)
@@ -92,14 +104,14 @@ struct kept {
     uint64_t amount; /* bytes, or 1 if topics are counted */
 };
 
+enum { CONSUMED = 1, UNLINKED = 2, COUNTED = 4 /* each unlinked topic has the amount 1 */ };
+
 struct survey {
+    unsigned kinds;
     struct kept *items;
     size_t count;
     size_t capacity;
-    bool counts_topics;
-    bool skips_too_large;
-    uint64_t total; /* of the items */
-    uint64_t skipped_bytes;
+    bool has_too_large;
 };
 
 bool undo_is_too_large_locked(const struct walrus_topic *topic)
@@ -113,7 +125,6 @@ static bool survey_add(struct survey *survey, uint64_t since_ns, uint64_t amount
     if (!ARRAY_RESERVE(&survey->items, &survey->capacity, survey->count + 1))
         return false;
     survey->items[survey->count++] = (struct kept){since_ns, amount};
-    survey->total += amount;
     return true;
 }
 
@@ -122,11 +133,11 @@ static enum walrus_code survey_topic(struct walrus_topic *topic, void *context, 
     struct survey *survey = context;
     bool added = true;
     pthread_mutex_lock(&topic->lock);
-    if (survey->skips_too_large && undo_is_too_large_locked(topic))
-        survey->skipped_bytes += topic->undo.bytes;
-    else if (topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS)
-        added = survey_add(survey, topic->undo.since_ns, survey->counts_topics ? 1 : topic->undo.bytes);
-    for (size_t i = 0; added && !survey->counts_topics && i < topic->undo.block_count; i++)
+    if ((survey->kinds & UNLINKED) && topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS) {
+        added = survey_add(survey, topic->undo.since_ns, survey->kinds & COUNTED ? 1 : topic->undo.bytes);
+        survey->has_too_large |= !(survey->kinds & COUNTED) && undo_is_too_large_locked(topic);
+    }
+    for (size_t i = 0; added && (survey->kinds & CONSUMED) && i < topic->undo.block_count; i++)
         added = survey_add(survey, topic->blocks.items[i]->consumed_ns, topic->blocks.items[i]->disk_bytes);
     pthread_mutex_unlock(&topic->lock);
     return added ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
@@ -151,48 +162,101 @@ static uint64_t horizon_of(struct survey *survey, uint64_t amount)
     return horizon_ns;
 }
 
-static uint64_t horizon_that_frees(struct walrus_log *log, uint64_t amount, bool counts_topics)
+/* Extends the plan so that it frees `amount` of these kinds, or else all of them. Returns false if it finds nothing. */
+static bool plan_to_free(struct walrus_log *log, unsigned kinds, uint64_t amount, struct undo_plan *plan)
 {
-    struct survey survey = {.counts_topics = counts_topics};
+    struct survey survey = {.kinds = kinds};
     uint64_t horizon_ns = 0;
-    if (amount > 0 && topic_table_each(&log->names, survey_topic, &survey, NULL) == WALRUS_OK)
+    if (topic_table_each(&log->names, survey_topic, &survey, NULL) == WALRUS_OK && !survey.has_too_large)
         horizon_ns = horizon_of(&survey, amount);
     free(survey.items);
-    return horizon_ns;
+    plan->takes_too_large |= survey.has_too_large;
+    if (kinds & CONSUMED)
+        plan->consumed_ns = max_u64(plan->consumed_ns, horizon_ns);
+    if (kinds & UNLINKED)
+        plan->unlinked_ns = max_u64(plan->unlinked_ns, horizon_ns);
+    return horizon_ns != 0 || survey.has_too_large;
 }
 
-uint64_t undo_horizon_by_bytes(struct walrus_log *log, uint64_t bytes)
+static uint64_t surplus_of(const struct walrus_log *log, const _Atomic uint64_t *kept_bytes)
 {
-    return horizon_that_frees(log, bytes, false);
+    const uint64_t kept = atomic_load(kept_bytes);
+    return kept - min_u64(kept, atomic_load(&log->undo.bytes_max));
 }
 
-uint64_t undo_horizon_by_count(struct walrus_log *log)
+bool undo_depends_on_disk(const struct walrus_log *log)
 {
-    uint64_t limit = max_u64(atomic_load(&log->undo.bytes_max) / BYTES_PER_UNLINKED, UNLINKED_LIMIT_MIN);
-    uint64_t count = atomic_load(&log->undo.deleted_count);
-    return count > limit ? horizon_that_frees(log, count - limit + limit / MARGIN_SHARE, true) : 0;
+    return surplus_of(log, &log->undo.consumed_bytes) > 0 || surplus_of(log, &log->undo.deleted_bytes) > 0;
 }
 
-static uint64_t excess_of(const struct walrus_log *log, uint64_t kept, uint64_t wanted_bytes)
+/* How much must go so that the disk is not low. What has been given up already may still be held, and counts as free.
+ */
+static uint64_t shortfall_bytes(struct walrus_log *log)
 {
-    uint64_t excess = max_u64(kept - min_u64(kept, atomic_load(&log->undo.bytes_max)), wanted_bytes);
-    return excess > 0 ? min_u64(max_u64(excess, kept / MARGIN_SHARE), kept) : 0;
-}
-
-uint64_t undo_excess_bytes(const struct walrus_log *log, uint64_t wanted_bytes)
-{
-    return excess_of(log, log_undo_bytes(log), wanted_bytes);
-}
-
-uint64_t undo_horizon_of_the_rest(struct walrus_log *log, uint64_t wanted_bytes)
-{
-    struct survey survey = {.skips_too_large = true};
-    uint64_t horizon_ns = 0;
-    if (undo_excess_bytes(log, wanted_bytes) > 0 &&
-        topic_table_each(&log->names, survey_topic, &survey, NULL) == WALRUS_OK) {
-        wanted_bytes -= min_u64(wanted_bytes, survey.skipped_bytes);
-        horizon_ns = horizon_of(&survey, excess_of(log, survey.total, wanted_bytes));
+    struct io *directory = log->room.ballast.io;
+    const uint64_t leaving = atomic_load(&log->undo.leaving_bytes);
+    uint64_t free_bytes = 0;
+    uint64_t missing = atomic_load(&log->undo.missing_on_a_node_bytes);
+    if (directory->ops->total_bytes && directory->ops->free_bytes(directory, &free_bytes) == 0) {
+        const uint64_t wanted = directory->ops->total_bytes(directory) / 100 * LOW_DISK_PERCENT;
+        missing = max_u64(missing, wanted - min_u64(wanted, free_bytes));
     }
-    free(survey.items);
-    return horizon_ns;
+    return missing - min_u64(missing, leaving);
+}
+
+bool undo_has_room_for(struct walrus_log *log, uint64_t bytes)
+{
+    if (!log_undo_is_on(log) || undo_disk_is_tight(log))
+        return false;
+    return log->is_replica || bytes <= atomic_load(&log->undo.bytes_max) ||
+           shortfall_bytes(log) <= surplus_of(log, &log->undo.consumed_bytes);
+}
+
+static uint64_t with_margin(const struct walrus_log *log, uint64_t bytes)
+{
+    return max_u64(bytes, min_u64(log_undo_bytes(log) / MARGIN_SHARE, UNDO_HEADROOM_BYTES));
+}
+
+static bool plan_for_low_disk(struct walrus_log *log, struct undo_plan *plan)
+{
+    const uint64_t shortfall = undo_depends_on_disk(log) ? shortfall_bytes(log) : 0;
+    if (shortfall == 0)
+        return false;
+    const uint64_t step = max_u64(log_undo_bytes(log) / STEP_SHARE, UNDO_HEADROOM_BYTES);
+    const uint64_t bytes = min_u64(with_margin(log, shortfall), step);
+    const uint64_t consumed = surplus_of(log, &log->undo.consumed_bytes);
+    if (consumed > 0)
+        return plan_to_free(log, CONSUMED, min_u64(bytes, consumed), plan);
+    return plan_to_free(log, UNLINKED, min_u64(bytes, surplus_of(log, &log->undo.deleted_bytes)), plan);
+}
+
+static void note_giving_way(struct walrus_log *log)
+{
+    const uint64_t now_ns = clock_monotonic_ns();
+    const uint64_t before_ns = atomic_exchange(&log->undo.gave_way_ns, now_ns);
+    void (*notice)(void) = atomic_load(&log->undo.notice);
+    if (notice && (before_ns == 0 || now_ns > before_ns + NOTICE_PAUSE_NS))
+        notice();
+}
+
+void undo_set_notice(struct walrus_log *log, void (*notice)(void))
+{
+    atomic_store(&log->undo.notice, notice);
+    if (atomic_exchange(&log->undo.gave_way_ns, 0) != 0) /* the janitor starts with the open */
+        note_giving_way(log);
+}
+
+struct undo_plan undo_plan(struct walrus_log *log, uint64_t needed_bytes)
+{
+    struct undo_plan plan = {0};
+    const uint64_t limit = max_u64(atomic_load(&log->undo.bytes_max) / BYTES_PER_UNLINKED, UNLINKED_LIMIT_MIN);
+    const uint64_t count = atomic_load(&log->undo.deleted_count);
+    if (count > limit)
+        (void)plan_to_free(log, UNLINKED | COUNTED, count - limit + limit / MARGIN_SHARE, &plan);
+    bool gives_way = plan_for_low_disk(log, &plan);
+    if (needed_bytes > 0 && log_undo_bytes(log) > 0)
+        gives_way |= plan_to_free(log, CONSUMED | UNLINKED, with_margin(log, needed_bytes), &plan);
+    if (gives_way)
+        note_giving_way(log);
+    return plan;
 }

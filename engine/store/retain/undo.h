@@ -1,8 +1,13 @@
 /*
  * undo.h - which consumed blocks and unlinked topics are kept for undo, and which go first.
  *
- * Each kept thing has a time: when the block was found consumed, or when the topic was unlinked. Freeing always takes
- * everything up to some time, the horizon, so the oldest goes first across all topics.
+ * Time alone frees no consumed block, because a reader must not make a log expire. An unlinked topic goes after the
+ * undo time. Otherwise both go only for room: the disk is low     consumed blocks go while they take more than
+ * undo_bytes, and then unlinked topics likewise an append needs it  both go, whatever they take
+ *
+ * Each kept thing has a time: when the block was found consumed, or when the topic was unlinked. Freeing takes
+ * everything up to some time, the horizon, so the oldest goes first across all topics. But an unlinked topic that is
+ * larger than undo_bytes goes before the others, or it would push them all out.
  *
  * A block's time is not stored. After a restart it is the time of the topic's newest checkpoint, which is never too
  * early.
@@ -34,25 +39,32 @@ size_t undo_expired_locked(const struct walrus_topic *topic, uint64_t horizon_ns
  */
 bool undo_disk_is_tight(struct walrus_log *log);
 
-/* The horizon that the time limit alone gives. */
+/* The horizon of unlinked topics that the time limit alone gives. */
 uint64_t undo_horizon_by_time(const struct walrus_log *log, uint64_t now_ns);
 
-/* When something that has been kept since `since_ns` expires. */
+/* When a topic that was unlinked at `since_ns` expires. */
 uint64_t undo_expiry_ns(const struct walrus_log *log, uint64_t since_ns);
 
-/* The earliest horizon that frees `bytes`, or else everything. 0 if nothing is kept or memory is short. */
-uint64_t undo_horizon_by_bytes(struct walrus_log *log, uint64_t bytes);
-
-/* The horizon that brings the number of unlinked topics below its limit, or 0. It does not apply to consumed blocks. */
-uint64_t undo_horizon_by_count(struct walrus_log *log);
-
-/* How much must go so that the byte limit holds and `wanted_bytes` are free. Adds a margin, so that this is rare. */
-uint64_t undo_excess_bytes(const struct walrus_log *log, uint64_t wanted_bytes);
-
-/* A replica keeps even an unlinked topic above the byte limit. It must go first, or all older data would. */
+/* Whether the unlinked topic alone is larger than undo_bytes. Needs the topic's lock or the names lock. */
 bool undo_is_too_large_locked(const struct walrus_topic *topic);
 
-/* The horizon that frees undo_excess_bytes() once those topics are gone. */
-uint64_t undo_horizon_of_the_rest(struct walrus_log *log, uint64_t wanted_bytes);
+/* Whether a low disk could free something, so that somebody must watch the free space. */
+bool undo_depends_on_disk(const struct walrus_log *log);
+
+/* Whether a topic of `bytes` would stay after its unlink. A replica keeps all, and leaves the choice to its leader. */
+bool undo_has_room_for(struct walrus_log *log, uint64_t bytes);
+
+/* What goes now, apart from unlinked topics whose time is over. A horizon of 0 frees nothing. */
+struct undo_plan {
+    uint64_t consumed_ns;
+    uint64_t unlinked_ns;
+    bool takes_too_large;
+};
+
+/* `needed_bytes` is what appends lack. A plan may free only a part, so ask again after it is carried out. */
+struct undo_plan undo_plan(struct walrus_log *log, uint64_t needed_bytes);
+
+/* walrus_undo_set_notice() */
+void undo_set_notice(struct walrus_log *log, void (*notice)(void));
 
 #endif

@@ -55,8 +55,10 @@ void unlinked_sort(struct topic_table *table)
 
 static bool matches_locked(const struct walrus_topic *topic, const struct unlinked_match *match)
 {
-    return !topic->undo.purging && topic->undo.since_ns <= match->horizon_ns &&
-           (match->id == 0 || topic->id == match->id) && (!match->name || strcmp(topic->name, match->name) == 0);
+    const bool is_due =
+        topic->undo.since_ns <= match->horizon_ns || (match->takes_too_large && undo_is_too_large_locked(topic));
+    return !topic->undo.purging && is_due && (match->id == 0 || topic->id == match->id) &&
+           (!match->name || strcmp(topic->name, match->name) == 0);
 }
 
 static bool has_had_entries(struct walrus_topic *topic)
@@ -124,6 +126,10 @@ static void end_purge(struct walrus_topic *topic, bool deleted)
         unlinked_remove_locked(topic);
     pthread_mutex_unlock(&log->names.lock);
     if (deleted) {
+        pthread_mutex_lock(&topic->lock);
+        for (size_t i = 0; i < topic->blocks.count; i++)
+            log_note_leaving(log, topic->blocks.items[i]);
+        pthread_mutex_unlock(&topic->lock);
         atomic_fetch_add(&log->undo.releases, 1);
         topic_release(topic);
     }

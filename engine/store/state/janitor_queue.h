@@ -40,6 +40,7 @@ struct janitor {
     uint64_t earliest_ns; /* at or before the earliest date */
     uint64_t slept_ns;    /* the clock when the thread last went to sleep with dates ahead */
     uint64_t idle_at_ns;  /* monotonic: when to look for idle files (files/idle_space.h); UINT64_MAX: never */
+    uint64_t disk_at_ns;  /* likewise: when to see whether other programs have left the disk low (retain/undo.h) */
 
     uint64_t unsaved_at_ns;         /* likewise: when to store what found no space (consume/unsaved.h) */
     uint64_t unsaved_ballast_bytes; /* what the ballast held at the last such failure */

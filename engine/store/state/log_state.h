@@ -88,6 +88,12 @@ struct log_undo {
     _Atomic uint64_t held_bytes;     /* of unlinked topics that never expire */
     _Atomic uint64_t tight_until_ns; /* monotonic: see undo_disk_is_tight() */
     _Atomic uint64_t releases;       /* blocks and topics that were kept and have been freed */
+    _Atomic uint64_t leaving_bytes;  /* of those, until the disk has their space back */
+    _Atomic uint64_t gave_way_ns;    /* monotonic: when something last went for room; 0: never */
+    void (*_Atomic notice)(void);    /* of walrus_undo_set_notice() */
+    /* These two are from walrus_replica_set_room(). */
+    _Atomic uint64_t missing_for_appends_bytes;
+    _Atomic uint64_t missing_on_a_node_bytes;
 };
 
 /* What a full disk needs (retain/room.h). */
@@ -271,6 +277,13 @@ static inline void log_note_gain(struct walrus_log *log)
 static inline uint64_t log_undo_bytes(const struct walrus_log *log)
 {
     return atomic_load(&log->undo.consumed_bytes) + atomic_load(&log->undo.deleted_bytes);
+}
+
+/* Undo has given the block up. A reader, lingering or a point may still hold it. */
+static inline void log_note_leaving(struct walrus_log *log, struct block *block)
+{
+    block->leaving_bytes = block->disk_bytes;
+    atomic_fetch_add(&log->undo.leaving_bytes, block->disk_bytes);
 }
 
 /* Marks the error as one of topics_max or topic_bytes_max, which free disk space does not cure. Returns `code`. */

@@ -77,6 +77,7 @@ struct head {
 /* What undo keeps of a topic: its first blocks, or all of it once it is unlinked. */
 struct topic_undo {
     size_t block_count; /* the topic's lock: so many blocks have a consumed_ns */
+    bool awaits_group;  /* likewise: the last partition_hold() has seen a group that was never used */
     /* changed under both the names lock and the topic's lock */
     uint64_t since_ns; /* 0: the topic is not unlinked */
     uint64_t bytes;

@@ -466,8 +466,10 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
     while (count + 1 < topic->blocks.count && topic->blocks.items[count + 1]->first_sequence <= sequence) {
         struct block *block = topic->blocks.items[count++];
         topic_count_block_locked(topic, block, false);
-        if (retention_unmark_locked(topic, block))
+        if (retention_unmark_locked(topic, block)) {
+            log_note_leaving(topic->log, block);
             atomic_fetch_add(&topic->log->undo.releases, 1);
+        }
         block->next_gone = NULL;
         *next = block;
         next = &block->next_gone;

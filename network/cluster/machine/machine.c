@@ -566,8 +566,10 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
          * The leader computed this trim or purge from an earlier state. A change since then, such as a new group or a
          * cursor that was moved back, may need those entries. Each such change raises the version.
          */
-        return size >= 8 && number == step->machine->policy_version ? apply_mutation(step, body + 8, size - 8, true)
-                                                                    : WALRUS_OK;
+        if (size < 8 || number != step->machine->policy_version)
+            return WALRUS_OK;
+        step->machine->removals++;
+        return apply_mutation(step, body + 8, size - 8, true);
     case COMMAND_RELEASE:
         return end_session(step, number, SESSION_RELEASED);
     case COMMAND_FORGET:

@@ -50,7 +50,7 @@ struct machine {
     uint64_t input_sum;  /* of all chunks since level 2 */
     uint64_t sealed_by;  /* the leader of the last chunk if that sealed a topic segment, else 0 */
     uint64_t bulk_bytes; /* of large appends since the last write-back */
-    uint64_t removals;   /* of topics for good, in this process */
+    uint64_t removals;   /* of topics for good, and expiries, in this process */
     /* Any thread may read these. */
     _Atomic uint64_t applied_index;
     _Atomic uint64_t level;

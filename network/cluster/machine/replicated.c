@@ -9,6 +9,7 @@
 
 #include "service/base/wait_scope.h"
 #include "network/cluster/machine/replica_handles.h"
+#include "service/core/retention_change.h"
 #include "service/core/empty_id.h"
 #include "service/core/holders.h"
 #include "service/core/local.h"
@@ -267,7 +268,11 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     if (size > COMMAND_BODY_MAX)
         return refuse(mutation, service_fail(error, WALRUS_E_TOO_LARGE, EMSGSIZE,
                                              "a cluster takes at most 1 GiB in one entry or batch"));
-    code = check_space(service, mutation, size);
+    while ((code = check_space(service, mutation, size)) == WALRUS_E_WOULD_BLOCK) {
+        if (wait_scope_is_loop())
+            return SUBMIT_WOULD_WAIT;
+        sleep_ms(HOLD_POLL_MS);
+    }
     if (code != WALRUS_OK)
         return refuse(mutation, code);
     struct proposal *proposal = proposal_create(COMMAND_MUTATION, size);
@@ -360,7 +365,11 @@ static enum walrus_code reopen(struct service *service, struct walrus_slice mani
     enum walrus_code code = WALRUS_OK;
     if (manifest.length > 0)
         code = walrus_replica_restore(options.data_dir, manifest, config->take_space, config->context, error);
-    return code == WALRUS_OK ? walrus_open_replica(&options, &service->log, error) : code;
+    if (code == WALRUS_OK)
+        code = walrus_open_replica(&options, &service->log, error);
+    if (code == WALRUS_OK)
+        retention_report_low_disk(service);
+    return code;
 }
 
 static void close_log(struct service *service)

@@ -22,7 +22,7 @@ struct replicated_config {
     bool (*await_current)(void *context);
     /* The copy may be out of date. Decides whether reads may use it. */
     enum walrus_code (*check_stale)(void *context, struct walrus_error *error);
-    /* Refuses an append of about so many bytes for lack of space. */
+    /* Refuses an append of about so many bytes for lack of space. WALRUS_E_WOULD_BLOCK: ask again soon. */
     enum walrus_code (*check_space)(void *context, uint64_t bytes, struct walrus_error *error);
     /* For walrus_replica_restore(). */
     uint64_t (*take_space)(void *context, uint64_t bytes);

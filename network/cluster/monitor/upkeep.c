@@ -2,6 +2,8 @@
 
 #include <inttypes.h>
 
+#include <walrus/walrus_replica.h>
+
 #include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "network/cluster/replica/clocks.h"
@@ -19,8 +21,10 @@ bool upkeep_may_decide(const struct replica *replica)
 bool upkeep_is_retention_due(const struct replica *replica, uint64_t last_ms, uint64_t now_ms)
 {
     uint64_t waited_ms = now_ms - last_ms;
-    return waited_ms >= replica->config.retention_interval_ms ||
-           (replica->space.room_bytes < replica->space.reserve_bytes && waited_ms >= FULL_RETENTION_INTERVAL_MS);
+    const struct space *space = &replica->space;
+    const bool is_short = space->room_bytes < space->reserve_bytes ||
+                          (space->disk_bytes != 0 && space->least_room_bytes < WALRUS_LOW_ROOM_BYTES);
+    return waited_ms >= replica->config.retention_interval_ms || (is_short && waited_ms >= FULL_RETENTION_INTERVAL_MS);
 }
 
 static struct upkeep_action enter(struct upkeep *upkeep, enum upkeep_stage stage, struct upkeep_action action)

@@ -8,6 +8,7 @@
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "network/cluster/replica/clocks.h"
+#include "network/cluster/replica/space.h"
 #include "service/core/mutation_codec.h"
 
 struct expiries {
@@ -76,6 +77,8 @@ static bool send_expiries(struct replica *replica, uint64_t time_ns, upkeep_trim
     /* 0 means that the voters have not agreed on a time. */
     INVARIANT(time_ns != 0);
     points_use_log(service->points);
+    if (service->log != NULL && replica->space.disk_bytes != 0)
+        walrus_replica_set_room(service->log, replica->space.room_bytes, replica->space.least_room_bytes);
     if (service->log != NULL)
         (void)walrus_expiry_list(service->log, time_ns, send_expiry, &expiries, NULL);
     points_leave_log(service->points);
@@ -97,6 +100,17 @@ static uint64_t next_lease_end_ns(struct service *service)
     return end_ns;
 }
 
+static void look_for_undo(struct service *service)
+{
+    struct walrus_undo_info undo = {0};
+    points_use_log(service->points);
+    if (service->log != NULL)
+        (void)walrus_undo_info(service->log, &undo, NULL);
+    points_leave_log(service->points);
+    if (undo.consumed_bytes + undo.deleted_bytes > 0)
+        space_note_undo();
+}
+
 static struct upkeep_event carry_out(struct replica *replica, const struct upkeep_action *action)
 {
     struct service *service = replica->service;
@@ -104,6 +118,8 @@ static struct upkeep_event carry_out(struct replica *replica, const struct upkee
     uint8_t body[8];
     switch (action->kind) {
     case UPKEEP_WAIT:
+        if (space_is_low(replica))
+            look_for_undo(service);
         (void)replica_wait(replica, action->wait_ms);
         break;
     case UPKEEP_SEND:

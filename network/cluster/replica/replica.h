@@ -58,19 +58,22 @@ struct repair_state {
 };
 
 struct space {
-    uint64_t segment_bytes; /* of the Raft log; these three are constant */
+    uint64_t segment_bytes; /* of the Raft log; these four are constant */
+    uint64_t disk_bytes;    /* 0: unknown */
     uint64_t reserve_bytes;
     uint64_t ballast_bytes;
     _Atomic uint64_t held_bytes;  /* of the ballast, which may be the directory's */
     atomic_bool is_at_quota;      /* a write has lacked space that statvfs shows as free */
     _Atomic uint64_t released_ms; /* when the ballast was last needed */
     _Atomic uint64_t free_bytes;
-    _Atomic uint64_t own_room_bytes; /* free beyond the reserve */
-    _Atomic uint64_t room_bytes;     /* that a majority has too */
-    atomic_bool is_starved;          /* the Raft log has no space, and the leader's log goes on */
-    atomic_bool delays_truncation;   /* for lack of space, and nothing was committed since */
-    bool has_reserved_copy;          /* see spares_reserve_copy(); the Raft loop's */
-    uint64_t seen_index;             /* the commit index at `seen_ms`; these four are the monitor's */
+    _Atomic uint64_t own_room_bytes;   /* free beyond the reserve */
+    _Atomic uint64_t room_bytes;       /* that a majority has too */
+    _Atomic uint64_t least_room_bytes; /* of this node and the voters that answer */
+    _Atomic uint64_t refusing_ms;      /* since when appends find no room; 0: the last one did */
+    atomic_bool is_starved;            /* the Raft log has no space, and the leader's log goes on */
+    atomic_bool delays_truncation;     /* for lack of space, and nothing was committed since */
+    bool has_reserved_copy;            /* see spares_reserve_copy(); the Raft loop's */
+    uint64_t seen_index;               /* the commit index at `seen_ms`; these four are the monitor's */
     uint64_t seen_ms;
     uint64_t unstored_mark; /* PROGRESS_RAFT_LOG since `unstored_ms` */
     uint64_t unstored_ms;

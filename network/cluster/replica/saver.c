@@ -110,14 +110,15 @@ static uint64_t block_bytes_of(struct service *service)
 
 /*
  * The stored image also holds trimmed blocks and deleted topics. Raft's snapshots replace it, but they need space that
- * may be lacking. The log counts the blocks of a deleted topic for as long as the image holds them.
+ * may be lacking, and an idle cluster takes none. The log counts the blocks of a deleted topic for as long as the image
+ * holds them.
  */
 static void look_for_trims(struct saver *saver)
 {
     struct replica *replica = saver->replica;
     const uint64_t bytes = block_bytes_of(replica->service);
     const bool holds_more = bytes < saver->peak_bytes || replica->machine.removals != saver->removals;
-    if (holds_more && !replica->keeps_files && space_lacks_segment(replica))
+    if (holds_more && !replica->keeps_files && (space_lacks_segment(replica) || space_is_low(replica)))
         saver_owe(saver, 0);
     saver->peak_bytes = MAX(saver->peak_bytes, bytes);
 }

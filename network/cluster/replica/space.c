@@ -4,6 +4,8 @@
 #include <sys/param.h>
 #include <sys/statvfs.h>
 
+#include <walrus/walrus_replica.h>
+
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/say.h"
@@ -21,6 +23,11 @@
 #define PLACED_RAFT_LOG_SHARE 512 /* a node has up to about 16 replicas */
 /* With this much room no append needs a closer look. It is more than a node writes between two reports. */
 #define PLENTY_BYTES (512 * MIB)
+#define LOW_DISK_SHARE 5   /* more than the part of the disk that undo leaves free */
+#define UNDO_WAIT_MS 10000 /* for a leader's expiry, and for the snapshot that then frees the blocks */
+
+/* Until then, undo may make room. The replicas of a node share its disk. */
+static _Atomic uint64_t undo_until_ms;
 
 static uint64_t less(uint64_t a, uint64_t b)
 {
@@ -105,6 +112,7 @@ void space_init(struct replica *replica)
     uint64_t *log_bytes = &replica->config.raft_log_bytes;
     (void)fstatvfs(replica->files.data_fd, &disk);
     uint64_t total = disk.f_blocks > 0 ? (uint64_t)disk.f_blocks * disk.f_frsize : UINT64_MAX;
+    space->disk_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
     bool is_placed = replica->config.order.is_placed;
     uint64_t share = total / (is_placed ? PLACED_RAFT_LOG_SHARE : RAFT_LOG_SHARE);
     *log_bytes /= is_placed ? 2 : 1;
@@ -172,9 +180,14 @@ static uint64_t update_room(struct replica *replica, uint64_t free_bytes)
                     less(space->ballast_bytes, space->held_bytes) +
                     (replica->image != NULL ? 2 * replica->image->bytes.length : 0);
     uint64_t own = less(free_bytes, kept);
+    uint64_t least = own;
     for (unsigned i = 0; i < roster->count; i++) {
-        if (roster->members[i].is_voter)
-            rooms[count++] = room_of_voter(replica_report_locked(replica, roster->members[i].id), own, free_bytes);
+        if (!roster->members[i].is_voter)
+            continue;
+        const struct report *report = replica_report_locked(replica, roster->members[i].id);
+        rooms[count] = room_of_voter(report, own, free_bytes);
+        least = report->answers ? MIN(least, rooms[count]) : least;
+        count++;
     }
     pthread_mutex_unlock(&replica->mutex);
     uint64_t best = count == 0 ? own : 0;
@@ -188,7 +201,30 @@ static uint64_t update_room(struct replica *replica, uint64_t free_bytes)
     INVARIANT(count == 0 || 2 * count_with_room(rooms, count, room_bytes) > count);
     space->own_room_bytes = own;
     space->room_bytes = room_bytes;
+    space->least_room_bytes = least;
     return room_bytes;
+}
+
+bool space_is_low(const struct replica *replica)
+{
+    const struct space *space = &replica->space;
+    return space->disk_bytes != 0 &&
+           (space->least_room_bytes < WALRUS_LOW_ROOM_BYTES || space->free_bytes < space->disk_bytes / LOW_DISK_SHARE);
+}
+
+void space_note_undo(void)
+{
+    undo_until_ms = monotonic_ms() + UNDO_WAIT_MS;
+}
+
+/* Once a wait has been in vain, appends fail at once until one finds room. */
+static bool may_wait_for_undo(struct space *space)
+{
+    const uint64_t now_ms = monotonic_ms();
+    uint64_t since_ms = 0;
+    if (atomic_compare_exchange_strong(&space->refusing_ms, &since_ms, now_ms))
+        since_ms = now_ms;
+    return now_ms < MIN(undo_until_ms, since_ms + UNDO_WAIT_MS);
 }
 
 /* libraft only waits for space. Meanwhile the node would never learn of the trim that frees it. */
@@ -269,11 +305,14 @@ enum walrus_code space_admit(void *context, uint64_t bytes, struct walrus_error 
     struct replica *replica = context;
     uint64_t needed = (bytes > CHUNK_PAYLOAD_MAX ? 3 : 2) * bytes;
     /* The directory's few bytes come out of the reserve, because a full cluster needs it to move shards away. */
-    if (replica->id == 0 || replica->space.room_bytes >= needed + PLENTY_BYTES)
+    if (replica->id == 0 || replica->space.room_bytes >= needed + PLENTY_BYTES ||
+        update_room(replica, space_measure(replica)) >= needed + 2 * outbox_pending_bytes(replica->outbox)) {
+        replica->space.refusing_ms = 0;
         return WALRUS_OK;
+    }
+    if (may_wait_for_undo(&replica->space))
+        return WALRUS_E_WOULD_BLOCK;
     needed += 2 * outbox_pending_bytes(replica->outbox);
-    if (update_room(replica, space_measure(replica)) >= needed)
-        return WALRUS_OK;
     return service_fail(error, WALRUS_E_NO_SPACE, ENOSPC,
                         "%s full, apart from the cluster's reserve; free some disk space, or trim or remove topics "
                         "that you no longer need",

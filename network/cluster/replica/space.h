@@ -37,7 +37,13 @@ void space_check(struct replica *replica);
 /* Makes room for a segment of the Raft log, as far as the ballast reaches. */
 void space_release_segment(struct replica *replica);
 
-/* For replicated_config.check_space. */
+/* Whether this node's disk is so full, or that of another, that freed blocks should come back without delay. */
+bool space_is_low(const struct replica *replica);
+
+/* A replica of this node keeps data for undo, which its leader frees if appends need the room. */
+void space_note_undo(void);
+
+/* For replicated_config.check_space. WALRUS_E_WOULD_BLOCK while undo is expected to make room. */
 enum walrus_code space_admit(void *replica, uint64_t bytes, struct walrus_error *error);
 
 #endif

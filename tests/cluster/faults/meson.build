@@ -28,6 +28,8 @@ foreach each : [
   ['surroundings.py', 'looking', ['Looking'], 'programs'],
   ['surroundings.py', 'space', ['Space'], 'programs'],
   ['full_node.py', 'full node', [], 'plain'],
+  ['busy_queue.py', 'busy queue', ['ThreeNodes'], 'plain'],
+  ['busy_queue.py', 'busy queue with shards', ['Shards'], 'plain'],
   ['surroundings.py', 'outages', ['Outages'], 'plain'],
   ['surroundings.py', 'clocks', ['Clocks'], 'plain'],
   ['surroundings.py', 'all clocks', ['AllClocks'], 'plain'],
@@ -35,6 +37,8 @@ foreach each : [
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], env: python_environment, depends: node_programs,
     suite: [each[3], each[1] in ['damage', 'votes', 'catch-up'] ? 'extra' : 'slow'], timeout: 200)
 endforeach
+test('busy queue', python, args: [files('busy_queue.py'), 'OneMachine'], env: python_environment, depends: node_programs,
+  suite: 'programs', timeout: 200)
 foreach name, case : {'on data': 'Data', 'for old copies': 'OldCopies', 'on leaders': 'Leaders'}
   test('cluster majorities ' + name, python, args: [files('majorities.py'), case], env: python_environment,
     depends: node_programs, suite: ['programs', 'extra'], timeout: 300)

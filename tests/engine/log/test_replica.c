@@ -103,7 +103,7 @@ static void a_replica_frees_only_what_it_is_told_to(void **state)
         topic_with(temp, "age", (struct walrus_retention){WALRUS_RETAIN_AGE, HOUR_MS}),
     };
     static const uint64_t first_now[] = {0, 15, 27, 0};
-    static const uint64_t first_later[] = {15, 15, 27, 30};
+    static const uint64_t first_later[] = {0, 15, 27, 30};
     walrus_topic_close(filled_topic(temp, "gone", 3));
     assert_true(unlink_topic(temp, "gone"));
     look_after_hours(temp, 2);
@@ -117,9 +117,19 @@ static void a_replica_frees_only_what_it_is_told_to(void **state)
     expire_after_hours(temp, 2);
     for (size_t i = 0; i < 4; i++) {
         assert_int_equal(info_of(topics[i]).first_sequence, first_later[i]);
-        walrus_topic_close(topics[i]);
     }
     assert_int_equal(undo_of(temp).deleted_topics, 0);
+
+    /* One full node takes only what exceeds the byte limit. A full cluster takes the rest. */
+    set_undo(temp, HOUR_MS, UINT64_C(3) * 4096);
+    walrus_replica_set_room(temp->log, UINT64_MAX, 0);
+    expire_after_hours(temp, 0);
+    assert_int_equal(info_of(topics[0]).first_sequence, 6);
+    walrus_replica_set_room(temp->log, 0, 0);
+    expire_after_hours(temp, 0);
+    assert_int_equal(info_of(topics[0]).first_sequence, 15);
+    for (size_t i = 0; i < 4; i++)
+        walrus_topic_close(topics[i]);
     temp_log_close(temp);
 }
 
@@ -248,7 +258,12 @@ static void a_topic_too_large_for_undo_pushes_nothing_out(void **state)
         assert_true(unlink_topic(temp, names[i]));
     }
     expire_after_hours(temp, 0);
-    assert_int_equal(undo_of(temp).deleted_topics, 2);
+    assert_int_equal(undo_of(temp).deleted_topics, 4);
+    walrus_replica_set_room(temp->log, UINT64_MAX, 0);
+    for (uint64_t left = 3; left >= 2; left--) {
+        expire_after_hours(temp, 0);
+        assert_int_equal(undo_of(temp).deleted_topics, left);
+    }
     OK(walrus_topic_restore(temp->log, "older", 0, NULL, &failure));
     OK(walrus_topic_restore(temp->log, "newest", 0, NULL, &failure));
     temp_log_close(temp);

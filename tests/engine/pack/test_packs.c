@@ -362,7 +362,7 @@ static void undo_counts_what_the_packs_take(void **state)
     assert_int_equal(undo_of(temp).consumed_bytes, log_info_of(temp).block_bytes - BLOCK_BYTES);
     pack_all(temp);
     assert_int_equal(undo_of(temp).consumed_bytes, log_info_of(temp).block_bytes - block_of(topic, 999).disk_bytes);
-    look_after_hours(temp, 2);
+    take_room_from_undo(temp);
     assert_int_equal(undo_of(temp).consumed_bytes, 0);
     assert_int_equal(info_of(topic).first_sequence, block_of(topic, 999).first_sequence);
     close_compressed(temp, topic);

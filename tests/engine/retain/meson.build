@@ -1,6 +1,7 @@
 on_backends += {
   'letter_hold': [files('test_letter_hold.c'), ['unit', 'threads']],
   'linger': [files('test_linger.c'), ['unit', 'threads']],
+  'low_disk': [files('test_low_disk.c'), ['unit', 'threads']],
   'partition_hold': [files('test_partition_hold.c'), ['unit', 'threads']],
   'retention': [files('test_retention.c'), ['unit', 'threads']],
   'retention_age': [files('test_retention_age.c'), ['unit', 'threads']],

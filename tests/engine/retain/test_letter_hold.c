@@ -64,8 +64,7 @@ static struct walrus_topic *topic_with_letter(struct temp_log *temp, enum way wa
 
 static uint64_t first_after_undo(struct temp_log *temp, struct walrus_topic *topic)
 {
-    run_janitor(temp);
-    look_after_hours(temp, 2);
+    take_room_from_undo(temp);
     return info_of(topic).first_sequence;
 }
 

@@ -1,4 +1,4 @@
-/* test_undo.c - consumed entries and unlinked topics are kept for a while, and freed oldest first. */
+/* test_undo.c - consumed entries and unlinked topics are kept while there is room, and freed oldest first. */
 #include <walrus/walrus_inspect.h>
 #include <walrus/walrus_repair.h>
 
@@ -7,7 +7,7 @@
 #define MIB (UINT64_C(1) << 20)
 #define BLOCK UINT64_C(4096)
 
-static void consumed_entries_stay_for_the_undo_time(void **state)
+static void time_alone_frees_no_consumed_entry(void **state)
 {
     struct temp_log *temp = undo_log(state, MIB);
     struct walrus_topic *topic = filled_topic(temp, "t", 30);
@@ -19,16 +19,15 @@ static void consumed_entries_stay_for_the_undo_time(void **state)
     topic = reopen_topic(temp, topic, "t");
     assert_int_equal(undo_of(temp).consumed_bytes, 9 * BLOCK);
     consume_to(topic, 6); /* a rewind makes the rest unconsumed again */
-    look_after_hours(temp, 0);
-    assert_int_equal(info_of(topic).first_sequence, 0);
-    look_after_hours(temp, 2);
-    assert_int_equal(info_of(topic).first_sequence, 6);
-    assert_int_equal(undo_of(temp).consumed_bytes, 0);
+    set_undo(temp, HOUR_MS, 1);
+    look_after_hours(temp, 1000);
+    assert_keyed(topic, 0, 30);
+    assert_int_equal(undo_of(temp).consumed_bytes, 2 * BLOCK);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
 
-static void the_janitor_expires_both_kinds_by_itself(void **state)
+static void the_janitor_expires_unlinked_topics_by_itself(void **state)
 {
     struct temp_log *temp = undo_log(state, MIB);
     struct walrus_topic *topic = filled_topic(temp, "t", 30);
@@ -36,7 +35,8 @@ static void the_janitor_expires_both_kinds_by_itself(void **state)
     consume_to(topic, 30);
     assert_true(unlink_topic(temp, "gone"));
     set_undo(temp, 150, MIB);
-    EVENTUALLY(info_of(topic).first_sequence == 27 && undo_of(temp).deleted_topics == 0);
+    EVENTUALLY(undo_of(temp).deleted_topics == 0);
+    assert_keyed(topic, 0, 30);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
@@ -72,32 +72,6 @@ static void an_explicit_retention_or_trim_keeps_nothing(void **state)
     assert_int_equal(info_of(topic).first_sequence, 27);
     assert_int_equal(undo_of(temp).consumed_bytes, 0);
     walrus_topic_close(topic);
-    temp_log_close(temp);
-}
-
-static void the_byte_limit_frees_the_oldest_first(void **state)
-{
-    struct temp_log *temp = undo_log(state, 12 * BLOCK);
-    struct walrus_topic *first = filled_topic(temp, "first", 15);
-    struct walrus_topic *last = filled_topic(temp, "last", 21);
-    walrus_topic_close(filled_topic(temp, "middle", 12));
-    walrus_topic_close(filled_topic(temp, "huge", 60));
-    consume_to(first, 15);
-    look_after_hours(temp, 0);
-    assert_true(unlink_topic(temp, "middle"));
-    assert_false(unlink_topic(temp, "huge"));
-    consume_to(last, 21);
-    look_after_hours(temp, 0);
-    assert_int_equal(info_of(first).first_sequence, 2 * BLOCK_ENTRIES);
-    assert_int_equal(undo_of(temp).deleted_topics, 1);
-
-    append_keyed(last, ENTRY_BYTES, 9);
-    consume_to(last, 30);
-    look_after_hours(temp, 0);
-    assert_int_equal(undo_of(temp).deleted_topics, 0);
-    assert_int_equal(info_of(last).first_sequence, 0);
-    walrus_topic_close(first);
-    walrus_topic_close(last);
     temp_log_close(temp);
 }
 
@@ -558,10 +532,9 @@ static void a_repair_keeps_the_namespace_of_a_partition(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(consumed_entries_stay_for_the_undo_time),
-        LOG_TEST(the_janitor_expires_both_kinds_by_itself),
+        LOG_TEST(time_alone_frees_no_consumed_entry),
+        LOG_TEST(the_janitor_expires_unlinked_topics_by_itself),
         LOG_TEST(an_explicit_retention_or_trim_keeps_nothing),
-        LOG_TEST(the_byte_limit_frees_the_oldest_first),
         LOG_TEST(deleted_topics_are_limited_in_number),
         LOG_TEST(a_topic_returns_with_settings_and_cursors),
         LOG_TEST(restore_as_and_purge),

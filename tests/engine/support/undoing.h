@@ -43,6 +43,14 @@ HELPER void look_after_hours(struct temp_log *temp, unsigned hours)
     run_janitor_at(temp, clock_realtime_ns() + hours * HOUR_NS);
 }
 
+/* Frees all that undo keeps, as for an append that finds no room. */
+HELPER void take_room_from_undo(struct temp_log *temp)
+{
+    run_janitor(temp);
+    janitor_free_now(&temp->log->janitor,
+                     &(struct janitor_errand){.undo_bytes = UINT64_MAX, .releases = temp->log->undo.releases});
+}
+
 HELPER void consume_to(struct walrus_topic *topic, uint64_t sequence)
 {
     struct walrus_cursor *cursor = cursor_on(topic, NULL);
