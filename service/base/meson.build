@@ -6,6 +6,7 @@ service_sources += files(
   'invariant.c',
   'parallel.c',
   'say.c',
+  'shell_word.c',
   'wait_scope.c',
   'wire.c',
 )

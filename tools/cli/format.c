@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "service/base/escape.h"
+#include "service/parse/words.h"
 #include "service/report/metadata_json.h"
 
 static const char escape_letters[] = "ntr0\\";
@@ -100,6 +101,7 @@ static void print_field(struct out *out, struct walrus_slice metadata, char toke
 static void print_token(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry,
                         char token)
 {
+    const struct walrus_slice payload = printed_payload(printer, entry);
     uint8_t length_be[4];
     char time[TIME_TEXT_MAX];
 
@@ -114,10 +116,10 @@ static void print_token(struct out *out, const struct entry_printer *printer, co
         out_printf(out, "%" PRIu64, entry->sequence);
         break;
     case 's':
-        out_write(out, entry->data, entry->length);
+        out_write(out, payload.data, payload.length);
         break;
     case 'S':
-        out_printf(out, "%zu", entry->length);
+        out_printf(out, "%zu", payload.length);
         break;
     case 'T':
         out_printf(out, "%" PRIu64, entry->time_ns / 1000000u);
@@ -189,6 +191,19 @@ static bool print_json(struct out *out, const struct entry_printer *printer, con
         object = NULL;
     }
     return out_json(out, object);
+}
+
+struct walrus_slice printed_payload(const struct entry_printer *printer, const struct walrus_entry *entry)
+{
+    const char *line = entry->data;
+    size_t end = entry->length;
+
+    if (!printer->cleans_lines || end == 0)
+        return (struct walrus_slice){line, end};
+    const size_t start = word_bom_length(line, end);
+    while (end > start && line[end - 1] == '\r')
+        end--;
+    return (struct walrus_slice){line + start, end - start};
 }
 
 bool print_entry(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry)

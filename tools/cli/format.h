@@ -21,6 +21,7 @@ struct entry_printer {
     bool json_has_topic;
     const char *format; /* NULL: payload and delimiter */
     enum walrus_framing framing;
+    bool cleans_lines; /* see printed_payload() */
 };
 
 /* True when `format` has only known tokens and escapes; else `*bad` points at the first that is not. */
@@ -28,6 +29,9 @@ bool format_check(const char *format, const char **bad);
 
 /* Prints NAME=VALUE,NAME=VALUE on one line. A null value has no "=". Bytes with a meaning there become \xHH. */
 void print_headers(struct out *out, struct walrus_slice metadata);
+
+/* With `cleans_lines`, a line loses its byte order mark and the CR of a Windows line end. */
+struct walrus_slice printed_payload(const struct entry_printer *printer, const struct walrus_entry *entry);
 
 bool print_entry(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry);
 

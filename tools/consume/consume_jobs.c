@@ -10,10 +10,10 @@
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
+#include "service/base/shell_word.h"
 #include "service/consumer/late_take.h"
 #include "service/core/result_list.h"
 #include "tools/consume/pipe_stage.h"
-#include "tools/consume/shared_group.h"
 #include "tools/worker/state_file.h"
 
 #define PREDECESSOR_WAIT_MS 60000U /* longer than a server keeps the jobs of a silent client */
@@ -185,8 +185,8 @@ static enum walrus_code finish_with_output(struct consume *consume, struct worke
         (void)snprintf(
             why, sizeof(why),
             "the command printed binary data, which a topic of lines would damage; while the topic is empty, "
-            "run `walrus topic config %.200s framing=write`",
-            consume->output.name);
+            "run `walrus topic config %.300s framing=write`",
+            SHELL_OPERAND(consume->output.name));
     }
     /* A command such as gzip prints its format for every job, so dead letters would not help. */
     worker_refuse_output(slot, why, verdict == OUTPUT_BINARY_FILE);
@@ -290,7 +290,6 @@ void consume_jobs_await_predecessor(struct consume *consume)
     const uint64_t until_ms = monotonic_ms() + PREDECESSOR_WAIT_MS;
     uint64_t awaited = WALRUS_NO_JOB;
 
-    shared_group_warn(consume);
     if (consume->output.name == NULL || consume->worker.job_count > 1)
         return;
     do {
@@ -361,7 +360,6 @@ enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error
 
     if (!is_ready)
         return code;
-    shared_group_warn(consume);
     consume_count_entries(consume, worker_start(&consume->worker, &origin, &consume->entries));
     return settle_done(consume, false, error);
 }

@@ -7,12 +7,14 @@
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
+#include "service/base/shell_word.h"
 #include "service/report/queue_condition.h"
 #include "tools/cli/remote_log.h"
 #include "tools/consume/consume_idle.h"
 #include "tools/consume/consume_jobs.h"
 #include "tools/consume/consume_lanes.h"
 #include "tools/consume/consume_names.h"
+#include "tools/consume/output_group.h"
 #include "tools/consume/pipe_group.h"
 #include "tools/report/replay.h"
 
@@ -173,7 +175,7 @@ static void note_pause(const struct consume *consume)
 
     if (code == WALRUS_OK && rules.is_paused)
         cli_note(consume->cli, "group '%s' is paused; `walrus group resume %s` ends that", consume->group,
-                 consume->group);
+                 SHELL_OPERAND(consume->group));
 }
 
 static int ended(const struct consume *consume)
@@ -394,6 +396,9 @@ static int consume_topics(struct consume *consume)
         status = consume_open_topic(consume, topic);
     if (status == CLI_OK && consume->output.name != NULL)
         status = open_output(consume);
+    if (status == CLI_OK && consume->output.name != NULL && !consume->has_group)
+        status = output_group_prepare(consume);
+    consume->has_group |= status == CLI_OK; /* a follower may open the log again and again */
     for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
         status = consume->pipe != NULL ? pipe_open_lanes(consume, topic) : consume_open_lanes(consume, topic);
     bool runs = status == CLI_OK;

@@ -6,10 +6,10 @@ tool_sources += files(
   'consume_loop.c',
   'consume_names.c',
   'consume_turn.c',
+  'output_group.c',
   'output_topic.c',
   'pipe_group.c',
   'pipe_stage.c',
   'pipe_state.c',
-  'shared_group.c',
   'topic_sleep.c',
 )

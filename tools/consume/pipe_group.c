@@ -6,6 +6,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/crc.h"
+#include "service/base/shell_word.h"
 #include "tools/consume/consume_lanes.h"
 
 #define CREATION_POLL_MS 5
@@ -19,15 +20,15 @@ static char *put_escaped(char *at, const char *topic)
     return at;
 }
 
-void pipe_name_group(struct pipe_stage *stage, const char *from, const char *to)
+void pipe_name_group(char group[PIPE_GROUP_BYTES_MAX + 1], const char *from, const char *to)
 {
     char whole[sizeof("pipe::") + 2 * sizeof("%2F") * WALRUS_NAME_MAX] = "pipe";
     size_t length = (size_t)(put_escaped(put_escaped(whole + strlen(whole), from), to) - whole);
 
     if (length <= PIPE_GROUP_BYTES_MAX)
-        memcpy(stage->group, whole, length + 1);
+        memcpy(group, whole, length + 1);
     else
-        (void)snprintf(stage->group, sizeof(stage->group), "pipe:%016" PRIx64, crc64_sum(0, whole, length));
+        (void)snprintf(group, PIPE_GROUP_BYTES_MAX + 1, "pipe:%016" PRIx64, crc64_sum(0, whole, length));
 }
 
 bool pipe_awaits_input(struct consume *consume)
@@ -136,7 +137,7 @@ static enum walrus_code find_readers(struct topic_set *input, struct readers *re
     return code;
 }
 
-static enum walrus_code find_or_create_group(const struct consume *consume, bool *is_new, struct walrus_error *error)
+enum walrus_code pipe_find_or_create_group(const struct consume *consume, bool *is_new, struct walrus_error *error)
 {
     enum walrus_code code;
 
@@ -159,7 +160,7 @@ static enum walrus_code run_one_at_a_time(const struct consume *consume, struct 
         cli_note(consume->cli,
                  "several copies of this pipe keep the order only after the log's owner has run `walrus group config "
                  "%s --max-running 1`",
-                 consume->group);
+                 SHELL_WORD(consume->group));
     return code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
 }
 
@@ -185,7 +186,7 @@ int pipe_open_lanes(struct consume *consume, struct consume_topic *topic)
                            pipe_state_read(&stage->state, &(struct walrus_error){0}) == WALRUS_OK &&
                            stage->state.version > 0;
     if (code == WALRUS_OK)
-        code = find_or_create_group(consume, &is_new, &error);
+        code = pipe_find_or_create_group(consume, &is_new, &error);
     /* The copy that has created the group may not have come so far. Later, the setting is the user's to change. */
     if (code == WALRUS_OK && (is_new || (consume->group == stage->group && !readers.has_own && !stage->has_started)))
         code = run_one_at_a_time(consume, &error);
@@ -210,7 +211,7 @@ int pipe_open_lanes(struct consume *consume, struct consume_topic *topic)
         cli_note(consume->cli,
                  "nothing has consumed '%s' before, so its entries now expire once this pipe has read them; to keep "
                  "them, run `walrus topic config %s retention=all`",
-                 topic->name, topic->name);
+                 topic->name, SHELL_OPERAND(topic->name));
     stage->has_started |= status == CLI_OK;
     return status;
 }

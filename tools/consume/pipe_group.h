@@ -4,8 +4,11 @@
 
 #include "tools/consume/pipe_stage.h"
 
-/* Fills stage->group. Different pairs get different names. */
-void pipe_name_group(struct pipe_stage *stage, const char *from, const char *to);
+/* Different pairs get different names. */
+void pipe_name_group(char group[PIPE_GROUP_BYTES_MAX + 1], const char *from, const char *to);
+
+/* Sets *is_new if this call has created consume->group. */
+enum walrus_code pipe_find_or_create_group(const struct consume *consume, bool *is_new, struct walrus_error *error);
 
 /* True if the pipe follows a topic that does not exist yet. Tells the user once. */
 bool pipe_awaits_input(struct consume *consume);

@@ -100,7 +100,7 @@ static int run(struct cli *cli, int argc, char **argv)
 
     if (status != CLI_OK || (status = cli_check_topic_name(cli, cli->arguments[0])) != CLI_OK)
         return status;
-    pipe_name_group(&stage, cli->arguments[0], consume.output.name);
+    pipe_name_group(stage.group, cli->arguments[0], consume.output.name);
     consume.group = stage.state.group = consume.has_group ? consume.group : stage.group;
     consume.has_group = consume.worker.collects_output = true;
     consume.worker.input_kind = JOB_INPUT_FILE; /* a pipe would need another process for a large batch */

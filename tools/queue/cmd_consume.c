@@ -10,6 +10,7 @@
 #include "service/parse/words.h"
 #include "tools/consume/consume_loop.h"
 #include "tools/consume/consume_names.h"
+#include "tools/consume/pipe_group.h"
 
 #define GRACE_NS 2000000000U /* for the reader to take what was begun, when a signal ends the program */
 #define SPARE_FILES 64U
@@ -73,8 +74,6 @@ static void split_arguments(struct consume *consume, struct argp_state *state)
     cli->argument_count -= quoted;
     command->words = cli->arguments + cli->argument_count;
     command->word_count = quoted;
-    if (job_command_refusal(command) != NULL)
-        argp_error(state, "%s", job_command_refusal(command));
 }
 
 static void check_options(struct consume *consume, struct argp_state *state)
@@ -88,6 +87,8 @@ static void check_options(struct consume *consume, struct argp_state *state)
         argp_error(state, "--jobs, --stdin, --retries, --backoff, --stop-timeout and --kill-after need --exec, or a command after --");
     if (!runs_jobs && (consume->output.name != NULL || consume->worker.batch_entries > 0))
         argp_error(state, "--output and --batch need --exec, or a command after --");
+    if (consume->output.name != NULL && !consume->has_group && consume->cli->argument_count > 1)
+        argp_error(state, "--output with several topics needs a group; add -g GROUP, which may be `default`");
     if (consume->worker.batch_entries > 0 && job_command_takes_argument(&consume->worker.command))
         argp_error(state, "--batch cannot be combined with {}: a batch is read from standard input");
     check_open_files(&consume->worker, state);
@@ -184,6 +185,7 @@ error_t consume_parse_option(int key, char *argument, struct argp_state *state)
         return queue_options_parse(key, argument, state, &consume->source.options);
     case ARGP_KEY_END:
         split_arguments(consume, state);
+        job_command_check(&consume->worker.command, state);
         check_options(consume, state);
         return 0;
     default:
@@ -247,7 +249,6 @@ static int open_worker(struct consume *consume)
     worker->cli = consume->cli;
     consume->source.plan = (struct delivery_plan){
         .kill_after_ns = worker->limits.kill_after_ns, .retries = worker->retries, .backoff_ns = worker->backoff_ns};
-    job_command_warn(consume->cli, &worker->command);
     int failure = worker_open(worker);
     return failure == 0 ? CLI_OK : cli_error(consume->cli, CLI_UNAVAILABLE, "cannot run jobs: %s", strerror(failure));
 }
@@ -277,6 +278,16 @@ int consume_parse_command(struct consume *consume, struct cli *cli, int argc, ch
 
 int consume_run(struct consume *consume)
 {
+    static char pair_group[PIPE_GROUP_BYTES_MAX + 1];
+
+    if (consume->output.name != NULL && !consume->has_group) {
+        int status = cli_check_topic_name(consume->cli, consume->cli->arguments[0]);
+
+        if (status != CLI_OK)
+            return status;
+        pipe_name_group(pair_group, consume->cli->arguments[0], consume->output.name);
+        consume->group = pair_group;
+    }
     consume->source.group = consume->group;
     int status = consume->source.runs_jobs ? open_worker(consume) : CLI_OK;
     if (status == CLI_OK)
@@ -330,12 +341,11 @@ static const struct argp_option consume_options[] = {
      1},
     {"output", KEY_OUTPUT, "TOPIC", 0,
      "append each line that a job prints to TOPIC, in one step with the job's acknowledgement, so exactly once. A job "
-     "may print up to 64 MiB. Give each filter of a topic its own --group, or they divide its entries. `walrus pipe` "
-     "does that for you",
+     "may print up to 64 MiB. Without --group, it uses the group pipe:INPUT:TOPIC, so each filter gets every entry",
      1},
     {"batch", KEY_BATCH, "N", 0,
      "give each job up to N entries that are ready, at most 2,000; it never waits for more. Exit code 0 "
-     "acknowledges them all, so the command must read them all. A batch that fails is halved "
+     "acknowledges them all; if the command has left some unread, give them back and exit with code 69. A batch that fails is halved "
      "until the entry at fault is alone. grep fails if nothing matches, and drops the lines around binary data, so "
      "write `grep -a PATTERN || [ $? = 1 ]`",
      1},
@@ -372,8 +382,8 @@ const struct command cmd_consume = {
         "entries. The exit code is 1 if there are none.\v"
         "Of several topics, an earlier one has priority: a later one is consumed only while the earlier ones have "
         "nothing ready.\n"
-        "A COMMAND after -- works as with --exec, but runs without a shell. Each ARGUMENT that is {} is replaced by the "
-        "entry. If a command cannot run at all, the entry is given back without counting the delivery, and the exit code "
+        "A COMMAND after -- works as with --exec, but runs without a shell. Each {} in an ARGUMENT is replaced by the "
+        "entry, without a byte order mark or the CR of a Windows line end, and blank lines are skipped. If a command cannot run at all, the entry is given back without counting the delivery, and the exit code "
         "is 69.\n"
         "If writing the output fails, the entries that were not written are given back.\n"
         "With --exec or --ack=manual, an entry that is not acknowledged is delivered again, also after a kill. "

@@ -4,14 +4,27 @@
 #include <string.h>
 #include <sys/wait.h>
 
+#include "service/base/buffer.h"
 #include "tools/worker/shell_text.h"
 
 #define PLACEHOLDER "{}"
 #define SCRIPT_WORDS 3
+/* A path, a URL or an option has none of these characters. Code has, and a job must never become part of code. */
+#define SIGNS_OF_CODE " \t\n'\"`$\\;|<>()[]{}"
+#define WITH_SHELL "write sh -c 'COMMAND \"$1\"' sh {}"
 
-static bool is_placeholder(const char *word)
+bool job_command_has_placeholder(const char *word)
 {
-    return strcmp(word, PLACEHOLDER) == 0;
+    return strstr(word, PLACEHOLDER) != NULL;
+}
+
+static bool has_placeholder_in_code(const char *word)
+{
+    const char *sign = strpbrk(word, SIGNS_OF_CODE);
+
+    while (sign != NULL && strncmp(sign, PLACEHOLDER, strlen(PLACEHOLDER)) == 0)
+        sign = strpbrk(sign + strlen(PLACEHOLDER), SIGNS_OF_CODE);
+    return sign != NULL && job_command_has_placeholder(word);
 }
 
 bool job_command_is_given(const struct job_command *command)
@@ -22,7 +35,7 @@ bool job_command_is_given(const struct job_command *command)
 bool job_command_takes_argument(const struct job_command *command)
 {
     for (unsigned i = 0; i < command->word_count && !command->is_filter; i++) {
-        if (is_placeholder(command->words[i]))
+        if (job_command_has_placeholder(command->words[i]))
             return true;
     }
     return false;
@@ -65,7 +78,7 @@ static bool gives_job_to_shell(const struct job_command *command)
     for (unsigned i = 0; i < command->word_count; i++) {
         const char *word = command->words[i];
 
-        if (is_after_shell && is_placeholder(word))
+        if (is_after_shell && job_command_has_placeholder(word))
             return true;
         bool is_option = word[0] == '-' || (i > 0 && strcmp(command->words[i - 1], "-o") == 0);
         /* In `sh -c SCRIPT sh {}`, the second one is only a name. */
@@ -76,32 +89,27 @@ static bool gives_job_to_shell(const struct job_command *command)
     return false;
 }
 
-const char *job_command_refusal(const struct job_command *command)
+void job_command_check(const struct job_command *command, struct argp_state *state)
 {
+    const char *expected = command->script != NULL ? shell_find_placeholder(command->script) : NULL;
+
     if (command->script != NULL && command->word_count > 0)
-        return "give the command either with --exec or after --, not both";
-    if (command->word_count > 0 && is_placeholder(command->words[0]))
-        return "{} cannot be the command, because a job is data; pass it as an argument";
+        argp_error(state, "give the command either with --exec or after --, not both");
+    if (expected != NULL)
+        argp_error(state,
+                   "--exec passes the job on standard input, not as %s; begin the command with `read -r job;` and use "
+                   "\"$job\", or write `walrus consume TOPIC -- COMMAND {}`%s",
+                   expected, expected[0] == '{' ? "; for the braces themselves, write \\{\\} or { }" : "");
+    if (command->word_count > 0 && job_command_has_placeholder(command->words[0]))
+        argp_error(state, "{} cannot be the command, because a job is data; pass it as an argument");
     if (gives_job_to_shell(command))
-        return "{} cannot be a shell's script, because a job is data; write sh -c 'COMMAND \"$1\"' sh {}";
-    return NULL;
-}
-
-void job_command_warn(const struct cli *cli, const struct job_command *command)
-{
-    const char *placeholder = command->script != NULL ? shell_find_placeholder(command->script) : NULL;
-
-    if (placeholder != NULL)
-        cli_note(cli,
-                 "warning: --exec passes the job on standard input, not as %s; for an argument, write "
-                 "`walrus consume TOPIC -- COMMAND {}`",
-                 placeholder);
-    for (unsigned i = 0; i < command->word_count && !command->is_filter; i++) {
-        if (!is_placeholder(command->words[i]) && strstr(command->words[i], PLACEHOLDER) != NULL)
-            cli_note(cli,
-                     "warning: '%s' stays as it is, because only a whole argument {} stands for the job; the job is "
-                     "also on standard input",
-                     command->words[i]);
+        argp_error(state, "{} cannot be in a shell's script, because a job is data; " WITH_SHELL);
+    for (unsigned i = 0; i < command->word_count; i++) {
+        if (has_placeholder_in_code(command->words[i]))
+            argp_error(state,
+                       "{} cannot stand for the job in '%s', which may be code; make {} an argument of its own, or " WITH_SHELL
+                       "; for the braces themselves, write { }",
+                       command->words[i]);
     }
 }
 
@@ -121,22 +129,34 @@ void job_command_explain_grep(const struct cli *cli, const struct job_command *c
              command->is_filter ? "sh -c" : "--exec");
 }
 
-char **job_command_arguments(const struct job_command *command, char *job)
+/* Adds the word and its terminator. A NULL `job` leaves each {} as it is. */
+static void add_word(struct buffer *text, const char *word, const char *job)
 {
-    char **arguments = calloc((size_t)command->word_count + SCRIPT_WORDS + 1, sizeof(*arguments));
+    for (const char *at; job != NULL && (at = strstr(word, PLACEHOLDER)) != NULL; word = at + strlen(PLACEHOLDER))
+        buffer_printf(text, "%.*s%s", (int)(at - word), word, job);
+    buffer_append(text, word, strlen(word) + 1);
+}
 
-    if (arguments == NULL)
-        return NULL;
-    if (command->script != NULL) {
-        arguments[0] = JOB_SHELL;
-        arguments[1] = "-c";
-        arguments[2] = (char *)command->script;
-    }
-    for (unsigned i = 0, count = 0; i < command->word_count; i++) {
-        arguments[count++] = is_placeholder(command->words[i]) && !command->is_filter ? job : command->words[i];
+char **job_command_arguments(const struct job_command *command, const char *job)
+{
+    const size_t list_count = (size_t)command->word_count + SCRIPT_WORDS + 1;
+    struct buffer text = {0};
+
+    if (command->script != NULL)
+        buffer_printf(&text, JOB_SHELL "%c-c%c%s%c", '\0', '\0', command->script, '\0');
+    for (unsigned i = 0; i < command->word_count; i++) {
+        add_word(&text, command->words[i], job);
         /* Otherwise a zero byte or an invalid character makes grep drop matching lines. */
         if (i + 1 == command->grep_end)
-            arguments[count++] = "-a";
+            add_word(&text, "-a", NULL);
     }
+    char **arguments = text.failed ? NULL : calloc(1, list_count * sizeof(*arguments) + text.length);
+    if (arguments != NULL) {
+        char *words = memcpy(arguments + list_count, text.bytes, text.length);
+
+        for (size_t at = 0, count = 0; at < text.length; at += strlen(words + at) + 1)
+            arguments[count++] = words + at;
+    }
+    buffer_free(&text);
     return arguments;
 }

@@ -9,7 +9,7 @@
 /* It has a script, or words, or neither. */
 struct job_command {
     const char *script; /* of --exec, for sh -c */
-    char *const *words; /* that follow `--`; each one that is {} stands for the job */
+    char *const *words; /* that follow `--`; each {} in them stands for the job */
     unsigned word_count;
     bool is_filter;    /* of `walrus pipe`, where {} is an ordinary word */
     unsigned grep_end; /* if the filter is grep: the number of words up to that one. Exit code 1 is then a success */
@@ -21,16 +21,15 @@ bool job_command_is_given(const struct job_command *command);
 
 bool job_command_takes_argument(const struct job_command *command);
 
-/* Returns why the command is refused, or NULL. */
-const char *job_command_refusal(const struct job_command *command);
+bool job_command_has_placeholder(const char *word);
 
-/* Says how to get the job, if the command seems to expect it in a place where it will not be. */
-void job_command_warn(const struct cli *cli, const struct job_command *command);
+/* Exits with a usage error if the command would run a job as code, or expects it in a place where it will not be. */
+void job_command_check(const struct job_command *command, struct argp_state *state);
 
 /* Says once what to write, if the command seems to have failed only because grep has found nothing. */
 void job_command_explain_grep(const struct cli *cli, const struct job_command *command, int wait_status);
 
-/* The list for execve(), with `job` in place of {}. It borrows its strings. The caller frees it. NULL: no memory. */
-char **job_command_arguments(const struct job_command *command, char *job);
+/* The list for execve(), with `job` in place of {} unless it is NULL. The caller frees the list. NULL: no memory. */
+char **job_command_arguments(const struct job_command *command, const char *job);
 
 #endif

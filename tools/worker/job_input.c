@@ -7,6 +7,7 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "tools/worker/job_processes.h"
@@ -38,7 +39,11 @@ static int open_file(struct job_input *input, const struct buffer *bytes)
         return EFBIG;
     input->fd = memfd_create("walrus-entry", MFD_CLOEXEC);
     int failure = input->fd < 0 ? errno : write_rest(input->fd, bytes, &done);
-    return failure == 0 && lseek(input->fd, 0, SEEK_SET) != 0 ? errno : failure;
+    if (failure != 0)
+        return failure;
+    /* The time of access then tells whether the job has read the file at all. */
+    const struct timespec never_read[2] = {{0}, {.tv_nsec = UTIME_OMIT}};
+    return lseek(input->fd, 0, SEEK_SET) == 0 && futimens(input->fd, never_read) == 0 ? 0 : errno;
 }
 
 static int send_descriptor(int socket, int fd)
@@ -129,9 +134,12 @@ bool job_input_complete(struct job_input *input)
 bool job_input_has_rest(const struct job_input *input)
 {
     int unread_bytes = 0;
+    struct stat file;
 
+    if (ioctl(input->fd, FIONREAD, &unread_bytes) != 0 || unread_bytes <= 1)
+        return false;
     /* A file's offset stays 0 if the job maps it, or opens /dev/stdin. */
-    return ioctl(input->fd, FIONREAD, &unread_bytes) == 0 && unread_bytes > 1 && lseek(input->fd, 0, SEEK_CUR) != 0;
+    return lseek(input->fd, 0, SEEK_CUR) != 0 || (fstat(input->fd, &file) == 0 && file.st_atime == 0);
 }
 
 void job_input_close(struct job_input *input)

@@ -14,6 +14,7 @@
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/parse/rule_text.h"
+#include "service/parse/words.h"
 #include "tools/cli/child.h"
 #include "tools/worker/delivery_time.h"
 #include "tools/worker/state_file.h"
@@ -262,19 +263,14 @@ static void widen_batches(const struct worker *worker, const struct worker_slot 
         search->most = search->most * 2 < worker->batch_entries ? search->most * 2 : 0;
 }
 
-/* The batch is acknowledged all the same, because commands such as `head` and `grep -q` stop early on purpose. */
-static void warn_of_unread_input(const struct worker *worker, const struct worker_slot *slot)
+/* Halving the batch would run its first entries again and again, so the worker stops instead. */
+static void finish_as_unread(const struct worker *worker, struct worker_slot *slot)
 {
-    static bool has_told;
-
-    if (has_told || slot->entries.count == 1 || !slot->runner.job.result.left_input)
-        return;
-    has_told = true;
-    cli_note(
-        worker->cli,
-        "warning: the command did not read all of %s, but its exit code 0 acknowledges them all. If it handles one "
-        "job, %s; `walrus cursor set` brings the jobs back. Later batches are not reported",
-        slot->name, worker->command.is_filter ? "add --batch 1" : "leave out --batch");
+    (void)snprintf(slot->why, sizeof(slot->why),
+                   "the command exited without reading all entries; if it handles one job, %s; if it ignores the rest "
+                   "on purpose, let a shell run `COMMAND && cat >/dev/null`",
+                   worker->command.is_filter ? "add --batch 1" : "leave out --batch");
+    finish_by_own_fault(slot);
 }
 
 static void finish_without_output(struct worker_slot *slot, int failure)
@@ -322,8 +318,9 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
         finish_without_state(slot, ENOSPC);
     } else if (job->output.lost_errno != 0) {
         finish_without_output(slot, job->output.lost_errno);
+    } else if (!result->timed_out && is_success && result->left_input && slot->entries.count > 1) {
+        finish_as_unread(worker, slot);
     } else if (!result->timed_out && is_success) {
-        warn_of_unread_input(worker, slot);
         widen_batches(worker, slot);
         finish(slot, CONSUMER_ACKNOWLEDGE);
     } else {
@@ -333,34 +330,59 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
 
 /* ---- starting ---- */
 
-static void print_into(struct buffer *bytes, const struct worker_slot *slot)
+static void print_into(struct buffer *bytes, const struct entry_printer *printer, const struct walrus_entry *entries,
+                       size_t count)
 {
     static struct out printed;
 
     out_init(&printed, -1);
     printed.memory = bytes;
-    for (size_t i = 0; i < slot->entries.count; i++)
-        bytes->failed |= !print_entry(&printed, slot->origin.printer, &slot->entries.items[i]);
+    for (size_t i = 0; i < count; i++)
+        bytes->failed |= !print_entry(&printed, printer, &entries[i]);
     printed.memory = NULL;
 }
 
-/* The payload, or what -f or --json prints without its last newline. False if that cannot be an argument. */
-static bool fill_argument(struct worker_slot *slot)
+/* Whether the job is a line of a list, to which an editor may have added something. */
+static bool is_listed(const struct worker_slot *slot)
 {
-    const struct entry_printer *printer = slot->origin.printer;
+    return slot->origin.printer->framing == WALRUS_FRAMING_LINE && !slot->origin.printer->json;
+}
+
+static bool is_blank_line(const struct worker_slot *slot)
+{
+    const struct walrus_entry *entry = &slot->entries.items[0];
+
+    return is_listed(slot) && walrus_entry_metadata(entry).length == 0 && word_is(entry->data, entry->length, "");
+}
+
+/* The payload, or what -f or --json prints without its last newline. Returns why that cannot be an argument, or NULL. */
+static const char *fill_argument(struct worker_slot *slot)
+{
+    const struct walrus_entry *entry = &slot->entries.items[0];
+    struct entry_printer printer = *slot->origin.printer;
     struct buffer *text = &slot->argument;
 
     buffer_free(text);
-    if (printer->format == NULL && !printer->json) {
-        buffer_append(text, slot->entries.items[0].data, MIN(slot->entries.items[0].length, ARGUMENT_BYTES_MAX + 1));
+    printer.cleans_lines = is_listed(slot);
+    if (printer.format == NULL && !printer.json) {
+        const struct walrus_slice payload = printed_payload(&printer, entry);
+
+        buffer_append(text, payload.data, MIN(payload.length, ARGUMENT_BYTES_MAX + 1));
     } else {
-        print_into(text, slot);
+        print_into(text, &printer, entry, 1);
         text->length -= text->length > 0 && text->chars[text->length - 1] == '\n';
     }
-    bool fits =
-        text->length == 0 || (text->length <= ARGUMENT_BYTES_MAX && memchr(text->chars, 0, text->length) == NULL);
+    const size_t text_bytes = text->length;
     buffer_append(text, "", 1);
-    return fits;
+    if (text->failed)
+        return NULL; /* the attempt reports it */
+    if (text_bytes > ARGUMENT_BYTES_MAX)
+        return "it has 128 KiB or more";
+    if (strlen(text->chars) < text_bytes)
+        return "it has a NUL byte; if its list is UTF-16, save that as UTF-8";
+    return is_listed(slot) && strchr(text->chars, '\r') != NULL
+               ? "it has a carriage return inside; if the lines of its list end in CR alone, save that with LF"
+               : NULL;
 }
 
 /* Fills the runner's job. Returns 0 or an errno. */
@@ -393,7 +415,7 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
         return ENOMEM;
     job->arguments = slot->arguments;
     job->variables = slot->environment.variables;
-    print_into(&bytes, slot);
+    print_into(&bytes, slot->origin.printer, slot->entries.items, slot->entries.count);
     failure = job_input_open(&job->input, worker->input_kind, &bytes);
     buffer_free(&bytes);
     if (failure == 0 && (failure = job_output_open(&job->output, worker->collects_output)) != 0)
@@ -531,8 +553,13 @@ uint64_t worker_start(struct worker *worker, const struct job_origin *origin, st
     job_errors_open(&slot->runner.job.errors, false);
     slot->cut_off = slot->was_taken_away = slot->is_split = slot->stops_worker = false;
     (void)job_name(job_run_of(&slot->entries), slot->name);
-    if (job_command_takes_argument(&worker->command) && !fill_argument(slot)) {
-        explain(slot, "the job cannot be an argument, because it has a NUL byte or 128 KiB or more");
+    const bool is_argument = job_command_takes_argument(&worker->command);
+    const char *problem = is_argument ? fill_argument(slot) : NULL;
+    if (is_argument && is_blank_line(slot)) {
+        buffer_clear(&slot->runner.job.output.bytes); /* it has no results */
+        finish(slot, CONSUMER_ACKNOWLEDGE);
+    } else if (problem != NULL) {
+        (void)snprintf(slot->why, sizeof(slot->why), "the job cannot be an argument, because %s", problem);
         finish_as_failed(slot);
     } else {
         start_attempt(worker, slot);

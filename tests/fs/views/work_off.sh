@@ -26,7 +26,7 @@ fill() {
     cat /dev/zero >>"$DISK/other"
 } 2>/dev/null
 
-filter() { "$WALRUS" -D "$MNT" consume --batch 1000 --output "$1" --exec "$2" web; }
+filter() { "$WALRUS" -D "$MNT" consume -g default --batch 1000 --output "$1" --exec "$2" web; }
 
 start -o compress=off
 seq 3 >>"$MNT/app"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A job is acknowledged only for what was really done, or the worker says what was not.
+# A job is acknowledged only for what was really done.
 # shellcheck source=tests/fs/lib.sh
 # shellcheck disable=SC2016,SC2317 # the job expands its own command; conditions are called by name
 . "$(dirname "$0")/../../fs/lib.sh"
@@ -18,7 +18,7 @@ fresh() {
 }
 # stage CODE OPTION...: runs a worker from $in to $out, and compares its exit code.
 stage() {
-    w consume --output "$out" "$in" "${@:2}" 2>said
+    w consume -g default --output "$out" "$in" "${@:2}" 2>said
     expect "$in: exit code" "$1" $?
 }
 said() { expect "$in: lines with '$1' in: $(cat said)" 1 "$(grep -cF -- "$1" said)"; }
@@ -37,11 +37,16 @@ same "$advice" <(printf 'x 1\nx \377\nx \0\n') "mnt/$out"
 # ---- a batch that is not read to its end ----
 for kind in pipe file; do
     fresh "unread-$kind" 9
-    stage 0 --batch 3 --stdin $kind --exec 'read -r job; echo "$job"'
-    said "did not read all of the batch of entries 0 to 2"
-    expect "$in: stopping early still works" "1 4 7" "$(xargs <"mnt/$out")"
+    for command in 'read -r job; echo "$job"' 'echo none'; do
+        stage 69 --batch 3 --stdin $kind --dead-letter dead --exec "$command"
+        said "without reading all entries"
+        expect "$in: results" "" "$(cat "mnt/$out")"
+        has_jobs 9
+    done
+    stage 0 --batch 3 --stdin $kind --exec 'read -r job; echo "$job" && cat >/dev/null'
+    expect "$in: ignoring the rest on purpose" "1 4 7" "$(xargs <"mnt/$out")"
     has_jobs 0
-    for command in cat 'cat /dev/stdin'; do
+    for command in cat 'cat /dev/stdin' 'wc -c'; do
         fresh "read-$kind-${#command}" 9
         stage 0 --batch 3 --stdin $kind --exec "$command"
         was_silent
@@ -49,8 +54,8 @@ for kind in pipe file; do
 done
 in=large out=large-out
 head -c 3M /dev/zero | tr '\0' x | fold -w 4000 | w produce large
-stage 0 --batch 2000 --exec 'head -n 1'
-said "did not read all"
+stage 69 --batch 2000 --exec 'head -n 1'
+said "without reading all entries"
 fresh single 20
 stage 0 --exec true
 was_silent
@@ -73,39 +78,45 @@ w topic create --framing write "$out"
 stage 0 --exec 'printf "a\n\nbc"'
 expect "$in: lines keep their newlines" $'a\n|\n|bc|' "$(w cat -f '%s|' "$out")"
 
-# ---- filters that share the group `default` ----
+# ---- without -g, each filter has its own group ----
+# filter CODE OUTPUT OPTION...
+filter() {
+    w consume --output "$2" "$in" "${@:3}" -- cat 2>said
+    expect "$in to $2: exit code ($(cat said))" "$1" $?
+}
+has_results() { expect "$in: results in $1" "$2" "$(w cat "$1" | sort -n | xargs)"; }
 fresh shared 4
-stage 0 -n 1 -- cat
+filter 0 first -n 1
+w consume -n 2 shared >/dev/null
+for output in first second; do
+    filter 0 $output
+    was_silent
+    has_results $output "1 2 3 4"
+done
+has_jobs 2
+expect "a pipe between the same topics continues there" "" "$(w pipe shared second cat 2>&1)"
+has_results second "1 2 3 4"
+refused "needs a group" w consume --output first shared single -- cat
+
+# A filter that has run in the group `default` repeats no result.
+in=older
+w topic create --partitions 2 older
+seq 1 3 >>mnt/older/0
+seq 4 6 >>mnt/older/1
+filter 0 continued -g default -n 3
+filter 0 continued -n 1
+said "starts where 'default' is"
+filter 0 continued
 was_silent
-stage 0 -n 1 -- cat
-was_silent
-out=second
-stage 0 -n 1 -- cat
-said "has already consumed entries of 'shared'"
-out=third
-stage 0 -g default -- cat
-was_silent
-has_workers() { [ "$(w group describe --json default | jq "select(.topic == \"$in\").workers")" = "$1" ]; }
-"$WALRUS" consume --follow --output=shared-out "$in" -- cat &
-follower=$!
-eventually has_workers 1
-stage 1 -- cat
-said "another consumer also reads 'shared'"
-out=shared-out
-stage 1 --exec 'sed -n p'
-was_silent
-kill $follower
-wait $follower
-# This filter is alone when it starts.
-in=late out=late-out
-touch mnt/late
-"$WALRUS" consume --follow -n 1 --output "$out" "$in" -- cat 2>said &
-eventually has_workers 1
-exec 5<>mnt/.work/late
-echo 1 >>mnt/late
-wait $!
-exec 5>&-
-said "another consumer also reads 'late'"
+has_results continued "1 2 3 4 5 6"
+fresh gapped 4
+filter 0 "$out" -g default -n 1
+w job cancel gapped 2 >/dev/null
+filter 75 "$out"
+said "add -g default"
+filter 0 "$out" -g default
+filter 1 "$out"
+has_results "$out" "1 2 4"
 
 # ---- a killed batch keeps its place under a backoff, also if the log dies with the worker ----
 w group create patient --backoff 1h --max-deliveries 3 --dead-letter dead

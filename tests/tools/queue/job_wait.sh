@@ -76,7 +76,7 @@ grep -q "1 job of 'failing' became a dead letter" failing.said || fail "the mess
 ends deleted 66
 
 # The results are there when the wait ends.
-work --exec cat --output out results &
+work -g default --exec cat --output out results &
 sleepers+=($!)
 ends results 0 0
 expect "results" "1 2 3 4" "$("$WALRUS" cat out | xargs)"

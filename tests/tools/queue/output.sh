@@ -19,7 +19,7 @@ fresh() {
 }
 # stage CODE OPTION...: runs a worker from $in to $out, and compares its exit code.
 stage() {
-    w consume --output "$out" "$in" "${@:2}" 2>said
+    w consume -g default --output "$out" "$in" "${@:2}" 2>said
     exited "$1" $?
 }
 exited() { expect "$in: exit code ($(cat said))" "$1" "$2"; }
@@ -31,7 +31,7 @@ has() {
 said() { grep -qF -- "$1" said || fail "$in: wanted '$1', got: $(cat said)"; }
 # waiting OPTION...: starts a worker, whose jobs print their input and then wait for the file `go`.
 waiting() {
-    "$WALRUS" consume --output "$out" "$@" --exec 'cat; touch began; until [ -e go ]; do sleep 0.02; done' "$in" 2>said &
+    "$WALRUS" consume -g default --output "$out" "$@" --exec 'cat; touch began; until [ -e go ]; do sleep 0.02; done' "$in" 2>said &
     worker=$!
     eventually test -e began
 }
@@ -44,13 +44,13 @@ resume() {
 
 # ---- wrong flags change nothing ----
 fresh flags 3
-refused "need --exec" w consume --output "$out" flags
+refused "need --exec" w consume -g default --output "$out" flags
 refused "need --exec" w consume --batch 2 flags
 for count in 0 2001 x; do refused "expected 1 to 2000" w consume --batch $count --exec cat flags; done
 refused "cannot be combined with {}" w consume --batch 2 flags -- echo {}
 for name in flags ./mnt/flags; do refused "the topic that is consumed" w consume --output $name --exec cat $name; done
 refused "invalid topic name" w consume --output '' --exec cat flags
-refused "missing" w consume --output "$out" --exec cat missing
+refused "missing" w consume -g default --output "$out" --exec cat missing
 [ ! -e "mnt/$out" ] || fail "a refused command has created its output"
 w topic create --framing write raw
 refused "--batch needs --format" w consume --batch 2 --exec cat raw
@@ -59,7 +59,7 @@ refused "--batch needs --format" w consume --batch 2 --exec cat raw
 stage 0 -n 1 --exec 'printf "a\n\nb"'
 expect "an empty line, and a last one without a newline" a,,b "$(paste -sd, "mnt/$out")"
 fresh sizes 10
-stage 0 --batch 4 -n 7 --exec 'echo "$WALRUS_ENTRY_SEQUENCE+$WALRUS_ENTRY_COUNT"'
+stage 0 --batch 4 -n 7 --exec 'cat >/dev/null; echo "$WALRUS_ENTRY_SEQUENCE+$WALRUS_ENTRY_COUNT"'
 has "0+4 4+3" 3
 fresh parallel 500
 stage 0 --batch 7 -j 4 -n 400 -- cat
@@ -89,7 +89,7 @@ for limit in --retries=1 --max-deliveries=1 --max-deliveries=2; do
     expect "$in: dead letters" 6 "$(w cat "$in-dead")"
 done
 work_is_done() {
-    w consume --output "$out" --batch 4 --max-deliveries "$1" --dead-letter "$in-dead" "$in" \
+    w consume -g default --output "$out" --batch 4 --max-deliveries "$1" --dead-letter "$in-dead" "$in" \
         --exec 'awk "{ print } \$0 == 3 { exit 1 }" || { kill -9 $PPID; sleep 1000; }'
     [ -z "$(w job ls --json "$in")" ]
 }
@@ -129,7 +129,7 @@ said "did not finish within"
 has "early late" 1
 for signal in INT TERM; do
     fresh "signal$signal" 3
-    env --default-signal=INT "$WALRUS" consume --output "$out" --batch 2 --stop-timeout 1ms "$in" \
+    env --default-signal=INT "$WALRUS" consume -g default --output "$out" --batch 2 --stop-timeout 1ms "$in" \
         --exec 'trap "exit 0" INT TERM; echo part; touch began; while :; do sleep 0.02; done' 2>said &
     eventually test -e began
     kill "-$signal" $!
@@ -138,7 +138,7 @@ for signal in INT TERM; do
 done
 # Ctrl-C reaches both, and the command can be gone before the worker looks.
 fresh interrupted 3
-env --default-signal=INT "$WALRUS" consume --output "$out" --exec 'echo part; kill -INT $PPID' "$in" 2>said &
+env --default-signal=INT "$WALRUS" consume -g default --output "$out" --exec 'echo part; kill -INT $PPID' "$in" 2>said &
 wait $!
 has "" 3
 
@@ -216,7 +216,7 @@ said "now go to another partition"
 
 # ---- a successor does not overtake the batch of a killed worker, whose guard is slow to give it back ----
 fresh heir 4
-"$WALRUS" consume --batch 2 --output "$out" --exec 'touch began; exec sleep 600' "$in" &
+"$WALRUS" consume -g default --batch 2 --output "$out" --exec 'touch began; exec sleep 600' "$in" &
 killed=$!
 eventually test -e began
 eventually pgrep -P $killed -x job-guard >/dev/null
@@ -224,7 +224,7 @@ guard=$(pgrep -P $killed -x job-guard)
 kill -STOP "$guard"
 kill -9 $killed
 wait $killed 2>/dev/null
-"$WALRUS" consume --batch 2 --output "$out" "$in" -- cat 2>said &
+"$WALRUS" consume -g default --batch 2 --output "$out" "$in" -- cat 2>said &
 heir=$!
 is_waiting() { [ "$(w group describe --json default | jq "select(.topic == \"$in\").workers")" = 2 ]; }
 eventually is_waiting

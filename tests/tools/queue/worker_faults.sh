@@ -74,20 +74,26 @@ fails 127 --exec './missing || exit 127'
 fails 127 --exec 'cd directory && ../exits 127'
 fails 127 --exec 'cat >/dev/null && ./made-by-the-job'
 
-# ---- --exec says that it has no argument for the job, but only to a command that seems to expect one.
-for command in 'true {}' 'true "$1"' 'true "$@"'; do
-    echo job | expect 0 "$WALRUS" produce hints
-    expect 0 "$WALRUS" consume --exec "$command; [ \$# = 0 ]" hints
+# ---- --exec has no argument for the job, and refuses a command that seems to expect one.
+echo job | expect 0 "$WALRUS" produce hints
+for command in 'true {}' 'true made/{}' 'true "$1"' 'true "$@"'; do
+    expect 64 "$WALRUS" consume --exec "$command" hints
     err_has "on standard input"
 done
+expect 0 "$WALRUS" consume --exec 'echo \{\} { }' hints
+out_is <(echo '{} { }')
 expect 1 "$WALRUS" consume --exec "awk '{ print \$1 }' | xargs -I{} echo {}" hints
 [ ! -s err ] || fail "a needless warning: $(cat err)"
 
-# ---- After --, a whole argument {} is the job, and never code.
-printf '%s\n' 'a b' '$(touch ran); "' '' | expect 0 "$WALRUS" produce words
-expect 0 "$WALRUS" consume words -- sh -c 'printf "<%s|%s|%s>" "$1" "$2" "$(cat)"' sh {} 'x{}'
-out_is <(printf '<%s|x{}|%s>' 'a b' 'a b' '$(touch ran); "' '$(touch ran); "' '' '')
-err_has "'x{}' stays as it is"
+# ---- After --, each {} is the job, and never code.
+printf '%s\n' 'a b' '$(touch ran); "' '{}' | expect 0 "$WALRUS" produce words
+expect 64 "$WALRUS" consume words -- sh -c 'echo {}'
+expect 64 "$WALRUS" consume words -- sh {}.sh
+expect 64 "$WALRUS" consume words -- ./{}
+expect 64 "$WALRUS" consume words -- python3 -c 'print("{}")'
+err_has "may be code"
+expect 0 "$WALRUS" consume words -- sh -c 'printf "<%s|%s|%s>" "$1" "$2" "$(cat)"' sh {} --to=x/{}.{}
+out_is <(for job in 'a b' '$(touch ran); "' '{}'; do printf '<%s|--to=x/%s.%s|%s>' "$job" "$job" "$job" "$job"; done)
 [ ! -e ran ] || fail "a job ran as code"
 echo job | expect 0 "$WALRUS" produce words
 expect 64 "$WALRUS" consume words -- {}
@@ -98,6 +104,22 @@ expect 64 "$WALRUS" consume -- words true
 expect 0 "$WALRUS" consume --peek -- words
 expect 0 "$WALRUS" consume -f '%o:%s\n' words -- printf '<%s>' {}
 out_is <(printf '<3:job>')
+
+# ---- A list gives the same arguments however it was saved. Other framings keep every byte.
+printf '\357\273\277ann\r\n\r\n \n\nbob \r\n\357\273\277\r\ncy\r' >list
+for options in -j1 '-f%s' '--output=list-out'; do
+    expect 0 "$WALRUS" produce list list
+    expect 0 "$WALRUS" consume -g default "$options" list -- printf '<%s>\n' {}
+    [ "$options" != --output=list-out ] || expect 0 "$WALRUS" cat list-out
+    out_is <(printf '<%s>\n' ann 'bob ' cy)
+done
+expect 1 "$WALRUS" peek list
+printf 'a\r\0\0' | expect 0 "$WALRUS" produce -0 exact
+expect 0 "$WALRUS" consume exact -- printf '<%s>' {}
+out_is <(printf '<a\r><>')
+printf 'ann\rbob\r' | expect 0 "$WALRUS" produce returns
+expect 0 "$WALRUS" consume returns -- echo {}
+err_has "moved to 'failed': the job cannot be an argument, because it has a carriage return"
 
 # ---- A job that cannot be an argument fails by itself.
 { printf 'a\0b\n%131072s\n%131071s\n' x y; } | expect 0 "$WALRUS" produce odd

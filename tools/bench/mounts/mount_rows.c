@@ -92,7 +92,8 @@
         .side_count = 2,                                                                                               \
         .sides = {{.name = "walrus consume --batch 1000 --output",                                                     \
                    .options = DEFAULTS,                                                                                \
-                   .script = choose "\"$WALRUS\" -D \"$DIR\" consume --batch 1000 --output t1 --exec \"$FILTER\" t0"}, \
+                   .script = choose "\"$WALRUS\" -D \"$DIR\" consume -g default --batch 1000 --output t1 "             \
+                                    "--exec \"$FILTER\" t0"},                                                          \
                   {.name = "walrus, cat .drain | filter >>",                                                           \
                    .options = DEFAULTS,                                                                                \
                    .script = choose "cat \"$DIR/.drain/t0\" | sh -c \"$FILTER\" >>\"$DIR/t1\""}},                      \
