@@ -8,9 +8,9 @@
 #define SHELL_WORD_BYTES PATH_MAX
 
 /*
- * Returns `text`, which has the word with the quotes that it needs. An operand that begins with a dash gets `-- ` before
- * it. The quoted text has no backtick and no " -", so a message can be searched for the command's end and its options.
- * A word that does not fit is cut before its closing quote, so that no shell runs it.
+ * Returns `text`, which has the word with the quotes that it needs. An operand that begins with a dash gets `-- `
+ * before it. The quoted text has no backtick and no " -", so a message can be searched for the command's end and its
+ * options. A word that does not fit is cut before its closing quote, so that no shell runs it.
  */
 const char *shell_word(const char *word, bool is_operand, char text[SHELL_WORD_BYTES]);
 

@@ -137,7 +137,7 @@ static void print_token(struct out *out, const struct entry_printer *printer, co
         break;
     case 'R':
         for (int i = 0; i < 4; i++)
-            length_be[i] = (uint8_t)(entry->length >> (24 - 8 * i));
+            length_be[i] = (uint8_t)(payload.length >> (24 - 8 * i));
         out_write(out, length_be, sizeof(length_be));
         break;
     default:

@@ -67,6 +67,7 @@ void job_command_set_filter(struct job_command *command, char *const *words, uns
            (is_one_of(words[first], starters) || (first > 0 && strchr(words[first], '=') != NULL)))
         first++;
     *command = (struct job_command){.words = words, .word_count = word_count, .is_filter = true};
+    command->is_counter = first < word_count && is_one_of(words[first], (const char *const[]){"wc", NULL});
     command->grep_end = first < word_count && is_one_of(words[first], greps) ? first + 1 : 0;
 }
 
@@ -106,10 +107,11 @@ void job_command_check(const struct job_command *command, struct argp_state *sta
         argp_error(state, "{} cannot be in a shell's script, because a job is data; " WITH_SHELL);
     for (unsigned i = 0; i < command->word_count; i++) {
         if (has_placeholder_in_code(command->words[i]))
-            argp_error(state,
-                       "{} cannot stand for the job in '%s', which may be code; make {} an argument of its own, or " WITH_SHELL
-                       "; for the braces themselves, write { }",
-                       command->words[i]);
+            argp_error(
+                state,
+                "{} cannot stand for the job in '%s', which may be code; make {} an argument of its own, or " WITH_SHELL
+                "; for the braces themselves, write { }",
+                command->words[i]);
     }
 }
 

@@ -11,6 +11,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <walrus/walrus_metadata.h>
+
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/parse/rule_text.h"
@@ -318,7 +320,8 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
         finish_without_state(slot, ENOSPC);
     } else if (job->output.lost_errno != 0) {
         finish_without_output(slot, job->output.lost_errno);
-    } else if (!result->timed_out && is_success && result->left_input && slot->entries.count > 1) {
+    } else if (!result->timed_out && is_success && result->left_input && slot->entries.count > 1 &&
+               !worker->command.is_counter) {
         finish_as_unread(worker, slot);
     } else if (!result->timed_out && is_success) {
         widen_batches(worker, slot);
@@ -355,7 +358,8 @@ static bool is_blank_line(const struct worker_slot *slot)
     return is_listed(slot) && walrus_entry_metadata(entry).length == 0 && word_is(entry->data, entry->length, "");
 }
 
-/* The payload, or what -f or --json prints without its last newline. Returns why that cannot be an argument, or NULL. */
+/* The payload, or what -f or --json prints without its last newline. Returns why that cannot be an argument, or NULL.
+ */
 static const char *fill_argument(struct worker_slot *slot)
 {
     const struct walrus_entry *entry = &slot->entries.items[0];

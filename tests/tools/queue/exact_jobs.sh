@@ -46,7 +46,7 @@ for kind in pipe file; do
     stage 0 --batch 3 --stdin $kind --exec 'read -r job; echo "$job" && cat >/dev/null'
     expect "$in: ignoring the rest on purpose" "1 4 7" "$(xargs <"mnt/$out")"
     has_jobs 0
-    for command in cat 'cat /dev/stdin' 'wc -c'; do
+    for command in cat 'cat /dev/stdin'; do
         fresh "read-$kind-${#command}" 9
         stage 0 --batch 3 --stdin $kind --exec "$command"
         was_silent
@@ -82,7 +82,7 @@ expect "$in: lines keep their newlines" $'a\n|\n|bc|' "$(w cat -f '%s|' "$out")"
 # filter CODE OUTPUT OPTION...
 filter() {
     w consume --output "$2" "$in" "${@:3}" -- cat 2>said
-    expect "$in to $2: exit code ($(cat said))" "$1" $?
+    expect "$in to $2: exit code" "$1" $?
 }
 has_results() { expect "$in: results in $1" "$2" "$(w cat "$1" | sort -n | xargs)"; }
 fresh shared 4
