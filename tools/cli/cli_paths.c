@@ -36,7 +36,7 @@ static unsigned count_names(const struct cli *cli)
     const struct command *command = cli->command;
 
     if (arguments_begin(command, "TOPIC...") || arguments_begin(command, "TOPIC NEW") ||
-        arguments_begin(command, "NAME") || arguments_begin(command, "PATTERN TOPIC..."))
+        arguments_begin(command, "NAME") || arguments_begin(command, "PATTERN"))
         return cli->argument_count;
     return cli->argument_count > 0 && (arguments_begin(command, "TOPIC") || arguments_begin(command, "[TOPIC]") ||
                                        arguments_begin(command, "[NAMESPACE") || arguments_begin(command, "FROM"));

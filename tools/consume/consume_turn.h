@@ -7,11 +7,11 @@
 #include "tools/cli/topic_set.h"
 #include "tools/consume/ack_input.h"
 #include "tools/consume/output_topic.h"
-#include "tools/consume/topic_sleep.h"
-#include "tools/worker/worker.h"
 #include "tools/report/look.h"
 #include "tools/report/rotation.h"
+#include "tools/report/topic_sleep.h"
 #include "tools/report/trail.h"
+#include "tools/worker/worker.h"
 
 #define CONSUME_ALONE_POLL_MS 200 /* between two looks at a log that no daemon serves */
 

@@ -11,5 +11,4 @@ tool_sources += files(
   'pipe_group.c',
   'pipe_stage.c',
   'pipe_state.c',
-  'topic_sleep.c',
 )

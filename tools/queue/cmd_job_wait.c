@@ -18,9 +18,9 @@
 #include "service/parse/words.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/shared_options.h"
-#include "tools/consume/topic_sleep.h"
 #include "tools/report/look.h"
 #include "tools/report/rotation.h"
+#include "tools/report/topic_sleep.h"
 
 #define REST_MS 10 /* between two looks, however fast the jobs finish */
 #define POLL_MS 50
