@@ -1,5 +1,5 @@
 /*
- * A library to preload. The longest sleep of tools/consume/topic_sleep.c then never ends by itself, so a test sees
+ * A library to preload. The longest sleep of tools/report/topic_sleep.c then never ends by itself, so a test sees
  * whether a change wakes the command. The file $ASLEEP exists during that sleep.
  */
 #include <fcntl.h>
