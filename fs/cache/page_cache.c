@@ -10,7 +10,7 @@
 #include "fs/cache/shared_node.h"
 #include "fs/helpers/notify_process.h"
 #include "fs/line/cutter.h"
-#include "fs/state/caller_kind.h"
+#include "fs/callers/programs/intent.h"
 #include "fs/state/fs_state.h"
 #include "fs/cache/node_size.h"
 #include "fs/state/open_files.h"
@@ -416,7 +416,7 @@ void page_cache_add_file(struct request *request, const struct node *node, struc
 int page_cache_open(struct request *request, struct node *node, const struct open_file *file,
                     const struct walrus_topic_info *info, unsigned caller_kinds, bool may_wait)
 {
-    if (view_of(node)->size == NULL && (caller_kinds & CALLER_MAPS_FIRST) != 0) {
+    if (view_of(node)->size == NULL && intent_of_opener_is_to_map(caller_kinds)) {
         node->mapper = caller_of(request);
     }
     const int status = shared_node_admit(request, node, info, caller_kinds);

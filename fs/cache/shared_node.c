@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/state/caller_kind.h"
+#include "fs/callers/programs/intent.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_base.h"
 #include "fs/transport/request.h"
@@ -98,7 +98,7 @@ static bool strip_suffix(const struct request *request, char stripped[WALRUS_NAM
         return false;
     }
     (void)snprintf(stripped, WALRUS_NAME_MAX + 1, "%.*s", (int)(length - suffix_length), request->name);
-    return (caller_kinds_of(request->req) & CALLER_NEEDS_PATH) != 0;
+    return intent_needs_path(request);
 }
 
 static void take_name_away(struct fs *fs, const struct node *node)
@@ -161,7 +161,7 @@ int shared_node_check_base(struct request *request, const struct node *node, con
 
 bool shared_node_open_waits(const struct node *node, unsigned caller_kinds)
 {
-    return node->view == VIEW_TOPICS && (caller_kinds & CALLER_NEEDS_PATH) != 0;
+    return node->view == VIEW_TOPICS && intent_of_opener_needs_path(caller_kinds);
 }
 
 static bool is_crowded(const struct request *request, const struct node_company *company)

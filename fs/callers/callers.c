@@ -44,9 +44,14 @@ static void note_reader(const struct request *request, struct open_file *file, u
     }
 }
 
+static bool takes_plainly(const struct open_file *file)
+{
+    return file->kind == &file_kind_drain || file->kind == &file_kind_take;
+}
+
 void callers_open(struct request *request, const struct node *node, struct open_file *file, unsigned caller_kinds)
 {
-    if (file->kind == &file_kind_drain || file->kind == &file_kind_take) {
+    if (takes_plainly(file)) {
         file->consuming->may_probe = (caller_kinds & CALLER_PROBES) != 0;
     }
     note_reader(request, file, caller_kinds);
@@ -64,10 +69,18 @@ enum callers_stat callers_stat(struct request *request, const struct node *node,
 /*
  * A control file has no size, and tac would take a part of it for the whole. Other programs are not refused: they may
  * only want to know how much is left, and take an error badly.
+ *
+ * A tail that the daemon cannot see would take every entry, and print none. It ignores a failed seek, so its reads
+ * fail.
  */
 bool callers_seek_end(struct request *request, const struct node *node)
 {
-    tail_reader_check(request, open_file_of(request));
+    struct open_file *file = open_file_of(request);
+    tail_reader_check(request, file);
+    if (takes_plainly(file) && atomic_load(&file->read_end) == 0 && !caller_is_seen(request->req)) {
+        atomic_store(&file->consuming->may_be_unseen_tail, true);
+        return false;
+    }
     return node->kind != WALRUS_NODE_TOPIC || view_of(node)->size != NULL ||
            (caller_kinds_of(request->req) & CALLER_READS_BACKWARDS) == 0;
 }
@@ -110,6 +123,13 @@ bool callers_read(struct request *request, struct open_file *file, size_t size)
     remember_reader(request->fs, file);
     if (page_cache_asks(request)) {
         return false;
+    }
+    if (takes_plainly(file) && atomic_load(&file->consuming->may_be_unseen_tail)) {
+        fuse_reply_err(request->req,
+                       refusal(request, NULL, ESPIPE,
+                               "cannot consume after a seek to the end: the daemon cannot see the caller, and a tail "
+                               "would skip entries; use cat"));
+        return true;
     }
     if (is_repeated_by_io_uring(request, file, size)) {
         fuse_reply_err(

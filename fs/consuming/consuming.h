@@ -5,6 +5,7 @@
 #ifndef WALRUSFS_CONSUMING_H
 #define WALRUSFS_CONSUMING_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -49,7 +50,8 @@ struct consuming {
     struct batch_reader reader;
     struct batch batch;
     struct take_hooks hooks;
-    bool may_probe; /* the opener is CALLER_PROBES; constant */
+    bool may_probe;                 /* the opener is CALLER_PROBES; constant */
+    atomic_bool may_be_unseen_tail; /* callers_seek_end(); the mutex does not guard it */
 
     bool take_waited;      /* the last job came after a commit or a sync */
     bool shows_metadata;   /* .work: see job_metadata.h */

@@ -57,9 +57,9 @@
  * it, the line stays and the write or fsync fails. A close fails too, and drops the line, unless the writer is exiting
  * or the last known setting is drop.
  *
- * A unique topic drops a cut line in place of appending it, and a close then fails with ECANCELED. A line is cut if a
- * signal kills its writer, or if it is the end of whole buffers (service/base/cut_line.h), as `dying | cat` writes
- * them.
+ * A cut line is dropped instead of appended, and the close fails with ECANCELED. A line is cut if a signal kills its
+ * writer. It is also cut if it is the end of whole buffers (service/base/cut_line.h), as `dying | cat` writes them.
+ * That is only a guess, so it needs a writer that is known to report the failure, or a unique topic.
  *
  * LIMITS
  *
@@ -174,7 +174,6 @@ enum line_need {
 
 enum line_notice {
     LINE_DROPPED_UNFINISHED, /* by unfinished=drop */
-    LINE_DROPPED_CUT,        /* by a unique topic */
     LINE_DROPPED_REFUSED,    /* because another part of the line was refused */
     LINE_LOST_IN_APPEND,     /* of a left line: append_start() has just failed */
     LINE_LOST_IN_CRASH,      /* the bytes may have been appended */
@@ -199,6 +198,8 @@ struct line_host {
     /* A close or fsync has dealt with this HELD line. An errno fails that call, and changes nothing else. */
     int (*judge_start)(void *context, const struct line_start *start);
     void (*tell)(void *context, enum line_notice notice, size_t bytes);
+    void (*tell_cut)(void *context, const struct line_start *start);
+    bool (*is_copier)(void *context);  /* the caller of a close passes on what another program has written */
     pid_t (*process_of)(pid_t thread); /* 0: unknown */
     bool (*is_exiting)(pid_t thread);
     bool (*is_dying)(pid_t thread); /* from a signal */

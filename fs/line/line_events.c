@@ -19,17 +19,19 @@ static int append_start(const struct step *step, struct line *line)
     return step->host->append_start(step->context, &line->start);
 }
 
-static bool drops_cut_line(const struct step *step, const struct line *line)
+static void drop_cut_line(const struct step *step, struct line *line)
 {
-    return line->is_cut && step_settings(step).is_unique && !step_settings(step).drops_unfinished;
+    step->host->tell_cut(step->context, &line->start);
+    line->start.length = 0;
+    line_move(step, line, LINE_EMPTY);
 }
 
 static void settle_left_line(const struct step *step, struct line *line)
 {
     if (step_settings(step).drops_unfinished) {
         line_drop_with_notice(step, line, LINE_EMPTY, LINE_DROPPED_UNFINISHED);
-    } else if (drops_cut_line(step, line)) {
-        line_drop_with_notice(step, line, LINE_EMPTY, LINE_DROPPED_CUT);
+    } else if (line->is_cut && step_settings(step).is_unique) {
+        drop_cut_line(step, line);
     } else if (append_start(step, line) != 0) {
         line_drop_with_notice(step, line, LINE_EMPTY, LINE_LOST_IN_APPEND);
     } else {
@@ -221,14 +223,21 @@ static int end_held_line(const struct step *step, struct line *line)
     return status;
 }
 
+/* Without the present settings, only a killed writer's line is sure to be dropped. */
+static bool closes_cut_line(const struct step *step, const struct line *line, bool knows_settings)
+{
+    if (step->host->is_dying(step->caller.thread)) {
+        return true;
+    }
+    return knows_settings && line->is_cut && !step_settings(step).drops_unfinished &&
+           (step_settings(step).is_unique || step->host->is_copier(step->context));
+}
+
 static int close_held_line(const struct step *step, struct line *line)
 {
     int status = step->host->learn_settings(step->context, LINE_NEED_OWN);
-    if (status != LINE_WOULD_WAIT && step_settings(step).is_unique && step->host->is_dying(step->caller.thread)) {
-        line->is_cut = true;
-    }
-    if (status == 0 && drops_cut_line(step, line)) {
-        line_drop_with_notice(step, line, LINE_EMPTY, LINE_DROPPED_CUT);
+    if (status != LINE_WOULD_WAIT && closes_cut_line(step, line, status == 0)) {
+        drop_cut_line(step, line);
         return ECANCELED;
     }
     if (status == 0) {

@@ -41,7 +41,7 @@ void lines_save(const struct lines *lines, struct handover *state)
     size_t saved_count = 0;
     handover_put_number(state, "continued_a_line", lines->continued_a_line);
     handover_put_number(state, "writing_thread", (uint64_t)lines->last.thread);
-    /* HELD lines come first. They need the room most, and version 0.2.4 reads only the first start. */
+    /* HELD lines come first. They need the room most. */
     for (int pass = 0; pass < 2; pass++) {
         for (size_t i = 0; i < lines->count; i++) {
             const struct line *line = &lines->items[i];

@@ -1,8 +1,7 @@
 /*
  * line_record.h - saves the unfinished lines of an open topic for a restart or a revival.
  *
- * The first line is in the file's own record. Each further one is in a record "next_writer" directly after it. Version
- * 0.2.4 uses the same names, and has at most one such record.
+ * The first line is in the file's own record. Each further one is in a record "next_writer" directly after it.
  */
 #ifndef WALRUSFS_LINE_RECORD_H
 #define WALRUSFS_LINE_RECORD_H

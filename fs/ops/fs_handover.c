@@ -163,7 +163,7 @@ void fs_save(struct fs *fs, struct handover *state)
 static int reopen_topic(struct fs *fs, struct open_file *file, const struct handover_record *record)
 {
     const struct topic_identity wanted = {.id = handover_number(record, "topic_id"),
-                                          .created_ns = handover_number(record, "topic_created"), /* not from 0.2.2 */
+                                          .created_ns = handover_number(record, "topic_created"),
                                           .name = handover_text(record, "topic")};
     struct service_topic *topic = NULL;
     struct walrus_topic_info info;
@@ -232,7 +232,7 @@ static int restore_file(struct fs *fs, const struct handover_record *record)
     }
     if (status == 0 && handover_number(record, "node_id") != 0) {
         bool writes = handover_number(record, "writes") != 0;
-        bool reads = !writes || handover_number(record, "reads") != 0; /* version 0.2.3 does not pass it */
+        bool reads = handover_number(record, "reads") != 0;
         open_files_set_node(fs, file, handover_number(record, "node_id"),
                             (writes ? NODE_WRITES : 0) | (reads ? NODE_READS : 0));
         file->opener = (pid_t)handover_number(record, "opener");

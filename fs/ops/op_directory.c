@@ -12,7 +12,7 @@
 #include "fs/state/open_files.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
-#include "fs/state/partition_names.h"
+#include "fs/callers/programs/intent.h"
 #include "fs/remote/listing_walk.h"
 #include "fs/views/view.h"
 #include "service/base/buffer.h"
@@ -275,7 +275,7 @@ static bool handle_readdir(struct request *request, bool may_wait)
             listing_walk_begin(request, node, &directory->names, directory->first_name);
         }
         if (status == 0 && node->view == VIEW_TOPICS && starts_with_number(directory)) {
-            partition_names_listed(request, node->name);
+            intent_note_listing(request, node->name);
         }
     } else if (directory->is_lost) {
         fs_note_error(request->fs, EIO, "a crash of the daemon lost a directory listing; list the directory again");

@@ -85,7 +85,8 @@ static bool keep_directory(struct request *request, struct node_place *place)
 static void note_missing_group(const struct request *request, const struct node *parent)
 {
     const char *name = request->name;
-    if (name[0] == '@' && view_holds_groups(parent) && (caller_kinds_of(request->req) & CALLER_READS_ALL) != 0) {
+    if (name[0] == '@' && view_holds_groups(parent) &&
+        caller_reads_all(request->fs, fuse_req_ctx(request->req)->pid)) {
         (void)refusal(request, name, ENOENT, "no such group; create it with mkdir or `walrus group create`");
     }
 }

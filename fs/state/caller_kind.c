@@ -43,7 +43,8 @@ static const struct {
     {CALLER_READS_BACKWARDS | CALLER_MAPS_FIRST, {"tac"}},
     {CALLER_NEVER_HANGS | CALLER_READS_BACKWARDS | CALLER_MAY_FOLLOW, {"tail", "gnutail", "uu-tail"}},
     {CALLER_REMOVES_TREES, {"rm", "walrus"}},
-    {CALLER_READS_ALL, {"cat", "gnucat", "uu-cat"}},
+    {CALLER_READS_ALL | CALLER_COPIES, {"cat", "gnucat", "uu-cat"}},
+    {CALLER_COPIES, {"tee", "gnutee", "uu-tee"}},
     {CALLER_MAPS_FIRST, {"rg"}},
 };
 
@@ -83,6 +84,12 @@ unsigned caller_kinds_of_opener(fuse_req_t req)
     const unsigned kinds = caller_kinds_of(req) & OPENER_KINDS;
     *slot = kinds == 0 ? key + count + 1 : 0;
     return kinds;
+}
+
+bool caller_is_seen(fuse_req_t req)
+{
+    char name[32];
+    return proc_read(fuse_req_ctx(req)->pid, "comm", name, sizeof name);
 }
 
 void caller_name_of(fuse_req_t req, char *name, size_t size)

@@ -24,6 +24,7 @@ enum caller_kind {
     CALLER_NEEDS_PATH = 256,    /* stops following a file when its path in /proc changes */
     CALLER_OPENS_SOURCE = 512,  /* with CALLER_MOVES: opens a file for reading only to move it */
     CALLER_PROBES = 1024,       /* may read once only to see whether there is data, and then open the file again */
+    CALLER_COPIES = 2048,       /* writes what another program gives it, and reports a failed close */
 };
 
 /* The flags of who makes the request. Where its name cannot be read, which is in another PID namespace, there are none.
@@ -36,8 +37,11 @@ bool caller_reads_all(struct fs *fs, pid_t thread_id);
 /* True if the thread is not the only one of its process. */
 bool caller_has_threads(pid_t thread_id);
 
-/* Only the flags from CALLER_MAY_FOLLOW on, but cheap enough to ask at each open. */
+/* Only the flags from CALLER_MAY_FOLLOW to CALLER_PROBES, but cheap enough to ask at each open. */
 unsigned caller_kinds_of_opener(fuse_req_t req);
+
+/* False if the caller is in another PID namespace, or /proc hides it. */
+bool caller_is_seen(fuse_req_t req);
 
 /* The caller's name as `ps` shows it. Empty if it cannot be read, which .walrus/errors says once. */
 void caller_name_of(fuse_req_t req, char *name, size_t size);

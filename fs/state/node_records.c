@@ -109,7 +109,7 @@ static int restore_node_locked(struct node_table *table, const struct handover_r
     entry->has_stored_page = true;
     entry->short_page_count = entry->has_short_page;
     entry->gone_bytes = handover_number(saved, "gone_bytes_plus_1") - 1;
-    /* Versions before 0.2.5 do not say which node has the name. It is usually the newest. */
+    /* If several nodes were saved with the name, the newest has it. */
     if (handover_number(saved, "lost_name") == 0 && (file->named == NULL || file->named->node.node_id < node_id)) {
         file->named = entry;
     }

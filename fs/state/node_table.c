@@ -67,13 +67,10 @@ bool node_file_rename_locked(struct node_file *file, const char *name)
     return true;
 }
 
-/*
- * The ids are equal, but a restored log gives ids out again. A renamed topic shows by its time of creation, which the
- * nodes from version 0.2.4 lack.
- */
+/* The ids are equal, but a restored log gives ids out again. A renamed topic shows by its time of creation. */
 static bool is_same_file(const struct node_file *file, const struct node_place *place)
 {
-    bool is_same_topic = place->created_ns != 0 && (file->created_ns == 0 || place->created_ns == file->created_ns);
+    bool is_same_topic = place->created_ns != 0 && place->created_ns == file->created_ns;
     return (is_same_topic || strcmp(file->present_name, place->name) == 0) &&
            (place->group == NULL || strcmp(file->group, place->group) == 0) &&
            (file->entries == NULL || file->entries->node.kind == place->kind);

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/node_name.h"
 #include "fs/state/refusal.h"
@@ -30,15 +29,6 @@ enum walrus_code partition_names_open(struct fs *fs, const struct node *node, st
         code = service_topic_reopen(fs->log, &renamed, topic, mode, error);
     }
     return code;
-}
-
-void partition_names_listed(struct request *request, const char *directory)
-{
-    struct walrus_node node;
-    if (service_lookup(request->fs->log, directory, &node, NULL) == WALRUS_OK && node.partitions > 0 &&
-        (caller_kinds_of(request->req) & CALLER_REMOVES_TREES) != 0) {
-        topic_uses_add(&request->fs->uses, node.id, node.created_ns, fuse_req_ctx(request->req)->pid, TOPIC_READ);
-    }
 }
 
 bool partition_names_unlink(struct request *request, const char *name, int *status)

@@ -31,9 +31,6 @@ const char *partition_names_after_split(const struct node *node, char buffer[WAL
 enum walrus_code partition_names_open(struct fs *fs, const struct node *node, struct service_topic **topic,
                                       enum read_mode mode, struct walrus_error *error);
 
-/* The caller has listed the directory of this name. */
-void partition_names_listed(struct request *request, const char *directory);
-
 /* False if `name` is no partition. Otherwise `status` is the answer to its unlink. */
 bool partition_names_unlink(struct request *request, const char *name, int *status);
 

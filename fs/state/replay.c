@@ -59,7 +59,7 @@ void replay_save(const struct replay *replay, struct handover *state)
         handover_put_number(state, "replays", true);
         handover_put_number(state, "replay_skipped", atomic_load(&replay->skipped_bytes));
         handover_put_number(state, "replay_skip_start", atomic_load(&replay->skip_start));
-        /* Plus one, because the field reads as 0 from version 0.2.3, whose shift has no end. */
+        /* The successor subtracts 1 again. */
         handover_put_number(state, "replay_skip_end", atomic_load(&replay->skip_end) + 1);
         handover_put_number(state, "replay_last_start", replay->last_start);
         handover_put_bytes(state, "replay_last", replay->last_bytes, replay->last_length);

@@ -26,7 +26,7 @@ struct use_key {
 
 struct topic_use {
     struct use_key key;
-    uint64_t created_ns; /* of the topic; 0 if version 0.2.2 has passed the use on */
+    uint64_t created_ns; /* of the topic */
     uint64_t time_ns; /* of the last one, since the machine started */
     bool stored;
     UT_hash_handle hh;
@@ -174,7 +174,7 @@ bool topic_uses_has(struct topic_uses *uses, uint64_t topic_id, uint64_t created
     const struct use_key key = {.topic_id = topic_id, .caller = caller, .kind = kind};
     pthread_mutex_lock(&uses->mutex);
     const struct topic_use *use = find_locked(uses, &key);
-    bool has = use != NULL && use->time_ns >= start_ns && (use->created_ns == 0 || use->created_ns == created_ns);
+    bool has = use != NULL && use->time_ns >= start_ns && use->created_ns == created_ns;
     pthread_mutex_unlock(&uses->mutex);
     return has;
 }

@@ -77,7 +77,7 @@ int binary_write_judge(const struct binary_write *state, const struct request *r
 {
     /* Appended data without a delimiter is a message, not a file. Its entry is exact, and a repeat would double it. */
     bool is_message = state->sample == BINARY_SAMPLE_NONE && !is_positioned && !file->drops_unfinished;
-    if (is_message || file->framing == WALRUS_FRAMING_WRITE) {
+    if (is_message || file->framing != WALRUS_FRAMING_LINE) {
         return 0;
     }
     if (state->sample != BINARY_SAMPLE_BINARY && !binary_is_likely(start->bytes, start->length)) {

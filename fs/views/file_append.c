@@ -11,7 +11,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "fs/callers/programs/intent.h"
 #include "fs/line/line_record.h"
 #include "fs/revive/pending.h"
 #include "fs/state/fs_state.h"
@@ -286,11 +288,6 @@ static void tell(void *context, enum line_notice notice, size_t bytes)
                        topic, bytes);
         note_loss(call, ECANCELED, text);
         break;
-    case LINE_DROPPED_CUT:
-        (void)snprintf(text, sizeof text, "%.200s: dropped an unfinished last line of %zu bytes: " CUT_LINE_REASON,
-                       topic, bytes);
-        note_loss(call, ECANCELED, text);
-        break;
     case LINE_DROPPED_REFUSED:
         (void)snprintf(text, sizeof text, "%.200s: dropped %zu bytes of a line because another part of it was refused",
                        topic, bytes);
@@ -323,7 +320,27 @@ static void tell(void *context, enum line_notice notice, size_t bytes)
     }
 }
 
+/* The line may hold a program's last words. Only those who may see the topic's errors get them, not the system log. */
+static void tell_cut(void *context, const struct line_start *start)
+{
+    const struct call *call = context;
+    char text[ERROR_TEXT_BYTES];
+    size_t length =
+        (size_t)snprintf(text, sizeof text, "%.100s: dropped an unfinished last line of %zu bytes: " CUT_LINE_REASON,
+                         service_topic_name(call->file->topic), start->length);
+    report("%s", text);
+    (void)snprintf(text + length, sizeof text - length, "; the line: %.*s", (int)MIN(start->length, sizeof text),
+                   (const char *)start->bytes);
+    error_list_add(call->fs->errors, realtime_ns(), call->file->topic_id, call->file->uid, ECANCELED, text);
+}
+
 /* ---- events ---- */
+
+static bool is_copier(void *context)
+{
+    const struct call *call = context;
+    return intent_is_to_copy(call->request);
+}
 
 static pid_t process_of(pid_t thread)
 {
@@ -345,6 +362,8 @@ static const struct line_host host = {
     .append_start = append_start,
     .judge_start = judge_start,
     .tell = tell,
+    .tell_cut = tell_cut,
+    .is_copier = is_copier,
     .process_of = process_of,
     .is_exiting = requester_is_exiting,
     .is_dying = requester_is_dying,

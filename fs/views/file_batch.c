@@ -20,6 +20,7 @@
 #include "service/parse/batch_parser.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "fs/transport/requester.h"
 #include "fs/views/kinds.h"
 #include "fs/views/last_line.h"
 #include "fs/views/staged_entries.h"
@@ -38,6 +39,7 @@ struct batch_session {
     size_t reply_length;
     size_t reply_capacity;
     struct last_line last_line;
+    pid_t opener; /* a thread; 0: unknown */
     bool is_lost; /* a crash has failed the batch, and no call has said so yet */
 };
 
@@ -68,10 +70,11 @@ static int batch_open(struct request *request, struct open_file *file, const str
         return ENOMEM;
     }
     caller_read_umask(&session->caller, request->req);
+    session->opener = fuse_req_ctx(request->req)->pid;
     return count_groups(file, &session->caller);
 }
 
-/* Closing without COMMIT drops a batch, as it has to when the writer was killed. One who forgot it finds out here. */
+/* Closing without COMMIT drops a batch, as it has to when the writer was killed. This says why the close has failed. */
 static void note_dropped(struct fs *fs, const struct batch_session *session)
 {
     const struct batch_parser *parser = &session->parser;
@@ -236,7 +239,10 @@ static int commit(struct fs *fs, struct batch_session *session)
     int status = 0;
     assert(session->parser.failed_errno == 0); /* a batch with a refused line is never appended in part */
     if (session->parser.entry_count == 0) {
-        add_reply(session, "OK entries=0");
+        status = EINVAL;
+        add_refusal(fs, session, status,
+                    "COMMIT without an entry; a batch ends when its file is closed, so write it through one open file, "
+                    "as in { echo ...; echo COMMIT; } >.batch");
     } else {
         struct service_topic **topics = calloc(topic_count, sizeof(struct service_topic *));
         if (topics == NULL) {
@@ -252,6 +258,26 @@ static int commit(struct fs *fs, struct batch_session *session)
     }
     batch_parser_reset(&session->parser);
     return status;
+}
+
+static void fail_batch(struct batch_parser *parser, int status, const char *reason)
+{
+    batch_parser_reset(parser);
+    parser->state = BATCH_IN_FAILURE;
+    parser->failed_errno = status;
+    snprintf(parser->reason, sizeof parser->reason, "%s", reason);
+}
+
+/* A shell ignores a failed close, so the write fails whose lines end in CR alone. 0 or an errno. */
+static int check_line_ends(struct fs *fs, struct batch_session *session)
+{
+    struct batch_parser *parser = &session->parser;
+    if (parser->state != BATCH_IN_TEXT || !batch_parser_has_commit_after_cr(parser)) {
+        return 0;
+    }
+    fail_batch(parser, EINVAL, BATCH_CR_ALONE);
+    add_refusal(fs, session, EINVAL, BATCH_CR_ALONE);
+    return EINVAL;
 }
 
 /* Works through one write(2). 0, or the errno of the first thing in it that failed. */
@@ -281,7 +307,7 @@ static int take_input(struct fs *fs, struct batch_session *session, const void *
             first_status = status;
         }
     }
-    return first_status;
+    return first_status != 0 ? first_status : check_line_ends(fs, session);
 }
 
 static bool batch_write(struct request *request, bool may_wait)
@@ -313,16 +339,34 @@ static bool ends_input(const struct request *request, const struct batch_session
            batch_parser_last_command(&session->parser) != BATCH_MORE;
 }
 
-/* A last line with a TAB is staged as it is. Any other matters only if the close would drop something. */
 static bool close_is_due(const struct open_file *file)
 {
     const struct batch_session *session = file->state;
-    size_t length = session->parser.state == BATCH_IN_HEAD ? session->parser.head_length : 0;
-    const char *head = word_trim(session->parser.head, &length);
-    bool has_staged = session->parser.entry_count > 0 || session->parser.metadata_length > 0;
-    return session->is_lost || (has_staged && length > 0 && head[0] != '#');
+    const struct batch_parser *parser = &session->parser;
+    return session->is_lost || parser->entry_count > 0 || parser->metadata_length > 0 ||
+           batch_parser_last_command(parser) == BATCH_COMMIT;
 }
 
+/* A last line with a TAB is staged as it is. */
+static bool has_unfinished_word(const struct batch_parser *parser)
+{
+    size_t length = parser->state == BATCH_IN_HEAD ? parser->head_length : 0;
+    const char *head = word_trim(parser->head, &length);
+    return length > 0 && head[0] != '#';
+}
+
+/* A process that has only inherited the file may write a part of the batch, as in `{ sed ...; echo COMMIT; } >.batch`. */
+static bool comes_from_opener(const struct request *request, const struct batch_session *session)
+{
+    const pid_t thread = fuse_req_ctx(request->req)->pid;
+    struct requester_state closer;
+    struct requester_state opener;
+    return thread != 0 &&
+           (thread == session->opener || (requester_read_state(thread, &closer) &&
+                                          requester_read_state(session->opener, &opener) && closer.process == opener.process));
+}
+
+/* The batch stays after a failed close, because a shell closes a copy of the descriptor after each command. */
 static int finish_input(struct request *request, struct open_file *file)
 {
     struct batch_session *session = file->state;
@@ -332,6 +376,9 @@ static int finish_input(struct request *request, struct open_file *file)
     }
     if (ends_input(request, session)) {
         return take_input(request->fs, session, "\n", 1);
+    }
+    if (!has_unfinished_word(&session->parser)) {
+        return comes_from_opener(request, session) ? ECANCELED : 0;
     }
     return last_line_refuse(request, session->parser.metadata_length > 0 ? BATCH_LOOSE_METADATA
                                                                          : "it may be the start of a topic's name");
@@ -373,10 +420,7 @@ static bool batch_read(struct request *request, bool may_wait)
 static void lose_batch(struct batch_session *session)
 {
     struct batch_parser *parser = &session->parser;
-    batch_parser_reset(parser);
-    parser->state = BATCH_IN_FAILURE;
-    parser->failed_errno = EIO;
-    snprintf(parser->reason, sizeof parser->reason, "the daemon crashed during this batch; write ABORT to go on");
+    fail_batch(parser, EIO, "the daemon crashed during this batch; write ABORT to go on");
     session->is_lost = true;
     add_reply(session, "ERR %d %s", EIO, parser->reason);
 }
@@ -396,6 +440,7 @@ static void batch_save(struct open_file *file, struct handover *state)
     handover_put_number(state, "gid", session->caller.gid);
     handover_put_number(state, "umask", session->caller.umask);
     handover_put_bytes(state, "groups", session->caller.groups, (size_t)session->caller.group_count * sizeof(gid_t));
+    handover_put_number(state, "batch_opener", (uint64_t)session->opener);
     last_line_save(&session->last_line, state);
     handover_put_bytes(state, "replies", session->replies, session->reply_length);
     handover_put_number(state, "total_bytes", parser->limits.total_bytes);
@@ -422,6 +467,7 @@ static int batch_restore(struct fs *fs, struct open_file *file, const struct nod
         return ENOMEM;
     }
     last_line_restore(&session->last_line, record);
+    session->opener = (pid_t)handover_number(record, "batch_opener");
     session->caller = (struct caller){.uid = file->uid,
                                       .gid = (gid_t)handover_number(record, "gid"),
                                       .umask = (mode_t)handover_number(record, "umask"),

@@ -11,8 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/callers/programs/intent.h"
 #include "fs/state/access.h"
-#include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
@@ -52,7 +52,7 @@ static const struct file_kind *kind_of_topic(const struct request *request, cons
     }
     if (mode == NONBLOCK_OFF || (mode == NONBLOCK_CONSUME && options->read_only) || (flags & O_NONBLOCK) == 0 ||
         (flags & O_NOFOLLOW) != 0 || !access_allowed_request(request->req, &info->settings.attributes, ACCESS_WRITE) ||
-        (caller_kinds_of(request->req) & CALLER_NEVER_HANGS) != 0) {
+        intent_is_not_to_hang(request)) {
         return &file_kind_topic;
     }
     return mode == NONBLOCK_PEEK ? &file_kind_nonblock_peek : &file_kind_nonblock;
@@ -255,21 +255,13 @@ bool view_topic_never_had_entries(struct fs *fs, const char *name)
 
 /*
  * Some programs delete a file that they may not overwrite and make another in its place, unasked: the history would be
- * gone without a word. An append-only file does not let them, and so we don't; but who moves a topic away has read it,
- * and an editor clears up what it made itself. 0 or EPERM.
+ * gone without a word. An append-only file does not let them, and so we don't. 0 or EPERM.
  */
 static int check_not_replaced(struct request *request, const char *topic, const struct walrus_node *node)
 {
     struct fs *fs = request->fs;
-    pid_t caller = fuse_req_ctx(request->req)->pid;
-    unsigned kinds = caller_kinds_of(request->req);
-    if ((kinds & CALLER_REPLACES) == 0) {
-        return 0;
-    }
-    /* tar does not open an empty file, to read nothing, before it removes it. */
-    if (topic_uses_has(&fs->uses, node->id, node->created_ns, caller, TOPIC_MADE) ||
-        ((kinds & CALLER_MOVES) != 0 && (topic_uses_has(&fs->uses, node->id, node->created_ns, caller, TOPIC_READ) ||
-                                         view_topic_never_had_entries(fs, topic)))) {
+    const enum removal_intent intent = intent_of_removal(request, node);
+    if (intent == INTENT_DELETES || (intent == INTENT_MOVES_IF_EMPTY && view_topic_never_had_entries(fs, topic))) {
         return 0;
     }
     char text[WALRUS_NAME_MAX + 100];
@@ -309,20 +301,6 @@ static int remove_topic(struct request *request, const struct node *parent, cons
     return 0;
 }
 
-/*
- * An editor saves a file by renaming a new one onto it, or by moving it aside first. It may do either with what it made
- * itself. Editors that we do not know by name show by the name of their backup.
- */
-static bool is_edited(struct request *request, const struct walrus_node *node)
-{
-    const unsigned kinds = caller_kinds_of(request->req);
-    const bool is_backup = request->new_name[strlen(request->new_name) - 1] == '~';
-    if (!is_backup && (kinds & (CALLER_REPLACES | CALLER_MOVES)) != CALLER_REPLACES) {
-        return false;
-    }
-    return !topic_uses_has(&request->fs->uses, node->id, node->created_ns, fuse_req_ctx(request->req)->pid, TOPIC_MADE);
-}
-
 /* What a topic cannot do is EPERM, as for an append-only file. After EXDEV, mv would copy the lines and delete it. */
 static int explain_failed_rename(struct request *request, const struct walrus_error *error)
 {
@@ -334,7 +312,6 @@ static int explain_failed_rename(struct request *request, const struct walrus_er
     case WALRUS_E_INVALID:
     case WALRUS_E_NOT_TOPIC:
     case WALRUS_E_BUSY:
-    case WALRUS_E_VERSION:
         return refusal(request, request->name, EPERM, "%s", error->message);
     default:
         return fs_errno(request->fs, error);
@@ -398,7 +375,7 @@ static int replace_topic(struct request *request, const char *name, const char *
     if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND) {
         return fs_errno(fs, &error);
     }
-    if (code == WALRUS_OK && is_edited(request, &replaced)) {
+    if (code == WALRUS_OK && intent_is_to_edit(request, &replaced)) {
         return refusal(request, request->name, EPERM,
                        "refused to let an edited copy replace the topic '%.60s'; use mv if you mean to replace it",
                        request->new_name);
@@ -436,12 +413,11 @@ int view_rename_topic(struct request *request, const struct node *parent, const 
                        "cannot rename a namespace or a partitioned topic; create the new one, and move each plain "
                        "topic with mv");
     }
-    if (is_edited(request, &node)) {
+    if (intent_is_to_edit(request, &node)) {
         return refusal(request, request->name, EPERM,
                        "refused to move the topic aside so that another file can replace it; use mv, and a name "
                        "that does not end with '~'");
     }
-    /* A free name needs no replacement, which older servers and clusters would refuse. */
     enum walrus_code code = service_topic_rename(fs->log, name, new_name, &error);
     if (code == WALRUS_E_EXISTS && (request->to_set & RENAME_NOREPLACE) == 0) {
         return replace_topic(request, name, new_name);

@@ -8,7 +8,7 @@
 /* What stdio, cat and pipes pass on at a time is a multiple of this. */
 #define CUT_LINE_BUFFER_BYTES 4096U
 
-/* For messages. A unique topic leaves such a line out, because a repeat of the write would not replace it. */
+/* For messages. Such a line is left out, because a worker would run it as a job. */
 #define CUT_LINE_REASON "its writer seems to have died within that line; repeat the write, and end the last line"
 
 /*

@@ -320,7 +320,7 @@ enum walrus_code mounted_append_topics(struct mounted *mounted, const struct mut
         buffer_append(&text, append->batch[i].data, append->batch[i].length);
         buffer_append(&text, "\n", 1);
     }
-    buffer_printf(&text, "COMMIT\n");
+    buffer_printf(&text, append->count > 0 ? "COMMIT\n" : "ABORT\n"); /* an empty COMMIT fails */
     int fd = text.failed ? -1 : openat(mounted->root_fd, ".batch", O_WRONLY | O_CLOEXEC);
     int status = 0;
     if (fd < 0)

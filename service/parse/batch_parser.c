@@ -618,7 +618,8 @@ enum batch_event batch_parser_last_command(const struct batch_parser *parser)
     return event == BATCH_COMMIT && parser->metadata_length > 0 ? BATCH_MORE : event;
 }
 
-const char *batch_parser_missed_commit(const struct batch_parser *parser)
+/* Where the word COMMIT begins that ends the last payload, after at least one other byte. Otherwise NULL. */
+static const char *find_commit_in_payload(const struct batch_parser *parser)
 {
     static const char word[] = "COMMIT";
     const size_t word_length = sizeof word - 1;
@@ -633,11 +634,22 @@ const char *batch_parser_missed_commit(const struct batch_parser *parser)
         return NULL;
     }
     const char *found = text + length - word_length;
-    if (found == payload || strncasecmp(found, word, word_length) != 0) {
-        return NULL;
+    return found != payload && strncasecmp(found, word, word_length) == 0 ? found : NULL;
+}
+
+bool batch_parser_has_commit_after_cr(const struct batch_parser *parser)
+{
+    const char *found = find_commit_in_payload(parser);
+    return found != NULL && found[-1] == '\r';
+}
+
+const char *batch_parser_missed_commit(const struct batch_parser *parser)
+{
+    if (batch_parser_has_commit_after_cr(parser)) {
+        return BATCH_CR_ALONE;
     }
-    return found[-1] == '\r' ? "the lines end in CR alone, which is part of a payload; save the text with LF"
-                             : "the last entry ends in COMMIT; add a newline to the line before COMMIT";
+    return find_commit_in_payload(parser) != NULL ? "the last entry ends in COMMIT; add a newline to the line before COMMIT"
+                                                  : NULL;
 }
 
 bool batch_parser_restage_metadata(struct batch_parser *parser, struct walrus_slice metadata,

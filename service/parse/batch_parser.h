@@ -38,6 +38,8 @@
 /* Why a batch cannot end while the parser's metadata_length is not 0. */
 #define BATCH_LOOSE_METADATA "no entry follows the last @key, @header, @time or @null"
 
+#define BATCH_CR_ALONE "the lines end in CR alone, which is part of a payload; save the text with LF"
+
 enum batch_event {
     BATCH_MORE,   /* all input is taken */
     BATCH_COMMIT, /* append what is staged, then batch_parser_reset() */
@@ -127,6 +129,9 @@ enum batch_event batch_parser_last_command(const struct batch_parser *parser);
 
 /* For a batch that was never committed: says why, if its COMMIT became part of a payload. Else NULL. */
 const char *batch_parser_missed_commit(const struct batch_parser *parser);
+
+/* True if that reason is BATCH_CR_ALONE. */
+bool batch_parser_has_commit_after_cr(const struct batch_parser *parser);
 
 /* For a restart: stages an entry again. Returns false after an error, as BATCH_FAILED. */
 bool batch_parser_restage(struct batch_parser *parser, const char *topic, const void *payload, size_t length);

@@ -23,6 +23,8 @@
 #define CLOSING_SECONDS 300 /* the old daemon first makes everything durable */
 #define FAREWELL_SECONDS 8  /* a remote mount only ends its sessions */
 #define POLL_US 5000
+#define VERSION_BYTES 32
+#define OLDEST_DAEMON "0.2.6" /* whose saved state a successor reads */
 
 enum { OPTION_TIMEOUT = 0x400 };
 
@@ -79,6 +81,13 @@ static enum walrus_code ask_mount(const char *path, const char *name, const char
     return WALRUS_OK;
 }
 
+static int refuse_old_daemon(const struct cli *cli, const struct mount_entry *mount)
+{
+    return cli_error(cli, CLI_UNAVAILABLE,
+                     "cannot restart %s: its daemon is older than " OLDEST_DAEMON "; unmount and mount it again",
+                     mount->path);
+}
+
 /* The mount names its data directory, which may hold several logs. Each daemon knows its mount's device. */
 static int find_log(const struct cli *cli, const struct mount_entry *mount, char *directory, size_t size)
 {
@@ -109,8 +118,7 @@ static int find_log(const struct cli *cli, const struct mount_entry *mount, char
         return CLI_OK;
     }
     if (too_old) {
-        return cli_error(cli, CLI_UNAVAILABLE, "cannot restart %s: its daemon is too old; unmount and mount it again",
-                         mount->path);
+        return refuse_old_daemon(cli, mount);
     }
     if (forbidden) {
         return cli_error(cli, CLI_PERMISSION, "cannot restart %s: only root and the owner of the log may do that",
@@ -121,20 +129,27 @@ static int find_log(const struct cli *cli, const struct mount_entry *mount, char
                      mount->source);
 }
 
+/* False if this user cannot read it. */
+static bool read_version(const struct mount_entry *mount, char version[VERSION_BYTES])
+{
+    char path[2 * PATH_MAX];
+    snprintf(path, sizeof path, "%s/.walrus/version", mount->path);
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return false;
+    }
+    bool is_known = fscanf(file, "walrusfs %31[^,\n]", version) == 1;
+    (void)fclose(file);
+    return is_known;
+}
+
 /* A daemon starts its successor from its own path, so it misses a version that was installed elsewhere. */
 static void note_other_version(const struct cli *cli, const struct mount_entry *mount, const char *pid)
 {
     char path[2 * PATH_MAX];
     char program[PATH_MAX] = "";
-    char version[32];
-    snprintf(path, sizeof path, "%s/.walrus/version", mount->path);
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        return;
-    }
-    bool differs = fscanf(file, "walrusfs %31[^,\n]", version) == 1 && strcmp(version, walrus_version()) != 0;
-    (void)fclose(file);
-    if (!differs) {
+    char version[VERSION_BYTES];
+    if (!read_version(mount, version) || strcmp(version, walrus_version()) == 0) {
         return;
     }
     snprintf(path, sizeof path, "/proc/%s/exe", pid);
@@ -154,6 +169,10 @@ static int restart_mount(const struct restart *restart, const struct mount_entry
     struct walrus_error error;
     bool is_remote = client_is_url(mount->source);
     __typeof__(ask) *send_request = is_remote ? ask_mount : ask;
+    char version[VERSION_BYTES];
+    if (read_version(mount, version) && strverscmp(version, OLDEST_DAEMON) < 0) {
+        return refuse_old_daemon(restart->cli, mount);
+    }
     snprintf(directory, sizeof directory, "%s", mount->path);
     int status = is_remote ? CLI_OK : find_log(restart->cli, mount, directory, sizeof directory);
     if (status != CLI_OK) {

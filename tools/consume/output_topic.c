@@ -53,7 +53,8 @@ enum output_verdict output_topic_add(struct output_topic *output, const struct b
     bool is_open = lines->length > 0 && lines->chars[lines->length - 1] != output->delimiter;
     bool is_file = (is_open || is_raw) && binary_format_of(lines->bytes, lines->length) != NULL;
     /* Other binary data is one intact entry if it has no delimiter, as on the mount. */
-    bool is_binary = is_file || (is_open && memchr(lines->bytes, output->delimiter, lines->length) != NULL &&
+    bool is_binary = is_file || (is_open && output->delimiter != '\0' &&
+                                 memchr(lines->bytes, output->delimiter, lines->length) != NULL &&
                                  binary_is_likely(lines->bytes, lines->length));
 
     if (is_binary && !is_raw)

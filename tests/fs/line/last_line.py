@@ -71,8 +71,12 @@ class LastLine(MountTest):
         self.close_fails(self.begin(".batch", b"new\ta\n@key\tk\nCOMMIT"), errno.EINVAL, "no entry follows")
         for text in b"COMMITS\ta\nCOMMIT", b"new\ta\nCOMIT":
             self.close_fails(self.begin(".batch", text), errno.EINVAL, "the start of a topic's name")
-        for text in b"new\ta\n# no commit", b"new\ta\nABORT", b"new\ta":
-            os.close(self.begin(".batch", text))
+        for text in b"new\ta\n# no commit", b"new\ta":
+            with self.assertRaises(OSError) as caught:
+                os.close(self.begin(".batch", text))
+            self.assertEqual(caught.exception.errno, errno.ECANCELED)
+        self.close_fails(self.begin(".batch", b"COMMIT"), errno.EINVAL, "COMMIT without an entry")
+        os.close(self.begin(".batch", b"new\ta\nABORT"))
         self.assertEqual(os.listdir(self.mnt), ["t"])
 
 

@@ -2,7 +2,7 @@ mock_topic_wraps = []
 foreach name : [
   'durable_writes_add', 'error_list_add', 'fs_errno', 'fs_note_refusal', 'fuse_reply_err', 'fuse_reply_write',
   'fuse_req_ctx', 'handover_begin', 'handover_bytes', 'handover_following', 'handover_is_brief', 'handover_number',
-  'handover_put_bytes', 'handover_put_number',
+  'handover_put_bytes', 'handover_put_number', 'intent_is_to_copy',
   'open_file_unlock', 'refusal', 'report', 'requester_is_dying', 'requester_is_exiting', 'requester_read_state',
   'service_append', 'service_append_complete', 'service_append_start', 'service_is_sharded', 'service_lookups_wait',
   'service_topic_info_awaited', 'service_topic_info_with', 'service_topic_name', 'service_topic_sync',
@@ -33,7 +33,8 @@ line_tests = {
     'Binary.test_an_appended_message_is_one_entry_without_its_newline_too',
     'Binary.test_text_after_binary_lines_is_text',
     'Binary.test_printable_text_is_no_signature',
-    'Binary.test_text_gets_its_newline_in_any_encoding',
+    'Binary.test_text_gets_its_newline_unless_it_is_wide',
+    'Binary.test_zeros_are_no_binary_data_where_they_delimit',
   ], 'programs'],
   'binary data, all cases': ['binary.py', [], ['programs', 'extra']],
   'last line': ['last_line.py', [], 'programs'],

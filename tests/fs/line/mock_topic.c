@@ -192,6 +192,12 @@ bool __wrap_requester_read_state(pid_t thread, struct requester_state *state)
     return !mock.hides_processes && (mock.exited & 1U << thread / MOCK_THREADS) == 0;
 }
 
+bool __wrap_intent_is_to_copy(const struct request *closing)
+{
+    (void)closing;
+    return mock.is_cat;
+}
+
 bool __wrap_requester_is_dying(pid_t thread)
 {
     return mock.is_killed && thread == mock.exiting;

@@ -25,6 +25,7 @@ struct mock_topic {
     bool fails_early;   /* each write, before it is cut */
     bool holds_outcome; /* a write on a cluster returns LINE_IN_FLIGHT; call mock_complete() or mock_revive() */
     bool hides_processes;
+    bool is_cat;
     bool is_behind; /* the node cannot confirm the settings, but its appends reach the leader */
     pid_t exiting;
     bool is_killed;  /* that thread */

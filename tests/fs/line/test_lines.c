@@ -300,7 +300,7 @@ static void a_crash_in_a_close_does_not_store_its_line_twice(void **state)
     }
 }
 
-static void a_unique_topic_drops_the_line_of_a_killed_writer(void **state)
+static void the_line_of_a_killed_writer_is_dropped(void **state)
 {
     (void)state;
     for (unsigned bits = 0; bits < 8; bits++) {
@@ -312,7 +312,8 @@ static void a_unique_topic_drops_the_line_of_a_killed_writer(void **state)
         mock.is_behind = (bits & 4) != 0; /* the line is then left for the last close */
         (void)mock_close(ann);
         mock.is_behind = false;
-        close_with(is_unique && is_killed ? "one|" : "one|hal|");
+        close_with(is_killed ? "one|" : "one|hal|");
+        assert_true(!is_killed || strstr(mock.last_note, "the line: hal") != NULL);
     }
 }
 
@@ -333,6 +334,14 @@ static void a_unique_topic_drops_the_line_that_ends_whole_buffers(void **state)
         }
         close_with(closes_late ? "x|" : "x|next|");
         assert_non_null(strstr(mock.last_note, "4094 bytes: its writer seems to have died"));
+    }
+    /* Any other topic leaves it out only for a program that reports the failure. */
+    for (int is_cat = 0; is_cat < 2; is_cat++) {
+        open_with((struct mock_topic){.is_cat = is_cat});
+        assert_int_equal(mock_write(ann, buffer, sizeof buffer), 0);
+        assert_int_equal(mock_close(ann), is_cat ? ECANCELED : 0);
+        assert_int_equal(mock.longest_entry, is_cat ? 1 : 4094);
+        mock_last_close();
     }
     /* Neither a line that goes on, nor a single line, is cut. */
     for (int is_single = 0; is_single < 2; is_single++) {
@@ -457,7 +466,7 @@ int main(void)
         cmocka_unit_test(a_crashed_write_leaves_the_line_with_its_writer),
         cmocka_unit_test(a_crash_in_an_fsync_tells_the_other_writer),
         cmocka_unit_test(a_crash_in_a_close_does_not_store_its_line_twice),
-        cmocka_unit_test(a_unique_topic_drops_the_line_of_a_killed_writer),
+        cmocka_unit_test(the_line_of_a_killed_writer_is_dropped),
         cmocka_unit_test(a_unique_topic_drops_the_line_that_ends_whole_buffers),
         cmocka_unit_test(an_exit_that_is_no_event_ends_the_line),
         cmocka_unit_test(without_proc_a_closed_line_does_not_wait_for_its_lock_owner),

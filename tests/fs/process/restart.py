@@ -10,6 +10,7 @@ import socket
 import subprocess
 import sys
 import threading
+import unittest
 
 from support.checks import wait_until
 from support.plain_mount import WALRUSFS, MountTest, run_mount_tests
@@ -257,6 +258,18 @@ class Restart(MountTest):
             self.assertEqual(control.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED), self.daemon())
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
         self.assertFalse(is_running(self.daemon()))
+
+    @unittest.skipUnless(os.geteuid() == 0, "a bind mount needs root")
+    def test_a_daemon_that_is_too_old_is_left_alone(self):
+        self.mount()
+        before = self.daemon()
+        (self.work / "old").mkdir()
+        (self.work / "old/version").write_text("walrusfs 0.2.5, libfuse 3.14\n")
+        subprocess.run(["mount", "--bind", self.work / "old", self.mnt / ".walrus"], check=True)
+        done = self.walrus("restart", "mnt")
+        subprocess.run(["umount", self.mnt / ".walrus"], check=True)
+        self.assertEqual((done.returncode, self.daemon()), (69, before))
+        self.assertIn("older than 0.2.6; unmount and mount it again", done.stderr)
 
     def foreground(self, **more):
         first = self.spawn(*self.mount_command("-f", "-o", "revive=no"), stderr=subprocess.PIPE, **more)

@@ -91,8 +91,9 @@ static void test_a_renamed_topic_keeps_its_node(void **state)
     (void)state;
     struct node_table table;
     table_init(&table);
-    struct node *node = look_up(&table, 7, 1); /* without a time of creation, as version 0.2.4 hands it over */
-    struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .created_ns = 100, .name = "renamed"};
+    struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .created_ns = 100, .name = "first"};
+    struct node *node = node_table_look_up(&table, &place, 1);
+    place.name = "renamed";
     assert_ptr_equal(node_table_look_up(&table, &place, 1), node);
     assert_string_equal(node->name, "renamed");
     place.created_ns++; /* a restored log has given the id out again */

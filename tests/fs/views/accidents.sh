@@ -151,6 +151,17 @@ for choice in uring auto; do
     stop
 done
 
+# A killed writer's half line is no job, also if cat or tee passes it on. The errors have its text.
+start
+bash -c 'exec python3 -c "import os; os.write(1, b\"delete cache/17\ndelete cache\"); os.kill(os.getpid(), 9)"' >>"$MNT/half"
+printf 'delete cache/18' >>"$MNT/half"
+expect "jobs" "delete cache/17,delete cache/18" "$(paste -sd, "$MNT/half")"
+grep -q "the line: delete cache$" "$MNT/.walrus/errors" || fail "no last words: $(cat "$MNT/.walrus/errors")"
+yes job-1 | head -c 4096 >"$WORK/buffer"
+refused "Operation canceled" tee -a "$MNT/passed" <"$WORK/buffer"
+expect "lines of whole buffers" job-1 "$(uniq "$MNT/passed")"
+stop
+
 # A daemon that cannot read its callers' names says so once.
 if unshare --pid --fork true 2>/dev/null || leave_out "a part needs a PID namespace"; then
     printf '#!/bin/sh\nexec unshare --pid --fork --kill-child "%s" "$@"\n' "$(command -v "$WALRUSFS")" >"$WORK/apart"
@@ -160,5 +171,10 @@ if unshare --pid --fork true 2>/dev/null || leave_out "a part needs a PID namesp
         dd if="$MNT/work" iflag=nonblock of=/dev/null status=none
     done
     expect "notes on names" 1 "$(grep -v times= "$MNT/.walrus/errors" | grep -c "cannot read callers' names")"
+    # A tail that it cannot see takes nothing.
+    seq 50 >>"$MNT/unseen"
+    refused "Illegal seek" tail -f "$MNT/.consume/unseen"
+    refused "Illegal seek" tail -n 1 "$MNT/.drain/unseen"
+    expect "entries after an unseen tail" 50 "$(wc -l <"$MNT/.drain/unseen")"
 fi
 finish

@@ -9,7 +9,14 @@ cd "$MNT" || exit 99
 head -n 1000 "${LOGS[0]}" >"$WORK/lines"
 { sed 's/^/orders\t/' "$WORK/lines"; echo COMMIT; } >.batch || fail "commit"
 same "a batch" "$WORK/lines" orders
-sed 's/^/nothing\t/' "$WORK/lines" >.batch || fail "staging"
+# The opener's close fails without a COMMIT. A child that writes a part of the batch gets no error.
+refused "Operation canceled" bash -c 'exec sed "s/^/nothing\t/" "$1" >.batch' - "$WORK/lines"
+(set -e; { sed 's/^/parts\t/' <<<a; printf 'parts\tb\n'; echo COMMIT; } >.batch) || fail "a batch from several programs"
+expect "a batch from several programs" "a b" "$(xargs <parts)"
+refused "Invalid argument" bash -c 'printf "nothing\tx\n" >>.batch && echo COMMIT >>.batch'
+grep -q "COMMIT without an entry" .walrus/errors || fail "no reason for an empty COMMIT"
+refused "Invalid argument" bash -c 'printf "nothing\tx\rCOMMIT\r" >.batch'
+grep -q "EINVAL.*CR alone" .walrus/errors || fail "no reason for CR alone"
 [ -e nothing ] && fail "written without COMMIT"
 { sed 's/^/nothing\t/' "$WORK/lines"; echo ABORT; } >.batch || fail "abort"
 [ -e nothing ] && fail "written after ABORT"
@@ -103,8 +110,8 @@ expect('reply', 'OK entries=1 sequence=5 offset=19', reply(f))
 expect('two at once', 20, send(f, b'bin\ta\nCOMMIT\nbin\tb\nABORT\n'[:20]))
 expect('the rest', 5, send(f, b'BORT\n'))
 expect('replies', 'OK entries=1 sequence=6 offset=24\nOK aborted=1', reply(f))
-expect('empty batch', 7, send(f, b'COMMIT\n'))
-expect('reply', 'OK entries=0', reply(f))
+expect('empty batch', 'EINVAL', send(f, b'COMMIT\n'))
+expect('reply', 'ERR 22 COMMIT without an entry', reply(f).split(';')[0])
 expect('content', b'slow\na\n', content('bin')[-7:])
 os.close(f)
 
@@ -152,7 +159,7 @@ stop
 start -o batch_bytes=16M
 expect "batch_bytes with a unit" 16777216 "$(sed -n 's/^batch_bytes=//p' "$MNT/.walrus/options")"
 python3 - "$MNT" <<'PY' || fail "the memory of all open batches"
-import errno, os, sys
+import contextlib, errno, os, sys
 os.chdir(sys.argv[1])
 held, refused = [], None
 while refused is None and len(held) < 12:
@@ -164,7 +171,8 @@ while refused is None and len(held) < 12:
     except OSError as error:
         refused = error.errno
 for f in held:
-    os.close(f)
+    with contextlib.suppress(OSError):  # there was no COMMIT
+        os.close(f)
 f = os.open('.batch', os.O_WRONLY)
 os.write(f, b't\tafter\nCOMMIT\n')
 sys.exit(refused != errno.ENOMEM or not 3 <= len(held) <= 4 or open('t').read() != 'after\n')
