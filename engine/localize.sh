@@ -14,6 +14,6 @@ object=$(dirname "$output")/walrus.o
 trap 'rm -f "$object"' EXIT
 "$@" -r -nostdlib -o "$object" -Wl,--whole-archive "$input" -Wl,--no-whole-archive \
     ${zstd_dir:+"-L$zstd_dir" -l:libzstd.a}
-"$objcopy" --wildcard --keep-global-symbol='walrus_*' "$object"
+"$objcopy" --localize-hidden --wildcard --keep-global-symbol='walrus_*' "$object"
 rm -f "$output"
 "$ar" rcsD "$output" "$object"

@@ -75,9 +75,10 @@ walrus_dep = declare_dependency(link_with: walrus_whole, include_directories: en
   dependencies: [threads, uring, isal, zstd])
 
 # What is installed: both libraries show the names of the public headers and no other (tests/library/test_symbols.py).
+# The remaining headers in include/walrus declare their calls as hidden.
 with_library = get_option('library')
 symbol_map = files('walrus.map')
-walrus_shared = shared_library('walrus', link_whole: walrus_whole, version: meson.project_version(), soversion: '0',
+walrus_shared = shared_library('walrus', link_whole: walrus_whole, version: '1.0.0', soversion: '1',
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'walrus.map', link_depends: symbol_map,
   dependencies: [threads, uring, isal, zstd], install: with_library, build_by_default: with_library)
 # Else programs do not find it in /usr/local. Whoever is not root installs where the loader does not look anyway.
@@ -99,7 +100,6 @@ walrus_static = custom_target('libwalrus.a', input: ['localize.sh', walrus_whole
 public_headers = files(
   'include/walrus/walrus.h',
   'include/walrus/walrus_backup.h',
-  'include/walrus/walrus_broker.h',
   'include/walrus/walrus_compress.h',
   'include/walrus/walrus_consume.h',
   'include/walrus/walrus_error.h',
@@ -108,9 +108,6 @@ public_headers = files(
   'include/walrus/walrus_metadata.h',
   'include/walrus/walrus_once.h',
   'include/walrus/walrus_repair.h',
-  'include/walrus/walrus_replica.h',
-  'include/walrus/walrus_retention.h',
-  'include/walrus/walrus_shard.h',
   'include/walrus/walrus_undo.h',
 )
 if with_library

@@ -3,8 +3,8 @@
 
     ./from_python.py DIRECTORY TOPIC TEXT...            LIBWALRUS=path/to/libwalrus.so where it is not installed
 
-The structs below are those of walrus.h 0.2, and hold for libraries that call themselves libwalrus.so.0 with symbols of
-version WALRUS_0.2. struct walrus_options is long, so the environment sets what is wanted of it.
+The structs below are those of walrus.h 0.3, and hold for libraries that call themselves libwalrus.so.1 with symbols of
+version WALRUS_1. struct walrus_options is long, so the environment sets what is wanted of it.
 """
 import ctypes
 import os
@@ -32,16 +32,15 @@ class Entries(ctypes.Structure):
 
 
 class Position(ctypes.Structure):
-    _fields_ = [(name, u64) for name in ("sequence", "offset", "block", "place", "block_sequence", "block_offset",
-                                         "verified")]
+    _fields_ = [(name, u64) for name in ("sequence", "offset", "entry_end", "block", "place", "block_sequence",
+                                         "block_offset", "verified")]
 
 
 class Limits(ctypes.Structure):
     _fields_ = [("max_bytes", size), ("max_entries", size), ("count_delimiters", ctypes.c_bool)]
 
 
-library = ctypes.CDLL(os.environ.get("LIBWALRUS", "libwalrus.so.0"))
-library.walrus_version.restype = ctypes.c_char_p
+library = ctypes.CDLL(os.environ.get("LIBWALRUS", "libwalrus.so.1"))
 # Without these, ctypes would pass pointers as 32-bit numbers.
 library.walrus_open.argtypes = [pointer, ctypes.POINTER(pointer), pointer]
 library.walrus_close.argtypes = [pointer, pointer]
@@ -64,8 +63,6 @@ def call(function, *arguments):
 
 
 def main(directory, name, *texts):
-    if not library.walrus_version().startswith(b"0.2."):
-        sys.exit(f"made for walrus 0.2, this is {library.walrus_version().decode()}")
     options = ctypes.create_string_buffer(4096)  # larger than struct walrus_options
     os.environ["WALRUS_DATA_DIR"] = directory
     call(library.walrus_options_init, options)

@@ -2,8 +2,8 @@
 import re
 
 HEADERS = ("walrus.h", "walrus_consume.h", "walrus_error.h", "walrus_inspect.h", "walrus_repair.h",
-           "walrus_replica.h", "walrus_metadata.h", "walrus_undo.h", "walrus_backup.h", "walrus_broker.h",
-           "walrus_shard.h", "walrus_jobs.h", "walrus_compress.h", "walrus_retention.h", "walrus_once.h")
+           "walrus_metadata.h", "walrus_undo.h", "walrus_backup.h",
+           "walrus_jobs.h", "walrus_compress.h", "walrus_once.h")
 
 ITEM = re.compile(r"""
     (?P<comment>/\*.*?\*/)

@@ -2,7 +2,7 @@
 function_pages = []
 function_templates = []
 foreach page : ['walrus_open', 'walrus_topic', 'walrus_append', 'walrus_read', 'walrus_cursor', 'walrus_take', 'walrus_jobs', 'walrus_retention', 'walrus_watch', 'walrus_inspect', 'walrus_error',
-                'walrus_metadata', 'walrus_broker', 'walrus_once', 'walrus_undo', 'walrus_compress', 'walrus_replica', 'walrus_backup']
+                'walrus_metadata', 'walrus_once', 'walrus_undo', 'walrus_compress', 'walrus_backup']
   function_pages += page + '.3'
   function_templates += page == 'walrus_inspect' ? [] : files(page + '.3.scd')
 endforeach

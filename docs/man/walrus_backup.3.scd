@@ -2,18 +2,19 @@ walrus_backup(3)
 
 # NAME
 
-walrus\_point\_create, walrus\_point\_create\_source, walrus\_point\_manifest, walrus\_point\_release, walrus\_point\_preserve, walrus\_point\_source\_open, walrus\_point\_source\_close, walrus\_point\_copy, walrus\_backup\_run, walrus\_backup\_plain, walrus\_backup\_prepare, walrus\_backup\_complete, walrus\_backup\_discard, walrus\_point\_stage, walrus\_point\_restore - copy an open log at one consistent point
+walrus\_point\_create, walrus\_point\_create\_source, walrus\_point\_manifest, walrus\_point\_release,
+walrus\_point\_source\_open, walrus\_point\_source\_close, walrus\_point\_copy, walrus\_backup\_run - copy an open log at one consistent point
 
 # SYNOPSIS
 
-@synopsis walrus_point_create walrus_point_create_source walrus_point_manifest walrus_point_release walrus_point_preserve walrus_point_source_open walrus_point_source_close walrus_point_copy walrus_backup_run walrus_backup_plain walrus_backup_prepare walrus_backup_complete walrus_backup_discard walrus_point_stage walrus_point_restore@
+@synopsis walrus_point_create walrus_point_create_source walrus_point_manifest walrus_point_release walrus_point_source_open walrus_point_source_close walrus_point_copy walrus_backup_run@
 # DESCRIPTION
 
 A point consists of a manifest and a hold. The manifest contains the log's small files and lists the ranges of the
 segment files that hold its entries. The hold keeps these ranges from being freed. The log can go on changing while
 another thread, process or machine copies them.
 
-@functions walrus_point_create walrus_point_create_source walrus_point_manifest walrus_point_release walrus_point_preserve walrus_point_source_open walrus_point_source_close walrus_point_copy walrus_backup_run walrus_backup_plain walrus_backup_prepare walrus_backup_complete walrus_backup_discard walrus_point_stage walrus_point_restore@
+@functions walrus_point_create walrus_point_create_source walrus_point_manifest walrus_point_release walrus_point_source_open walrus_point_source_close walrus_point_copy walrus_backup_run@
 # TYPES
 
 @types walrus_point_source walrus_copy_progress walrus_copy walrus_backup_flags walrus_backup walrus_backup_report@

@@ -2,21 +2,22 @@ walrus_compress(3)
 
 # NAME
 
-walrus\_compression\_set, walrus\_compress\_new\_logs, walrus\_compression\_set\_delay, walrus\_compression\_info, walrus\_topic\_space, walrus\_compress\_step, walrus\_compress\_due, walrus\_read\_frame - compressed storage
+walrus\_compression\_set, walrus\_compression\_set\_delay, walrus\_compression\_info, walrus\_compress\_step,
+walrus\_compress\_due - compressed storage
 
 # SYNOPSIS
 
-@synopsis walrus_compression_set walrus_compress_new_logs walrus_compression_set_delay walrus_compression_info walrus_topic_space walrus_compress_step walrus_compress_due walrus_read_frame@
+@synopsis walrus_compression_set walrus_compression_set_delay walrus_compression_info walrus_compress_step walrus_compress_due@
 # DESCRIPTION
 
 With compression on, a background thread rewrites each finished block as a pack, and frees the block. Appends work as
 before. Entries keep their contents, sequences, offsets and times, and only take less space on disk. In the library,
 compression is off until walrus\_compression\_set() turns it on.
 
-@functions walrus_compression_set walrus_compress_new_logs walrus_compression_set_delay walrus_compression_info walrus_topic_space walrus_compress_step walrus_compress_due walrus_read_frame@
+@functions walrus_compression_set walrus_compression_set_delay walrus_compression_info walrus_compress_step walrus_compress_due@
 # TYPES
 
-@types walrus_compression walrus_space walrus_compression_info walrus_packing walrus_frame@
+@types walrus_compression walrus_compression_info walrus_packing@
 # RETURN VALUE
 
 Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL.

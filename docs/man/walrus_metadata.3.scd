@@ -2,11 +2,12 @@ walrus_metadata(3)
 
 # NAME
 
-walrus\_metadata\_add, walrus\_metadata\_check, walrus\_metadata\_next, walrus\_metadata\_find, walrus\_metadata\_not\_before, walrus\_entry\_metadata, walrus\_item\_metadata, walrus\_append\_with\_metadata, walrus\_append\_topics\_with\_metadata - keys, headers and producers' times
+walrus\_metadata\_add, walrus\_metadata\_check, walrus\_metadata\_next, walrus\_metadata\_find,
+walrus\_entry\_metadata, walrus\_item\_metadata, walrus\_append\_with\_metadata - keys, headers and producers' times
 
 # SYNOPSIS
 
-@synopsis walrus_metadata_add walrus_metadata_check walrus_metadata_next walrus_metadata_find walrus_metadata_not_before walrus_entry_metadata walrus_item_metadata walrus_append_with_metadata walrus_append_topics_with_metadata@
+@synopsis walrus_metadata_add walrus_metadata_check walrus_metadata_next walrus_metadata_find walrus_entry_metadata walrus_item_metadata walrus_append_with_metadata@
 # DESCRIPTION
 
 An entry's key, headers and producer's time are its metadata. They are stored with the payload, but lengths and offsets
@@ -18,7 +19,7 @@ A buffer of WALRUS\_METADATA\_BUFFER\_BYTES holds the metadata of any entry.
 
 After the first entry with metadata, versions before 0.2.2 refuse to open the log.
 
-@functions walrus_metadata_add walrus_metadata_check walrus_metadata_next walrus_metadata_find walrus_metadata_not_before walrus_entry_metadata walrus_item_metadata walrus_append_with_metadata walrus_append_topics_with_metadata@
+@functions walrus_metadata_add walrus_metadata_check walrus_metadata_next walrus_metadata_find walrus_entry_metadata walrus_item_metadata walrus_append_with_metadata@
 # TYPES
 
 @types walrus_field_kind walrus_field@

@@ -2,13 +2,11 @@ walrus_once(3)
 
 # NAME
 
-walrus\_topic\_set\_unique, walrus\_topic\_get\_unique, walrus\_topic\_unique\_info, walrus\_cursor\_finish,
-walrus\_cursor\_finish\_start, walrus\_cursor\_finish\_complete,
-walrus\_letter\_next\_result - store entries and the results of jobs exactly once
+walrus\_topic\_set\_unique, walrus\_cursor\_finish, walrus\_append\_once - store entries and the results of jobs exactly once
 
 # SYNOPSIS
 
-@synopsis walrus_topic_set_unique walrus_topic_get_unique walrus_topic_unique_info walrus_cursor_finish walrus_cursor_finish_start walrus_cursor_finish_complete walrus_letter_next_result@
+@synopsis walrus_topic_set_unique walrus_cursor_finish walrus_append_once@
 # DESCRIPTION
 
 A unique topic leaves out repeats, so a producer can repeat any append whose outcome it does not know. An entry's id is
@@ -22,10 +20,10 @@ of its entries was a repeat. walrus\_append\_batch\_topics() gives a receipt for
 walrus\_cursor\_finish() stores a job's results together with its acknowledgement, so a worker that dies never writes
 them twice. Effects outside the log can still happen more than once.
 
-@functions walrus_topic_set_unique walrus_topic_get_unique walrus_topic_unique_info walrus_cursor_finish walrus_cursor_finish_start walrus_cursor_finish_complete walrus_letter_next_result@
+@functions walrus_topic_set_unique walrus_cursor_finish walrus_append_once@
 # TYPES
 
-@types walrus_unique_info walrus_result@
+@types walrus_result walrus_producer walrus_numbered_batch@
 # RETURN VALUE
 
 A call that returns *enum walrus\_code* returns WALRUS\_OK on success. On failure it fills *struct walrus\_error*, which

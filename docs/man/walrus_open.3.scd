@@ -2,14 +2,16 @@ walrus_open(3)
 
 # NAME
 
-walrus\_options\_init, walrus\_options\_defaults, walrus\_open, walrus\_close, walrus\_locks\_export, walrus\_locks\_import, walrus\_sync, walrus\_log\_info, walrus\_log\_release\_memory, walrus\_log\_pause\_retention, walrus\_log\_configure, walrus\_sync\_policy\_parse, walrus\_sync\_policy\_text, walrus\_consistency\_parse, walrus\_consistency\_text, walrus\_size\_parse, walrus\_count\_parse, walrus\_duration\_parse, walrus\_boolean\_parse, walrus\_version - open, close and configure a log, and parse its options
+walrus\_options\_init, walrus\_options\_defaults, walrus\_open, walrus\_close, walrus\_sync,
+walrus\_log\_info, walrus\_log\_release\_memory, walrus\_log\_configure, walrus\_sync\_policy\_parse,
+walrus\_sync\_policy\_text, walrus\_consistency\_parse, walrus\_consistency\_text, walrus\_version - open, close and configure a log, and parse its options
 
 # SYNOPSIS
 
-@synopsis walrus_options_init walrus_options_defaults walrus_open walrus_close walrus_locks_export walrus_locks_import walrus_sync walrus_log_info walrus_log_release_memory walrus_log_pause_retention walrus_log_configure walrus_sync_policy_parse walrus_sync_policy_text walrus_consistency_parse walrus_consistency_text walrus_size_parse walrus_count_parse walrus_duration_parse walrus_boolean_parse walrus_version@
+@synopsis walrus_options_init walrus_options_defaults walrus_open walrus_close walrus_sync walrus_log_info walrus_log_release_memory walrus_log_configure walrus_sync_policy_parse walrus_sync_policy_text walrus_consistency_parse walrus_consistency_text walrus_version@
 # DESCRIPTION
 
-@functions walrus_options_init walrus_options_defaults walrus_open walrus_close walrus_locks_export walrus_locks_import walrus_sync walrus_log_info walrus_log_release_memory walrus_log_pause_retention walrus_log_configure walrus_sync_policy_parse walrus_sync_policy_text walrus_consistency_parse walrus_consistency_text walrus_size_parse walrus_count_parse walrus_duration_parse walrus_boolean_parse walrus_version@
+@functions walrus_options_init walrus_options_defaults walrus_open walrus_close walrus_sync walrus_log_info walrus_log_release_memory walrus_log_configure walrus_sync_policy_parse walrus_sync_policy_text walrus_consistency_parse walrus_consistency_text walrus_version@
 # TYPES
 
 @types walrus_options walrus_sync_mode walrus_sync_policy walrus_consistency_mode walrus_consistency walrus_backend walrus_access walrus_log_info@

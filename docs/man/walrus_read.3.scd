@@ -2,14 +2,15 @@ walrus_read(3)
 
 # NAME
 
-walrus\_seek\_sequence, walrus\_seek\_offset, walrus\_seek\_time, walrus\_read\_entries, walrus\_entries\_free, walrus\_skip\_damage, walrus\_read\_stream, walrus\_read\_stream\_cached, walrus\_stream\_after, walrus\_stream\_gone - read entries or stream bytes by position
+walrus\_seek\_sequence, walrus\_seek\_offset, walrus\_seek\_time, walrus\_read\_entries,
+walrus\_entries\_free, walrus\_skip\_damage, walrus\_read\_stream, walrus\_stream\_after - read entries or stream bytes by position
 
 # SYNOPSIS
 
-@synopsis walrus_seek_sequence walrus_seek_offset walrus_seek_time walrus_read_entries walrus_entries_free walrus_skip_damage walrus_read_stream walrus_read_stream_cached walrus_stream_after walrus_stream_gone@
+@synopsis walrus_seek_sequence walrus_seek_offset walrus_seek_time walrus_read_entries walrus_entries_free walrus_skip_damage walrus_read_stream walrus_stream_after@
 # DESCRIPTION
 
-@functions walrus_seek_sequence walrus_seek_offset walrus_seek_time walrus_read_entries walrus_entries_free walrus_skip_damage walrus_read_stream walrus_read_stream_cached walrus_stream_after walrus_stream_gone@
+@functions walrus_seek_sequence walrus_seek_offset walrus_seek_time walrus_read_entries walrus_entries_free walrus_skip_damage walrus_read_stream walrus_stream_after@
 # TYPES
 
 @types walrus_entry walrus_entries walrus_position walrus_read_limits@

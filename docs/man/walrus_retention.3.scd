@@ -2,14 +2,14 @@ walrus_retention(3)
 
 # NAME
 
-walrus\_retention\_parse, walrus\_retention\_text, walrus\_retention\_effect\_of\_open, walrus\_topic\_trim, walrus\_topic\_linger - choose which entries a topic keeps
+walrus\_retention\_parse, walrus\_retention\_text, walrus\_topic\_trim - choose which entries a topic keeps
 
 # SYNOPSIS
 
-@synopsis walrus_retention_parse walrus_retention_text walrus_retention_effect_of_open walrus_topic_trim walrus_topic_linger@
+@synopsis walrus_retention_parse walrus_retention_text walrus_topic_trim@
 # DESCRIPTION
 
-@functions walrus_retention_parse walrus_retention_text walrus_retention_effect_of_open walrus_topic_trim walrus_topic_linger@
+@functions walrus_retention_parse walrus_retention_text walrus_topic_trim@
 # MONTHS AND YEARS
 
 An age may also be in months or years, as in "age:6months" or "age:1y". A month is 31 days and a year is 366, so neither is
@@ -23,7 +23,7 @@ entries or of months, and a wrong guess would free entries.
 
 # TYPES
 
-@types walrus_retention_mode walrus_retention walrus_retention_effect walrus_linger@
+@types walrus_retention_mode walrus_retention@
 # RETURN VALUE
 
 Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,

@@ -2,17 +2,21 @@ walrus_topic(3)
 
 # NAME
 
-walrus\_topic\_settings\_init, walrus\_topic\_open, walrus\_topic\_open\_by\_id, walrus\_topic\_close, walrus\_topic\_delete, walrus\_topic\_rename, walrus\_topic\_info, walrus\_topic\_name, walrus\_topic\_sync, walrus\_topic\_configure, walrus\_topic\_open\_with\_extras, walrus\_topic\_configure\_with\_extras, walrus\_topic\_get\_extras, walrus\_name\_is\_valid, walrus\_framing\_parse, walrus\_framing\_text, walrus\_lookup, walrus\_list, walrus\_list\_topics, walrus\_namespace\_create, walrus\_namespace\_remove, walrus\_partitions\_create, walrus\_partitions\_grow, walrus\_set\_attributes, walrus\_change\_attributes - create, describe, rename and delete topics and namespaces
+walrus\_topic\_settings\_init, walrus\_topic\_open, walrus\_topic\_close, walrus\_topic\_delete,
+walrus\_topic\_rename, walrus\_topic\_info, walrus\_topic\_name, walrus\_topic\_sync,
+walrus\_topic\_configure, walrus\_name\_is\_valid, walrus\_lookup, walrus\_list, walrus\_list\_topics,
+walrus\_namespace\_create, walrus\_namespace\_remove, walrus\_partitions\_create, walrus\_partitions\_grow,
+walrus\_set\_attributes - create, describe, rename and delete topics and namespaces
 
 # SYNOPSIS
 
-@synopsis walrus_topic_settings_init walrus_topic_open walrus_topic_open_by_id walrus_topic_close walrus_topic_delete walrus_topic_rename walrus_topic_info walrus_topic_name walrus_topic_sync walrus_topic_configure walrus_topic_open_with_extras walrus_topic_configure_with_extras walrus_topic_get_extras walrus_name_is_valid walrus_framing_parse walrus_framing_text walrus_lookup walrus_list walrus_list_topics walrus_namespace_create walrus_namespace_remove walrus_partitions_create walrus_partitions_grow walrus_set_attributes walrus_change_attributes@
+@synopsis walrus_topic_settings_init walrus_topic_open walrus_topic_close walrus_topic_delete walrus_topic_rename walrus_topic_info walrus_topic_name walrus_topic_sync walrus_topic_configure walrus_name_is_valid walrus_lookup walrus_list walrus_list_topics walrus_namespace_create walrus_namespace_remove walrus_partitions_create walrus_partitions_grow walrus_set_attributes@
 # DESCRIPTION
 
-@functions walrus_topic_settings_init walrus_topic_open walrus_topic_open_by_id walrus_topic_close walrus_topic_delete walrus_topic_rename walrus_topic_info walrus_topic_name walrus_topic_sync walrus_topic_configure walrus_topic_open_with_extras walrus_topic_configure_with_extras walrus_topic_get_extras walrus_name_is_valid walrus_framing_parse walrus_framing_text walrus_lookup walrus_list walrus_list_topics walrus_namespace_create walrus_namespace_remove walrus_partitions_create walrus_partitions_grow walrus_set_attributes walrus_change_attributes@
+@functions walrus_topic_settings_init walrus_topic_open walrus_topic_close walrus_topic_delete walrus_topic_rename walrus_topic_info walrus_topic_name walrus_topic_sync walrus_topic_configure walrus_name_is_valid walrus_lookup walrus_list walrus_list_topics walrus_namespace_create walrus_namespace_remove walrus_partitions_create walrus_partitions_grow walrus_set_attributes@
 # TYPES
 
-@types walrus_topic_flags walrus_topic_settings walrus_attributes walrus_attribute walrus_framing walrus_topic_setting walrus_topic_extras walrus_topic_info walrus_node_kind walrus_node@
+@types walrus_topic_flags walrus_topic_settings walrus_attributes walrus_attribute walrus_framing walrus_topic_setting walrus_topic_extras walrus_topic_info walrus_node_kind walrus_node walrus_rename_flags walrus_space walrus_unique_info@
 # RETURN VALUE
 
 Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,

@@ -2,11 +2,12 @@ walrus_undo(3)
 
 # NAME
 
-walrus\_undo\_configure, walrus\_undo\_info, walrus\_undo\_set\_notice, walrus\_topic\_unlink, walrus\_partition\_unlink, walrus\_topic\_replace, walrus\_deleted\_list, walrus\_deleted\_list\_details, walrus\_topic\_restore, walrus\_topic\_purge - recover from an accidental read or unlink
+walrus\_undo\_configure, walrus\_undo\_info, walrus\_topic\_unlink, walrus\_deleted\_list,
+walrus\_topic\_restore, walrus\_topic\_purge - recover from an accidental read or unlink
 
 # SYNOPSIS
 
-@synopsis walrus_undo_configure walrus_undo_info walrus_undo_set_notice walrus_topic_unlink walrus_partition_unlink walrus_topic_replace walrus_deleted_list walrus_deleted_list_details walrus_topic_restore walrus_topic_purge@
+@synopsis walrus_undo_configure walrus_undo_info walrus_topic_unlink walrus_deleted_list walrus_topic_restore walrus_topic_purge@
 # DESCRIPTION
 
 With undo on, a log keeps two things while it has room: entries that were consumed under the default retention, and
@@ -21,10 +22,10 @@ goes first. While a group has never been used, the retention "consumed" keeps en
 A restorable topic stays in memory. The log keeps at most 16,384 of them, or one for each 64 KiB of the byte limit if
 that is more, and purges the oldest first.
 
-@functions walrus_undo_configure walrus_undo_info walrus_undo_set_notice walrus_topic_unlink walrus_partition_unlink walrus_topic_replace walrus_deleted_list walrus_deleted_list_details walrus_topic_restore walrus_topic_purge@
+@functions walrus_undo_configure walrus_undo_info walrus_topic_unlink walrus_deleted_list walrus_topic_restore walrus_topic_purge@
 # TYPES
 
-@types walrus_undo_settings walrus_deleted_topic walrus_deleted_details@
+@types walrus_undo_settings walrus_deleted_topic@
 # RETURN VALUE
 
 Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,

@@ -329,17 +329,9 @@ static enum walrus_code check_topic_of(const struct walrus_log *log, const struc
     return WALRUS_OK;
 }
 
-enum walrus_code walrus_append_batch_topics(struct walrus_log *log, const struct walrus_batch_entry *entries,
-                                            size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
-                                            struct walrus_error *error)
-{
-    return walrus_append_topics_with_metadata(log, entries, NULL, entry_count, flags, receipts, error);
-}
-
-enum walrus_code walrus_append_topics_with_metadata(struct walrus_log *log, const struct walrus_batch_entry *entries,
-                                                    const struct walrus_slice *metadata, size_t entry_count,
-                                                    unsigned flags, struct walrus_receipt *receipts,
-                                                    struct walrus_error *error)
+static enum walrus_code append_to_topics(struct walrus_log *log, const struct walrus_batch_entry *entries,
+                                         const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
+                                         struct walrus_receipt *receipts, struct walrus_error *error)
 {
     uint64_t bytes = 0;
     enum walrus_code code = api_check_flags(flags, BATCH_FLAGS, error);
@@ -373,4 +365,23 @@ enum walrus_code walrus_append_topics_with_metadata(struct walrus_log *log, cons
     for (size_t i = 0; code != WALRUS_OK && i < entry_count; i++)
         topic_keep_fault(entries[i].topic, &own);
     return error_pass(error, code, &own);
+}
+
+enum walrus_code walrus_append_batch_topics(struct walrus_log *log, const struct walrus_batch_entry *entries,
+                                            size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
+                                            struct walrus_error *error)
+{
+    struct walrus_slice *metadata = NULL;
+    if ((flags & WALRUS_WITH_METADATA) && entries && entry_count > 0 &&
+        check_count(log, entry_count, NULL) == WALRUS_OK) {
+        metadata = calloc(entry_count, sizeof(*metadata));
+        if (!metadata)
+            return error_set(error, WALRUS_E_NO_MEMORY, 0, "append a batch: out of memory");
+        for (size_t i = 0; i < entry_count; i++)
+            metadata[i] = entries[i].metadata;
+    }
+    enum walrus_code code =
+        append_to_topics(log, entries, metadata, entry_count, flags & ~(unsigned)WALRUS_WITH_METADATA, receipts, error);
+    free(metadata);
+    return code;
 }

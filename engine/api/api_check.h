@@ -2,6 +2,7 @@
 #ifndef WALRUS_API_API_CHECK_H
 #define WALRUS_API_API_CHECK_H
 
+#include <walrus/walrus_daemon.h>
 #include <walrus/walrus_once.h>
 
 #include "base/error.h"

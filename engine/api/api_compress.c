@@ -46,17 +46,6 @@ void walrus_compression_info(struct walrus_log *log, struct walrus_compression_i
     };
 }
 
-void walrus_topic_space(struct walrus_topic *topic, struct walrus_space *space)
-{
-    pthread_mutex_lock(&topic->lock);
-    *space =
-        (struct walrus_space){.disk_bytes = topic->blocks.bytes,
-                              .packed_bytes = topic->packing.packed_bytes,
-                              .plain_bytes = topic->packing.plain_bytes,
-                              .waiting_bytes = packer_is_on(&topic->log->packer) ? topic->packing.waiting_bytes : 0};
-    pthread_mutex_unlock(&topic->lock);
-}
-
 enum walrus_code walrus_compress_step(struct walrus_log *log, struct walrus_topic *topic,
                                       struct walrus_packing *packing, struct walrus_error *error)
 {

@@ -113,25 +113,13 @@ enum walrus_code walrus_cursor_set(struct walrus_cursor *cursor, uint64_t sequen
                              : code;
 }
 
-struct plain_visitor {
-    int (*visit)(const struct walrus_cursor_info *cursor, void *context);
-    void *context;
-};
-
-static int visit_plain(const struct walrus_cursor_info *cursor, const struct walrus_queue_info *queue, void *context)
-{
-    const struct plain_visitor *visitor = context;
-    (void)queue;
-    return visitor->visit(cursor, visitor->context);
-}
-
 enum walrus_code walrus_cursor_list(struct walrus_topic *topic,
                                     int (*visit)(const struct walrus_cursor_info *cursor, void *context), void *context,
                                     struct walrus_error *error)
 {
     if (!visit)
         return error_set(error, WALRUS_E_INVALID, 0, "'visit' must not be NULL");
-    return cursors_list(topic, visit_plain, &(struct plain_visitor){visit, context}, error);
+    return cursors_list(topic, visit, context, error);
 }
 
 enum walrus_code walrus_cursor_delete(struct walrus_topic *topic, const char *group, struct walrus_error *error)
@@ -248,7 +236,7 @@ static enum walrus_code open_transit(struct walrus_topic *source, const char *na
 static enum walrus_code open_at_home(struct walrus_topic *source, const char *name, struct walrus_topic **target,
                                      struct walrus_error *error)
 {
-    bool keep_private = !source->log->is_replica || atomic_load(&source->log->replica_keeps_dead_letters_private);
+    bool keep_private = log_has_level(source->log, 2);
     struct walrus_topic_info info;
     enum walrus_code code = walrus_topic_info(source, &info, error);
     if (code == WALRUS_OK) {
@@ -367,10 +355,15 @@ static enum walrus_code give_back_once(struct walrus_cursor *cursor, const struc
     return code;
 }
 
-static enum walrus_code reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                               struct return_terms terms, const struct walrus_queue_settings *settings,
-                               const char *detail, uint64_t *dead_letters, struct walrus_error *error)
+enum walrus_code walrus_cursor_retry(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                     const struct walrus_retry *retry, uint64_t *dead_letters,
+                                     struct walrus_error *error)
 {
+    if (!retry)
+        return error_set(error, WALRUS_E_INVALID, 0, "'retry' must not be NULL");
+    struct return_terms terms = {.has_delay = retry->has_delay, .delay_ms = retry->has_delay ? retry->delay_ms : 0};
+    const struct walrus_queue_settings *settings = retry->settings;
+    const char *detail = retry->detail;
     struct walrus_queue_settings stored;
     struct exhausted_jobs jobs = {.first = sequence, .end = sequence + count};
     uint64_t moved = 0;
@@ -397,24 +390,8 @@ enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t seq
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
                                       struct walrus_error *error)
 {
-    return reject(cursor, sequence, count, (struct return_terms){0}, settings, NULL, dead_letters, error);
-}
-
-enum walrus_code walrus_cursor_delay(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count, uint32_t delay_ms,
-                                     const struct walrus_queue_settings *settings, uint64_t *dead_letters,
-                                     struct walrus_error *error)
-{
-    const struct return_terms terms = {.has_delay = true, .delay_ms = delay_ms};
-    return reject(cursor, sequence, count, terms, settings, NULL, dead_letters, error);
-}
-
-enum walrus_code walrus_cursor_reject_with_detail(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                                  const uint32_t *delay_ms,
-                                                  const struct walrus_queue_settings *settings, const char *detail,
-                                                  uint64_t *dead_letters, struct walrus_error *error)
-{
-    const struct return_terms terms = {.has_delay = delay_ms != NULL, .delay_ms = delay_ms ? *delay_ms : 0};
-    return reject(cursor, sequence, count, terms, settings, detail, dead_letters, error);
+    const struct walrus_retry retry = {.settings = settings};
+    return walrus_cursor_retry(cursor, sequence, count, &retry, dead_letters, error);
 }
 
 enum walrus_code walrus_cursor_extend(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
@@ -430,13 +407,7 @@ enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t se
 }
 
 enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
-                                           struct walrus_error *error)
-{
-    return walrus_cursor_fail(cursor, sequence, dead_letter, NULL, error);
-}
-
-enum walrus_code walrus_cursor_fail(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
-                                    const char *detail, struct walrus_error *error)
+                                           const char *detail, struct walrus_error *error)
 {
     struct walrus_topic *topic = cursor->shared->topic;
     struct letter_target target = {.detail = detail};
@@ -477,9 +448,13 @@ static enum walrus_code open_origin(struct walrus_topic *letters, const char *na
     return code;
 }
 
-static enum walrus_code redrive(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
-                                const char *target, uint64_t *moved, struct walrus_error *error)
+enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
+                                       const char *target, uint64_t *moved, struct walrus_error *error)
 {
+    if (moved)
+        *moved = 0;
+    if (api_check_runs(runs, run_count, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
     struct walrus_topic *topic = cursor->shared->topic;
     struct letter_target origin = {.is_redrive = true};
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
@@ -492,23 +467,6 @@ static enum walrus_code redrive(struct walrus_cursor *cursor, const struct walru
     if (moved)
         *moved = copies;
     return topic_note_fault(topic, code, &own, error);
-}
-
-enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                       const char *target, uint64_t *moved, struct walrus_error *error)
-{
-    const struct walrus_run run = {sequence, sequence + min_u64(count, UINT64_MAX - sequence)};
-    return redrive(cursor, &run, 1, target, moved, error);
-}
-
-enum walrus_code walrus_cursor_redrive_runs(struct walrus_cursor *cursor, const struct walrus_run *runs,
-                                            size_t run_count, const char *target, uint64_t *moved,
-                                            struct walrus_error *error)
-{
-    if (moved)
-        *moved = 0;
-    enum walrus_code code = api_check_runs(runs, run_count, error);
-    return code == WALRUS_OK ? redrive(cursor, runs, run_count, target, moved, error) : code;
 }
 
 enum walrus_code walrus_cursor_claim(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
@@ -552,39 +510,11 @@ enum walrus_code walrus_cursor_count_missed(struct walrus_cursor *cursor, uint64
     return cursor_count_missed(cursor, missed_entries, error);
 }
 
-enum walrus_code walrus_cursor_list_queues(struct walrus_topic *topic,
-                                           int (*visit)(const struct walrus_cursor_info *cursor,
-                                                        const struct walrus_queue_info *queue, void *context),
-                                           void *context, struct walrus_error *error)
-{
-    if (!visit)
-        return error_set(error, WALRUS_E_INVALID, 0, "'visit' must not be NULL");
-    return cursors_list(topic, visit, context, error);
-}
-
 enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *group, struct walrus_cursor_info *info,
-                                    struct walrus_queue_info *queue, struct walrus_error *error)
+                                    const struct walrus_cursor_parts *parts, struct walrus_error *error)
 {
-    struct walrus_queue_info unwanted;
-    if (!info)
-        return error_set(error, WALRUS_E_INVALID, 0, "'info' must not be NULL");
-    return cursors_describe(topic, api_group_name(group), info, queue ? queue : &unwanted, error);
-}
-
-enum walrus_code walrus_cursor_backlog(struct walrus_topic *topic, const char *group,
-                                       struct walrus_backlog_info *backlog, struct walrus_error *error)
-{
-    if (!backlog)
-        return error_set(error, WALRUS_E_INVALID, 0, "'backlog' must not be NULL");
-    return cursors_backlog(topic, api_group_name(group), backlog, error);
-}
-
-enum walrus_code walrus_cursor_schedule(struct walrus_topic *topic, const char *group,
-                                        struct walrus_schedule_info *schedule, struct walrus_error *error)
-{
-    if (!schedule)
-        return error_set(error, WALRUS_E_INVALID, 0, "'schedule' must not be NULL");
-    return cursors_schedule(topic, api_group_name(group), schedule, error);
+    static const struct walrus_cursor_parts none = {0};
+    return cursors_describe(topic, api_group_name(group), info, parts ? parts : &none, error);
 }
 
 /* ---- consumers of a replica ---- */

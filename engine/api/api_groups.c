@@ -9,6 +9,7 @@
 #include "store/claims/backoff.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/schedule.h"
+#include "store/jobs/job_steer.h"
 #include "store/state/log_state.h"
 
 enum walrus_code api_check_group_name(const char *group, struct walrus_error *error)
@@ -45,13 +46,59 @@ enum walrus_code walrus_group_create(struct walrus_log *log, const char *group,
     return code == WALRUS_OK ? groups_create(log, group, consistency, false, error) : code;
 }
 
-enum walrus_code walrus_group_configure(struct walrus_log *log, const char *group,
-                                        const struct walrus_consistency *consistency, struct walrus_error *error)
+#define ALL_GROUP_SETTINGS                                                                                             \
+    ((unsigned)(WALRUS_SET_CONSISTENCY | WALRUS_SET_BACKOFF | WALRUS_SET_ORDERED | WALRUS_SET_PAUSED |                 \
+                WALRUS_SET_MAX_RUNNING | WALRUS_SET_RATE))
+
+static enum walrus_code check_settings(const struct walrus_group_settings *settings, unsigned which,
+                                       struct walrus_error *error)
 {
-    enum walrus_code code = check(group, consistency, error);
+    if (!settings || (which & ~ALL_GROUP_SETTINGS) != 0)
+        return error_set(error, WALRUS_E_INVALID, 0, "the settings are NULL, or 'which' has unknown bits");
+    if ((which & WALRUS_SET_RATE) && (settings->limits.rate_entries == 0) != (settings->limits.rate_period_ms == 0))
+        return error_set(error, WALRUS_E_INVALID, 0, "a rate needs both a number of entries and a period, or neither");
+    if ((which & WALRUS_SET_CONSISTENCY) && !settings->consistency_inherited)
+        return api_check_consistency(&settings->consistency, error);
+    return WALRUS_OK;
+}
+
+/* Tells the group's cursors of a change. Returns the first failure. */
+static enum walrus_code follow_change(struct walrus_log *log, struct group *group, unsigned which, bool had_rate,
+                                      struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    if (which & (WALRUS_SET_MAX_RUNNING | WALRUS_SET_RATE))
+        code = cursors_follow_limits(log, group, had_rate, error);
+    if (code == WALRUS_OK && (which & WALRUS_SET_ORDERED) && !group_is_ordered(group))
+        code = schedule_end_order(log, group, error);
+    if (code == WALRUS_OK && (which & WALRUS_SET_PAUSED) && !group_is_paused(group))
+        code = jobs_wake_group(log, group, error);
+    return code;
+}
+
+enum walrus_code walrus_group_configure(struct walrus_log *log, const char *group,
+                                        const struct walrus_group_settings *settings, unsigned which,
+                                        struct walrus_error *error)
+{
+    const char *name = api_group_name(group);
+    enum walrus_code code = api_check_group_name(name, error);
+    if (code == WALRUS_OK)
+        code = check_settings(settings, which, error);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
-    return code == WALRUS_OK ? groups_configure(log, group, consistency, error) : code;
+    if (code == WALRUS_OK && (which & WALRUS_SET_ORDERED) && settings->is_ordered && !log_schedules_jobs(log))
+        code = error_set(error, WALRUS_E_VERSION, 0, "this replica cannot order a group yet; upgrade the cluster");
+    if (code != WALRUS_OK)
+        return code;
+    struct group *found = group_table_find(log_groups(log), name);
+    if (!found)
+        return error_prefix(error, group_not_found(name, error), "configure group '%s'", name);
+    const bool had_rate = group_limits(found).rate_entries != 0;
+    code = groups_configure(log, name, settings, which, error);
+    /* The settings are in force even if their sync has failed. */
+    enum walrus_code followed = follow_change(log, found, which, had_rate, code == WALRUS_OK ? error : NULL);
+    group_release(found);
+    return code == WALRUS_OK ? followed : code;
 }
 
 enum walrus_code walrus_group_set_queue(struct walrus_log *log, const char *group,
@@ -78,63 +125,6 @@ enum walrus_code walrus_group_get_queue(struct walrus_log *log, const char *grou
     return WALRUS_OK;
 }
 
-enum walrus_code walrus_group_set_backoff(struct walrus_log *log, const char *group, uint32_t backoff_ms,
-                                          struct walrus_error *error)
-{
-    enum walrus_code code = api_check_group_name(api_group_name(group), error);
-    if (code == WALRUS_OK)
-        code = log_check_writable(log, error);
-    return code == WALRUS_OK ? groups_set_backoff(log, api_group_name(group), backoff_ms, error) : code;
-}
-
-enum walrus_code walrus_group_get_backoff(struct walrus_log *log, const char *group, uint32_t *backoff_ms,
-                                          struct walrus_error *error)
-{
-    if (!backoff_ms)
-        return error_set(error, WALRUS_E_INVALID, 0, "'backoff_ms' must not be NULL");
-    struct group *found = group_table_find(log_groups(log), api_group_name(group));
-    if (!found)
-        return group_not_found(api_group_name(group), error);
-    *backoff_ms = atomic_load(&found->backoff_ms);
-    group_release(found);
-    return WALRUS_OK;
-}
-
-enum walrus_code walrus_group_set_ordered(struct walrus_log *log, const char *group, bool is_ordered,
-                                          struct walrus_error *error)
-{
-    enum walrus_code code = api_check_group_name(api_group_name(group), error);
-    if (code == WALRUS_OK)
-        code = log_check_writable(log, error);
-    if (code == WALRUS_OK && is_ordered && !log_schedules_jobs(log))
-        code = error_set(error, WALRUS_E_VERSION, 0, "this replica cannot order a group yet; upgrade the cluster");
-    if (code != WALRUS_OK)
-        return code;
-    code = groups_set_ordered(log, api_group_name(group), is_ordered, error);
-    /* The setting is in force even if its sync has failed. */
-    struct group *found = group_table_find(log_groups(log), api_group_name(group));
-    if (found && !group_is_ordered(found)) {
-        enum walrus_code ended = schedule_end_order(log, found, code == WALRUS_OK ? error : NULL);
-        code = code == WALRUS_OK ? ended : code;
-    }
-    if (found)
-        group_release(found);
-    return code;
-}
-
-enum walrus_code walrus_group_get_ordered(struct walrus_log *log, const char *group, bool *is_ordered,
-                                          struct walrus_error *error)
-{
-    if (!is_ordered)
-        return error_set(error, WALRUS_E_INVALID, 0, "'is_ordered' must not be NULL");
-    struct group *found = group_table_find(log_groups(log), api_group_name(group));
-    if (!found)
-        return group_not_found(api_group_name(group), error);
-    *is_ordered = group_is_ordered(found);
-    group_release(found);
-    return WALRUS_OK;
-}
-
 uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint64_t seed)
 {
     return backoff_delay_ms(backoff_ms, deliveries, seed);
@@ -152,10 +142,10 @@ enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, 
 }
 
 enum walrus_code walrus_group_find(struct walrus_log *log, const char *group, struct walrus_group_info *info,
-                                   struct walrus_error *error)
+                                   struct walrus_group_settings *settings, struct walrus_error *error)
 {
-    enum walrus_code code = api_check_group_name(group, error);
-    return code == WALRUS_OK ? groups_find(log, group, info, error) : code;
+    enum walrus_code code = api_check_group_name(api_group_name(group), error);
+    return code == WALRUS_OK ? groups_find(log, api_group_name(group), info, settings, error) : code;
 }
 
 enum walrus_code walrus_group_list(struct walrus_log *log,

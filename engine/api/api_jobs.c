@@ -31,14 +31,6 @@ enum walrus_code walrus_jobs_list(struct walrus_topic *topic, const char *group,
     return topic_note_fault(topic, code, &own, error);
 }
 
-enum walrus_code walrus_cursor_activity(struct walrus_topic *topic, const char *group,
-                                        struct walrus_activity_info *activity, struct walrus_error *error)
-{
-    if (!activity)
-        return error_set(error, WALRUS_E_INVALID, 0, "'activity' must not be NULL");
-    return cursors_activity(topic, api_group_name(group), activity, error);
-}
-
 enum walrus_code walrus_workers_list(struct walrus_topic *topic, const char *group,
                                      int (*visit)(const struct walrus_worker *worker, void *context), void *context,
                                      struct walrus_error *error)
@@ -130,82 +122,4 @@ enum walrus_code walrus_cursor_snooze(struct walrus_cursor *cursor, uint64_t seq
         return code;
     code = jobs_snooze(cursor, sequence, count, delay_ms, &own);
     return topic_note_fault(cursor->shared->topic, code, &own, error);
-}
-
-enum walrus_code walrus_group_set_paused(struct walrus_log *log, const char *group, bool is_paused,
-                                         struct walrus_error *error)
-{
-    enum walrus_code code = api_check_group_name(api_group_name(group), error);
-    if (code == WALRUS_OK)
-        code = log_check_writable(log, error);
-    if (code != WALRUS_OK)
-        return code;
-    code = groups_set_paused(log, api_group_name(group), is_paused, error);
-    /* The setting is in force even if its sync has failed. */
-    struct group *found = group_table_find(log_groups(log), api_group_name(group));
-    if (found && !group_is_paused(found)) {
-        enum walrus_code woken = jobs_wake_group(log, found, code == WALRUS_OK ? error : NULL);
-        code = code == WALRUS_OK ? woken : code;
-    }
-    if (found)
-        group_release(found);
-    return code;
-}
-
-enum walrus_code walrus_group_get_paused(struct walrus_log *log, const char *group, bool *is_paused,
-                                         struct walrus_error *error)
-{
-    if (!is_paused)
-        return error_set(error, WALRUS_E_INVALID, 0, "'is_paused' must not be NULL");
-    struct group *found = group_table_find(log_groups(log), api_group_name(group));
-    if (!found)
-        return group_not_found(api_group_name(group), error);
-    *is_paused = group_is_paused(found);
-    group_release(found);
-    return WALRUS_OK;
-}
-
-static enum walrus_code set_limit(struct walrus_log *log, const char *group, const uint32_t *max_running,
-                                  const uint64_t *rate, struct walrus_error *error)
-{
-    enum walrus_code code = api_check_group_name(group, error);
-    if (code == WALRUS_OK)
-        code = log_check_writable(log, error);
-    return code == WALRUS_OK ? cursors_set_limits(log, group, max_running, rate, error) : code;
-}
-
-enum walrus_code walrus_group_set_max_running(struct walrus_log *log, const char *group, uint32_t max_running,
-                                              struct walrus_error *error)
-{
-    return set_limit(log, api_group_name(group), &max_running, NULL, error);
-}
-
-enum walrus_code walrus_group_set_rate(struct walrus_log *log, const char *group, uint32_t entries, uint32_t period_ms,
-                                       struct walrus_error *error)
-{
-    const uint64_t rate = (uint64_t)entries << 32 | period_ms;
-    if ((entries == 0) != (period_ms == 0))
-        return error_set(error, WALRUS_E_INVALID, 0, "a rate needs both a number of entries and a period, or neither");
-    return set_limit(log, api_group_name(group), NULL, &rate, error);
-}
-
-enum walrus_code walrus_group_get_limits(struct walrus_log *log, const char *group, struct walrus_limits *limits,
-                                         struct walrus_error *error)
-{
-    if (!limits)
-        return error_set(error, WALRUS_E_INVALID, 0, "'limits' must not be NULL");
-    struct group *found = group_table_find(log_groups(log), api_group_name(group));
-    if (!found)
-        return group_not_found(api_group_name(group), error);
-    *limits = group_limits(found);
-    group_release(found);
-    return WALRUS_OK;
-}
-
-enum walrus_code walrus_cursor_limits(struct walrus_topic *topic, const char *group, struct walrus_limits_info *info,
-                                      struct walrus_error *error)
-{
-    if (!info)
-        return error_set(error, WALRUS_E_INVALID, 0, "'info' must not be NULL");
-    return cursors_limits(topic, api_group_name(group), info, error);
 }

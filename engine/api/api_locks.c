@@ -1,5 +1,6 @@
 /* api_locks.c - passes the locks of open logs to another process. */
 #include <walrus/walrus.h>
+#include <walrus/walrus_daemon.h>
 
 #include "io/lock_file.h"
 

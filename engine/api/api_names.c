@@ -182,21 +182,13 @@ enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *nam
     return code == WALRUS_OK ? names_remove_namespace(log, name, error) : code;
 }
 
-#define ALL_ATTRIBUTES ((unsigned)(WALRUS_SET_MODE | WALRUS_SET_UID | WALRUS_SET_GID))
-
 enum walrus_code walrus_set_attributes(struct walrus_log *log, const char *name,
-                                       const struct walrus_attributes *attributes, struct walrus_error *error)
-{
-    return walrus_change_attributes(log, name, attributes, ALL_ATTRIBUTES, error);
-}
-
-enum walrus_code walrus_change_attributes(struct walrus_log *log, const char *name,
-                                          const struct walrus_attributes *attributes, unsigned which,
-                                          struct walrus_error *error)
+                                       const struct walrus_attributes *attributes, unsigned which,
+                                       struct walrus_error *error)
 {
     if (!name || !attributes)
         return error_set(error, WALRUS_E_INVALID, 0, "the name or the attributes are NULL");
-    enum walrus_code code = api_check_flags(which, ALL_ATTRIBUTES, error);
+    enum walrus_code code = api_check_flags(which, WALRUS_SET_ALL_ATTRIBUTES, error);
     if (code == WALRUS_OK && (which & WALRUS_SET_MODE))
         code = api_check_attributes(attributes, error);
     if (code == WALRUS_OK)
@@ -244,14 +236,7 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
                                    const struct walrus_topic_settings *settings, struct walrus_topic **topic,
                                    struct walrus_error *error)
 {
-    return walrus_topic_open_with_extras(log, name, flags, settings, NULL, topic, error);
-}
-
-enum walrus_code walrus_topic_open_with_extras(struct walrus_log *log, const char *name, unsigned flags,
-                                               const struct walrus_topic_settings *settings,
-                                               const struct walrus_topic_extras *extras, struct walrus_topic **topic,
-                                               struct walrus_error *error)
-{
+    const struct walrus_topic_extras *extras = settings ? settings->extras : NULL;
     enum walrus_code code =
         api_check_flags(flags, (unsigned)WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS, error);
     if (code == WALRUS_OK)
@@ -285,14 +270,7 @@ enum walrus_code walrus_topic_open_by_id(struct walrus_log *log, uint64_t id, st
 enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
                                         unsigned which, struct walrus_error *error)
 {
-    return walrus_topic_configure_with_extras(topic, settings, NULL, which, error);
-}
-
-enum walrus_code walrus_topic_configure_with_extras(struct walrus_topic *topic,
-                                                    const struct walrus_topic_settings *settings,
-                                                    const struct walrus_topic_extras *extras, unsigned which,
-                                                    struct walrus_error *error)
-{
+    const struct walrus_topic_extras *extras = settings ? settings->extras : NULL;
     const unsigned unfinished = WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP;
     const unsigned known = ALL_SETTINGS | unfinished | (extras ? WALRUS_SET_ANNOTATION : 0);
     if (!settings || (which & ~known) != 0)
@@ -363,10 +341,8 @@ struct member_check {
 static int refuse_if_reserved(const struct walrus_group_info *group, void *context)
 {
     struct member_check *check = context;
-    struct walrus_cursor_info cursor;
-    struct walrus_queue_info queue;
     if (leases_check_free(check->topic->log, group->name, NULL) == WALRUS_OK ||
-        walrus_cursor_find(check->topic, group->name, &cursor, &queue, NULL) == WALRUS_E_NOT_FOUND)
+        walrus_cursor_find(check->topic, group->name, NULL, NULL, NULL) == WALRUS_E_NOT_FOUND)
         return 0;
     check->code = error_set(check->error, WALRUS_E_BUSY, 0,
                             "the Kafka group '%s' is consuming '%s'; stop its consumers first", group->name,
@@ -400,11 +376,14 @@ static enum walrus_code rename_with_room(struct walrus_log *log, const char *nam
     return error_pass(error, code, &own);
 }
 
-static enum walrus_code rename_topic(struct walrus_log *log, const char *name, const char *new_name,
-                                     enum rename_mode mode, bool *restorable, struct walrus_error *error)
+enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, const char *new_name, unsigned flags,
+                                     bool *restorable, struct walrus_error *error)
 {
+    const enum rename_mode mode = flags & WALRUS_REPLACE ? RENAME_UNLINKS : RENAME_REFUSES;
     bool kept = false;
-    enum walrus_code code = api_check_name(name, error);
+    enum walrus_code code = api_check_flags(flags, WALRUS_REPLACE, error);
+    if (code == WALRUS_OK)
+        code = api_check_name(name, error);
     if (code == WALRUS_OK)
         code = api_check_name(new_name, error);
     if (code == WALRUS_OK)
@@ -423,18 +402,6 @@ static enum walrus_code rename_topic(struct walrus_log *log, const char *name, c
     return error_prefix(error, code, "rename '%s' to '%s'", name, new_name);
 }
 
-enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, const char *new_name,
-                                     struct walrus_error *error)
-{
-    return rename_topic(log, name, new_name, RENAME_REFUSES, NULL, error);
-}
-
-enum walrus_code walrus_topic_replace(struct walrus_log *log, const char *name, const char *new_name, bool *restorable,
-                                      struct walrus_error *error)
-{
-    return rename_topic(log, name, new_name, RENAME_UNLINKS, restorable, error);
-}
-
 enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_topic_info *info,
                                    struct walrus_error *error)
 {
@@ -450,7 +417,11 @@ enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_top
     pthread_mutex_lock(&topic->log->names.lock);
     info->settings.framing = topic->framing;
     info->drops_unfinished = topic->drops_unfinished;
-    info->is_unique = atomic_load(&topic->unique.time_ms) != 0;
+    info->unique_ms = atomic_load(&topic->unique.time_ms);
+    info->is_unique = info->unique_ms != 0;
+    info->unique.ids = atomic_load(&topic->unique.id_count);
+    info->unique.repeats = atomic_load(&topic->unique.repeat_count);
+    info->retention_bytes = topic->retention_bytes;
     info->has_size_limit = topic->retention_bytes != 0;
     info->has_annotation = topic->annotation != NULL;
     info->settings.attributes = topic->attributes;
@@ -468,6 +439,11 @@ enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_top
     info->appended_ns = topic->visible.time_ns;
     info->block_count = topic->blocks.count;
     info->block_bytes = topic->blocks.bytes;
+    info->space =
+        (struct walrus_space){.disk_bytes = topic->blocks.bytes,
+                              .packed_bytes = topic->packing.packed_bytes,
+                              .plain_bytes = topic->packing.plain_bytes,
+                              .waiting_bytes = packer_is_on(&topic->log->packer) ? topic->packing.waiting_bytes : 0};
     topic_faults_fill_locked(topic, info);
     info->gone_entries = gaps_entries_between(&topic->gaps, info->first_sequence, info->next_sequence);
     info->gone_bytes = gaps_bytes_between(&topic->gaps, info->first_offset, info->next_offset);

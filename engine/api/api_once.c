@@ -34,15 +34,6 @@ enum walrus_code walrus_topic_get_unique(struct walrus_topic *topic, uint32_t *t
     return WALRUS_OK;
 }
 
-enum walrus_code walrus_topic_unique_info(struct walrus_topic *topic, struct walrus_unique_info *info,
-                                          struct walrus_error *error)
-{
-    if (!info)
-        return error_set(error, WALRUS_E_INVALID, 0, "'info' must not be NULL");
-    *info = (struct walrus_unique_info){atomic_load(&topic->unique.id_count), atomic_load(&topic->unique.repeat_count)};
-    return WALRUS_OK;
-}
-
 /* ---- a list of results for another shard ---- */
 
 /* Each result is the lengths of its metadata and its payload, and then their bytes. */

@@ -1,5 +1,6 @@
 /* api_options.c - options from defaults, environment and text. */
 #include <walrus/walrus.h>
+#include <walrus/walrus_daemon.h>
 
 #include <ctype.h>
 #include <inttypes.h>

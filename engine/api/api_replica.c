@@ -128,11 +128,6 @@ void walrus_replica_note_group_used(struct walrus_log *log, uint64_t group_id)
         group_use_note_elsewhere(log_groups(log), group_id);
 }
 
-void walrus_replica_keep_dead_letters_private(struct walrus_log *log)
-{
-    atomic_store(&log->replica_keeps_dead_letters_private, true);
-}
-
 enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error)
 {
     return consumer_snapshot_step_back(log, step_ns, error);
@@ -171,16 +166,6 @@ enum walrus_code walrus_replica_note_outage(struct walrus_log *log, uint64_t fro
     return WALRUS_OK;
 }
 
-void walrus_replica_label_dead_letters(struct walrus_log *log)
-{
-    atomic_store(&log->replica_labels_dead_letters, true);
-}
-
-void walrus_replica_steer_jobs(struct walrus_log *log)
-{
-    atomic_store(&log->replica_steers_jobs, true);
-}
-
 bool walrus_replica_free_bytes(int directory_fd, uint64_t *bytes)
 {
     return freed_space_measure(directory_fd, bytes) == 0;
@@ -189,11 +174,6 @@ bool walrus_replica_free_bytes(int directory_fd, uint64_t *bytes)
 void walrus_replica_set_level(struct walrus_log *log, unsigned level)
 {
     atomic_store(&log->replica_level, level);
-}
-
-void walrus_replica_schedule_jobs(struct walrus_log *log)
-{
-    atomic_store(&log->replica_schedules_jobs, true);
 }
 
 void walrus_replica_forward_dead_letters(struct walrus_log *log)

@@ -70,33 +70,13 @@ enum walrus_code walrus_partition_unlink(struct walrus_log *log, const char *nam
     return error_pass(error, code, &own);
 }
 
-enum walrus_code walrus_deleted_list_details(struct walrus_log *log,
-                                             int (*visit)(const struct walrus_deleted_details *details, void *context),
-                                             void *context, struct walrus_error *error)
-{
-    if (!visit)
-        return error_set(error, WALRUS_E_INVALID, 0, "the visit function is NULL");
-    return unlinked_list(log, visit, context, error);
-}
-
-struct topic_visitor {
-    int (*visit)(const struct walrus_deleted_topic *topic, void *context);
-    void *context;
-};
-
-static int omit_details(const struct walrus_deleted_details *details, void *context)
-{
-    const struct topic_visitor *visitor = context;
-    return visitor->visit(&details->topic, visitor->context);
-}
-
 enum walrus_code walrus_deleted_list(struct walrus_log *log,
-                                     int (*visit)(const struct walrus_deleted_topic *topic, void *context),
+                                     int (*visit)(const struct walrus_deleted_topic *details, void *context),
                                      void *context, struct walrus_error *error)
 {
     if (!visit)
         return error_set(error, WALRUS_E_INVALID, 0, "the visit function is NULL");
-    return unlinked_list(log, omit_details, &(struct topic_visitor){visit, context}, error);
+    return unlinked_list(log, visit, context, error);
 }
 
 static enum walrus_code not_found(const char *name, uint64_t id, struct walrus_error *error)

@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <walrus/walrus_daemon.h>
+
 #define FRAME_PLAIN_MAX (512U << 10)
 #define FRAME_STORED_MAX (FRAME_PLAIN_MAX + 64U)
 

@@ -25,11 +25,6 @@
 
 #define STACK_BATCH_ENTRIES 128 /* a larger batch over several topics allocates its list */
 
-static const struct walrus_topic_settings *settings_of(const struct mutation *mutation)
-{
-    return mutation->has_settings ? &mutation->settings : NULL;
-}
-
 static const struct walrus_attributes *attributes_of(const struct mutation *mutation)
 {
     return mutation->has_settings ? &mutation->settings.attributes : NULL;
@@ -131,8 +126,10 @@ __attribute__((noinline)) static enum walrus_code configure_topic(const struct m
                                                                   struct walrus_topic *topic)
 {
     struct walrus_topic_extras extras;
-    return walrus_topic_configure_with_extras(topic, settings_of(mutation), mutation_get_extras(mutation, &extras),
-                                              mutation->flags, mutation->result.error);
+    struct walrus_topic_settings settings = mutation->settings;
+    settings.extras = mutation_get_extras(mutation, &extras);
+    return walrus_topic_configure(topic, mutation->has_settings ? &settings : NULL, mutation->flags,
+                                  mutation->result.error);
 }
 
 static enum walrus_code change_topic(struct service *service, struct mutation *mutation, struct walrus_topic *topic)
@@ -200,10 +197,12 @@ static enum walrus_code append_to_topics(struct service *service, const struct m
             break;
         entries[found] =
             (struct walrus_batch_entry){.topic = topic, .data = batch[found].data, .length = batch[found].length};
+        if (mutation->metadata != NULL)
+            entries[found].metadata = mutation->metadata[found];
     }
+    const unsigned flags = mutation->flags | (mutation->metadata != NULL ? WALRUS_WITH_METADATA : 0);
     if (code == WALRUS_OK)
-        code = walrus_append_topics_with_metadata(service->log, entries, mutation->metadata, count, mutation->flags,
-                                                  mutation->result.receipts, error);
+        code = walrus_append_batch_topics(service->log, entries, count, flags, mutation->result.receipts, error);
     for (size_t i = 0; i < found; i++) {
         if (starts_run(batch, i))
             release_topic(batch[i].topic, entries[i].topic);
@@ -234,7 +233,7 @@ static enum walrus_code commit_offsets(struct service *service, const struct mut
     bool keeps_more = false;
     if (commits == NULL)
         return service_fail_memory(error, "commit offsets");
-    bool is_new = walrus_group_find(service->log, mutation->name, &group, NULL) != WALRUS_OK;
+    bool is_new = walrus_group_find(service->log, mutation->name, &group, NULL, NULL) != WALRUS_OK;
     enum walrus_code code = WALRUS_OK;
     for (size_t i = 0; code == WALRUS_OK && i < mutation->count; i++)
         code = find_commit(service, mutation, &mutation->batch[i], &commits[i]);
@@ -246,7 +245,7 @@ static enum walrus_code commit_offsets(struct service *service, const struct mut
     free(commits);
     if (mutation->result.number != NULL)
         *mutation->result.number = keeps_more;
-    if (is_new && walrus_group_find(service->log, mutation->name, &group, NULL) == WALRUS_OK)
+    if (is_new && walrus_group_find(service->log, mutation->name, &group, NULL, NULL) == WALRUS_OK)
         service_tell_applied(service, &(struct mutation){.kind = MUTATION_GROUP_CREATE, .name = mutation->name});
     return code;
 }
@@ -257,8 +256,13 @@ __attribute__((noinline)) static enum walrus_code create_topic(struct service *s
     struct walrus_topic *topic;
     struct walrus_topic_extras extras;
     const unsigned flags = is_below_level(mutation, LEVEL_5) ? mutation->flags : mutation->flags & ~CREATE_FOR_TAGS;
-    enum walrus_code code = walrus_topic_open_with_extras(service->log, mutation->name, flags, settings_of(mutation),
-                                                          mutation_get_extras(mutation, &extras), &topic, error);
+    struct walrus_topic_settings settings = mutation->settings;
+    if (!mutation->has_settings)
+        walrus_topic_settings_init(&settings);
+    settings.extras = mutation_get_extras(mutation, &extras);
+    const bool is_plain = !mutation->has_settings && settings.extras == NULL;
+    enum walrus_code code =
+        walrus_topic_open(service->log, mutation->name, flags, is_plain ? NULL : &settings, &topic, error);
     if (code != WALRUS_OK)
         return code;
     if (mutation->result.topic != NULL)
@@ -304,9 +308,10 @@ __attribute__((noinline)) static enum walrus_code rename_topic(struct walrus_log
             return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "no namespace '%s'", parent);
     }
     if (mutation->kind == MUTATION_TOPIC_RENAME)
-        return walrus_topic_rename(log, mutation->name, mutation->other_name, error);
+        return walrus_topic_rename(log, mutation->name, mutation->other_name, 0, NULL, error);
     bool restorable = false;
-    enum walrus_code code = walrus_topic_replace(log, mutation->name, mutation->other_name, &restorable, error);
+    enum walrus_code code =
+        walrus_topic_rename(log, mutation->name, mutation->other_name, WALRUS_REPLACE, &restorable, error);
     if (code == WALRUS_OK && mutation->result.number != NULL)
         *mutation->result.number = restorable;
     return code;
@@ -320,6 +325,15 @@ static enum walrus_code configure_log(struct walrus_log *log, const struct mutat
     return walrus_log_configure(log, (mutation->flags & WALRUS_SET_SYNC) != 0 ? &settings->sync : NULL,
                                 (mutation->flags & WALRUS_SET_RETENTION) != 0 ? &settings->retention : NULL,
                                 mutation->result.error);
+}
+
+static enum walrus_code set_consistency(struct walrus_log *log, const struct mutation *mutation)
+{
+    const struct walrus_consistency *own = consistency_of(mutation);
+    struct walrus_group_settings settings = {.consistency_inherited = own == NULL};
+    if (own != NULL)
+        settings.consistency = *own;
+    return walrus_group_configure(log, mutation->name, &settings, WALRUS_SET_CONSISTENCY, mutation->result.error);
 }
 
 /* With an id, the name must still stand for that node. */
@@ -337,7 +351,7 @@ static enum walrus_code change_node(struct walrus_log *log, const struct mutatio
     }
     if (mutation->kind == MUTATION_NAMESPACE_REMOVE)
         return walrus_namespace_remove(log, mutation->name, error);
-    return walrus_change_attributes(log, mutation->name, attributes_of(mutation), mutation->flags, error);
+    return walrus_set_attributes(log, mutation->name, attributes_of(mutation), mutation->flags, error);
 }
 
 static void forget_deleted(struct service *service, uint64_t topic_id, const char *group)
@@ -402,9 +416,9 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_GROUP_SET_QUEUE:
         return apply_group_queue(log, mutation);
     case MUTATION_GROUP_SET_BACKOFF:
-        return walrus_group_set_backoff(log, mutation->name, mutation->delay_ms, error);
+        return group_rule_set(log, mutation->name, GROUP_BACKOFF, mutation->delay_ms, error);
     case MUTATION_GROUP_SET_ORDERED:
-        return walrus_group_set_ordered(log, mutation->name, mutation->flags != 0, error);
+        return group_rule_set(log, mutation->name, GROUP_ORDERED, mutation->flags != 0, error);
     case MUTATION_GROUP_SET_RULE:
         return group_rule_set(log, mutation->name, mutation->id, mutation->sequence, error);
     case MUTATION_EXPIRE:
@@ -459,7 +473,7 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_GROUP_CREATE:
         return walrus_group_create(log, mutation->name, consistency_of(mutation), error);
     case MUTATION_GROUP_CONFIGURE:
-        return walrus_group_configure(log, mutation->name, consistency_of(mutation), error);
+        return set_consistency(log, mutation);
     case MUTATION_GROUP_DELETE:
         return walrus_group_delete(log, mutation->name, error);
     case MUTATION_CURSOR_CLOSE:

@@ -55,9 +55,11 @@ static enum walrus_code take_or_reject(const struct mutation *mutation, struct w
         return code;
     if (mutation->kind == MUTATION_TAKE_JOBS)
         return walrus_cursor_take_jobs(cursor, &mutation->limits, mutation->flags, settings, entries, moved, error);
-    const uint32_t *delay_ms = mutation->kind == MUTATION_DELAY ? &mutation->delay_ms : NULL;
-    return walrus_cursor_reject_with_detail(cursor, mutation->sequence, mutation->count, delay_ms, settings,
-                                            detail_of(mutation), moved, error);
+    const struct walrus_retry retry = {.settings = settings,
+                                       .has_delay = mutation->kind == MUTATION_DELAY,
+                                       .delay_ms = mutation->delay_ms,
+                                       .detail = detail_of(mutation)};
+    return walrus_cursor_retry(cursor, mutation->sequence, mutation->count, &retry, moved, error);
 }
 
 static enum walrus_code claim(const struct mutation *mutation, struct walrus_cursor *cursor)
@@ -87,7 +89,7 @@ static enum walrus_code redrive_chosen(const struct mutation *mutation, struct w
         runs[count - 1].end = mutation->sequence + i + 1;
     }
     enum walrus_code code =
-        walrus_cursor_redrive_runs(cursor, runs, count, mutation->other_name, moved, mutation->result.error);
+        walrus_cursor_redrive(cursor, runs, count, mutation->other_name, moved, mutation->result.error);
     free(runs);
     return code;
 }
@@ -95,10 +97,12 @@ static enum walrus_code redrive_chosen(const struct mutation *mutation, struct w
 /* A refusal must have moved nothing. So after some letters it only ends the run, and the next attempt meets it. */
 static enum walrus_code redrive(const struct mutation *mutation, struct walrus_cursor *cursor, uint64_t *moved)
 {
+    const uint64_t end = mutation->sequence + mutation->count;
+    const struct walrus_run run = {mutation->sequence, end < mutation->sequence ? UINT64_MAX : end};
     enum walrus_code code = mutation->has_choice
                                 ? redrive_chosen(mutation, cursor, moved)
-                                : walrus_cursor_redrive(cursor, mutation->sequence, mutation->count,
-                                                        mutation->other_name, moved, mutation->result.error);
+                                : walrus_cursor_redrive(cursor, &run, run.end > run.first ? 1 : 0, mutation->other_name,
+                                                        moved, mutation->result.error);
     return *moved > 0 && !mutation_failed_locally(code) ? WALRUS_OK : code;
 }
 
@@ -241,7 +245,7 @@ static enum walrus_code change_cursor(struct walrus_log *log, const struct mutat
         code = take_or_reject(mutation, cursor, entries, affected);
         break;
     case MUTATION_DEAD_LETTER:
-        code = walrus_cursor_fail(cursor, mutation->sequence, mutation->other_name, detail_of(mutation), error);
+        code = walrus_cursor_dead_letter(cursor, mutation->sequence, mutation->other_name, detail_of(mutation), error);
         *affected = code == WALRUS_OK;
         break;
     case MUTATION_REDRIVE:

@@ -204,7 +204,7 @@ static enum walrus_code get_log_info(struct service *service, struct walrus_log_
     return code;
 }
 
-static int pass_deleted(const struct walrus_deleted_details *details, void *context)
+static int pass_deleted(const struct walrus_deleted_topic *details, void *context)
 {
     const struct query *query = context;
     return query->visit(details, query->context);
@@ -384,26 +384,24 @@ struct report_walk {
     bool ended;
 };
 
-static int report_cursor(const struct walrus_cursor_info *cursor, const struct walrus_queue_info *queue, void *context)
+static int report_cursor(const struct walrus_cursor_info *cursor, void *context)
 {
     struct report_walk *walk = context;
-    walk->report.cursor = *cursor;
-    walk->report.queue = *queue;
-    walk->report.backlog = (struct walrus_backlog_info){0};
-    walk->report.schedule = (struct walrus_schedule_info){0};
-    if (cursor->lag_entries > 0) { /* the calls fail only for a cursor that has just been deleted */
-        (void)walrus_cursor_backlog(walk->topic, cursor->group, &walk->report.backlog, NULL);
-        (void)walrus_cursor_schedule(walk->topic, cursor->group, &walk->report.schedule, NULL);
-    }
-    walk->report.activity = (struct walrus_activity_info){0};
-    if (walrus_cursor_activity(walk->topic, cursor->group, &walk->report.activity, NULL) == WALRUS_OK)
-        walk->report.cursor.handle_count = walk->report.activity.workers; /* without those that are away */
-    walk->report.ready_ns = waiting_ready_ns(walk->topic, &walk->report);
-    find_held_job(walk->topic, &walk->report);
-    walk->report.limits = (struct walrus_limits_info){0};
-    (void)walrus_cursor_limits(walk->topic, cursor->group, &walk->report.limits, NULL);
-    walk->report.is_paused = false;
-    (void)walrus_group_get_paused(walk->service->log, cursor->group, &walk->report.is_paused, NULL);
+    struct service_cursor_report *report = &walk->report;
+    const struct walrus_cursor_parts parts = {.backlog = cursor->lag_entries > 0 ? &report->backlog : NULL,
+                                              .schedule = cursor->lag_entries > 0 ? &report->schedule : NULL,
+                                              .activity = &report->activity,
+                                              .limits = &report->limits};
+    struct walrus_group_settings settings = {0};
+    *report = (struct service_cursor_report){
+        .topic = report->topic, .next_sequence = report->next_sequence, .cursor = *cursor, .queue = cursor->queue};
+    /* The call fails only for a cursor that has just been deleted. */
+    if (walrus_cursor_find(walk->topic, cursor->group, NULL, &parts, NULL) == WALRUS_OK)
+        report->cursor.handle_count = report->activity.workers; /* without those that are away */
+    report->ready_ns = waiting_ready_ns(walk->topic, report);
+    find_held_job(walk->topic, report);
+    (void)walrus_group_find(walk->service->log, cursor->group, NULL, &settings, NULL);
+    report->is_paused = settings.is_paused;
     walk->report.last_consumer = last_consumers_get(walk->service->last_consumers, walk->topic_id, cursor->group);
     walk->ended = walk->query->visit(&walk->report, walk->query->context) != 0;
     return walk->ended;
@@ -412,12 +410,11 @@ static int report_cursor(const struct walrus_cursor_info *cursor, const struct w
 static enum walrus_code report_group(struct report_walk *walk, struct walrus_topic *topic, const char *group)
 {
     struct walrus_cursor_info cursor;
-    struct walrus_queue_info queue;
     struct walrus_error own;
-    enum walrus_code code = walrus_cursor_find(topic, group, &cursor, &queue, &own);
+    enum walrus_code code = walrus_cursor_find(topic, group, &cursor, NULL, &own);
     if (code == WALRUS_OK) {
         cursor.group = group;
-        (void)report_cursor(&cursor, &queue, walk);
+        (void)report_cursor(&cursor, walk);
     } else if (code != WALRUS_E_NOT_FOUND && walk->error != NULL) {
         *walk->error = own;
     }
@@ -454,7 +451,7 @@ static enum walrus_code report_cursors(struct report_walk *walk, struct walrus_t
     walk->report.topic = walrus_topic_name(topic);
     walk->report.next_sequence = info.next_sequence;
     return walk->query->name != NULL ? report_group(walk, topic, walk->query->name)
-                                     : walrus_cursor_list_queues(topic, report_cursor, walk, walk->error);
+                                     : walrus_cursor_list(topic, report_cursor, walk, walk->error);
 }
 
 static int report_node(const struct walrus_node *node, void *context)
@@ -485,10 +482,9 @@ static int pass_report(const void *row, void *context)
 /* Completes a report that has its info. */
 static void describe_topic(struct walrus_topic *topic, struct service_topic_report *report)
 {
-    uint32_t unique_ms = 0;
-    walrus_topic_space(topic, &report->space);
-    (void)walrus_topic_unique_info(topic, &report->unique, NULL);
-    (void)walrus_topic_get_unique(topic, &unique_ms, NULL);
+    const uint32_t unique_ms = report->info.unique_ms;
+    report->space = report->info.space;
+    report->unique = report->info.unique;
     report->ids_have_expired = report->info.appended_ns + unique_ms * UINT64_C(1000000) < realtime_ns();
     report->refusal_errno = refusals_errno(report->info.id);
     report->waiting_letters = waiting_letters(topic, &report->info);
@@ -574,13 +570,13 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
     case QUERY_LIST:
         return list_names(service, query, error);
     case QUERY_DELETED:
-        return walrus_deleted_list_details(log, pass_deleted, query, error);
+        return walrus_deleted_list(log, pass_deleted, query, error);
     case QUERY_TOPIC_OPEN:
         return open_topic(service, query, error);
     case QUERY_TOPIC_LOCATE:
         return locate_topic(log, query, error);
     case QUERY_GROUP_FIND:
-        return walrus_group_find(log, query->name, query->row, error);
+        return walrus_group_find(log, query->name, query->row, NULL, error);
     case QUERY_GROUP_LIST:
         return walrus_group_list(log, pass_group, query, error);
     case QUERY_GROUP_QUEUE:
@@ -612,6 +608,18 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
     }
 }
 
+__attribute__((noinline)) static enum walrus_code
+get_part_of_info(struct walrus_topic *topic, const struct query *query, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    enum walrus_code code = walrus_topic_info(topic, &info, error);
+    if (code == WALRUS_OK && query->kind == QUERY_TOPIC_UNIQUE)
+        *(struct walrus_unique_info *)query->row = info.unique;
+    else if (code == WALRUS_OK)
+        *(struct walrus_space *)query->row = info.space;
+    return code;
+}
+
 static enum walrus_code local_query(struct service *service, struct query *query, struct walrus_error *error)
 {
     struct walrus_topic *topic = query->topic != NULL ? query->topic->engine : NULL;
@@ -632,10 +640,8 @@ static enum walrus_code local_query(struct service *service, struct query *query
     case QUERY_TOPIC_RULE:
         return topic_rule_get(topic, query->start, query->row, error);
     case QUERY_TOPIC_UNIQUE:
-        return walrus_topic_unique_info(topic, query->row, error);
     case QUERY_TOPIC_SPACE:
-        walrus_topic_space(topic, query->row);
-        return WALRUS_OK;
+        return get_part_of_info(topic, query, error);
     case QUERY_TOPIC_WAIT:
         return walrus_topic_wait(topic, query->start, query->timeout_ms, error);
     case QUERY_SEEK_SEQUENCE:

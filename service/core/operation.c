@@ -166,7 +166,7 @@ static const struct operation_type operations[OPERATIONS_END] = {
     READ(RELEASE_MEMORY) = {"release memory", RIGHT_READ, READ_RULES(SURVEY, LOCAL)},
     READ(SPACE) = {"report on space", RIGHT_READ, 0, RESULT_ROW, .barrier = BARRIER_FIGURES, &row_space,
                    READ_RULES(ANYONE, SUM)},
-    READ(DELETED) = {"list deleted topics", RIGHT_READ, 0, RESULT_ROWS, .barrier = BARRIER_NAMES, &row_deleted_details,
+    READ(DELETED) = {"list deleted topics", RIGHT_READ, 0, RESULT_ROWS, .barrier = BARRIER_NAMES, &row_deleted,
                      READ_RULES(SURVEY, ALL)},
     READ(GROUP_QUEUE) = {"describe a work queue", RIGHT_ANY, FIELD_NAME, RESULT_ROW, FIELD_NAME,
                          .barrier = BARRIER_FIGURES, &row_queue, READ_RULES(ANYONE, SETTING)},

@@ -47,7 +47,7 @@ struct namesake {
 static int find_namesake(const struct walrus_deleted_topic *topic, void *context)
 {
     struct namesake *namesake = context;
-    const uint64_t directory_ns = service_deleted_details(topic)->namespace_ns;
+    const uint64_t directory_ns = topic->namespace_ns;
     const bool is_of_another_topic = directory_ns != 0 && directory_ns != namesake->directory_ns;
     namesake->is_kept |= !is_of_another_topic && strcmp(topic->name, namesake->name) == 0;
     return namesake->is_kept;

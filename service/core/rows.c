@@ -86,6 +86,7 @@ static const struct row_field log_info_fields[] = {
 TABLE(log_info, 672);
 #undef STRUCT
 
+/* The members from `retention_bytes` on are not sent. Front ends get them from queries and reports of their own. */
 #define STRUCT struct walrus_topic_info
 static const struct row_field topic_info_fields[] = {
     NUMBER(id),
@@ -122,7 +123,7 @@ static const struct row_field topic_info_fields[] = {
     FLAG(has_annotation),
     FLAG(is_unique),
 };
-TABLE(topic_info, 368);
+TABLE(topic_info, 440);
 #undef STRUCT
 
 /* In a report, the last fields of the info follow the space. */
@@ -137,7 +138,7 @@ static const struct row_field topic_report_fields[] = {
     FLAG(info.is_unique),     NUMBER(unique.ids),         NUMBER(unique.repeats),    NUMBER(waiting_letters),
     NUMBER(refusal_errno),    FLAG(ids_have_expired),
 };
-TABLE(topic_report, 432, .base = &row_topic_info_of_report);
+TABLE(topic_report, 504, .base = &row_topic_info_of_report);
 #undef STRUCT
 
 #define STRUCT struct walrus_unique_info
@@ -162,7 +163,7 @@ static const struct row_field settings_fields[] = {
     NUMBER(attributes.mode),  NUMBER(attributes.uid), NUMBER(attributes.gid), NUMBER(sync.mode),
     NUMBER(sync.interval_ms), NUMBER(framing),        NUMBER(retention.mode), NUMBER(retention.limit),
 };
-TABLE(settings, 40);
+TABLE(settings, 48);
 #undef STRUCT
 
 #define STRUCT struct walrus_topic_extras
@@ -212,7 +213,7 @@ static const struct row_field cursor_fields[] = {
     NUMBER(consistency.interval_entries),
     FLAG(damaged),
 };
-TABLE(cursor, 80);
+TABLE(cursor, 128);
 #undef STRUCT
 
 #define STRUCT struct walrus_receipt
@@ -278,7 +279,7 @@ static const struct row_field report_fields[] = {
     FLAG(limits.is_blocked),
     FLAG(limits.is_limited),
 };
-TABLE(report, 464);
+TABLE(report, 512);
 #undef STRUCT
 
 #define STRUCT struct service_worker_report
@@ -313,16 +314,11 @@ TABLE(space, 104);
 
 #define STRUCT struct walrus_deleted_topic
 static const struct row_field deleted_fields[] = {
-    POINTER(name),          NUMBER(id),           NUMBER(attributes.mode), NUMBER(attributes.uid),
-    NUMBER(attributes.gid), NUMBER(deleted_ns),   NUMBER(expires_ns),      NUMBER(first_sequence),
-    NUMBER(next_sequence),  NUMBER(stream_bytes), NUMBER(block_bytes),
+    POINTER(name),       NUMBER(id),         NUMBER(attributes.mode), NUMBER(attributes.uid), NUMBER(attributes.gid),
+    NUMBER(deleted_ns),  NUMBER(expires_ns), NUMBER(first_sequence),  NUMBER(next_sequence),  NUMBER(stream_bytes),
+    NUMBER(block_bytes), NUMBER(named_ns),   NUMBER(namespace_ns),    NUMBER(partitions),
 };
-TABLE(deleted, 80);
-#undef STRUCT
-
-#define STRUCT struct walrus_deleted_details
-static const struct row_field deleted_details_fields[] = {NUMBER(named_ns), NUMBER(namespace_ns), NUMBER(partitions)};
-TABLE(deleted_details, 104, .base = &row_deleted);
+TABLE(deleted, 104);
 #undef STRUCT
 
 #define STRUCT struct walrus_queue_settings

@@ -18,10 +18,10 @@ struct row_type {
     const struct row_type *base;
 };
 
-extern const struct row_type row_blocks, row_broker, row_consistency, row_cursor, row_deleted, row_deleted_details,
-    row_error, row_group, row_job, row_limits, row_log_info, row_node, row_number, row_offset, row_packing, row_queue,
-    row_receipt, row_report, row_run, row_settings, row_extras, row_space, row_topic_info, row_topic_report, row_undo,
-    row_unique, row_worker;
+extern const struct row_type row_blocks, row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group,
+    row_job, row_limits, row_log_info, row_node, row_number, row_offset, row_packing, row_queue, row_receipt,
+    row_report, row_run, row_settings, row_extras, row_space, row_topic_info, row_topic_report, row_undo, row_unique,
+    row_worker;
 
 /* Room for the result of any query. */
 union any_row {
@@ -31,7 +31,7 @@ union any_row {
     struct walrus_topic_extras extras;
     struct walrus_node node;
     struct walrus_run run;
-    struct walrus_deleted_details deleted;
+    struct walrus_deleted_topic deleted;
     struct walrus_group_info group;
     struct walrus_queue_settings queue;
     struct service_space space;

@@ -18,6 +18,7 @@
 
 #include <walrus/walrus.h>
 #include <walrus/walrus_compress.h>
+#include <walrus/walrus_daemon.h>
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_once.h>
 #include <walrus/walrus_undo.h>
@@ -130,7 +131,7 @@ enum walrus_code service_namespace_remove(struct service *service, const char *n
 enum walrus_code service_set_attributes(struct service *service, const char *name,
                                         const struct walrus_attributes *attributes, struct walrus_error *error);
 
-/* As walrus_change_attributes(). If `id` is not 0 and the name stands for another node, WALRUS_E_DELETED. */
+/* As walrus_set_attributes(). If `id` is not 0 and the name stands for another node, WALRUS_E_DELETED. */
 enum walrus_code service_change_attributes(struct service *service, const char *name, uint64_t id,
                                            const struct walrus_attributes *attributes, unsigned which,
                                            struct walrus_error *error);
@@ -209,7 +210,7 @@ enum walrus_code service_topic_trim(struct service_topic *topic, uint64_t sequen
 enum walrus_code service_topic_rename(struct service *service, const char *name, const char *new_name,
                                       struct walrus_error *error);
 
-/* Likewise as walrus_topic_replace(). Needs cluster level 6, even if `new_name` is free. */
+/* Likewise with WALRUS_REPLACE. Needs cluster level 6, even if `new_name` is free. */
 enum walrus_code service_topic_replace(struct service *service, const char *name, const char *new_name,
                                        bool *restorable, struct walrus_error *error);
 
@@ -242,12 +243,6 @@ bool service_topic_has_lost_name(struct service_topic *topic);
 /* ---- undo -------------------------------------------------------------------------------------------------------- */
 
 typedef int service_deleted_visitor(const struct walrus_deleted_topic *topic, void *context);
-
-/* The rest of the row that such a visitor gets. */
-static inline const struct walrus_deleted_details *service_deleted_details(const struct walrus_deleted_topic *topic)
-{
-    return (const struct walrus_deleted_details *)topic;
-}
 
 enum walrus_code service_undo_configure(struct service *service, const struct walrus_undo_settings *settings,
                                         struct walrus_error *error);

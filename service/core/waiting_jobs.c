@@ -45,7 +45,7 @@ uint64_t waiting_letters(struct walrus_topic *topic, const struct walrus_topic_i
     struct walrus_activity_info activity = {0};
     if (!walrus_topic_has_dead_letters(topic) || walrus_cursor_list(topic, note_cursor, &count, NULL) != WALRUS_OK)
         return 0;
-    (void)walrus_cursor_activity(topic, NULL, &activity, NULL);
+    (void)walrus_cursor_find(topic, NULL, NULL, &(struct walrus_cursor_parts){.activity = &activity}, NULL);
     /* A topic of retries is a queue like any other. If only other groups work on it, its letters expire. */
     const bool expires = info->settings.retention.mode == WALRUS_RETAIN_AGE;
     if (activity.workers > 0 || (expires && count.has_other_cursor && !count.has_default_cursor))

@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_daemon.h>
 
 #include "service/parse/words.h"
 

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_daemon.h>
+
 #include "service/base/failure.h"
 #include "service/parse/words.h"
 

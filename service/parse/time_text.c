@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_daemon.h>
 
 #include "service/parse/local_zone.h"
 

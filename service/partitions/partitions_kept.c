@@ -30,16 +30,15 @@ struct records {
 
 static int note_kept(const struct walrus_deleted_topic *topic, void *context)
 {
-    const struct walrus_deleted_details *details = service_deleted_details(topic);
     struct records *records = context;
     struct kept *kept = records->kept;
     size_t length;
     uint32_t index;
     const bool is_partition = partitions_parse_name(topic->name, &length, &index);
 
-    kept->has_target |= details->namespace_ns == records->target_ns;
+    kept->has_target |= topic->namespace_ns == records->target_ns;
     kept->lacks_target &=
-        !is_partition || !may_have_lost_time(details->partitions, topic->deleted_ns, records->target_ns);
+        !is_partition || !may_have_lost_time(topic->partitions, topic->deleted_ns, records->target_ns);
     if (strcmp(topic->name, kept->name) == 0 && topic->deleted_ns > kept->plain_ns)
         kept->plain_ns = topic->deleted_ns;
     if (strcmp(topic->name, kept->name) == 0 && topic->next_sequence > 0 && topic->deleted_ns > kept->used_plain_ns)
@@ -58,9 +57,9 @@ static int note_kept(const struct walrus_deleted_topic *topic, void *context)
         .attributes = topic->attributes,
         .is_stand_in = topic->attributes.mode == 0 && topic->next_sequence == 0,
         .has_had_entries = topic->next_sequence > 0,
-        .named_ns = details->named_ns,
-        .directory_ns = details->namespace_ns,
-        .directory_count = MIN(details->partitions, PARTITIONS_MAX),
+        .named_ns = topic->named_ns,
+        .directory_ns = topic->namespace_ns,
+        .directory_count = MIN(topic->partitions, PARTITIONS_MAX),
     };
     return 0;
 }

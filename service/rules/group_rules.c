@@ -8,15 +8,7 @@
 #include "service/base/failure.h"
 
 #define MEMBER(member) RULE_MEMBER(struct group_rules, member)
-
-static enum walrus_code get_max_running(struct walrus_log *log, const char *group, uint32_t *value,
-                                        struct walrus_error *error)
-{
-    struct walrus_limits limits = {0};
-    enum walrus_code code = walrus_group_get_limits(log, group, &limits, error);
-    *value = limits.max_running;
-    return code;
-}
+#define IN_ENGINE(member, flag) .engine_offset = offsetof(struct walrus_group_settings, member), .engine_flags = (flag)
 
 static const struct rule rows[GROUP_RULE_COUNT] = {
     [GROUP_CONSISTENCY] =
@@ -69,8 +61,7 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             .level = LEVEL_2,
             .help = "deliver an entry again only after TIME; the delay doubles with each delivery, up to 64 times "
                     "TIME; none turns this off",
-            .set_number = walrus_group_set_backoff,
-            .get_number = walrus_group_get_backoff,
+            IN_ENGINE(backoff_ms, WALRUS_SET_BACKOFF),
         },
     [GROUP_ORDERED] =
         {
@@ -84,8 +75,7 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
                     "letters",
             .opposite = "unordered",
             .opposite_help = "let jobs with the same key run side by side (the default)",
-            .set_switch = walrus_group_set_ordered,
-            .get_switch = walrus_group_get_ordered,
+            IN_ENGINE(is_ordered, WALRUS_SET_ORDERED),
         },
     [GROUP_PAUSED] =
         {
@@ -98,8 +88,7 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             .help = "deliver nothing, as after `walrus group pause`",
             .opposite = "resumed",
             .opposite_help = "deliver again, as after `walrus group resume` (the default)",
-            .set_switch = walrus_group_set_paused,
-            .get_switch = walrus_group_get_paused,
+            IN_ENGINE(is_paused, WALRUS_SET_PAUSED),
         },
     [GROUP_MAX_RUNNING] =
         {
@@ -110,8 +99,7 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             .hides_default = true,
             .level = LEVEL_6,
             .help = "run at most N jobs or batches of each topic at a time, across all workers; none turns this off",
-            .set_number = walrus_group_set_max_running,
-            .get_number = get_max_running,
+            IN_ENGINE(limits.max_running, WALRUS_SET_MAX_RUNNING),
         },
     [GROUP_RATE] =
         {
@@ -123,6 +111,7 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             .level = LEVEL_6,
             .help = "deliver N entries of each topic per TIME, as in 10/s or 500/15m, across all workers; up to N "
                     "can come at once; none turns this off",
+            IN_ENGINE(limits, WALRUS_SET_RATE),
         },
 };
 
@@ -159,22 +148,19 @@ enum walrus_code group_rule_get(struct walrus_log *log, const char *group, uint6
 {
     enum walrus_code code = group_rule_check(tag, 0, error);
     *value = 0;
+    struct walrus_group_settings settings = {0};
+    if (code == WALRUS_OK)
+        code = walrus_group_find(log, group, NULL, &settings, error);
     if (code != WALRUS_OK)
         return code;
-    if (rows[tag].type == RULE_SWITCH) {
-        bool is_on = false;
-        code = rows[tag].get_switch(log, group, &is_on, error);
-        *value = is_on;
-    } else if (rows[tag].type == RULE_RATE) {
-        struct walrus_limits limits = {0};
-        code = walrus_group_get_limits(log, group, &limits, error);
-        *value = rule_rate(limits.rate_entries, limits.rate_period_ms);
-    } else {
-        uint32_t number = 0;
-        code = rows[tag].get_number(log, group, &number, error);
-        *value = number;
-    }
-    return code;
+    const void *member = (const char *)&settings + rows[tag].engine_offset;
+    if (rows[tag].type == RULE_SWITCH)
+        *value = *(const bool *)member;
+    else if (rows[tag].type == RULE_RATE)
+        *value = rule_rate(settings.limits.rate_entries, settings.limits.rate_period_ms);
+    else
+        *value = *(const uint32_t *)member;
+    return WALRUS_OK;
 }
 
 enum walrus_code group_rule_set(struct walrus_log *log, const char *group, uint64_t tag, uint64_t value,
@@ -183,9 +169,14 @@ enum walrus_code group_rule_set(struct walrus_log *log, const char *group, uint6
     enum walrus_code code = group_rule_check(tag, value, error);
     if (code != WALRUS_OK)
         return code;
+    struct walrus_group_settings settings = {0};
+    void *member = (char *)&settings + rows[tag].engine_offset;
     if (rows[tag].type == RULE_SWITCH)
-        return rows[tag].set_switch(log, group, value != 0, error);
-    if (rows[tag].type == RULE_RATE)
-        return walrus_group_set_rate(log, group, rule_rate_entries(value), rule_rate_period_ms(value), error);
-    return rows[tag].set_number(log, group, (uint32_t)value, error);
+        *(bool *)member = value != 0;
+    else if (rows[tag].type == RULE_RATE)
+        settings.limits = (struct walrus_limits){.rate_entries = rule_rate_entries(value),
+                                                 .rate_period_ms = rule_rate_period_ms(value)};
+    else
+        *(uint32_t *)member = (uint32_t)value;
+    return walrus_group_configure(log, group, &settings, rows[tag].engine_flags, error);
 }

@@ -69,19 +69,13 @@ struct rule {
     const char *opposite;       /* of RULE_SWITCH: the name of the flag that turns it off */
     const char *opposite_help;
 
-    /* How the engine stores a switch, a count or a time of a group. */
-    enum walrus_code (*set_switch)(struct walrus_log *log, const char *group, bool value, struct walrus_error *error);
-    enum walrus_code (*get_switch)(struct walrus_log *log, const char *group, bool *value, struct walrus_error *error);
-    enum walrus_code (*set_number)(struct walrus_log *log, const char *group, uint32_t value,
-                                   struct walrus_error *error);
-    enum walrus_code (*get_number)(struct walrus_log *log, const char *group, uint32_t *value,
-                                   struct walrus_error *error);
-
-    /* The same for a count or a time of a topic. It travels with its row's number as the tag. */
+    /* How the engine stores a count or a time of a topic. It travels with its row's number as the tag. */
     enum walrus_code (*set_of_topic)(struct walrus_topic *topic, uint32_t value, struct walrus_error *error);
     enum walrus_code (*get_of_topic)(struct walrus_topic *topic, uint32_t *value, struct walrus_error *error);
 
-    unsigned engine_flags; /* of a topic's other settings: the bits of enum walrus_topic_setting that change it */
+    /* Of the other settings: the bits of enum walrus_topic_setting or enum walrus_group_setting that change it. */
+    unsigned engine_flags;
+    size_t engine_offset; /* of a group's switch, count or time in struct walrus_group_settings */
 };
 
 #define RULE_MEMBER(type, member) .offset = offsetof(type, member), .bytes = sizeof(((type *)NULL)->member)

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include <walrus/walrus_daemon.h>
 #include <walrus/walrus_once.h>
 
 #include "service/base/failure.h"

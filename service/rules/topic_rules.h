@@ -67,7 +67,7 @@ struct topic_template {
 void topic_template_from_settings(struct topic_template *template, const struct walrus_topic_settings *settings,
                                   const struct walrus_topic_extras *extras);
 
-/* The arguments of walrus_topic_configure_with_extras(). */
+/* The arguments of walrus_topic_configure(). */
 struct topic_change {
     struct walrus_topic_settings settings;
     struct walrus_topic_extras extras;

@@ -13,6 +13,7 @@
 #include <walrus/walrus_consume.h>
 
 #include "network/cluster/machine/digest.h"
+#include "../support/short_calls.h"
 
 enum { OPEN_FOLDERS_MAX = 8 };
 
@@ -25,7 +26,7 @@ static int remove_file(const char *path, const struct stat *status, int kind, st
 static uint64_t digest_with_order(struct walrus_log *log, bool is_ordered)
 {
     uint64_t digest = 0;
-    assert_int_equal(walrus_group_set_ordered(log, "workers", is_ordered, NULL), WALRUS_OK);
+    assert_int_equal(group_set_ordered(log, "workers", is_ordered, NULL), WALRUS_OK);
     assert_int_equal(digest_log(log, NULL, &digest, NULL), WALRUS_OK);
     return digest;
 }

@@ -387,7 +387,7 @@ static enum walrus_code replace_with_undo(struct walrus_log *log, const char *na
 {
     enum walrus_code code = walrus_undo_configure(log, &(struct walrus_undo_settings){3600000, 1 << 30}, error);
     if (code == WALRUS_OK)
-        code = walrus_topic_replace(log, name, new_name, NULL, error);
+        code = walrus_topic_rename(log, name, new_name, WALRUS_REPLACE, NULL, error);
     if (code == WALRUS_OK)
         code = walrus_topic_purge(log, NULL, 0, NULL, error);
     return code == WALRUS_OK ? walrus_undo_configure(log, &(struct walrus_undo_settings){0}, error) : code;
@@ -406,7 +406,7 @@ static void rename_topic(struct script *script)
         return;
     script_note(script, replaces ? "replace with topic" : "rename topic", topic->name);
     if (other->exists && !replaces) {
-        if (walrus_topic_rename(script->log, topic->name, other->name, &error) != WALRUS_E_EXISTS)
+        if (walrus_topic_rename(script->log, topic->name, other->name, 0, NULL, &error) != WALRUS_E_EXISTS)
             script_unexpected(script, &error);
         return;
     }
@@ -416,9 +416,9 @@ static void rename_topic(struct script *script)
     model->renamed_id = info.id;
     enum walrus_code code;
     if (!replaces)
-        code = walrus_topic_rename(script->log, topic->name, other->name, &error);
+        code = walrus_topic_rename(script->log, topic->name, other->name, 0, NULL, &error);
     else if (random_percent(&script->random, 50))
-        code = walrus_topic_replace(script->log, topic->name, other->name, NULL, &error);
+        code = walrus_topic_rename(script->log, topic->name, other->name, WALRUS_REPLACE, NULL, &error);
     else
         code = replace_with_undo(script->log, topic->name, other->name, &error);
     if (code != WALRUS_OK) {
@@ -478,7 +478,7 @@ static void set_attributes(struct script *script)
     struct walrus_attributes attributes = {.mode = 0600 | (uint32_t)random_below(&script->random, 64)};
     script_note(script, "set attributes of", topic->name);
     topic->modes[topic->mode_count++] = attributes.mode;
-    if (walrus_set_attributes(script->log, topic->name, &attributes, &error) != WALRUS_OK)
+    if (walrus_set_attributes(script->log, topic->name, &attributes, WALRUS_SET_ALL_ATTRIBUTES, &error) != WALRUS_OK)
         script_give_up(script, &error);
 }
 

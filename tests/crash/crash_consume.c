@@ -9,6 +9,7 @@
 #include "cursor_state.h"
 #include "store/consume/letter_readers.h"
 #include "store/consume/dead_letter.h"
+#include "../support/short_calls.h"
 
 /* A cursor with an open handle. */
 struct grip {
@@ -355,7 +356,7 @@ void script_delay(struct script *script)
     if (!some_held(script, &grip, &at, &count))
         return;
     script_note(script, "delay in", grip.topic->name);
-    if (walrus_cursor_delay(grip.cursor->handle, grip.cursor->taken[at].sequence, count, 3600000, NULL, NULL, &error) !=
+    if (retry_after(grip.cursor->handle, grip.cursor->taken[at].sequence, count, 3600000, NULL, NULL, &error) !=
         WALRUS_OK) {
         script_give_up(script, &error);
         return;
@@ -398,7 +399,7 @@ void script_dead_letter(struct script *script)
     memcpy(model_add_pending(&script->model, target, entry->length, true)->bytes, entry->bytes, entry->length);
     model_cursor_acknowledging(grip.cursor, at, 1);
     grip.cursor->to = target;
-    if (walrus_cursor_dead_letter(grip.cursor->handle, sequence, target->name, &error) != WALRUS_OK) {
+    if (walrus_cursor_dead_letter(grip.cursor->handle, sequence, target->name, NULL, &error) != WALRUS_OK) {
         script_give_up(script, &error);
         return;
     }

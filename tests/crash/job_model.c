@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "cursor_state.h"
 #include "store/log/log.h"
+#include "../support/short_calls.h"
 
 #define KEYS 5U
 #define HOUR_MS 3600000U
@@ -169,7 +170,8 @@ static void check_figures(struct job_model *model, bool has_met_all)
         waiting += model->is_ordered && job->key != 0 && of_key[job->key]++ > 0;
         later += job->state == JOB_WAITING && job->deliveries == 0 && !job->is_rescheduled && !is_due(model, job);
     }
-    enum walrus_code code = walrus_cursor_schedule(model->topic, NULL, &schedule, &failure);
+    enum walrus_code code =
+        walrus_cursor_find(model->topic, NULL, NULL, &(struct walrus_cursor_parts){.schedule = &schedule}, &failure);
     /* A peek creates no cursor. */
     if ((code == WALRUS_E_NOT_FOUND && !has_met_all) || !succeeds(model, code))
         return;
@@ -275,7 +277,7 @@ static void finish(struct job_model *model, size_t sequence, bool moves)
     struct model_job *job = &model->jobs[sequence];
     struct walrus_cursor *handle = model->handles[job->holder];
     job->may_finish = true;
-    (void)succeeds(model, moves ? walrus_cursor_fail(handle, sequence, "dead", "why", &failure)
+    (void)succeeds(model, moves ? walrus_cursor_dead_letter(handle, sequence, "dead", "why", &failure)
                                 : walrus_cursor_acknowledge(handle, sequence, 1, &failure));
     job->state = JOB_FINISHED;
     job->is_promised = moves || model->is_ordered || job->holder == 0;
@@ -309,7 +311,7 @@ static void answer(struct job_model *model)
         job->is_rescheduled = true;
     } else {
         job->back_hour = model->hour + 2;
-        (void)succeeds(model, walrus_cursor_delay(handle, sequence, 1, HOUR_MS * 3 / 2, NULL, NULL, &failure));
+        (void)succeeds(model, retry_after(handle, sequence, 1, HOUR_MS * 3 / 2, NULL, NULL, &failure));
     }
 }
 
@@ -366,7 +368,7 @@ static void change_order(struct job_model *model)
 {
     bool is_ordered = random_percent(&model->random, 70);
     model->changes_order = true;
-    (void)succeeds(model, walrus_group_set_ordered(model->log, NULL, is_ordered, &failure));
+    (void)succeeds(model, group_set_ordered(model->log, NULL, is_ordered, &failure));
     model->is_ordered = is_ordered;
     if (!is_ordered)
         forget_kept_keys(model);
@@ -477,7 +479,7 @@ static void redrive(struct job_model *model)
         model->jobs[model->count++] = (struct model_job){.key = key};
     if (model->redrives > 0 && succeeds(model, walrus_cursor_open(dead, NULL, NULL, &cursor, &failure))) {
         uint64_t end = model->redriven_count + model->redrives;
-        (void)succeeds(model, walrus_cursor_redrive(cursor, 0, end, "jobs", &moved, &failure));
+        (void)succeeds(model, redrive_range(cursor, 0, end, "jobs", &moved, &failure));
         if (moved != model->redrives)
             differ(model, "a redrive has copied %" PRIu64 " letters, not %u", moved, model->redrives);
         model->redrives = 0;
@@ -491,7 +493,7 @@ static void redrive(struct job_model *model)
 static void set_paused(struct job_model *model, bool is_paused)
 {
     model->changes_pause = true;
-    (void)succeeds(model, walrus_group_set_paused(model->log, NULL, is_paused, &failure));
+    (void)succeeds(model, group_set_paused(model->log, NULL, is_paused, &failure));
     model->is_paused = is_paused;
     model->changes_pause = false;
 }
@@ -552,10 +554,10 @@ static void replace_worker(struct job_model *model)
 /* A new rate starts with a full burst only after a time without one. */
 static void set_limits(struct job_model *model, struct walrus_limits limits)
 {
-    (void)succeeds(model, walrus_group_set_max_running(model->log, NULL, limits.max_running, &failure));
-    (void)succeeds(model, walrus_group_set_rate(model->log, NULL, 0, 0, &failure));
+    (void)succeeds(model, group_set_max_running(model->log, NULL, limits.max_running, &failure));
+    (void)succeeds(model, group_set_rate(model->log, NULL, 0, 0, &failure));
     if (limits.rate_entries != 0)
-        (void)succeeds(model, walrus_group_set_rate(model->log, NULL, limits.rate_entries, HOUR_MS - 1, &failure));
+        (void)succeeds(model, group_set_rate(model->log, NULL, limits.rate_entries, HOUR_MS - 1, &failure));
     model->limits = limits;
     model->used_tokens = 0;
 }
@@ -744,16 +746,16 @@ void job_model_recover(struct job_model *model, struct memory_disk *disk)
     struct walrus_topic_info info = {0};
     bool is_ordered = false;
     if (!open_log(model, disk) || !succeeds(model, walrus_topic_info(model->topic, &info, &failure)) ||
-        !succeeds(model, walrus_group_get_ordered(model->log, NULL, &is_ordered, &failure)))
+        !succeeds(model, group_get_ordered(model->log, NULL, &is_ordered, &failure)))
         return;
     bool is_paused = false;
-    if (succeeds(model, walrus_group_get_paused(model->log, NULL, &is_paused, &failure)) &&
-        is_paused != model->is_paused && !model->changes_pause)
+    if (succeeds(model, group_get_paused(model->log, NULL, &is_paused, &failure)) && is_paused != model->is_paused &&
+        !model->changes_pause)
         differ(model, "the group's pause has changed");
     if (is_paused)
         set_paused(model, false);
     /* A crash may have cut a change of the limits short, and the open has used up the tokens. */
-    if (succeeds(model, walrus_group_get_limits(model->log, NULL, &model->limits, &failure)) &&
+    if (succeeds(model, group_get_limits(model->log, NULL, &model->limits, &failure)) &&
         model->limits.rate_entries != 0)
         set_limits(model, model->limits);
     if (is_ordered != model->is_ordered && !model->changes_order)

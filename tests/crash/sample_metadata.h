@@ -12,6 +12,7 @@
 #include <walrus/walrus_metadata.h>
 
 #include "../support/payload.h"
+#include "../support/short_calls.h"
 
 #define SAMPLE_METADATA_BYTES 6000U
 
@@ -122,7 +123,7 @@ static inline enum walrus_code sample_append_topics(struct walrus_log *log, cons
     for (size_t i = 0; i < count; i++)
         metadata[i] = sample_metadata((struct walrus_slice){entries[i].data, entries[i].length},
                                       buffers + i * SAMPLE_METADATA_BYTES);
-    enum walrus_code code = walrus_append_topics_with_metadata(log, entries, metadata, count, flags, receipts, error);
+    enum walrus_code code = append_topics_with_metadata(log, entries, metadata, count, flags, receipts, error);
     free(metadata);
     return code;
 }

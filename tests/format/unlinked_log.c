@@ -14,7 +14,7 @@ static enum walrus_code change(struct walrus_log *log, char *argument, struct wa
     char *new_name = argument;
     const char *name = strsep(&new_name, "=:");
     if (renames)
-        return walrus_topic_replace(log, name, new_name, NULL, error);
+        return walrus_topic_rename(log, name, new_name, WALRUS_REPLACE, NULL, error);
     enum walrus_code code = walrus_topic_unlink(log, name, NULL, error);
     return code == WALRUS_OK && new_name ? walrus_topic_restore(log, name, 0, new_name, error) : code;
 }

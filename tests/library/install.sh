@@ -27,14 +27,14 @@ in_the_system() {
     for directory in /proc /dev "$2" "$3"; do
         mount --rbind "$directory" "$1/all$directory" || return 77
     done
-    chroot "$1/all" "$4" install -C "$2" --no-rebuild >/dev/null && chroot "$1/all" ldconfig -p | grep -o '^\s*libwalrus.so.0 '
+    chroot "$1/all" "$4" install -C "$2" --no-rebuild >/dev/null && chroot "$1/all" ldconfig -p | grep -o '^\s*libwalrus.so.1 '
 }
 if [ "$part" = --system ]; then
     [ "$(id -u)" = 0 ] && [[ ${libdir#"$root"} == /usr/* ]] || skip "needs root, and a prefix in /usr"
     mkdir "$scratch/system"
     known=$(export -f in_the_system && unshare --mount bash -c 'in_the_system "$@"' - "$scratch/system" "$build_dir" "$(cd "$source_dir/.." && pwd)" "$meson")
     [ $? != 77 ] || skip "no overlay of / here"
-    same 'the loader knows it' libwalrus.so.0 "$(xargs <<<"$known")"
+    same 'the loader knows it' libwalrus.so.1 "$(xargs <<<"$known")"
     finish
 fi
 
@@ -61,11 +61,11 @@ fi
 
 same 'version of the package' "$version" "$(pkg-config --modversion walrus)"
 same 'headers' \
-    'walrus.h walrus_backup.h walrus_broker.h walrus_compress.h walrus_consume.h walrus_error.h walrus_inspect.h walrus_jobs.h walrus_metadata.h walrus_once.h walrus_repair.h walrus_replica.h walrus_retention.h walrus_shard.h walrus_undo.h' \
+    'walrus.h walrus_backup.h walrus_compress.h walrus_consume.h walrus_error.h walrus_inspect.h walrus_jobs.h walrus_metadata.h walrus_once.h walrus_repair.h walrus_undo.h' \
     "$(find "$root" -path '*/include/walrus/*' -printf '%f\n' | sort | tr '\n' ' ' | sed 's/ $//')"
-same 'libraries' "libwalrus.a libwalrus.so libwalrus.so.0 libwalrus.so.$version" \
+same 'libraries' "libwalrus.a libwalrus.so libwalrus.so.1 libwalrus.so.1.0.0" \
     "$(find "$libdir" -maxdepth 1 -name 'lib*' -printf '%f\n' | sort | tr '\n' ' ' | sed 's/ $//')"
-same 'soname' libwalrus.so.0 "$(readelf -d "$libdir/libwalrus.so" | sed -n 's/.*SONAME.*\[\(.*\)\]/\1/p')"
+same 'soname' libwalrus.so.1 "$(readelf -d "$libdir/libwalrus.so" | sed -n 's/.*SONAME.*\[\(.*\)\]/\1/p')"
 # The installed manual lacks most of the source tree, so a link that works there may be dead here.
 for readme in "$root"/usr/{,local/}share/doc/walrus/README.md; do
     [ ! -e "$readme" ] || python3 "$source_dir/../tests/structure/test_links.py" "${readme%/*}" || fail 'links in the manual'
@@ -82,7 +82,7 @@ try() { # WHAT PROGRAM
 # shellcheck disable=SC2046
 "$cc" "$source_dir/produce.c" $(flags --cflags --libs) -o "$scratch/shared" || fail 'link with the shared library'
 try shared "$scratch/shared"
-same 'needs the shared library' libwalrus.so.0 "$(readelf -d "$scratch/shared" | sed -n 's/.*NEEDED.*\[\(libwalrus.*\)\]/\1/p')"
+same 'needs the shared library' libwalrus.so.1 "$(readelf -d "$scratch/shared" | sed -n 's/.*NEEDED.*\[\(libwalrus.*\)\]/\1/p')"
 
 # shellcheck disable=SC2046
 "$cc" "$source_dir/produce.c" $(flags --cflags) -l:libwalrus.a -Wl,--as-needed $(flags --static --libs) -o "$scratch/static" ||

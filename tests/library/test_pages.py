@@ -23,14 +23,10 @@ INCLUDES = """
 #include <walrus/walrus.h>
 #include <walrus/walrus_backup.h>
 #include <walrus/walrus_inspect.h>
-#include <walrus/walrus_broker.h>
 #include <walrus/walrus_compress.h>
-#include <walrus/walrus_shard.h>
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_once.h>
-#include <walrus/walrus_replica.h>
-#include <walrus/walrus_retention.h>
 #include <walrus/walrus_undo.h>
 """
 

@@ -85,14 +85,15 @@ def variables(dump):
 
 
 def version_of(map_file):
-    node = "WALRUS_0.2"  # programs that were linked with 0.2 require it
+    node = "WALRUS_1"  # programs require it
     inside = re.findall(r"^(\w[\w.]*)\s*{", map_file, re.M)
     return node, [] if inside == [node] else [f"the map has the versions {inside}, not only {node}"]
 
 
 def main():
     nm, objdump, header_dir, shared, static, map_file = sys.argv[1:7]
-    headers = "".join(path.read_text() for path in sorted(pathlib.Path(header_dir).glob("*.h")))
+    texts = [path.read_text() for path in sorted(pathlib.Path(header_dir).glob("*.h"))]
+    headers = "".join(text for text in texts if "visibility push(hidden)" not in text)
     declared = declared_functions(headers)
     exported, static_names = shown(nm, shared, True), shown(nm, static, False)
     node, found = version_of(pathlib.Path(map_file).read_text())
@@ -116,6 +117,10 @@ def main():
         found += differences(declared, exported, node, static_names)
         if not re.search("__[at]san_", dump):  # a sanitizer has variables of its own
             found += [f"{name} is a variable of the whole process" for name in sorted(variables(dump) - set(VARIABLES))]
+        for list_name in ("docs/library.md", "debian/libwalrus1.symbols"):
+            text = (pathlib.Path(header_dir).parents[2] / list_name).read_text()
+            listed = set(re.findall(r"\b(walrus_\w+)(?:\(\)|@)", text))
+            found += [f"{list_name} and the headers differ in {name}" for name in sorted(listed ^ declared)]
         if len(declared) < 40:
             found.append(f"only {len(declared)} declarations were understood")
     print("\n".join(found) or f"ok: {len(exported)} functions")

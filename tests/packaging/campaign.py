@@ -62,7 +62,7 @@ def build_packages(cache):
 def install_from_source(cache):
     tree = build(cache, "source", ["find /usr/local ! -type d -delete; rm -rf /etc/walrus",
                                    *INSTALLING.blocks("From source")[0].splitlines()])
-    in_chroot(tree, "walrus --version; walrusfs --version; ldconfig -p | grep libwalrus.so.0; test -d /etc/walrus; "
+    in_chroot(tree, "walrus --version; walrusfs --version; ldconfig -p | grep libwalrus.so.1; test -d /etc/walrus; "
                     "ls /sbin/mount.walrusfs /usr/local/lib/systemd/system/walrus-node@.service "
                     "/usr/local/share/man/man1/walrus.1; grep -q crc32_ieee /usr/local/bin/walrusfs")
 

@@ -16,7 +16,7 @@ set -o pipefail
 DEB_BUILD_OPTIONS="noautodbgsym parallel=$(nproc)" DEB_CFLAGS_APPEND=-g0 DPKG_DEB_COMPRESSOR_TYPE=gzip \
     "$top/tools/release" --no-install --output "$WORK" debian >/dev/null || { fail "tools/release debian"; finish; }
 [ -z "$keep" ] || cp "$WORK"/*.deb "$keep"
-for package in walrusfs walrus-tools libwalrus0 libwalrus-dev; do
+for package in walrusfs walrus-tools libwalrus1 libwalrus-dev; do
     dpkg-deb -x "$WORK/$package"_*.deb "$root" || fail "no package $package"
 done
 

@@ -23,7 +23,7 @@ block c >app.c
 # Even on a machine that has walrus installed.
 meson setup build-app --force-fallback-for=walrus >log 2>&1 || { cat log; exit 1; }
 same 'shared' 'entry 0' "$(bash -eu -c "$(block sh)" | tee log | tail -n 1)"
-same 'shared, needs' libwalrus.so.0 "$(needed)"
+same 'shared, needs' libwalrus.so.1 "$(needed)"
 
 { meson configure build-app -Dwalrus:default_library=static && ninja -C build-app app; } >>log 2>&1 || fail 'static build'
 same 'static' 'entry 1' "$(build-app/app)"

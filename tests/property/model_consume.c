@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "../crash/cursor_state.h"
+#include "../support/short_calls.h"
 
 #define TAKE_AT_MOST 40u
 
@@ -514,7 +515,7 @@ void give_back(struct run *run)
     /* The delay outlasts the run, so only a move of the cursor ends it. */
     bool delays = random_percent(&run->random, 15);
     must(run,
-         delays ? walrus_cursor_delay(grip.handle->cursor, sequence, count, UINT32_MAX, NULL, NULL, &error)
+         delays ? retry_after(grip.handle->cursor, sequence, count, UINT32_MAX, NULL, NULL, &error)
                 : walrus_cursor_give_back(grip.handle->cursor, sequence, count, &error),
          &error, "give back");
     for (size_t i = at; i < at + count; i++) {

@@ -4,6 +4,7 @@
 #include "model.h"
 
 #include <string.h>
+#include "../support/short_calls.h"
 
 /* ---- cursors ---- */
 
@@ -168,7 +169,7 @@ static void configure_group(struct run *run, unsigned group)
     struct model_group *model = &run->groups[group];
     struct walrus_consistency own = some_consistency(run);
     bool has_own = random_percent(&run->random, 70);
-    enum walrus_code code = walrus_group_configure(run->log, group_names[group], has_own ? &own : NULL, &error);
+    enum walrus_code code = group_set_consistency(run->log, group_names[group], has_own ? &own : NULL, &error);
     if (!model->exists) {
         if (code != WALRUS_E_NOT_FOUND)
             differ(run, "configuring the group '%s', which is not there, is %s", group_names[group],

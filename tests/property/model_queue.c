@@ -157,10 +157,9 @@ static uint64_t count_letters(struct run *run, struct model_topic *topic, struct
 {
     struct walrus_error error = {0};
     struct walrus_cursor_info info;
-    struct walrus_queue_info queue;
-    must(run, walrus_cursor_find(topic->handle, handle->shared->group->name, &info, &queue, &error), &error,
+    must(run, walrus_cursor_find(topic->handle, handle->shared->group->name, &info, NULL, &error), &error,
          "find cursor");
-    return queue.dead_letters;
+    return info.queue.dead_letters;
 }
 
 static bool has_timer_run(struct walrus_log *log, struct walrus_cursor *handle, uint64_t sequence)
@@ -195,7 +194,7 @@ bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct wal
         return false;
     uint32_t deliveries = 0;
     (void)walrus_cursor_deliveries(handle, sequence, &deliveries, NULL);
-    enum walrus_code code = walrus_cursor_dead_letter(handle, sequence, name_of(run, target), &error);
+    enum walrus_code code = walrus_cursor_dead_letter(handle, sequence, name_of(run, target), NULL, &error);
     if (target == topic && code != WALRUS_E_INVALID)
         differ(run, "%s: a move to the topic itself is %s", name_of(run, topic), walrus_code_name(code));
     if (target == topic || (code == WALRUS_E_RANGE && learn_first(run, topic) > sequence))

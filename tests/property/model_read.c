@@ -1,6 +1,8 @@
 /*
  * model_read.c - reading by position, which changes nothing, and what the log says about itself.
  */
+#include <walrus/walrus_daemon.h>
+
 #include "model.h"
 
 #include <stdlib.h>

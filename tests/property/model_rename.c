@@ -3,6 +3,7 @@
  * entries, settings, cursors and open handles as before. A later topic may get the old name.
  * A topic that it replaces must behave as a deleted one.
  */
+#include <walrus/walrus_daemon.h>
 #include <walrus/walrus_undo.h>
 
 #include "model.h"
@@ -42,8 +43,8 @@ void rename_topic(struct run *run)
     const char *name = name_of(run, topic);
     enum walrus_code expected = expected_code(run, topic, other, replaces);
     const char *new_name = topic_names[run->names[other]];
-    enum walrus_code code = replaces ? walrus_topic_replace(run->log, name, new_name, NULL, NULL)
-                                     : walrus_topic_rename(run->log, name, new_name, NULL);
+    enum walrus_code code = replaces ? walrus_topic_rename(run->log, name, new_name, WALRUS_REPLACE, NULL, NULL)
+                                     : walrus_topic_rename(run->log, name, new_name, 0, NULL, NULL);
     if (code != expected)
         differ(run, "%s: a rename gives %s, not %s", name, walrus_code_name(code), walrus_code_name(expected));
     if (code == WALRUS_OK) {

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "../crash/sample_metadata.h"
+#include "../support/short_calls.h"
 
 #define OVERLONG (WALRUS_BATCH_ENTRIES_MAX + 1)
 
@@ -73,9 +74,10 @@ static void make_topic(struct run *run, struct model_topic *topic)
     topic->sync = settings.sync;
     topic->retention = settings.retention;
     topic->extras = some_extras(run, settings.retention);
+    settings.extras = &topic->extras;
     must(run,
-         walrus_topic_open_with_extras(run->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
-                                       &settings, &topic->extras, &topic->handle, &error),
+         walrus_topic_open(run->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS, &settings,
+                           &topic->handle, &error),
          &error, "create topic");
 }
 
@@ -170,7 +172,7 @@ void configure_topic(struct run *run)
     struct walrus_topic_extras extras = some_extras(run, settings.retention);
     if (random_percent(&run->random, 50))
         which |= WALRUS_SET_ANNOTATION;
-    enum walrus_code code = walrus_topic_configure_with_extras(topic->handle, &settings, &extras, which, &error);
+    enum walrus_code code = configure_with_extras(topic->handle, &settings, &extras, which, &error);
     if (reframes && topic->count > 0) {
         if (code != WALRUS_E_NOT_EMPTY)
             differ(run, "%s: another framing of a topic with entries is not WALRUS_E_NOT_EMPTY", name_of(run, topic));

@@ -17,7 +17,10 @@ NESTED = {"sync": "sync.mode", "consistency": "consistency.mode", "retention": "
           "held_worker": "held_worker.pid", "blocks": "blocks.disk_bytes", "space": "space.disk_bytes",
           "unique": "unique.ids"}
 # Fields that are sent by the table of their own type, which the row names as its base.
-BASES = {("service_topic_report", "info"), ("walrus_deleted_details", "topic")}
+BASES = {("service_topic_report", "info")}
+# Fields that only the engine's own callers use. The service sends their values in other rows.
+BASES |= {("walrus_topic_settings", "extras"), ("walrus_cursor_info", "queue")}
+BASES |= {("walrus_topic_info", name) for name in ("retention_bytes", "unique_ms", "unique", "space")}
 
 
 def fields_of(headers, struct):

@@ -1,4 +1,4 @@
-/* block_sum.h - the counters that walrus_topic_info() and walrus_topic_space() answer from, against the blocks there are. */
+/* block_sum.h - the counters that walrus_topic_info() answers from, against the blocks there are. */
 #ifndef WALRUS_TESTS_BLOCK_SUM_H
 #define WALRUS_TESTS_BLOCK_SUM_H
 

@@ -35,7 +35,7 @@ extern "C" {
 #define WALRUS_VERSION_MINOR 3
 #define WALRUS_VERSION_PATCH 0
 
-/* The version of the linked library, such as "0.2.2". It may differ from the header's. */
+/* The version of the linked library, such as "0.3.0". It may differ from the header's. */
 const char *walrus_version(void);
 
 /* ---- limits ------------------------------------------------------------------------------------------------------ */
@@ -177,29 +177,10 @@ enum walrus_code walrus_options_init(struct walrus_options *options, struct walr
 void walrus_options_defaults(struct walrus_options *options);
 
 /*
- * Parses a size in bytes: "4096", "64k", "1 GB", "1.5GiB". The units K, M, G, T and P are powers of 1024, with or
- * without "B" or "iB". Like every parse call, it ignores letter case, a byte order mark, surrounding white space and
- * one pair of quotes. Other text is WALRUS_E_INVALID, with a message that says what was expected.
- */
-enum walrus_code walrus_size_parse(const char *text, uint64_t *bytes, struct walrus_error *error);
-
-/* Parses a whole number without a unit. */
-enum walrus_code walrus_count_parse(const char *text, uint64_t *count, struct walrus_error *error);
-
-/*
- * Parses a duration: "500ms", "1.5h", "7 days", "1h30m". The units are ns, us, ms, s, m, h, d and w, also spelled out.
- * A capital "M" is rejected, because it could mean months. A bare number counts in `bare_unit_ns`. If that is 0, every
- * number except 0 needs a unit.
- */
-enum walrus_code walrus_duration_parse(const char *text, uint64_t bare_unit_ns, uint64_t *duration_ns,
-                                       struct walrus_error *error);
-
-/* Parses "yes", "y", "true", "on" or "1", and "no", "n", "false", "off" or "0". */
-enum walrus_code walrus_boolean_parse(const char *text, bool *value, struct walrus_error *error);
-
-/*
  * Parses a sync policy: "each" or "sync-each", "none" or "no-fsync", "async" (every 200 ms), "every:TIME" or "TIME".
- * TIME is a duration from 1 ms to 1 hour. A bare number means milliseconds.
+ * TIME is a duration from 1 ms to 1 hour, such as "500ms" or "1m30s". A bare number means milliseconds. Like every
+ * parse call, it ignores letter case, a byte order mark, surrounding white space and one pair of quotes. Other text is
+ * WALRUS_E_INVALID, with a message that says what was expected.
  */
 enum walrus_code walrus_sync_policy_parse(const char *text, struct walrus_sync_policy *policy,
                                           struct walrus_error *error);
@@ -241,19 +222,6 @@ enum walrus_code walrus_open(const struct walrus_options *options, struct walrus
  * freed even on failure, and the error says what may not be durable. NULL is allowed.
  */
 enum walrus_code walrus_close(struct walrus_log *log, struct walrus_error *error);
-
-/*
- * Passes a log to another process without ever unlocking it. Stores duplicates of the descriptors that lock this
- * process's open logs (up to two per log) in `fds`, and returns their number or a negated errno. A log then stays locked
- * after walrus_close(), until every copy of these descriptors is closed.
- */
-int walrus_locks_export(int *fds, size_t capacity);
-
-/*
- * Lets walrus_open() in this process share the locks that walrus_locks_export() returned. The exporter must have closed
- * the log. The array and the descriptors stay the caller's, and must be valid until a call with a count of 0.
- */
-void walrus_locks_import(const int *fds, size_t count);
 
 /* Makes durable everything appended to any topic before the call, whatever the sync policies. */
 enum walrus_code walrus_sync(struct walrus_log *log, struct walrus_error *error);
@@ -304,13 +272,6 @@ enum walrus_code walrus_log_info(struct walrus_log *log, struct walrus_log_info 
 /* Frees the buffers that the log keeps after large batches and reads, up to 32 MiB. Never waits. */
 void walrus_log_release_memory(struct walrus_log *log);
 
-/*
- * Pauses or resumes the background work that frees entries, expired topics and their disk space. An append that needs
- * room still frees what undo keeps. Resuming counts as a change for WALRUS_READ_UNTIL_CHANGED. The call has no effect
- * on a replica.
- */
-void walrus_log_pause_retention(struct walrus_log *log, bool paused);
-
 /* ---- names: topics and namespaces -------------------------------------------------------------------------------- */
 
 /*
@@ -333,11 +294,22 @@ enum walrus_framing {
     WALRUS_FRAMING_NUL       /* delimiter '\0' */
 };
 
-/* Parses "line", "write" or "nul"; WALRUS_E_INVALID otherwise. */
-enum walrus_code walrus_framing_parse(const char *text, enum walrus_framing *framing, struct walrus_error *error);
+#define WALRUS_ANNOTATION_MAX 831 /* bytes of a topic's annotation, without its NUL */
 
-/* Returns the framing's name, as a constant string. */
-const char *walrus_framing_text(enum walrus_framing framing);
+/* Settings that few topics have. Zeros are the defaults. */
+struct walrus_topic_extras {
+    /*
+     * A size limit beside the topic's own WALRUS_RETAIN_AGE, or 0. A block is freed when either limit allows it. The
+     * size counts as for WALRUS_RETAIN_BYTES.
+     */
+    uint64_t retention_bytes;
+    /*
+     * 0, or the checksum of the topic's own sync policy, retention and extras that the Kafka port has read. If the
+     * topic has another one by now, the change fails with WALRUS_E_BUSY.
+     */
+    uint64_t version;
+    char annotation[WALRUS_ANNOTATION_MAX + 1]; /* a text that the library only stores; the Kafka port uses it */
+};
 
 /* Fill it with walrus_topic_settings_init() first. Zeros would mean mode 0000, owned by root. */
 struct walrus_topic_settings {
@@ -345,6 +317,7 @@ struct walrus_topic_settings {
     struct walrus_sync_policy sync; /* WALRUS_SYNC_INHERIT: as the log */
     enum walrus_framing framing;
     struct walrus_retention retention; /* WALRUS_RETAIN_INHERIT: as the log */
+    const struct walrus_topic_extras *extras; /* may be NULL, and always is in struct walrus_topic_info */
 };
 
 /* The kind of a name. */
@@ -355,11 +328,11 @@ struct walrus_node {
     uint64_t id;      /* unique in the log for ever, never 0; the root namespace is 1 */
     const char *name; /* last component; valid during the call that hands it out */
     struct walrus_attributes attributes;
-    uint32_t partitions; /* of a namespace, or 0; this was padding before version 0.2.2 */
+    uint32_t partitions; /* of a namespace, or 0 */
     uint64_t created_ns; /* 0 for the root */
     /*
      * For a namespace: when a name was last created or removed in it. This is not stored; after an open it is the
-     * newest creation time of its children. For a topic: when it was last renamed, or walrus_topic_split() made it a
+     * newest creation time of its children. For a topic: when it was last renamed, or became a
      * partition. Never before created_ns.
      */
     uint64_t changed_ns;
@@ -394,7 +367,7 @@ enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *nam
 /*
  * Creates a namespace that stores a number of partitions, from 1 to WALRUS_PARTITIONS_MAX. Front ends treat its topics
  * "0", "1" and so on as one topic. The library does not create them, and refuses any other name there with
- * WALRUS_E_INVALID and EPERM. Versions before 0.2.2 refuse to open a log that has such a namespace.
+ * WALRUS_E_INVALID and EPERM.
  */
 enum walrus_code walrus_partitions_create(struct walrus_log *log, const char *name,
                                           const struct walrus_attributes *attributes, uint32_t partitions,
@@ -415,46 +388,16 @@ enum walrus_topic_setting {
      * themselves, and exclude each other. A new topic appends the line. */
     WALRUS_SET_UNFINISHED_APPEND = 1 << 3,
     WALRUS_SET_UNFINISHED_DROP = 1 << 4,
-    WALRUS_SET_ANNOTATION = 1 << 5 /* only for walrus_topic_configure_with_extras() */
+    WALRUS_SET_ANNOTATION = 1 << 5 /* needs `extras` */
 };
 
 /*
  * Atomically changes the settings named in `which` (enum walrus_topic_setting). They apply at once, and become durable
- * with the topic's next sync. WALRUS_SET_RETENTION replaces the whole rule, so it also removes the size limit of
- * struct walrus_topic_extras.
+ * with the topic's next sync. WALRUS_SET_RETENTION replaces the whole rule, so it also sets the size limit in
+ * `extras`, or removes it if that is NULL.
  */
 enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
                                         unsigned which, struct walrus_error *error);
-
-#define WALRUS_ANNOTATION_MAX 831 /* bytes of a topic's annotation, without its NUL */
-
-/* Further settings of a topic. Zeros are the defaults. Versions before 0.2.3 ignore them, and may drop them. */
-struct walrus_topic_extras {
-    /*
-     * A size limit beside the topic's own WALRUS_RETAIN_AGE, or 0. A block is freed when either limit allows it. The
-     * size counts as for WALRUS_RETAIN_BYTES.
-     */
-    uint64_t retention_bytes;
-    /*
-     * A checksum of the topic's own sync policy, retention and extras; never 0 when it is read. A change that carries
-     * another one than the present fails with WALRUS_E_BUSY. With 0, the change is unconditional.
-     */
-    uint64_t version;
-    char annotation[WALRUS_ANNOTATION_MAX + 1]; /* a text that the library only stores; the Kafka port uses it */
-};
-
-/* Returns the topic's extras. Never waits for I/O. */
-enum walrus_code walrus_topic_get_extras(struct walrus_topic *topic, struct walrus_topic_extras *extras,
-                                         struct walrus_error *error);
-
-/*
- * Like walrus_topic_configure(), in the same atomic change. WALRUS_SET_RETENTION also sets the size limit, and
- * WALRUS_SET_ANNOTATION sets the annotation. `extras` may be NULL.
- */
-enum walrus_code walrus_topic_configure_with_extras(struct walrus_topic *topic,
-                                                    const struct walrus_topic_settings *settings,
-                                                    const struct walrus_topic_extras *extras, unsigned which,
-                                                    struct walrus_error *error);
 
 /*
  * Changes the log's sync policy and retention, which topics without their own use. NULL leaves one unchanged. A
@@ -463,17 +406,21 @@ enum walrus_code walrus_topic_configure_with_extras(struct walrus_topic *topic,
 enum walrus_code walrus_log_configure(struct walrus_log *log, const struct walrus_sync_policy *sync,
                                       const struct walrus_retention *retention, struct walrus_error *error);
 
-/* Sets the mode, owner and group of a topic or namespace. The change becomes durable with the next sync. */
+/* Selects attributes for walrus_set_attributes(). */
+enum walrus_attribute {
+    WALRUS_SET_MODE = 1 << 0,
+    WALRUS_SET_UID = 1 << 1,
+    WALRUS_SET_GID = 1 << 2,
+    WALRUS_SET_ALL_ATTRIBUTES = WALRUS_SET_MODE | WALRUS_SET_UID | WALRUS_SET_GID
+};
+
+/*
+ * Atomically sets those attributes of a topic or namespace that `which` names (enum walrus_attribute). The change
+ * becomes durable with the next sync.
+ */
 enum walrus_code walrus_set_attributes(struct walrus_log *log, const char *name,
-                                       const struct walrus_attributes *attributes, struct walrus_error *error);
-
-/* Selects attributes for walrus_change_attributes(). */
-enum walrus_attribute { WALRUS_SET_MODE = 1 << 0, WALRUS_SET_UID = 1 << 1, WALRUS_SET_GID = 1 << 2 };
-
-/* Like walrus_set_attributes(), but atomically sets only the attributes named in `which` (enum walrus_attribute). */
-enum walrus_code walrus_change_attributes(struct walrus_log *log, const char *name,
-                                          const struct walrus_attributes *attributes, unsigned which,
-                                          struct walrus_error *error);
+                                       const struct walrus_attributes *attributes, unsigned which,
+                                       struct walrus_error *error);
 
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
@@ -494,19 +441,6 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
                                    const struct walrus_topic_settings *settings, struct walrus_topic **topic,
                                    struct walrus_error *error);
 
-/* Like walrus_topic_open(). A topic that it creates has `extras` from the start, without their version. */
-enum walrus_code walrus_topic_open_with_extras(struct walrus_log *log, const char *name, unsigned flags,
-                                               const struct walrus_topic_settings *settings,
-                                               const struct walrus_topic_extras *extras, struct walrus_topic **topic,
-                                               struct walrus_error *error);
-
-/*
- * Opens the topic with this id, whatever its name is now. WALRUS_E_NOT_FOUND if no topic has the id, or if the topic
- * was deleted or unlinked. Never waits for I/O.
- */
-enum walrus_code walrus_topic_open_by_id(struct walrus_log *log, uint64_t id, struct walrus_topic **topic,
-                                         struct walrus_error *error);
-
 /* Closes the handle. The topic stays. NULL is allowed. */
 void walrus_topic_close(struct walrus_topic *topic);
 
@@ -516,18 +450,39 @@ void walrus_topic_close(struct walrus_topic *topic);
  */
 enum walrus_code walrus_topic_delete(struct walrus_log *log, const char *name, struct walrus_error *error);
 
+/* For walrus_topic_rename(). */
+enum walrus_rename_flags { WALRUS_REPLACE = 1 << 0 };
+
 /*
  * Renames a topic, also into another namespace. The change is atomic and durable on return, and the old name is then
  * free. The topic keeps its id, entries, settings, cursors, jobs and producers, and its open handles go on working.
  * Missing namespaces are created, with the owner of the topic's former namespace and no more permissions than it has.
  *
- * A rename replaces nothing: WALRUS_E_EXISTS if `new_name` exists, even if it is `name`. WALRUS_E_NOT_TOPIC if `name`
- * is a namespace or a partitioned topic. WALRUS_E_INVALID with EPERM if `name` is a partition or a group's dead-letter
- * topic, or if `new_name` lies in a partitioned topic. WALRUS_E_BUSY while a group with a cursor in the topic is
- * reserved (walrus_group_reserve()). After WALRUS_E_IO, the next open may find either name.
+ * With WALRUS_REPLACE, a topic that has `new_name` is removed as by walrus_topic_unlink(), in the same atomic step. So
+ * `new_name` always stands for one of the two topics, also after a crash. `restorable` (may be NULL) tells whether a
+ * topic was replaced and can be restored.
+ *
+ * WALRUS_E_EXISTS if `new_name` is `name` itself, a namespace, a partitioned topic, or without that flag any topic.
+ * WALRUS_E_NOT_TOPIC if `name` is a namespace or a partitioned topic. WALRUS_E_INVALID with EPERM if `name` is a
+ * partition or a group's dead-letter topic, or if `new_name` lies in a partitioned topic. WALRUS_E_BUSY while a Kafka
+ * group consumes one of the two topics. After WALRUS_E_IO, the next open may find either name.
  */
-enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, const char *new_name,
-                                     struct walrus_error *error);
+enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, const char *new_name, unsigned flags,
+                                     bool *restorable, struct walrus_error *error);
+
+/* The blocks of a log or of a topic, in bytes of disk space. */
+struct walrus_space {
+    uint64_t disk_bytes;    /* all of them, as block_bytes in walrus_log_info */
+    uint64_t packed_bytes;  /* the packs */
+    uint64_t plain_bytes;   /* what the packs would take as plain blocks */
+    uint64_t waiting_bytes; /* plain blocks that may still be packed, the last one included; 0 if compression is off */
+};
+
+/* The ids of a unique topic (walrus_once.h). */
+struct walrus_unique_info {
+    uint64_t ids;     /* that count for the limit; an append or an open drops those that have expired */
+    uint64_t repeats; /* entries that were left out since the log was opened */
+};
 
 struct walrus_topic_info {
     uint64_t id;
@@ -536,10 +491,10 @@ struct walrus_topic_info {
     bool retention_inherited;
     bool deleted;
     bool refuses_appends;      /* after a failed sync, until the log is reopened */
-    bool drops_unfinished;     /* WALRUS_SET_UNFINISHED_DROP; this was padding before version 0.2.2 */
-    bool has_size_limit;       /* in its struct walrus_topic_extras; this was padding before version 0.2.3 */
+    bool drops_unfinished;     /* WALRUS_SET_UNFINISHED_DROP */
+    bool has_size_limit;       /* in its struct walrus_topic_extras */
     bool has_annotation;       /* likewise */
-    bool is_unique;            /* see walrus_once.h; this was padding before version 0.2.5 */
+    bool is_unique;            /* see walrus_once.h */
     uint64_t first_sequence;   /* of the first retained entry */
     uint64_t next_sequence;    /* one past the last entry that readers see */
     uint64_t first_offset;     /* stream offset of the first retained entry */
@@ -561,6 +516,10 @@ struct walrus_topic_info {
     /* In the retained range: entries that a repair has given up (walrus_repair.h), and their bytes of the stream. */
     uint64_t gone_entries;
     uint64_t gone_bytes;
+    uint64_t retention_bytes; /* the size limit of struct walrus_topic_extras, or 0 */
+    uint32_t unique_ms;       /* the time of walrus_topic_set_unique(), or 0 */
+    struct walrus_unique_info unique;
+    struct walrus_space space;
 };
 
 /* Returns the topic's settings and statistics. Never waits for I/O. */
@@ -579,25 +538,6 @@ enum walrus_code walrus_topic_sync(struct walrus_topic *topic, struct walrus_err
  * first retained entry.
  */
 enum walrus_code walrus_topic_trim(struct walrus_topic *topic, uint64_t sequence, struct walrus_error *error);
-
-#define WALRUS_LINGER_MS 60000u                   /* the longest that freed entries stay readable */
-#define WALRUS_LINGER_BYTES ((uint64_t)256 << 20) /* the most disk space that they take in one topic */
-
-/* Which freed entries a reader wants to stay readable. */
-enum walrus_linger {
-    WALRUS_LINGER_NONE = 0,
-    WALRUS_LINGER_RETENTION, /* those that retention frees */
-    WALRUS_LINGER_TRIMS      /* also those that walrus_topic_trim() removes */
-};
-
-/*
- * Changes what one reader of the topic wants. A reader starts from WALRUS_LINGER_NONE, and returns to it before it
- * closes its handle. While any reader wants them, entries that are freed from then on stay readable by
- * walrus_read_stream(); all other calls find them freed. They linger for WALRUS_LINGER_MS, up to WALRUS_LINGER_BYTES
- * and within topic_bytes_max. They go at once if a call needs their space, or if the disk has less than 64 MiB above
- * free_bytes_min (4 GiB in a replica).
- */
-void walrus_topic_linger(struct walrus_topic *topic, enum walrus_linger from, enum walrus_linger to);
 
 /* ---- waiting for a topic to grow --------------------------------------------------------------------------------- */
 
@@ -632,7 +572,8 @@ enum walrus_append_flags {
     WALRUS_DURABLE = 1 << 0, /* durable on return, whatever the policy */
     WALRUS_NONBLOCK = 1 << 1, /* WALRUS_E_WOULD_BLOCK instead of waiting for a sync, a batch or another append */
     /* For batches: submit through io_uring wherever it works, even if a plain write would be faster. */
-    WALRUS_USE_RING = 1 << 8
+    WALRUS_USE_RING = 1 << 8,
+    WALRUS_WITH_METADATA = 1 << 9 /* for walrus_append_batch_topics(): read the `metadata` of the entries */
 };
 
 struct walrus_receipt {
@@ -694,6 +635,7 @@ struct walrus_batch_entry {
     struct walrus_topic *topic;
     const void *data; /* may be NULL when length is 0 */
     size_t length;
+    struct walrus_slice metadata; /* see walrus_metadata.h; read only with WALRUS_WITH_METADATA */
 };
 
 /*
@@ -801,22 +743,10 @@ enum walrus_code walrus_read_stream(struct walrus_topic *topic, struct walrus_po
                                     void *buffer, size_t size, size_t *got, struct walrus_error *error);
 
 /*
- * Like walrus_read_stream(), but never waits for the disk. It works only if the read continues the last one with this
- * position and all bytes are in the page cache. Otherwise it returns WALRUS_E_WOULD_BLOCK, changes nothing, and the
- * kernel starts to read what is missing.
- */
-enum walrus_code walrus_read_stream_cached(struct walrus_topic *topic, struct walrus_position *position,
-                                           uint64_t offset, void *buffer, size_t size, size_t *got,
-                                           struct walrus_error *error);
-
-/*
  * Returns the stream offset `bytes` readable bytes after `offset`, skipping what a repair gave up. Without repairs that
  * is offset + bytes.
  */
 uint64_t walrus_stream_after(const struct walrus_topic *topic, uint64_t offset, uint64_t bytes);
-
-/* Returns how many stream bytes between two offsets a repair gave up. */
-uint64_t walrus_stream_gone(const struct walrus_topic *topic, uint64_t from, uint64_t to);
 
 #ifdef __cplusplus
 }

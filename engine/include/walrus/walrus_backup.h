@@ -31,12 +31,6 @@ struct walrus_slice walrus_point_manifest(const struct walrus_point *point);
 /* Ends the hold and frees the point. NULL is allowed. */
 void walrus_point_release(struct walrus_point *point);
 
-/*
- * Stops the log from freeing disk space until it is closed. Call this before releasing a point that
- * walrus_point_restore() will need after the close.
- */
-void walrus_point_preserve(struct walrus_log *log);
-
 /* Where a copy gets the bytes of segment files. Each function returns WALRUS_OK or fills `error`. */
 struct walrus_point_source {
     /* Reads exactly `size` bytes, at most 1 MiB. */
@@ -118,48 +112,6 @@ struct walrus_backup_report {
 /* Copies like walrus_point_copy(), with verification, or from a source whose hold can end. `report` may be NULL. */
 enum walrus_code walrus_backup_run(const struct walrus_backup *backup, struct walrus_backup_report *report,
                                    struct walrus_error *error);
-
-/*
- * Copies like walrus_backup_run(), but unpacks what is compressed. The copy has no compression setting, and version
- * 0.2.3 can open it. Plain blocks of an earlier copy are kept. Every entry that is copied is verified, so damage in
- * those is WALRUS_E_DAMAGED. The progress counts only the missing entries until its last call, and `repaired_bytes`
- * stays 0.
- */
-enum walrus_code walrus_backup_plain(const struct walrus_backup *backup, struct walrus_backup_report *report,
-                                     struct walrus_error *error);
-
-/*
- * The first half of walrus_backup_run(), or with `is_plain` of walrus_backup_plain(), for backups that must change
- * together. It stores all that the new state needs, durably, and sets *point_id. The destination still opens with its
- * earlier state. Opening it for writing, or another backup to it, discards the new state.
- */
-enum walrus_code walrus_backup_prepare(const struct walrus_backup *backup, bool is_plain, uint64_t *point_id,
-                                       struct walrus_backup_report *report, struct walrus_error *error);
-
-/*
- * The second half: gives the destination the prepared state. It needs no source, so any process can call it, also again
- * after an interruption or a success. It uses only the flags, the destination and the progress function of `backup`,
- * and sets only `verified_entries` in the report. WALRUS_E_NOT_FOUND if that state was discarded.
- */
-enum walrus_code walrus_backup_complete(const struct walrus_backup *backup, uint64_t point_id,
-                                        struct walrus_backup_report *report, struct walrus_error *error);
-
-/* Frees the space of a state that was prepared and not completed. */
-enum walrus_code walrus_backup_discard(const char *destination, struct walrus_error *error);
-
-/*
- * The first half of replacing a log: fetches the point's bytes into separate files of the destination, durably. The
- * log there may stay open and is not changed. `present` is the manifest of a held point of that log, or empty; its
- * ranges are reused where they match. walrus_point_restore() is the second half.
- */
-enum walrus_code walrus_point_stage(const struct walrus_copy *copy, struct walrus_slice present,
-                                    struct walrus_error *error);
-
-/*
- * Gives a closed log exactly the state of a point that was staged there, or that was created there and preserved.
- * Everything newer is discarded. If the call is interrupted, the next open completes it.
- */
-enum walrus_code walrus_point_restore(const char *directory, struct walrus_slice manifest, struct walrus_error *error);
 
 #ifdef __cplusplus
 }

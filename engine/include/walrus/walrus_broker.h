@@ -8,10 +8,10 @@
 #define WALRUS_BROKER_H
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_daemon.h>
 
-#ifdef __cplusplus
-extern "C" {
-#endif
+/* This header is not installed; see walrus_daemon.h. */
+#pragma GCC visibility push(hidden)
 
 /* ---- partitions -------------------------------------------------------------------------------------------------- */
 
@@ -28,7 +28,7 @@ extern "C" {
 enum walrus_code walrus_topic_split(struct walrus_log *log, const char *name, uint32_t partitions,
                                     struct walrus_error *error);
 
-/* The topic does not remember the split. This is for a replica that must agree with version 0.2.3. */
+/* The topic does not remember the split. This is for a replica that replays a level before 4. */
 #define WALRUS_SPLIT_UNDATED 1U
 
 /* As walrus_topic_split(). `flags` is WALRUS_SPLIT_UNDATED or 0. */
@@ -36,35 +36,6 @@ enum walrus_code walrus_topic_split_with(struct walrus_log *log, const char *nam
                                          struct walrus_error *error);
 
 /* ---- producers --------------------------------------------------------------------------------------------------- */
-
-/* A log remembers so many pairs of a topic and a producer. Beyond that, and after a day, it forgets the oldest. */
-#define WALRUS_PRODUCERS_MAX 65536U
-
-struct walrus_producer {
-    uint64_t id;           /* below 2^63 */
-    uint32_t epoch;        /* below 2^31 */
-    uint32_t first_number; /* of the batch's first entry; each entry takes one, and 0 follows 2^31 - 1 */
-};
-
-struct walrus_numbered_batch {
-    struct walrus_producer producer;
-    const struct walrus_slice *entries;
-    const struct walrus_slice *metadata; /* NULL, or an element for each entry */
-    size_t entry_count;                  /* at least 1 */
-    bool is_repeat;                      /* a result: nothing was appended */
-};
-
-/*
- * Appends as walrus_append_with_metadata() does, unless the batch is one of the producer's last five on this topic.
- * Such a repeat succeeds with the first receipt, once that batch is as durable as `flags` and the policy ask. A crash
- * keeps or loses a batch together with its numbers. WALRUS_NONBLOCK is not allowed.
- *
- * A new batch has the producer's next number, or a higher epoch and the number 0. An unknown producer may start
- * anywhere. WALRUS_E_EXISTS for a lower epoch, and WALRUS_E_RANGE for any other number.
- */
-enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_numbered_batch *batch, unsigned flags,
-                                    struct walrus_pending *pending, struct walrus_receipt *receipt,
-                                    struct walrus_error *error);
 
 /* Where an append is about to put its entries in one topic. */
 struct walrus_append_place {
@@ -233,7 +204,6 @@ enum walrus_code walrus_revocation_list(struct walrus_log *log, int (*visit)(con
 /* A checksum of all state of this header, which is equal on replicas that have made the same changes. 0 without any. */
 enum walrus_code walrus_broker_digest(struct walrus_log *log, uint64_t *digest, struct walrus_error *error);
 
-#ifdef __cplusplus
-}
-#endif
+#pragma GCC visibility pop
+
 #endif

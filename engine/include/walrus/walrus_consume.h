@@ -7,7 +7,7 @@
  * WALRUS_RETAIN_CONSUMED keeps every entry that a cursor has not passed. An open handle without a cursor keeps all.
  *
  * Reads and takes pass over an entry that is due later (WALRUS_NOT_BEFORE) or waits for its key
- * (walrus_group_set_ordered()). Such an entry then counts as given back, and watches are woken when it is ready.
+ * (struct walrus_group_settings). Such an entry then counts as given back, and watches are woken when it is ready.
  */
 #ifndef WALRUS_CONSUME_H
 #define WALRUS_CONSUME_H
@@ -25,9 +25,9 @@ struct walrus_group_info {
     uint64_t id;      /* never reused in the log; 0: "default" */
     struct walrus_consistency consistency;
     bool consistency_inherited; /* from the log */
-    bool is_temporary;          /* see walrus_offsets_commit(); this was padding before version 0.2.2 */
+    bool is_temporary;          /* a Kafka client has created it, and it expires when it is unused */
     /* Set only by walrus_group_list(): false if the group holds back retention because it has never had a cursor. */
-    bool was_used; /* this was padding before version 0.2.5 */
+    bool was_used;
     uint64_t created_ns;
 };
 
@@ -38,9 +38,63 @@ struct walrus_group_info {
 enum walrus_code walrus_group_create(struct walrus_log *log, const char *group,
                                      const struct walrus_consistency *consistency, struct walrus_error *error);
 
-/* Sets the consistency of a group, which may be "default" (NULL: use the log's); durable on return. */
+/*
+ * How much a group may do on each topic. The partitions of a topic that are in this log share one allowance.
+ *
+ * A delivery is one take, whatever its number of entries. It runs until they are acknowledged, given back or lost. A
+ * plain read needs a free place too, but keeps none. The rate counts the entries of takes and reads, also repeated
+ * ones. It allows a burst of at most rate_entries, and a call gets fewer entries if no more are allowed.
+ *
+ * A read or take that has to wait finds no entry, as in a paused group. Watches are woken when it can go on.
+ */
+struct walrus_limits {
+    uint32_t max_running;    /* deliveries at a time; 0: no limit */
+    uint32_t rate_entries;   /* in each period; 0: no limit */
+    uint32_t rate_period_ms; /* 0 if and only if rate_entries is */
+};
+
+/* The settings of a group, except for those of walrus_group_set_queue(). */
+struct walrus_group_settings {
+    struct walrus_consistency consistency;
+    bool consistency_inherited; /* the group uses the log's, whatever `consistency` says */
+    /*
+     * An entry that is taken from now on is delayed when it is given back or rejected, its job timeout passes, its
+     * handle is closed or its process is killed. The delay is backoff_ms after the first delivery, and doubles with
+     * each further one, up to 64 times backoff_ms. A jitter adds up to a quarter. 0: no delay.
+     */
+    uint32_t backoff_ms;
+    /*
+     * An ordered group gets an entry only when every earlier entry of the topic with the same key is finished:
+     * acknowledged, read, moved to a dead-letter topic, or trimmed and not held. Entries without a key are not ordered.
+     * One take returns at most 128 entries, and no two of one key. Acknowledgements are strict, whatever the
+     * consistency is.
+     */
+    bool is_ordered;
+    /*
+     * The reads, peeks and takes of a paused group find no entry, and its handles can still answer for those that they
+     * hold. Watches are woken when the pause ends.
+     */
+    bool is_paused;
+    struct walrus_limits limits; /* deliveries that are running go on after a change */
+};
+
+/* Selects settings for walrus_group_configure(). */
+enum walrus_group_setting {
+    WALRUS_SET_CONSISTENCY = 1 << 0,
+    WALRUS_SET_BACKOFF = 1 << 1,
+    WALRUS_SET_ORDERED = 1 << 2,
+    WALRUS_SET_PAUSED = 1 << 3,
+    WALRUS_SET_MAX_RUNNING = 1 << 4,
+    WALRUS_SET_RATE = 1 << 5
+};
+
+/*
+ * Atomically changes those settings of a group (NULL: "default") that `which` names (enum walrus_group_setting).
+ * Durable on return.
+ */
 enum walrus_code walrus_group_configure(struct walrus_log *log, const char *group,
-                                        const struct walrus_consistency *consistency, struct walrus_error *error);
+                                        const struct walrus_group_settings *settings, unsigned which,
+                                        struct walrus_error *error);
 
 /*
  * Deletes a group and its cursors on all topics; durable on return. Its open handles then fail with WALRUS_E_DELETED.
@@ -48,9 +102,12 @@ enum walrus_code walrus_group_configure(struct walrus_log *log, const char *grou
  */
 enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, struct walrus_error *error);
 
-/* Describes one group; info->name is NULL here. WALRUS_E_NOT_FOUND if the group does not exist. */
+/*
+ * Describes one group (NULL: "default"), and does no I/O. `info` and `settings` may be NULL, and info->name is NULL
+ * here. WALRUS_E_NOT_FOUND if the group does not exist.
+ */
 enum walrus_code walrus_group_find(struct walrus_log *log, const char *group, struct walrus_group_info *info,
-                                   struct walrus_error *error);
+                                   struct walrus_group_settings *settings, struct walrus_error *error);
 
 /* Calls visit for each group, "default" first. visit may call the library, and a non-zero return ends the walk. */
 enum walrus_code walrus_group_list(struct walrus_log *log,
@@ -137,6 +194,16 @@ enum walrus_code walrus_cursor_set(struct walrus_cursor *cursor, uint64_t sequen
 enum walrus_code walrus_cursor_move(struct walrus_cursor *cursor, uint64_t from, uint64_t to, uint64_t *dropped_entries,
                                     struct walrus_error *error);
 
+/* Work queue statistics of one cursor. The totals survive closing the log; a crash may lose recent increments. */
+struct walrus_queue_info {
+    uint64_t in_flight;      /* entries that handles hold */
+    uint64_t oldest_age_ns;  /* time since the oldest of them was taken, up to a second too high; 0: none */
+    uint64_t waiting_again;  /* entries that were given back and wait for a consumer; not the delayed ones */
+    uint64_t redeliveries;   /* total of takes of an entry after its first */
+    uint64_t dead_letters;   /* total of entries moved to a dead-letter topic */
+    uint64_t missed_entries; /* what walrus_cursor_missed() would report */
+};
+
 struct walrus_cursor_info {
     const char *group;          /* valid during the call that hands it out */
     uint64_t sequence;          /* as walrus_cursor_get() */
@@ -149,6 +216,7 @@ struct walrus_cursor_info {
     uint32_t handle_count;      /* open now */
     bool damaged;               /* the position is lost: see walrus_cursors_forget_damaged() */
     struct walrus_consistency consistency;
+    struct walrus_queue_info queue;
 };
 
 /* Calls visit for each cursor of the topic. visit may call the library, and a non-zero return ends the walk. */
@@ -200,44 +268,15 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
 enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                            struct walrus_error *error);
 
-/*
- * As walrus_cursor_acknowledge(), but it never waits. WALRUS_E_WOULD_BLOCK, with nothing done, if the acknowledgement
- * needs a sync or another thread is using the cursor. So only an at-least-once acknowledgement can succeed.
- */
-enum walrus_code walrus_cursor_try_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                               struct walrus_error *error);
-
-/*
- * For a thread that serves many consumers: announces the handle's next walrus_cursor_acknowledge(), and never waits.
- * Start several, and then make each call with the same arguments; the first sync covers them all. The acknowledgement
- * can take effect at any time after the start, at the latest when the handle is closed, but only that call says whether
- * it did. WALRUS_E_BUSY if the handle has started another.
- */
-enum walrus_code walrus_cursor_acknowledge_start(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                                 struct walrus_error *error);
-
 /* Gives back `count` entries from `sequence` on, to be delivered again. WALRUS_E_RANGE unless the handle holds them. */
 enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                          struct walrus_error *error);
-
-enum walrus_run_kind {
-    WALRUS_RUN_NEXT = 0, /* those that were given back or wait for their key, then all new ones, due or not */
-    WALRUS_RUN_HELD = 1  /* entries that this handle holds */
-};
 
 /* The entries first .. end - 1. */
 struct walrus_run {
     uint64_t first;
     uint64_t end;
 };
-
-/*
- * Finds the first run of consecutive entries of a kind, from the sequence `from` on. Changes nothing. To get the next
- * run, call again with run->end. The last run has the end UINT64_MAX: for WALRUS_RUN_NEXT it begins at the entries that
- * were never handed out, and for WALRUS_RUN_HELD it is empty.
- */
-enum walrus_code walrus_cursor_find_run(struct walrus_cursor *cursor, enum walrus_run_kind kind, uint64_t from,
-                                        struct walrus_run *run, struct walrus_error *error);
 
 /* ---- work queues ------------------------------------------------------------------------------------------------- */
 
@@ -261,46 +300,6 @@ enum walrus_code walrus_group_get_queue(struct walrus_log *log, const char *grou
                                         struct walrus_queue_settings *settings, struct walrus_error *error);
 
 /*
- * Stores the backoff of a group (NULL: "default"; 0: none); durable on return. It applies to entries that are taken
- * from then on, by any call. Such an entry is delayed by walrus_backoff_delay_ms() when it is given back or rejected,
- * its job timeout passes, its handle is closed or its process is killed. walrus_cursor_release() delays nothing.
- *
- * A handle with both walrus_cursor_set_holder() and walrus_cursor_keep_keys() serves a worker that supervises its jobs
- * and reports each failure itself. So a close or a kill does not delay the jobs of that handle.
- */
-enum walrus_code walrus_group_set_backoff(struct walrus_log *log, const char *group, uint32_t backoff_ms,
-                                          struct walrus_error *error);
-
-/* Gets the backoff of a group (NULL: "default"). Does no I/O. */
-enum walrus_code walrus_group_get_backoff(struct walrus_log *log, const char *group, uint32_t *backoff_ms,
-                                          struct walrus_error *error);
-
-/*
- * Stores whether a group (NULL: "default") is ordered; durable on return. An ordered group gets an entry only when
- * every earlier entry of the topic with the same key is finished: acknowledged, read, moved to a dead-letter topic, or
- * trimmed and not held. Entries without a key are not ordered. One take returns at most 128 entries, and no two of one
- * key. Acknowledgements are strict, whatever the consistency is.
- */
-enum walrus_code walrus_group_set_ordered(struct walrus_log *log, const char *group, bool is_ordered,
-                                          struct walrus_error *error);
-
-/* Gets whether a group (NULL: "default") is ordered. Does no I/O. */
-enum walrus_code walrus_group_get_ordered(struct walrus_log *log, const char *group, bool *is_ordered,
-                                          struct walrus_error *error);
-
-/*
- * Returns the delay after a job's `deliveries`-th delivery: backoff_ms after the first, and twice as long after each
- * further one, up to 64 times backoff_ms. `seed` chooses a jitter that adds up to a quarter.
- */
-uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint64_t seed);
-
-/*
- * A flag of walrus_cursor_take_jobs(), for a caller that has not checked its right to the dead-letter topic yet. If the
- * next entry has at most one delivery left, the call takes and moves nothing, and fails with WALRUS_E_BUSY.
- */
-#define WALRUS_BEFORE_LAST (1U << 21)
-
-/*
  * Takes entries as walrus_cursor_take() does, under queue settings (NULL: the group's).
  *
  * The delivery counts are written before the call returns, so they survive a kill of the process. With max_deliveries,
@@ -317,7 +316,7 @@ uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint6
  * consumers of the dead-letter topic itself.
  *
  * An entry whose last delivery ends by its job timeout is overdue. A thread of the log then moves it without waiting
- * for a take; see walrus_consumers_expire(). If the handle is closed first, the entry can be taken or claimed at once,
+ * for a take. If the handle is closed first, the entry can be taken or claimed at once,
  * and is overdue at that timeout, or after ten minutes at most. If the handles of a cursor name different dead-letter
  * topics, the entry goes to that of the latest last delivery. If that is the group's dead-letter topic, this outlasts
  * a close or a crash of the log. The entry is then overdue one job timeout of the group after the next open, but after
@@ -346,14 +345,26 @@ enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t seq
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
                                       struct walrus_error *error);
 
+/* The header of a dead letter that says why its job failed, and the most bytes of its value. */
+#define WALRUS_DETAIL "walrus.detail"
+#define WALRUS_DETAIL_MAX 1024U
+
+/* How failed jobs come again. All zero: as after walrus_cursor_reject() with the group's settings. */
+struct walrus_retry {
+    const struct walrus_queue_settings *settings; /* NULL: the group's */
+    bool has_delay;                               /* delay_ms counts in place of the group's backoff */
+    uint32_t delay_ms;
+    const char *detail; /* for jobs that become dead letters, as in walrus_cursor_dead_letter() */
+};
+
 /*
- * As walrus_cursor_reject(), but the entries are delivered again only after delay_ms, whatever the group's backoff is.
- * Later entries go on meanwhile, and watches are woken when the delay ends. The delay is written before the call
- * returns, so it survives a kill of the process. Power loss or a full disk may shorten it. Delays count the time that
- * the machine sleeps, and job timeouts do not.
+ * Rejects jobs with a delay of their own, or with a text that says why they failed. Later entries go on during the
+ * delay, and watches are woken when it ends. The delay is written before the call returns, so it survives a kill of the
+ * process. Power loss or a full disk may shorten it. Delays count the time that the machine sleeps, and job timeouts do
+ * not.
  */
-enum walrus_code walrus_cursor_delay(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count, uint32_t delay_ms,
-                                     const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+enum walrus_code walrus_cursor_retry(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                     const struct walrus_retry *retry, uint64_t *dead_letters,
                                      struct walrus_error *error);
 
 /*
@@ -375,30 +386,15 @@ enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t se
  *
  * The copy keeps the entry's metadata (walrus_metadata.h), and gets five headers in place of earlier ones of their names:
  * walrus.topic, walrus.group, walrus.sequence, walrus.deliveries and walrus.reason. The reason is "rejected" here, and
- * "max-deliveries" where that limit moves the entry.
+ * "max-deliveries" where that limit moves the entry. `detail` becomes the header WALRUS_DETAIL, and a longer text is
+ * cut. That header is left out if `detail` is NULL or "", or if it would take the metadata over WALRUS_METADATA_MAX.
  *
  * A move never shows the entry to a user who cannot read the cursor's topic. A new topic gets stricter attributes if
  * the namespaces of the cursor's topic require them. An existing topic that admits more readers is WALRUS_E_INVALID
  * (EACCES).
  */
 enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
-                                           struct walrus_error *error);
-
-/*
- * Takes `count` given entries from `sequence` on without reading them, for a consumer that held them before the log was
- * reopened. This is not a new delivery. job_timeout_ms is the time that remains (0: no timeout). Entries before them
- * that the group has not seen are handed out to others. WALRUS_E_RANGE, with nothing done, if one of the entries is
- * acknowledged, held or not in the topic.
- */
-enum walrus_code walrus_cursor_claim(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                     uint32_t job_timeout_ms, struct walrus_error *error);
-
-/*
- * As walrus_cursor_claim(), under the queue settings (NULL: the group's) of the take. An entry that has reached
- * max_deliveries is in its last delivery again, and can become overdue.
- */
-enum walrus_code walrus_cursor_claim_jobs(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                          const struct walrus_queue_settings *settings, struct walrus_error *error);
+                                           const char *detail, struct walrus_error *error);
 
 /*
  * Gets the number of entries that retention or a trim removed before the group consumed them, and resets it, so one
@@ -408,43 +404,12 @@ enum walrus_code walrus_cursor_claim_jobs(struct walrus_cursor *cursor, uint64_t
 enum walrus_code walrus_cursor_missed(struct walrus_cursor *cursor, uint64_t *missed_entries,
                                       struct walrus_error *error);
 
-/* As walrus_cursor_missed(), without the reset. */
-enum walrus_code walrus_cursor_count_missed(struct walrus_cursor *cursor, uint64_t *missed_entries,
-                                            struct walrus_error *error);
-
-/* Work queue statistics of one cursor. The totals survive closing the log; a crash may lose recent increments. */
-struct walrus_queue_info {
-    uint64_t in_flight;      /* entries that handles hold */
-    uint64_t oldest_age_ns;  /* time since the oldest of them was taken, up to a second too high; 0: none */
-    uint64_t waiting_again;  /* entries that were given back and wait for a consumer; not the delayed ones */
-    uint64_t redeliveries;   /* total of takes of an entry after its first */
-    uint64_t dead_letters;   /* total of entries moved to a dead-letter topic */
-    uint64_t missed_entries; /* what walrus_cursor_missed() would report */
-};
-
-/* As walrus_cursor_list(), with the work queue statistics. */
-enum walrus_code walrus_cursor_list_queues(struct walrus_topic *topic,
-                                           int (*visit)(const struct walrus_cursor_info *cursor,
-                                                        const struct walrus_queue_info *queue, void *context),
-                                           void *context, struct walrus_error *error);
-
-/*
- * Describes the cursor of one group (NULL: "default"), in a time that does not depend on the number of groups.
- * info->group is NULL here, and `queue` may be NULL. WALRUS_E_NOT_FOUND if the group or its cursor does not exist.
- */
-enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *group, struct walrus_cursor_info *info,
-                                    struct walrus_queue_info *queue, struct walrus_error *error);
-
 /* How long the entries of one cursor wait. */
 struct walrus_backlog_info {
     uint64_t lag_ns;          /* age of the oldest entry that is not acknowledged; 0: none, or it cannot be read */
     uint64_t delayed_entries; /* given back or passed over, and not due yet */
     uint64_t next_due_in_ns;  /* none of them is due before this time has passed */
 };
-
-/* Describes the backlog of one group (NULL: "default"). May read one entry. Fails as walrus_cursor_find() does. */
-enum walrus_code walrus_cursor_backlog(struct walrus_topic *topic, const char *group,
-                                       struct walrus_backlog_info *backlog, struct walrus_error *error);
 
 /*
  * A cursor with so many runs of unfinished entries passes over no more until some are finished. A run takes about 150
@@ -459,82 +424,48 @@ struct walrus_schedule_info {
     bool is_at_limit;         /* WALRUS_PASSED_RUNS_MAX is reached */
 };
 
-/*
- * Describes those of one group (NULL: "default"). Fails as walrus_cursor_find() does. For waiting_for_key, it also reads
- * up to 4096 entries or 1 MiB that no consumer has reached. Under a stamp it reads nothing, so that replicas agree.
- */
-enum walrus_code walrus_cursor_schedule(struct walrus_topic *topic, const char *group,
-                                        struct walrus_schedule_info *schedule, struct walrus_error *error);
-
-/* ---- consumers of a replica -------------------------------------------------------------------------------------- */
+#define WALRUS_RECENT_ANSWERS 16U /* that a cursor remembers */
 
 /*
- * On a replica, one read or take passes over only a few thousand entries. It then succeeds with none, and wakes the
- * watches. Returns whether the handle's last one has ended so, and has to be repeated. A peek does not count.
+ * What the workers of one cursor do. Each open handle is a worker. The totals count from the open of the log. A job
+ * fails if it is rejected, given back, made a dead letter, timed out, or held at a close.
  */
-bool walrus_cursor_is_searching(const struct walrus_cursor *cursor);
-
-/*
- * Returns the earliest end of a lease, job timeout or delay in nanoseconds since the epoch, or UINT64_MAX if there is
- * none. The time may be too early, never too late. Delays count only while a handle is open on their cursor. While an
- * entry is overdue, the time is in the past.
- *
- * On a replica, leases end only against the stamped time of a call that takes, reads, acknowledges or gives back, or of
- * walrus_consumers_expire(). Peeking and the statistics end none. The results of WALRUS_NONBLOCK and WALRUS_AT_HAND
- * differ between replicas, and all replicas need the same options.consistency.
- */
-uint64_t walrus_consumers_next_deadline(struct walrus_log *log);
-
-/*
- * Ends every lease, job timeout and delay of the log that is due at the time of the call, and wakes the watches. Then
- * moves the overdue entries to their dead-letter topics. A log that is no replica does all this by itself, but
- * walrus_log_pause_retention() also pauses those moves.
- *
- * If a move is refused, the entry is no longer overdue, and the next take reports why. If a move lacks space or memory,
- * or has another failure of a single replica, the call fails and the entry stays overdue.
- */
-enum walrus_code walrus_consumers_expire(struct walrus_log *log, struct walrus_error *error);
-
-/* What has become of the overdue entries of one cursor. It is valid during the call that hands it out. */
-struct walrus_overdue_report {
-    const char *topic;
-    const char *group;
-    const char *dead_letter;
-    uint64_t moved;
-    const struct walrus_error *refusal; /* why the others stay in the queue, or NULL; a repeated failure comes once */
+struct walrus_activity_info {
+    uint64_t acknowledged;
+    uint64_t failed; /* deliveries, so a job can count several times */
+    uint64_t cancelled;
+    uint64_t quiet_ns;            /* since a job was taken or answered, or since a call here has noticed a read */
+    uint64_t longest_job_ns;      /* from take to acknowledgement, among the last few dozen jobs */
+    uint64_t last_failure_age_ns; /* 0 if there was none */
+    uint32_t workers;
+    uint32_t busy_workers;    /* that hold a job, or have just taken one */
+    uint32_t recent_answers;  /* the last acknowledgements and failures, up to WALRUS_RECENT_ANSWERS */
+    uint32_t recent_failures; /* among those; jobs that fail together count once */
+    bool has_kafka_members;   /* they have no handles, so they are not among the workers */
 };
 
-/* As walrus_consumers_expire(), and calls visit (may be NULL) after the moves of each cursor. visit must not expire. */
-enum walrus_code walrus_consumers_expire_with(struct walrus_log *log,
-                                              void (*visit)(const struct walrus_overdue_report *report, void *context),
-                                              void *context, struct walrus_error *error);
+/* What the limits of its group mean for one cursor now. All 0 if the group has none. */
+struct walrus_limits_info {
+    uint64_t next_token_in_ns; /* the rate allows no entry before this time has passed */
+    uint32_t running;          /* the deliveries that count for max_running, in all partitions */
+    bool is_blocked;           /* a take would find nothing, and the watches are woken when that ends */
+    bool is_limited;           /* a limit is reached, or was within the last three seconds */
+};
+
+/* Where walrus_cursor_find() puts further statistics. It does not collect those whose pointer is NULL. */
+struct walrus_cursor_parts {
+    struct walrus_backlog_info *backlog;   /* may read one entry */
+    struct walrus_schedule_info *schedule; /* may read up to 4096 entries or 1 MiB that no consumer has reached */
+    struct walrus_activity_info *activity;
+    struct walrus_limits_info *limits;
+};
 
 /*
- * For a program that must know of each change of its log. When entries are overdue, the log's thread calls `expire` instead
- * of moving them. That function should call walrus_consumers_expire_with() and return its result. The thread repeats it
- * within a second if the moves have failed. NULL ends this, and waits for a call that is running.
+ * Describes the cursor of one group (NULL: "default"), in a time that does not depend on the number of groups. `info`
+ * and `parts` may be NULL, and info->group is NULL here. WALRUS_E_NOT_FOUND if the group or its cursor does not exist.
  */
-void walrus_consumers_set_timer(struct walrus_log *log, enum walrus_code (*expire)(void *context), void *context);
-
-/* Gives a handle the id under which export and import know it. Ids must be unique for a cursor; 0 is "no id". */
-void walrus_cursor_set_holder(struct walrus_cursor *cursor, uint64_t holder_id);
-
-/*
- * Serializes the exact state of all cursors: positions, claims with their holder ids and deadlines, entries that were
- * given back, delayed or kept, delivery counts and statistics. Free `*bytes` with free(). No other call may change
- * the log meanwhile. Entries that a handle without an id holds are exported as given back.
- */
-enum walrus_code walrus_consumers_export(struct walrus_log *log, void **bytes, size_t *size,
-                                         struct walrus_error *error);
-
-/*
- * Restores exported state, durably. The log must have the topics, groups and entries that it had at the export, and
- * the handles must be open again with their ids; what a missing handle held is given back. Cursors that the state does
- * not name are left alone. WALRUS_E_DAMAGED for invalid bytes, with nothing changed. After another failure some cursors
- * may be restored, and the call can be repeated.
- */
-enum walrus_code walrus_consumers_import(struct walrus_log *log, const void *bytes, size_t size,
-                                         struct walrus_error *error);
+enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *group, struct walrus_cursor_info *info,
+                                    const struct walrus_cursor_parts *parts, struct walrus_error *error);
 
 #ifdef __cplusplus
 }

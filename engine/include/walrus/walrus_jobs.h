@@ -60,36 +60,6 @@ enum walrus_code walrus_jobs_list(struct walrus_topic *topic, const char *group,
 /* Says which process works on the jobs that this handle takes. A longer name of the machine is cut, and NULL is "". */
 void walrus_cursor_set_worker(struct walrus_cursor *cursor, uint32_t pid, const char *machine);
 
-/*
- * Says that the handle's worker is out of reach, or is back. Meanwhile walrus_cursor_activity() and
- * walrus_workers_list() leave it out. Nothing else changes. Never waits.
- */
-void walrus_cursor_set_away(struct walrus_cursor *cursor, bool is_away);
-
-#define WALRUS_RECENT_ANSWERS 16U /* that a cursor remembers */
-
-/*
- * What the workers of one cursor do. Each open handle is a worker. The totals count from the open of the log. A job
- * fails if it is rejected, given back, made a dead letter, timed out, or held at a close.
- */
-struct walrus_activity_info {
-    uint64_t acknowledged;
-    uint64_t failed; /* deliveries, so a job can count several times */
-    uint64_t cancelled;
-    uint64_t quiet_ns;            /* since a job was taken or answered, or since a call here has noticed a read */
-    uint64_t longest_job_ns;      /* from take to acknowledgement, among the last few dozen jobs */
-    uint64_t last_failure_age_ns; /* 0 if there was none */
-    uint32_t workers;
-    uint32_t busy_workers;    /* that hold a job, or have just taken one */
-    uint32_t recent_answers;  /* the last acknowledgements and failures, up to WALRUS_RECENT_ANSWERS */
-    uint32_t recent_failures; /* among those; jobs that fail together count once */
-    bool has_kafka_members;   /* they have no handles, so they are not among the workers */
-};
-
-/* Describes the workers of one group (NULL: "default"). Does no I/O. Fails as walrus_cursor_find() does. */
-enum walrus_code walrus_cursor_activity(struct walrus_topic *topic, const char *group,
-                                        struct walrus_activity_info *activity, struct walrus_error *error);
-
 /* One open handle. It is valid during the call that hands it out. */
 struct walrus_worker {
     uint32_t pid;        /* from walrus_cursor_set_worker(); otherwise 0 */
@@ -104,13 +74,6 @@ struct walrus_worker {
 enum walrus_code walrus_workers_list(struct walrus_topic *topic, const char *group,
                                      int (*visit)(const struct walrus_worker *worker, void *context), void *context,
                                      struct walrus_error *error);
-
-/*
- * For a worker that ends the jobs that it loses. If a cancel or a move of the cursor takes a job of an ordered group
- * from this handle, no job of its key is handed out until the handle calls walrus_cursor_release() for the lost job
- * (which gives WALRUS_E_RANGE) or is closed, or the job's timeout passes. walrus_cursor_deliveries() shows such a loss.
- */
-void walrus_cursor_keep_keys(struct walrus_cursor *cursor);
 
 /*
  * Finishes the jobs in `runs` without running them. Their holders lose them, and get WALRUS_E_RANGE for an answer.
@@ -142,114 +105,24 @@ enum walrus_code walrus_cursor_snooze(struct walrus_cursor *cursor, uint64_t seq
                                       uint32_t delay_ms, struct walrus_error *error);
 
 /*
- * True if the topic has got a dead letter since the log was opened, or if its last entry was one at that time. The
- * letters may be finished by now. The first call can read that entry.
- */
-bool walrus_topic_has_dead_letters(struct walrus_topic *topic);
-
-/* The header of a dead letter that says why its job failed, and the most bytes of its value. */
-#define WALRUS_DETAIL "walrus.detail"
-#define WALRUS_DETAIL_MAX 1024U
-
-/*
- * As walrus_cursor_dead_letter(), and the letter gets `detail` as its header WALRUS_DETAIL. A longer text is cut. The
- * header is left out if `detail` is NULL or "", or if it would take the metadata over WALRUS_METADATA_MAX.
- */
-enum walrus_code walrus_cursor_fail(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
-                                    const char *detail, struct walrus_error *error);
-
-/* As walrus_cursor_delay(), or walrus_cursor_reject() if `delay_ms` is NULL. Dead letters get `detail` as above. */
-enum walrus_code walrus_cursor_reject_with_detail(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                                  const uint32_t *delay_ms,
-                                                  const struct walrus_queue_settings *settings, const char *detail,
-                                                  uint64_t *dead_letters, struct walrus_error *error);
-
-/*
  * The first header of a redriven job. The value is the name of the only group that gets the job, and after a slash the
  * topic and sequence of the dead letter. Cursors hand the entry out without the header. It counts only together with a
  * mark that appends remove, so an entry that a producer gives this header is a job of every group.
  */
 #define WALRUS_REDRIVE "walrus.redrive"
 
-/* A flag of walrus_append_once() that keeps the mark, for a job in transit. A replica before level 4 refuses it. */
-#define WALRUS_REDRIVEN (1U << 20)
-
-/* Whether the metadata is that of a job for one group only. */
-bool walrus_metadata_is_redriven(struct walrus_slice metadata);
-
-/* Makes the redriven jobs that a plain read has returned look as a cursor hands them out. */
-void walrus_entries_hide_redrive(struct walrus_entries *entries);
-
 /*
  * Gives dead letters back to the groups in which they failed. `cursor` is on the dead-letter topic, and need not take
- * the letters first. Each unfinished one of the `count` entries from `sequence` on is finished and copied to the end of
- * `target`, atomically. The copy has the header WALRUS_REDRIVE in place of the letter's own headers, and is due at
- * once. `target` must exist, and is usually the letters' header walrus.topic. `*moved` (may be NULL) is the number of
- * copies, also on failure.
+ * the letters first. Each unfinished entry in `runs`, which must ascend without overlap, is finished and copied to the
+ * end of `target`, atomically. The copy has the header WALRUS_REDRIVE in place of the letter's own headers, and is
+ * due at once. `target` must exist, and is usually the letters' header walrus.topic. `*moved` (may be NULL) is the
+ * number of copies, also on failure.
  *
  * The call ends at the first letter that has to stay: WALRUS_E_BUSY if it is held, WALRUS_E_INVALID if it is no dead
  * letter, WALRUS_E_NOT_FOUND if its group is gone, and WALRUS_E_TOO_LARGE if its metadata has no room for the header.
  */
-enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+enum walrus_code walrus_cursor_redrive(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
                                        const char *target, uint64_t *moved, struct walrus_error *error);
-
-/*
- * The same for the letters in `runs`, which share their syncs although other entries lie between them.
- * WALRUS_E_INVALID unless the runs ascend without overlap.
- */
-enum walrus_code walrus_cursor_redrive_runs(struct walrus_cursor *cursor, const struct walrus_run *runs,
-                                            size_t run_count, const char *target, uint64_t *moved,
-                                            struct walrus_error *error);
-
-/*
- * Stores whether a group (NULL: "default") is paused. The reads, peeks and takes of a paused group find no entry, and
- * its handles can still answer for those that they hold. Watches are woken when the pause ends.
- */
-enum walrus_code walrus_group_set_paused(struct walrus_log *log, const char *group, bool is_paused,
-                                         struct walrus_error *error);
-
-/* Gets whether a group (NULL: "default") is paused. Does no I/O. */
-enum walrus_code walrus_group_get_paused(struct walrus_log *log, const char *group, bool *is_paused,
-                                         struct walrus_error *error);
-
-/*
- * How much a group may do on each topic. The partitions of a topic that are in this log share one allowance.
- *
- * A delivery is one take, whatever its number of entries. It runs until they are acknowledged, given back or lost. A
- * plain read needs a free place too, but keeps none. The rate counts the entries of takes and reads, also repeated
- * ones. It allows a burst of at most rate_entries, and a call gets fewer entries if no more are allowed.
- *
- * A read or take that has to wait finds no entry, as in a paused group. Watches are woken when it can go on.
- */
-struct walrus_limits {
-    uint32_t max_running;    /* deliveries at a time; 0: no limit */
-    uint32_t rate_entries;   /* in each period; 0: no limit */
-    uint32_t rate_period_ms; /* 0 if and only if rate_entries is */
-};
-
-/* Stores that limit of a group (NULL: "default"); durable on return. Deliveries that are running go on. */
-enum walrus_code walrus_group_set_max_running(struct walrus_log *log, const char *group, uint32_t max_running,
-                                              struct walrus_error *error);
-
-/* The same for the rate: at most `entries` in each period. */
-enum walrus_code walrus_group_set_rate(struct walrus_log *log, const char *group, uint32_t entries, uint32_t period_ms,
-                                       struct walrus_error *error);
-
-/* Gets the limits of a group (NULL: "default"). Does no I/O. */
-enum walrus_code walrus_group_get_limits(struct walrus_log *log, const char *group, struct walrus_limits *limits,
-                                         struct walrus_error *error);
-
-/* What the limits of its group mean for one cursor now. All 0 if the group has none. */
-struct walrus_limits_info {
-    uint64_t next_token_in_ns; /* the rate allows no entry before this time has passed */
-    uint32_t running;          /* the deliveries that count for max_running, in all partitions */
-    bool is_blocked;           /* a take would find nothing, and the watches are woken when that ends */
-    bool is_limited;           /* a limit is reached, or was within the last three seconds */
-};
-
-/* Describes that for one group (NULL: "default"). Does no I/O. Fails as walrus_cursor_find() does. */
-enum walrus_code walrus_cursor_limits(struct walrus_topic *topic, const char *group, struct walrus_limits_info *info,
-                                      struct walrus_error *error);
 
 #ifdef __cplusplus
 }

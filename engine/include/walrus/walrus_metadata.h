@@ -4,8 +4,6 @@
  * These fields are the entry's metadata. They are stored with the payload and under its checksum, but they are no part
  * of the stream, so lengths and offsets count only payloads. Metadata is one string of bytes: build it with
  * walrus_metadata_add() and read it with walrus_metadata_next(). An empty string means no metadata.
- *
- * The first entry with metadata changes the log's format for good: versions before 0.2.2 then refuse to open the log.
  */
 #ifndef WALRUS_METADATA_H
 #define WALRUS_METADATA_H
@@ -67,21 +65,14 @@ bool walrus_metadata_find(struct walrus_slice metadata, enum walrus_field_kind k
 
 /*
  * The header that says when an entry is due. No group gets the entry for the first time before then. The value is an
- * RFC 3339 time such as 2026-01-31T12:00:00Z, or seconds since the epoch such as @1769860800.5.
+ * RFC 3339 time such as 2026-01-31T12:00:00Z, or seconds since the epoch such as @1769860800.5. An append refuses
+ * another value, and a time that is more than 3660 days ahead.
  */
 #define WALRUS_NOT_BEFORE "walrus.not-before"
 
 /*
- * Gets the time in the last such header, or 0. A header that is followed by walrus.reason does not count, so a dead
- * letter is not delayed again. WALRUS_E_INVALID, and 0, if the value is malformed or more than 3660 days after
- * `appended_ns`. An append refuses such an entry, and one that an earlier version has stored is due at once.
- */
-enum walrus_code walrus_metadata_not_before(struct walrus_slice metadata, uint64_t appended_ns, uint64_t *due_ns,
-                                            struct walrus_error *error);
-
-/*
  * Returns the metadata of an entry that a read has handed out, or of a copy of that struct. It is valid as long as the
- * payload, and an append accepts it as it is, unless walrus_metadata_not_before() refuses it.
+ * payload, and an append accepts it as it is, unless its header WALRUS_NOT_BEFORE is invalid.
  */
 struct walrus_slice walrus_entry_metadata(const struct walrus_entry *entry);
 
@@ -96,12 +87,6 @@ enum walrus_code walrus_append_with_metadata(struct walrus_topic *topic, const s
                                              const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
                                              struct walrus_pending *pending, struct walrus_receipt *receipt,
                                              struct walrus_error *error);
-
-/* Appends as walrus_append_batch_topics() does, with `metadata` as above. */
-enum walrus_code walrus_append_topics_with_metadata(struct walrus_log *log, const struct walrus_batch_entry *entries,
-                                                    const struct walrus_slice *metadata, size_t entry_count,
-                                                    unsigned flags, struct walrus_receipt *receipts,
-                                                    struct walrus_error *error);
 
 #ifdef __cplusplus
 }

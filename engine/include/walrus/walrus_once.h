@@ -37,17 +37,36 @@ extern "C" {
  */
 enum walrus_code walrus_topic_set_unique(struct walrus_topic *topic, uint32_t time_ms, struct walrus_error *error);
 
-/* Gets that time, or 0. Does no I/O. */
-enum walrus_code walrus_topic_get_unique(struct walrus_topic *topic, uint32_t *time_ms, struct walrus_error *error);
+/* ---- numbered batches -------------------------------------------------------------------------------------------- */
 
-struct walrus_unique_info {
-    uint64_t ids;     /* that count for the limit; an append or an open drops those that have expired */
-    uint64_t repeats; /* entries that were left out since the log was opened */
+/* A log remembers so many pairs of a topic and a producer. Beyond that, and after a day, it forgets the oldest. */
+#define WALRUS_PRODUCERS_MAX 65536U
+
+struct walrus_producer {
+    uint64_t id;           /* below 2^63 */
+    uint32_t epoch;        /* below 2^31 */
+    uint32_t first_number; /* of the batch's first entry; each entry takes one, and 0 follows 2^31 - 1 */
 };
 
-/* Never waits. */
-enum walrus_code walrus_topic_unique_info(struct walrus_topic *topic, struct walrus_unique_info *info,
-                                          struct walrus_error *error);
+struct walrus_numbered_batch {
+    struct walrus_producer producer;
+    const struct walrus_slice *entries;
+    const struct walrus_slice *metadata; /* NULL, or an element for each entry */
+    size_t entry_count;                  /* at least 1 */
+    bool is_repeat;                      /* a result: nothing was appended */
+};
+
+/*
+ * Appends as walrus_append_with_metadata() does, unless the batch is one of the producer's last five on this topic.
+ * Such a repeat succeeds with the first receipt, once that batch is as durable as `flags` and the policy ask. A crash
+ * keeps or loses a batch together with its numbers. WALRUS_NONBLOCK is not allowed.
+ *
+ * A new batch has the producer's next number, or a higher epoch and the number 0. An unknown producer may start
+ * anywhere. WALRUS_E_EXISTS for a lower epoch, and WALRUS_E_RANGE for any other number.
+ */
+enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_numbered_batch *batch, unsigned flags,
+                                    struct walrus_pending *pending, struct walrus_receipt *receipt,
+                                    struct walrus_error *error);
 
 /* ---- results ----------------------------------------------------------------------------------------------------- */
 
@@ -69,30 +88,6 @@ struct walrus_result {
 enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
                                       const struct walrus_result *results, size_t result_count,
                                       struct walrus_error *error);
-
-#define WALRUS_STARTED_RESULTS_MAX 65536U /* bytes of payloads and metadata */
-
-/*
- * For a thread that serves many workers: announces the handle's next walrus_cursor_finish(), and never waits. Start
- * several, and then make each call with the same job and results; the first call syncs for all. The results are copied.
- * They can be stored at any time after the start, at the latest when the handle is closed, but only that call says
- * whether they were. After a failure nothing is started, and walrus_cursor_finish() works as usual.
- */
-enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct walrus_run run,
-                                            const struct walrus_result *results, size_t result_count,
-                                            struct walrus_error *error);
-
-/* Makes that call without its arguments. WALRUS_E_INVALID if the handle has started none. */
-enum walrus_code walrus_cursor_finish_complete(struct walrus_cursor *cursor, struct walrus_error *error);
-
-/* A flag of walrus_append_once(), for a dead letter in transit: a unique topic stores the batch even with repeats. */
-#define WALRUS_KEEP_REPEATS (1U << 22)
-
-/* The `framing` of a struct walrus_letter whose payload is a list of results for one topic of another shard. */
-#define WALRUS_LETTER_OF_RESULTS 255
-
-/* Takes the first result off such a list, and leaves its `topic` alone. False at the end, and for malformed bytes. */
-bool walrus_letter_next_result(struct walrus_slice *rest, struct walrus_result *result);
 
 #ifdef __cplusplus
 }

@@ -9,11 +9,10 @@
 #define WALRUS_REPLICA_H
 
 #include <walrus/walrus.h>
-#include <walrus/walrus_backup.h>
+#include <walrus/walrus_daemon.h>
 
-#ifdef __cplusplus
-extern "C" {
-#endif
+/* This header is not installed; see walrus_daemon.h. */
+#pragma GCC visibility push(hidden)
 
 /* The inputs of a change that would otherwise come from the process. */
 struct walrus_stamp {
@@ -68,34 +67,22 @@ enum walrus_code walrus_open_point(const struct walrus_options *options, struct 
                                    struct walrus_log **log, struct walrus_error *error);
 
 /*
- * Makes a replica add the walrus.* headers to dead letters, as other logs always do. Version 0.2.1 does not add them,
- * so all replicas must call this at the same point, and again after each open.
- */
-void walrus_replica_label_dead_letters(struct walrus_log *log);
-
-/*
- * Makes a replica allow ordered groups, and check and obey the header WALRUS_NOT_BEFORE, as other logs always do.
- * Version 0.2.2 does not, so all replicas must call this at the same change, and again after each open.
- */
-void walrus_replica_schedule_jobs(struct walrus_log *log);
-
-/*
- * Makes a replica treat jobs as other logs do, which the calls of walrus_jobs.h need. For example, a delayed job that
- * was trimmed counts as missed at once, and jobs that were never delivered come in batches under a limit on deliveries.
- * Version 0.2.3 differs, so all replicas must call this at the same change, and again after each open.
- */
-void walrus_replica_steer_jobs(struct walrus_log *log);
-
-/*
  * Makes a replica follow the rules of a cluster level. All replicas must call this at the same change, and again after
  * each open.
+ *
+ * From level 2 on, a dead letter gets the walrus.* headers, and is refused if more users could read it than its source.
+ *
+ * From level 3 on, groups can be ordered, and the header WALRUS_NOT_BEFORE is checked and obeyed.
+ *
+ * From level 4 on, the calls of walrus_jobs.h work. A delayed job that was trimmed counts as missed at once, and jobs
+ * that were never delivered come in batches under a limit on deliveries.
  *
  * From level 5 on, walrus_consumers_expire() moves overdue jobs, as on other logs, and WALRUS_BEFORE_LAST is allowed. A
  * topic that is restored under another name counts as renamed, which a redrive needs to know. An at-least-once cursor
  * is stored with each call, up to where that call began. An append whose stamp is behind the topic's newest time adds
  * up to 1 ms to that time, so that a restored log does not repeat the times of lost entries.
  *
- * From level 6 on, closing a supervising handle delays none of its jobs; see walrus_group_set_backoff().
+ * From level 6 on, closing a supervising handle delays none of its jobs; see walrus_cursor_keep_keys().
  */
 void walrus_replica_set_level(struct walrus_log *log, unsigned level);
 
@@ -158,7 +145,7 @@ enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
                                     int (*visit)(const struct walrus_expiry *expiry, void *context), void *context,
                                     struct walrus_error *error);
 
-#define WALRUS_LOW_ROOM_BYTES ((uint64_t)256 << 20)
+#define WALRUS_LOW_ROOM_BYTES ((uint64_t)256 << 20) /* see walrus_replica_set_room() */
 
 /*
  * Tells walrus_expiry_list() about the disks of the cluster. `room_bytes` is what appends may still take, and below
@@ -185,12 +172,6 @@ enum walrus_code walrus_quota_check_create(struct walrus_log *log, const char *n
  * Call it after the open, and again every second or so.
  */
 void walrus_replica_set_time(struct walrus_log *log, uint64_t now_ns);
-
-/*
- * Makes the replica refuse a dead letter that more users could read than its source, as other logs do. Version 0.2.1
- * does not, so all replicas must call this at the same change, and again after each open.
- */
-void walrus_replica_keep_dead_letters_private(struct walrus_log *log);
 
 /* Tells the replica that the stamps go back by `step_ns`, so that leases and job timeouts keep their length. */
 enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error);
@@ -263,7 +244,6 @@ struct walrus_scrub {
 enum walrus_code walrus_scrub_step(struct walrus_log *log, struct walrus_scrub *scrub, uint64_t bytes,
                                    struct walrus_error *error);
 
-#ifdef __cplusplus
-}
-#endif
+#pragma GCC visibility pop
+
 #endif

@@ -4,9 +4,8 @@
 
 #include <walrus/walrus.h>
 
-#ifdef __cplusplus
-extern "C" {
-#endif
+/* This header is not installed; see walrus_daemon.h. */
+#pragma GCC visibility push(hidden)
 
 struct walrus_retention_effect {
     uint64_t topic_count; /* the topics that lose entries */
@@ -20,7 +19,6 @@ struct walrus_retention_effect {
  */
 void walrus_retention_effect_of_open(struct walrus_log *log, struct walrus_retention_effect *effect);
 
-#ifdef __cplusplus
-}
-#endif
+#pragma GCC visibility pop
+
 #endif

@@ -8,9 +8,8 @@
 
 #include <walrus/walrus.h>
 
-#ifdef __cplusplus
-extern "C" {
-#endif
+/* This header is not installed; see walrus_daemon.h. */
+#pragma GCC visibility push(hidden)
 
 /* Whether the group with this id exists and holds back all topics, because it has never had a cursor. */
 bool walrus_group_is_unused(struct walrus_log *log, uint64_t group_id);
@@ -21,7 +20,6 @@ bool walrus_group_is_unused(struct walrus_log *log, uint64_t group_id);
  */
 void walrus_replica_note_group_used(struct walrus_log *log, uint64_t group_id);
 
-#ifdef __cplusplus
-}
-#endif
+#pragma GCC visibility pop
+
 #endif

@@ -49,39 +49,12 @@ struct walrus_undo_info {
 enum walrus_code walrus_undo_info(struct walrus_log *log, struct walrus_undo_info *info, struct walrus_error *error);
 
 /*
- * Has the log call `notice` when it begins to free for room what undo keeps, and again if that happens after a day
- * without. `notice` may run in any thread, and must not call the library.
- */
-void walrus_undo_set_notice(struct walrus_log *log, void (*notice)(void));
-
-/*
  * Removes a topic like walrus_topic_delete(), but keeps it restorable with its entries, settings and cursors. Durable
  * on return. The deletion is final if undo is off, if the disk is full, or if the disk is low and the topic alone
  * exceeds the byte limit. `restorable` (may be NULL) tells which happened.
- *
- * Version 0.2.0 refuses to open a log from the first such call until the log is opened with no restorable topic left.
  */
 enum walrus_code walrus_topic_unlink(struct walrus_log *log, const char *name, bool *restorable,
                                      struct walrus_error *error);
-
-/*
- * Like walrus_topic_unlink(), for a topic whose partitions are in several logs. Pass the same `namespace_ns` for all of
- * them, and walrus_deleted_list_details() shows it. With 0, the call is walrus_topic_unlink(): that records when the
- * partition's namespace was created, except on a replica.
- */
-enum walrus_code walrus_partition_unlink(struct walrus_log *log, const char *name, uint64_t namespace_ns,
-                                         bool *restorable, struct walrus_error *error);
-
-/*
- * Like walrus_topic_rename(), but a topic that has `new_name` is removed as by walrus_topic_unlink(), in the same
- * atomic step. So `new_name` always stands for one of the two topics, also after a crash. `restorable` (may be NULL)
- * tells whether a topic was replaced and can be restored.
- *
- * WALRUS_E_EXISTS if `new_name` is a namespace, a partitioned topic, or `name` itself. WALRUS_E_BUSY also while a group
- * with a cursor in the replaced topic is reserved.
- */
-enum walrus_code walrus_topic_replace(struct walrus_log *log, const char *name, const char *new_name, bool *restorable,
-                                      struct walrus_error *error);
 
 struct walrus_deleted_topic {
     const char *name; /* the whole name; valid during the call that hands it out */
@@ -93,26 +66,16 @@ struct walrus_deleted_topic {
     uint64_t next_sequence;
     uint64_t stream_bytes; /* of the retained entries and their delimiters */
     uint64_t block_bytes;  /* disk space */
+    /* The rest tells the partitions of one deleted topic from those of an earlier topic with the same name. */
+    uint64_t named_ns;     /* when it was created or renamed; a restore under the same name does not count */
+    uint64_t namespace_ns; /* when a partition's namespace was created; 0 for other topics, or if it was not recorded */
+    uint32_t partitions;   /* how many that namespace had, or likewise 0 */
 };
 
 /* Calls visit for each restorable topic, oldest first, on a snapshot. A non-zero return ends the walk. */
 enum walrus_code walrus_deleted_list(struct walrus_log *log,
                                      int (*visit)(const struct walrus_deleted_topic *topic, void *context),
                                      void *context, struct walrus_error *error);
-
-/* What tells the partitions of one deleted topic from those of an earlier topic with the same name. */
-struct walrus_deleted_details {
-    struct walrus_deleted_topic topic;
-    uint64_t named_ns; /* when it was created or renamed; a restore under the same name does not count */
-    /* Both are 0 if the topic was no partition, or a version before 0.2.5 wrote its record. */
-    uint64_t namespace_ns; /* when its namespace was created; see walrus_partition_unlink() */
-    uint32_t partitions;   /* how many that namespace had */
-};
-
-/* Like walrus_deleted_list(), with the details. */
-enum walrus_code walrus_deleted_list_details(struct walrus_log *log,
-                                             int (*visit)(const struct walrus_deleted_details *details, void *context),
-                                             void *context, struct walrus_error *error);
 
 /*
  * Restores an unlinked topic, under `new_name` if that is not NULL. Durable on return. If `id` is not 0 it selects the

@@ -10,6 +10,8 @@
 #ifndef WALRUS_STORE_ACKNOWLEDGE_H
 #define WALRUS_STORE_ACKNOWLEDGE_H
 
+#include <walrus/walrus_daemon.h>
+
 #include "store/consume/cursor.h"
 #include "store/consume/delay.h"
 

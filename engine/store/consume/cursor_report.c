@@ -59,7 +59,7 @@ static void measure_range(struct outstanding_range *range, void *context)
     measure->bytes += range->end_offset > from ? range->end_offset - from : 0;
 }
 
-static void describe(struct group_cursor *cursor, struct walrus_cursor_info *info, struct walrus_queue_info *queue)
+static void describe(struct group_cursor *cursor, struct walrus_cursor_info *info)
 {
     struct walrus_topic *topic = cursor->topic;
     struct topic_view view;
@@ -91,7 +91,7 @@ static void describe(struct group_cursor *cursor, struct walrus_cursor_info *inf
     uint64_t now_ns = group_cursor_clock_ns(topic->log);
     const struct outstanding *set = &cursor->claims.outstanding;
     uint64_t not_ready = outstanding_delayed_at(set, now_ns) + outstanding_waiting_for_key(set);
-    *queue = (struct walrus_queue_info){
+    info->queue = (struct walrus_queue_info){
         .in_flight = cursor->claims.outstanding.held_entries,
         .oldest_age_ns = now_ns - min_u64(measure.oldest_taken_ns, now_ns),
         .waiting_again = set->given_back_entries - min_u64(set->given_back_entries, not_ready),
@@ -115,10 +115,9 @@ enum walrus_code cursors_list(struct walrus_topic *topic, cursor_visit *visit, v
     bool on = true;
     for (size_t i = 0; i < count; i++) {
         struct walrus_cursor_info info;
-        struct walrus_queue_info queue;
         if (on) {
-            describe(cursors[i], &info, &queue);
-            on = visit(&info, &queue, context) == 0;
+            describe(cursors[i], &info);
+            on = visit(&info, context) == 0;
         }
         group_cursor_release(cursors[i]);
     }
@@ -143,19 +142,6 @@ static enum walrus_code find_existing(struct walrus_topic *topic, const char *na
     else
         (void)group_not_found(name, error);
     return WALRUS_E_NOT_FOUND;
-}
-
-enum walrus_code cursors_describe(struct walrus_topic *topic, const char *name, struct walrus_cursor_info *info,
-                                  struct walrus_queue_info *queue, struct walrus_error *error)
-{
-    struct group_cursor *cursor = NULL;
-    enum walrus_code code = find_existing(topic, name, &cursor, error);
-    if (code == WALRUS_OK) {
-        describe(cursor, info, queue);
-        info->group = NULL;
-        group_cursor_release(cursor);
-    }
-    return code;
 }
 
 /* 0 if the entry cannot be read, or is not there yet. */
@@ -191,58 +177,35 @@ static void describe_backlog(struct group_cursor *cursor, struct walrus_backlog_
     backlog->lag_ns = oldest_ns != 0 ? real_ns - min_u64(oldest_ns, real_ns) : 0;
 }
 
-enum walrus_code cursors_backlog(struct walrus_topic *topic, const char *name, struct walrus_backlog_info *backlog,
-                                 struct walrus_error *error)
-{
-    struct group_cursor *cursor = NULL;
-    enum walrus_code code = find_existing(topic, name, &cursor, error);
-    if (code == WALRUS_OK) {
-        describe_backlog(cursor, backlog);
-        group_cursor_release(cursor);
-    }
-    return code;
-}
-
-enum walrus_code cursors_schedule(struct walrus_topic *topic, const char *name, struct walrus_schedule_info *schedule,
-                                  struct walrus_error *error)
-{
-    struct group_cursor *cursor = NULL;
-    enum walrus_code code = find_existing(topic, name, &cursor, error);
-    if (code == WALRUS_OK) {
-        pthread_mutex_lock(&cursor->lock);
-        *schedule = schedule_describe_locked(cursor);
-        group_cursor_unlock(cursor);
-        group_cursor_release(cursor);
-    }
-    return code;
-}
-
-enum walrus_code cursors_activity(struct walrus_topic *topic, const char *name, struct walrus_activity_info *activity,
-                                  struct walrus_error *error)
-{
-    struct group_cursor *cursor = NULL;
-    enum walrus_code code = find_existing(topic, name, &cursor, error);
-    if (code == WALRUS_OK) {
-        pthread_mutex_lock(&cursor->lock);
-        *activity = activity_describe_locked(cursor);
-        pthread_mutex_unlock(&cursor->lock);
-        activity->has_kafka_members = activity->workers == 0 && leases_is_reserved(topic->log, name);
-        group_cursor_release(cursor);
-    }
-    return code;
-}
-
-enum walrus_code cursors_limits(struct walrus_topic *topic, const char *name, struct walrus_limits_info *info,
-                                struct walrus_error *error)
+enum walrus_code cursors_describe(struct walrus_topic *topic, const char *name, struct walrus_cursor_info *info,
+                                  const struct walrus_cursor_parts *parts, struct walrus_error *error)
 {
     struct group_cursor *cursor = NULL;
     enum walrus_code code = find_existing(topic, name, &cursor, error);
     if (code != WALRUS_OK)
         return code;
-    *info = (struct walrus_limits_info){0};
-    if (group_has_limits(cursor->group)) {
+    if (info) {
+        describe(cursor, info);
+        info->group = NULL;
+    }
+    if (parts->backlog)
+        describe_backlog(cursor, parts->backlog);
+    if (parts->schedule) {
         pthread_mutex_lock(&cursor->lock);
-        *info = limits_describe_locked(cursor);
+        *parts->schedule = schedule_describe_locked(cursor);
+        group_cursor_unlock(cursor);
+    }
+    if (parts->activity) {
+        pthread_mutex_lock(&cursor->lock);
+        *parts->activity = activity_describe_locked(cursor);
+        pthread_mutex_unlock(&cursor->lock);
+        parts->activity->has_kafka_members = parts->activity->workers == 0 && leases_is_reserved(topic->log, name);
+    }
+    if (parts->limits)
+        *parts->limits = (struct walrus_limits_info){0};
+    if (parts->limits && group_has_limits(cursor->group)) {
+        pthread_mutex_lock(&cursor->lock);
+        *parts->limits = limits_describe_locked(cursor);
         pthread_mutex_unlock(&cursor->lock);
     }
     group_cursor_release(cursor);

@@ -388,18 +388,10 @@ static enum walrus_code follow_limits(struct walrus_topic *topic, void *context,
     return WALRUS_OK;
 }
 
-enum walrus_code cursors_set_limits(struct walrus_log *log, const char *name, const uint32_t *max_running,
-                                    const uint64_t *rate, struct walrus_error *error)
+enum walrus_code cursors_follow_limits(struct walrus_log *log, struct group *group, bool had_rate,
+                                       struct walrus_error *error)
 {
-    struct limits_change change = {.group = group_table_find(log_groups(log), name)};
-    if (!change.group)
-        return group_not_found(name, error);
-    change.had_rate = group_limits(change.group).rate_entries != 0;
-    enum walrus_code code = groups_set_limits(log, name, max_running, rate, error);
-    /* The setting is in force even if its sync has failed. */
-    enum walrus_code followed = topic_table_each(&log->names, follow_limits, &change, code == WALRUS_OK ? error : NULL);
-    group_release(change.group);
-    return code == WALRUS_OK ? followed : code;
+    return topic_table_each(&log->names, follow_limits, &(struct limits_change){group, had_rate}, error);
 }
 
 /* ---- all of a topic ---- */

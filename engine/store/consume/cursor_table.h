@@ -51,8 +51,8 @@ void cursors_save_finished(struct walrus_log *log);
  */
 void cursors_store_progress(struct walrus_log *log);
 
-/* As groups_set_limits(), and lets the group's cursors follow. */
-enum walrus_code cursors_set_limits(struct walrus_log *log, const char *name, const uint32_t *max_running,
-                                    const uint64_t *rate, struct walrus_error *error);
+/* Applies the group's changed limits to its cursors. */
+enum walrus_code cursors_follow_limits(struct walrus_log *log, struct group *group, bool had_rate,
+                                       struct walrus_error *error);
 
 #endif

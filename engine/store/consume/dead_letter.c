@@ -69,7 +69,7 @@ static enum walrus_code label_letter(const struct move *move, struct walrus_topi
                                      const struct letter_target *to, uint8_t *buffer, struct walrus_slice *metadata,
                                      struct walrus_error *error)
 {
-    if (to->forward_to || !source->log->is_replica || atomic_load(&source->log->replica_labels_dead_letters))
+    if (to->forward_to || log_has_level(source->log, 2))
         *metadata = (struct walrus_slice){buffer, metadata_of_dead_letter(*metadata, &move->origin, buffer)};
     if (to->forward_to && !dead_letter_wrap(source, to->forward_to, buffer, &metadata->length))
         return error_set(error, WALRUS_E_TOO_LARGE, 0, "its metadata is too large");

@@ -43,7 +43,7 @@ void dead_letter_postpone(struct walrus_cursor *handle, uint64_t first, uint32_t
 enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence,
                                        const struct letter_target *target, struct walrus_error *error);
 
-/* As walrus_cursor_redrive_runs(), but a run may be empty. Adds to *moved. */
+/* As walrus_cursor_redrive(), but a run may be empty. Adds to *moved. */
 enum walrus_code dead_letter_redrive(struct walrus_cursor *handle, const struct walrus_run *runs, size_t run_count,
                                      const struct letter_target *target, uint64_t *moved, struct walrus_error *error);
 

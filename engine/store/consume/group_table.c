@@ -472,28 +472,6 @@ static enum walrus_code find_for_change_locked(struct group_table *table, const 
     return *group && !(*group)->pending ? WALRUS_OK : group_not_found(name, error);
 }
 
-enum walrus_code groups_configure(struct walrus_log *log, const char *name,
-                                  const struct walrus_consistency *consistency, struct walrus_error *error)
-{
-    struct group_table *table = log_groups(log);
-    struct catalog_record record;
-    struct group *group;
-    uint64_t ticket;
-    pthread_mutex_lock(&table->lock);
-    enum walrus_code code = find_for_change_locked(table, name, &group, error);
-    if (code == WALRUS_OK) {
-        uint64_t before = atomic_exchange(&group->consistency, pack(consistency));
-        record_of_group(group, CATALOG_GROUP_CHANGED, &record);
-        code = catalog_append(&log->catalog, &record, &ticket, error);
-        if (code != WALRUS_OK)
-            atomic_store(&group->consistency, before);
-    }
-    pthread_mutex_unlock(&table->lock);
-    if (code == WALRUS_OK)
-        code = SABOTAGED(group_unsynced) ? WALRUS_OK : catalog_wait(&log->catalog, ticket, error);
-    return error_prefix(error, code, "configure group '%s'", name);
-}
-
 enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
                                   const struct walrus_queue_settings *settings, struct walrus_error *error)
 {
@@ -525,17 +503,28 @@ enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
     return error_prefix(error, code, "configure group '%s'", name);
 }
 
-/* NULL leaves a setting as it is. */
-struct job_rules {
-    const uint32_t *backoff_ms;
-    const bool *is_ordered;
-    const bool *is_paused;
-    const uint32_t *max_running;
-    const uint64_t *rate;
-};
+static void settings_to_record(const struct walrus_group_settings *settings, unsigned which,
+                               struct catalog_record *record)
+{
+    if (which & WALRUS_SET_CONSISTENCY) {
+        record->consistency_mode = settings->consistency_inherited ? 0 : (uint8_t)(settings->consistency.mode + 1);
+        record->consistency_interval = settings->consistency_inherited ? 0 : settings->consistency.interval_entries;
+    }
+    if (which & WALRUS_SET_BACKOFF)
+        record->backoff_ms = settings->backoff_ms;
+    if (which & WALRUS_SET_ORDERED)
+        record->is_ordered = settings->is_ordered;
+    if (which & WALRUS_SET_PAUSED)
+        record->is_paused = settings->is_paused;
+    if (which & WALRUS_SET_MAX_RUNNING)
+        record->max_running = settings->limits.max_running;
+    if (which & WALRUS_SET_RATE)
+        record->rate = (uint64_t)settings->limits.rate_entries << 32 | settings->limits.rate_period_ms;
+}
 
-static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, struct job_rules rules,
-                                      struct walrus_error *error)
+enum walrus_code groups_configure(struct walrus_log *log, const char *name,
+                                  const struct walrus_group_settings *settings, unsigned which,
+                                  struct walrus_error *error)
 {
     struct group_table *table = log_groups(log);
     struct catalog_record record;
@@ -545,19 +534,17 @@ static enum walrus_code set_job_rules(struct walrus_log *log, const char *name, 
     enum walrus_code code = find_for_change_locked(table, name, &group, error);
     if (code == WALRUS_OK) {
         record_of_group(group, CATALOG_GROUP_CHANGED, &record);
-        record.backoff_ms = rules.backoff_ms ? *rules.backoff_ms : record.backoff_ms;
-        record.is_ordered = rules.is_ordered ? *rules.is_ordered : record.is_ordered;
-        record.is_paused = rules.is_paused ? *rules.is_paused : record.is_paused;
-        record.max_running = rules.max_running ? *rules.max_running : record.max_running;
-        record.rate = rules.rate ? *rules.rate : record.rate;
+        settings_to_record(settings, which, &record);
         code = catalog_append(&log->catalog, &record, &ticket, error);
     }
     if (code == WALRUS_OK)
         take_job_rules(group, &record);
+    if (code == WALRUS_OK && (which & WALRUS_SET_CONSISTENCY))
+        atomic_store(&group->consistency, pack(settings->consistency_inherited ? NULL : &settings->consistency));
     pthread_mutex_unlock(&table->lock);
     if (code == WALRUS_OK)
-        code = catalog_wait(&log->catalog, ticket, error);
-    if (code == WALRUS_OK)
+        code = SABOTAGED(group_unsynced) ? WALRUS_OK : catalog_wait(&log->catalog, ticket, error);
+    if (code == WALRUS_OK && which != WALRUS_SET_CONSISTENCY)
         queue_file_keep_room(&table->queue);
     return error_prefix(error, code, "configure group '%s'", name);
 }
@@ -570,29 +557,6 @@ bool groups_have_jobs(struct group_table *table)
     for (const struct group *group = table->names; group && !has_jobs; group = group->by_name.next)
         has_jobs = has_queue_rules(group);
     return has_jobs;
-}
-
-enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
-                                    struct walrus_error *error)
-{
-    return set_job_rules(log, name, (struct job_rules){.backoff_ms = &backoff_ms}, error);
-}
-
-enum walrus_code groups_set_ordered(struct walrus_log *log, const char *name, bool is_ordered,
-                                    struct walrus_error *error)
-{
-    return set_job_rules(log, name, (struct job_rules){.is_ordered = &is_ordered}, error);
-}
-
-enum walrus_code groups_set_paused(struct walrus_log *log, const char *name, bool is_paused, struct walrus_error *error)
-{
-    return set_job_rules(log, name, (struct job_rules){.is_paused = &is_paused}, error);
-}
-
-enum walrus_code groups_set_limits(struct walrus_log *log, const char *name, const uint32_t *max_running,
-                                   const uint64_t *rate, struct walrus_error *error)
-{
-    return set_job_rules(log, name, (struct job_rules){.max_running = max_running, .rate = rate}, error);
 }
 
 enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct group **deleted,
@@ -667,12 +631,22 @@ static void describe(const struct walrus_log *log, const struct group *group, st
 }
 
 enum walrus_code groups_find(struct walrus_log *log, const char *name, struct walrus_group_info *info,
-                             struct walrus_error *error)
+                             struct walrus_group_settings *settings, struct walrus_error *error)
 {
     struct group *group = group_table_find(log_groups(log), name);
     if (!group)
         return group_not_found(name, error);
-    describe(log, group, info);
+    struct walrus_group_info own;
+    describe(log, group, &own);
+    if (info)
+        *info = own;
+    if (settings)
+        *settings = (struct walrus_group_settings){.consistency = own.consistency,
+                                                   .consistency_inherited = own.consistency_inherited,
+                                                   .backoff_ms = atomic_load(&group->backoff_ms),
+                                                   .is_ordered = group_is_ordered(group),
+                                                   .is_paused = group_is_paused(group),
+                                                   .limits = group_limits(group)};
     group_release(group);
     return WALRUS_OK;
 }

@@ -153,23 +153,15 @@ void group_queue_settings(struct group_table *table, const struct group *group, 
 enum walrus_code groups_create(struct walrus_log *log, const char *name, const struct walrus_consistency *consistency,
                                bool is_temporary, struct walrus_error *error);
 enum walrus_code groups_configure(struct walrus_log *log, const char *name,
-                                  const struct walrus_consistency *consistency, struct walrus_error *error);
+                                  const struct walrus_group_settings *settings, unsigned which,
+                                  struct walrus_error *error);
 enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
                                   const struct walrus_queue_settings *settings, struct walrus_error *error);
-enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
-                                    struct walrus_error *error);
-enum walrus_code groups_set_paused(struct walrus_log *log, const char *name, bool is_paused, struct walrus_error *error);
-/* NULL leaves a limit as it is. */
-enum walrus_code groups_set_limits(struct walrus_log *log, const char *name, const uint32_t *max_running,
-                                   const uint64_t *rate, struct walrus_error *error);
-/* The caller must then end the order of the group's cursors, if it is off. */
-enum walrus_code groups_set_ordered(struct walrus_log *log, const char *name, bool is_ordered,
-                                    struct walrus_error *error);
 /* Hands out a reference to the deleted group, whose cursors the caller must end. */
 enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct group **deleted,
                                struct walrus_error *error);
 enum walrus_code groups_find(struct walrus_log *log, const char *name, struct walrus_group_info *info,
-                             struct walrus_error *error);
+                             struct walrus_group_settings *settings, struct walrus_error *error);
 enum walrus_code groups_list(struct walrus_log *log, int (*visit)(const struct walrus_group_info *group, void *context),
                              void *context, struct walrus_error *error);
 

@@ -76,7 +76,7 @@ void schedule_note_taken_locked(struct group_cursor *cursor, const struct walrus
 enum walrus_code schedule_find_key_locked(struct group_cursor *cursor, const struct outstanding_range *range,
                                           uint64_t sequence, uint64_t *key, struct walrus_error *error);
 
-/* As walrus_cursor_schedule(). */
+/* For walrus_cursor_find(). Under a stamp it reads no entries, so that replicas agree. */
 struct walrus_schedule_info schedule_describe_locked(struct group_cursor *cursor);
 
 /* Releases the jobs that wait for their key, after the group has stopped being ordered. Needs no lock. */

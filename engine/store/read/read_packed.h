@@ -2,6 +2,8 @@
 #ifndef WALRUS_STORE_READ_PACKED_H
 #define WALRUS_STORE_READ_PACKED_H
 
+#include <walrus/walrus_daemon.h>
+
 #include "store/topic/topic.h"
 
 /*

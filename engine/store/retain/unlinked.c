@@ -158,7 +158,7 @@ enum walrus_code unlinked_purge(struct walrus_log *log, const struct unlinked_ma
 
 struct listed {
     struct walrus_topic *topic; /* a reference, which keeps the name valid */
-    struct walrus_deleted_details shown;
+    struct walrus_deleted_topic shown;
 };
 
 static struct listed describe_locked(struct walrus_topic *topic)
@@ -174,13 +174,15 @@ static struct listed describe_locked(struct walrus_topic *topic)
                                                .first_sequence = view.first_sequence,
                                                .next_sequence = view.end_sequence,
                                                .stream_bytes = view.end_offset - view.first_offset,
-                                               .block_bytes = topic->undo.bytes};
-    const uint64_t named_ns = max_u64(topic->created_ns, topic->named_ns);
-    return (struct listed){topic, {shown, named_ns, topic->undo.namespace_ns, topic->undo.partitions}};
+                                               .block_bytes = topic->undo.bytes,
+                                               .named_ns = max_u64(topic->created_ns, topic->named_ns),
+                                               .namespace_ns = topic->undo.namespace_ns,
+                                               .partitions = topic->undo.partitions};
+    return (struct listed){topic, shown};
 }
 
 enum walrus_code unlinked_list(struct walrus_log *log,
-                               int (*visit)(const struct walrus_deleted_details *details, void *context), void *context,
+                               int (*visit)(const struct walrus_deleted_topic *details, void *context), void *context,
                                struct walrus_error *error)
 {
     size_t count = 0;

@@ -36,9 +36,9 @@ struct walrus_topic *unlinked_find_locked(struct topic_table *table, const struc
 enum walrus_code unlinked_purge(struct walrus_log *log, const struct unlinked_match *match, uint64_t *purged,
                                 struct walrus_error *error);
 
-/* walrus_deleted_list_details() */
+/* walrus_deleted_list() */
 enum walrus_code unlinked_list(struct walrus_log *log,
-                               int (*visit)(const struct walrus_deleted_details *details, void *context), void *context,
+                               int (*visit)(const struct walrus_deleted_topic *details, void *context), void *context,
                                struct walrus_error *error);
 
 #endif

@@ -148,12 +148,7 @@ struct walrus_log {
     bool is_new;                 /* constant: this open has created the log */
     struct io *small_io;         /* constant: for the catalog, the cursors and the queue file; a mirror in a replica */
     _Atomic uint64_t agreed_ns;  /* of walrus_replica_set_time(); 0: the clock counts */
-    /* The check changes what a move does, so all replicas must turn it on at the same point. */
-    atomic_bool replica_keeps_dead_letters_private;
-    atomic_bool replica_labels_dead_letters; /* likewise for the headers that a move adds */
     atomic_bool replica_forwards_dead_letters;
-    atomic_bool replica_schedules_jobs;
-    atomic_bool replica_steers_jobs;
     atomic_uint replica_level;
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
@@ -234,22 +229,22 @@ static inline bool log_undo_is_on(const struct walrus_log *log)
     return atomic_load(&log->undo.time_ms) > 0 && atomic_load(&log->undo.bytes_max) > 0;
 }
 
-/* Whether groups can be ordered, and the header WALRUS_NOT_BEFORE counts. */
-static inline bool log_schedules_jobs(const struct walrus_log *log)
-{
-    return !log->is_replica || atomic_load(&log->replica_schedules_jobs);
-}
-
-/* See walrus_replica_steer_jobs(). */
-static inline bool log_steers_jobs(const struct walrus_log *log)
-{
-    return !log->is_replica || atomic_load(&log->replica_steers_jobs);
-}
-
 /* See walrus_replica_set_level(). A log that is no replica follows the newest rules. */
 static inline bool log_has_level(const struct walrus_log *log, unsigned level)
 {
     return !log->is_replica || atomic_load(&log->replica_level) >= level;
+}
+
+/* Whether groups can be ordered, and the header WALRUS_NOT_BEFORE counts. */
+static inline bool log_schedules_jobs(const struct walrus_log *log)
+{
+    return log_has_level(log, 3);
+}
+
+/* Whether the calls of walrus_jobs.h work. */
+static inline bool log_steers_jobs(const struct walrus_log *log)
+{
+    return log_has_level(log, 4);
 }
 
 /* Some cursor has jobs that are overdue from that time on. On a replica, only a stamped call may move them. */

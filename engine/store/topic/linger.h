@@ -10,6 +10,8 @@
 #ifndef WALRUS_STORE_LINGER_H
 #define WALRUS_STORE_LINGER_H
 
+#include <walrus/walrus_daemon.h>
+
 #include "store/state/topic_state.h"
 
 /* walrus_topic_linger() */

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_daemon.h>
 
 #include "format/block_header.h"
 #include "format/catalog_record.h"
@@ -53,7 +54,7 @@ bool topic_take_extras(struct walrus_topic *topic, uint64_t retention_bytes, con
 
 void topic_get_extras(struct walrus_topic *topic, struct walrus_topic_extras *extras);
 
-/* walrus_topic_configure_with_extras(), arguments checked and not NULL. */
+/* walrus_topic_configure(), arguments checked and not NULL. */
 enum walrus_code topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
                                  const struct walrus_topic_extras *extras, unsigned which, struct walrus_error *error);
 

@@ -47,8 +47,8 @@ static int add_cursor(const struct walrus_cursor_info *cursor, void *context)
     /* At the beginning of time no delay is over, so the result does not depend on this node's clock. */
     const struct walrus_stamp beginning = {.time_ns = 1};
     const struct walrus_stamp *before = walrus_stamp_use(&beginning);
-    (void)walrus_cursor_backlog(walk->topic, cursor->group, &backlog, NULL);
-    (void)walrus_cursor_schedule(walk->topic, cursor->group, &schedule, NULL);
+    (void)walrus_cursor_find(walk->topic, cursor->group, NULL,
+                             &(struct walrus_cursor_parts){.backlog = &backlog, .schedule = &schedule}, NULL);
     (void)walrus_stamp_use(before);
     walk->sum += DIGEST_OF(digest_name(cursor->group), walk->topic_id, cursor->sequence, cursor->lag_entries,
                            cursor->taken_entries, backlog.delayed_entries, backlog.next_due_in_ns);
@@ -72,14 +72,13 @@ static void add_extras(struct walk *walk, struct walrus_topic *topic, const stru
 /* No level before 5 has one. */
 static void add_topic_rules(struct walk *walk, struct walrus_topic *topic, const struct walrus_topic_info *info)
 {
-    struct walrus_unique_info unique = {0};
     for (unsigned tag = TOPIC_RULE_FIRST_TAGGED; tag < TOPIC_RULE_COUNT; tag++) {
         uint64_t value = 0;
         if (topic_rule_get(topic, tag, &value, NULL) == WALRUS_OK && value != 0)
             walk->sum += DIGEST_OF(info->id, tag, value);
     }
-    if (info->is_unique && walrus_topic_unique_info(topic, &unique, NULL) == WALRUS_OK)
-        walk->sum += DIGEST_OF(info->id, unique.ids);
+    if (info->is_unique)
+        walk->sum += DIGEST_OF(info->id, info->unique.ids);
 }
 
 static int add_topic(const struct walrus_node *node, void *context)
@@ -158,17 +157,14 @@ static int add_group(const struct walrus_group_info *group, void *context)
 {
     struct walk *walk = context;
     struct walrus_queue_settings queue = {0};
-    uint32_t backoff_ms = 0;
-    bool is_ordered = false;
+    struct walrus_group_settings settings = {0};
     walk->code = walrus_group_get_queue(walk->log, group->name, &queue, walk->error);
     if (walk->code == WALRUS_OK)
-        walk->code = walrus_group_get_backoff(walk->log, group->name, &backoff_ms, walk->error);
-    if (walk->code == WALRUS_OK)
-        walk->code = walrus_group_get_ordered(walk->log, group->name, &is_ordered, walk->error);
-    if (is_ordered) /* never before level 3 */
+        walk->code = walrus_group_find(walk->log, group->name, NULL, &settings, walk->error);
+    if (settings.is_ordered) /* never before level 3 */
         walk->sum += DIGEST_OF(group->id, digest_name(group->name));
     walk->sum += DIGEST_OF(digest_name(group->name), group->id, group->consistency.mode, queue.job_timeout_ms,
-                           queue.max_deliveries, backoff_ms, group->is_temporary);
+                           queue.max_deliveries, settings.backoff_ms, group->is_temporary);
     add_tagged_rules(walk, group);
     return walk->code != WALRUS_OK;
 }

@@ -469,14 +469,8 @@ void machine_apply_level(struct machine *machine)
 {
     if (machine->level < LEVEL_2)
         return;
-    walrus_replica_keep_dead_letters_private(machine->service->log);
-    walrus_replica_label_dead_letters(machine->service->log);
     if (machine->fence.floor != 0)
         walrus_replica_forward_dead_letters(machine->service->log);
-    if (machine->level >= LEVEL_3)
-        walrus_replica_schedule_jobs(machine->service->log);
-    if (machine->level >= LEVEL_4)
-        walrus_replica_steer_jobs(machine->service->log);
     walrus_replica_set_level(machine->service->log, (unsigned)machine->level);
 }
 

@@ -50,7 +50,7 @@ static enum walrus_code take_id(struct walrus_log *log, uint64_t least, uint64_t
     enum walrus_code code = walrus_group_create(log, PROBE_GROUP, NULL, error);
     (void)walrus_stamp_use(before);
     if (code == WALRUS_OK)
-        code = walrus_group_find(log, PROBE_GROUP, &group, error);
+        code = walrus_group_find(log, PROBE_GROUP, &group, NULL, error);
     *id = group.id;
     return code == WALRUS_OK ? walrus_group_delete(log, PROBE_GROUP, error) : code;
 }

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include <isa-l/crc.h>
+#include <walrus/walrus_daemon.h>
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 

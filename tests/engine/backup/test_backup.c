@@ -164,10 +164,10 @@ static void a_later_copy_follows_renames_without_copying_again(void **state)
     begin(state, &pair);
     add_entries(pair.source, "log", 200);
     OK(back_up(&pair));
-    OK(walrus_topic_rename(pair.source->log, "log", "old/log.1", &failure));
+    OK(walrus_topic_rename(pair.source->log, "log", "old/log.1", 0, NULL, &failure));
     add_entries(pair.source, "log", 2);
     struct walrus_point *point = point_of(pair.source);
-    OK(walrus_topic_rename(pair.source->log, "log", "after-the-point", &failure));
+    OK(walrus_topic_rename(pair.source->log, "log", "after-the-point", 0, NULL, &failure));
     OK(transfer(&pair, point, NULL));
     walrus_point_release(point);
     assert_in_range(pair.last.copied_bytes, 2 * ENTRY_BYTES, 3 * 4096);

@@ -33,7 +33,7 @@ static void change_names(struct replica *replica, uint64_t choice)
         unlink_topic(replica, "a"); /* topic_of() restores it, which may be after a merge */
     } else if (choice == 1) {
         unlink_topic(replica, "a");
-        OK(walrus_topic_rename(replica->log, "b", "a", &failure));
+        OK(walrus_topic_rename(replica->log, "b", "a", 0, NULL, &failure));
         OK(walrus_topic_restore(replica->log, "a", 0, "b", &failure));
     } else if (choice == 2 && !exists(replica, "c/0")) {
         OK(walrus_topic_split(replica->log, "c", 2, &failure));
@@ -224,9 +224,9 @@ static void a_merge_follows_renames(void **state)
     struct pair pair;
     begin_with_entries(state, &pair);
     apply_steps(&pair.node, pair.seed, 1, 150, false);
-    OK(walrus_topic_rename(pair.donor.log, "a", "spare", &failure));
-    OK(walrus_topic_rename(pair.donor.log, "b", "a", &failure));
-    OK(walrus_topic_rename(pair.donor.log, "spare", "b", &failure));
+    OK(walrus_topic_rename(pair.donor.log, "a", "spare", 0, NULL, &failure));
+    OK(walrus_topic_rename(pair.donor.log, "b", "a", 0, NULL, &failure));
+    OK(walrus_topic_rename(pair.donor.log, "spare", "b", 0, NULL, &failure));
     apply_steps(&pair.donor, pair.seed, 300, 330, false);
     OK(merge(&pair, false));
     assert_equal_replicas(&pair);

@@ -17,7 +17,8 @@ static void a_failure_names_what_was_to_be_made(void **state)
         if (call == 0)
             FAILS(WALRUS_E_NO_SPACE, walrus_topic_open(temp->log, "name/new", WALRUS_CREATE, NULL, &topic, &failure));
         else if (call == 1)
-            FAILS(WALRUS_E_NO_SPACE, walrus_set_attributes(temp->log, "name", &attributes, &failure));
+            FAILS(WALRUS_E_NO_SPACE, walrus_set_attributes(temp->log, "name", &attributes, WALRUS_SET_ALL_ATTRIBUTES,
+                                                           &failure));
         else
             FAILS(WALRUS_E_NO_SPACE, walrus_namespace_create(temp->log, "name/new", NULL, &failure));
         memory_disk_clear_faults(temp->disk);

@@ -2,6 +2,7 @@
 #include "queueing.h"
 
 #include <pthread.h>
+#include "../../support/short_calls.h"
 
 #define WORKERS 8U
 #define JOBS 40U
@@ -201,9 +202,9 @@ static void an_export_waits_for_a_round_and_for_a_dead_letter(void **state)
 {
     struct crew crew;
     open_crew(&crew, *state, true, 0);
-    OK(walrus_cursor_dead_letter(crew.workers[0], 1, "dead", &failure));
+    OK(walrus_cursor_dead_letter(crew.workers[0], 1, "dead", NULL, &failure));
     at_next_sync(&crew, begin_export);
-    OK(walrus_cursor_dead_letter(crew.workers[1], 2, "dead", &failure));
+    OK(walrus_cursor_dead_letter(crew.workers[1], 2, "dead", NULL, &failure));
     pthread_join(crew.threads[0], NULL);
     at_next_sync(&crew, begin_export);
     acknowledge(crew.workers[2], 3, 1);
@@ -305,12 +306,12 @@ static void a_job_keeps_its_backoff_through_a_failed_round(void **state)
     struct walrus_backlog_info backlog;
     struct crew crew;
     open_crew(&crew, *state, true, 0);
-    OK(walrus_group_set_backoff(crew.temp->log, NULL, 3600000, &failure));
+    OK(group_set_backoff(crew.temp->log, NULL, 3600000, &failure));
     take_job(crew.workers[0], &no_settings, WORKERS + 1, 1);
     memory_disk_fail(crew.temp->disk, MEMORY_DISK_WRITE, 1, EIO, MEMORY_FAULT_ONCE);
     FAILS(WALRUS_E_IO, walrus_cursor_acknowledge(crew.workers[0], WORKERS + 1, 1, &failure));
     OK(walrus_cursor_give_back(crew.workers[0], WORKERS + 1, 1, &failure));
-    OK(walrus_cursor_backlog(crew.jobs.topic, NULL, &backlog, &failure));
+    OK(walrus_cursor_find(crew.jobs.topic, NULL, NULL, &(struct walrus_cursor_parts){.backlog = &backlog}, &failure));
     assert_int_equal(backlog.delayed_entries, 1);
     close_crew(&crew);
 }

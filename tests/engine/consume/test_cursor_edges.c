@@ -8,6 +8,7 @@
 #include "quiet_jobs.h"
 
 #include "store/consume/schedule.h"
+#include "../../support/short_calls.h"
 
 static void take_fails(struct walrus_cursor *cursor, unsigned flags, enum walrus_code code)
 {
@@ -130,8 +131,12 @@ static void every_call_says_that_the_group_is_deleted(void **state)
     FAILS(WALRUS_E_DELETED, walrus_cursor_extend(cursor, 1, 1, HOUR_MS, &failure));
     FAILS(WALRUS_E_DELETED, walrus_cursor_missed(cursor, &missed, &failure));
     FAILS(WALRUS_E_DELETED, walrus_cursor_count_missed(cursor, &missed, &failure));
-    FAILS(WALRUS_E_NOT_FOUND, walrus_cursor_backlog(jobs.topic, "gone", &(struct walrus_backlog_info){0}, &failure));
-    FAILS(WALRUS_E_NOT_FOUND, walrus_cursor_activity(jobs.topic, "gone", &(struct walrus_activity_info){0}, &failure));
+    FAILS(WALRUS_E_NOT_FOUND,
+          walrus_cursor_find(jobs.topic, "gone", NULL,
+                             &(struct walrus_cursor_parts){.backlog = &(struct walrus_backlog_info){0}}, &failure));
+    FAILS(WALRUS_E_NOT_FOUND,
+          walrus_cursor_find(jobs.topic, "gone", NULL,
+                             &(struct walrus_cursor_parts){.activity = &(struct walrus_activity_info){0}}, &failure));
     close_cursor(cursor);
     take_expect(jobs.cursor, 4, 0, 1, 3);
     close_jobs(temp, jobs);
@@ -166,12 +171,12 @@ static void a_take_at_hand_leaves_special_cases_to_a_full_take(void **state)
     append_job(jobs.topic, NULL, in_an_hour_ns());
     append_keyed(jobs.topic, 10, 1);
     take_expect(jobs.cursor, 1, 0, 0, 1); /* this reads the others ahead */
-    OK(walrus_group_set_paused(temp->log, NULL, true, &failure));
+    OK(group_set_paused(temp->log, NULL, true, &failure));
     take_fails(jobs.cursor, WALRUS_AT_HAND, WALRUS_E_WOULD_BLOCK);
-    OK(walrus_group_set_paused(temp->log, NULL, false, &failure));
-    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    OK(group_set_paused(temp->log, NULL, false, &failure));
+    OK(group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
     take_fails(jobs.cursor, WALRUS_AT_HAND, WALRUS_E_WOULD_BLOCK);
-    OK(walrus_group_set_backoff(temp->log, NULL, 0, &failure));
+    OK(group_set_backoff(temp->log, NULL, 0, &failure));
     OK(walrus_topic_trim(jobs.topic, 2, &failure));
     take_fails(jobs.cursor, WALRUS_AT_HAND, WALRUS_E_WOULD_BLOCK);
     take_expect(jobs.cursor, 1, 0, 2, 1);
@@ -359,7 +364,7 @@ static void a_failed_rewind_leaves_claimed_jobs_with_their_worker(void **state)
     struct temp_log *temp = *state;
     struct jobs jobs = open_quiet(temp, 0);
     append_keys(jobs.topic, "a-b");
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     walrus_cursor_keep_keys(jobs.cursor);
     OK(walrus_cursor_claim(jobs.cursor, 0, 3, 0, &failure));
     enum walrus_code code = WALRUS_E_NO_MEMORY;
@@ -391,7 +396,7 @@ static void a_rewind_frees_the_key_of_a_job_whose_lease_has_ended(void **state)
     struct temp_log *temp = *state;
     struct jobs jobs = open_quiet(temp, 0);
     append_keys(jobs.topic, "a");
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     walrus_cursor_keep_keys(jobs.cursor);
     take_expect(jobs.cursor, 1, 1, 0, 1);
     struct walrus_cursor *other = open_cursor(jobs.topic, &strict);

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "store/consume/cursor_worker.h"
 #include "store/consume/overdue.h"
+#include "../../support/short_calls.h"
 
 #define HOUR_MS 3600000U
 #define TURN_NS (100 * MS_NS) /* that the janitor gives to topics */
@@ -194,7 +195,7 @@ static void a_last_delivery_outlasts_the_log(void **state)
     for (unsigned round = 0; round < 4; round++) {
         struct jobs jobs = open_jobs(temp, 5);
         OK(walrus_group_set_queue(temp->log, NULL, &once, &failure));
-        OK(walrus_group_set_backoff(temp->log, NULL, round < 2 ? 0 : 1, &failure));
+        OK(group_set_backoff(temp->log, NULL, round < 2 ? 0 : 1, &failure));
         OK(walrus_sync(temp->log, &failure));
         take_job(jobs.cursor, &thrice, 0, 1); /* the worker's own limit counts */
         take_job(jobs.cursor, NULL, 1, 1);
@@ -432,7 +433,7 @@ static struct jobs open_delayed_and_held(struct temp_log *temp)
     struct jobs jobs = open_jobs(temp, 2);
     take_job(jobs.cursor, &twice, 0, 1);
     take_job(jobs.cursor, &twice, 1, 1);
-    OK(walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, NULL, NULL, &failure));
+    OK(retry_after(jobs.cursor, 0, 1, HOUR_MS, NULL, NULL, &failure));
     EVENTUALLY(other_threads_sleep());
     return jobs;
 }
@@ -447,7 +448,7 @@ static void a_sleep_ends_a_delay_but_no_timeout(void **state)
     take_job(jobs.cursor, &twice, 0, 2);
     acknowledge(jobs.cursor, 1, 1);
     pretend_jump(jobs.cursor->shared, 2 * HOUR_NS);
-    OK(walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, NULL, NULL, &failure));
+    OK(retry_after(jobs.cursor, 0, 1, HOUR_MS, NULL, NULL, &failure));
     take_none(jobs.cursor);
     close_jobs(temp, jobs);
 }

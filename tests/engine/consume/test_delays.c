@@ -6,6 +6,7 @@
 #include <walrus/walrus_replica.h>
 
 #include "base/clock.h"
+#include "../../support/short_calls.h"
 
 #define HOUR_MS 3600000U
 #define MS_NS UINT64_C(1000000)
@@ -15,13 +16,13 @@ static const struct walrus_queue_settings twice = {.max_deliveries = 2, .dead_le
 static struct walrus_backlog_info backlog_of(struct walrus_topic *topic)
 {
     struct walrus_backlog_info backlog = {0};
-    OK(walrus_cursor_backlog(topic, NULL, &backlog, &failure));
+    OK(walrus_cursor_find(topic, NULL, NULL, &(struct walrus_cursor_parts){.backlog = &backlog}, &failure));
     return backlog;
 }
 
 static void delay(struct walrus_cursor *cursor, uint64_t sequence, uint32_t delay_ms)
 {
-    OK(walrus_cursor_delay(cursor, sequence, 1, delay_ms, NULL, NULL, &failure));
+    OK(retry_after(cursor, sequence, 1, delay_ms, NULL, NULL, &failure));
 }
 
 static void expect_next(struct walrus_cursor *cursor, uint64_t wanted)
@@ -60,7 +61,7 @@ static bool outlast_a_handle(struct temp_log *temp, uint32_t delay_ms)
 {
     struct jobs jobs = open_jobs(temp, 3);
     take_expect(jobs.cursor, 2, 0, 0, 2);
-    FAILS(WALRUS_E_RANGE, walrus_cursor_delay(jobs.cursor, 1, 2, 1, NULL, NULL, &failure));
+    FAILS(WALRUS_E_RANGE, retry_after(jobs.cursor, 1, 2, 1, NULL, NULL, &failure));
     delay(jobs.cursor, 0, HOUR_MS);
     uint64_t earliest_end_ns = clock_monotonic_ns() + delay_ms * MS_NS;
     delay(jobs.cursor, 1, delay_ms);
@@ -97,7 +98,7 @@ static void delay_one_hold_one_and_die(struct temp_log *temp, void *context)
     REQUIRE(walrus_topic_open(temp->log, "jobs", 0, NULL, &topic, NULL) == WALRUS_OK);
     REQUIRE(walrus_cursor_open(topic, NULL, NULL, &cursor, NULL) == WALRUS_OK);
     REQUIRE(walrus_cursor_take(cursor, &one, 0, 0, &entries, NULL) == WALRUS_OK);
-    REQUIRE(walrus_cursor_delay(cursor, entries.items[0].sequence, 1, 9 * HOUR_MS, NULL, NULL, NULL) == WALRUS_OK);
+    REQUIRE(retry_after(cursor, entries.items[0].sequence, 1, 9 * HOUR_MS, NULL, NULL, NULL) == WALRUS_OK);
     REQUIRE(walrus_cursor_take(cursor, &one, 0, 0, &entries, NULL) == WALRUS_OK);
     walrus_entries_free(&entries);
 }
@@ -110,8 +111,8 @@ static void delays_survive_a_kill_and_a_close(void **state)
     struct jobs jobs = open_jobs(temp, 0);
     expect_next(jobs.cursor, 1);
     assert_in_range(backlog_of(jobs.topic).next_due_in_ns / MS_NS, 8 * HOUR_MS, 9 * HOUR_MS + 1000);
-    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
-    OK(walrus_group_configure(temp->log, "default", &strict, &failure));
+    OK(group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    OK(group_set_consistency(temp->log, "default", &strict, &failure));
     close_jobs(temp, jobs);
     in_child(temp, delay_one_hold_one_and_die, NULL);
     for (unsigned opens = 0; opens < 2; opens++) {
@@ -148,7 +149,7 @@ static void the_death_of_a_supervisor_delays_only_its_failed_jobs(void **state)
 {
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 3);
-    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    OK(group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
     close_jobs(temp, jobs);
     in_child(temp, fail_one_supervise_one_and_die, NULL);
     for (uint32_t deliveries = 2; deliveries <= 3; deliveries++) {
@@ -172,7 +173,7 @@ static void a_replica_spares_the_jobs_of_a_supervisor_from_level_6_on(void **sta
     ONLY_IF(temp->disk, "it opens a replica on the simulated disk");
     OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
     struct jobs jobs = open_jobs(temp, 3);
-    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    OK(group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
     for (uint64_t sequence = 0; sequence < 2; sequence++) {
         supervise(jobs.cursor);
         take_job(jobs.cursor, &no_settings, sequence, 1);
@@ -198,7 +199,7 @@ static void hold_a_last_delivery_and_die(struct temp_log *temp, void *context)
             REQUIRE(walrus_append(topic, "job", 3, WALRUS_DURABLE, NULL, NULL) == WALRUS_OK);
         REQUIRE(walrus_cursor_open(topic, NULL, NULL, &cursor, NULL) == WALRUS_OK);
         REQUIRE(walrus_cursor_take_jobs(cursor, &one, 0, NULL, &entries, NULL, NULL) == WALRUS_OK);
-        REQUIRE(walrus_cursor_delay(cursor, 0, 1, 0, NULL, NULL, NULL) == WALRUS_OK);
+        REQUIRE(retry_after(cursor, 0, 1, 0, NULL, NULL, NULL) == WALRUS_OK);
         for (unsigned takes = 0; takes < 2; takes++)
             REQUIRE(walrus_cursor_take_jobs(cursor, &one, 0, NULL, &entries, NULL, NULL) == WALRUS_OK);
     }
@@ -212,7 +213,7 @@ static void a_kill_does_not_delay_a_job_that_only_has_to_move(void **state)
     struct walrus_entries entries = {0};
     uint64_t moved = 0;
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    OK(group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
     OK(walrus_group_set_queue(temp->log, NULL, &twice, &failure));
     close_jobs(temp, jobs);
     in_child(temp, hold_a_last_delivery_and_die, NULL);
@@ -233,13 +234,13 @@ static void the_last_delivery_and_a_release_get_no_delay(void **state)
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 3);
     uint64_t moved = 0;
-    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    OK(group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
     take_job(jobs.cursor, &twice, 0, 1);
     OK(walrus_cursor_release(jobs.cursor, 0, 1, &failure));
     take_job(jobs.cursor, &twice, 0, 1);
     delay(jobs.cursor, 0, 0);
     take_job(jobs.cursor, &twice, 0, 2);
-    OK(walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, &twice, &moved, &failure));
+    OK(retry_after(jobs.cursor, 0, 1, HOUR_MS, &twice, &moved, &failure));
     assert_int_equal(moved, 1);
     take_job(jobs.cursor, &twice, 1, 1);
     delay(jobs.cursor, 1, 0);

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "store/consume/cursor_worker.h"
+#include "../../support/short_calls.h"
 
 #define SECOND_NS (1000 * MS_NS)
 #define JANUARY_31_NS (1769860800 * SECOND_NS) /* 2026-01-31T12:00:00Z */
@@ -97,7 +98,7 @@ static void every_kind_of_append_refuses_a_bad_time(void **state)
     FAILS(WALRUS_E_INVALID, append_with(jobs.topic, with_value("2200-01-01T00:00:00Z"), 1, &failure));
     assert_non_null(strstr(failure.message, "3660 days"));
     FAILS(WALRUS_E_INVALID, walrus_append_with_metadata(jobs.topic, payloads, metadata, 2, 0, NULL, NULL, &failure));
-    FAILS(WALRUS_E_INVALID, walrus_append_topics_with_metadata(temp->log, entries, metadata, 2, 0, NULL, &failure));
+    FAILS(WALRUS_E_INVALID, append_topics_with_metadata(temp->log, entries, metadata, 2, 0, NULL, &failure));
     FAILS(WALRUS_E_INVALID, walrus_append_once(jobs.topic, &numbered, 0, NULL, NULL, &failure));
     assert_non_null(strstr(failure.message, WALRUS_NOT_BEFORE));
     assert_int_equal(info_of(jobs.topic).next_sequence, 0);
@@ -119,10 +120,10 @@ static void a_replica_ignores_the_header_until_it_is_told(void **state)
     OK(append_with(jobs.topic, with_value("tomorrow"), 10, &failure));
     OK(append_with(jobs.topic, with_value("2200-01-01T00:00:00Z"), 10, &failure));
     append_job(jobs.topic, NULL, JANUARY_31_NS + HOUR_NS);
-    FAILS(WALRUS_E_VERSION, walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    FAILS(WALRUS_E_VERSION, group_set_ordered(temp->log, NULL, true, &failure));
     take_expect(jobs.cursor, 9, 0, 0, 3);
     OK(walrus_cursor_give_back(jobs.cursor, 0, 3, &failure));
-    walrus_replica_schedule_jobs(temp->log);
+    walrus_replica_set_level(temp->log, 3);
     FAILS(WALRUS_E_INVALID, append_with(jobs.topic, with_value("tomorrow"), 10, &failure));
     take_expect(jobs.cursor, 9, 0, 0, 3); /* no first delivery */
     OK(walrus_cursor_set(jobs.cursor, 0, &failure));
@@ -243,7 +244,7 @@ static void a_dead_letter_is_not_delayed_again(void **state)
     struct walrus_field header;
     append_job(jobs.topic, NULL, clock_realtime_ns() + HOUR_NS);
     OK(walrus_cursor_claim(jobs.cursor, 0, 1, 0, &failure));
-    OK(walrus_cursor_dead_letter(jobs.cursor, 0, "dead", &failure));
+    OK(walrus_cursor_dead_letter(jobs.cursor, 0, "dead", NULL, &failure));
     struct walrus_topic *dead = line_topic(temp, "dead");
     struct walrus_cursor *again = open_cursor(dead, &strict);
     OK(walrus_cursor_take(again, &one, 0, 0, &entries, &failure));

@@ -7,6 +7,7 @@
 
 #include "../sweeps/allocation_faults.h"
 #include "quiet_jobs.h"
+#include "../../support/short_calls.h"
 
 #define JOBS 16U
 #define ALL_JOBS ((1U << JOBS) - 1)
@@ -73,7 +74,7 @@ static void open_scene(struct scene *scene, struct temp_log *temp, unsigned trai
     }
     OK(walrus_topic_sync(topic, &failure));
     if (traits & IS_ORDERED)
-        OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+        OK(group_set_ordered(temp->log, NULL, true, &failure));
     struct walrus_cursor *cursor = scene->jobs.cursor = open_cursor(topic, &consistency);
     walrus_cursor_keep_keys(cursor);
     if (traits & HAS_LATER_JOB)
@@ -231,7 +232,8 @@ static enum walrus_code describe(struct scene *scene)
 {
     struct walrus_backlog_info backlog;
     uint64_t held = 0;
-    enum walrus_code code = walrus_cursor_backlog(scene->jobs.topic, NULL, &backlog, NULL);
+    enum walrus_code code =
+        walrus_cursor_find(scene->jobs.topic, NULL, NULL, &(struct walrus_cursor_parts){.backlog = &backlog}, NULL);
     if (code == WALRUS_OK)
         code = walrus_workers_list(scene->jobs.topic, NULL, count_held, &held, NULL);
     REQUIRE(held == (code == WALRUS_OK ? 8 : 0));

@@ -7,6 +7,7 @@
 #include "store/files/rollback.h"
 #include "store/state/log_state.h"
 #include <walrus/walrus_backup.h>
+#include "../../support/short_calls.h"
 
 #define AHEAD 68U /* what one strict worker reserves after its job */
 
@@ -97,7 +98,7 @@ static void the_worker_syncs_the_next_reservation(void **state)
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 1000);
     struct walrus_entries entries = {0};
-    OK(walrus_group_set_backoff(temp->log, NULL, 1000, &failure));
+    OK(group_set_backoff(temp->log, NULL, 1000, &failure));
     close_cursor(jobs.cursor);
     jobs.cursor = open_cursor(jobs.topic, &(struct walrus_consistency){WALRUS_AT_LEAST_ONCE, 8});
     finish_each(jobs, 0, 1, 1);
@@ -204,7 +205,7 @@ static void an_uncertain_job_keeps_its_time_and_runs_before_it_can_move(void **s
 {
     struct temp_log *temp = *state;
     struct jobs jobs = open_alone(temp, 1);
-    OK(walrus_group_set_backoff(temp->log, NULL, 3600000, &failure));
+    OK(group_set_backoff(temp->log, NULL, 3600000, &failure));
     append_job(jobs.topic, NULL, clock_realtime_ns() + HOUR_NS);
     append_job(jobs.topic, NULL, 0);
     OK(walrus_topic_sync(jobs.topic, &failure));

@@ -7,6 +7,7 @@
 #include "../../crash/cursor_state.h"
 #include "base/clock.h"
 #include "store/state/log_state.h"
+#include "../../support/short_calls.h"
 
 static void fill_disk(struct temp_log *temp)
 {
@@ -53,7 +54,7 @@ static void an_ordered_group_finishes_its_jobs_behind_a_later_one(void **state)
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 0);
     struct cuts cuts = {.temp = temp};
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_job(jobs.topic, NULL, clock_realtime_ns() + HOUR_NS);
     append_keyed(jobs.topic, 10, JOBS - 1);
     fill_disk(temp);
@@ -93,7 +94,7 @@ static void a_dead_letter_without_space_stops_only_its_key(void **state)
     const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "dead"};
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_keys(jobs.topic, "aab");
     take_job(jobs.cursor, &once, 0, 1);
     fill_disk(temp);
@@ -223,7 +224,7 @@ static void later_jobs_still_wait_after_each_close(void **state)
     enum { LATER = 1100, OPENS = 3 };
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_later(jobs.topic, LATER, false);
     for (uint64_t job = LATER; job < LATER + OPENS; job++) {
         append_job(jobs.topic, NULL, 0);
@@ -243,7 +244,7 @@ static void closes_and_points_leave_the_space_for_a_compaction(void **state)
     enum { LATER = 100, FIRST = 2 * LATER, EACH_OPEN = 100, END = FIRST + 5 * EACH_OPEN };
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_later(jobs.topic, LATER, true);
     append_keyed(jobs.topic, 10, END - FIRST);
     jobs = reopen(temp, jobs);
@@ -263,7 +264,7 @@ static void a_close_leaves_out_delays_that_would_stop_the_queue(void **state)
     enum { LATER = 300, FIRST = 2 * LATER, END = FIRST + 300 };
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_later(jobs.topic, LATER, true);
     append_keyed(jobs.topic, 10, END - FIRST);
     fill_disk(temp);
@@ -278,7 +279,7 @@ static void many_stored_delays_do_not_stop_a_queue_on_a_full_disk(void **state)
     enum { LATER = 1100, END = LATER + 600 };
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_later(jobs.topic, LATER, false);
     append_keyed(jobs.topic, 10, END - LATER);
     finish_jobs(jobs, LATER, LATER + 1, 1);
@@ -309,7 +310,7 @@ static void a_kill_in_a_compaction_leaves_the_space_for_the_next(void **state)
     struct temp_log *temp = *state;
     struct kill kill = {0};
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_later(jobs.topic, LATER, true);
     append_keyed(jobs.topic, 10, END - FIRST);
     fill_disk(temp);
@@ -407,7 +408,7 @@ static void many_delays_survive_a_move_and_a_close(void **state)
     struct walrus_cursor *worker = open_cursor(jobs.topic, &lazy);
     take_expect(worker, JOBS, 0, 0, JOBS);
     for (uint64_t job = 0; job < JOBS; job += 2) {
-        OK(walrus_cursor_delay(worker, job, 1, 3600000, &no_settings, NULL, &failure));
+        OK(retry_after(worker, job, 1, 3600000, &no_settings, NULL, &failure));
         acknowledge(worker, job + 1, 1);
     }
     close_cursor(worker);
@@ -433,7 +434,7 @@ static void a_move_without_space_for_its_jobs_changes_nothing(void **state)
     enum { LATER = 300, FIRST = 2 * LATER, END = FIRST + 600 };
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_later(jobs.topic, LATER, true);
     append_keyed(jobs.topic, 10, END - FIRST);
     finish_jobs(jobs, 1, 2, 1);
@@ -456,7 +457,7 @@ static void a_move_on_a_full_disk_keeps_many_later_jobs(void **state)
     enum { LATER = 1100, END = LATER + 300 };
     struct temp_log *temp = *state;
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_later(jobs.topic, LATER, false);
     append_keyed(jobs.topic, 10, END - LATER);
     fill_disk(temp);

@@ -7,6 +7,7 @@
 #include <pthread.h>
 
 #include "format/cursor_slot.h"
+#include "../../support/short_calls.h"
 
 /* ---- positions ---- */
 
@@ -133,7 +134,7 @@ static void a_cursor_tells_how_far_behind_it_is(void **state)
     const struct walrus_read_limits five = {.max_entries = 5, .max_bytes = SIZE_MAX};
     temp_log_open(temp);
     create_group(temp, "g");
-    OK(walrus_group_configure(temp->log, "g", &strict, &failure));
+    OK(group_set_consistency(temp->log, "g", &strict, &failure));
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, 9, 20); /* 10 bytes each with the newline */
     struct walrus_cursor *cursor = open_cursor(topic, "g"), *second = open_cursor(topic, "g");
@@ -353,7 +354,7 @@ static void a_group_that_lost_its_last_cursor_holds_nothing(void **state)
         for (unsigned opens = 0; opens < 3; opens++) { /* the second one may write the catalogue anew */
             usleep(1000);
             assert_false(consumed(other, &lowest));
-            OK(walrus_group_configure(temp->log, "worker", NULL, &failure));
+            OK(group_set_consistency(temp->log, "worker", NULL, &failure));
             walrus_topic_close(other);
             temp_log_close(temp);
             temp_log_open(temp);

@@ -7,6 +7,7 @@
 #include <pthread.h>
 
 #include "format/catalog_record.h"
+#include "../../support/short_calls.h"
 
 /* ---- the list of groups ---- */
 
@@ -30,8 +31,9 @@ static void groups_are_made_listed_and_deleted(void **state)
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
         FAILS(WALRUS_E_INVALID, walrus_group_create(temp->log, invalid[i], NULL, &failure));
         FAILS(WALRUS_E_INVALID, walrus_group_delete(temp->log, invalid[i], &failure));
-        FAILS(WALRUS_E_INVALID, walrus_group_configure(temp->log, invalid[i], NULL, &failure));
-        FAILS(WALRUS_E_INVALID, walrus_group_find(temp->log, invalid[i], &(struct walrus_group_info){0}, &failure));
+        FAILS(WALRUS_E_INVALID, group_set_consistency(temp->log, invalid[i], NULL, &failure));
+        FAILS(WALRUS_E_INVALID, walrus_group_find(temp->log, invalid[i], &(struct walrus_group_info){0}, NULL,
+                                                  &failure));
     }
     FAILS(WALRUS_E_INVALID, walrus_group_create(temp->log, NULL, NULL, &failure));
     char longest[257];
@@ -44,7 +46,7 @@ static void groups_are_made_listed_and_deleted(void **state)
     FAILS(WALRUS_E_INVALID, walrus_group_create(temp->log, "never", &never, &failure));
     FAILS(WALRUS_E_INVALID, walrus_group_delete(temp->log, "default", &failure));
     FAILS(WALRUS_E_NOT_FOUND, walrus_group_delete(temp->log, "nobody", &failure));
-    FAILS(WALRUS_E_NOT_FOUND, walrus_group_configure(temp->log, "nobody", NULL, &failure));
+    FAILS(WALRUS_E_NOT_FOUND, group_set_consistency(temp->log, "nobody", NULL, &failure));
     struct walrus_topic *topic = line_topic(temp, "t");
     struct walrus_cursor *cursor = NULL;
     FAILS(WALRUS_E_NOT_FOUND, walrus_cursor_open(topic, "nobody", NULL, &cursor, &failure));
@@ -97,15 +99,15 @@ static void groups_have_a_consistency_of_their_own(void **state)
         assert_true(listed.infos[3].consistency_inherited);
         assert_int_equal(listed.infos[3].consistency.interval_entries, 100);
         if (round == 1) {
-            OK(walrus_group_configure(temp->log, "as the log", &strict, &failure));
-            OK(walrus_group_configure(temp->log, "as the log", NULL, &failure));
-            OK(walrus_group_configure(temp->log, "default", &strict, &failure));
+            OK(group_set_consistency(temp->log, "as the log", &strict, &failure));
+            OK(group_set_consistency(temp->log, "as the log", NULL, &failure));
+            OK(group_set_consistency(temp->log, "default", &strict, &failure));
         }
         assert_int_equal(list_groups(temp).infos[0].consistency_inherited, round == 0);
         temp_log_close(temp);
         temp_log_open(temp);
     }
-    OK(walrus_group_configure(temp->log, "default", NULL, &failure));
+    OK(group_set_consistency(temp->log, "default", NULL, &failure));
 
     /* What a handle goes by: its own, else its group's, at once when that changes. */
     struct walrus_topic *topic = line_topic(temp, "t");
@@ -120,7 +122,7 @@ static void groups_have_a_consistency_of_their_own(void **state)
     assert_int_equal(log_info_of(temp).checkpoints, before + 2);
     read_expect(cursor, 5, 2);
     assert_int_equal(log_info_of(temp).checkpoints, before + 2);
-    OK(walrus_group_configure(temp->log, "relaxed", &strict, &failure));
+    OK(group_set_consistency(temp->log, "relaxed", &strict, &failure));
     read_expect(cursor, 7, 2);
     assert_int_equal(log_info_of(temp).checkpoints, before + 4);
     close_cursor(cursor);
@@ -145,9 +147,9 @@ static void a_rewritten_catalogue_has_the_groups(void **state)
         create_group(temp, "for a moment");
         OK(walrus_group_delete(temp->log, "for a moment", &failure));
     }
-    OK(walrus_group_configure(temp->log, "default", &relaxed, &failure));
+    OK(group_set_consistency(temp->log, "default", &relaxed, &failure));
     for (int i = 0; i < 600; i++)
-        OK(walrus_group_configure(temp->log, "kept", &relaxed, &failure));
+        OK(group_set_consistency(temp->log, "kept", &relaxed, &failure));
     create_group(temp, "last");
     uint64_t last_id = list_groups(temp).ids[2], bytes = catalog_end(temp);
     OK(walrus_group_delete(temp->log, "last", &failure));

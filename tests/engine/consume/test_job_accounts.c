@@ -18,6 +18,7 @@
 #include "../../crash/cursor_state.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "../../support/short_calls.h"
 
 #define JOBS_MAX 160U
 #define STEP_COUNT 500U
@@ -142,8 +143,9 @@ static void check_accounts(struct model *model)
     struct walrus_cursor_info info;
     struct walrus_queue_info queue;
     struct walrus_backlog_info backlog;
-    OK(walrus_cursor_find(topic, NULL, &info, &queue, &failure));
-    OK(walrus_cursor_backlog(topic, NULL, &backlog, &failure));
+    OK(walrus_cursor_find(topic, NULL, &info, NULL, &failure));
+    queue = info.queue;
+    OK(walrus_cursor_find(topic, NULL, NULL, &(struct walrus_cursor_parts){.backlog = &backlog}, &failure));
     for (uint64_t i = model->first; i < model->end; i++) {
         bool is_finished = cursor_state_of(model->queue.cursor, i).finished;
         if (is_finished && model->jobs[i].is_foreign)
@@ -222,7 +224,7 @@ static void delay(struct model *model)
     uint64_t sequence = 0;
     if (!pick_held(model, 0, DELAYED, &sequence))
         return;
-    OK(walrus_cursor_delay(model->queue.cursor, sequence, 1, HOUR_MS, &no_settings, NULL, &failure));
+    OK(retry_after(model->queue.cursor, sequence, 1, HOUR_MS, &no_settings, NULL, &failure));
     model->jobs[sequence].has_durable_delay = false;
 }
 
@@ -292,7 +294,7 @@ static void reschedule(struct model *model)
 static void pause_or_resume(struct model *model)
 {
     model->is_paused = !model->is_paused && draw(model, 3) == 0;
-    OK(walrus_group_set_paused(model->temp->log, NULL, model->is_paused, &failure));
+    OK(group_set_paused(model->temp->log, NULL, model->is_paused, &failure));
 }
 
 static void make_dead_letter(struct model *model)
@@ -300,7 +302,7 @@ static void make_dead_letter(struct model *model)
     uint64_t sequence = 0;
     if (model->is_full || model->letter_count == JOBS_MAX || !pick_held(model, model->first, FINISHED, &sequence))
         return;
-    OK(walrus_cursor_fail(model->queue.cursor, sequence, "dead", draw(model, 2) == 0 ? "why" : NULL, &failure));
+    OK(walrus_cursor_dead_letter(model->queue.cursor, sequence, "dead", draw(model, 2) == 0 ? "why" : NULL, &failure));
     model->letters[model->letter_count++] = (struct job){.key = model->jobs[sequence].key};
 }
 
@@ -316,7 +318,7 @@ static void fail_in_other_group(struct model *model)
         const struct job *job = &model->jobs[entries.items[0].sequence];
         if (job->is_copy && !job->is_foreign)
             fail_msg("the other group gets a job that was not redriven to it");
-        OK(walrus_cursor_fail(other, entries.items[0].sequence, "dead", NULL, &failure));
+        OK(walrus_cursor_dead_letter(other, entries.items[0].sequence, "dead", NULL, &failure));
         model->letters[model->letter_count++] = (struct job){.key = job->key, .is_foreign = true};
     }
     walrus_entries_free(&entries);
@@ -330,8 +332,8 @@ static void redrive(struct model *model)
     struct walrus_cursor *cursor = open_cursor(dead, NULL);
     uint64_t wanted = min_u64(model->letter_count - model->redriven_count, JOBS_MAX - model->end);
     uint64_t moved = 0;
-    enum walrus_code code = walrus_cursor_redrive(cursor, 0, model->redriven_count + wanted,
-                                                  walrus_topic_name(model->queue.topic), &moved, &failure);
+    enum walrus_code code = redrive_range(cursor, 0, model->redriven_count + wanted,
+                                          walrus_topic_name(model->queue.topic), &moved, &failure);
     if (code != WALRUS_E_NO_SPACE || !model->is_full) {
         OK(code);
         expect_figure(model, "the number redriven", moved, wanted);
@@ -468,7 +470,7 @@ static void run_episode(struct temp_log *temp, uint64_t seed, bool is_ordered)
     struct model model = {.temp = temp, .queue = open_jobs(temp, 0), .is_ordered = is_ordered, .seed = seed};
     walrus_topic_close(line_topic(temp, "dead"));
     OK(walrus_group_create(temp->log, OTHER_GROUP, NULL, &failure));
-    OK(walrus_group_set_ordered(temp->log, NULL, is_ordered, &failure));
+    OK(group_set_ordered(temp->log, NULL, is_ordered, &failure));
     OK(walrus_cursor_set(model.queue.cursor, 0, &failure));
     for (unsigned i = 0; i < STEP_COUNT; i++) {
         const struct step *step = draw_step(&model);
@@ -543,10 +545,10 @@ static void a_replica_keeps_a_trimmed_delay_until_it_is_told(void **state)
     OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
     struct jobs jobs = open_jobs(temp, 3);
     take_job(jobs.cursor, &no_settings, 0, 1);
-    OK(walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, &no_settings, NULL, &failure));
+    OK(retry_after(jobs.cursor, 0, 1, HOUR_MS, &no_settings, NULL, &failure));
     OK(walrus_topic_trim(jobs.topic, 1, &failure));
     assert_int_equal(queue_of(jobs.topic).missed_entries, 0);
-    walrus_replica_steer_jobs(temp->log);
+    walrus_replica_set_level(temp->log, 4);
     assert_int_equal(queue_of(jobs.topic).missed_entries, 1);
     close_jobs(temp, jobs);
 }

@@ -7,13 +7,14 @@
 
 #include "base/stamp.h"
 #include "store/consume/group_limits.h"
+#include "../../support/short_calls.h"
 
 #define HOUR_MS 3600000U
 
 static struct walrus_limits_info limits_of(struct walrus_topic *topic)
 {
     struct walrus_limits_info info = {0};
-    OK(walrus_cursor_limits(topic, NULL, &info, &failure));
+    OK(walrus_cursor_find(topic, NULL, NULL, &(struct walrus_cursor_parts){.limits = &info}, &failure));
     return info;
 }
 
@@ -47,19 +48,19 @@ static void the_limits_are_stored_beside_the_other_settings(void **state)
     struct walrus_limits limits;
     temp_log_open(temp);
     OK(walrus_group_create(temp->log, "mail", NULL, &failure));
-    FAILS(WALRUS_E_NOT_FOUND, walrus_group_set_max_running(temp->log, "nobody", 1, &failure));
-    FAILS(WALRUS_E_INVALID, walrus_group_set_rate(temp->log, "mail", 5, 0, &failure));
-    OK(walrus_group_set_rate(temp->log, "mail", 5, 70, &failure));
-    OK(walrus_group_set_max_running(temp->log, NULL, 3, &failure));
+    FAILS(WALRUS_E_NOT_FOUND, group_set_max_running(temp->log, "nobody", 1, &failure));
+    FAILS(WALRUS_E_INVALID, group_set_rate(temp->log, "mail", 5, 0, &failure));
+    OK(group_set_rate(temp->log, "mail", 5, 70, &failure));
+    OK(group_set_max_running(temp->log, NULL, 3, &failure));
     /* So many records make an open write the catalog anew. */
     for (unsigned i = 0; i < 3000; i++)
-        OK(walrus_group_configure(temp->log, "mail", NULL, &failure));
+        OK(group_set_consistency(temp->log, "mail", NULL, &failure));
     for (unsigned opens = 0; opens < 2; opens++) {
         temp_log_close(temp);
         temp_log_open(temp);
-        OK(walrus_group_get_limits(temp->log, "mail", &limits, &failure));
+        OK(group_get_limits(temp->log, "mail", &limits, &failure));
         assert_memory_equal(&limits, (&(struct walrus_limits){0, 5, 70}), sizeof limits);
-        OK(walrus_group_get_limits(temp->log, NULL, &limits, &failure));
+        OK(group_get_limits(temp->log, NULL, &limits, &failure));
         assert_memory_equal(&limits, (&(struct walrus_limits){3, 0, 0}), sizeof limits);
     }
     temp_log_close(temp);
@@ -71,7 +72,7 @@ static void a_batch_has_one_place_until_all_of_it_has_ended(void **state)
     struct jobs jobs = open_jobs(temp, 20);
     struct walrus_cursor *other = open_cursor(jobs.topic, &strict);
     _Atomic unsigned wakes = 0;
-    OK(walrus_group_set_max_running(temp->log, NULL, 2, &failure));
+    OK(group_set_max_running(temp->log, NULL, 2, &failure));
     struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
     take_expect(jobs.cursor, 3, 0, 0, 3);
     take_expect(jobs.cursor, 1, 0, 3, 1);
@@ -90,10 +91,10 @@ static void a_batch_has_one_place_until_all_of_it_has_ended(void **state)
     take_job(other, NULL, 5, 1);
     close_cursor(other);
     assert_int_equal(limits_of(jobs.topic).running, 1);
-    OK(walrus_group_set_max_running(temp->log, NULL, 1, &failure));
+    OK(group_set_max_running(temp->log, NULL, 1, &failure));
     take_none(jobs.cursor);
     wakes = 0;
-    OK(walrus_group_set_max_running(temp->log, NULL, 0, &failure));
+    OK(group_set_max_running(temp->log, NULL, 0, &failure));
     assert_int_equal(wakes, 1);
     take_job(jobs.cursor, NULL, 5, 2);
     walrus_watch_destroy(watcher);
@@ -107,7 +108,7 @@ static void partitions_share_the_limits_and_other_topics_do_not(void **state)
     temp_log_open(temp);
     struct jobs first = open_queue(temp->log, "split", 9);
     take_expect(first.cursor, 1, 0, 0, 1);
-    OK(walrus_group_set_max_running(temp->log, NULL, 1, &failure));
+    OK(group_set_max_running(temp->log, NULL, 1, &failure));
     OK(walrus_topic_split(temp->log, "split", 2, &failure));
     struct jobs second = open_queue(temp->log, "split/1", 9);
     struct jobs years[] = {open_queue(temp->log, "years/0", 9), open_queue(temp->log, "years/1", 9)};
@@ -124,8 +125,8 @@ static void partitions_share_the_limits_and_other_topics_do_not(void **state)
     OK(walrus_partitions_grow(temp->log, "years", 2, &failure));
     acknowledge(years[0].cursor, 0, 1);
     take_none(years[0].cursor);
-    OK(walrus_group_set_max_running(temp->log, NULL, 0, &failure));
-    OK(walrus_group_set_rate(temp->log, NULL, 3, HOUR_MS, &failure));
+    OK(group_set_max_running(temp->log, NULL, 0, &failure));
+    OK(group_set_rate(temp->log, NULL, 3, HOUR_MS, &failure));
     take_expect(first.cursor, 2, 0, 5, 2);
     take_expect(second.cursor, 2, 0, 1, 1);
     take_none(first.cursor);
@@ -146,7 +147,7 @@ static void the_rate_follows_the_clock_of_a_replica(void **state)
     OK(log_open_replica_on(memory_disk_open(disk), &temp->options, &log, &failure));
     struct jobs jobs = open_queue(log, "jobs", 50);
     walrus_cursor_set_holder(jobs.cursor, 1);
-    OK(walrus_group_set_rate(log, NULL, 4, 1000, &failure));
+    OK(group_set_rate(log, NULL, 4, 1000, &failure));
     struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
     read_expect(jobs.cursor, 1, 0, 1);
     take_expect(jobs.cursor, 9, 0, 1, 3);
@@ -172,8 +173,8 @@ static void the_rate_follows_the_clock_of_a_replica(void **state)
     take_expect(jobs.cursor, 9, 0, 9, 2);
 
     /* As if another partition had used some tokens of a batch. The period is longer than the clock has run. */
-    OK(walrus_group_set_rate(log, NULL, 0, 0, &failure));
-    OK(walrus_group_set_rate(log, NULL, 4, 24 * HOUR_MS, &failure));
+    OK(group_set_rate(log, NULL, 0, 0, &failure));
+    OK(group_set_rate(log, NULL, 4, 24 * HOUR_MS, &failure));
     pthread_mutex_lock(&jobs.cursor->shared->lock);
     assert_false(limits_admit_locked(jobs.cursor->shared, 5));
     group_cursor_unlock(jobs.cursor->shared);
@@ -186,7 +187,7 @@ static void the_rate_follows_the_clock_of_a_replica(void **state)
     pthread_mutex_lock(&jobs.cursor->shared->lock);
     limits_charge_locked(jobs.cursor->shared, 4);
     group_cursor_unlock(jobs.cursor->shared);
-    OK(walrus_group_set_rate(log, NULL, 4, 1000, &failure));
+    OK(group_set_rate(log, NULL, 4, 1000, &failure));
     stamp.time_ns += 250 * MS_NS;
     take_expect(jobs.cursor, 9, 0, 15, 1);
     walrus_watch_destroy(watcher);
@@ -202,7 +203,7 @@ static void an_open_gives_no_new_burst_and_a_failed_take_uses_no_token(void **st
     struct jobs jobs = open_jobs(temp, 9);
     struct walrus_entries entries = {0};
     read_expect(jobs.cursor, 1, 0, 1);
-    OK(walrus_group_set_rate(temp->log, NULL, 2, 24 * HOUR_MS, &failure));
+    OK(group_set_rate(temp->log, NULL, 2, 24 * HOUR_MS, &failure));
     take_job(jobs.cursor, NULL, 1, 1);
     memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, EIO, MEMORY_FAULT_FOR_GOOD);
     FAILS(WALRUS_E_IO, walrus_cursor_take_jobs(jobs.cursor, &one, 0, NULL, &entries, NULL, &failure));
@@ -265,8 +266,8 @@ static void workers_of_all_partitions_take_turns_and_miss_no_wake_up(void **stat
     temp_log_open(temp);
     struct crew crew = {.log = temp->log, .most_running = 1};
     OK(walrus_partitions_create(temp->log, "p", NULL, WORKERS, &failure));
-    OK(walrus_group_set_max_running(temp->log, NULL, 1, &failure));
-    OK(walrus_group_set_rate(temp->log, NULL, 2, 1, &failure));
+    OK(group_set_max_running(temp->log, NULL, 1, &failure));
+    OK(group_set_rate(temp->log, NULL, 2, 1, &failure));
     for (unsigned i = 0; i < WORKERS; i++)
         close_queue(open_queue(temp->log, (char[]){'p', '/', (char)('0' + i), '\0'}, JOBS_EACH));
     for (size_t i = 0; i < WORKERS; i++)

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/consume/schedule.h"
+#include "../../support/short_calls.h"
 
 #define BATCH 1000U
 #define MEASURED 200U
@@ -41,11 +42,11 @@ static void append_jobs(struct walrus_topic *topic, enum obstacle obstacle, uint
 static struct jobs open_queue(struct temp_log *temp, enum obstacle obstacle)
 {
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, obstacle == STUCK_KEY, &failure));
+    OK(group_set_ordered(temp->log, NULL, obstacle == STUCK_KEY, &failure));
     append_jobs(jobs.topic, obstacle, 1, 1);
     if (obstacle == STUCK_KEY) {
         take_job(jobs.cursor, NULL, 0, 1);
-        OK(walrus_cursor_delay(jobs.cursor, 0, 1, 24 * 3600000, NULL, NULL, &failure));
+        OK(retry_after(jobs.cursor, 0, 1, 24 * 3600000, NULL, NULL, &failure));
     }
     return jobs;
 }
@@ -144,7 +145,7 @@ static void a_replica_searches_in_steps_and_says_so(void **state)
     const struct walrus_stamp stamp = {.time_ns = clock_realtime_ns()};
     (void)walrus_stamp_use(&stamp);
     OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
-    walrus_replica_schedule_jobs(temp->log);
+    walrus_replica_set_level(temp->log, 3);
     struct jobs jobs = open_queue(temp, STUCK_KEY);
     append_jobs(jobs.topic, STUCK_KEY, SEARCH_ENTRIES_MAX + 1, 1);
     for (unsigned i = 0; i < 5; i++)

@@ -2,13 +2,14 @@
 #include "scheduling.h"
 
 #include "base/clock.h"
+#include "../../support/short_calls.h"
 
 #define SEGMENT "segment-0000000000000001"
 
 static struct jobs open_ordered(struct temp_log *temp, const char *keys)
 {
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_keys(jobs.topic, keys);
     return jobs;
 }
@@ -16,7 +17,7 @@ static struct jobs open_ordered(struct temp_log *temp, const char *keys)
 static bool is_ordered(struct temp_log *temp, const char *group)
 {
     bool answer = false;
-    OK(walrus_group_get_ordered(temp->log, group, &answer, &failure));
+    OK(group_get_ordered(temp->log, group, &answer, &failure));
     return answer;
 }
 
@@ -26,20 +27,20 @@ static void the_setting_is_stored_beside_the_others(void **state)
     uint32_t backoff_ms = 0;
     temp_log_open(temp);
     OK(walrus_group_create(temp->log, "audit", NULL, &failure));
-    FAILS(WALRUS_E_NOT_FOUND, walrus_group_set_ordered(temp->log, "nobody", true, &failure));
-    OK(walrus_group_set_ordered(temp->log, "audit", true, &failure));
-    OK(walrus_group_set_backoff(temp->log, NULL, 7, &failure));
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
-    OK(walrus_group_set_ordered(temp->log, NULL, false, &failure));
+    FAILS(WALRUS_E_NOT_FOUND, group_set_ordered(temp->log, "nobody", true, &failure));
+    OK(group_set_ordered(temp->log, "audit", true, &failure));
+    OK(group_set_backoff(temp->log, NULL, 7, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, false, &failure));
     /* So many records make an open write the catalog anew. */
     for (unsigned i = 0; i < 3000; i++)
-        OK(walrus_group_configure(temp->log, "audit", NULL, &failure));
+        OK(group_set_consistency(temp->log, "audit", NULL, &failure));
     for (unsigned opens = 0; opens < 2; opens++) {
         temp_log_close(temp);
         temp_log_open(temp);
         assert_true(is_ordered(temp, "audit"));
         assert_false(is_ordered(temp, NULL));
-        OK(walrus_group_get_backoff(temp->log, NULL, &backoff_ms, &failure));
+        OK(group_get_backoff(temp->log, NULL, &backoff_ms, &failure));
         assert_int_equal(backoff_ms, 7);
     }
     temp_log_close(temp);
@@ -65,10 +66,10 @@ static void a_job_stops_its_own_key_and_no_other(void **state)
     take_job(jobs.cursor, NULL, 6, 1);
     OK(walrus_cursor_give_back(jobs.cursor, 0, 1, &failure));
     take_expect(jobs.cursor, 9, 0, 0, 1);
-    OK(walrus_cursor_delay(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
+    OK(retry_after(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
     take_none(jobs.cursor);
     OK(walrus_cursor_claim(jobs.cursor, 0, 1, 0, &failure));
-    OK(walrus_cursor_dead_letter(jobs.cursor, 0, "dead", &failure));
+    OK(walrus_cursor_dead_letter(jobs.cursor, 0, "dead", NULL, &failure));
     take_job(jobs.cursor, NULL, 1, 1);
     take_none(jobs.cursor);
     assert_int_equal(queue_of(jobs.topic).redeliveries, 1);
@@ -94,11 +95,11 @@ static void the_order_starts_and_ends_while_jobs_are_held(void **state)
     _Atomic unsigned wakes = 0;
     append_keys(jobs.topic, "ababc");
     take_expect(jobs.cursor, 3, 0, 0, 3);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     OK(walrus_cursor_give_back(jobs.cursor, 2, 1, &failure));
     take_expect(jobs.cursor, 9, 0, 4, 1);
     struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
-    OK(walrus_group_set_ordered(temp->log, NULL, false, &failure));
+    OK(group_set_ordered(temp->log, NULL, false, &failure));
     assert_true(wakes > 0);
     assert_int_equal(schedule_of(jobs.topic).waiting_for_key, 0);
     take_expect(jobs.cursor, 9, 0, 2, 2);
@@ -134,7 +135,7 @@ static void a_trim_frees_a_key_unless_its_job_runs(void **state)
     struct jobs jobs = open_ordered(temp, "abaab");
     _Atomic unsigned wakes = 0;
     take_expect(jobs.cursor, 2, 0, 0, 2);
-    OK(walrus_cursor_delay(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
+    OK(retry_after(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
     take_none(jobs.cursor);
     struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
     OK(walrus_topic_trim(jobs.topic, 3, &failure));
@@ -166,7 +167,7 @@ static void retention_frees_a_key_and_wakes_the_workers(void **state)
     temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
     struct jobs jobs = open_ordered(temp, "a");
     take_job(jobs.cursor, NULL, 0, 1);
-    OK(walrus_cursor_delay(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
+    OK(retry_after(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
     struct walrus_watch *watcher = watch(jobs.topic, count_wake_without_lock, jobs.topic);
     janitor_look(&temp->log->janitor, clock_realtime_ns() + 3 * HOUR_NS);
     EVENTUALLY(wakes_without_lock > 0);
@@ -209,7 +210,7 @@ static void a_full_replica_acknowledges_in_memory(void **state)
 {
     struct temp_log *temp = *state;
     OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
-    walrus_replica_schedule_jobs(temp->log);
+    walrus_replica_set_level(temp->log, 3);
     struct jobs jobs = open_ordered(temp, "abb");
     take_expect(jobs.cursor, 9, 0, 0, 2);
     memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
@@ -228,9 +229,9 @@ static void a_dead_letter_saves_what_a_full_disk_left_of_its_key(void **state)
     take_job(jobs.cursor, NULL, 1, 1);
     memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
     acknowledge(jobs.cursor, 1, 1);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     take_job(jobs.cursor, NULL, 2, 1);
-    OK(walrus_cursor_dead_letter(jobs.cursor, 2, "dead", &failure));
+    OK(walrus_cursor_dead_letter(jobs.cursor, 2, "dead", NULL, &failure));
     jobs = cut_power(temp, jobs, 1);
     take_expect(jobs.cursor, 1, 0, 0, 1);
     take_none(jobs.cursor);
@@ -279,7 +280,7 @@ static void a_damaged_job_stops_the_group_only_in_its_turn(void **state)
     struct walrus_entries entries = {0};
     uint8_t payload[10];
     take_job(jobs.cursor, NULL, 0, 1);
-    OK(walrus_cursor_delay(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
+    OK(retry_after(jobs.cursor, 0, 1, 3600000, NULL, NULL, &failure));
     close_jobs(temp, jobs);
     jobs = open_jobs(temp, 0);
     payload_fill(payload, sizeof payload, 0);

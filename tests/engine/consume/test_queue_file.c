@@ -349,7 +349,7 @@ static void every_operation_of_a_move_fails(void **state)
             OK(walrus_topic_sync(jobs.topic, &failure));
             memory_disk_fail(temp->disk, MEMORY_DISK_ANY, nth, way % 2 ? ENOSPC : EIO,
                              way < 2 ? MEMORY_FAULT_ONCE : MEMORY_FAULT_FOR_GOOD);
-            bool moved = walrus_cursor_dead_letter(jobs.cursor, 1, "dead", NULL) == WALRUS_OK;
+            bool moved = walrus_cursor_dead_letter(jobs.cursor, 1, "dead", NULL, NULL) == WALRUS_OK;
             hits = memory_disk_fault_hits(temp->disk, MEMORY_DISK_ANY);
             assert_int_equal(walrus_cursor_deliveries(jobs.cursor, 1, &deliveries, NULL),
                              moved ? WALRUS_E_RANGE : WALRUS_OK);
@@ -397,7 +397,7 @@ static void only_the_copy_itself_completes_a_move(void **state)
             struct walrus_stamp stamp = {.time_ns = clock_realtime_ns()};
             (void)walrus_stamp_use(&stamp);
             memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, nth, ENOSPC, MEMORY_FAULT_FOR_GOOD);
-            moved = walrus_cursor_dead_letter(jobs.cursor, 1, "dead", NULL) == WALRUS_OK;
+            moved = walrus_cursor_dead_letter(jobs.cursor, 1, "dead", NULL, NULL) == WALRUS_OK;
             memory_disk_clear_faults(temp->disk);
             bool replaced = !moved && append_look_alike(temp, difference, &stamp);
             (void)walrus_stamp_use(NULL);

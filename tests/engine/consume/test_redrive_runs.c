@@ -53,7 +53,7 @@ static void begin(struct temp_log *temp, struct model *model)
     model->jobs = open_jobs(temp, LETTERS);
     for (uint64_t i = 0; i < LETTERS; i++) {
         (void)take_job(model->jobs.cursor, &no_settings, i, 1);
-        OK(walrus_cursor_dead_letter(model->jobs.cursor, i, "failed", &failure));
+        OK(walrus_cursor_dead_letter(model->jobs.cursor, i, "failed", NULL, &failure));
     }
     model->letters = line_topic(temp, "failed");
     model->cursor = open_cursor(model->letters, &strict);
@@ -125,7 +125,7 @@ static void redrive_some(struct temp_log *temp, struct model *model)
     const enum walrus_code wanted = predict(model, runs, count);
     knobs->on_operation_context = model;
     knobs->on_operation = cut_at_sync;
-    assert_int_equal(walrus_cursor_redrive_runs(model->cursor, runs, count, "jobs", &moved, &failure), wanted);
+    assert_int_equal(walrus_cursor_redrive(model->cursor, runs, count, "jobs", &moved, &failure), wanted);
     knobs->on_operation = NULL;
     assert_int_equal(moved, model->copy_count - count_before);
     assert_int_equal(check_log(model, temp->log), model->copy_count);
@@ -160,9 +160,9 @@ static void bad_runs_move_nothing(void **state)
     struct model model = {.random = 1};
     const struct walrus_run runs[] = {{5, 7}, {6, 8}};
     begin(temp, &model);
-    FAILS(WALRUS_E_INVALID, walrus_cursor_redrive_runs(model.cursor, runs, 2, "jobs", NULL, &failure));
-    FAILS(WALRUS_E_INVALID, walrus_cursor_redrive_runs(model.cursor, NULL, 1, "jobs", NULL, &failure));
-    OK(walrus_cursor_redrive_runs(model.cursor, NULL, 0, "jobs", NULL, &failure));
+    FAILS(WALRUS_E_INVALID, walrus_cursor_redrive(model.cursor, runs, 2, "jobs", NULL, &failure));
+    FAILS(WALRUS_E_INVALID, walrus_cursor_redrive(model.cursor, NULL, 1, "jobs", NULL, &failure));
+    OK(walrus_cursor_redrive(model.cursor, NULL, 0, "jobs", NULL, &failure));
     assert_int_equal(check_log(&model, temp->log), 0);
     close_cursor(model.cursor);
     walrus_topic_close(model.letters);

@@ -8,6 +8,7 @@
 
 #include "base/stamp.h"
 #include "store/consume/consumer_snapshot.h"
+#include "../../support/short_calls.h"
 
 #define HANDLES 4u
 #define STEPS 6000u
@@ -46,10 +47,8 @@ static void open_replica(struct replica *replica)
     OK(walrus_topic_open(replica->log, "jobs", WALRUS_CREATE, NULL, &replica->topic, &failure));
     for (size_t i = 0; i < HANDLES; i++)
         open_handle(replica, i);
-    if (replica->has_level_5)
-        walrus_replica_set_level(replica->log, 5);
+    walrus_replica_set_level(replica->log, replica->has_level_5 ? 5 : replica->schedules ? 3 : 1);
     if (replica->schedules) {
-        walrus_replica_schedule_jobs(replica->log);
         replica->handles[0]->shared->schedule.runs_max = 60;
         replica->handles[0]->shared->schedule.joins_from = 2;
     }
@@ -85,14 +84,14 @@ static enum walrus_code rare_call(struct replica *replica, size_t index, uint64_
     uint64_t somewhere = info.first_sequence + random_next(&random) % (info.next_sequence - info.first_sequence + 1);
     uint64_t kind = random_next(&random) % 22;
     if (kind == 21 && replica->schedules)
-        return walrus_group_set_ordered(replica->log, NULL, random_next(&random) % 4 != 0, NULL);
+        return group_set_ordered(replica->log, NULL, random_next(&random) % 4 != 0, NULL);
     if (replica->has_limits && kind % 10 == 9) {
         const uint32_t most = random_next(&random) % 5;
-        return kind == 9 ? walrus_group_set_max_running(replica->log, NULL, most, NULL)
-                         : walrus_group_set_rate(replica->log, NULL, most * 3, most != 0 ? 30 : 0, NULL);
+        return kind == 9 ? group_set_max_running(replica->log, NULL, most, NULL)
+                         : group_set_rate(replica->log, NULL, most * 3, most != 0 ? 30 : 0, NULL);
     }
     if (kind >= 20)
-        return walrus_group_set_backoff(replica->log, NULL, random_next(&random) % 3 * 4, NULL);
+        return group_set_backoff(replica->log, NULL, random_next(&random) % 3 * 4, NULL);
     if (kind < 1)
         return walrus_cursor_set(replica->handles[index], somewhere, NULL);
     if (kind < 4)
@@ -162,10 +161,10 @@ static struct result apply(struct replica *replica, uint64_t random)
         result.code = walrus_cursor_release(handle, first, count, NULL);
         break;
     case MOVE:
-        result.code = walrus_cursor_dead_letter(handle, first, "dead", NULL);
+        result.code = walrus_cursor_dead_letter(handle, first, "dead", NULL, NULL);
         break;
     case DELAY:
-        result.code = walrus_cursor_delay(handle, first, count, choice % 40, &settings, &result.number, NULL);
+        result.code = retry_after(handle, first, count, choice % 40, &settings, &result.number, NULL);
         break;
     case EXTEND:
         result.code = walrus_cursor_extend(handle, first, count, choice % 40, NULL);
@@ -187,9 +186,11 @@ static void look(struct replica *replica, uint64_t later_ns)
     struct walrus_stamp stamp = {.time_ns = later_ns};
     const struct walrus_stamp *before = walrus_stamp_use(&stamp);
     (void)state_of(replica->topic);
-    (void)walrus_cursor_schedule(replica->topic, NULL, &(struct walrus_schedule_info){0}, NULL);
+    (void)walrus_cursor_find(replica->topic, NULL, NULL,
+                             &(struct walrus_cursor_parts){.schedule = &(struct walrus_schedule_info){0}}, NULL);
     OK(walrus_cursor_read(replica->handles[0], &one, WALRUS_PEEK, &replica->entries, &failure));
-    (void)walrus_cursor_limits(replica->topic, NULL, &(struct walrus_limits_info){0}, NULL);
+    (void)walrus_cursor_find(replica->topic, NULL, NULL,
+                             &(struct walrus_cursor_parts){.limits = &(struct walrus_limits_info){0}}, NULL);
     walrus_stamp_use(before);
 }
 
@@ -412,7 +413,7 @@ static void an_outage_extends_only_the_timeouts_that_it_endangers(void **state)
     assert_int_equal(deadline_after_outage(&replica, 30000, 1200, 60000), 60000 + WALRUS_OUTAGE_GRACE_MS);
     assert_int_equal(deadline_after_outage(&replica, 90000, 1200, 60000), 91000);
     take_job(replica.handles[0], NULL, 0, 1);
-    OK(walrus_cursor_delay(replica.handles[0], 0, 1, 50, NULL, NULL, &failure));
+    OK(retry_after(replica.handles[0], 0, 1, 50, NULL, NULL, &failure));
     take_job(replica.handles[0], &(struct walrus_queue_settings){20, 1, "dead"}, 1, 1);
     OK(walrus_replica_note_outage(replica.log, 1000 * MS, 9000 * MS, &failure));
     assert_int_equal(walrus_consumers_next_deadline(replica.log), 1050 * MS);
@@ -436,10 +437,10 @@ static void delays_follow_the_stamps(void **state)
     walrus_stamp_use(&stamp);
     open_replica(&replica);
     append_keyed(replica.topic, 10, 2);
-    OK(walrus_group_set_backoff(replica.log, NULL, 100, &failure));
+    OK(group_set_backoff(replica.log, NULL, 100, &failure));
     take_job(replica.handles[0], NULL, 0, 1);
     take_job(replica.handles[0], NULL, 1, 1);
-    OK(walrus_cursor_delay(replica.handles[0], 0, 1, 50, NULL, NULL, &failure));
+    OK(retry_after(replica.handles[0], 0, 1, 50, NULL, NULL, &failure));
     OK(walrus_cursor_extend(replica.handles[0], 1, 1, 70, &failure));
     restore_from_snapshot(&replica);
     assert_int_equal(walrus_consumers_next_deadline(replica.log), 1050 * MS);
@@ -472,7 +473,7 @@ static void a_clock_that_was_ahead_lengthens_no_stored_delay(void **state)
     open_replica(&replica);
     append_keyed(replica.topic, 10, 1);
     take_job(replica.handles[0], NULL, 0, 1);
-    OK(walrus_cursor_delay(replica.handles[0], 0, 1, 50, NULL, NULL, &failure));
+    OK(retry_after(replica.handles[0], 0, 1, 50, NULL, NULL, &failure));
     for (uint64_t now_ms = 1000; now_ms < 1040; now_ms += 20) {
         OK(walrus_sync(replica.log, &failure));
         struct memory_disk *copy = memory_disk_clone(replica.disk);

@@ -9,6 +9,7 @@
 #include "store/files/rollback.h"
 #include <walrus/walrus_backup.h>
 #include <walrus/walrus_undo.h>
+#include "../../support/short_calls.h"
 
 #define ENTRIES 400U
 #define READS 100U
@@ -330,7 +331,7 @@ static void an_ordered_group_reserves_nothing(void **state)
 {
     struct temp_log *temp = *state;
     struct jobs jobs = open_reserving(temp);
-    OK(walrus_group_set_ordered(temp->log, "default", true, &failure));
+    OK(group_set_ordered(temp->log, "default", true, &failure));
     read_up_to(jobs.cursor, READS, READS + 3);
     assert_int_equal(after_cut(temp), READS + 3);
     close_jobs(temp, jobs);

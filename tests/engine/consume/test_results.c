@@ -6,6 +6,7 @@
 #include <walrus/walrus_jobs.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_once.h>
+#include "../../support/short_calls.h"
 
 #define WORKERS 6U
 
@@ -189,7 +190,7 @@ static void the_next_job_of_a_key_follows_the_results(void **state)
     uint8_t bytes[32];
     uint8_t payload[10];
     struct walrus_slice key = {bytes, 0};
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     OK(walrus_metadata_add(bytes, sizeof(bytes), &key.length,
                            &(struct walrus_field){WALRUS_FIELD_KEY, .value = {"k", 1}}, &failure));
     for (uint64_t job = 0; job < 3; job++) {

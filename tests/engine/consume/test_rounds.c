@@ -91,11 +91,10 @@ static struct outcome outcome_of(struct walrus_options options, struct memory_di
     struct walrus_topic *jobs = NULL;
     struct walrus_topic_info info;
     struct walrus_cursor_info cursor;
-    struct walrus_queue_info queue;
     temp_log_open(&crashed);
     OK(walrus_topic_open(crashed.log, "jobs", 0, NULL, &jobs, &failure));
     OK(walrus_topic_info(jobs, &info, &failure));
-    OK(walrus_cursor_find(jobs, NULL, &cursor, &queue, &failure));
+    OK(walrus_cursor_find(jobs, NULL, &cursor, NULL, &failure));
     const struct outcome outcome = {info.next_sequence, cursor.lag_entries, count_results(&crashed, "a"),
                                     count_results(&crashed, "b")};
     walrus_topic_close(jobs);
@@ -425,12 +424,12 @@ static void a_replay_brings_no_dead_letter_back(void **state)
     struct stage stage = open_stage(temp);
     struct intruder intruder = open_intruder(&stage, MEMORY_DISK_SYNC);
     (void)take_new_job(&stage); /* it hangs, so the slot stays behind */
-    OK(walrus_cursor_fail(stage.jobs.cursor, take_new_job(&stage), "dead", "", &failure));
+    OK(walrus_cursor_dead_letter(stage.jobs.cursor, take_new_job(&stage), "dead", "", &failure));
     const uint64_t job = take_new_job(&stage);
     OK(walrus_sync(temp->log, &failure));
     memory_disk_knobs(temp->disk)->on_operation = finish_meanwhile;
     memory_disk_knobs(temp->disk)->on_operation_context = &intruder;
-    OK(walrus_cursor_fail(stage.jobs.cursor, job, "dead", "", &failure));
+    OK(walrus_cursor_dead_letter(stage.jobs.cursor, job, "dead", "", &failure));
     assert_true(intruder.has_finished);
     struct walrus_topic *dead = line_topic(temp, "dead");
     OK(walrus_topic_trim(dead, 2, &failure));

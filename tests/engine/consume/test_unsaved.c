@@ -9,6 +9,7 @@
 #include "store/consume/unsaved.h"
 #include "store/consume/unsaved_retry.h"
 #include "store/state/log_state.h"
+#include "../../support/short_calls.h"
 
 enum { JOBS = 10, HOUR_MS = 3600000 };
 
@@ -196,7 +197,7 @@ static void check_delay(struct temp_log *temp, bool snoozes)
     fill_disk(temp, jobs);
     take_expect(jobs.cursor, 1, 0, 0, 1);
     OK(snoozes ? walrus_cursor_snooze(jobs.cursor, 0, 1, HOUR_MS, &failure)
-               : walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, &no_settings, NULL, &failure));
+               : retry_after(jobs.cursor, 0, 1, HOUR_MS, &no_settings, NULL, &failure));
     assert_false(stored_state(temp, 0).delayed);
     give_space_and_retry(temp);
     assert_true(stored_state(temp, 0).delayed);

@@ -1,5 +1,6 @@
 /* test_work_queue.c - job timeouts, delivery counts, dead letters, missed entries and their statistics. */
 #include "queueing.h"
+#include "../../support/short_calls.h"
 
 static const struct walrus_queue_settings twice = {.max_deliveries = 2, .dead_letter = "dead/jobs"};
 
@@ -34,10 +35,11 @@ static void settings_are_checked_and_stored(void **state)
     OK(walrus_group_set_queue(temp->log, "g", &wanted, &failure));
     OK(walrus_group_set_queue(temp->log, NULL, &twice, &failure));
     /* So many changes make the next open rewrite the catalog. */
-    OK(walrus_group_configure(temp->log, "g", &strict, &failure));
+    OK(group_set_consistency(temp->log, "g", &strict, &failure));
     OK(walrus_namespace_create(temp->log, "n", NULL, &failure));
     for (unsigned i = 0; i < 1100; i++)
-        OK(walrus_set_attributes(temp->log, "n", &(struct walrus_attributes){.mode = 0700 + i % 2}, &failure));
+        OK(walrus_set_attributes(temp->log, "n", &(struct walrus_attributes){.mode = 0700 + i % 2},
+                                 WALRUS_SET_ALL_ATTRIBUTES, &failure));
     uint64_t catalog_bytes = catalog_end(temp);
     for (unsigned opens = 0; opens < 2; opens++) {
         temp_log_close(temp);
@@ -135,7 +137,8 @@ static void rejecting_counts_and_releasing_does_not(void **state)
     struct jobs jobs = open_jobs(temp, 2);
     struct walrus_node node;
     uint64_t moved = 9;
-    OK(walrus_set_attributes(temp->log, "jobs", &(struct walrus_attributes){0640, 7, 8}, &failure));
+    OK(walrus_set_attributes(temp->log, "jobs", &(struct walrus_attributes){0640, 7, 8}, WALRUS_SET_ALL_ATTRIBUTES,
+                             &failure));
     take_job(jobs.cursor, &twice, 0, 1);
     OK(walrus_cursor_release(jobs.cursor, 0, 1, &failure));
     close_jobs(temp, jobs);
@@ -162,17 +165,17 @@ static void a_move_that_fails_loses_nothing(void **state)
     struct walrus_entries entries = {0};
     struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "folder"};
     OK(walrus_namespace_create(temp->log, "folder", NULL, &failure));
-    FAILS(WALRUS_E_RANGE, walrus_cursor_dead_letter(jobs.cursor, 0, "dead", &failure));
+    FAILS(WALRUS_E_RANGE, walrus_cursor_dead_letter(jobs.cursor, 0, "dead", NULL, &failure));
     take_job(jobs.cursor, &once, 0, 1);
-    FAILS(WALRUS_E_INVALID, walrus_cursor_dead_letter(jobs.cursor, 0, "jobs", &failure));
-    FAILS(WALRUS_E_INVALID, walrus_cursor_dead_letter(jobs.cursor, 0, ".hidden", &failure));
-    FAILS(WALRUS_E_NOT_TOPIC, walrus_cursor_dead_letter(jobs.cursor, 0, "folder", &failure));
+    FAILS(WALRUS_E_INVALID, walrus_cursor_dead_letter(jobs.cursor, 0, "jobs", NULL, &failure));
+    FAILS(WALRUS_E_INVALID, walrus_cursor_dead_letter(jobs.cursor, 0, ".hidden", NULL, &failure));
+    FAILS(WALRUS_E_NOT_TOPIC, walrus_cursor_dead_letter(jobs.cursor, 0, "folder", NULL, &failure));
     OK(walrus_cursor_reject(jobs.cursor, 0, 1, &once, NULL, &failure));
     FAILS(WALRUS_E_NOT_TOPIC, walrus_cursor_take_jobs(jobs.cursor, &one, 0, &once, &entries, NULL, &failure));
     /* A consumer of the dead-letter topic itself has no limit. */
     strcpy(once.dead_letter, "jobs");
     take_job(jobs.cursor, &once, 0, 2);
-    OK(walrus_cursor_dead_letter(jobs.cursor, 0, twice.dead_letter, &failure));
+    OK(walrus_cursor_dead_letter(jobs.cursor, 0, twice.dead_letter, NULL, &failure));
     refused(jobs.cursor, 0, 1);
     assert_dead_letters(temp, (uint64_t[]){0}, 1);
     walrus_entries_free(&entries);

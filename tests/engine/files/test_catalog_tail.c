@@ -40,7 +40,7 @@ static void set_mode(struct walrus_log *log, uint32_t mode)
 {
     struct walrus_error error;
     const struct walrus_attributes attributes = {.mode = mode};
-    assert_int_equal(walrus_set_attributes(log, "t", &attributes, &error), WALRUS_OK);
+    assert_int_equal(walrus_set_attributes(log, "t", &attributes, WALRUS_SET_ALL_ATTRIBUTES, &error), WALRUS_OK);
 }
 
 static uint32_t mode_of(struct walrus_log *log)

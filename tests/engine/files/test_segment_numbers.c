@@ -88,7 +88,8 @@ static void empty_change_and_die(struct temp_log *temp, void *context)
     empty_second_file(temp);
     for (unsigned i = 0; i < CHANGES; i++) {
         struct walrus_attributes attributes = {.mode = 0600 + i % 64};
-        REQUIRE(walrus_set_attributes(temp->log, "kept", &attributes, &failure) == WALRUS_OK);
+        REQUIRE(walrus_set_attributes(temp->log, "kept", &attributes, WALRUS_SET_ALL_ATTRIBUTES,
+                                      &failure) == WALRUS_OK);
     }
 }
 

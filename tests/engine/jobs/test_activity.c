@@ -10,7 +10,7 @@ static const struct walrus_queue_settings plain = {0};
 static struct walrus_activity_info activity_of(struct walrus_topic *topic)
 {
     struct walrus_activity_info activity;
-    OK(walrus_cursor_activity(topic, NULL, &activity, &failure));
+    OK(walrus_cursor_find(topic, NULL, NULL, &(struct walrus_cursor_parts){.activity = &activity}, &failure));
     return activity;
 }
 
@@ -38,7 +38,7 @@ static void each_end_of_a_job_counts_once(void **state)
                             &(struct walrus_queue_settings){.max_deliveries = 2, .dead_letter = "dead"}, NULL,
                             &failure));
     take_job(jobs.cursor, &plain, 4, 1);
-    OK(walrus_cursor_fail(jobs.cursor, 4, "dead", NULL, &failure));
+    OK(walrus_cursor_dead_letter(jobs.cursor, 4, "dead", NULL, &failure));
     expect_totals(jobs.topic, 3, 3, 0);
 
     OK(walrus_cursor_cancel(jobs.cursor, &(struct walrus_run){0, 7}, 1, NULL, &failure));
@@ -96,7 +96,7 @@ static void successes_push_failures_out_of_the_recent_answers(void **state)
 {
     struct jobs jobs = open_jobs(*state, WALRUS_RECENT_ANSWERS + 1);
     take_job(jobs.cursor, &plain, 0, 1);
-    OK(walrus_cursor_fail(jobs.cursor, 0, "dead", NULL, &failure));
+    OK(walrus_cursor_dead_letter(jobs.cursor, 0, "dead", NULL, &failure));
     for (uint64_t sequence = 1; sequence <= WALRUS_RECENT_ANSWERS; sequence++) {
         assert_int_equal(activity_of(jobs.topic).recent_failures, 1);
         take_job(jobs.cursor, &plain, sequence, 1);

@@ -2,6 +2,7 @@
 #include "scheduling.h"
 
 #include <walrus/walrus_jobs.h>
+#include "../../support/short_calls.h"
 
 struct rig {
     struct jobs jobs; /* its handle steers, and takes what comes next */
@@ -12,7 +13,7 @@ struct rig {
 static struct rig open_rig(struct temp_log *temp, const char *keys, uint32_t timeout_ms)
 {
     struct rig rig = {.jobs = open_jobs(temp, 0)};
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_keys(rig.jobs.topic, keys);
     OK(walrus_cursor_open(rig.jobs.topic, NULL, NULL, &rig.worker, &failure));
     walrus_cursor_keep_keys(rig.worker);
@@ -81,7 +82,7 @@ static void a_claimed_job_keeps_its_key(void **state)
 {
     struct temp_log *temp = *state;
     struct rig rig = {.jobs = open_jobs(temp, 0)};
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_keys(rig.jobs.topic, "abab");
     OK(walrus_cursor_open(rig.jobs.topic, NULL, NULL, &rig.worker, &failure));
     walrus_cursor_keep_keys(rig.worker);

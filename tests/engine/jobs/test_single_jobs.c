@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "store/consume/cursor_worker.h"
+#include "../../support/short_calls.h"
 
 #define HOUR_MS 3600000U
 
@@ -73,11 +74,11 @@ static uint64_t in_an_hour(void)
 static struct jobs open_all_states(struct temp_log *temp)
 {
     struct jobs jobs = open_jobs(temp, 0);
-    OK(walrus_group_set_ordered(temp->log, NULL, true, &failure));
+    OK(group_set_ordered(temp->log, NULL, true, &failure));
     append_job(jobs.topic, "a", in_an_hour());
     append_keys(jobs.topic, "abccdd");
     take_job(jobs.cursor, &no_settings, 2, 1);
-    OK(walrus_cursor_delay(jobs.cursor, 2, 1, HOUR_MS, NULL, NULL, &failure));
+    OK(retry_after(jobs.cursor, 2, 1, HOUR_MS, NULL, NULL, &failure));
     take_job(jobs.cursor, &no_settings, 3, 1);
     return jobs;
 }
@@ -180,7 +181,7 @@ static void a_new_time_replaces_the_header_and_the_delay(void **state)
 {
     struct temp_log *temp = *state;
     struct jobs jobs = open_all_states(temp);
-    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    OK(group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
     append_job(jobs.topic, "e", in_an_hour());
     assert_int_equal(reschedule(jobs, 0, 4, 0), 3);
     assert_int_equal(reschedule(jobs, 5, 6, in_an_hour()), 1);
@@ -328,18 +329,18 @@ static void a_paused_group_gets_nothing_and_can_finish_its_jobs(void **state)
     _Atomic unsigned wakes = 0;
     bool is_paused = false;
     take_job(jobs.cursor, &no_settings, 0, 1);
-    OK(walrus_group_set_paused(temp->log, NULL, true, &failure));
+    OK(group_set_paused(temp->log, NULL, true, &failure));
     take_none(jobs.cursor);
     OK(walrus_cursor_acknowledge(jobs.cursor, 0, 1, &failure));
     read_expect(fast, 1, 0, 0);
     close_cursor(fast);
-    OK(walrus_group_set_backoff(temp->log, NULL, 0, &failure));
+    OK(group_set_backoff(temp->log, NULL, 0, &failure));
     jobs = cut_power(temp, jobs, 6);
-    OK(walrus_group_get_paused(temp->log, NULL, &is_paused, &failure));
+    OK(group_get_paused(temp->log, NULL, &is_paused, &failure));
     assert_true(is_paused);
     take_none(jobs.cursor);
     OK(walrus_watch_create(jobs.topic, count_wake, &wakes, &watch, &failure));
-    OK(walrus_group_set_paused(temp->log, NULL, false, &failure));
+    OK(group_set_paused(temp->log, NULL, false, &failure));
     assert_true(wakes > 0);
     walrus_watch_destroy(watch);
     take_job(jobs.cursor, &no_settings, 1, 1);

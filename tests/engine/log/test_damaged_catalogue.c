@@ -10,6 +10,7 @@
 #include "format/catalog_record.h"
 #include "format/file_header.h"
 #include "store/log/log.h"
+#include "../../support/short_calls.h"
 
 #define ENTRY_BYTES 999u /* 1,000 with the delimiter: three to a block */
 #define ENTRIES 60u
@@ -171,8 +172,7 @@ static void an_old_record_in_the_wrong_place_changes_nothing(void **state)
     walrus_topic_close(topic);
     topic = line_topic(temp, "empty");
     struct walrus_topic_extras extras = {.annotation = "kept"};
-    OK(walrus_topic_configure_with_extras(topic, &some, &extras, WALRUS_SET_RETENTION | WALRUS_SET_ANNOTATION,
-                                          &failure));
+    OK(configure_with_extras(topic, &some, &extras, WALRUS_SET_RETENTION | WALRUS_SET_ANNOTATION, &failure));
     walrus_topic_close(topic);
     temp_log_close(temp);
     size_t size = find_record(temp, CATALOG_TOPIC_CREATED, &place);

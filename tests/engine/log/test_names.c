@@ -276,17 +276,18 @@ static void attributes_and_settings_persist(void **state)
         assert_int_equal(info.settings.sync.mode, WALRUS_SYNC_EVERY);
         assert_int_equal(info.settings.sync.interval_ms, 123);
         assert_memory_equal(&info.settings.attributes, wanted, sizeof(*wanted));
-        OK(walrus_set_attributes(temp->log, "t", &changed, &failure));
-        OK(walrus_set_attributes(temp->log, "n", &changed, &failure));
-        OK(walrus_set_attributes(temp->log, "", &root, &failure));
+        OK(walrus_set_attributes(temp->log, "t", &changed, WALRUS_SET_ALL_ATTRIBUTES, &failure));
+        OK(walrus_set_attributes(temp->log, "n", &changed, WALRUS_SET_ALL_ATTRIBUTES, &failure));
+        OK(walrus_set_attributes(temp->log, "", &root, WALRUS_SET_ALL_ATTRIBUTES, &failure));
         walrus_topic_close(topic);
         temp_log_close(temp);
         temp_log_open(temp);
     }
-    FAILS(WALRUS_E_NOT_FOUND, walrus_set_attributes(temp->log, "x", &changed, &failure));
+    FAILS(WALRUS_E_NOT_FOUND, walrus_set_attributes(temp->log, "x", &changed, WALRUS_SET_ALL_ATTRIBUTES, &failure));
     /* A file's type is no permission. */
     const struct walrus_topic_settings wrong = {.attributes = {0100644, 1, 2}};
-    FAILS(WALRUS_E_INVALID, walrus_set_attributes(temp->log, "t", &wrong.attributes, &failure));
+    FAILS(WALRUS_E_INVALID, walrus_set_attributes(temp->log, "t", &wrong.attributes, WALRUS_SET_ALL_ATTRIBUTES,
+                                                  &failure));
     FAILS(WALRUS_E_INVALID, walrus_namespace_create(temp->log, "wrong", &wrong.attributes, &failure));
     FAILS(WALRUS_E_INVALID, walrus_topic_open(temp->log, "wrong", WALRUS_CREATE, &wrong, &topic, &failure));
     /* INHERIT is told as what it means. */
@@ -465,8 +466,8 @@ static void the_catalogue_is_rewritten_when_mostly_dead(void **state)
     uint64_t id = info_of(topic).id;
     walrus_topic_close(topic);
     for (int i = 0; i < 700; i++) {
-        OK(walrus_set_attributes(temp->log, "a", &attributes, &failure));
-        OK(walrus_set_attributes(temp->log, "a/b/kept", &attributes, &failure));
+        OK(walrus_set_attributes(temp->log, "a", &attributes, WALRUS_SET_ALL_ATTRIBUTES, &failure));
+        OK(walrus_set_attributes(temp->log, "a/b/kept", &attributes, WALRUS_SET_ALL_ATTRIBUTES, &failure));
     }
     topic = open_topic(temp, "empty", WALRUS_FRAMING_NUL, WALRUS_SYNC_EACH);
     walrus_topic_close(topic);

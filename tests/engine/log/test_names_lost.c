@@ -163,7 +163,7 @@ static void a_rename_outlives_the_record_of_the_creation(void **state)
     struct temp_log *temp = *state;
     temp_log_open(temp);
     add_topic(temp, "old", 7);
-    OK(walrus_topic_rename(temp->log, "old", "new", &failure));
+    OK(walrus_topic_rename(temp->log, "old", "new", 0, NULL, &failure));
     temp_log_close(temp);
     lose_record_of(temp, "old");
     temp_log_open(temp);
@@ -186,7 +186,7 @@ static void a_rename_records_a_topic_that_a_full_disk_left_unrecorded(void **sta
     temp_log_open(temp);
     assert_true(temp->log->names.has_unrecorded);
     memory_disk_knobs(temp->disk)->capacity_bytes = 0;
-    OK(walrus_topic_rename(temp->log, "space/old", "new", &failure));
+    OK(walrus_topic_rename(temp->log, "space/old", "new", 0, NULL, &failure));
     reopen(temp);
     assert_int_equal(log_info_of(temp).recovered_adopted, 0);
     assert_true(exists(temp, "space"));
@@ -204,12 +204,12 @@ static void a_topic_whose_rename_is_lost_can_be_restored(void **state)
         temp_log_open(temp);
         add_topic(temp, "first", 3);
         uint64_t id = add_topic(temp, "dir/old", 7);
-        OK(walrus_topic_rename(temp->log, "dir/old", "new", &failure));
+        OK(walrus_topic_rename(temp->log, "dir/old", "new", 0, NULL, &failure));
         OK(walrus_namespace_remove(temp->log, "dir", &failure));
         if (i == 0)
             add_topic(temp, successors[i], 3);
         else
-            OK(walrus_topic_rename(temp->log, "first", successors[i], &failure));
+            OK(walrus_topic_rename(temp->log, "first", successors[i], 0, NULL, &failure));
         temp_log_close(temp);
         lose_record_of(temp, "new");
         temp_log_open(temp);
@@ -229,8 +229,8 @@ static void an_old_name_in_a_block_deletes_no_topic(void **state)
     temp_log_open(temp);
     uint64_t id = add_topic(temp, "a", 7);
     add_topic(temp, "b", 3);
-    OK(walrus_topic_rename(temp->log, "b", "c", &failure));
-    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    OK(walrus_topic_rename(temp->log, "b", "c", 0, NULL, &failure));
+    OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
     reopen(temp);
     temp_log_close(temp);
     lose_record_of(temp, "c");
@@ -249,8 +249,8 @@ static void a_topic_without_a_record_has_the_name_in_its_newest_block(void **sta
     temp_log_open(temp);
     uint64_t retired = add_topic(temp, "live", 7);
     struct walrus_topic *topic = filled_topic(temp, "staging", 2);
-    OK(walrus_topic_rename(temp->log, "live", "retired", &failure));
-    OK(walrus_topic_rename(temp->log, "staging", "live", &failure));
+    OK(walrus_topic_rename(temp->log, "live", "retired", 0, NULL, &failure));
+    OK(walrus_topic_rename(temp->log, "staging", "live", 0, NULL, &failure));
     append_keyed(topic, ENTRY_BYTES, BLOCK_ENTRIES);
     walrus_topic_close(topic);
     reopen(temp);

@@ -8,6 +8,7 @@
 #include <limits.h>
 #include <sys/mount.h>
 #include <sys/statvfs.h>
+#include "../../support/short_calls.h"
 
 #define COUNT 60u
 
@@ -42,12 +43,12 @@ static void try_to_change(struct walrus_log *log, struct walrus_topic *topic, st
     REFUSED(walrus_topic_configure(topic, &settings, WALRUS_SET_RETENTION, &failure));
     REFUSED(walrus_topic_trim(topic, 30, &failure));
     REFUSED(walrus_topic_delete(log, "t", &failure));
-    REFUSED(walrus_set_attributes(log, "t", &settings.attributes, &failure));
+    REFUSED(walrus_set_attributes(log, "t", &settings.attributes, WALRUS_SET_ALL_ATTRIBUTES, &failure));
     REFUSED(walrus_namespace_create(log, "new", NULL, &failure));
     REFUSED(walrus_namespace_remove(log, "empty", &failure));
     REFUSED(walrus_log_configure(log, NULL, &settings.retention, &failure));
     REFUSED(walrus_group_create(log, "new", NULL, &failure));
-    REFUSED(walrus_group_configure(log, "g", &relaxed, &failure));
+    REFUSED(group_set_consistency(log, "g", &relaxed, &failure));
     REFUSED(walrus_group_delete(log, "g", &failure));
     REFUSED(walrus_cursor_read(cursor, &limits, 0, &entries, &failure));
     REFUSED(walrus_cursor_take(cursor, &limits, 0, 0, &entries, &failure));

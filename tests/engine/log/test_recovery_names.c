@@ -11,6 +11,7 @@
 #include "format/file_header.h"
 #include "store/log/log.h"
 #include "store/log/recovery.h"
+#include "../../support/short_calls.h"
 
 #define ENTRIES 5U
 #define TOO_FAR (UINT64_C(1) << 62)
@@ -20,8 +21,7 @@ static void add_topic(struct temp_log *temp, const char *name, const char *annot
     struct walrus_topic_extras extras = {0};
     struct walrus_topic *topic = line_topic(temp, name);
     (void)snprintf(extras.annotation, sizeof(extras.annotation), "%s", annotation);
-    OK(walrus_topic_configure_with_extras(topic, &(struct walrus_topic_settings){0}, &extras, WALRUS_SET_ANNOTATION,
-                                          &failure));
+    OK(configure_with_extras(topic, &(struct walrus_topic_settings){0}, &extras, WALRUS_SET_ANNOTATION, &failure));
     append_keyed(topic, 100, ENTRIES);
     walrus_topic_close(topic);
 }
@@ -42,7 +42,7 @@ static void make_log(struct temp_log *temp)
     temp_log_open(temp);
     add_topic(temp, "old", "renamed");
     add_topic(temp, "wide", "split");
-    OK(walrus_topic_rename(temp->log, "old", "new", &failure));
+    OK(walrus_topic_rename(temp->log, "old", "new", 0, NULL, &failure));
     OK(walrus_topic_split(temp->log, "wide", 2, &failure));
     temp_log_close(temp);
 }

@@ -30,7 +30,7 @@ static void everything_goes_with_the_topic(void **state)
     take_job(jobs.cursor, &no_settings, 0, 1);
     take_job(jobs.cursor, &no_settings, 1, 1);
 
-    OK(walrus_topic_rename(temp->log, "jobs", "renamed", &failure));
+    OK(walrus_topic_rename(temp->log, "jobs", "renamed", 0, NULL, &failure));
     assert_string_equal(walrus_topic_name(jobs.topic), "renamed");
     assert_string_equal(former_name, "jobs");
     assert_int_equal(id_of(temp->log, "jobs"), 0);
@@ -52,11 +52,10 @@ static void everything_goes_with_the_topic(void **state)
         assert_keyed(topic, 0, 15);
         assert_int_equal(info_of(topic).settings.retention.limit, HOUR_MS);
         struct walrus_cursor_info cursor;
-        OK(walrus_cursor_find(topic, NULL, &cursor, &(struct walrus_queue_info){0}, &failure));
+        OK(walrus_cursor_find(topic, NULL, &cursor, NULL, &failure));
         assert_int_equal(cursor.sequence, 1);
         assert_keyed(successor, 0, 2);
-        FAILS(WALRUS_E_NOT_FOUND,
-              walrus_cursor_find(successor, NULL, &cursor, &(struct walrus_queue_info){0}, &failure));
+        FAILS(WALRUS_E_NOT_FOUND, walrus_cursor_find(successor, NULL, &cursor, NULL, &failure));
         walrus_topic_close(topic);
         walrus_topic_close(successor);
         temp_log_close(temp);
@@ -71,10 +70,10 @@ static void new_namespaces_are_no_more_open_than_the_old_path(void **state)
     temp_log_open(temp);
     OK(walrus_namespace_create(temp->log, "private", &(struct walrus_attributes){0710, 7, 8}, &failure));
     walrus_topic_close(line_topic(temp, "private/t"));
-    FAILS(WALRUS_E_NO_SPACE, walrus_topic_rename(temp->log, "private/t", "a/b/c/t", &failure));
+    FAILS(WALRUS_E_NO_SPACE, walrus_topic_rename(temp->log, "private/t", "a/b/c/t", 0, NULL, &failure));
     assert_int_equal(id_of(temp->log, "a"), 0);
-    OK(walrus_topic_rename(temp->log, "private/t", "a/b/t", &failure));
-    OK(walrus_topic_rename(temp->log, "a/b/t", "a/b/u", &failure)); /* at the limit, but it adds no name */
+    OK(walrus_topic_rename(temp->log, "private/t", "a/b/t", 0, NULL, &failure));
+    OK(walrus_topic_rename(temp->log, "a/b/t", "a/b/u", 0, NULL, &failure)); /* at the limit, but it adds no name */
     OK(walrus_namespace_remove(temp->log, "private", &failure));
     FAILS(WALRUS_E_NOT_EMPTY, walrus_namespace_remove(temp->log, "a/b", &failure));
     reopen(temp);
@@ -108,7 +107,7 @@ static void a_power_cut_that_keeps_the_new_name_keeps_its_namespace(void **state
     walrus_topic_close(line_topic(temp, "private/t"));
     knobs->on_operation_context = &at_last_sync;
     knobs->on_operation = clone_at_sync;
-    OK(walrus_topic_rename(temp->log, "private/t", "new/t", &failure));
+    OK(walrus_topic_rename(temp->log, "private/t", "new/t", 0, NULL, &failure));
     knobs->on_operation = NULL;
     temp_log_close(temp);
     /* Some seeds write whole sectors, and so keep the earlier records too. */
@@ -139,7 +138,7 @@ static void both_namespaces_show_the_change(void **state)
     OK(walrus_namespace_create(temp->log, "to", NULL, &failure));
     uint64_t before_ns = changed_ns_of(temp->log, "to");
     EVENTUALLY(clock_realtime_ns() > before_ns);
-    OK(walrus_topic_rename(temp->log, "from/t", "to/t", &failure));
+    OK(walrus_topic_rename(temp->log, "from/t", "to/t", 0, NULL, &failure));
     assert_true(changed_ns_of(temp->log, "from") > before_ns);
     assert_true(changed_ns_of(temp->log, "to") > before_ns);
     temp_log_close(temp);
@@ -151,7 +150,7 @@ static void the_topic_remembers_when_it_got_its_name(void **state)
     temp_log_open(temp);
     walrus_topic_close(line_topic(temp, "a"));
     const uint64_t before_ns = clock_realtime_ns();
-    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
     const uint64_t renamed_ns = changed_ns_of(temp->log, "b");
     assert_in_range(renamed_ns, before_ns, clock_realtime_ns());
     reopen(temp);
@@ -220,7 +219,8 @@ static void each_refusal_has_its_reason_and_writes_nothing(void **state)
     OK(walrus_group_set_queue(temp->log, NULL, &(struct walrus_queue_settings){.dead_letter = "dead"}, &failure));
     uint64_t end = catalog_end(temp);
     for (size_t i = 0; i < sizeof(refusals) / sizeof(*refusals); i++) {
-        FAILS(refusals[i].code, walrus_topic_rename(temp->log, refusals[i].name, refusals[i].new_name, &failure));
+        FAILS(refusals[i].code,
+              walrus_topic_rename(temp->log, refusals[i].name, refusals[i].new_name, 0, NULL, &failure));
         if (!strstr(failure.message, refusals[i].reason))
             fail_msg("'%s' is not in: %s", refusals[i].reason, failure.message);
     }
@@ -229,11 +229,11 @@ static void each_refusal_has_its_reason_and_writes_nothing(void **state)
 
     /* As the message advises. */
     OK(walrus_group_set_queue(temp->log, NULL, &(struct walrus_queue_settings){.dead_letter = "new"}, &failure));
-    OK(walrus_topic_rename(temp->log, "dead", "new", &failure));
+    OK(walrus_topic_rename(temp->log, "dead", "new", 0, NULL, &failure));
     assert_true(catalog_has(&temp->log->catalog, FORMAT_UNLINKED));
     temp->options.access = WALRUS_READ_ONLY;
     reopen(temp);
-    FAILS(WALRUS_E_READ_ONLY, walrus_topic_rename(temp->log, "new", "dead", &failure));
+    FAILS(WALRUS_E_READ_ONLY, walrus_topic_rename(temp->log, "new", "dead", 0, NULL, &failure));
     temp_log_close(temp);
 }
 
@@ -249,11 +249,11 @@ static void a_topic_that_a_reserved_group_consumes_keeps_its_name(void **state)
     OK(walrus_cursor_set(cursor, 1, &failure));
     close_cursor(cursor);
     OK(walrus_group_reserve(temp->log, "g", 0, HOUR_MS, &failure));
-    FAILS(WALRUS_E_BUSY, walrus_topic_rename(temp->log, "t", "u", &failure));
+    FAILS(WALRUS_E_BUSY, walrus_topic_rename(temp->log, "t", "u", 0, NULL, &failure));
     assert_non_null(strstr(failure.message, "group 'g'"));
-    OK(walrus_topic_rename(temp->log, "other", "another", &failure));
+    OK(walrus_topic_rename(temp->log, "other", "another", 0, NULL, &failure));
     OK(walrus_group_reserve(temp->log, "g", 0, 0, &failure));
-    OK(walrus_topic_rename(temp->log, "t", "u", &failure));
+    OK(walrus_topic_rename(temp->log, "t", "u", 0, NULL, &failure));
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
@@ -266,10 +266,10 @@ static void unlinked_topics_keep_their_names(void **state)
     uint64_t old_id = id_of(temp->log, "old");
     uint64_t new_id = id_of(temp->log, "new");
     assert_true(unlink_topic(temp, "old") && unlink_topic(temp, "new"));
-    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_rename(temp->log, "old", "x", &failure));
+    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_rename(temp->log, "old", "x", 0, NULL, &failure));
     walrus_topic_close(filled_topic(temp, "old", 3));
     uint64_t id = id_of(temp->log, "old");
-    OK(walrus_topic_rename(temp->log, "old", "new", &failure));
+    OK(walrus_topic_rename(temp->log, "old", "new", 0, NULL, &failure));
     reopen(temp);
     FAILS(WALRUS_E_EXISTS, walrus_topic_restore(temp->log, "new", 0, NULL, &failure));
     OK(walrus_topic_restore(temp->log, "old", 0, NULL, &failure));
@@ -301,7 +301,7 @@ static void an_id_leads_to_its_topic_while_that_has_a_name(void **state)
     walrus_topic_close(line_topic(temp, "a"));
     uint64_t id = id_of(temp->log, "a");
     expect_id(temp, id, "a");
-    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
     expect_id(temp, id, "b");
     assert_true(unlink_topic(temp, "b"));
     expect_id(temp, id, NULL);
@@ -324,8 +324,8 @@ static void a_topic_that_moves_back_and_forth_collects_no_names(void **state)
     temp_log_open(temp);
     struct walrus_topic *topic = line_topic(temp, "a");
     const char *first = walrus_topic_name(topic);
-    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
-    OK(walrus_topic_rename(temp->log, "b", "a", &failure));
+    OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
+    OK(walrus_topic_rename(temp->log, "b", "a", 0, NULL, &failure));
     assert_ptr_equal(walrus_topic_name(topic), first);
     walrus_topic_close(topic);
     temp_log_close(temp);
@@ -369,7 +369,7 @@ static enum walrus_code call(struct walrus_log *log, enum rival_call which)
     case RESTORE:
         return walrus_topic_restore(log, "unlinked", 0, "dir/new", NULL);
     default:
-        return walrus_topic_rename(log, "other", "dir/new", NULL);
+        return walrus_topic_rename(log, "other", "dir/new", 0, NULL, NULL);
     }
 }
 
@@ -417,7 +417,7 @@ static void other_changes_of_names_come_after_the_rename(void **state)
         struct rival rival = {.log = temp->log, .call = which};
         knobs->on_operation_context = &rival;
         knobs->on_operation = begin_rival;
-        OK(walrus_topic_rename(temp->log, "t", "dir/new", &failure));
+        OK(walrus_topic_rename(temp->log, "t", "dir/new", 0, NULL, &failure));
         assert_true(rival.has_begun);
         pthread_join(rival.thread, NULL);
         knobs->on_operation = NULL;
@@ -433,9 +433,9 @@ static void a_failed_write_leaves_the_old_name_and_frees_the_new_one(void **stat
     memory_disk_knobs(temp->disk)->threads = false;
     temp_log_open(temp);
     walrus_topic_close(line_topic(temp, "a"));
-    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
     memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, EIO, MEMORY_FAULT_ONCE);
-    FAILS(WALRUS_E_IO, walrus_topic_rename(temp->log, "b", "c", &failure));
+    FAILS(WALRUS_E_IO, walrus_topic_rename(temp->log, "b", "c", 0, NULL, &failure));
     assert_int_equal(create(temp->log, "c"), WALRUS_OK);
     reopen(temp);
     assert_true(id_of(temp->log, "b") != 0 && id_of(temp->log, "b") < id_of(temp->log, "c"));
@@ -449,10 +449,10 @@ static void after_a_failed_sync_no_topic_takes_either_name(void **state)
     memory_disk_knobs(temp->disk)->threads = false;
     temp_log_open(temp);
     walrus_topic_close(filled_topic(temp, "a", 3));
-    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
     uint64_t id = id_of(temp->log, "b");
     memory_disk_fail(temp->disk, MEMORY_DISK_SYNC, 1, EIO, MEMORY_FAULT_ONCE);
-    FAILS(WALRUS_E_IO, walrus_topic_rename(temp->log, "b", "c", &failure));
+    FAILS(WALRUS_E_IO, walrus_topic_rename(temp->log, "b", "c", 0, NULL, &failure));
     expect_id(temp, id, "b");
     assert_int_equal(create(temp->log, "c"), WALRUS_E_REFUSED);
     (void)walrus_close(temp->log, NULL);
@@ -471,13 +471,13 @@ static void a_full_disk_refuses_only_the_first_rename(void **state)
     walrus_topic_close(filled_topic(temp, "a", 3));
     uint64_t id = id_of(temp->log, "a");
     knobs->capacity_bytes = 1;
-    FAILS(WALRUS_E_NO_SPACE, walrus_topic_rename(temp->log, "a", "dir/b", &failure));
+    FAILS(WALRUS_E_NO_SPACE, walrus_topic_rename(temp->log, "a", "dir/b", 0, NULL, &failure));
     expect_id(temp, id, "a");
     assert_int_equal(id_of(temp->log, "dir"), 0);
     knobs->capacity_bytes = 0;
-    OK(walrus_topic_rename(temp->log, "a", "b", &failure));
+    OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
     knobs->capacity_bytes = 1;
-    OK(walrus_topic_rename(temp->log, "b", "c", &failure));
+    OK(walrus_topic_rename(temp->log, "b", "c", 0, NULL, &failure));
     reopen(temp);
     expect_id(temp, id, "c");
     temp_log_close(temp);

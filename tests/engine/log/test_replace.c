@@ -56,7 +56,7 @@ static void the_replaced_topic_can_be_restored_with_its_cursors(void **state)
     struct walrus_topic *older = NULL;
     bool restorable = false;
     OK(walrus_topic_open_by_id(temp->log, pair.older, &older, &failure));
-    OK(walrus_topic_replace(temp->log, "newer", "dir/older", &restorable, &failure));
+    OK(walrus_topic_rename(temp->log, "newer", "dir/older", WALRUS_REPLACE, &restorable, &failure));
     assert_true(restorable);
     FAILS(WALRUS_E_DELETED, walrus_append(older, "x", 1, 0, NULL, &failure));
     walrus_topic_close(older);
@@ -72,7 +72,7 @@ static void a_topic_above_the_limit_of_undo_is_deleted_for_good(void **state)
     struct temp_log *temp = undo_log(state, 4096);
     struct pair pair = create_pair(temp);
     bool restorable = true;
-    OK(walrus_topic_replace(temp->log, "newer", "dir/older", &restorable, &failure));
+    OK(walrus_topic_rename(temp->log, "newer", "dir/older", WALRUS_REPLACE, &restorable, &failure));
     assert_false(restorable);
     reopen(temp);
     expect_replaced(temp, pair);
@@ -86,16 +86,16 @@ static void what_cannot_be_replaced(void **state)
     struct pair pair = create_pair(temp);
     walrus_topic_close(line_topic(temp, "parts"));
     OK(walrus_topic_split(temp->log, "parts", 2, &failure));
-    FAILS(WALRUS_E_EXISTS, walrus_topic_replace(temp->log, "newer", "newer", NULL, &failure));
-    FAILS(WALRUS_E_EXISTS, walrus_topic_replace(temp->log, "newer", "dir", NULL, &failure));
-    FAILS(WALRUS_E_EXISTS, walrus_topic_replace(temp->log, "newer", "parts", NULL, &failure));
-    FAILS(WALRUS_E_INVALID, walrus_topic_replace(temp->log, "newer", "parts/0", NULL, &failure));
-    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_replace(temp->log, "missing", "dir/older", NULL, &failure));
+    FAILS(WALRUS_E_EXISTS, walrus_topic_rename(temp->log, "newer", "newer", WALRUS_REPLACE, NULL, &failure));
+    FAILS(WALRUS_E_EXISTS, walrus_topic_rename(temp->log, "newer", "dir", WALRUS_REPLACE, NULL, &failure));
+    FAILS(WALRUS_E_EXISTS, walrus_topic_rename(temp->log, "newer", "parts", WALRUS_REPLACE, NULL, &failure));
+    FAILS(WALRUS_E_INVALID, walrus_topic_rename(temp->log, "newer", "parts/0", WALRUS_REPLACE, NULL, &failure));
+    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_rename(temp->log, "missing", "dir/older", WALRUS_REPLACE, NULL, &failure));
 
     struct walrus_topic *older = line_topic(temp, "dir/older");
     OK(walrus_group_reserve(temp->log, "kafka", 0, HOUR_MS, &failure));
     OK(walrus_offsets_commit(temp->log, "kafka", 0, &(struct walrus_commit){older, 1}, 1, NULL, &failure));
-    FAILS(WALRUS_E_BUSY, walrus_topic_replace(temp->log, "newer", "dir/older", NULL, &failure));
+    FAILS(WALRUS_E_BUSY, walrus_topic_rename(temp->log, "newer", "dir/older", WALRUS_REPLACE, NULL, &failure));
     walrus_topic_close(older);
     assert_int_equal(id_of(temp->log, "newer"), pair.newer);
     assert_int_equal(id_of(temp->log, "dir/older"), pair.older);
@@ -130,7 +130,7 @@ static void the_name_keeps_its_topic_until_the_change_is_durable(void **state)
     struct onlooker onlooker = {temp->log, pair.older};
     knobs->on_operation_context = &onlooker;
     knobs->on_operation = look_up_at_sync;
-    OK(walrus_topic_replace(temp->log, "newer", "dir/older", NULL, &failure));
+    OK(walrus_topic_rename(temp->log, "newer", "dir/older", WALRUS_REPLACE, NULL, &failure));
     knobs->on_operation = NULL;
     assert_true(onlooker.syncs > 0 && onlooker.wrong == 0);
     temp_log_close(temp);
@@ -163,7 +163,7 @@ static void an_open_writes_the_rename_again_that_a_power_cut_has_lost(void **sta
     memory_disk_knobs(temp->disk)->threads = false;
     undo_log(state, 1 << 20);
     struct pair pair = create_pair(temp);
-    OK(walrus_topic_replace(temp->log, "newer", "dir/older", NULL, &failure));
+    OK(walrus_topic_rename(temp->log, "newer", "dir/older", WALRUS_REPLACE, NULL, &failure));
     assert_true(has_own_record(temp, pair.newer, "dir/older"));
     OK(walrus_lookup(temp->log, "dir/older", &before, &failure));
     struct memory_disk *cut = memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_LOSES_ALL);
@@ -187,9 +187,9 @@ static void a_failed_write_leaves_both_topics(void **state)
     memory_disk_knobs(temp->disk)->threads = false;
     undo_log(state, 1 << 20);
     struct pair pair = create_pair(temp);
-    OK(walrus_topic_rename(temp->log, "newer", "first", &failure));
+    OK(walrus_topic_rename(temp->log, "newer", "first", 0, NULL, &failure));
     memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, EIO, MEMORY_FAULT_ONCE);
-    FAILS(WALRUS_E_IO, walrus_topic_replace(temp->log, "first", "dir/older", NULL, &failure));
+    FAILS(WALRUS_E_IO, walrus_topic_rename(temp->log, "first", "dir/older", WALRUS_REPLACE, NULL, &failure));
     assert_int_equal(id_of(temp->log, "dir/older"), pair.older);
     reopen(temp);
     assert_int_equal(id_of(temp->log, "first"), pair.newer);

@@ -10,6 +10,7 @@
 #include "base/checksum.h"
 #include "store/block/pack_view.h"
 #include "store/topic/topic.h"
+#include "../../support/short_calls.h"
 
 #define SEEKS 60U
 #define LARGE_BYTES 700000U /* more than a frame */
@@ -153,7 +154,7 @@ static void append_mixture(struct temp_log *temp, struct walrus_topic *topic, st
         if (count == 1 && round % 4 != 0)
             OK(walrus_append(topic, entries[0].data, entries[0].length, 0, NULL, &failure));
         else
-            OK(walrus_append_topics_with_metadata(temp->log, entries, metadata, count, 0, NULL, &failure));
+            OK(append_topics_with_metadata(temp->log, entries, metadata, count, 0, NULL, &failure));
     }
 }
 

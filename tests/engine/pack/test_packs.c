@@ -6,6 +6,7 @@
 #include "store/pack/packer.h"
 #include "store/topic/topic.h"
 #include "support/block_sum.h"
+#include "../../support/short_calls.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 #define DELAY_NS (10 * SECOND_NS)
@@ -327,7 +328,7 @@ static void the_sums_follow_the_blocks(void **state)
         OK(walrus_compress_step(temp->log, topic, &packing, &failure));
 
     const struct walrus_space after = compression_of(temp).space;
-    walrus_topic_space(topic, &own);
+    own = topic_info_now(topic).space;
     assert_int_equal(after.disk_bytes, before.disk_bytes - packing.saved_bytes);
     assert_int_equal(after.disk_bytes, log_info_of(temp).block_bytes);
     assert_int_equal(after.waiting_bytes, before.waiting_bytes - packing.done_bytes);

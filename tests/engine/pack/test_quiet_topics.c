@@ -13,6 +13,7 @@
 #include "store/retain/retention.h"
 #include "store/state/log_state.h"
 #include "temp_log.h"
+#include "../../support/short_calls.h"
 
 #define KIB UINT64_C(1024)
 #define DAY_MINUTES (24U * 60)
@@ -96,7 +97,7 @@ static void pass_minutes(struct temp_log *temp, unsigned minutes)
 static struct walrus_space space_of(struct walrus_topic *topic)
 {
     struct walrus_space space;
-    walrus_topic_space(topic, &space);
+    space = topic_info_now(topic).space;
     return space;
 }
 

@@ -2,6 +2,7 @@
 #include <walrus/walrus_compress.h>
 
 #include "temp_log.h"
+#include "../../support/short_calls.h"
 
 #define BLOCK_BYTES 1000000U
 
@@ -28,7 +29,7 @@ static bool gets_packed(struct temp_log *temp, struct walrus_topic *topic)
     struct walrus_space space;
     while (!packing.complete)
         OK(walrus_compress_step(temp->log, topic, &packing, &failure));
-    walrus_topic_space(topic, &space);
+    space = topic_info_now(topic).space;
     walrus_topic_close(topic);
     return space.packed_bytes > 0;
 }

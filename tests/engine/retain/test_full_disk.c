@@ -132,7 +132,7 @@ static void names_leave_room_for_deletions(void **state)
     assert_int_equal(code, WALRUS_E_NO_SPACE);
     for (code = WALRUS_OK; code == WALRUS_OK && changed < 1000; changed++) {
         const struct walrus_attributes attributes = {.mode = 0600 + changed % 8};
-        code = walrus_set_attributes(temp->log, "topic0", &attributes, &failure);
+        code = walrus_set_attributes(temp->log, "topic0", &attributes, WALRUS_SET_ALL_ATTRIBUTES, &failure);
     }
     assert_int_equal(code, WALRUS_E_NO_SPACE);
     assert_true(changed > 10);

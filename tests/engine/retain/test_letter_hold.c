@@ -21,7 +21,7 @@ static void move_letter(struct temp_log *temp)
     struct walrus_cursor *cursor = cursor_on(queue, NULL);
     struct walrus_entries entries = {0};
     OK(walrus_cursor_take(cursor, &(struct walrus_read_limits){0}, 0, 0, &entries, &failure));
-    OK(walrus_cursor_dead_letter(cursor, entries.items[0].sequence, "failed", &failure));
+    OK(walrus_cursor_dead_letter(cursor, entries.items[0].sequence, "failed", NULL, &failure));
     walrus_entries_free(&entries);
     OK(walrus_cursor_close(cursor, &failure));
     walrus_topic_close(queue);

@@ -7,6 +7,7 @@
 #include <pthread.h>
 
 #include "store/topic/topic.h"
+#include "../../support/short_calls.h"
 
 #define ENTRY_BYTES 999u  /* 1,000 with the delimiter */
 #define BLOCK_BYTES 4096u /* three entries each */
@@ -201,7 +202,7 @@ static void a_size_limit_works_beside_an_age_limit(void **state)
     const struct walrus_topic_extras extras = {.retention_bytes = 50000};
     open_with(temp, WALRUS_RETAIN_ALL, 0);
     struct walrus_topic *topic = line_topic(temp, "t");
-    OK(walrus_topic_configure_with_extras(topic, &settings, &extras, WALRUS_SET_RETENTION, &failure));
+    OK(configure_with_extras(topic, &settings, &extras, WALRUS_SET_RETENTION, &failure));
     append_keyed(topic, ENTRY_BYTES, 52);
     run_janitor(temp);
     assert_kept_from(topic, 0, 52);

@@ -11,6 +11,7 @@
 #include "store/files/idle_space.h"
 #include "store/queue/queue_file.h"
 #include "store/state/log_state.h"
+#include "../../support/short_calls.h"
 
 #define SEGMENT "segment-0000000000000001"
 #define ENTRY_BYTES 30000U
@@ -230,8 +231,8 @@ static bool keeps_room_after_packing(struct temp_log *temp, const struct walrus_
 
     OK(walrus_compression_set(temp->log, true, &failure));
     OK(walrus_metadata_add(bytes, sizeof(bytes), &metadata.length, field, &failure));
-    OK(walrus_append_topics_with_metadata(temp->log, &(struct walrus_batch_entry){topic, entry.data, entry.length},
-                                          &metadata, 1, 0, NULL, &failure));
+    OK(append_topics_with_metadata(temp->log, &(struct walrus_batch_entry){topic, entry.data, entry.length}, &metadata,
+                                   1, 0, NULL, &failure));
     while (!packing.complete)
         OK(walrus_compress_step(temp->log, NULL, &packing, &failure));
     assert_true(file_exists(temp, BALLAST_NAME));

@@ -71,7 +71,8 @@ static struct script prepare(struct temp_log *temp)
     struct script script = {.temp = temp, .id = info_of(topic).id};
     consume_to(topic, CURSOR);
     walrus_topic_close(topic);
-    OK(walrus_set_attributes(temp->log, "t", &(struct walrus_attributes){0640, 7, 8}, &failure));
+    OK(walrus_set_attributes(temp->log, "t", &(struct walrus_attributes){0640, 7, 8}, WALRUS_SET_ALL_ATTRIBUTES,
+                             &failure));
     OK(walrus_sync(temp->log, &failure));
     return script;
 }
@@ -114,7 +115,8 @@ static void only_a_dated_split_is_remembered(void **state)
     (void)walrus_stamp_use(NULL);
     /* So many obsolete records make the log rewrite its catalog. */
     for (uint32_t i = 0; i < 3000; i++)
-        OK(walrus_set_attributes(temp->log, "t/0", &(struct walrus_attributes){0640, i, 8}, &failure));
+        OK(walrus_set_attributes(temp->log, "t/0", &(struct walrus_attributes){0640, i, 8}, WALRUS_SET_ALL_ATTRIBUTES,
+                                 &failure));
     for (int round = 0; round < 2; round++) {
         reopen(temp);
         assert_true(remembers_split(temp->log, "t/0"));

@@ -454,16 +454,16 @@ static void offline_names_follow_unlink_restore_and_rename(void **state)
     assert_true(unlink_topic(temp, "a") && unlink_topic(temp, "b"));
     OK(walrus_topic_restore(temp->log, "a", 0, "c", &failure));
     walrus_topic_close(line_topic(temp, "d"));
-    OK(walrus_topic_rename(temp->log, "d", "e", &failure));
-    OK(walrus_topic_rename(temp->log, "e", "f", &failure));
+    OK(walrus_topic_rename(temp->log, "d", "e", 0, NULL, &failure));
+    OK(walrus_topic_rename(temp->log, "e", "f", 0, NULL, &failure));
     temp_log_close(temp);
     OK(walrus_inspect_names(temp->options.data_dir, NULL, join_topic_names, names, &failure));
     assert_string_equal(names, "c f ");
 }
 
-static int copy_details(const struct walrus_deleted_details *details, void *copy)
+static int copy_details(const struct walrus_deleted_topic *details, void *copy)
 {
-    *(struct walrus_deleted_details *)copy = *details;
+    *(struct walrus_deleted_topic *)copy = *details;
     return 0;
 }
 
@@ -480,11 +480,12 @@ static void a_partition_remembers_its_namespace(void **state)
     OK(walrus_namespace_remove(temp->log, "o", &failure));
     /* The next open rewrites the catalog, because its records are mostly obsolete. */
     for (unsigned i = 0; i < 1100; i++)
-        OK(walrus_set_attributes(temp->log, "t", &(struct walrus_attributes){0600, i, 0}, &failure));
+        OK(walrus_set_attributes(temp->log, "t", &(struct walrus_attributes){0600, i, 0}, WALRUS_SET_ALL_ATTRIBUTES,
+                                 &failure));
     for (int opens = 0; opens < 3; opens++) {
-        struct walrus_deleted_details details = {0};
-        OK(walrus_deleted_list_details(temp->log, copy_details, &details, &failure));
-        assert_int_equal(details.topic.id, partition.id);
+        struct walrus_deleted_topic details = {0};
+        OK(walrus_deleted_list(temp->log, copy_details, &details, &failure));
+        assert_int_equal(details.id, partition.id);
         assert_int_equal(details.named_ns, partition.created_ns);
         assert_int_equal(details.namespace_ns, directory.created_ns);
         assert_int_equal(details.partitions, 5);
@@ -511,7 +512,7 @@ static void a_repair_keeps_the_namespace_of_a_partition(void **state)
 {
     NEEDS_FILES((struct temp_log *)*state, "repair works on a directory");
     struct temp_log *temp = undo_log(state, MIB);
-    struct walrus_deleted_details details = {0};
+    struct walrus_deleted_topic details = {0};
     struct walrus_node directory;
     OK(walrus_partitions_create(temp->log, "o", &(struct walrus_attributes){.mode = 0700}, 5, &failure));
     OK(walrus_lookup(temp->log, "o", &directory, &failure));
@@ -523,7 +524,7 @@ static void a_repair_keeps_the_namespace_of_a_partition(void **state)
     file_flip(temp, "catalog", file_find(temp, "catalog", "restored", 8), 1);
     OK(walrus_repair(temp->options.data_dir, NULL, 0, NULL, NULL, NULL, &failure));
     temp_log_open(temp);
-    OK(walrus_deleted_list_details(temp->log, copy_details, &details, &failure));
+    OK(walrus_deleted_list(temp->log, copy_details, &details, &failure));
     assert_int_equal(details.namespace_ns, directory.created_ns);
     assert_int_equal(details.partitions, 5);
     temp_log_close(temp);

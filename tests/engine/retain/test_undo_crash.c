@@ -81,7 +81,8 @@ static void rewrite_catalog(struct temp_log *temp)
 {
     memory_disk_knobs(temp->disk)->on_operation = NULL;
     for (unsigned i = 0; i < 1100; i++)
-        OK(walrus_set_attributes(temp->log, "t", &(struct walrus_attributes){0600, i, 0}, &failure));
+        OK(walrus_set_attributes(temp->log, "t", &(struct walrus_attributes){0600, i, 0}, WALRUS_SET_ALL_ATTRIBUTES,
+                                 &failure));
     OK(walrus_sync(temp->log, &failure));
     memory_disk_knobs(temp->disk)->on_operation = cut_power;
     reopen(temp);

@@ -232,7 +232,7 @@ static void a_log_is_rotated_for_the_first_time(void **state)
     struct temp_log *temp = *state;
     const struct backlog backlog = open_full_backlog(temp, WALRUS_RETAIN_ALL);
     temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
-    OK(walrus_topic_rename(temp->log, "in", "in.1", &failure));
+    OK(walrus_topic_rename(temp->log, "in", "in.1", 0, NULL, &failure));
     for (unsigned i = 0; i < 100; i++) /* more than the catalog has written ahead */
         OK(create_topic(temp, i));
     close_backlog(&backlog);

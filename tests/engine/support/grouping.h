@@ -96,7 +96,7 @@ HELPER bool has_group(struct temp_log *temp, const char *name)
     struct walrus_group_info info;
     for (size_t i = 0; i < listed.count; i++) {
         if (strcmp(listed.names[i], name) == 0) {
-            OK(walrus_group_find(temp->log, name, &info, &failure));
+            OK(walrus_group_find(temp->log, name, &info, NULL, &failure));
             assert_null(info.name);
             assert_int_equal(info.id, listed.ids[i]);
             assert_int_equal(info.created_ns, listed.infos[i].created_ns);
@@ -105,7 +105,7 @@ HELPER bool has_group(struct temp_log *temp, const char *name)
             return true;
         }
     }
-    FAILS(WALRUS_E_NOT_FOUND, walrus_group_find(temp->log, name, &info, &failure));
+    FAILS(WALRUS_E_NOT_FOUND, walrus_group_find(temp->log, name, &info, NULL, &failure));
     return false;
 }
 

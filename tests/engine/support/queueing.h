@@ -26,9 +26,8 @@ HELPER uint64_t take_job(struct walrus_cursor *cursor, const struct walrus_queue
 HELPER struct walrus_queue_info queue_of(struct walrus_topic *topic)
 {
     struct walrus_cursor_info info;
-    struct walrus_queue_info queue = {0};
-    OK(walrus_cursor_find(topic, NULL, &info, &queue, &failure));
-    return queue;
+    OK(walrus_cursor_find(topic, NULL, &info, NULL, &failure));
+    return info.queue;
 }
 
 /* A log with the topic "jobs" and one handle on its default cursor. */

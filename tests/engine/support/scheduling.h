@@ -66,7 +66,7 @@ HELPER void append_keys(struct walrus_topic *topic, const char *keys)
 HELPER struct walrus_schedule_info schedule_of(struct walrus_topic *topic)
 {
     struct walrus_schedule_info schedule = {0};
-    OK(walrus_cursor_schedule(topic, NULL, &schedule, &failure));
+    OK(walrus_cursor_find(topic, NULL, NULL, &(struct walrus_cursor_parts){.schedule = &schedule}, &failure));
     return schedule;
 }
 

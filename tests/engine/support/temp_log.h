@@ -33,6 +33,7 @@
 #include <cmocka.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_daemon.h>
 
 #include "support/comes_true.h"
 #include "support/memory_disk.h"

@@ -4,6 +4,7 @@
 #include <walrus/walrus_jobs.h>
 
 #include "crash/packing.h"
+#include "../../support/short_calls.h"
 
 static const struct walrus_consistency strict = {WALRUS_STRICTLY_AT_ONCE, 0};
 static const struct walrus_consistency every_two = {WALRUS_AT_LEAST_ONCE, 2};
@@ -213,10 +214,10 @@ static void pausing(struct rig *rig)
         return;
     bool is_paused = false;
     rig->model.groups[1].may_be_paused = true;
-    enum walrus_code code = rig_checked(rig, walrus_group_set_paused(rig->log, name, true, &error), &error);
-    if (code == WALRUS_OK && walrus_group_get_paused(rig->log, name, &is_paused, &error) == WALRUS_OK && !is_paused)
+    enum walrus_code code = rig_checked(rig, group_set_paused(rig->log, name, true, &error), &error);
+    if (code == WALRUS_OK && group_get_paused(rig->log, name, &is_paused, &error) == WALRUS_OK && !is_paused)
         rig_complain(rig, "the group is not paused");
-    rig_checked(rig, walrus_group_set_paused(rig->log, name, false, &error), &error);
+    rig_checked(rig, group_set_paused(rig->log, name, false, &error), &error);
 }
 
 static void groups(struct rig *rig)

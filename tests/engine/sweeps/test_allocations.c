@@ -24,6 +24,7 @@
 #include "store/check/inspect.h"
 #include "store/log/log.h"
 #include "support/some_sites.h"
+#include "../../support/short_calls.h"
 
 /* Less would mean that the sweeps do not reach what they should. */
 #define SITES_MIN 1200u
@@ -359,7 +360,7 @@ static void too_many_jobs_can_be_cancelled_or_trimmed(void **state)
     for (uint32_t i = 0; i < DELAYED_JOBS; i++) {
         assert_int_equal(walrus_append(queue.topic, "job", 3, 0, NULL, NULL), WALRUS_OK);
         expect_take(queue, WALRUS_OK, 1);
-        assert_int_equal(walrus_cursor_delay(queue.cursor, i, 1, 3600000 + i, NULL, NULL, NULL), WALRUS_OK);
+        assert_int_equal(retry_after(queue.cursor, i, 1, 3600000 + i, NULL, NULL, NULL), WALRUS_OK);
     }
     close_queue(queue);
     close_queue(open_without_memory(disk));

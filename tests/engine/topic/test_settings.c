@@ -198,7 +198,8 @@ static void settings_are_kept(void **state)
     assert_int_equal(info.settings.retention.limit, 86400000);
 
     configure(topic, &settings, WALRUS_SET_SYNC | WALRUS_SET_FRAMING);
-    OK(walrus_set_attributes(temp->log, "t", &(struct walrus_attributes){.mode = 0640, .uid = 7, .gid = 8}, &failure));
+    OK(walrus_set_attributes(temp->log, "t", &(struct walrus_attributes){.mode = 0640, .uid = 7, .gid = 8},
+                             WALRUS_SET_ALL_ATTRIBUTES, &failure));
     topic = reopened(temp, topic, "t");
     info = info_of(topic);
     assert_int_equal(info.settings.sync.mode, WALRUS_SYNC_EVERY);

@@ -263,7 +263,7 @@ static void *make_and_remove(void *argument)
         REQUIRE(walrus_list_topics(log, look, NULL, &error) == WALRUS_OK);
         REQUIRE(walrus_log_info(log, &info, &error) == WALRUS_OK);
         REQUIRE(walrus_lookup(log, "t", &node, &error) == WALRUS_OK);
-        REQUIRE(walrus_set_attributes(log, "t", &node.attributes, &error) == WALRUS_OK);
+        REQUIRE(walrus_set_attributes(log, "t", &node.attributes, WALRUS_SET_ALL_ATTRIBUTES, &error) == WALRUS_OK);
     }
     return NULL;
 }

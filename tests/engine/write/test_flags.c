@@ -46,9 +46,9 @@ static void only_the_named_attributes_change(void **state)
     struct walrus_node node;
     temp_log_open(temp);
     OK(walrus_namespace_create(temp->log, "n", &(struct walrus_attributes){0755, 1, 2}, &failure));
-    OK(walrus_change_attributes(temp->log, "n", &(struct walrus_attributes){0700, 8, 8}, WALRUS_SET_MODE, &failure));
-    OK(walrus_change_attributes(temp->log, "n", &(struct walrus_attributes){~0U, 9, 9}, WALRUS_SET_GID, &failure));
-    FAILS(WALRUS_E_INVALID, walrus_change_attributes(temp->log, "n", &(struct walrus_attributes){0}, 8, &failure));
+    OK(walrus_set_attributes(temp->log, "n", &(struct walrus_attributes){0700, 8, 8}, WALRUS_SET_MODE, &failure));
+    OK(walrus_set_attributes(temp->log, "n", &(struct walrus_attributes){~0U, 9, 9}, WALRUS_SET_GID, &failure));
+    FAILS(WALRUS_E_INVALID, walrus_set_attributes(temp->log, "n", &(struct walrus_attributes){0}, 8, &failure));
     OK(walrus_lookup(temp->log, "n", &node, &failure));
     assert_memory_equal(&node.attributes, (&(struct walrus_attributes){0700, 1, 9}), sizeof(node.attributes));
     temp_log_close(temp);

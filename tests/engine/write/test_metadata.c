@@ -9,6 +9,7 @@
 
 #include "format/file_header.h"
 #include "store/state/log_state.h"
+#include "../../support/short_calls.h"
 
 #define TEXT(string) ((struct walrus_slice){(string), strlen(string)})
 
@@ -320,7 +321,7 @@ static void test_a_dead_letter_says_where_it_came_from(void **state)
     OK(walrus_group_create(temp->log, "again", NULL, &failure));
     OK(walrus_cursor_open(dead, "again", NULL, &again, &failure));
     OK(walrus_cursor_take_jobs(again, &one, 0, &no_settings, &entries, NULL, &failure));
-    OK(walrus_cursor_dead_letter(again, 0, "jobs", &failure));
+    OK(walrus_cursor_dead_letter(again, 0, "jobs", NULL, &failure));
     read_one(jobs.topic, 2, &entries);
     assert_header(entries.items, "walrus.topic", "dead");
     assert_header(entries.items, "walrus.group", "again");
@@ -345,9 +346,9 @@ static void test_a_replica_adds_headers_only_when_told(void **state)
     struct walrus_topic *dead = line_topic(temp, "dead");
     for (uint64_t told = 0; told < 2; told++) {
         if (told)
-            walrus_replica_label_dead_letters(temp->log);
+            walrus_replica_set_level(temp->log, 2);
         (void)take_job(jobs.cursor, &no_settings, told, 1);
-        OK(walrus_cursor_dead_letter(jobs.cursor, told, "dead", &failure));
+        OK(walrus_cursor_dead_letter(jobs.cursor, told, "dead", NULL, &failure));
         read_one(dead, told, &entries);
         assert_int_equal(walrus_entry_metadata(entries.items).length > 0, told);
         assert_int_equal(has_feature(temp), told);
@@ -378,7 +379,7 @@ static void test_only_a_job_in_transit_keeps_its_mark(void **state)
     const struct walrus_batch_entry entry = {.topic = topic, .data = "job", .length = 3};
     struct walrus_numbered_batch batch = {.entries = &payload, .metadata = &metadata, .entry_count = 1};
     OK(walrus_append_with_metadata(topic, &payload, &metadata, 1, 0, NULL, NULL, &failure));
-    OK(walrus_append_topics_with_metadata(temp->log, &entry, &metadata, 1, 0, NULL, &failure));
+    OK(append_topics_with_metadata(temp->log, &entry, &metadata, 1, 0, NULL, &failure));
     OK(walrus_append_once(topic, &batch, 0, NULL, NULL, &failure));
     batch.producer.first_number++;
     OK(walrus_append_once(topic, &batch, WALRUS_REDRIVEN, NULL, NULL, &failure));

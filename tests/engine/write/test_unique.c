@@ -12,6 +12,7 @@
 #include "store/write/derived.h"
 #include "store/write/id_table.h"
 #include "unique_topics.h"
+#include "../../support/short_calls.h"
 
 /* ---- appends ---- */
 
@@ -96,9 +97,9 @@ static void dead_letters_and_redrives_are_always_stored(void **state)
     append_text(jobs, "job");
     for (uint64_t round = 0; round < 2; round++) {
         OK(walrus_cursor_take(worker, &(struct walrus_read_limits){0}, 0, 0, &entries, &failure));
-        OK(walrus_cursor_dead_letter(worker, round, "dead", &failure));
+        OK(walrus_cursor_dead_letter(worker, round, "dead", NULL, &failure));
         assert_int_equal(info_of(dead).next_sequence, round + 1);
-        OK(walrus_cursor_redrive(letters, round, 1, "jobs", NULL, &failure));
+        OK(redrive_range(letters, round, 1, "jobs", NULL, &failure));
         append_text(jobs, "job");
         assert_int_equal(info_of(jobs).next_sequence, round + 2);
     }
@@ -189,7 +190,7 @@ static void ids_outlast_a_kill_a_trim_and_new_names(void **state)
     in_child(temp, append_trim_and_append, NULL);
     temp_log_open(temp);
     assert_ids_of(temp, "t");
-    OK(walrus_topic_rename(temp->log, "t", "u", &failure));
+    OK(walrus_topic_rename(temp->log, "t", "u", 0, NULL, &failure));
     assert_ids_of(temp, "u");
     set_undo(temp, HOUR_MS, 1 << 30);
     assert_true(unlink_topic(temp, "u"));

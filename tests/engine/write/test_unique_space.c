@@ -121,7 +121,7 @@ static void results_and_dead_letters_need_no_ballast(void **state)
         if (job < CHUNK_IDS)
             OK(walrus_cursor_finish(worker, &(struct walrus_run){job, job + 1}, 1, &result, 1, &failure));
         else
-            OK(walrus_cursor_dead_letter(worker, job, "t", &failure));
+            OK(walrus_cursor_dead_letter(worker, job, "t", NULL, &failure));
     }
     assert_int_equal(unique_of(topic).ids, end);
     walrus_entries_free(&entries);

@@ -8,6 +8,7 @@
 #include "backing_up.h"
 #include "base/bytes.h"
 #include "store/write/unique.h"
+#include "../../support/short_calls.h"
 
 #define BATCH 1000U
 
@@ -32,7 +33,7 @@ static inline struct walrus_topic *unique_topic(struct temp_log *temp, const cha
 static inline struct walrus_unique_info unique_of(struct walrus_topic *topic)
 {
     struct walrus_unique_info info;
-    OK(walrus_topic_unique_info(topic, &info, &failure));
+    info = topic_info_now(topic).unique;
     return info;
 }
 

@@ -12,12 +12,12 @@ import subprocess
 import sys
 from ctypes import byref, c_bool, c_char, c_char_p, c_int, c_size_t, c_uint32, c_uint64, c_void_p
 
-CREATE, SET_RETENTION, FIELD_KEY, AT_LEAST_ONCE = 1, 2, 1, 1
+CREATE, SET_RETENTION, SET_ORDERED, FIELD_KEY, AT_LEAST_ONCE = 1, 2, 4, 1, 1
 HOUR_MS = 3600 * 1000
 
 
 def struct(**members):
-    """The public structs never change, so these copies stay right."""
+    """A copy of a public struct, which holds for libwalrus.so.1."""
     return type("Struct", (ctypes.Structure,), {"_fields_": list(members.items())})
 
 
@@ -28,7 +28,10 @@ Options = struct(data_dir=c_char_p, instance_key=c_char_p, sync=Policy, consiste
                  backend=c_int, io_uring_disabled=c_bool, switches=c_bool * 3, lock_wait_ms=c_uint32,
                  batch_entries_max=c_uint32, segment_bytes=c_uint64, block_bytes_max=c_uint32, access=c_int,
                  limits=c_uint64 * 4, free_bytes_min=c_uint64)
-Settings = struct(attributes=c_uint32 * 3, sync=Policy, framing=c_int, retention=Retention)
+Settings = struct(attributes=c_uint32 * 3, sync=Policy, framing=c_int, retention=Retention, extras=c_void_p)
+GroupSettings = struct(consistency=Policy, consistency_inherited=c_bool, backoff_ms=c_uint32, is_ordered=c_bool,
+                       is_paused=c_bool, limits=c_uint32 * 3)
+Retry = struct(settings=c_void_p, has_delay=c_bool, delay_ms=c_uint32, detail=c_char_p)
 TopicInfo = struct(id=c_uint64, settings=Settings, switches=c_bool * 7, first_sequence=c_uint64,
                    next_sequence=c_uint64, first_offset=c_uint64, next_offset=c_uint64, rest=c_char * 512)
 Slice = struct(data=c_char_p, length=c_size_t)
@@ -96,7 +99,7 @@ class Log:
     def create_group(self, group, is_ordered, repeats_max):
         self.call("group_create", self.log, group, byref(Policy(AT_LEAST_ONCE, repeats_max)) if repeats_max else None)
         if is_ordered:
-            self.call("group_set_ordered", self.log, group, True)
+            self.call("group_configure", self.log, group, byref(GroupSettings(is_ordered=True)), SET_ORDERED)
 
     def metadata(self, key):
         if key is None:
@@ -163,7 +166,8 @@ class Log:
         self.call("cursor_acknowledge", self.cursor(group, topic), c_uint64(job), c_uint64(1))
 
     def delay(self, group, topic, job):
-        self.call("cursor_delay", self.cursor(group, topic), c_uint64(job), c_uint64(1), HOUR_MS, None, None)
+        retry = Retry(has_delay=True, delay_ms=HOUR_MS)
+        self.call("cursor_retry", self.cursor(group, topic), c_uint64(job), c_uint64(1), byref(retry), None)
 
     def leave(self, group=None, topic=None):
         for key in [key for key in self.cursors if group in (None, key[0]) and topic in (None, key[1])]:

@@ -297,9 +297,7 @@ static void open_shard(struct walrus_options options, uint64_t id)
     shard->id = id;
     pthread_mutex_init(&hosts[id].mutex, NULL);
     require(walrus_open_replica(&options, &log, NULL) == WALRUS_OK);
-    walrus_replica_label_dead_letters(log);
-    walrus_replica_schedule_jobs(log);
-    walrus_replica_steer_jobs(log);
+    walrus_replica_set_level(log, 4);
     require(service_create(&backend, shard, log, 2, &shard->service, NULL) == WALRUS_OK);
     local_set_directory(shard->service, path);
     hosts[id].directory_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -264,9 +264,7 @@ static void open_copy(struct lagging_copy *copy, uint64_t node_id, uint64_t shar
     options.data_dir = path;
     options.sync.mode = WALRUS_SYNC_NONE;
     OK(walrus_open_replica(&options, &log, &error));
-    walrus_replica_label_dead_letters(log);
-    walrus_replica_schedule_jobs(log);
-    walrus_replica_steer_jobs(log);
+    walrus_replica_set_level(log, 4);
     if (shard != DIRECTORY_SHARD)
         walrus_replica_forward_dead_letters(log);
 

@@ -90,9 +90,6 @@ struct service *queued_backend_open(const struct walrus_options *options)
     struct walrus_log *log;
     require(queue != NULL && pipe(queue->ends) == 0);
     require(walrus_open_replica(options, &log, NULL) == WALRUS_OK);
-    walrus_replica_label_dead_letters(log);
-    walrus_replica_schedule_jobs(log);
-    walrus_replica_steer_jobs(log);
     walrus_replica_set_level(log, LEVEL_NEWEST);
     require(service_create(&backend, queue, log, 2, &service, NULL) == WALRUS_OK);
     local_set_directory(service, options->data_dir);

@@ -11,12 +11,12 @@ static bool is_old_daemon;     /* it sends no details */
 
 static int visit_with_step(const struct walrus_deleted_topic *topic, void *context)
 {
-    struct walrus_deleted_details shown = *service_deleted_details(topic);
+    struct walrus_deleted_topic shown = *topic;
 
     if (is_old_daemon)
-        shown = (struct walrus_deleted_details){.topic = *topic};
-    shown.topic.deleted_ns -= clock_step_ns;
-    return visitor(&shown.topic, context);
+        shown.named_ns = shown.namespace_ns = shown.partitions = 0;
+    shown.deleted_ns -= clock_step_ns;
+    return visitor(&shown, context);
 }
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */

@@ -48,9 +48,6 @@ static void open_log(struct replica *replica)
     struct walrus_log *log;
     skew_s = replica->clock_skew_s;
     OK(walrus_open_replica(&replica->options, &log, NULL));
-    walrus_replica_label_dead_letters(log);
-    walrus_replica_schedule_jobs(log);
-    walrus_replica_steer_jobs(log);
     walrus_replica_set_level(log, replica->level);
     OK(service_create(&backend, NULL, log, 0, &replica->service, NULL));
 }

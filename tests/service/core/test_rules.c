@@ -103,9 +103,7 @@ static void test_tagged_rows_reach_the_engine(void **state)
     for (unsigned row = GROUP_BACKOFF; row < GROUP_RULE_COUNT; row++) {
         const struct rule *rule = group_rule_of_tag(row);
         assert_non_null(rule);
-        assert_int_equal(rule->set_switch != NULL && rule->get_switch != NULL, rule->type == RULE_SWITCH);
-        assert_int_equal(rule->set_number != NULL && rule->get_number != NULL,
-                         rule->type != RULE_SWITCH && rule->type != RULE_RATE);
+        assert_int_not_equal(rule->engine_flags, 0);
         assert_true(row < GROUP_FIRST_TAGGED_RULE || rule->level >= operation_of(MUTATION_GROUP_SET_RULE)->level);
     }
     assert_int_equal(TOPIC_RULE_FIRST_TAGGED, 4);

@@ -14,6 +14,7 @@
 
 #include "released_bytes.h"
 #include "network/cluster/machine/digest.h"
+#include "../../support/short_calls.h"
 
 enum { OPEN_FOLDERS_MAX = 8 };
 
@@ -48,7 +49,8 @@ static void configure_topic(struct rig *rig)
     const struct walrus_retention of_log = {WALRUS_RETAIN_BYTES, 1 << 24};
     print_after(rig, "a new topic", walrus_topic_open(rig->log, "orders", WALRUS_CREATE, NULL, &rig->topic, NULL));
     struct walrus_topic *topic = rig->topic;
-    print_after(rig, "attributes", walrus_set_attributes(rig->log, "orders", &attributes, NULL));
+    print_after(rig, "attributes",
+                walrus_set_attributes(rig->log, "orders", &attributes, WALRUS_SET_ALL_ATTRIBUTES, NULL));
     print_after(rig, "sync", walrus_topic_configure(topic, &settings, WALRUS_SET_SYNC, NULL));
     print_after(rig, "framing", walrus_topic_configure(topic, &settings, WALRUS_SET_FRAMING, NULL));
     print_after(rig, "unfinished", walrus_topic_configure(topic, &settings, WALRUS_SET_UNFINISHED_DROP, NULL));
@@ -56,10 +58,8 @@ static void configure_topic(struct rig *rig)
     print_after(rig, "retention of all", set_retention(rig, WALRUS_RETAIN_ALL, 0));
     print_after(rig, "retention until consumed", set_retention(rig, WALRUS_RETAIN_CONSUMED, 0));
     print_after(rig, "retention by size", set_retention(rig, WALRUS_RETAIN_BYTES, 1 << 22));
-    print_after(rig, "two limits",
-                walrus_topic_configure_with_extras(topic, &settings, &extras, WALRUS_SET_RETENTION, NULL));
-    print_after(rig, "an annotation",
-                walrus_topic_configure_with_extras(topic, &settings, &extras, WALRUS_SET_ANNOTATION, NULL));
+    print_after(rig, "two limits", configure_with_extras(topic, &settings, &extras, WALRUS_SET_RETENTION, NULL));
+    print_after(rig, "an annotation", configure_with_extras(topic, &settings, &extras, WALRUS_SET_ANNOTATION, NULL));
     print_after(rig, "retention by age", set_retention(rig, WALRUS_RETAIN_AGE, 3600000));
 }
 
@@ -69,11 +69,11 @@ static void configure_group(const struct rig *rig)
     const struct walrus_consistency strict = {WALRUS_STRICTLY_AT_ONCE, 0};
     const struct walrus_queue_settings queue = {.job_timeout_ms = 22000, .max_deliveries = 23, .dead_letter = "dead"};
     print_after(rig, "a new group", walrus_group_create(rig->log, "workers", NULL, NULL));
-    print_after(rig, "strict consistency", walrus_group_configure(rig->log, "workers", &strict, NULL));
-    print_after(rig, "relaxed consistency", walrus_group_configure(rig->log, "workers", &relaxed, NULL));
+    print_after(rig, "strict consistency", group_set_consistency(rig->log, "workers", &strict, NULL));
+    print_after(rig, "relaxed consistency", group_set_consistency(rig->log, "workers", &relaxed, NULL));
     print_after(rig, "queue settings", walrus_group_set_queue(rig->log, "workers", &queue, NULL));
-    print_after(rig, "a backoff", walrus_group_set_backoff(rig->log, "workers", 24, NULL));
-    print_after(rig, "order", walrus_group_set_ordered(rig->log, "workers", true, NULL));
+    print_after(rig, "a backoff", group_set_backoff(rig->log, "workers", 24, NULL));
+    print_after(rig, "order", group_set_ordered(rig->log, "workers", true, NULL));
 }
 
 static enum walrus_code append(const struct rig *rig, const struct walrus_field *field)
@@ -100,7 +100,7 @@ static void consume(const struct rig *rig)
     print_after(rig, "an entry that is due later", append(rig, &due));
     print_after(rig, "a new cursor", walrus_cursor_open(rig->topic, "workers", NULL, &cursor, NULL));
     print_after(rig, "a take", walrus_cursor_take_jobs(cursor, &limits, 0, NULL, &entries, NULL, NULL));
-    print_after(rig, "a delay", walrus_cursor_delay(cursor, 0, 1, 31000, NULL, NULL, NULL));
+    print_after(rig, "a delay", retry_after(cursor, 0, 1, 31000, NULL, NULL, NULL));
     print_after(rig, "a commit", walrus_offsets_commit(rig->log, "readers", 0, &commit, 1, &keeps_more, NULL));
     walrus_entries_free(&entries);
     assert_int_equal(walrus_cursor_close(cursor, NULL), WALRUS_OK);
@@ -134,7 +134,7 @@ void print_digests(FILE *out)
     assert_non_null(options.data_dir);
     const struct walrus_stamp *before = walrus_stamp_use(&stamp);
     assert_int_equal(walrus_open_replica(&options, &rig.log, NULL), WALRUS_OK);
-    walrus_replica_schedule_jobs(rig.log);
+    walrus_replica_set_level(rig.log, 3);
     print_after(&rig, "the open", WALRUS_OK);
     configure_topic(&rig);
     configure_group(&rig);

@@ -33,6 +33,8 @@ def check_functions(headers, pages):
     """Each function of the public headers stands in the NAME and in the SYNOPSIS of exactly one page, there as it is declared."""
     declared = {}
     for header in sorted(headers.glob("*.h")):
+        if "visibility push(hidden)" in header.read_text():  # it is not installed
+            continue
         text = re.sub(r"/\*.*?\*/", "", header.read_text(), flags=re.S)
         for prototype, name in re.findall(r"^((?:enum|const|void|bool|uint32_t|uint64_t|int|struct)[\w *]*?(walrus_\w+)\([^;{]*\);)", text, re.M):
             declared[name] = "".join(prototype.split())

@@ -21,14 +21,12 @@ static _Thread_local uint64_t time_of_log_ns;
     }
 
 // NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names for --wrap
-NOTE_FEATURE(walrus_replica_keep_dead_letters_private, PRIVATE)
-NOTE_FEATURE(walrus_replica_label_dead_letters, LABELS)
-NOTE_FEATURE(walrus_replica_schedule_jobs, SCHEDULES)
-NOTE_FEATURE(walrus_replica_steer_jobs, STEERS)
 NOTE_FEATURE(walrus_replica_forward_dead_letters, FORWARDS)
 
 REPLACE(void, walrus_replica_set_level, struct walrus_log *log, unsigned level)
 {
+    features |= (level >= LEVEL_2 ? PRIVATE | LABELS : 0) | (level >= LEVEL_3 ? SCHEDULES : 0);
+    features |= level >= LEVEL_4 ? STEERS : 0;
     features |= (level >= LEVEL_5 ? RULES_OF_5 : 0) | (level >= LEVEL_6 ? RULES_OF_6 : 0);
     REAL(walrus_replica_set_level)(log, level);
 }

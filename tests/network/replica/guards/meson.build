@@ -4,9 +4,8 @@ foreach name : ['fdatasync', 'fetch_image', 'fstatvfs64', 'fsync', 'heal_after_a
     'node_files_write_image', 'peer_call', 'peer_dial', 'pthread_cond_clockwait', 'renameat', 'status_call',
     'upkeep_step', 'walrus_expiry_list', 'walrus_point_preserve',
     'walrus_read_entries', 'walrus_replica_forward_dead_letters',
-    'walrus_replica_keep_dead_letters_private', 'walrus_replica_label_dead_letters', 'walrus_replica_schedule_jobs',
     'walrus_replica_set_level',
-    'walrus_replica_set_time', 'walrus_replica_steer_jobs', 'walrus_sync']
+    'walrus_replica_set_time', 'walrus_sync']
   guard_wraps += '-Wl,--wrap=' + name
 endforeach
 test('cluster replica guards', executable('test_replica_guards', 'applier.c', 'backups.c', 'commands.c', 'failures.c',
