@@ -10,16 +10,20 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/cut_line.h"
+#include "service/base/escape.h"
 #include "service/core/broker.h"
+#include "service/parse/binary.h"
 #include "service/parse/words.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/produce_metadata.h"
+#include "tools/cmd/produce_doubt.h"
 #include "tools/cmd/produce_route.h"
 #include "tools/cli/output.h"
 #include "tools/cli/time_options.h"
@@ -33,6 +37,8 @@
 #define IDLE_MS 200        /* without input, and then the log is free */
 #define OWN_NS 1000000000u /* at a time, of a log that a daemon served before */
 #define WAY_MS 100
+#define SHOWN_BYTES 200 /* of a dropped line */
+#define BINARY_ADVICE "convert it to UTF-8 text, or store it in a new topic with --whole-file"
 #define OPENING_SHARE 4 /* and so many times as long as it took to open it, which would else be all that is done */
 
 enum produce_sync { PRODUCE_SYNC_POLICY, PRODUCE_SYNC_END, PRODUCE_SYNC_EACH };
@@ -43,7 +49,7 @@ struct produce {
     char delimiter;
     bool nul;
     bool has_noted_doubt;
-    bool has_dropped_line; /* the command goes on with the other files, and fails at its end */
+    bool has_changed_input; /* the command goes on with the other files, and fails at its end */
     bool whole_file;
     bool one_by_one;
     enum produce_sync sync;
@@ -54,6 +60,7 @@ struct produce {
     bool has_outlived_name; /* an append has succeeded after the name was gone, so the topic was renamed */
     bool is_partitioned;
     struct produce_route route;
+    uint64_t ends[PARTITIONS_MAX]; /* that each partition has had since the open; WALRUS_NOWHERE: not asked yet */
     int patience_ms; /* before that */
     uint64_t opened_ns;
     bool has_checked_retention;
@@ -68,6 +75,7 @@ struct produce {
     int fd;         /* that they come from */
     uint64_t fd_bytes; /* read from it so far */
     size_t last_read_bytes;
+    bool began_binary; /* the first read */
     struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
     size_t slice_count;
     size_t slice_limit;
@@ -183,6 +191,8 @@ static int open_topic(struct produce *produce)
         status = cli_fail(cli, &error, NULL);
     if (status == CLI_OK)
         note_holder(produce);
+    for (size_t i = 0; i < PARTITIONS_MAX; i++)
+        produce->ends[i] = WALRUS_NOWHERE;
     produce->is_partitioned = produce->set.found.is_directory;
     produce->was_served = produce->was_served || (status == CLI_OK && service_is_remote(produce->log));
     produce->opened_ns = monotonic_ns();
@@ -211,15 +221,62 @@ static bool was_rotated_away(struct produce *produce, const struct walrus_error 
 }
 
 /*
- * After a failed call: opens the log anew if its daemon ended before the call, or if a rotation has deleted the topic.
- * CLI_OK: try again.
+ * After a failed call: opens the log anew if its daemon has ended, or if a rotation has deleted the topic. CLI_OK: try
+ * again. An append needs outlive_append().
  */
 static int outlive_daemon(struct produce *produce, const struct walrus_error *error)
 {
-    if (!service_lost_request(produce->log, error) && !was_rotated_away(produce, error))
+    if (!service_is_cut_off(produce->log) && !was_rotated_away(produce, error))
         return fail(produce, error);
     close_topic(produce, CLI_OK);
     return open_topic(produce);
+}
+
+/*
+ * As outlive_daemon(), after a failed append. A daemon that has received it may have stored it before it crashed, and
+ * `*is_stored` then says so. A unique topic leaves out a repeat by itself.
+ */
+static int outlive_append(struct produce *produce, uint32_t partition, const struct walrus_slice *entries, size_t count,
+                          const struct walrus_error *error, bool *is_stored)
+{
+    const bool is_in_doubt =
+        service_is_cut_off(produce->log) && !service_lost_request(produce->log, error) && !produce->set.is_unique;
+    const uint64_t topic_id = produce->holder.id;
+    uint64_t sequence = produce->ends[partition];
+    enum append_fate fate = APPEND_IS_UNKNOWN;
+    int status = outlive_daemon(produce, error);
+
+    *is_stored = false;
+    if (!is_in_doubt)
+        return status;
+    if (status == CLI_OK && produce->holder.id == topic_id &&
+        topic_set_write(&produce->set, partition, &(struct walrus_error){0}) == WALRUS_OK)
+        fate = produce_doubt_resolve(produce->set.topics[partition], entries, count, &sequence);
+    *is_stored = fate == APPEND_IS_STORED;
+    produce->receipts[0].sequence = sequence;
+    if (fate == APPEND_IS_LOST)
+        return status;
+    progress_hide(&produce->progress);
+    cli_note(produce->cli, "the daemon ended during the append of %zu %s after the first %" PRIu64 "; %s", count,
+             noun_for(count, "entry", "entries"), produce->entries,
+             *is_stored         ? "the topic has that append"
+             : status == CLI_OK ? "it is repeated, and may then be stored twice"
+                                : "it may or may not be stored");
+    return status;
+}
+
+/* Learns where outlive_append() would have to look. Only a daemon can crash without this process. */
+static enum walrus_code prepare_append(struct produce *produce, uint32_t partition, struct walrus_error *error)
+{
+    struct walrus_topic_info info = {0};
+    enum walrus_code code = topic_set_write(&produce->set, partition, error);
+
+    if (code != WALRUS_OK || produce->ends[partition] != WALRUS_NOWHERE || !service_is_remote(produce->log))
+        return code;
+    code = service_topic_info(produce->set.topics[partition], &info, error);
+    if (code == WALRUS_OK)
+        produce->ends[partition] = info.next_sequence;
+    return code;
 }
 
 /* Only a receipt for each entry tells which were repeats. Other topics get the plain call, which is faster. */
@@ -264,13 +321,21 @@ static int append_to(struct produce *produce, uint32_t partition, const struct w
     int status = CLI_OK;
 
     for (size_t i = 0; status == CLI_OK && i < count;) {
-        if (topic_set_write(&produce->set, partition, &error) != WALRUS_OK ||
-            submit(produce, produce->set.topics[partition], entries + i, metadata != NULL ? metadata + i : NULL, step,
-                   &error) != WALRUS_OK) {
+        bool is_stored = true;
+
+        if (prepare_append(produce, partition, &error) != WALRUS_OK) {
             status = outlive_daemon(produce, &error);
             continue;
         }
+        if (submit(produce, produce->set.topics[partition], entries + i, metadata != NULL ? metadata + i : NULL, step,
+                   &error) != WALRUS_OK)
+            status = outlive_append(produce, partition, entries + i, step, &error, &is_stored);
+        if (!is_stored)
+            continue;
         count_appended(produce, partition, entries + i, step);
+        if (!produce->set.is_unique && produce->receipts[0].sequence != WALRUS_REPEATED &&
+            produce->receipts[0].sequence != WALRUS_NOWHERE)
+            produce->ends[partition] = produce->receipts[0].sequence + step;
         produce->has_outlived_name = produce->holder.is_nameless;
         i += step;
         /* Partitions take a batch out of order, so input that is saved halfway through has all of it. */
@@ -532,6 +597,12 @@ static bool is_stream(int fd)
     return fstat(fd, &attributes) == 0 && !S_ISREG(attributes.st_mode);
 }
 
+/* With another delimiter, the user knows that the input is no text. */
+static bool is_text_expected(const struct produce *produce)
+{
+    return !produce->whole_file && produce->delimiter == '\n';
+}
+
 /* Decides about a last line without a delimiter. Asks at the last moment, because the input may have lasted for days. */
 static int check_unfinished(struct produce *produce, const char *file, bool *drops)
 {
@@ -544,20 +615,42 @@ static int check_unfinished(struct produce *produce, const char *file, bool *dro
     if (status != CLI_OK)
         return status;
     /* A single entry without a delimiter is usual, as from printf. */
-    bool may_be_cut = info.is_unique && produce->fd_bytes > produce->used && is_stream(produce->fd);
+    const bool follows_lines = produce->fd_bytes > produce->used;
+    const bool is_binary = follows_lines && is_text_expected(produce) &&
+                           (produce->began_binary || binary_is_likely(produce->buffer, produce->used));
+    const bool is_cut = follows_lines && !is_binary && is_stream(produce->fd) &&
+                        (is_whole_buffers(produce->fd_bytes) || is_whole_buffers(produce->last_read_bytes));
+    char start[SHOWN_BYTES];
+    char shown[SHOWN_BYTES];
 
-    *drops = info.drops_unfinished ||
-             (may_be_cut && (is_whole_buffers(produce->fd_bytes) || is_whole_buffers(produce->last_read_bytes)));
-    produce->has_dropped_line |= *drops;
-    if (*drops || may_be_cut)
-        progress_hide(&produce->progress);
-    if (*drops)
-        cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes%s", file, produce->used,
-                 info.drops_unfinished ? " (unfinished=drop)" : ": " CUT_LINE_REASON);
-    else if (may_be_cut)
-        cli_note(produce->cli, "%s: the last line has no end, and is appended as it is; if a writer can die within a "
-                 "line, run `walrus topic config %s unfinished=drop`", file, produce->topic_name);
+    *drops = info.drops_unfinished || is_cut;
+    if (!*drops && !is_binary)
+        return CLI_OK;
+    produce->has_changed_input = true;
+    progress_hide(&produce->progress);
+    snprintf(start, sizeof start, "%.*s", (int)MIN(produce->used, sizeof start), produce->buffer);
+    if (info.drops_unfinished)
+        cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes (unfinished=drop)", file, produce->used);
+    else if (is_cut)
+        cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes: " CUT_LINE_REASON "; the line: %s", file,
+                 produce->used, escape_string(start, shown, sizeof shown));
+    else
+        cli_note(produce->cli, "%s: binary data does not end in a newline, so one was added; " BINARY_ADVICE, file);
     return CLI_OK;
+}
+
+/* For the first read of a file. The rules are those of the mount, in fs/views/binary_write.h. */
+static int check_format(struct produce *produce, const char *file)
+{
+    const bool is_checked = is_text_expected(produce);
+    const bool ends_line = produce->buffer[produce->used - 1] == '\n';
+    const char *format = is_checked && !ends_line ? binary_format_of(produce->buffer, produce->used) : NULL;
+
+    produce->began_binary = is_checked && !ends_line && binary_is_likely(produce->buffer, produce->used);
+    if (format == NULL)
+        return CLI_OK;
+    progress_hide(&produce->progress);
+    return cli_error(produce->cli, CLI_DATA, "%s: cannot split %s data into lines; " BINARY_ADVICE, file, format);
 }
 
 static bool is_cut_with_id(const struct produce *produce, int fd)
@@ -602,11 +695,11 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
         produce->fd_bytes += (uint64_t)got;
         produce->read_bytes += (uint64_t)got;
         progress_update(&produce->progress, produce->read_bytes);
-        if (!produce->whole_file) {
+        status = produce->fd_bytes == (uint64_t)got ? check_format(produce, file) : CLI_OK;
+        if (status == CLI_OK && !produce->whole_file)
             status = append_complete(produce);
-            if (status != CLI_OK)
-                return status;
-        }
+        if (status != CLI_OK)
+            return status;
     }
     if (produce->used > WALRUS_ENTRY_MAX)
         return grow(produce, file);
@@ -753,7 +846,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
         cli_note(cli, "left out %" PRIu64 " %s", produce.repeats, noun_for(produce.repeats, "repeat", "repeats"));
     free(produce.buffer);
     produce_metadata_free(&produce.metadata);
-    return status == CLI_OK && produce.has_dropped_line ? CLI_DATA : status;
+    return status == CLI_OK && produce.has_changed_input ? CLI_DATA : status;
 }
 
 static const struct argp_option produce_options[] = {
@@ -790,8 +883,11 @@ const struct command cmd_produce = {
     .doc = "Appends each line of the FILEs to TOPIC as an entry. Reads standard input if FILE is missing or is -. "
            "Creates the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to "
            "2,000. A last line without a newline is an entry too, unless a signal interrupted the input or the topic "
-           "has unfinished=drop. A unique topic also drops it if the writer of a pipe seems to have died, which leaves a "
-           "multiple of 4 KiB. After a dropped line, produce appends all other lines and exits with 65."
+           "has unfinished=drop. It is also dropped if the writer of a pipe seems to have died, which leaves a "
+           "multiple of 4 KiB. After a dropped line, produce appends all other lines and exits with 65. It also exits with "
+           "65 if it adds a newline to binary data, and it refuses formats such as gzip and UTF-16."
+           "\n\nproduce outlives a crash of the daemon. It looks whether the topic has the append that was under way, and "
+           "repeats it if not."
            "\n\nIn a partitioned topic, the hash of an entry's key selects its partition, as in "
            "Kafka's Java client. A byte order mark that starts a file of lines is no part of a key. Entries without a "
            "key take turns. To choose a partition, name it: TOPIC/3.\n\nAn "

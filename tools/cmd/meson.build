@@ -19,6 +19,7 @@ tool_sources += files(
   'cmd_umount.c',
   'commands.c',
   'complete.c',
+  'produce_doubt.c',
   'produce_route.c',
 )
 tool_sources += files(curses.found() ? 'cmd_top.c' : 'cmd_top_missing.c')

@@ -41,7 +41,8 @@ test('tools json pages, in full', python, args: json_arguments + '--self', env: 
 
 if get_option('mount')
   foreach name, suite : {'backup_destination': 'programs', 'metadata': 'programs', 'restore': 'programs',
-    'statistics': 'programs', 'holds': 'programs', 'retention_notes': 'programs', 'safe_repeats': 'programs', 'umount': 'programs'} + (have_cluster ? {'cluster_up': ['plain', 'extra'], 'cluster_shards': ['programs', 'slow']} : {})
+    'statistics': 'programs', 'holds': 'programs', 'retention_notes': 'programs', 'safe_repeats': 'programs',
+    'produce_crash': 'programs', 'umount': 'programs'} + (have_cluster ? {'cluster_up': ['plain', 'extra'], 'cluster_shards': ['programs', 'slow']} : {})
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
       suite: suite, timeout: 300)
   endforeach

@@ -25,14 +25,13 @@ fresh complete
 printf x | w produce complete 2>said
 expect "a single line" "0 " "$? $(cat said)"
 printf 'y\nz' | w produce complete 2>said
-expect "several lines" 0 $?
-said "topic config complete unfinished=drop"
+expect "several lines" "0 " "$? $(cat said)"
 expect "last lines without an end" "x y z" "$(w cat complete | xargs)"
 head -c 8192 all >part
 w produce complete part
 expect "a file is complete" "$(tail -n 1 part)" "$(w cat complete | tail -n 1)"
-head -c 8192 all | w produce plain
-expect "a topic that is not unique" "0 $(tail -n 1 part)" "$? $(w cat plain | tail -n 1)"
+head -c 8192 all | w produce plain 2>said
+expect "a topic that is not unique" "65 $(tail -n 2 part | head -n 1)" "$? $(w cat plain | tail -n 1)"
 
 # ---- the same through the mount ----
 fresh appended
