@@ -15,15 +15,12 @@
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
 #include "fs/views/kinds.h"
-#include "service/base/escape.h"
 #include "service/core/handover.h"
-#include "service/report/json.h"
 #include "service/report/metadata_json.h"
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
-#include "service/parse/time_text.h"
 
-/* Of payload: read, and put into words, at a time. Divisible by 3, for base64. */
+/* Of payload: read, and put into words, at a time. */
 #define PART_BYTES ((size_t)192 << 10)
 #define PART_ENTRIES ((size_t)1000)
 #define PLACE_DISTANCE_BYTES ((uint64_t)1 << 20)
@@ -149,51 +146,16 @@ static int read_entries(struct fs *fs, struct open_file *file, struct records *r
     return 0;
 }
 
-static void add_literal(struct buffer *text, const char *literal)
-{
-    buffer_append(text, literal, strlen(literal));
-}
-
-static void begin_line(struct records *records, const struct walrus_entry *entry)
-{
-    struct buffer *text = &records->text;
-    records->is_inside = true;
-    records->is_text = utf8_is_valid(entry->data, entry->length);
-    records->payload_done = 0;
-    add_literal(text, "{\"sequence\":");
-    buffer_add_number(text, entry->sequence);
-    add_literal(text, ",\"offset\":");
-    buffer_add_number(text, entry->offset);
-    add_literal(text, ",\"time\":\"");
-    time_text_add(text, entry->time_ns);
-    add_literal(text, "\",\"time_ns\":");
-    buffer_add_number(text, entry->time_ns);
-    add_literal(text, ",\"length\":");
-    buffer_add_number(text, entry->length);
-    json_add_metadata(text, walrus_entry_metadata(entry));
-    add_literal(text, records->is_text ? ",\"data\":\"" : ",\"base64\":\"");
-}
-
 /* Adds the next part of the entry's line. */
 static void add_part(struct records *records, const struct walrus_entry *entry)
 {
     if (!records->is_inside) {
-        begin_line(records, entry);
+        json_begin_entry(&records->text, entry, true);
+        records->is_text = json_begin_payload(&records->text, entry);
+        records->payload_done = 0;
     }
-    const uint8_t *payload = (const uint8_t *)entry->data + (entry->length > 0 ? records->payload_done : 0);
-    size_t left = entry->length - records->payload_done;
-    size_t length = left < PART_BYTES ? left : PART_BYTES;
-    if (records->is_text) {
-        json_add_escaped(&records->text, payload, length);
-    } else {
-        json_add_base64(&records->text, payload, length);
-    }
-    records->payload_done += length;
-    if (records->payload_done == entry->length) {
-        buffer_append(&records->text, "\"}\n", 3);
-        records->is_inside = false;
-        records->entry_index++;
-    }
+    records->is_inside = !json_add_payload(&records->text, entry, records->is_text, &records->payload_done);
+    records->entry_index += !records->is_inside;
 }
 
 /* Makes what comes behind the text that is there, in its place. Nothing: the end. 0 or an errno. */
@@ -212,7 +174,7 @@ static int make_next(struct fs *fs, struct open_file *file, struct records *reco
         if (!records->is_inside) {
             note_place(records, begun, &before);
         } else if (records->entries.count == 0 || records->entries.items[0].sequence != before.sequence) {
-            add_literal(&records->text, "\"}\n");
+            buffer_append(&records->text, "\"}\n", 3);
             records->is_inside = false;
         }
     }

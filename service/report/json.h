@@ -1,6 +1,6 @@
 /*
- * json.h - encodes a payload in parts, for .records. An entry can have 1 GiB, and jansson needs the whole string in a
- * tree. All other JSON is built with jansson (json_value.h).
+ * json.h - encodes a payload in parts, for .records and --json. An entry can have 1 GiB, and jansson needs the whole
+ * string in a tree. All other JSON is built with jansson (json_value.h).
  */
 #ifndef WALRUSFS_JSON_H
 #define WALRUSFS_JSON_H

@@ -97,6 +97,13 @@ static int write_escaped(const char *data, size_t length, void *context)
     size_t written = 0;
     for (size_t at = 0; at < length; at++) {
         const uint8_t *lead = (const uint8_t *)data + at;
+        uint64_t word = UINT64_MAX;
+        if (length - at >= sizeof word)
+            memcpy(&word, lead, sizeof word);
+        if ((word & UINT64_C(0x8080808080808080)) == 0) {
+            at += sizeof word - 1;
+            continue;
+        }
         size_t bytes = *lead >= 0xc2 ? utf8_character_length(lead, length - at) : 0;
         if (bytes == 0 || escape_plain_length(lead, bytes) == bytes)
             continue;
@@ -108,6 +115,11 @@ static int write_escaped(const char *data, size_t length, void *context)
         written = at + bytes;
     }
     return sink->write(data + written, length - written, sink->context);
+}
+
+int json_write_text(const char *text, size_t length, json_dump_callback_t write, void *context)
+{
+    return write_escaped(text, length, &(struct sink){write, context});
 }
 
 static json_t *json_of_rule(const struct rule *rule, const void *rules)

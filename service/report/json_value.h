@@ -39,6 +39,9 @@ json_t *json_with_rules(json_t *object, const struct rule_table *table, const vo
 /* Passes `value` to `write` in compact form, with every control character escaped, and drops the reference. */
 bool json_write(json_t *value, json_dump_callback_t write, void *context);
 
+/* Passes JSON text of whole characters to `write`, and escapes as json_write() does. Returns 0, or -1 if that fails. */
+int json_write_text(const char *text, size_t length, json_dump_callback_t write, void *context);
+
 /* json_write() into a buffer. A failure sets buffer->failed. */
 void json_add(struct buffer *buffer, json_t *value);
 

@@ -1,6 +1,13 @@
 #include "service/report/metadata_json.h"
 
+#include <string.h>
+#include <sys/param.h>
+
+#include "service/base/escape.h"
 #include "service/parse/time_text.h"
+#include "service/report/json.h"
+
+#define PART_BYTES ((size_t)192 << 10) /* divisible by 3, for base64 */
 
 static bool set(json_t *object, const char *member, json_t *value)
 {
@@ -63,4 +70,45 @@ void json_add_metadata(struct buffer *text, struct walrus_slice metadata)
         text->chars[start] = ',';
         text->length--;
     }
+}
+
+static inline void add_literal(struct buffer *text, const char *literal)
+{
+    buffer_append(text, literal, strlen(literal));
+}
+
+void json_begin_entry(struct buffer *text, const struct walrus_entry *entry, bool has_date)
+{
+    add_literal(text, "{\"sequence\":");
+    buffer_add_number(text, entry->sequence);
+    add_literal(text, ",\"offset\":");
+    buffer_add_number(text, entry->offset);
+    if (has_date) {
+        add_literal(text, ",\"time\":\"");
+        time_text_add(text, entry->time_ns);
+        add_literal(text, "\"");
+    }
+    add_literal(text, ",\"time_ns\":");
+    buffer_add_number(text, entry->time_ns);
+    add_literal(text, ",\"length\":");
+    buffer_add_number(text, entry->length);
+}
+
+bool json_begin_payload(struct buffer *text, const struct walrus_entry *entry)
+{
+    const bool is_text = utf8_is_valid(entry->data, entry->length);
+    json_add_metadata(text, walrus_entry_metadata(entry));
+    add_literal(text, is_text ? ",\"data\":\"" : ",\"base64\":\"");
+    return is_text;
+}
+
+bool json_add_payload(struct buffer *text, const struct walrus_entry *entry, bool is_text, size_t *done)
+{
+    const size_t length = MIN(entry->length - *done, PART_BYTES);
+    if (length > 0)
+        (is_text ? json_add_escaped : json_add_base64)(text, (const uint8_t *)entry->data + *done, length);
+    *done += length;
+    if (*done == entry->length)
+        add_literal(text, "\"}\n");
+    return *done == entry->length;
 }

@@ -1,11 +1,13 @@
 #include "tools/cli/format.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "service/base/escape.h"
 #include "service/parse/words.h"
+#include "service/report/json.h"
 #include "service/report/metadata_json.h"
 
 static const char escape_letters[] = "ntr0\\";
@@ -175,22 +177,41 @@ static void print_format(struct out *out, const struct entry_printer *printer, c
     }
 }
 
+static int write_json(const char *data, size_t length, void *out)
+{
+    return out_write(out, data, length) ? 0 : -1;
+}
+
 static bool print_json(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry)
 {
-    json_t *object =
-        json_pack("{s:o, s:o, s:o, s:o}", "sequence", json_u64(entry->sequence), "offset", json_u64(entry->offset),
-                  "time_ns", json_u64(entry->time_ns), "length", json_u64(entry->length));
+    static struct buffer line; /* keeps its memory from one entry to the next */
 
-    if (object != NULL && printer->json_has_topic)
-        json_object_set_new(object, "topic", json_name(printer->topic));
-    if (object != NULL && printer->is_partition)
-        json_object_set_new(object, "partition", json_u64(printer->partition));
-    if (object != NULL && (!json_set_metadata(object, walrus_entry_metadata(entry)) ||
-                           !json_set_payload(object, entry->data, entry->length))) {
-        json_decref(object);
-        object = NULL;
+    buffer_clear(&line);
+    json_begin_entry(&line, entry, false);
+    if (printer->json_has_topic) {
+        const size_t length = strlen(printer->topic);
+
+        buffer_append(&line, ",\"topic\":", strlen(",\"topic\":"));
+        if (utf8_is_valid(printer->topic, length)) {
+            buffer_append(&line, "\"", 1);
+            json_add_escaped(&line, printer->topic, length);
+            buffer_append(&line, "\"", 1);
+        } else {
+            json_add(&line, json_name(printer->topic));
+        }
     }
-    return out_json(out, object);
+    if (printer->is_partition)
+        buffer_printf(&line, ",\"partition\":%" PRIu32, printer->partition);
+    const bool is_text = json_begin_payload(&line, entry);
+    for (size_t done = 0; !json_add_payload(&line, entry, is_text, &done);)
+        continue;
+    if (line.failed)
+        out->error = out->error != 0 ? out->error : ENOMEM;
+    else
+        (void)json_write_text(line.chars, line.length, write_json, out);
+    if (entry->length > sizeof(out->buffer))
+        buffer_free(&line);
+    return out->error == 0;
 }
 
 struct walrus_slice printed_payload(const struct entry_printer *printer, const struct walrus_entry *entry)
