@@ -17,6 +17,7 @@
 #include "service/base/clock.h"
 #include "service/base/disk_space.h"
 #include "service/core/compression.h"
+#include "service/core/excerpts.h"
 #include "service/core/frames.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
@@ -595,6 +596,9 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
     case QUERY_REPEATS:
     case QUERY_CURSOR_REPORTS:
         return cursor_reports(service, query, error);
+    case QUERY_EXCERPTS:
+        excerpts_answer(log, query);
+        return WALRUS_OK;
     case QUERY_TOPIC_REPORTS:
         return topic_reports(service, query->names, query->count, query->reader, error);
     case QUERY_CURSOR_PEEK:

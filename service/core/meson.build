@@ -5,6 +5,7 @@ service_sources += files(
   'compression.c',
   'empty_id.c',
   'file_check.c',
+  'excerpts.c',
   'frames.c',
   'handover.c',
   'holders.c',

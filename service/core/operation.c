@@ -240,6 +240,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                      &row_worker, READ_RULES(READ, HANDLE)},
     READ(FRAMES) = {"read frames", RIGHT_READ, FIELD_TOPIC | FIELD_START | FIELD_COUNT, RESULT_BYTES,
                     READ_RULES(READ, HANDLE)},
+    READ(EXCERPTS) = {"read many topics", RIGHT_READ, FIELD_START | FIELD_LIMITS | FIELD_NAMES, RESULT_ROWS,
+                      .barrier = BARRIER_NAMES, &row_excerpt, READ_RULES(ROOT, AVAILABLE)},
 };
 
 /* Static, so that the compiler may inline it in position-independent code. Each append looks up its row often. */

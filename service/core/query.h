@@ -51,8 +51,9 @@ enum query_kind {
     QUERY_TOPIC_LOCATE = 43, /* start: a topic's id; the one row has its whole name */
     QUERY_TOPIC_RULE = 44,   /* start: the tag of a row of topic_rules.h */
     QUERY_TOPIC_UNIQUE = 45,
-    QUERY_WORKERS = 46, /* name: the group */
-    QUERY_FRAMES = 47,  /* see frames.h */
+    QUERY_WORKERS = 46,  /* name: the group */
+    QUERY_FRAMES = 47,   /* see frames.h */
+    QUERY_EXCERPTS = 48, /* see excerpts.h */
     QUERY_KIND_END
 };
 

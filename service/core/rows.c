@@ -42,6 +42,14 @@ static const struct row_field error_fields[] = {
 TABLE(error, 432);
 #undef STRUCT
 
+#define STRUCT struct topic_excerpt
+static const struct row_field excerpt_fields[] = {
+    NUMBER(index),   NUMBER(id),      NUMBER(next_sequence), NUMBER(appended_ns),
+    NUMBER(skipped), NUMBER(framing), FLAG(has_text),        SLICE(text),
+};
+TABLE(excerpt, 64);
+#undef STRUCT
+
 #define STRUCT struct walrus_log_info
 static const struct row_field log_info_fields[] = {
     NUMBER(topic_count),

@@ -116,13 +116,20 @@ static int report_cursor(const struct service_cursor_report *report, void *conte
     return reporting->sinks->visit_cursor(report, reporting->sinks->context);
 }
 
-static enum walrus_code report_topics(const struct execution *run)
+/* Pointers to the request's names. */
+static struct buffer list_names(const struct execution *run)
 {
     struct buffer list = {0};
     for (struct wire_reader names = run->request->name_list; names.left > 0;) {
         const char *name = row_get_text(&names);
         buffer_append(&list, &name, sizeof name);
     }
+    return list;
+}
+
+static enum walrus_code report_topics(const struct execution *run)
+{
+    struct buffer list = list_names(run);
     struct reporting reporting = {run->sinks, (void *)list.bytes};
     const struct service_report_reader reader = {.topic = report_topic, .report = report_cursor, .context = &reporting};
     size_t count = run->results->report_count = list.length / sizeof *reporting.names;
@@ -178,6 +185,12 @@ static enum walrus_code ask(const struct execution *run)
     /* A command must see the settings that an earlier command has changed through another node. */
     if (query.kind == QUERY_SPACE || query.kind == QUERY_GROUP_QUEUE || query.kind == QUERY_TOPIC_EXTRAS)
         query.freshness = BARRIER_NAMES;
+    struct buffer names = list_names(run);
+    if ((operation_of(request->number)->fields & FIELD_NAMES) != 0) {
+        query.names = (void *)names.bytes;
+        query.count = names.length / sizeof *query.names;
+        code = names.failed ? request_fail_memory(run->error) : WALRUS_OK;
+    }
     if (query.position != NULL && (operation_of(request->number)->fields & FIELD_POSITION) != 0)
         code = find_position(run, query.position);
     if (code == WALRUS_OK)
@@ -185,6 +198,7 @@ static enum walrus_code ask(const struct execution *run)
     if (query.position != NULL)
         results->position = *query.position;
     results->number = results->row.number;
+    buffer_free(&names);
     return code;
 }
 

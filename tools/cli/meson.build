@@ -6,6 +6,7 @@ tool_sources += files(
   'cli_paths.c',
   'cli_settings.c',
   'daily_commands.c',
+  'excerpts.c',
   'format.c',
   'location.c',
   'log_notes.c',

@@ -52,6 +52,7 @@ static enum walrus_code check_memory(const struct topic_choice *choice, struct w
 enum walrus_code topic_choice_find(struct topic_choice *choice, const struct cli *cli, struct service *log,
                                    struct walrus_error *error)
 {
+    struct excerpts excerpts = {.is_refused = cli->argument_count == 1};
     enum walrus_code code = WALRUS_OK;
 
     buffer_clear(&choice->names);
@@ -60,7 +61,12 @@ enum walrus_code topic_choice_find(struct topic_choice *choice, const struct cli
         const char *name = cli->arguments[i];
         struct partitions found;
 
-        code = name[0] != '\0' ? partitions_find(log, name, &found, error) : WALRUS_E_NOT_TOPIC;
+        if (excerpts_need_names(&excerpts)) {
+            for (unsigned next = i; next < cli->argument_count && excerpts_add(&excerpts, cli->arguments[next]);)
+                next++;
+        }
+        if (excerpts_take(&excerpts, log) == NULL)
+            code = name[0] != '\0' ? partitions_find(log, name, &found, error) : WALRUS_E_NOT_TOPIC;
         if (code == WALRUS_OK) {
             add_name(&choice->names, name);
         } else if (code == WALRUS_E_NOT_TOPIC) {
@@ -68,6 +74,7 @@ enum walrus_code topic_choice_find(struct topic_choice *choice, const struct cli
             code = add_directory(choice, log, name, error);
         }
     }
+    buffer_free(&excerpts.texts);
     choice->is_several = cli->argument_count > 1 || choice->directories.length > 0;
     return code == WALRUS_OK ? check_memory(choice, error) : code;
 }
@@ -98,8 +105,8 @@ void topic_choice_free(struct topic_choice *choice)
     buffer_free(&choice->directories);
 }
 
-int cli_on_topics(const struct cli *cli, bool takes_directories, int (*work)(const struct topic_part *part, void *args),
-                  void *args)
+static int visit_topics(const struct cli *cli, bool takes_directories, bool prints_streams,
+                        int (*work)(const struct topic_part *part, void *args), void *args)
 {
     struct service *log = NULL;
     struct topic_choice choice = {0};
@@ -117,12 +124,34 @@ int cli_on_topics(const struct cli *cli, bool takes_directories, int (*work)(con
     const char *name = status == CLI_OK ? topic_choice_next(&choice, NULL) : NULL;
     if (status == CLI_OK && name == NULL)
         status = topic_choice_fail_empty(cli);
+    struct excerpts excerpts = {{.bytes_max = EXCERPT_BYTES_MAX}, .is_refused = !prints_streams || !choice.is_several};
     for (; name != NULL && std_out.error == 0 && cli_stop_signal() == 0; name = topic_choice_next(&choice, name)) {
+        if (excerpts_need_names(&excerpts)) {
+            for (const char *next = name; next != NULL && excerpts_add(&excerpts, next);)
+                next = topic_choice_next(&choice, next);
+        }
+        const struct topic_excerpt *excerpt = excerpts_take(&excerpts, log);
+        if (excerpt != NULL && excerpt->has_text) {
+            out_write(&std_out, excerpt->text.data, excerpt->text.length);
+            continue;
+        }
         struct topic_set set = {.is_one_of_several = choice.is_several};
         int result = topic_set_visit(&set, cli, log, name, work, args);
 
         status = status == CLI_OK ? result : status;
     }
+    buffer_free(&excerpts.texts);
     topic_choice_free(&choice);
     return cli_close_log(cli, log, status);
+}
+
+int cli_on_topics(const struct cli *cli, bool takes_directories, int (*work)(const struct topic_part *part, void *args),
+                  void *args)
+{
+    return visit_topics(cli, takes_directories, false, work, args);
+}
+
+int cli_on_streams(const struct cli *cli, int (*work)(const struct topic_part *part, void *args), void *args)
+{
+    return visit_topics(cli, true, true, work, args);
 }

@@ -3,6 +3,7 @@
 #define WALRUS_TOOLS_TOPIC_CHOICE_H
 
 #include "service/base/buffer.h"
+#include "tools/cli/excerpts.h"
 #include "tools/cli/topic_set.h"
 
 /* Zero-initialize it, and end it with topic_choice_free(). */
@@ -37,5 +38,8 @@ void topic_choice_free(struct topic_choice *choice);
  */
 int cli_on_topics(const struct cli *cli, bool takes_directories, int (*work)(const struct topic_part *part, void *args),
                   void *args);
+
+/* The same with directories, for a command that only prints whole streams. It prints those of small topics itself. */
+int cli_on_streams(const struct cli *cli, int (*work)(const struct topic_part *part, void *args), void *args);
 
 #endif

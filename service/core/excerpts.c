@@ -1,0 +1,64 @@
+#include "service/core/excerpts.h"
+
+#include <sys/param.h>
+
+#include "service/core/backend.h"
+
+enum walrus_code service_read_excerpts(struct service *service, char *const *names, size_t count,
+                                       const struct excerpt_choice *choice,
+                                       int (*visit)(const void *row, void *context), void *context,
+                                       struct walrus_error *error)
+{
+    const struct walrus_read_limits limits = {.max_bytes = choice->bytes_max, .max_entries = choice->entries_max};
+    struct query read = {QUERY_EXCERPTS, .names = names, .count = count, .start = choice->since_ns, .limits = &limits};
+    read.visit = visit;
+    read.context = context;
+    return service_query(service, &read, READ_FRESH, error);
+}
+
+static bool read_text(struct walrus_topic *topic, const struct walrus_topic_info *info, const struct query *query,
+                      size_t bytes_max, struct buffer *text, struct topic_excerpt *excerpt)
+{
+    const size_t entries_max = query->limits->max_entries;
+    struct walrus_position start = {.sequence = info->first_sequence, .offset = info->first_offset};
+    size_t got = 0;
+    if (bytes_max == 0 || info->gone_entries > 0 ||
+        (query->start > 0 && walrus_seek_time(topic, query->start, &start, NULL) != WALRUS_OK) ||
+        start.sequence > info->next_sequence)
+        return false;
+    if (entries_max > 0 && info->next_sequence - start.sequence > entries_max &&
+        walrus_seek_sequence(topic, info->next_sequence - entries_max, &start, NULL) != WALRUS_OK)
+        return false;
+    const uint64_t size = info->next_offset - start.offset;
+    void *room = size <= bytes_max ? buffer_reserve(text, size) : NULL;
+    excerpt->skipped = start.sequence - info->first_sequence;
+    if (room == NULL ||
+        (size > 0 && walrus_read_stream(topic, &start, start.offset, room, size, &got, NULL) != WALRUS_OK) ||
+        got < size)
+        return false;
+    excerpt->text = (struct walrus_slice){room, size};
+    return true;
+}
+
+void excerpts_answer(struct walrus_log *log, const struct query *query)
+{
+    struct buffer text = {0};
+    size_t bytes_left = EXCERPTS_BYTES_MAX;
+    bool wants_more = true;
+    for (size_t i = 0; i < query->count && wants_more; i++) {
+        struct walrus_topic *topic;
+        struct walrus_topic_info info;
+        if (walrus_topic_open(log, query->names[i], 0, NULL, &topic, NULL) != WALRUS_OK)
+            continue;
+        if (walrus_topic_info(topic, &info, NULL) == WALRUS_OK && !info.deleted) {
+            struct topic_excerpt excerpt = {i, info.id, info.next_sequence, info.appended_ns,
+                                            .framing = info.settings.framing};
+            excerpt.has_text =
+                read_text(topic, &info, query, MIN(query->limits->max_bytes, bytes_left), &text, &excerpt);
+            bytes_left -= excerpt.text.length;
+            wants_more = query->visit(&excerpt, query->context) == 0;
+        }
+        walrus_topic_close(topic);
+    }
+    buffer_free(&text);
+}

@@ -1,0 +1,39 @@
+/* excerpts.h - describes many topics and reads the small ones, in one request. */
+#ifndef WALRUS_SERVICE_EXCERPTS_H
+#define WALRUS_SERVICE_EXCERPTS_H
+
+#include "service/core/query.h"
+
+#define EXCERPTS_BYTES_MAX ((size_t)4 << 20) /* of all texts in one answer */
+
+/* The end of a topic's stream, in whole entries. */
+struct topic_excerpt {
+    uint64_t index; /* among the names */
+    uint64_t id;
+    uint64_t next_sequence;
+    uint64_t appended_ns;
+    uint64_t skipped; /* retained entries before the text */
+    enum walrus_framing framing;
+    bool has_text; /* false: it is too long, or cannot be read this way */
+    struct walrus_slice text;
+};
+
+struct excerpt_choice {
+    uint64_t since_ns;
+    size_t entries_max; /* the last so many, at most WALRUS_BATCH_ENTRIES_MAX; 0: all */
+    size_t bytes_max;   /* of one text */
+};
+
+/*
+ * Calls `visit` with a struct topic_excerpt for the names of plain topics, in any order. It leaves out whatever is not
+ * simple, such as a topic whose shard is slow. The caller reads those through handles, which report their failures.
+ */
+enum walrus_code service_read_excerpts(struct service *service, char *const *names, size_t count,
+                                       const struct excerpt_choice *choice,
+                                       int (*visit)(const void *row, void *context), void *context,
+                                       struct walrus_error *error);
+
+/* The same for the local back end. */
+void excerpts_answer(struct walrus_log *log, const struct query *query);
+
+#endif
