@@ -10,9 +10,18 @@ walrus-grep - search topics
 a range of time without reading the rest. It works with a daemon, without one and through _walrus://_, and needs the
 right to read. The patterns run in the command, never in the daemon.
 
-Patterns are those of GNU grep. In a UTF-8 locale they match characters, and otherwise bytes. A pattern with nested
-repetitions is fast if each alternative has three or more plain characters in a row, outside its groups. The patterns
-together may have about 25,000 characters.
+Patterns are those of GNU grep, with the letters, classes and ranges of your locale. In a UTF-8 locale they match
+characters, and otherwise bytes. A search takes linear time, unless a pattern has a back reference. *-f* ignores empty
+lines, carriage returns at the ends of lines, and a byte order mark.
+
+*--merge* orders the selected lines by time, and keeps each one together with its context. *--last* does that too, and
+reads each topic from its end. *-n* does not read the entries before the searched range of a topic of lines, and counts
+each of them as one line.
+
+A topic whose name ends in _.gz_ is searched as by *zgrep*. Its lines all have the time of the compressed file's last
+change, so *--since* skips it only if it is older. *--follow* skips one that appears later, because it has seen those lines.
+With *--json* or *--format*, and for _.xz_, _.zst_, _.bz2_ and _.lz4_, the command says that it cannot search the topic,
+searches the others, and exits with 65.
 
 # COMMANDS
 
@@ -23,6 +32,7 @@ together may have about 25,000 characters.
 $ printf 'GET /cart 500\\nGET /logo.png 200\\n' | walrus produce logs/web
 $ echo 'Timeout for /cart' | walrus produce logs/api
 $ walrus grep --since 1h -i timeout logs
+$ walrus grep --last 50 -n -C 2 /cart
 $ walrus grep --merge --format '%I %t %s\\n' /cart logs
 ```
 

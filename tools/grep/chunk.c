@@ -56,7 +56,7 @@ const struct walrus_entry *chunk_entry(const struct chunk *chunk, size_t place)
 
 size_t chunk_record_start(const struct chunk *chunk, const struct selection *selection, size_t place)
 {
-    if (selection->is_of_entries) {
+    if (selection->is_of_entries && chunk->kind == CHUNK_ENTRIES) {
         const size_t index = entry_index(chunk, place);
 
         return index > 0 ? entry_ends(chunk)[index - 1] : 0;
@@ -67,7 +67,7 @@ size_t chunk_record_start(const struct chunk *chunk, const struct selection *sel
 
 size_t chunk_record_end(const struct chunk *chunk, const struct selection *selection, size_t place)
 {
-    if (selection->is_of_entries)
+    if (selection->is_of_entries && chunk->kind == CHUNK_ENTRIES)
         return entry_ends(chunk)[entry_index(chunk, place)];
     return (size_t)((const char *)rawmemchr(chunk->text.chars + place, '\n') - chunk->text.chars) + 1;
 }
@@ -85,20 +85,19 @@ static void select_records(struct chunk *chunk, const struct selection *selectio
         buffer_append(&chunk->spans, &span, sizeof(span));
 }
 
-static enum chunk_fault find_spans(struct chunk *chunk, const struct selection *selection)
+static enum chunk_fault find_spans(struct chunk *chunk, const struct selection *selection, struct matcher *matcher)
 {
     const char *text = chunk->text.chars;
 
     if (text[chunk->end - 1] != '\n')
         return CHUNK_DAMAGED;
-    matcher_choose(&chunk->matcher, &selection->pattern, text + chunk->start, chunk->end - chunk->start);
     for (size_t at = chunk->start; at < chunk->end;) {
-        const size_t found = (size_t)(matcher_find_line(&chunk->matcher, text + at, text + chunk->end) - text);
+        const size_t found = (size_t)(matcher_find_line(matcher, text + at, text + chunk->end) - text);
         const size_t start = found < chunk->end ? chunk_record_start(chunk, selection, found) : found;
         const size_t end = found < chunk->end ? chunk_record_end(chunk, selection, found) : found;
 
-        if (chunk->matcher.has_failed)
-            return CHUNK_TOO_HARD;
+        if (matcher->has_failed)
+            return CHUNK_NO_MEMORY;
         if (selection->is_inverted)
             select_records(chunk, selection, at, start);
         else
@@ -108,7 +107,7 @@ static enum chunk_fault find_spans(struct chunk *chunk, const struct selection *
     return chunk->spans.failed ? CHUNK_NO_MEMORY : CHUNK_SOUND;
 }
 
-void chunk_search(struct chunk *chunk, const struct selection *selection)
+void chunk_search(struct chunk *chunk, const struct selection *selection, struct matcher *matcher)
 {
     buffer_clear(&chunk->spans);
     chunk->fault = CHUNK_SOUND;
@@ -121,7 +120,7 @@ void chunk_search(struct chunk *chunk, const struct selection *selection)
         chunk->end = chunk->text.length;
     }
     if (chunk->fault == CHUNK_SOUND)
-        chunk->fault = find_spans(chunk, selection);
+        chunk->fault = find_spans(chunk, selection, matcher);
 }
 
 void chunk_free(struct chunk *chunk)
@@ -131,7 +130,6 @@ void chunk_free(struct chunk *chunk)
     buffer_free(&chunk->text);
     buffer_free(&chunk->entry_ends);
     buffer_free(&chunk->spans);
-    matcher_free(&chunk->matcher);
     ZSTD_freeDCtx(chunk->decompressor);
     *chunk = (struct chunk){0};
 }

@@ -43,15 +43,14 @@ struct chunk {
     size_t end;
     struct buffer entry_ends; /* a size_t for each of `entries` */
     struct buffer spans;
-    enum chunk_fault { CHUNK_SOUND, CHUNK_NO_MEMORY, CHUNK_DAMAGED, CHUNK_TOO_HARD } fault;
+    enum chunk_fault { CHUNK_SOUND, CHUNK_NO_MEMORY, CHUNK_DAMAGED } fault;
 
-    struct matcher matcher;
     ZSTD_DCtx *decompressor;
     bool is_searched; /* the pool's lock guards it */
 };
 
 /* Sets the text, the spans and the fault. */
-void chunk_search(struct chunk *chunk, const struct selection *selection);
+void chunk_search(struct chunk *chunk, const struct selection *selection, struct matcher *matcher);
 
 /* The limits of the record that has the byte at `place`. */
 size_t chunk_record_start(const struct chunk *chunk, const struct selection *selection, size_t place);

@@ -6,7 +6,10 @@
 
 /* Zero-initialize it, and end it with merge_free(). */
 struct merge {
+    uint64_t unwanted; /* so many of the oldest results are not printed */
     struct buffer inputs;
+    struct service *log;
+    struct replay replay;
 };
 
 /* Adds the range from the replay's position up to `to`, with a handle of its own. Returns an exit code. */

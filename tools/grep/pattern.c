@@ -1,204 +1,280 @@
 #include "tools/grep/pattern.h"
 
+#include <ctype.h>
+#include <langinfo.h>
+#include <locale.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-#define WORKSPACE_INTS 60000 /* bounds the states that the matcher without backtracking follows at once */
+#include "service/base/escape.h"
 
-/* The inner loop has a fixed length, so that the compiler makes vector code of it. */
-static bool is_ascii(const char *text, size_t length)
+#define CLUE_BYTES_MAX 32
+#define STRIDE_VECTORS 4
+#define STRIDE_BYTES (STRIDE_VECTORS * sizeof(byte_vector))
+
+/* ---- clues ---- */
+
+/* With -i in UTF-8, I and S also match letters beyond ASCII. */
+static bool is_plain(const struct program *program, const struct step *step)
 {
-    enum { RUN_BYTES = 256 };
-    unsigned char bits = 0;
-
-    for (; length >= RUN_BYTES && bits < 0x80; length -= RUN_BYTES, text += RUN_BYTES) {
-        for (size_t i = 0; i < RUN_BYTES; i++)
-            bits |= (unsigned char)text[i];
-    }
-    for (size_t i = 0; i < length && bits < 0x80; i++)
-        bits |= (unsigned char)text[i];
-    return bits < 0x80;
+    return step->kind == STEP_CHARACTER && (!program->ignores_case || (step->value < 0x80 && step->value != 'I' &&
+                                                                       (!program->is_utf8 || step->value != 'S')));
 }
 
-/* Plain ASCII words match the same bytes in any locale, so the text needs no check for UTF-8. */
-static bool depends_on_locale(const struct pattern *pattern)
+/* Uses the longest plain text of an alternative. Returns false if it has none. */
+static bool add_clue(struct pattern *pattern, const struct step *step)
 {
+    const struct program *program = &pattern->program;
+    struct clue *clue = &pattern->clues[pattern->clue_count++];
+    size_t longest = 0;
+    bool is_first = false;
+
+    while (step->kind == STEP_TEST)
+        step++;
+    for (const struct step *first = step; step->kind != STEP_MATCH;) {
+        const struct step *start = step;
+        char text[CLUE_BYTES_MAX];
+        size_t length = 0;
+
+        while (is_plain(program, step) && length + 4 <= sizeof(text))
+            length += program_encode(program, step++->value, text + length);
+        if (length == 0)
+            step += step->kind == STEP_PASS ? step->value : 1;
+        if (length <= longest)
+            continue;
+        longest = length;
+        is_first = start == first;
+        for (size_t i = 0; i < CLUE_PROBES; i++) {
+            const size_t offset = (length - 1) * i / (CLUE_PROBES - 1);
+            const uint8_t case_bit = program->ignores_case && isalpha((unsigned char)text[offset]) ? 'a' - 'A' : 0;
+
+            clue->offsets[i] = offset;
+            clue->case_bits[i] = (byte_vector){0} | case_bit;
+            clue->bytes[i] = clue->case_bits[i] | (uint8_t)text[offset];
+        }
+    }
+    pattern->begins_with_clues &= is_first;
+    return longest > 0;
+}
+
+static void find_clues(struct pattern *pattern)
+{
+    const size_t *starts = (const void *)pattern->program.alternatives.bytes;
+    const size_t count = pattern->program.alternatives.length / sizeof(*starts);
+    bool has_all = count <= CLUES_MAX;
+
+    pattern->begins_with_clues = true;
+    for (size_t i = 0; has_all && i < count; i++)
+        has_all = add_clue(pattern, program_steps(&pattern->program) + starts[i]);
+    pattern->clue_count = has_all ? count : 0;
+}
+
+static inline byte_vector probe(const struct clue *clue, size_t index, const char *at)
+{
+    byte_vector text;
+
+    memcpy(&text, at + clue->offsets[index], sizeof(text));
+    return (byte_vector)((text | clue->case_bits[index]) == clue->bytes[index]);
+}
+
+/* Returns the first place where a clue may begin. Near the end, that is any place. */
+static const char *skip_to_clue(const struct pattern *pattern, const char *at, const char *end)
+{
+    for (; (size_t)(end - at) > STRIDE_BYTES + CLUE_BYTES_MAX; at += STRIDE_BYTES) {
+        byte_vector hits[STRIDE_VECTORS] = {0};
+        uint64_t any[2];
+
+        for (const struct clue *clue = pattern->clues; clue < pattern->clues + pattern->clue_count; clue++) {
+#pragma GCC unroll 4
+            for (size_t i = 0; i < STRIDE_VECTORS; i++) {
+                const char *part = at + i * sizeof(byte_vector);
+
+                hits[i] |= probe(clue, 0, part) & probe(clue, 1, part) & probe(clue, 2, part);
+            }
+        }
+        memcpy(any, (byte_vector[]){hits[0] | hits[1] | hits[2] | hits[3]}, sizeof(any));
+        if ((any[0] | any[1]) != 0) {
+            const byte_vector copy[] = {hits[0], hits[1], hits[2], hits[3]}; /* so that `hits` stays in registers */
+
+            return at + ((const char *)memchr(copy, 0xff, sizeof(copy)) - (const char *)copy);
+        }
+    }
+    return at;
+}
+
+/* ---- patterns ---- */
+
+/* As in GNU grep, a plain text that is not UTF-8 is also found within characters. */
+static bool stands_for_bytes(const struct pattern *pattern)
+{
+    const struct program *program = &pattern->program;
     const struct buffer *texts = &pattern->texts;
-    bool depends = pattern->syntax.ignores_case || pattern->is_word || !is_ascii(texts->chars, texts->length);
+    bool is_plain_text = !program->ignores_case && !program->is_word;
 
-    for (size_t i = 0; i < texts->length && pattern->syntax.kind != SYNTAX_FIXED; i++)
-        depends |= strchr(".[\\", texts->chars[i]) != NULL;
-    return depends;
-}
-
-/* With (?| each pattern numbers its groups from 1, as its back references expect. */
-static const char *translate(struct pattern *pattern, struct buffer *result, struct clues *clues)
-{
-    const char *before = pattern->is_word ? "(?<!\\w)" : "";
-    const char *after = pattern->is_word ? "(?!\\w)" : "";
-    const char *fault = NULL;
-
-    buffer_printf(result, "(*LF)%s(?|", pattern->is_line ? "^" : before);
-    for (size_t at = 0; fault == NULL && at < pattern->texts.length;) {
-        char *text = pattern->texts.chars + at;
-        char *end = memchr(text, '\n', pattern->texts.length - at);
-
-        *end = '\0';
-        buffer_printf(result, "%s", at > 0 ? "|" : "");
-        fault = syntax_translate(&pattern->syntax, text, result, clues);
-        at += (size_t)(end - text) + 1;
-    }
-    buffer_printf(result, ")%s", pattern->is_line ? "$" : after);
-    return pattern->texts.failed || result->failed || clues->text.failed ? "out of memory" : fault;
-}
-
-/* Where the JIT is not available, PCRE2 interprets the pattern. */
-static pcre2_code *compile(const struct pattern *pattern, const struct buffer *text, uint32_t flags, int *error)
-{
-    PCRE2_SIZE place;
-    pcre2_code *code = pcre2_compile(text->bytes, text->length,
-                                     flags | PCRE2_MULTILINE | PCRE2_NO_AUTO_POSSESS |
-                                         (pattern->syntax.ignores_case ? PCRE2_CASELESS : 0),
-                                     error, &place, NULL);
-    if (code != NULL)
-        (void)pcre2_jit_compile(code, PCRE2_JIT_COMPLETE);
-    return code;
+    for (size_t i = 0; i < texts->length && program->syntax != SYNTAX_FIXED; i++)
+        is_plain_text &= strchr(".[\\*+?{", texts->chars[i]) == NULL;
+    return is_plain_text && !utf8_is_valid(texts->bytes, texts->length);
 }
 
 const char *pattern_compile(struct pattern *pattern)
 {
-    static PCRE2_UCHAR message[120];
-    const uint32_t any_utf8 = PCRE2_UTF | PCRE2_UCP | PCRE2_MATCH_INVALID_UTF;
-    const bool needs_utf8 = pattern->syntax.is_utf8 && depends_on_locale(pattern);
-    struct buffer text = {0};
-    struct clues clues = {0};
-    const char *fault = translate(pattern, &text, &clues);
-    int error = 0;
+    struct program *program = &pattern->program;
+    const char *fault = pattern->texts.failed ? "out of memory" : NULL;
+    const char *texts = pattern->texts.chars;
 
-    if (fault == NULL && clues.may_backtrack && !clues.are_useless) {
-        pattern->clues_for_bytes = compile(pattern, &clues.text, 0, &error);
-        pattern->clues_for_utf8 = needs_utf8 ? compile(pattern, &clues.text, any_utf8, &error) : NULL;
+    program->is_utf8 =
+        setlocale(LC_CTYPE, "") != NULL && strcmp(nl_langinfo(CODESET), "UTF-8") == 0 && !stands_for_bytes(pattern);
+    if (program->is_utf8 || MB_CUR_MAX == 1)
+        (void)setlocale(LC_COLLATE, "");
+    else
+        (void)setlocale(LC_CTYPE, "C");
+    for (size_t at = 0, length = 0; fault == NULL && at < pattern->texts.length; at += length + 1) {
+        length = (size_t)((const char *)rawmemchr(texts + at, '\n') - texts) - at;
+        fault = program_add(program, texts + at, length);
     }
-    if (fault == NULL && needs_utf8) {
-        pattern->for_utf8 = compile(pattern, &text, any_utf8, &error);
-        pattern->for_valid_utf8 = compile(pattern, &text, PCRE2_UTF | PCRE2_UCP, &error);
+    for (size_t at = 0, length = 0; fault == NULL && program->has_back_references && at < pattern->texts.length;
+         at += length + 1) {
+        regex_t *compiled = buffer_extend(&pattern->in_libc, sizeof(*compiled));
+
+        length = (size_t)((const char *)rawmemchr(texts + at, '\n') - texts) - at;
+        fault = compiled != NULL ? program_compile_in_libc(program, texts + at, length, compiled) : "out of memory";
     }
-    /* A pattern that is no valid UTF-8 stands for its bytes. */
-    if (fault == NULL && (pattern->for_utf8 == NULL || is_ascii(text.chars, text.length)))
-        pattern->for_bytes = compile(pattern, &text, 0, &error);
-    buffer_free(&text);
-    buffer_free(&clues.text);
-    if (fault != NULL || pattern->for_bytes != NULL || pattern->for_utf8 != NULL)
-        return fault;
-    (void)pcre2_get_error_message(error, message, sizeof(message));
-    return (const char *)message;
+    if (fault == NULL)
+        find_clues(pattern);
+    return fault;
 }
 
 void pattern_free(struct pattern *pattern)
 {
+    for (size_t at = 0; at < pattern->in_libc.length; at += sizeof(regex_t))
+        regfree((regex_t *)(pattern->in_libc.bytes + at));
+    buffer_free(&pattern->in_libc);
     buffer_free(&pattern->texts);
-    pcre2_code_free(pattern->for_bytes);
-    pcre2_code_free(pattern->for_utf8);
-    pcre2_code_free(pattern->for_valid_utf8);
-    pcre2_code_free(pattern->clues_for_bytes);
-    pcre2_code_free(pattern->clues_for_utf8);
+    program_free(&pattern->program);
 }
 
-void matcher_choose(struct matcher *matcher, const struct pattern *pattern, const char *text, size_t length)
-{
-    const bool needs_utf8 = pattern->for_bytes == NULL || (pattern->for_utf8 != NULL && !is_ascii(text, length));
+/* ---- back references ---- */
 
-    matcher->code = needs_utf8 ? pattern->for_utf8 : pattern->for_bytes;
-    matcher->plain_code = needs_utf8 ? pattern->for_valid_utf8 : pattern->for_bytes;
-    matcher->clues = needs_utf8 ? pattern->clues_for_utf8 : pattern->clues_for_bytes;
-    matcher->is_hard = false;
-    if (matcher->data == NULL)
-        matcher->data = pcre2_match_data_create(1, NULL);
-    matcher->has_failed = matcher->data == NULL;
+static bool is_word_at(const struct program *program, const char *at)
+{
+    return program_side(program, program_decode(program, &at)) == SIDE_WORD;
+}
+
+/* The end of the longest match that begins at `start` and suits -w and -x, or -1. */
+static regoff_t match_in_libc(struct matcher *matcher, const regex_t *shared, const char *line, regoff_t length,
+                              regoff_t start)
+{
+    const struct program *program = &matcher->pattern->program;
+    regex_t compiled = *shared; /* a copy shares the automaton and its lock, but has its own flags */
+
+    for (regoff_t limit = length; limit >= start;) {
+        compiled.not_eol = limit < length;
+        const regoff_t found = re_match(&compiled, line, limit, start, NULL);
+
+        matcher->has_failed |= found < -1;
+        if (found < 0 || (program->is_line && found < length))
+            break;
+        if (!program->is_word || !is_word_at(program, line + start + found))
+            return start + found;
+        limit = start + found - 1;
+    }
+    return -1;
+}
+
+/* Lists the matches that are not empty. With `stops_early`, it only says whether there is any match. */
+static bool list_in_libc(struct matcher *matcher, const char *line, size_t length, bool stops_early)
+{
+    const struct pattern *pattern = matcher->pattern;
+    const struct program *program = &pattern->program;
+    const char *done = line;
+    bool may_begin = true;
+
+    for (const char *at = line; at <= line + length && !matcher->has_failed;) {
+        regoff_t end = -1;
+
+        for (size_t i = 0; may_begin && at >= done && i < pattern->in_libc.length; i += sizeof(regex_t)) {
+            const regoff_t own = match_in_libc(matcher, (const regex_t *)(pattern->in_libc.bytes + i), line,
+                                               (regoff_t)length, (regoff_t)(at - line));
+            end = MAX(end, own);
+        }
+        if (end >= 0 && stops_early)
+            return true;
+        if (end > at - line) {
+            buffer_append(&matcher->matches, &(struct match){(size_t)(at - line), (size_t)end}, sizeof(struct match));
+            done = line + end;
+        }
+        may_begin = !program->is_line && !(program->is_word && is_word_at(program, at));
+        (void)program_decode(program, &at);
+    }
+    return false;
+}
+
+/* ---- matchers ---- */
+
+/* Returns false if nothing can match. */
+static bool prepare(struct matcher *matcher)
+{
+    if (matcher->automaton == NULL && matcher->pattern->texts.length > 0) {
+        matcher->automaton = automaton_create(&matcher->pattern->program);
+        matcher->has_failed |= matcher->automaton == NULL;
+    }
+    return matcher->automaton != NULL && !matcher->has_failed;
 }
 
 void matcher_free(struct matcher *matcher)
 {
-    pcre2_match_data_free(matcher->data);
+    automaton_destroy(matcher->automaton);
+    buffer_free(&matcher->matches);
 }
 
-static int match(struct matcher *matcher, const char *text, size_t length, size_t start, uint32_t flags)
+static const char *line_start(const char *from, const char *place)
 {
-    return pcre2_match(matcher->code, (PCRE2_SPTR)text, length, start, flags, matcher->data, NULL);
+    const char *newline = memrchr(from, '\n', (size_t)(place - from));
+
+    return newline != NULL ? newline + 1 : from;
 }
 
-/* It is slow, but never exponential, and finds the longest match. It fails on back references and invalid UTF-8. */
-static int match_without_backtracking(struct matcher *matcher, const char *text, size_t length, size_t start,
-                                      uint32_t flags)
+static const char *find_with_clues(struct matcher *matcher, const char *from, const char *end)
 {
-    int workspace[WORKSPACE_INTS];
+    const struct pattern *pattern = matcher->pattern;
 
-    return pcre2_dfa_match(matcher->plain_code, (PCRE2_SPTR)text, length, start, flags, matcher->data, NULL, workspace,
-                           WORKSPACE_INTS);
-}
-
-/* The JIT gives up when a line needs too much backtracking, or too much of its stack. */
-static bool line_matches(struct matcher *matcher, const char *line, size_t length)
-{
-    int found = matcher->is_hard ? PCRE2_ERROR_MATCHLIMIT : match(matcher, line, length, 0, 0);
-
-    matcher->is_hard = found < PCRE2_ERROR_NOMATCH;
-    if (found < PCRE2_ERROR_NOMATCH)
-        found = match_without_backtracking(matcher, line, length, 0, PCRE2_DFA_SHORTEST);
-    if (found < PCRE2_ERROR_NOMATCH) {
-        matcher->is_hard = false;
-        found = match(matcher, line, length, 0, PCRE2_NO_JIT);
-    }
-    matcher->has_failed = found < PCRE2_ERROR_NOMATCH;
-    return found >= 0;
-}
-
-/* Moves *at into the first line that matches, or to `end`. Returns false if the JIT gives up. */
-static bool find(struct matcher *matcher, const pcre2_code *code, const char **at, const char *end)
-{
-    const int found = pcre2_match(code, (PCRE2_SPTR)*at, (size_t)(end - *at), 0, PCRE2_NOTEOL, matcher->data, NULL);
-
-    if (found < PCRE2_ERROR_NOMATCH)
-        return false;
-    *at = found >= 0 ? *at + pcre2_get_ovector_pointer(matcher->data)[0] : end;
-    return true;
-}
-
-const char *matcher_find_line(struct matcher *matcher, const char *from, const char *end)
-{
-    if (from == end || matcher->has_failed)
-        return end;
-    if (matcher->clues == NULL && !matcher->is_hard && find(matcher, matcher->code, &from, end))
-        return from;
-    while (from < end && !matcher->has_failed) {
-        const char *clue = from;
-
-        if (matcher->clues != NULL && find(matcher, matcher->clues, &clue, end) && clue == end)
-            break;
-        const char *before = memrchr(from, '\n', (size_t)(clue - from));
-        const char *line = before != NULL ? before + 1 : from;
-
-        from = (const char *)rawmemchr(line, '\n') + 1;
-        if (line_matches(matcher, line, (size_t)(from - line) - 1))
-            return line;
+    while (from < end) {
+        const char *clue = skip_to_clue(pattern, from, end);
+        const char *next = (const char *)rawmemchr(clue, '\n') + 1;
+        const bool begins_here = pattern->begins_with_clues && clue > from && (uint8_t)clue[-1] < 0x80;
+        const char *found = begins_here ? automaton_find(matcher->automaton, (uint8_t)clue[-1], clue, next)
+                                        : automaton_find(matcher->automaton, '\n', line_start(from, clue), next);
+        if (found < next)
+            return found;
+        from = next;
     }
     return end;
 }
 
-bool matcher_find_text(struct matcher *matcher, const char *line, size_t length, size_t *start, size_t *end)
+const char *matcher_find_line(struct matcher *matcher, const char *from, const char *end)
 {
-    if (matcher->has_failed)
-        return false;
-    const PCRE2_SIZE *found = pcre2_get_ovector_pointer(matcher->data);
-    const int first = match(matcher, line, length, *start, PCRE2_NOTEMPTY);
-    if (first == PCRE2_ERROR_NOMATCH)
-        return false;
-    if (first >= 0) {
-        *start = found[0];
-        *end = found[1];
+    while (prepare(matcher)) {
+        const char *found = matcher->pattern->clue_count > 0 ? find_with_clues(matcher, from, end)
+                                                             : automaton_find(matcher->automaton, '\n', from, end);
+        if (found == end || !matcher->pattern->program.has_back_references)
+            return found;
+        const char *line = line_start(from, found);
+        from = (const char *)rawmemchr(found, '\n') + 1;
+        if (list_in_libc(matcher, line, (size_t)(from - line) - 1, true))
+            return found;
     }
-    if (match_without_backtracking(matcher, line, length, *start, PCRE2_NOTEMPTY) < 0)
-        return first >= 0;
-    *start = found[0];
-    *end = found[1];
-    return true;
+    return end;
+}
+
+const struct match *matcher_list(struct matcher *matcher, const char *line, size_t length, size_t *count)
+{
+    buffer_clear(&matcher->matches);
+    if (matcher->pattern->program.has_back_references)
+        (void)list_in_libc(matcher, line, length, false);
+    else if (prepare(matcher))
+        automaton_list(matcher->automaton, line, &matcher->matches);
+    matcher->has_failed |= matcher->matches.failed;
+    *count = matcher->matches.length / sizeof(struct match);
+    return (const void *)matcher->matches.bytes;
 }

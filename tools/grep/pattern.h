@@ -1,48 +1,54 @@
-/* pattern.h - the patterns of one search, compiled by PCRE2's JIT. Threads share it, and each has a matcher. */
+/*
+ * pattern.h - the patterns of one search. Threads share them, and each has a matcher.
+ *
+ * A line passes up to three tests, the fastest first: the clues, the automaton, and with back references the C library.
+ */
 #ifndef WALRUS_GREP_PATTERN_H
 #define WALRUS_GREP_PATTERN_H
 
-#define PCRE2_CODE_UNIT_WIDTH 8
-#include <pcre2.h>
+#include "tools/grep/automaton.h"
 
-#include "tools/grep/syntax.h"
+#define CLUES_MAX 8
+#define CLUE_PROBES 3
+
+typedef uint8_t byte_vector __attribute__((vector_size(16)));
+
+/* A few bytes of a text that each match of one alternative has. */
+struct clue {
+    size_t offsets[CLUE_PROBES];
+    byte_vector case_bits[CLUE_PROBES];
+    byte_vector bytes[CLUE_PROBES]; /* with those bits set */
+};
 
 /* Zero-initialize it, and set the first part. */
 struct pattern {
-    struct syntax syntax;
-    struct buffer texts; /* each ends with a newline */
-    bool is_word;
-    bool is_line;
+    struct buffer texts;    /* each ends with a newline */
+    struct program program; /* set its first part, except `is_utf8` */
 
-    pcre2_code *for_bytes;       /* NULL if the patterns need the other code for ASCII text too */
-    pcre2_code *for_utf8;        /* slower; NULL unless the locale uses UTF-8, and that matters */
-    pcre2_code *for_valid_utf8;  /* PCRE2's matcher without backtracking refuses the code above */
-    pcre2_code *clues_for_bytes; /* these find the lines that are worth trying; NULL: all are */
-    pcre2_code *clues_for_utf8;
+    struct clue clues[CLUES_MAX];
+    size_t clue_count;      /* 0: each line must be tried */
+    bool begins_with_clues; /* no match begins before its clue */
+    struct buffer in_libc;  /* with back references, a regex_t for each pattern */
 };
 
-/* Returns NULL, or why the patterns are invalid. */
+/* Sets the locale. Returns NULL, or why the patterns are invalid. */
 const char *pattern_compile(struct pattern *pattern);
 void pattern_free(struct pattern *pattern);
 
-/* Zero-initialize it, and end it with matcher_free(). */
+/* Set `pattern`, zero the rest, and end it with matcher_free(). */
 struct matcher {
-    const pcre2_code *code;
-    const pcre2_code *plain_code; /* for the matcher without backtracking */
-    const pcre2_code *clues;
-    pcre2_match_data *data;
-    bool is_hard;    /* the JIT has given up on a line of this text, and would waste much time on the next ones */
-    bool has_failed; /* a line was too hard, or there is no memory */
+    const struct pattern *pattern;
+    struct automaton *automaton;
+    struct buffer matches;
+    bool has_failed; /* for lack of memory */
 };
 
-/* Prepares the matcher for this text and its parts. */
-void matcher_choose(struct matcher *matcher, const struct pattern *pattern, const char *text, size_t length);
 void matcher_free(struct matcher *matcher);
 
 /* Returns a place in the first line that matches, or `end`. `from` and `end` follow a newline or begin the text. */
 const char *matcher_find_line(struct matcher *matcher, const char *from, const char *end);
 
-/* Finds the next match in a line from *start on that is not empty, and the longest of those that begin there. */
-bool matcher_find_text(struct matcher *matcher, const char *line, size_t length, size_t *start, size_t *end);
+/* The matches that `grep -o` prints, for a line that is followed by a newline. They are valid until the next call. */
+const struct match *matcher_list(struct matcher *matcher, const char *line, size_t length, size_t *count);
 
 #endif

@@ -4,12 +4,12 @@
 #include <signal.h>
 #include <sys/param.h>
 
-static void search_next_locked(struct pool *pool)
+static void search_next_locked(struct pool *pool, struct matcher *matcher)
 {
     struct chunk *chunk = &pool->chunks[pool->begun++ % pool->size];
 
     pthread_mutex_unlock(&pool->lock);
-    chunk_search(chunk, pool->selection);
+    chunk_search(chunk, pool->selection, matcher);
     pthread_mutex_lock(&pool->lock);
     chunk->is_searched = true;
     pthread_cond_signal(&pool->was_searched);
@@ -18,15 +18,17 @@ static void search_next_locked(struct pool *pool)
 static void *help(void *argument)
 {
     struct pool *pool = argument;
+    struct matcher matcher = {&pool->selection->pattern};
 
     pthread_mutex_lock(&pool->lock);
     while (!pool->is_ending) {
         if (pool->begun < pool->added)
-            search_next_locked(pool);
+            search_next_locked(pool, &matcher);
         else
             pthread_cond_wait(&pool->was_added, &pool->lock);
     }
     pthread_mutex_unlock(&pool->lock);
+    matcher_free(&matcher);
     return NULL;
 }
 
@@ -41,6 +43,7 @@ void pool_begin(struct pool *pool, const struct selection *selection)
                                  : POOL_THREADS_MAX;
 
     *pool = (struct pool){.selection = selection,
+                          .matcher = {&selection->pattern},
                           .size = threads * POOL_CHUNKS_PER_THREAD,
                           .lock = PTHREAD_MUTEX_INITIALIZER,
                           .was_added = PTHREAD_COND_INITIALIZER,
@@ -63,6 +66,7 @@ void pool_end(struct pool *pool)
         pthread_join(pool->helpers[i], NULL);
     for (unsigned i = 0; i < pool->size; i++)
         chunk_free(&pool->chunks[i]);
+    matcher_free(&pool->matcher);
 }
 
 struct chunk *pool_vacant(struct pool *pool)
@@ -92,7 +96,7 @@ struct chunk *pool_take(struct pool *pool)
     pthread_mutex_lock(&pool->lock);
     while (!chunk->is_searched) {
         if (pool->begun < pool->added)
-            search_next_locked(pool);
+            search_next_locked(pool, &pool->matcher);
         else
             pthread_cond_wait(&pool->was_searched, &pool->lock);
     }

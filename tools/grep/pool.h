@@ -15,6 +15,7 @@
 
 struct pool {
     const struct selection *selection;
+    struct matcher matcher;                                         /* of the main thread */
     struct chunk chunks[POOL_THREADS_MAX * POOL_CHUNKS_PER_THREAD]; /* a ring of `size` */
     unsigned size;
     pthread_t helpers[POOL_THREADS_MAX];

@@ -1,12 +1,14 @@
 #include "tools/grep/results.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 /* Those of GNU grep. */
 #define COLOUR_MATCH "\33[01;31m\33[K"
 #define COLOUR_NAME "\33[35m\33[K"
+#define COLOUR_NUMBER "\33[32m\33[K"
 #define COLOUR_SEPARATOR "\33[36m\33[K"
 #define COLOUR_END "\33[m\33[K"
 
@@ -29,10 +31,9 @@ static void kept_drop_first(struct kept *kept)
     }
 }
 
-void kept_print_first(struct kept *kept)
+static void kept_write_first(const struct kept *kept, struct out *out)
 {
-    out_write(&std_out, kept->bytes.bytes + kept->start + sizeof(struct kept_record), kept_first(kept).length);
-    kept_drop_first(kept);
+    out_write(out, kept->bytes.bytes + kept->start + sizeof(struct kept_record), kept_first(kept).length);
 }
 
 /* ---- one record ---- */
@@ -66,30 +67,52 @@ static size_t end_of(const struct results *results, const struct chunk *chunk, s
     return chunk_record_end(chunk, results->selection, start);
 }
 
-static void format_record(const struct results *results, struct out *out, const struct record *record)
+static void count_lines(struct results *results, struct source *source, const struct chunk *chunk, size_t end)
+{
+    for (; results->has_numbers && results->counted < end; source->lines++)
+        results->counted = end_of(results, chunk, results->counted);
+}
+
+static void put_prefix(const struct results *results, struct out *out, const struct record *record)
+{
+    const char *separator = record->is_selected ? ":" : "-";
+    char number[24];
+
+    put_name(results, out, record->source, separator);
+    if (!results->has_numbers)
+        return;
+    put(results, out, COLOUR_NUMBER, number,
+        (size_t)snprintf(number, sizeof(number), "%" PRIu64, record->source->lines + 1));
+    put(results, out, COLOUR_SEPARATOR, separator, 1);
+}
+
+static void format_record(struct results *results, struct out *out, const struct record *record)
 {
     struct chunk *chunk = record->chunk;
     const char *line = chunk->text.chars + record->start;
     const size_t length = end_of(results, chunk, record->start) - record->start - 1;
-    const char *separator = record->is_selected ? ":" : "-";
-    const bool has_matches = record->is_selected != results->selection->is_inverted;
     const bool is_whole = results->kind == RESULTS_RECORDS;
+    const struct match *matches = NULL;
+    size_t count = 0;
     size_t done = 0;
 
     if (results->selection->is_of_entries) {
         print_entry(out, &record->source->printer, chunk_entry(chunk, record->start));
         return;
     }
+    count_lines(results, record->source, chunk, record->start);
+    if (record->is_selected != results->selection->is_inverted && (results->has_colour || !is_whole))
+        matches = matcher_list(results->matcher, line, length, &count);
+    if (results->matcher->has_failed)
+        chunk->fault = CHUNK_NO_MEMORY;
     if (is_whole)
-        put_name(results, out, record->source, separator);
-    for (size_t start = 0, end = 0; has_matches && (results->has_colour || !is_whole) &&
-                                    matcher_find_text(&chunk->matcher, line, length, &start, &end);
-         done = start = end) {
+        put_prefix(results, out, record);
+    for (size_t i = 0; i < count; done = matches[i++].end) {
         if (is_whole)
-            out_write(out, line + done, start - done);
+            out_write(out, line + done, matches[i].start - done);
         else
-            put_name(results, out, record->source, separator);
-        put(results, out, COLOUR_MATCH, line + start, end - start);
+            put_prefix(results, out, record);
+        put(results, out, COLOUR_MATCH, line + matches[i].start, matches[i].end - matches[i].start);
         if (!is_whole)
             out_write(out, "\n", 1);
     }
@@ -97,44 +120,71 @@ static void format_record(const struct results *results, struct out *out, const 
         out_write(out, line + done, length + 1 - done);
 }
 
+/* Prints the record after the context that waits for it. */
+static void format_with_context(struct results *results, struct out *out, const struct record *record)
+{
+    for (struct kept *context = &record->source->context; context->count > 0; kept_drop_first(context))
+        kept_write_first(context, out);
+    format_record(results, out, record);
+}
+
+/* In merged results, context after a selected record becomes a part of it. */
 static void keep_record(struct results *results, struct kept *kept, const struct record *record)
 {
-    const size_t head = kept->bytes.length;
-    struct kept_record facts = {0};
+    const struct source *source = record->source;
+    const bool is_new = kept != source->merged || record->is_selected || kept->count == 0;
+    const size_t head = kept->bytes.length - (is_new ? 0 : kept->last);
+    struct kept_record facts = {.time_ns = source->gzip_ns, .begins_group = !source->is_in_group};
 
     if (record->chunk->kind == CHUNK_ENTRIES)
         facts.time_ns = chunk_entry(record->chunk, record->start)->time_ns;
-    buffer_append(&kept->bytes, &facts, sizeof(facts));
+    if (is_new)
+        buffer_append(&kept->bytes, &facts, sizeof(facts));
+    else
+        memcpy(&facts, kept->bytes.bytes + head, sizeof(facts));
     results->scratch.memory = &kept->bytes;
-    format_record(results, &results->scratch, record);
+    (kept == source->merged ? format_with_context : format_record)(results, &results->scratch, record);
     if (kept->bytes.failed) {
         record->chunk->fault = CHUNK_NO_MEMORY;
         return;
     }
-    facts.length = kept->bytes.length - head - sizeof(facts);
+    kept->last = kept->bytes.length - head;
+    facts.length = kept->last - sizeof(facts);
     memcpy(kept->bytes.bytes + head, &facts, sizeof(facts));
-    kept->count++;
+    kept->count += is_new;
 }
 
 /* A line -- stands between groups of lines. JSON and formats have none, since each of their records is an entry. */
+static void separate(struct results *results, const struct source *source, bool begins_group)
+{
+    if (results->has_context && !results->selection->is_of_entries && results->last_printed != NULL &&
+        (begins_group || results->last_printed != source)) {
+        put(results, &std_out, COLOUR_SEPARATOR, "--", 2);
+        out_write(&std_out, "\n", 1);
+    }
+    results->last_printed = source;
+}
+
 static void print_record(struct results *results, const struct record *record)
 {
     struct source *source = record->source;
 
     if (source->merged != NULL) {
         keep_record(results, source->merged, record);
-        return;
+    } else {
+        separate(results, source, !source->is_in_group);
+        format_with_context(results, &std_out, record);
     }
-    if (results->has_context && !results->selection->is_of_entries && results->last_printed != NULL &&
-        (!source->is_in_group || results->last_printed != source)) {
-        put(results, &std_out, COLOUR_SEPARATOR, "--", 2);
-        out_write(&std_out, "\n", 1);
-    }
-    results->last_printed = source;
     source->is_in_group = true;
-    while (source->context.count > 0)
-        kept_print_first(&source->context);
-    format_record(results, &std_out, record);
+}
+
+void results_take_merged(struct results *results, struct source *source, struct kept *merged, bool prints)
+{
+    if (prints) {
+        separate(results, source, kept_first(merged).begins_group);
+        kept_write_first(merged, &std_out);
+    }
+    kept_drop_first(merged);
 }
 
 /* ---- a chunk ---- */
@@ -168,7 +218,7 @@ static size_t print_span(struct results *results, struct source *source, struct 
     struct record record = {source, chunk, span->start, true};
 
     if (results->kind == RESULTS_RECORDS && count == span->records && !results->has_context && !results->has_colour &&
-        !results->selection->is_of_entries && !source->shows_name && source->merged == NULL) {
+        !results->has_numbers && !results->selection->is_of_entries && !source->shows_name && source->merged == NULL) {
         out_write(&std_out, chunk->text.chars + span->start, span->end - span->start);
         return span->end;
     }
@@ -180,21 +230,27 @@ static size_t print_span(struct results *results, struct source *source, struct 
 void results_add(struct results *results, struct source *source, struct chunk *chunk)
 {
     const struct span *spans = (const void *)chunk->spans.bytes;
-    const bool prints = results->kind <= RESULTS_MATCHES;
+    const bool prints = results->kind <= RESULTS_MATCHES && !source->only_counts;
     size_t done = chunk->start;
 
+    results->counted = chunk->start;
     for (size_t i = 0; i < chunk->spans.length / sizeof(*spans) && source->selected < results->selected_max; i++) {
-        const uint64_t count = MIN(spans[i].records, results->selected_max - source->selected);
+        struct span span = spans[i];
 
+        for (; source->unwanted > 0 && span.records > 0; source->unwanted--, span.records--)
+            span.start = end_of(results, chunk, span.start);
+        const uint64_t count = MIN(span.records, results->selected_max - source->selected);
         source->selected += count;
-        if (!prints)
+        if (!prints || count == 0)
             continue;
-        pass_over(results, source, chunk, done, spans[i].start);
-        done = print_span(results, source, chunk, &spans[i], count);
+        pass_over(results, source, chunk, done, span.start);
+        done = print_span(results, source, chunk, &span, count);
         source->context_owed = results->after;
     }
     if (prints && chunk->fault == CHUNK_SOUND) /* after a fault the rest is not searched, and may be missing */
         pass_over(results, source, chunk, done, chunk->end);
+    if (chunk->fault == CHUNK_SOUND)
+        count_lines(results, source, chunk, chunk->end);
 }
 
 bool results_are_complete(const struct results *results, const struct source *source)

@@ -9,29 +9,33 @@
 struct kept {
     struct buffer bytes;
     size_t start;
+    size_t last; /* where the last record begins, counted from the end */
     uint64_t count;
 };
 
 struct kept_record {
     uint64_t time_ns;
     size_t length;
+    bool begins_group;
 };
 
 /* The first record. The queue must not be empty. */
 struct kept_record kept_first(const struct kept *kept);
 
-/* Prints the first record, and removes it. */
-void kept_print_first(struct kept *kept);
-
 /* What grep knows about a file: here a topic, or one partition. */
 struct source {
     struct entry_printer printer;
     bool shows_name;
+    bool only_counts;
+    uint64_t topic_id;
+    uint64_t gzip_ns;      /* if the topic is a gzip file, the time that stands for all its lines; otherwise 0 */
+    uint64_t lines;        /* with -n: those before the next record */
+    uint64_t unwanted;     /* so many of the next selected records count as not selected */
     uint64_t selected;     /* records so far */
     uint64_t context_owed; /* records to print after the last selected one */
     bool is_in_group;      /* no record was left out since the last printed one */
     struct kept context;   /* the last records that were not printed */
-    struct kept *merged;   /* if set, it gets the selected records instead of standard output */
+    struct kept *merged;   /* if set, it gets each selected record with its context, instead of standard output */
 };
 
 /* Zero-initialize it, and set the first part. */
@@ -43,13 +47,19 @@ struct results {
     uint64_t before;
     uint64_t after;
     bool has_colour;
+    bool has_numbers;
+    struct matcher *matcher;
 
+    size_t counted; /* the place in the chunk that the source's `lines` stands for */
     const struct source *last_printed;
     struct out scratch;
 };
 
 /* Call it for each chunk of the source, in order. */
 void results_add(struct results *results, struct source *source, struct chunk *chunk);
+
+/* Removes the first of the source's merged results. */
+void results_take_merged(struct results *results, struct source *source, struct kept *merged, bool prints);
 
 /* True if no later record of the source could be printed or counted. */
 bool results_are_complete(const struct results *results, const struct source *source);

@@ -2,6 +2,8 @@
 
 #include <sys/param.h>
 
+#include "tools/grep/gzip.h"
+
 /* One call of search_range(). */
 struct pass {
     struct search *search;
@@ -24,8 +26,6 @@ static int report_fault(const struct pass *pass, enum chunk_fault fault)
     out_flush(&std_out);
     if (fault == CHUNK_DAMAGED)
         return cli_error(cli, CLI_DATA, "a frame of '%s' is damaged; `walrus check` lists the damage", name);
-    if (fault == CHUNK_TOO_HARD)
-        return cli_error(cli, CLI_UNAVAILABLE, "a line of '%s' needs too many steps; simplify the pattern", name);
     return cli_error(cli, CLI_UNAVAILABLE, "out of memory");
 }
 
@@ -156,12 +156,42 @@ static bool add_entries(struct pass *pass, uint64_t to)
     return true;
 }
 
+static void add_gzip(struct pass *pass, uint64_t to)
+{
+    struct gzip gzip = {.replay = pass->replay, .to = to};
+
+    for (struct chunk *chunk; chunk = vacant_chunk(pass), !is_over(pass) && gzip_read(&gzip, &chunk->text);) {
+        chunk->kind = CHUNK_TEXT;
+        pool_add(&pass->search->pool);
+    }
+    finish_chunks(pass);
+    buffer_free(&gzip.rest);
+    pass->replay->position = (struct walrus_position){.sequence = to};
+    pass->status = pass->status == CLI_OK ? gzip.status : pass->status;
+}
+
+struct chunk *search_text(struct search *search, struct walrus_slice text)
+{
+    struct chunk *chunk = pool_vacant(&search->pool);
+
+    chunk->kind = CHUNK_TEXT;
+    buffer_append(&chunk->text, text.data, text.length);
+    chunk->fault = CHUNK_NO_MEMORY;
+    if (!chunk->text.failed)
+        chunk_search(chunk, &search->selection, &search->pool.matcher);
+    return chunk;
+}
+
 int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max)
 {
     struct pass pass = {.search = search, .source = source, .replay = replay};
     const bool can_use_stream =
         source->printer.framing == WALRUS_FRAMING_LINE && !search->selection.is_of_entries && source->merged == NULL;
 
+    if (source->gzip_ns != 0) {
+        add_gzip(&pass, to);
+        return pass.status;
+    }
     do {
         if (can_use_stream)
             add_stream(&pass, to);

@@ -1,278 +1,449 @@
 #include "tools/grep/syntax.h"
 
 #include <ctype.h>
-#include <regex.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <wchar.h>
+#include <wctype.h>
+
+#include "service/base/escape.h"
 
 #define GROUP_DEPTH_MAX 100
-#define CLUE_BYTES_MIN 3
-#define DIGITS "0123456789"
+#define STEPS_MAX (1U << 24)
+#define UNBOUNDED SIZE_MAX
+#define NO_MEMORY "out of memory"
 
-struct translation {
-    const struct syntax *syntax;
+/* Values of STEP_TEST. */
+#define AFTER(side) (0xfU << ((side)*SIDE_COUNT))
+#define BEFORE(side) (0x1111U << (side))
+#define AFTER_WORD (AFTER(SIDE_WORD) | AFTER(SIDE_STRAY_LETTER))
+#define BEFORE_WORD (BEFORE(SIDE_WORD) | BEFORE(SIDE_STRAY_LETTER))
+
+/* ---- characters ---- */
+
+uint32_t program_decode(const struct program *program, const char **text)
+{
+    const uint8_t *at = (const uint8_t *)(*text)++;
+    size_t length = 1;
+
+    if (at[0] < 0x80 || !program->is_utf8)
+        return at[0];
+    while (length < 4 && (at[length] & 0xc0) == 0x80)
+        length++;
+    length = utf8_character_length(at, length);
+    if (length == 0)
+        return STRAY_BYTES + at[0];
+    uint32_t character = at[0] & (0x7fU >> length);
+    for (size_t i = 1; i < length; i++)
+        character = character << 6 | (at[i] & 0x3fU);
+    *text += length - 1;
+    return character;
+}
+
+size_t program_encode(const struct program *program, uint32_t character, char bytes[4])
+{
+    if (program->is_utf8 && character < STRAY_BYTES)
+        return wcrtomb(bytes, (wchar_t)character, &(mbstate_t){0});
+    bytes[0] = (char)character;
+    return 1;
+}
+
+uint32_t program_fold(const struct program *program, uint32_t character)
+{
+    if (!program->ignores_case)
+        return character;
+    return program->is_utf8 ? towupper(character) : (uint32_t)toupper((int)character);
+}
+
+enum side program_side(const struct program *program, uint32_t character)
+{
+    if (character == '\n')
+        return SIDE_EDGE;
+    if (character >= STRAY_BYTES)
+        return iswalnum(character - STRAY_BYTES) ? SIDE_STRAY_LETTER : SIDE_OTHER;
+    const int is_letter = program->is_utf8 ? iswalnum(character) : isalnum((int)character);
+    return is_letter || character == '_' ? SIDE_WORD : SIDE_OTHER;
+}
+
+static struct set **sets_of(const struct program *program, size_t *count)
+{
+    *count = program->sets.length / sizeof(struct set *);
+    return (void *)program->sets.bytes;
+}
+
+bool program_set_has(const struct program *program, uint32_t index, uint32_t character)
+{
+    struct set *set = sets_of(program, &(size_t){0})[index];
+    char bytes[4];
+
+    if (set->answers[character] == 0) {
+        const regoff_t length = (regoff_t)program_encode(program, character, bytes);
+
+        set->answers[character] =
+            1 + (character < STRAY_BYTES && re_match(&set->compiled, bytes, length, 0, NULL) == length);
+    }
+    return set->answers[character] == 2;
+}
+
+const char *program_compile_in_libc(const struct program *program, const char *pattern, size_t length,
+                                    regex_t *compiled)
+{
+    *compiled = (regex_t){0};
+    re_set_syntax((program->syntax == SYNTAX_BASIC ? RE_SYNTAX_GREP : RE_SYNTAX_EGREP) |
+                  (program->ignores_case ? RE_ICASE : 0));
+    return re_compile_pattern(pattern, length, compiled);
+}
+
+/* ---- one pattern ---- */
+
+struct parser {
+    struct program *program;
     const char *at;
-    struct buffer *result;
+    const char *fault;
     enum {
         LAST_NOTHING, /* at the start of the pattern, a group or an alternative */
         LAST_ANCHOR,  /* there are only anchors since then */
         LAST_ATOM,
-        LAST_COMPOUND, /* PCRE2 can repeat it only as a group */
     } last;
-    size_t last_start; /* in the result */
-    size_t group_starts[GROUP_DEPTH_MAX];
+    size_t last_start; /* the first step of what a repetition would repeat */
+    struct group {
+        size_t start;
+        size_t alternative;        /* its first step */
+        size_t exit;               /* the step that ends the alternative before, or 0 */
+    } groups[GROUP_DEPTH_MAX + 1]; /* the first is the whole pattern */
     unsigned depth;
-    struct clues *clues;
-    struct {
-        size_t start; /* in the result */
-        size_t end;
-    } plain, clue; /* the last run of plain characters in this alternative, and the longest */
 };
 
-static void add(struct translation *state, const char *text)
+static size_t add(struct parser *parser, struct step step)
 {
-    buffer_append(state->result, text, strlen(text));
+    struct program *program = parser->program;
+
+    buffer_append(&program->steps, &step, sizeof(step));
+    if (program->steps.failed)
+        parser->fault = NO_MEMORY;
+    return program_length(program) - 1;
 }
 
-/* Copies one character, which stands for itself. */
-static void copy_character(struct translation *state)
+static void link_steps(const struct parser *parser, size_t from, size_t to)
 {
-    const unsigned char first = (unsigned char)*state->at;
+    if (parser->fault == NULL)
+        program_steps(parser->program)[from].other = (int32_t)to - (int32_t)from;
+}
 
-    if (first < 0x80 && !isalnum(first))
-        add(state, "\\");
-    do
-        buffer_append(state->result, state->at++, 1);
-    while (state->syntax->is_utf8 && first >= 0xc0 && (*state->at & 0xc0) == 0x80);
+/* Call it after the last step of a group or a repetition. */
+static void end_compound(struct parser *parser, size_t start)
+{
+    if (parser->fault == NULL)
+        program_steps(parser->program)[start].value = (uint32_t)(program_length(parser->program) - start);
+    parser->last_start = start;
+    parser->last = LAST_ATOM;
+}
+
+static void repeat(struct parser *parser, size_t least, size_t most)
+{
+    struct buffer *steps = &parser->program->steps;
+    const size_t start = parser->last == LAST_NOTHING ? program_length(parser->program) : parser->last_start;
+    const size_t length = program_length(parser->program) - start;
+    const size_t copies = most == UNBOUNDED ? MAX(least, 1) : most;
+    const size_t end = start + 1 + copies * length + (copies - least) + (most == UNBOUNDED);
+    struct buffer once = {0};
+
+    buffer_append(&once, program_steps(parser->program) + start, length * sizeof(struct step));
+    if (once.failed || end > STEPS_MAX)
+        parser->fault = once.failed ? NO_MEMORY : "it is too large";
+    steps->length -= once.length;
+    add(parser, (struct step){STEP_PASS});
+    for (size_t i = 0; i < copies && parser->fault == NULL; i++) {
+        if (i >= least)
+            link_steps(parser, add(parser, (struct step){STEP_PASS}), end);
+        buffer_append(steps, once.bytes, once.length);
+    }
+    if (most == UNBOUNDED)
+        add(parser, (struct step){STEP_PASS, .other = -(int32_t)length});
+    if (steps->failed)
+        parser->fault = NO_MEMORY;
+    buffer_free(&once);
+    end_compound(parser, start);
 }
 
 /* The length of the operator at `text`, or 0. A basic expression puts a backslash before most operators. */
-static size_t operator_at(const struct translation *state, const char *text, char name)
+static size_t operator_at(const struct parser *parser, const char *text, char name)
 {
-    if (state->syntax->kind == SYNTAX_EXTENDED || name == '*')
+    if (parser->program->syntax == SYNTAX_EXTENDED || name == '*')
         return text[0] == name;
     return text[0] == '\\' && text[1] == name ? 2 : 0;
 }
 
-static bool take_operator(struct translation *state, char name)
+static bool take_operator(struct parser *parser, char name)
 {
-    const size_t length = operator_at(state, state->at, name);
+    const size_t length = operator_at(parser, parser->at, name);
 
-    state->at += length;
+    parser->at += length;
     return length > 0;
 }
 
-/* Call it after a plain character. One in a group or before a repetition may be missing from a match. */
-static void extend_clue(struct translation *state)
+static size_t take_number(const char **text, size_t if_missing)
 {
-    bool is_optional = state->depth > 0;
+    size_t number = isdigit((unsigned char)**text) ? 0 : if_missing;
 
-    for (const char *name = "*+?{"; *name != '\0'; name++)
-        is_optional |= operator_at(state, state->at, *name) > 0;
-    if (is_optional)
-        return;
-    if (state->plain.end != state->last_start)
-        state->plain.start = state->last_start;
-    state->plain.end = state->result->length;
-    if (state->plain.end - state->plain.start > state->clue.end - state->clue.start)
-        state->clue = state->plain;
+    for (; isdigit((unsigned char)**text); (*text)++)
+        number = MIN(number * 10 + (size_t)(**text - '0'), STEPS_MAX);
+    return number;
 }
 
-static void end_alternative(struct translation *state)
+/* Takes *, +, ? or {M,N}. A brace that begins no interval is an ordinary character. */
+static bool parse_repetition(struct parser *parser)
 {
-    const size_t length = state->clue.end - state->clue.start;
-
-    state->clues->are_useless |= length < CLUE_BYTES_MIN;
-    if (state->clues->text.length > 0)
-        buffer_append(&state->clues->text, "|", 1);
-    buffer_append(&state->clues->text, state->result->chars + state->clue.start, length);
-    state->clue.end = state->clue.start;
-}
-
-/* One [:class:], [=a=] or [.a.] */
-static void translate_bracketed_item(struct translation *state)
-{
-    const char *end = strstr(state->at + 2, (const char[]){state->at[1], ']', '\0'}) + 2;
-    const bool has_case = strncmp(state->at, "[:upper", 7) == 0 || strncmp(state->at, "[:lower", 7) == 0;
-
-    if (state->at[1] != ':') {
-        state->at += 2;
-        copy_character(state);
-    } else if (has_case && state->syntax->ignores_case) {
-        add(state, "[:alpha:]");
-    } else {
-        buffer_append(state->result, state->at, (size_t)(end - state->at));
-    }
-    state->at = end;
-}
-
-static void translate_brackets(struct translation *state)
-{
-    const bool is_negated = state->at[1] == '^';
-    const char *first = state->at + 1 + is_negated;
-    bool may_have_newline = false;
-
-    add(state, is_negated ? "[^\\n" : "[");
-    for (state->at = first; *state->at != ']' || state->at == first;) {
-        may_have_newline |= (unsigned char)*state->at < '\n' || strncmp(state->at, "[:space", 7) == 0 ||
-                            strncmp(state->at, "[:cntrl", 7) == 0;
-        if (state->at[0] == '[' && strchr(":=.", state->at[1]) != NULL)
-            translate_bracketed_item(state);
-        else if (state->at[0] == '-' && state->at != first && state->at[1] != ']' && *(state->at - 1) != '-')
-            buffer_append(state->result, state->at++, 1);
-        else
-            copy_character(state);
-    }
-    state->at++;
-    add(state, "]");
-    if (may_have_newline && !is_negated) {
-        add(state, "(?<!\\n)");
-        state->last = LAST_COMPOUND;
-    }
-}
-
-/* Takes *, +, ? or {M,N}, and appends it to `text`. A brace that begins no interval is an ordinary character. */
-static bool take_repetition(struct translation *state, struct buffer *text)
-{
+    if (parser->program->syntax == SYNTAX_BASIC && parser->last <= LAST_ANCHOR)
+        return false;
     for (const char *name = "*+?"; *name != '\0'; name++) {
-        if (take_operator(state, *name)) {
-            buffer_append(text, name, 1);
+        if (take_operator(parser, *name)) {
+            repeat(parser, *name == '+', *name == '?' ? 1 : UNBOUNDED);
             return true;
         }
     }
-    const char *start = state->at + operator_at(state, state->at, '{');
-    const char *end = start + strspn(start, DIGITS);
-    if (*end == ',')
-        end += 1 + strspn(end + 1, DIGITS);
-    if (start == state->at || end == start || operator_at(state, end, '}') == 0)
-        return false;
-    buffer_printf(text, "{%s%.*s}", *start == ',' ? "0" : "", (int)(end - start), start);
-    state->at = end + operator_at(state, end, '}');
-    return true;
-}
-
-static bool translate_repetition(struct translation *state)
-{
-    struct buffer *result = state->result;
-    const size_t end = result->length;
-
-    if (state->syntax->kind == SYNTAX_BASIC && state->last <= LAST_ANCHOR)
-        return false;
-    if (!take_repetition(state, result))
-        return false;
-    if (state->last != LAST_ATOM && buffer_extend(result, strlen("(?:)")) != NULL) {
-        const size_t start = state->last == LAST_NOTHING ? end : state->last_start;
-
-        memmove(result->chars + end + 4, result->chars + end, result->length - 4 - end);
-        memmove(result->chars + start + 3, result->chars + start, end - start);
-        memcpy(result->chars + start, (const char[]){'(', '?', ':'}, 3);
-        result->chars[end + 3] = ')';
-        state->last_start = start;
+    const char *start = parser->at + operator_at(parser, parser->at, '{');
+    const char *end = start;
+    const size_t least = take_number(&end, 0);
+    size_t most = least;
+    if (*end == ',') {
+        end++;
+        most = take_number(&end, UNBOUNDED);
     }
-    state->last = LAST_COMPOUND;
-    state->clues->may_backtrack |= state->at[-1] != '?' && state->at[0] != '\0';
+    if (start == parser->at || end == start || operator_at(parser, end, '}') == 0 || most < least)
+        return false;
+    parser->at = end + operator_at(parser, end, '}');
+    repeat(parser, least, most);
     return true;
 }
 
 /* In a basic expression, ^ and $ are ordinary characters except at the ends of an alternative. */
-static bool translate_anchor(struct translation *state)
+static bool parse_anchor(struct parser *parser)
 {
-    static const char *const anchors[][2] = {
-        {"^", "^"},     {"$", "$"},     {"\\`", "^"},          {"\\'", "$"},
-        {"\\b", "\\b"}, {"\\B", "\\B"}, {"\\<", "\\b(?=\\w)"}, {"\\>", "\\b(?<=\\w)"}};
-    const char *next = state->at + 1;
+    static const struct {
+        char text[3];
+        uint32_t test;
+    } anchors[] = {{"^", AFTER(SIDE_EDGE)},
+                   {"\\`", AFTER(SIDE_EDGE)},
+                   {"$", BEFORE(SIDE_EDGE)},
+                   {"\\'", BEFORE(SIDE_EDGE)},
+                   {"\\b", AFTER_WORD ^ BEFORE_WORD},
+                   {"\\B", ~(AFTER_WORD ^ BEFORE_WORD)},
+                   {"\\<", BEFORE_WORD & ~AFTER_WORD},
+                   {"\\>", AFTER_WORD & ~BEFORE_WORD}};
+    const char *next = parser->at + 1;
 
-    if (state->syntax->kind == SYNTAX_BASIC &&
-        ((*state->at == '^' && state->last != LAST_NOTHING) ||
-         (*state->at == '$' && *next != '\0' && !operator_at(state, next, ')') && !operator_at(state, next, '|'))))
+    if (parser->program->syntax == SYNTAX_BASIC &&
+        ((*parser->at == '^' && parser->last != LAST_NOTHING) ||
+         (*parser->at == '$' && *next != '\n' && !operator_at(parser, next, ')') && !operator_at(parser, next, '|'))))
         return false;
     for (size_t i = 0; i < sizeof(anchors) / sizeof(anchors[0]); i++) {
-        if (strncmp(state->at, anchors[i][0], strlen(anchors[i][0])) == 0) {
-            state->at += strlen(anchors[i][0]);
-            add(state, anchors[i][1]);
-            state->last = state->last <= LAST_ANCHOR ? LAST_ANCHOR : LAST_COMPOUND;
+        if (strncmp(parser->at, anchors[i].text, strlen(anchors[i].text)) == 0) {
+            parser->at += strlen(anchors[i].text);
+            add(parser, (struct step){STEP_TEST, anchors[i].test});
+            parser->last = parser->last <= LAST_ANCHOR ? LAST_ANCHOR : LAST_ATOM;
             return true;
         }
     }
     return false;
 }
 
-static void translate_atom(struct translation *state)
+/* Copies [...]. Unless it is negated, a range of digits has only ASCII digits, whatever the locale sorts between them.
+ */
+static void take_brackets(struct parser *parser, struct buffer *text)
 {
-    static const char *const classes[][2] = {
-        {".", "."}, {"\\w", "\\w"}, {"\\W", "[^\\w\\n]"}, {"\\s", "[^\\S\\n]"}, {"\\S", "\\S"}};
+    const bool is_negated = parser->at[1] == '^';
+    const char *first = parser->at + 1 + is_negated;
+    const char *at = first;
 
-    state->last = LAST_ATOM;
-    for (size_t i = 0; i < sizeof(classes) / sizeof(classes[0]); i++) {
-        if (strncmp(state->at, classes[i][0], strlen(classes[i][0])) == 0) {
-            state->at += strlen(classes[i][0]);
-            add(state, classes[i][1]);
+    buffer_append(text, parser->at, 1 + is_negated);
+    for (const char *end; *at != ']' || at == first; at = end) {
+        end = at + 1;
+        if (at[0] == '[' && (at[1] == ':' || at[1] == '=' || at[1] == '.')) {
+            for (end = at + 4; end[-2] != at[1] || end[-1] != ']';)
+                end++;
+        }
+        if (!is_negated && isdigit((unsigned char)at[0]) && at[1] == '-' && isdigit((unsigned char)at[2])) {
+            buffer_append(text, &"0123456789"[at[0] - '0'], (size_t)(at[2] - at[0]) + 1);
+            end = at + 3;
+        } else {
+            buffer_append(text, at, (size_t)(end - at));
+        }
+    }
+    buffer_append(text, "]", 1);
+    if (first[0] == ':' && at[-1] == ':' && at > first + 2)
+        parser->fault = "a class needs two pairs of brackets, as in [[:space:]]";
+    parser->at = at + 1;
+}
+
+static void parse_set(struct parser *parser)
+{
+    struct buffer text = {0};
+    size_t count;
+    struct set **sets = sets_of(parser->program, &count);
+    size_t index = 0;
+
+    if (*parser->at == '[') {
+        take_brackets(parser, &text);
+    } else {
+        buffer_append(&text, parser->at, *parser->at == '.' ? 1 : 2);
+        parser->at += text.length;
+    }
+    buffer_append(&text, "", 1);
+    while (!text.failed && index < count && strcmp(sets[index]->text, text.chars) != 0)
+        index++;
+    add(parser, (struct step){STEP_SET, (uint32_t)index});
+    struct set **place = index == count ? buffer_reserve(&parser->program->sets, sizeof(struct set *)) : NULL;
+    if (text.failed || place == NULL || (*place = calloc(1, sizeof(**place))) == NULL) {
+        parser->fault = text.failed || index == count ? NO_MEMORY : parser->fault;
+        buffer_free(&text);
+        return;
+    }
+    parser->program->sets.length += sizeof(struct set *);
+    **place = (struct set){.text = text.chars, .answers = calloc(CHARACTERS_END, 1)};
+    if (parser->fault == NULL)
+        parser->fault = (*place)->answers == NULL ? NO_MEMORY
+                                                  : program_compile_in_libc(parser->program, text.chars,
+                                                                            text.length - 1, &(*place)->compiled);
+}
+
+static void parse_character(struct parser *parser)
+{
+    const uint32_t character = program_decode(parser->program, &parser->at);
+
+    add(parser, (struct step){STEP_CHARACTER, program_fold(parser->program, character)});
+}
+
+static void parse_atom(struct parser *parser)
+{
+    const int escaped = parser->at[0] == '\\' ? parser->at[1] : '\0';
+
+    parser->last = LAST_ATOM;
+    if (parser->at[0] == '[' || parser->at[0] == '.' || (escaped != '\0' && strchr("wWsS", escaped) != NULL)) {
+        parse_set(parser);
+    } else if (escaped >= '1' && escaped <= '9') {
+        parser->program->has_back_references = true;
+        parser->at += 2;
+        add(parser, (struct step){STEP_ANY});
+        repeat(parser, 0, UNBOUNDED);
+    } else {
+        parser->at += parser->at[0] == '\\';
+        parse_character(parser);
+    }
+}
+
+/* Alternatives share the steps that they begin with, so that a list of thousands costs no more than one of them. */
+static void join_alternative(const struct parser *parser, size_t own)
+{
+    const struct step *steps = program_steps(parser->program);
+
+    for (size_t at = 1; steps[at].kind != STEP_MATCH || steps[own].kind != STEP_MATCH;) {
+        if (steps[at].kind == steps[own].kind && steps[at].value == steps[own].value && steps[at].kind != STEP_PASS) {
+            at++;
+            own++;
+        } else if (steps[at].other != 0) {
+            at += (size_t)steps[at].other;
+        } else {
+            link_steps(parser, at, own);
             return;
         }
     }
-    if (state->at[0] == '[') {
-        translate_brackets(state);
-    } else if (state->at[0] == '\\' && state->at[1] >= '1' && state->at[1] <= '9') {
-        buffer_printf(state->result, "\\g{%c}", state->at[1]);
-        state->at += 2;
-    } else {
-        state->at += state->at[0] == '\\';
-        copy_character(state);
-        extend_clue(state);
+}
+
+static void begin_alternative(struct parser *parser)
+{
+    parser->groups[parser->depth].alternative = program_length(parser->program);
+    if (parser->depth > 0)
+        add(parser, (struct step){STEP_PASS});
+    parser->last = LAST_NOTHING;
+}
+
+static void end_alternative(struct parser *parser, bool is_last)
+{
+    struct program *program = parser->program;
+    struct group *group = &parser->groups[parser->depth];
+
+    if (parser->depth > 0) {
+        if (group->exit != 0)
+            link_steps(parser, group->exit, program_length(program));
+        if (!is_last) {
+            group->exit = add(parser, (struct step){STEP_STOP});
+            link_steps(parser, group->alternative, group->exit + 1);
+        }
+        return;
+    }
+    if (program->is_line || program->is_word)
+        add(parser, (struct step){STEP_TEST, program->is_line ? BEFORE(SIDE_EDGE) : ~BEFORE(SIDE_WORD)});
+    add(parser, (struct step){STEP_MATCH});
+    buffer_append(&program->alternatives, &group->alternative, sizeof(size_t));
+    if (parser->fault == NULL)
+        join_alternative(parser, group->alternative);
+}
+
+static void parse_next(struct parser *parser)
+{
+    if (parse_repetition(parser))
+        return;
+    parser->last_start = program_length(parser->program);
+    if (take_operator(parser, '(')) {
+        if (parser->depth == GROUP_DEPTH_MAX) {
+            parser->fault = "its groups are nested too deeply";
+            return;
+        }
+        parser->groups[++parser->depth] = (struct group){.start = add(parser, (struct step){STEP_PASS})};
+        begin_alternative(parser);
+    } else if (parser->depth > 0 && take_operator(parser, ')')) {
+        end_alternative(parser, true);
+        end_compound(parser, parser->groups[parser->depth--].start);
+    } else if (take_operator(parser, '|')) {
+        end_alternative(parser, false);
+        begin_alternative(parser);
+    } else if (!parse_anchor(parser)) {
+        parse_atom(parser);
     }
 }
 
-/* Returns false if the groups are nested too deeply. */
-static bool translate_next(struct translation *state)
+const char *program_add(struct program *program, const char *pattern, size_t length)
 {
-    if (translate_repetition(state))
-        return true;
-    state->last_start = state->result->length;
-    if (take_operator(state, '(')) {
-        if (state->depth == GROUP_DEPTH_MAX)
-            return false;
-        state->group_starts[state->depth++] = state->last_start;
-        add(state, "(");
-        state->last = LAST_NOTHING;
-    } else if (state->depth > 0 && take_operator(state, ')')) {
-        state->last_start = state->group_starts[--state->depth];
-        add(state, ")");
-        state->last = LAST_ATOM;
-    } else if (take_operator(state, '|')) {
-        if (state->depth == 0)
-            end_alternative(state);
-        add(state, "|");
-        state->last = LAST_NOTHING;
-    } else if (!translate_anchor(state)) {
-        translate_atom(state);
+    struct parser parser = {.program = program, .at = pattern};
+
+    if (program->steps.length == 0) {
+        add(&parser, (struct step){STEP_TEST, program->is_line   ? AFTER(SIDE_EDGE)
+                                              : program->is_word ? ~AFTER(SIDE_WORD)
+                                                                 : ~0U});
+        add(&parser, (struct step){STEP_STOP});
     }
-    return true;
+    /* After this check, each bracket, group and backslash is known to be complete. */
+    if (parser.fault == NULL && program->syntax != SYNTAX_FIXED && strcspn(pattern, "[\\({\n") < length) {
+        regex_t compiled;
+
+        parser.fault = program_compile_in_libc(program, pattern, length, &compiled);
+        regfree(&compiled);
+    }
+    begin_alternative(&parser);
+    while (parser.fault == NULL && *parser.at != '\n')
+        (program->syntax == SYNTAX_FIXED ? parse_character : parse_next)(&parser);
+    if (parser.fault == NULL && parser.depth > 0)
+        parser.fault = "a group is not closed";
+    end_alternative(&parser, true);
+    if (program_length(program) > STEPS_MAX)
+        return "the patterns together may have about 16 million characters";
+    return program->alternatives.failed ? NO_MEMORY : parser.fault;
 }
 
-/* GNU grep leaves this check to the C library too. After it, each bracket and backslash is known to be complete. */
-static const char *find_fault(const struct syntax *syntax, const char *pattern)
+void program_free(struct program *program)
 {
-    struct re_pattern_buffer compiled = {0};
+    size_t count;
+    struct set **sets = sets_of(program, &count);
 
-    re_set_syntax(syntax->kind == SYNTAX_BASIC ? RE_SYNTAX_GREP : RE_SYNTAX_EGREP);
-    const char *fault = re_compile_pattern(pattern, strlen(pattern), &compiled);
-    regfree(&compiled);
-    if (fault == NULL && strncmp(pattern, "[:", 2) == 0 && strstr(pattern + 2, ":]") != NULL)
-        return "a class needs two pairs of brackets, as in [[:space:]]";
-    return fault;
-}
-
-const char *syntax_translate(const struct syntax *syntax, const char *pattern, struct buffer *result,
-                             struct clues *clues)
-{
-    struct translation state = {.syntax = syntax, .at = pattern, .result = result, .clues = clues};
-    const char *fault = syntax->kind == SYNTAX_FIXED ? NULL : find_fault(syntax, pattern);
-
-    while (fault == NULL && *state.at != '\0') {
-        if (syntax->kind == SYNTAX_FIXED)
-            copy_character(&state);
-        else if (!translate_next(&state))
-            fault = "its groups are nested too deeply";
+    for (size_t i = 0; i < count; i++) {
+        regfree(&sets[i]->compiled);
+        free(sets[i]->text);
+        free((void *)sets[i]->answers);
+        free(sets[i]);
     }
-    end_alternative(&state);
-    return fault;
+    buffer_free(&program->sets);
+    buffer_free(&program->steps);
+    buffer_free(&program->alternatives);
 }

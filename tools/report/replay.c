@@ -73,12 +73,13 @@ enum walrus_code replay_go_back(const struct cli *cli, struct topic_history *his
 
 enum walrus_code replay_try_read(struct replay *replay, uint64_t to, uint64_t count, struct walrus_error *error)
 {
-    struct walrus_read_limits limits = {.max_bytes = READ_BYTES};
+    struct walrus_read_limits limits = {.max_bytes = replay->read_bytes > 0 ? MIN(replay->read_bytes, READ_BYTES) : READ_BYTES};
 
     replay->entries.count = 0;
     if (replay->position.sequence >= to || count == 0 || out_is_stopped(&std_out))
         return WALRUS_OK;
     limits.max_entries = MIN(MIN(to - replay->position.sequence, count), WALRUS_BATCH_ENTRIES_MAX);
+    limits.count_delimiters = replay->read_bytes > 0;
     enum walrus_code code = service_read_entries(replay->topic, &replay->position, &limits, &replay->entries, error);
     if (code != WALRUS_OK)
         replay->entries.count = 0;

@@ -13,6 +13,7 @@ struct replay {
     struct service_topic *topic;
     struct entry_printer printer;
     bool skip_damage;
+    size_t read_bytes;                /* if not 0, it limits each read of entries further */
     struct walrus_position position;  /* of what is printed next; the sequence will do */
     const struct service *follows;    /* set: that its daemon ends is no failure, nor is an outage of its cluster */
     uint64_t outage_ns;               /* the monotonic time at which it last met one */

@@ -2,8 +2,10 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/param.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
@@ -11,7 +13,8 @@
 #include "service/base/clock.h"
 #include "tools/report/rotation.h"
 
-#define SERVED_POLL_MS 50
+#define SERVED_POLL_MS 50 /* for what no watch reports, such as a rotation */
+#define OPEN_MAX 2048U    /* a daemon limits the handles of a client; further topics are opened for each look */
 #define ALONE_POLL_MS 500
 #define ALONE_SHARE 4
 #define ALONE_PAUSE_MS_MAX 120000U   /* a pager can hold a look up for hours */
@@ -21,6 +24,7 @@
 struct tail_place {
     bool was_there; /* at the first look, so -n applies to it */
     bool begun;     /* what is next is known: the topic's id, and the sequence */
+    bool is_early;  /* no entry has reached the time of --since */
     uint64_t topic_id;
     uint64_t created_ns;
     uint64_t sequence;
@@ -30,15 +34,47 @@ struct tail_place {
 
 struct tail_topic {
     UT_hash_handle hh;
-    struct topic_set set;
+    struct topic_set *set;     /* NULL while it is closed */
+    uint32_t open_count;       /* its share of the tail's */
     struct name_holder holder; /* its name is NULL unless -f follows the name, which is an argument */
     bool has_looked;           /* a partition that appears later is printed from its start */
     bool is_deleted;
     bool is_renamed;      /* it is followed under its new name */
-    uint32_t place_count; /* that have been used */
-    struct tail_place places[PARTITIONS_MAX];
+    bool is_settled;      /* another look is needed only if the topic changes */
+    uint32_t place_count; /* at least 1 */
+    struct tail_place *places;
     char name[];
 };
+
+static uint32_t part_count(const struct tail_topic *topic)
+{
+    return topic->set != NULL ? topic->set->found.count : 0;
+}
+
+static void close_topic(struct tail *tail, struct tail_topic *topic)
+{
+    if (topic->set == NULL)
+        return;
+    topic_sleep_unwatch_all(&tail->sleep);
+    topic_set_close(topic->set);
+    free(topic->set);
+    topic->set = NULL;
+    tail->open_count -= topic->open_count;
+    topic->open_count = 0;
+}
+
+static bool reserve_places(struct tail_topic *topic, uint32_t count)
+{
+    struct tail_place *places =
+        count > topic->place_count ? realloc(topic->places, count * sizeof(*places)) : topic->places;
+
+    if (places == NULL)
+        return false;
+    topic->places = places;
+    while (topic->place_count < count)
+        places[topic->place_count++] = (struct tail_place){0};
+    return true;
+}
 
 /* A daemon that ends is what the next look misses. */
 static int fail(struct tail *tail, const struct walrus_error *error)
@@ -64,6 +100,7 @@ static int show(struct tail *tail, const struct topic_part *part, struct tail_pl
     tail->replay.position = (struct walrus_position){.sequence = place->sequence};
     tail->replay.trail = tail->follow ? &place->trail : NULL;
     tail->replay.topic = part->topic;
+    tail->info = *info;
     tail->replay.follows = tail->follow ? tail->look.log : NULL;
     tail->replay.printer = topic_part_printer(part, tail->cli, tail->printing.format, info->settings.framing);
     int status = tail->print != NULL ? tail->print(tail, part, info->next_sequence)
@@ -95,13 +132,16 @@ static void lose_place(struct tail *tail, struct tail_place *place)
 /* How far a topic was printed under an earlier name, or 0. The follower of that name lets go of it. */
 static uint64_t take_over(struct tail *tail, const struct tail_place *taker, const struct walrus_topic_info *info)
 {
+    if (info->created_ns > tail->known_ns)
+        return 0;
     for (struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next) {
         struct tail_place *place = &topic->places[0];
 
-        if (place == taker || !place->begun || place->topic_id != info->id || topic->set.found.is_directory)
+        if (place == taker || !place->begun || place->topic_id != info->id || topic->place_count > 1 ||
+            (topic->set != NULL && topic->set->found.is_directory))
             continue;
         lose_place(tail, place);
-        topic_set_close(&topic->set);
+        close_topic(tail, topic);
         topic->is_renamed = true;
         topic->holder.is_gone = topic->holder.name != NULL;
     }
@@ -116,9 +156,8 @@ static uint64_t take_over(struct tail *tail, const struct tail_place *taker, con
     return 0;
 }
 
-/* `since`: the first sequence that --since allows. */
 static int begin_place(struct tail *tail, struct tail_place *place, const struct topic_part *part,
-                       const struct walrus_topic_info *info, uint64_t since)
+                       const struct walrus_topic_info *info)
 {
     if (place->begun) {
         cli_note(tail->cli, "topic '%s' was %s and created again; continuing at its first entry", part->name,
@@ -130,7 +169,6 @@ static int begin_place(struct tail *tail, struct tail_place *place, const struct
         if (refusal != CLI_OK)
             return refusal;
         place->sequence = place->was_there ? first_to_print(tail, info) : info->first_sequence;
-        place->sequence = MAX(place->sequence, MIN(since, info->next_sequence));
     }
     /* A topic that gets another followed name must not be printed again. */
     if (!place->was_there && part->index == 0) {
@@ -139,6 +177,7 @@ static int begin_place(struct tail *tail, struct tail_place *place, const struct
         place->sequence = MAX(place->sequence, MIN(printed, info->next_sequence));
     }
     place->begun = true;
+    place->is_early = tail->has_since;
     place->topic_id = info->id;
     topic_history_begin(&place->history, info);
     trail_free(&place->trail);
@@ -186,18 +225,26 @@ static int look_at(struct tail *tail, struct tail_topic *topic, const struct top
     bool is_new = !place->begun || info.id != place->topic_id;
     if (!is_new && !ends_at_mark(place, &info) && find_end(tail, place, part, &info, &error) != WALRUS_OK)
         return fail(tail, &error);
-    if (!place->begun && tail->has_since && service_seek_time(part->topic, tail->since_ns, &since, &error) != WALRUS_OK)
+    const bool seeks = is_new ? tail->has_since : place->is_early && place->sequence < info.next_sequence;
+    if (seeks && service_seek_time(part->topic, tail->since_ns, &since, &error) != WALRUS_OK)
         return fail(tail, &error);
-    int status = is_new ? begin_place(tail, place, part, &info, since.sequence) : CLI_OK;
+    int status = is_new ? begin_place(tail, place, part, &info) : CLI_OK;
     if (status != CLI_OK)
         return status;
+    if (seeks) {
+        place->sequence = MAX(place->sequence, MIN(since.sequence, info.next_sequence));
+        place->is_early = since.sequence >= info.next_sequence;
+    }
     place->created_ns = info.created_ns;
+    tail->newest_ns = MAX(tail->newest_ns, info.created_ns);
     confirm_trail(tail, place, &info);
     const bool has_entries = place->sequence < info.next_sequence;
     if (has_entries)
         print_heading(tail, topic);
     status = show(tail, part, place, &info);
     topic->is_deleted |= info.deleted;
+    topic->is_settled = is_new || !has_entries;
+    tail->has_found |= has_entries;
     if (topic->holder.is_former)
         rotation_note_look(&topic->holder, has_entries);
     /* Usually the next look confirms the entries. But the first ones can be old, and without a daemon it comes late. */
@@ -214,13 +261,17 @@ static int open_topic(struct tail *tail, struct tail_topic *topic)
 
     for (uint32_t i = 0; i < topic->place_count; i++)
         topic_history_doubt(&topic->places[i].history);
+    close_topic(tail, topic);
+    if ((topic->set = calloc(1, sizeof(*topic->set))) == NULL)
+        return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+    topic->set->is_one_of_several = tail->choice.is_several;
     if ((topic->holder.name != NULL
-             ? rotation_open(&topic->holder, &topic->set, tail->look.log, &error)
-             : topic_set_open(&topic->set, tail->look.log, topic->name, 0, NULL, &error)) == WALRUS_OK) {
+             ? rotation_open(&topic->holder, topic->set, tail->look.log, &error)
+             : topic_set_open(topic->set, tail->look.log, topic->name, 0, NULL, &error)) == WALRUS_OK) {
         topic->is_deleted = topic->holder.is_gone;
         return CLI_OK;
     }
-    topic_set_close(&topic->set);
+    close_topic(tail, topic);
     topic->is_deleted = tail->choice.is_several && error.code == WALRUS_E_NOT_FOUND;
     return topic->is_deleted ? CLI_OK : fail(tail, &error);
 }
@@ -229,19 +280,22 @@ static int look_at_topic(struct tail *tail, struct tail_topic *topic)
 {
     struct walrus_error error = {0};
 
-    if (topic->holder.is_gone || (topic->set.found.count > 0 && rotation_rests(&topic->holder)))
+    if (topic->holder.is_gone || (part_count(topic) > 0 && rotation_rests(&topic->holder)))
         return CLI_OK;
-    int status = topic->set.found.count == 0 ? open_topic(tail, topic) : CLI_OK;
+    int status = part_count(topic) == 0 ? open_topic(tail, topic) : CLI_OK;
 
-    if (status != CLI_OK || topic->set.found.count == 0)
+    if (status != CLI_OK || part_count(topic) == 0)
         return status;
-    if (topic_set_refresh(&topic->set, &error) != WALRUS_OK)
+    if (topic_set_refresh(topic->set, &error) != WALRUS_OK)
         return fail(tail, &error);
-    topic->place_count = MAX(topic->place_count, topic->set.found.count);
-    for (uint32_t i = 0; status == CLI_OK && i < topic->set.found.count; i++) {
-        if (topic_set_read(&topic->set, i, &error) != WALRUS_OK)
+    tail->open_count += part_count(topic) - topic->open_count;
+    topic->open_count = part_count(topic);
+    if (!reserve_places(topic, part_count(topic)))
+        return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+    for (uint32_t i = 0; status == CLI_OK && i < part_count(topic); i++) {
+        if (topic_set_read(topic->set, i, &error) != WALRUS_OK)
             return fail(tail, &error);
-        struct topic_part part = topic_set_part(&topic->set, i);
+        struct topic_part part = topic_set_part(topic->set, i);
         topic->places[i].was_there |= !topic->has_looked && part.topic != NULL;
         if (part.topic != NULL)
             status = look_at(tail, topic, &part);
@@ -256,10 +310,11 @@ static void drop_topic(struct tail *tail, struct tail_topic *topic)
     if (tail->headed == topic)
         tail->headed = NULL;
     lose_place(tail, &topic->places[0]);
-    topic_set_close(&topic->set);
+    close_topic(tail, topic);
     for (uint32_t i = 0; i < topic->place_count; i++)
         trail_free(&topic->places[i].trail);
     HASH_DEL(tail->topics, topic);
+    free(topic->places);
     free(topic);
 }
 
@@ -278,15 +333,17 @@ static int add_topic(struct tail *tail, const char *name, const struct name_hold
 {
     struct tail_topic *topic = calloc(1, sizeof(*topic) + strlen(name) + 1);
 
-    if (topic == NULL)
+    if (topic == NULL || !reserve_places(topic, 1)) {
+        free(topic);
         return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+    }
     memcpy(topic->name, name, strlen(name) + 1);
-    topic->set.is_one_of_several = tail->choice.is_several;
     topic->holder = *holder;
     topic->has_looked = is_later;
     HASH_ADD_STR(tail->topics, name, topic);
     if (topic->hh.tbl != NULL)
         return CLI_OK;
+    free(topic->places);
     free(topic);
     return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
 }
@@ -357,7 +414,8 @@ static unsigned count_topics(const struct tail *tail, const char *name)
 static bool is_finished(const struct tail *tail, const struct tail_topic *topic)
 {
     if (topic->is_deleted && !topic->is_renamed)
-        rotation_report_unread(&topic->holder, tail->look.log, topic->set.topics[0], topic->places[0].sequence);
+        rotation_report_unread(&topic->holder, tail->look.log, topic->set != NULL ? topic->set->topics[0] : NULL,
+                               topic->places[0].sequence);
     return topic->is_deleted || topic->is_renamed ||
            (topic->holder.rests_ns != 0 && count_topics(tail, topic->holder.name) > ROTATION_FORMER_MAX);
 }
@@ -369,7 +427,7 @@ static bool has_lost_name(const struct tail *tail, const struct tail_topic *topi
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if (topic->holder.name != NULL || topic->set.found.count == 0 || topic->set.found.is_directory ||
+    if (topic->holder.name != NULL || part_count(topic) == 0 || topic->set->found.is_directory ||
         !topic->places[0].begun)
         return false;
     /* A topic that was split keeps its id, as partition 0. */
@@ -402,6 +460,46 @@ static int look_and_follow(struct tail *tail, struct tail_topic *topic)
     return status == CLI_OK ? follow_name(tail, topic) : status;
 }
 
+/* The next topics' excerpts come in one request. Returns true if the excerpt makes a look at the topic needless. */
+static bool use_excerpt(struct tail *tail, struct tail_topic *topic)
+{
+    struct tail_place *place = &topic->places[0];
+
+    if (excerpts_need_names(&tail->excerpts)) {
+        for (const struct tail_topic *next = topic; next != NULL && excerpts_add(&tail->excerpts, next->name);)
+            next = next->hh.next;
+    }
+    const struct topic_excerpt *excerpt = excerpts_take(&tail->excerpts, tail->look.log);
+    if (excerpt == NULL)
+        return false;
+    if (tail->follow)
+        return topic->is_settled && !topic->holder.is_former && place->begun && excerpt->id == place->topic_id &&
+               excerpt->next_sequence == place->sequence &&
+               excerpt->appended_ns == topic_history_mark(&place->history).time_ns;
+    if (!excerpt->has_text || tail->print != NULL)
+        return excerpt->has_text && tail->print_excerpt(tail, topic->name, excerpt);
+    if (excerpt->text.length > 0)
+        print_heading(tail, topic);
+    out_write(&std_out, excerpt->text.data, excerpt->text.length);
+    return true;
+}
+
+/* A follower only asks which topics have changed, and only if it has too many to watch. */
+static void begin_excerpts(struct tail *tail)
+{
+    const uint64_t count = tail->printing.count;
+    const bool is_stream = tail->print != NULL || (!tail->cli->json && tail->printing.format == NULL);
+    const bool can_choose =
+        !tail->from_start && count > 0 && (count <= WALRUS_BATCH_ENTRIES_MAX || count == UINT64_MAX);
+    struct excerpts *excerpts = &tail->excerpts;
+
+    excerpts->taken = excerpts->count = 0;
+    excerpts->is_refused = tail->follow ? HASH_COUNT(tail->topics) <= TOPIC_SLEEP_WATCHES_MAX
+                                        : !tail->choice.is_several || !is_stream || !can_choose;
+    if (!tail->follow)
+        excerpts->choice = (struct excerpt_choice){tail->since_ns, count == UINT64_MAX ? 0 : count, EXCERPT_BYTES_MAX};
+}
+
 /* A failure ends the command after this look. A deletion does so only if there is nothing left to follow. */
 static int look(struct tail *tail)
 {
@@ -413,7 +511,16 @@ static int look(struct tail *tail)
 
     if (status != CLI_OK)
         return status;
+    tail->known_ns = tail->newest_ns;
+    tail->has_found = false;
+    begin_excerpts(tail);
     for (topic = tail->topics; topic != NULL && !tail->is_done && !out_is_stopped(&std_out); topic = next) {
+        next = topic->hh.next;
+        if (use_excerpt(tail, topic)) {
+            if (!tail->follow)
+                drop_topic(tail, topic);
+            continue;
+        }
         const bool is_replaced = checks_names && has_lost_name(tail, topic);
         int result = look_and_follow(tail, topic);
 
@@ -427,7 +534,7 @@ static int look(struct tail *tail)
             continue;
         if (is_replaced) { /* the next look opens the new topic */
             lose_place(tail, &topic->places[0]);
-            topic_set_close(&topic->set);
+            close_topic(tail, topic);
         }
         if (result == CLI_OK && tail->follow && topic->is_deleted)
             result = report_loss(tail, topic);
@@ -436,6 +543,8 @@ static int look(struct tail *tail)
             status = result;
         if (result != CLI_OK || !tail->follow)
             drop_topic(tail, topic);
+        else if (tail->open_count > OPEN_MAX)
+            close_topic(tail, topic);
     }
     return status;
 }
@@ -446,7 +555,7 @@ static int let_go(struct tail *tail, int status)
     struct walrus_error error = {0};
 
     for (struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next)
-        topic_set_close(&topic->set);
+        close_topic(tail, topic);
     if (look_end(&tail->look, &error) != WALRUS_OK && status == CLI_OK)
         status = cli_fail(tail->cli, &error, NULL);
     return status;
@@ -462,14 +571,21 @@ static int open_again(struct tail *tail)
     return error.code == WALRUS_E_BUSY ? CLI_OK : cli_fail(tail->cli, &error, NULL);
 }
 
-/* A look costs a request for each topic and partition, so many of them make the pause longer. */
-static int served_pause_ms(const struct tail *tail)
+/* Watches the topics if they are few. Others make the pause longer, since a look at each costs time. */
+static int prepare_pause_ms(struct tail *tail)
 {
-    uint64_t count = 0;
+    const size_t count = MAX(tail->open_count, HASH_COUNT(tail->topics));
 
-    for (const struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next)
-        count += topic->set.found.count;
-    return SERVED_POLL_MS + (int)MIN(count, PARTITIONS_MAX) - 1;
+    topic_sleep_note_look(&tail->sleep, tail->has_found);
+    if (count > TOPIC_SLEEP_WATCHES_MAX)
+        return SERVED_POLL_MS + (int)MIN(count, PARTITIONS_MAX);
+    for (const struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next) {
+        for (uint32_t i = 0; i < part_count(topic); i++) {
+            if (topic->set->topics[i] != NULL)
+                (void)topic_sleep_watch(&tail->sleep, topic->set->topics[i]);
+        }
+    }
+    return SERVED_POLL_MS;
 }
 
 int tail_follow(struct tail *tail)
@@ -479,7 +595,7 @@ int tail_follow(struct tail *tail)
 
     while (status == CLI_OK && !tail->is_done) {
         bool served = look_is_served(&tail->look);
-        int pause_ms = served_pause_ms(tail);
+        int pause_ms = served ? prepare_pause_ms(tail) : 0;
 
         if (!served) { /* who appends has the log for most of the time, also where it takes long to open */
             /* A look that has waited out a daemon's outage has kept nobody from the log. */
@@ -489,7 +605,7 @@ int tail_follow(struct tail *tail)
             const uint64_t held_ms = had_log ? (monotonic_ns() - opened_ns) / 1000000u : 0;
             pause_ms = ALONE_POLL_MS + (int)MIN(held_ms * ALONE_SHARE, ALONE_PAUSE_MS_MAX);
         }
-        if (status != CLI_OK || !out_idle(&std_out, pause_ms))
+        if (status != CLI_OK || !topic_sleep_wait(&tail->sleep, pause_ms))
             break;
         opened_ns = monotonic_ns();
         if (tail->look.log == NULL)
@@ -504,10 +620,17 @@ int tail_begin(struct tail *tail)
 {
     tail->cli->only_reads = true;
     tail->look.cli = tail->replay.cli = tail->cli;
+    tail->sleep.wake_fd = tail->follow ? eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK) : -1;
     tail->replay.skip_damage = tail->printing.skip_damage;
     int status = cli_open_log(tail->cli, false, &tail->look.log);
     if (status == CLI_OK)
         status = topic_choice_check_names(tail->cli);
+    if (tail->cli->argument_count == 0) {
+        static char *whole_log[] = {(char *)""};
+
+        tail->cli->arguments = whole_log;
+        tail->cli->argument_count = 1;
+    }
     return status == CLI_OK ? look(tail) : status;
 }
 
@@ -517,5 +640,8 @@ int tail_end(struct tail *tail, int status)
     while (tail->topics != NULL)
         drop_topic(tail, tail->topics); // NOLINT(clang-analyzer-unix.Malloc): it assumes a predecessor of the first
     topic_choice_free(&tail->choice);
+    buffer_free(&tail->excerpts.texts);
+    if (tail->sleep.wake_fd >= 0)
+        close(tail->sleep.wake_fd);
     return let_go(tail, status);
 }

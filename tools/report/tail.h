@@ -9,6 +9,7 @@
 #include "tools/cli/topic_choice.h"
 #include "tools/report/look.h"
 #include "tools/report/replay.h"
+#include "tools/report/topic_sleep.h"
 
 #define LOST_PLACES 1024U /* so many topics can be renamed between two looks */
 
@@ -29,15 +30,24 @@ struct tail {
     bool follow;
     /* If set, it replaces replay_print() and the headings. It is called at each look, also without new entries. */
     int (*print)(struct tail *tail, const struct topic_part *part, uint64_t to);
-    bool is_done; /* print() sets it to end the command early */
+    /* With print(): takes a small topic in one piece instead, or returns false. */
+    bool (*print_excerpt)(struct tail *tail, const char *name, const struct topic_excerpt *excerpt);
+    bool is_done; /* these two set it to end the command early */
 
     struct look look;
     struct replay replay;
+    struct walrus_topic_info info; /* for print() */
     struct topic_choice choice;
+    struct excerpts excerpts;
+    struct topic_sleep sleep;
+    size_t open_count;               /* of topics and partitions */
+    uint64_t newest_ns;              /* when the newest topic that was looked at was created */
+    uint64_t known_ns;               /* the same before this look */
     uint64_t listed_ns;              /* when the topics were last searched for; 0: they are not known yet */
     struct tail_topic *topics;       /* in the order in which they were found; the holders of a name share its key */
     const struct tail_topic *headed; /* named by the last heading, or NULL */
     bool has_heading;
+    bool has_found;                      /* entries, in this look */
     struct lost_place lost[LOST_PLACES]; /* a ring */
     size_t lost_count;
 };

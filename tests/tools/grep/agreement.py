@@ -15,23 +15,38 @@ from support.remote_mount import credential, url_of
 EPISODES = int(os.environ.get("WALRUS_TEST_EPISODES", 60))
 WORDS = ["GET", "get", "error", "Error", "ERROR", "user1", "user17", "a_b", "a-b", "1.5", "[x]", "(y)", "a+b", "a|b",
          "{2}", "$5", "^up", "*", "\\", "aa", "abab", "", " ", "\t", "\r"]
-RARE_WORDS = ["größe", "GRÖßE", "日本", "\0", "é"]
+# \udcXX stands for the byte XX, which is not UTF-8 there.
+RARE_WORDS = ["größe", "GRÖßE", "日本", "\0", "é", "Ren\udce9 error", "a\udcc3 GET", "\udca9aa",
+              "Ошибка сети", "त्रुटि हुई", "خطأ ٣", "ข้อผิดพลาด", "uſer1", "x²"]
+LOCALES = ["C", "C.UTF-8", "en_US.UTF-8"]
 CLASSES = [".", "[a-e]", "[^a-e]", "[[:digit:]]", "[[:upper:]]", "[^[:alpha:] ]", "[[:space:]]", "[]x[]", "[a\\]",
            "[-_]", "[+-.]", "\\w", "\\W", "\\s", "\\S"]
 ANCHORS = ["^", "$", "\\<", "\\>", "\\b"]
-EDGES = [[""], ["-x", ""], ["-w", ""], ["-v", ""], ["*a"], ["\\(*a\\)"], ["^*"], ["a^"], ["$5"], ["\\(ab\\)\\1"],
+EDGES = [[""], ["-x", ""], ["-v", ""], ["*a"], ["\\(*a\\)"], ["^*"], ["a^"], ["$5"], ["\\(ab\\)\\1"],
          ["-e", "\\(a\\)\\1", "-e", "\\(ab\\)\\1"], ["GET\nuser17"], ["-E", "a{"], ["-E", "y)"], ["-E", "a|"],
          ["-oE", "(a|ab)+"], ["-E", "^(.*)*(.*)*!"], ["[[=a=][.-.]]b"], ["-i", "[[:lower:]]RR"], ["-i", "größe"],
          ["gr..e"], ["-w", "gr"], ["-oE", "g|größe"], ["-oF", "-e", "user", "-e", "user17"],
          ["-E", "errorx*.* 1"], ["-E", "userx{0}1.*2"], ["-E", "(missing)?GET.*1"], ["-E", "(GET|get).*1"],
-         ["-E", "GET.*1|abab.*2"], ["-E", "GET.*1|y"], ["GE.*T 1"], ["-i", ".*größe"], ["-v", "error.*1"]]
+         ["-E", "GET.*1|abab.*2"], ["-E", "GET.*1|y"], ["GE.*T 1"], ["-i", ".*größe"], ["-v", "error.*1"],
+         [".*error"], ["-v", ".*GET"], ["-oE", "[^ ]+ error"], ["Ren.\\? error"], ["Ren\udce9"], ["-c", "\udcc3"],
+         ["-oE", "\\w+$"], ["-o", "[[:alpha:]]*$"], ["-w", "त्रु"], ["-w", "Ren"], ["-ow", "aa"], ["Ren\\>"],
+         ["-i", "ошибка"],
+         ["-i", "USER1$"], ["[--/]"], ["[0-9]$"], ["-oE", "a|a.*b"], ["-o", "a\\B."], ["-ow", "\\(a\\)\\1"],
+         ["-x", "\\(ab\\)\\1"], ["-on", "\\(.\\)\\1"], ["-f", "/dev/null"], ["-v", "-f", "/dev/null"], ["[:a]b[:]"]]
+LONG_LINE_SEARCHES = [["-oE", '"msg":"([^"\\\\]|\\\\.)*"'], ["-oE", "ERROR|ERROR_[A-Z]+"], ["-cE", "(\\w+ )+[0-9]{9}"],
+                      ["--color=always", "-E", ".+ .+ .+"], ["-oE", '(")[a-z ]*\\1']]
+RANGES = [["[а-я]"], ["-o", "[à-ü]"], ["[一-龥]"], ["-oi", "[А-П]*"], ["[[=e=]]$"]]
 
 
 def some_lines(count):
     """The rare words come in stretches, so that some chunks are ASCII and others are not."""
     stock = [" ".join(random.choices(WORDS, k=random.randrange(9))) for _ in range(300)]
-    return [f"{random.choice(stock)} {number} {random.choice(RARE_WORDS) if number % 30000 < 200 else ''}"
+    return [f"{random.choice(stock)} {number} {random.choice(RARE_WORDS) if number % 30000 < 300 else ''}"
             if number % 7 else random.choice(stock) for number in range(count)]
+
+
+def text_of(lines):
+    return "".join(f"{line}\n" for line in lines).encode(errors="surrogateescape")
 
 
 def expression(mark, depth=0):
@@ -62,7 +77,7 @@ def some_arguments():
     syntax = random.choice(["", "-E", "-F"])
     words = [syntax] * bool(syntax)
     words += [flag for flag, chance in [("-i", .3), ("-v", .2), ("-w", .2), ("-x", .1), ("-c", .2), ("-l", .05),
-                                        ("-h", .2), ("-q", .03)] if random.random() < chance]
+                                        ("-h", .2), ("-n", .3), ("-q", .03)] if random.random() < chance]
     for flag, values in [("-A", [0, 1, 3]), ("-B", [0, 2, 40000]), ("-C", [1, 5]), ("-m", [1, 5, 9000])]:
         words += [flag, str(random.choice(values))] if random.random() < 0.15 else []
     # GNU grep finds the matches within a line with the C library, which is slow, and wrong for some repeated groups.
@@ -83,15 +98,21 @@ def some_arguments():
 
 
 class Agreement(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.locales = cls.enterClassContext(tempfile.TemporaryDirectory())
+        subprocess.run(["localedef", "-i", "en_US", "-f", "UTF-8", f"{cls.locales}/en_US.UTF-8"], check=True)
+
     def fill(self, walrus):
         """Gives the log its topics, and self.files the same lines."""
         self.files = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.files / "logs").mkdir()
+        (self.files / "more").mkdir()
         packed, plain = some_lines(70000), some_lines(5000)
         cut = random.randrange(1, 20000)
 
-        def produce(name, lines):
-            run(*walrus, "produce", f"logs/{name}", input="".join(f"{line}\n" for line in lines))
+        def produce(name, lines, directory="logs"):
+            subprocess.run([*map(str, walrus), "produce", f"{directory}/{name}"], input=text_of(lines), check=True)
 
         produce("packed", packed)
         produce("trimmed", packed[:40000])
@@ -100,14 +121,22 @@ class Agreement(unittest.TestCase):
         produce("trimmed", plain)
         run(*walrus, "trim", "logs/trimmed", cut)
         run(*walrus, "topic", "create", "logs/empty")
-        contents = {"packed": packed, "plain": plain, "trimmed": packed[cut:40000] + plain, "empty": []}
+        others = {"long": ['"Ren\udce9","msg":"' + "paid the order " * 300 + '" ERROR_DISK'],
+                  "states": ["".join(random.choices("ab", k=3000)) + "c" for _ in range(150)]}
+        for name, lines in others.items():
+            produce(name, lines, "more")
+            (self.files / "more" / name).write_bytes(text_of(lines))
+        produce("small", plain[:400])
+        contents = {"small": plain[:400], "packed": packed, "plain": plain,
+                    "trimmed": packed[cut:40000] + plain, "empty": []}
         for name, lines in contents.items():
-            (self.files / "logs" / name).write_bytes("".join(f"{line}\n" for line in lines).encode())
+            (self.files / "logs" / name).write_bytes(text_of(lines))
 
     def compare(self, walrus, words, topics, locale="C"):
         def outcome(*command):
             done = subprocess.run([*map(str, command)], cwd=self.files, capture_output=True,
-                                  env=os.environ | {"LC_ALL": locale, "GREP_COLORS": ""})
+                                  env=os.environ | {"LC_ALL": locale,
+                                                    "LOCPATH": f"{self.locales}:/usr/lib/locale", "GREP_COLORS": ""})
             self.assertIn(done.returncode, (0, 1), f"{command}: {done.stderr}")
             return [done.returncode, *done.stdout.split(b"\n")]
 
@@ -121,7 +150,7 @@ class Agreement(unittest.TestCase):
             topics = random.choice([["logs/packed"], ["logs/plain"], ["logs/trimmed"], ["logs/plain", "logs/trimmed"],
                                     ["logs"]])
             # In that locale GNU grep is a hundred times slower.
-            locale = random.choice(["C", "C.UTF-8"]) if topics == ["logs/plain"] else "C"
+            locale = random.choice(LOCALES) if topics == ["logs/plain"] else "C"
             self.compare(walrus, some_arguments(), topics, locale)
 
     def test_without_a_daemon(self):
@@ -129,8 +158,18 @@ class Agreement(unittest.TestCase):
         self.fill(walrus)
         self.compare_at_random(walrus, EPISODES)
         for words in EDGES:
-            for locale in "C", "C.UTF-8":
-                self.compare(walrus, words, ["logs/plain"], locale)
+            for locale in LOCALES:
+                self.compare(walrus, words, ["logs/small"], locale)
+        self.compare(walrus, ["-w", ""], ["logs/small"])  # in UTF-8, GNU grep finds empty words within characters
+        for words in RANGES:
+            self.compare(walrus, words, ["logs/small"], "en_US.UTF-8")
+        for words in LONG_LINE_SEARCHES:
+            self.compare(walrus, words, ["more/long"], "C.UTF-8")
+        (self.files / "list").write_text("".join(f" {number} \n{random.randbytes(20).hex()}\n"
+                                                 for number in random.sample(range(70000), 3000)))
+        self.compare(walrus, ["-nFf", "list"], ["logs/packed"])
+        # This has more states than the matcher's table holds.
+        self.compare(walrus, ["-cE", "[ab]*a[ab]{20}c"], ["more/states"])
 
     @unittest.skipIf(os.environ.get("WALRUS_HAS_NETWORK") == "0", "this build has no walrus serve")
     def test_through_a_daemon(self):

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """What walrus grep has beyond grep: times, merging, following, entries, and its reports of damage."""
+import gzip
 import json
+import lzma
 import os
 import pathlib
 import signal
@@ -142,9 +144,78 @@ class Features(MountTest):
                                   stderr=subprocess.STDOUT, text=True, cwd=self.work)
             self.assertEqual((both.returncode, both.stdout.splitlines()[:2]), (65, ["line 0", "line 9"]))
 
-    def test_lines_that_were_not_searched_are_no_context(self):
-        self.append("web", "found", "a" * 60 + "!b", "found too")
-        self.assertEqual(self.lines("grep", "-A", "5", "-E", "found|^(a*)*\\1b", "web", code=69), ["found"])
+    def test_merge_with_context(self):
+        self.append("logs/a", "one", "error a")
+        self.append("logs/b", "two", "error b", "trace b", "rest")
+        self.append("logs/a", "trace a", "three", "four", "error c")
+        self.assertEqual(self.lines("grep", "--merge", "-hn", "-C", "1", "error"),
+                         ["1-one", "2:error a", "3-trace a", "--", "1-two", "2:error b", "3-trace b", "--",
+                          "5-four", "6:error c"])
+
+    def test_last(self):
+        lines = [f"line {number}" for number in range(1, 20001)]
+        self.append("logs/a", *lines)
+        self.lines("compress")
+        for pattern in "7$", " 1.$", "^line 17953$", "missing":
+            wanted = subprocess.run(["grep", "-n", pattern, self.mnt / "logs/a"], capture_output=True, text=True)
+            for count in 1, 3, 900:
+                self.assertEqual(self.lines("grep", "--last", str(count), "-n", pattern, "logs/a",
+                                            code=wanted.returncode),
+                                 wanted.stdout.splitlines()[-count:])
+        self.assertEqual(self.lines("grep", "--last", "1", "-B", "2", "1795[23]", "logs/a"), lines[17950:17953])
+        self.append("logs/b", "b 7", "b 17")
+        self.append("logs/a", "a 7")
+        self.assertEqual(self.lines("grep", "--last", "4", "7$"),
+                         ["logs/a:line 19997", "logs/b:b 7", "logs/b:b 17", "logs/a:a 7"])
+
+    def test_list_from_an_editor(self):
+        self.append("web", "one", "two", "three")
+        (self.work / "list").write_bytes(b"\xef\xbb\xbfone\r\n\r\nthree")
+        self.assertEqual(self.lines("grep", "-f", "list", "web"), ["one", "three"])
+        (self.work / "list").write_text("one", encoding="utf-16")
+        self.lines("grep", "-f", "list", "web", code=65)
+        self.lines("grep", "-f", "missing", "web", code=66)
+
+    def test_compressed_topics(self):
+        lines = [f"{number} {os.urandom(20).hex()}" for number in range(40000)]
+        data = gzip.compress("\n".join(lines[:30000]).encode() + b"\n", 1)
+        data += gzip.compress("\n".join(lines[30000:]).encode(), 1)
+        (self.mnt / "logs/a.1.gz").write_bytes(data)
+        self.append("logs/a", "7 new")
+        self.assertTrue(self.lines("grep", "", "logs/a.1.gz") == lines)
+        self.assertEqual(self.lines("grep", "-c", "^7 "), ["logs/a:1", "logs/a.1.gz:1"])
+        self.assertEqual(self.lines("grep", "--last", "2", "-hn", "^7"), [f"8000:{lines[7999]}", "1:7 new"])
+        self.lines("grep", "--since", "tomorrow", "", "logs", code=1)
+        for name, content in ("cut.gz", data[:-20]), ("bad.gz", data[:-8] + bytes(8)), ("a.xz", lzma.compress(b"a")):
+            (self.mnt / name).write_bytes(content)
+            done = self.walrus("grep", "missing", name)
+            self.assertEqual((done.returncode, "cannot search" in done.stderr), (65, True), name)
+
+    def test_more_topics_than_a_client_may_open(self):
+        names = [f"logs/{number:04}" for number in range(4200)]
+        for part in names[2100:], names[:2100]:
+            for start in range(0, len(part), 700):
+                subprocess.run([WALRUS, "batch"], text=True, cwd=self.work, check=True, capture_output=True,
+                               input="".join(f"{name}\tfirst\n{name}\t{name}\n" for name in part[start:start + 700]))
+        self.assertTrue(self.lines("cat", "logs") == [line for name in names for line in ("first", name)])
+        self.assertTrue(self.lines("tail", "-n", "1", "logs")[1::3] == names)
+        self.assertTrue(self.lines("grep", "-hn", "logs") == [f"2:{name}" for name in names])
+        self.assertTrue(self.lines("grep", "-h", "--merge", "logs") == names[2100:] + names[:2100])
+        grep = self.spawn(WALRUS, "grep", "--follow", "-h", "logs/4199\\|new", stdout=subprocess.PIPE)
+        self.assertEqual(grep.stdout.readline(), b"logs/4199\n")
+        for name in names[0], names[-1]:
+            self.append(name, f"new in {name}")
+            self.assertEqual(grep.stdout.readline().decode(), f"new in {name}\n")
+
+    def test_follow_since_a_later_time(self):
+        """The failure at the deletion shows that grep has looked at the new line."""
+        self.append("web", "old")
+        grep = self.spawn(WALRUS, "grep", "--follow", "--since", "tomorrow", "", "web", stdout=subprocess.PIPE)
+        wait_until(lambda: len(os.listdir(f"/proc/{grep.pid}/task")) > min(len(os.sched_getaffinity(0)), 16),
+                   "a thread of grep watches the topic")
+        self.append("web", "new")
+        self.lines("topic", "rm", "web")
+        self.assertEqual((grep.communicate()[0], grep.returncode), (b"", 66))
 
     def test_backtracking_is_avoided(self):
         """Each search would otherwise take longer than the test may run."""
@@ -153,6 +224,9 @@ class Features(MountTest):
         self.assertEqual(self.lines("grep", "-E", "^(a*)*\\1 denied", "web"), ["aa denied"])
         self.append("long", *["a" * 40 + "!b"] * 40000, "aab")
         self.assertEqual(self.lines("grep", "-E", "^(a*)*b", "long"), ["aab"])
+        self.append("wide", "a" * 400000)
+        self.assertEqual(len(self.lines("grep", "-oE", "a|a(aa)*b", "wide")), 400000)
+        self.assertEqual(self.lines("grep", "-cE", "(a+)+[0-9]", "wide", code=1), ["0"])
 
     def test_a_signal_ends_a_slow_search(self):
         self.append("logs/a", "found")
@@ -167,9 +241,9 @@ class Features(MountTest):
 
     def test_refusals(self):
         self.append("web", "a")
-        self.assertIn("expected a pattern and a topic", self.walrus("grep", "a").stderr)
-        for words in (["a"], ["[", "web"], ["-E", "(", "web"], ["[:digit:]", "web"], ["-A", "x", "a", "web"],
-                      ["-c", "--follow", "a", "web"], ["--merge", "-C", "1", "a", "web"],
+        self.assertIn("expected a pattern", self.walrus("grep").stderr)
+        for words in (["[", "web"], ["-E", "(", "web"], ["[:digit:]", "web"], ["-A", "x", "a", "web"],
+                      ["-c", "--follow", "a", "web"], ["--last", "1", "-c", "a", "web"],
                       ["--since", "soon", "a", "web"]):
             self.lines("grep", *words, code=64)
         self.lines("grep", "a", "missing", code=66)

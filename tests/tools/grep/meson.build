@@ -1,4 +1,4 @@
-if pcre2.found() and get_option('mount')
+if get_option('mount')
   foreach name : ['agreement', 'features']
     test('tools grep ' + name, python, args: files(name + '.py'), env: manual_environment, depends: mounting_programs,
       suite: 'programs', timeout: 120)
