@@ -46,15 +46,17 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	read. A power cut can skip as many entries as a fast reader took in 10 ms, and at most 4096.
 
 *-o retention*=_RULE_
-	What topics without a setting of their own keep: default, consumed, all, bytes:_SIZE_ or age:_TIME_. By default an
-	entry is freed after every group has consumed it and the undo time is over. Stored in the log.
+	What topics without a setting of their own keep: default, consumed, all, bytes:_SIZE_ or age:_TIME_. By default,
+	consumed entries stay until the disk needs the room. With consumed, they go at once. Stored in the log.
 
 *-o undo*=_TIME_
-	Keep consumed entries and deleted topics this long (default 24h; 0 turns it off). Stored in the log.
+	Keep deleted topics this long (default 24h). 0 keeps none, and makes the retention default act like consumed. Stored
+	in the log.
 
 *-o undo\_bytes*=_SIZE_
-	Keep at most this much for undo (default 1G). Stored in the log. At most 16,384 deleted topics are kept, or one for
-	each 64K of _SIZE_ if that is more.
+	While less than 15 % of the disk is free, keep only this much of consumed entries, and as much of deleted topics
+	(default 1G). Both go before an append would fail. Stored in the log. At most 16,384 deleted topics are kept, or one
+	for each 64K of _SIZE_ if that is more.
 
 *-o compress*=on|off
 	Pack finished blocks in the background. Stored in the log. Without this option, a new log is compressed and an existing

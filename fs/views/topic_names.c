@@ -191,10 +191,8 @@ static void note_final_deletion(struct fs *fs, const char *topic)
     struct walrus_undo_info undo;
     char text[ERROR_TEXT_BYTES];
     if (service_undo_info(fs->log, &undo, NULL) == WALRUS_OK && undo.settings.time_ms > 0 && undo.settings.bytes > 0) {
-        (void)snprintf(text, sizeof text,
-                       "%.200s: deleted, and cannot be restored: the topic was larger than -o undo_bytes (%" PRIu64
-                       " bytes), or the disk was full",
-                       topic, undo.settings.bytes);
+        (void)snprintf(text, sizeof text, "%.200s: deleted, and cannot be restored: the disk has no room to keep it",
+                       topic);
         fs_note_error(fs, ENOSPC, text);
     }
 }

@@ -108,31 +108,24 @@ void pipe_find_former_input(struct consume *consume)
 /* The groups that have a cursor on the input. */
 struct readers {
     const char *own_group;
-    bool has_any;
     bool has_own;
-    bool frees_consumed; /* the input's retention does so, but only once it has a reader */
 };
 
 static int note_reader(const struct walrus_cursor_info *cursor, void *context)
 {
     struct readers *readers = context;
 
-    readers->has_any = true;
     readers->has_own |= strcmp(cursor->group, readers->own_group) == 0;
     return 0;
 }
 
 static enum walrus_code find_readers(struct topic_set *input, struct readers *readers, struct walrus_error *error)
 {
-    struct walrus_topic_info info = {0};
     enum walrus_code code = WALRUS_OK;
 
     for (uint32_t i = 0; code == WALRUS_OK && i < input->found.count && !readers->has_own; i++) {
-        if ((code = topic_set_read(input, i, error)) != WALRUS_OK || input->topics[i] == NULL)
-            continue;
-        if ((code = service_topic_info(input->topics[i], &info, error)) == WALRUS_OK)
+        if ((code = topic_set_read(input, i, error)) == WALRUS_OK && input->topics[i] != NULL)
             code = service_cursor_list(input->topics[i], note_reader, readers, error);
-        readers->frees_consumed = info.settings.retention.mode == WALRUS_RETAIN_CONSUMED;
     }
     return code;
 }
@@ -203,15 +196,10 @@ int pipe_open_lanes(struct consume *consume, struct consume_topic *topic)
     else if (code == WALRUS_OK)
         status = consume_open_lanes(consume, topic);
 
-    /* A group without a cursor would hold back all topics. */
+    /* A group without a cursor would delay the freeing of every queue. */
     if (is_new && status != CLI_OK && status != CONSUME_ALONE)
         (void)service_group_delete(consume->look.log, consume->group, &error);
     cli_set_subject(NULL);
-    if (status == CLI_OK && !stage->has_started && !readers.has_any && readers.frees_consumed)
-        cli_note(consume->cli,
-                 "nothing has consumed '%s' before, so its entries now expire once this pipe has read them; to keep "
-                 "them, run `walrus topic config %s retention=all`",
-                 topic->name, SHELL_OPERAND(topic->name));
     stage->has_started |= status == CLI_OK;
     return status;
 }

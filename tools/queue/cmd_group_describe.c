@@ -268,7 +268,7 @@ static void print_total(const struct describe *describe, size_t i)
 static void print_no_cursor(const struct walrus_group_info *info)
 {
     if (shows_backlog() && info->id != 0 && !info->is_temporary)
-        out_text(&std_out, "  no cursor: until its first use, a group holds back retention=consumed in all topics\n");
+        out_text(&std_out, "  no cursor: the group has not read any topic that exists\n");
 }
 
 static void print_pause(struct service *service, const char *group)

@@ -51,7 +51,7 @@ has "{} --follow job-timeout=1 -h"
 # ---- each pair of topics has a group, which has a cursor from the start ----
 fresh own 3
 piped 0 own own-out cat
-said "walrus topic config own retention=all"
+expect "the first run" "" "$(cat said)"
 piped 0 own own-out cat
 expect "its limit" 1 "$(w group ls --json | jq "select(.group == \"$group\").max_running")"
 expect "a second run" "" "$(cat said)"
