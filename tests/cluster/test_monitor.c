@@ -177,13 +177,6 @@ static void test_there_is_no_stamp_until_a_majority_has_reported_its_clocks(void
     assert_int_equal(clocks_stamp_at(&rig.replica, rig.now), report.wall_ns);
 }
 
-static void test_a_peer_of_level_1_needs_no_clock(void **state)
-{
-    (void)state;
-    answer(0, (struct report){.answers = true, .level = LEVEL_1}, &(struct roster){0});
-    assert_int_equal(clocks_stamp_at(&rig.replica, rig.now), rig.now.wall_ns);
-}
-
 /* Each of these answers lacks one of the things that prove a removal. */
 static void test_only_a_current_leaders_committed_roster_removes_the_node(void **state)
 {
@@ -320,21 +313,6 @@ static void test_a_leader_is_backed_only_if_a_majority_answers_it(void **state)
     leader.heard[leader.heard_count++] = 3;
     monitor_check_membership(&rig.replica, &leader, &rig.replica.identity.roster);
     assert_true(rig.replica.has_backed_leader);
-}
-
-/* Such a leader would never send again what the node has lost. */
-static void test_a_node_in_doubt_unseats_a_leader_of_level_1_once(void **state)
-{
-    const struct report leader = {.answers = true, .level = LEVEL_1, .is_leader = true, .term = TERM};
-    const uint64_t successors[] = {0, 3, 0};
-    (void)state;
-    answer(1, usual_report(), &rig.replica.identity.roster);
-    for (size_t i = 0; i < sizeof successors / sizeof successors[0]; i++) {
-        answer(0, leader, &(struct roster){0});
-        wake_after(HEARTBEAT_MS);
-        assert_int_equal(rig.monitor.peers[0].probe.transfer_id, successors[i]);
-        rig.replica.state.vote = VOTE_IN_DOUBT;
-    }
 }
 
 static void test_a_survivor_stores_a_generation_before_it_counts_the_peer(void **state)
@@ -529,7 +507,6 @@ int main(void)
         TEST(test_an_answer_from_an_old_address_does_not_count),
         TEST(test_a_replaced_directory_gives_way_after_a_timeout_but_not_in_a_stop),
         TEST(test_there_is_no_stamp_until_a_majority_has_reported_its_clocks),
-        TEST(test_a_peer_of_level_1_needs_no_clock),
         TEST(test_work_that_stands_still_is_a_stall_until_it_moves),
         TEST(test_a_stalled_node_gives_way_only_to_a_fit_majority),
         TEST(test_a_suspend_a_repair_and_a_full_disk_are_no_stall),
@@ -540,7 +517,6 @@ int main(void)
         TEST(test_a_node_stops_but_keeps_its_copy_if_it_is_expected_elsewhere),
         TEST(test_a_deposed_leader_does_not_stop_a_node_that_has_moved),
         TEST(test_a_leader_is_backed_only_if_a_majority_answers_it),
-        TEST(test_a_node_in_doubt_unseats_a_leader_of_level_1_once),
         TEST(test_a_survivor_stores_a_generation_before_it_counts_the_peer),
         TEST(test_a_digest_counts_only_after_its_chunk),
         TEST(test_a_copy_of_a_peers_state_gives_nobody_a_majority),

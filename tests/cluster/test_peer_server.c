@@ -87,16 +87,13 @@ static int greet(uint64_t group_id, size_t missing_bytes)
     return error.system_errno;
 }
 
-/* The greeting of version 0.2.2 ends before the generation. */
-static void an_older_node_of_another_group_gets_eperm(void **state)
+static void a_node_of_another_group_hears_why_it_is_refused(void **state)
 {
     (void)state;
     replica.group_id = NEW_GROUP;
     replica.identity.former_id = FORMER_GROUP;
     assert_int_equal(greet(OLD_GROUP, 0), PEER_REPLACED);
     assert_int_equal(greet(FORMER_GROUP, 0), PEER_REFOUNDED);
-    assert_int_equal(greet(OLD_GROUP, sizeof(uint64_t)), EPERM);
-    assert_int_equal(greet(FORMER_GROUP, sizeof(uint64_t)), EPERM);
 }
 
 int main(void)
@@ -104,7 +101,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_old_group_gets_no_status_of_the_new_one),
         cmocka_unit_test(the_old_group_makes_no_other_call),
-        cmocka_unit_test(an_older_node_of_another_group_gets_eperm),
+        cmocka_unit_test(a_node_of_another_group_hears_why_it_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

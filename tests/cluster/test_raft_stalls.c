@@ -24,8 +24,7 @@ static void work_for(uint64_t ms, uint64_t turn_ms)
 
 static bool marks_next_chunk(void)
 {
-    assert_false(leader_ends_outage(&script.node.leadership, LEVEL_4, now_ms));
-    return leader_ends_outage(&script.node.leadership, LEVEL_5, now_ms);
+    return leader_ends_outage(&script.node.leadership, now_ms);
 }
 
 /* The node leads, and has proposed a chunk that waits for node 2. */

@@ -11,7 +11,7 @@ import shutil
 from machines import Shell, kept_tree, run, wait_for
 from steps import TOP, Page, daemon_pid, edit_unit, expect, main_pid, on_all, share_cluster_key, start_node_units, step
 
-COMMIT, VERSION = "a802b989", "0.2.5"
+COMMIT, VERSION = "c201f7a6", "0.2.6"
 LOCAL, NODE, REMOTE = "/srv/walrus/orders", "/srv/walrus/main", "/srv/walrus/far"
 MOUNT_UNITS, NODE_UNIT = ("walrusfs@orders", "walrusfs-remote@far"), "walrus-node@main"
 ON_CLUSTER = "WALRUS_DATA_DIR=/var/lib/walrus/main"
@@ -230,12 +230,7 @@ def try_upgrade(machines):
         go_on()
 
     step("upgrading.md: the cluster's level")
-    replace = f"{ON_CLUSTER} walrus topic rename --replace newer older"
-    first.sh(f"cd {NODE}; echo new >>newer; echo old >>older")
-    refusal = first.sh(f"! {replace}")
-    expect(f"'{refusal}' names the remedy", True, "cluster upgrade" in refusal)
     first.sh(raise_level)
-    expect("the replaced topic", "new", first.sh(f"{replace}; {ON_CLUSTER} walrus cat older"))
     expect("the new level", 7, cluster_status(first)["level"])
     go_on()
 

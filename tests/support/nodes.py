@@ -22,6 +22,7 @@ from support.daemon import Daemon
 from support.programs import WALRUS, faketime_library, reserve_port, run
 
 NEWEST_LEVEL = 7
+OLDEST_LEVEL = 6  # that of the last release
 SHUTDOWN_IOCTL = 0x8004587D
 WITHOUT_LOG_FLUSH = 2
 SANITIZER_REPORT = re.compile(r"((WARNING|ERROR): \w+Sanitizer|runtime error:)(?s:.*)")

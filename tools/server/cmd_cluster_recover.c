@@ -41,19 +41,7 @@ static void print_list(const json_t *plan, const char *name, const char *heading
     out_printf(&std_out, "\n");
 }
 
-/* A cluster at level 3 cannot go back before 0.2.3 anyway. Only a terminal is spared the line, because scripts may
- * expect it. */
-static bool warns_of_old_versions(const struct cli *cli)
-{
-    json_t *status = NULL;
-    if (std_out.is_terminal)
-        (void)cluster_try(cli, CLUSTER_STATUS_REQUEST, CLUSTER_NODES_ONLY, &status);
-    bool warns = number_of(status, "level") < 3;
-    json_decref(status);
-    return warns;
-}
-
-static void print_plan(const struct cli *cli, const json_t *plan)
+static void print_plan(const json_t *plan)
 {
     print_list(plan, "given_up", "Nodes to give up");
     if (flag_of(plan, "sharded"))
@@ -64,8 +52,6 @@ static void print_plan(const struct cli *cli, const json_t *plan)
                              "this node's layout may be old, and some copies may stay closed.\n"
                              "The recovery includes those shards too.\n");
     out_printf(&std_out, "\nWrites that only the lost nodes have will be gone.\n");
-    if (warns_of_old_versions(cli))
-        out_printf(&std_out, "The survivors cannot go back to a version before 0.2.3.\n");
 }
 
 static void print_outcome(const json_t *plan, bool was_needed)
@@ -118,14 +104,12 @@ static int run_recover(struct cli *cli, int argc, char **argv)
     int status = cluster_ask(cli, CLUSTER_PLAN_REQUEST, "", &plan);
     bool is_needed = flag_of(plan, "needed");
     if (is_needed && !cli->json) {
-        print_plan(cli, plan);
+        print_plan(plan);
         out_flush(&std_out);
     }
     if (is_needed && agrees)
         status = carry_out(cli, plan);
     if (status == CLI_OK && cli->json) {
-        /* An older node does not send it. */
-        (void)json_object_set_new(plan, "may_be_incomplete", json_boolean(flag_of(plan, "may_be_incomplete")));
         (void)json_object_set_new(plan, "recovered", json_boolean(is_needed && agrees));
         out_json(&std_out, json_incref(plan));
     } else if (status == CLI_OK && is_needed && !agrees) {

@@ -82,11 +82,6 @@ static const json_t *agreed_digest(const struct verification *run)
     return NULL;
 }
 
-static bool compares_digests(const struct verification *run)
-{
-    return number_of(run->status, "level") > 1;
-}
-
 /* NULL if the node is sound. */
 static const char *problem_of(const struct verification *run, const json_t *node)
 {
@@ -98,7 +93,7 @@ static const char *problem_of(const struct verification *run, const json_t *node
         return strcmp(text_of(node, "health"), "ok") != 0 ? text_of(node, "health") : "catching up";
     if (!is_scrubbed(run, node))
         return "unfinished";
-    if (compares_digests(run) && !json_equal(agreed_digest(run), json_object_get(node, "digest")))
+    if (!json_equal(agreed_digest(run), json_object_get(node, "digest")))
         return "differs";
     return NULL;
 }
@@ -138,8 +133,7 @@ static int await_nodes(struct verification *run)
         if (!is_pending(run, true)) {
             is_first = false;
             progress_hide(&progress);
-            if (compares_digests(run))
-                code = cluster_ask(run->cli, CLUSTER_DIGEST_REQUEST, run->subject, NULL);
+            code = cluster_ask(run->cli, CLUSTER_DIGEST_REQUEST, run->subject, NULL);
         }
         if (code == CLI_OK)
             code = look(run);
@@ -196,8 +190,6 @@ static int report(const struct verification *run)
     }
     if (is_one_line)
         out_printf(&std_out, "\n");
-    else if (!run->cli->json && !compares_digests(run))
-        out_printf(&std_out, "the nodes were not compared; that needs 'walrus cluster upgrade'\n");
     (void)out_flush(&std_out);
     return code;
 }

@@ -15,18 +15,7 @@ static uint64_t get_history(void *context)
 static enum walrus_code send_command(void *context, struct buffer *command, struct walrus_error *error)
 {
     struct replica *replica = context;
-    enum walrus_code code = WALRUS_OK;
-    if (replica->machine.level < LEVEL_2) /* this node may only be behind */
-        code = replicated_command(replica->service, COMMAND_BARRIER, NULL, 0, error);
-    if (code == WALRUS_OK && replica->machine.level < LEVEL_2)
-        return service_fail(error, WALRUS_E_INVALID, ENOTSUP,
-                            "cannot serve remote clients or revoke credentials before cluster level %d; run 'walrus "
-                            "cluster upgrade' on a node",
-                            LEVEL_2);
-    if (code != WALRUS_OK)
-        return code;
-    if (replica->machine.level >= LEVEL_3)
-        wire_put_number(command, get_history(replica));
+    wire_put_number(command, get_history(replica));
     return command->failed
                ? service_fail_memory(error, "send a command")
                : replicated_command(replica->service, COMMAND_CLIENTS, command->bytes, command->length, error);
@@ -37,8 +26,6 @@ static enum node_standing get_standing(void *context)
     struct replica *replica = context;
     struct replica_view view;
     replica_view(replica, &view);
-    if (replica->machine.level < LEVEL_2)
-        return NODE_OLD_LEVEL;
     if (view.stale || health_gives_way(replica))
         return NODE_CUT_OFF;
     if (view.leader == 0)

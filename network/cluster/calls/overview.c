@@ -226,9 +226,6 @@ static enum walrus_code on_digest(const struct walrus_slice *argument, struct se
 {
     struct replica *replica = context;
     (void)argument, (void)reply;
-    if (replica->machine.level < LEVEL_2)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "comparing the nodes needs cluster level %d; run 'walrus cluster upgrade'", LEVEL_2);
     return replicated_command(replica->service, COMMAND_DIGEST, NULL, 0, error);
 }
 

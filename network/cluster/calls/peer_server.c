@@ -93,8 +93,7 @@ static enum walrus_code refuse_stranger(struct replica *replica, const struct gr
     else if (greeting->group_id != 0 && greeting->group_id == replica->identity.former_id)
         reason = PEER_REFOUNDED;
     pthread_mutex_unlock(&replica->mutex);
-    /* Version 0.2.2 and before know another cluster only by EPERM. */
-    return service_fail(error, WALRUS_E_PERMISSION, greeting->is_older ? EPERM : reason,
+    return service_fail(error, WALRUS_E_PERMISSION, reason,
                         "node %" PRIu64 " at %s has the data of cluster %016" PRIx64 ", but node %" PRIu64
                         " at %s belongs to another cluster, %016" PRIx64,
                         greeting->from_id, greeting->address, greeting->group_id, replica->config.node_id,

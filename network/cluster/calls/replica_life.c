@@ -220,6 +220,19 @@ static enum walrus_code await_state(struct replica *replica, struct walrus_error
     return WALRUS_OK;
 }
 
+/* The levels below LEVEL_OLDEST are only rules for replay. This command comes before all others of this run. */
+static enum walrus_code leave_old_levels(struct replica *replica, struct walrus_error *error)
+{
+    if (replica->machine.level >= LEVEL_OLDEST)
+        return WALRUS_OK;
+    struct proposal *proposal = proposal_create(COMMAND_LEVEL, sizeof(uint64_t));
+    if (proposal == NULL)
+        return service_fail_memory(error, "start the node");
+    wire_store64(proposal_body(proposal), LEVEL_OLDEST);
+    outbox_add(replica->outbox, proposal, NULL, true, monotonic_ms());
+    return WALRUS_OK;
+}
+
 static enum walrus_code add_thread(struct replica_parts *parts, const char *name, void *(*run)(void *),
                                    struct walrus_error *error)
 {
@@ -241,6 +254,8 @@ static enum walrus_code start(struct replica_parts *parts, struct walrus_error *
         code = start_member(parts, error);
     if (code == WALRUS_OK)
         code = await_state(replica, error);
+    if (code == WALRUS_OK)
+        code = leave_old_levels(replica, error);
     if (code == WALRUS_OK)
         code = enroll_join(replica, error);
     if (code == WALRUS_OK)

@@ -225,14 +225,6 @@ void outbox_rewind(struct outbox *outbox)
     pthread_mutex_unlock(&outbox->mutex);
 }
 
-uint64_t outbox_awaited_serial(struct outbox *outbox)
-{
-    pthread_mutex_lock(&outbox->mutex);
-    uint64_t serial = outbox->sent_serial > outbox->passed_serial ? outbox->passed_serial + 1 : 0;
-    pthread_mutex_unlock(&outbox->mutex);
-    return serial;
-}
-
 void outbox_pass_epoch(struct outbox *outbox, uint64_t epoch)
 {
     struct origin *origin = &outbox->config.origin;

@@ -52,9 +52,6 @@ bool outbox_next(struct outbox *outbox, uint64_t term, struct buffer *chunk);
 /* What was sent may be lost: start again at the oldest chunk. */
 void outbox_rewind(struct outbox *outbox);
 
-/* The serial of the oldest chunk that was sent and is not applied, or 0. */
-uint64_t outbox_awaited_serial(struct outbox *outbox);
-
 /* The session's next command is about to be applied. Returns its waiter, which the caller completes, or NULL. */
 struct mutation *outbox_claim(struct outbox *outbox);
 

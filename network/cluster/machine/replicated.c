@@ -73,12 +73,7 @@ enum walrus_code replicated_command(struct service *service, enum command_type t
 enum walrus_code replicated_exchange_holders(struct service *service, const struct holder_id *one,
                                              const struct holder_id *other, struct walrus_error *error)
 {
-    const _Atomic uint64_t *level = config_of(service)->level;
     uint8_t body[4 * sizeof(uint64_t)];
-    if (level != NULL && *level < LEVEL_3)
-        return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
-                            "cannot move a cursor handle before cluster level %d; run 'walrus cluster upgrade'",
-                            LEVEL_3);
     if (outbox_is_stalled(outbox_of(service)))
         return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node reaches no majority");
     wire_store64(body, one->session);
@@ -212,21 +207,6 @@ static enum walrus_code check_space(struct service *service, const struct mutati
     return config->check_space(config->context, bytes, mutation->result.error);
 }
 
-/* Before level 6, a member may be unable to keep the reply to a large take, or to apply a long list of results. */
-static enum walrus_code fit_to_level(const struct service *service, struct mutation *mutation)
-{
-    const _Atomic uint64_t *level = config_of(service)->level;
-    if (level == NULL)
-        return WALRUS_OK;
-    if (*level < LEVEL_6 && mutation->kind == MUTATION_TAKE_JOBS)
-        mutation->limits.max_entries = MIN(mutation->limits.max_entries, WALRUS_BATCH_ENTRIES_MAX);
-    if (*level < LEVEL_6 && mutation->kind == MUTATION_FINISH && count_results(mutation) > WALRUS_BATCH_ENTRIES_MAX)
-        return service_fail(mutation->result.error, WALRUS_E_TOO_MANY, E2BIG,
-                            "cannot store more than %u results before cluster level 6; run 'walrus cluster upgrade'",
-                            WALRUS_BATCH_ENTRIES_MAX);
-    return mutation_check_level(mutation, *level, mutation->result.error);
-}
-
 static enum submit_outcome refuse(struct mutation *mutation, enum walrus_code code)
 {
     mutation->result.code = code;
@@ -254,7 +234,8 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     if (mutation->kind == MUTATION_OFFSETS_COMMIT && outbox_is_stalled(outbox))
         return refuse(mutation, service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
                                              "this node reaches no majority; the commit was not applied"));
-    enum walrus_code code = fit_to_level(service, mutation);
+    const _Atomic uint64_t *level = config_of(service)->level;
+    enum walrus_code code = level != NULL ? mutation_check_level(mutation, *level, error) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = replica_check_topics(service, mutation);
     if (code == WALRUS_OK)

@@ -67,7 +67,7 @@ void replica_unload(struct service *service);
 enum walrus_code replicated_command(struct service *service, enum command_type type, const void *body, size_t size,
                                     struct walrus_error *error);
 
-/* Does holders_exchange() on every replica. WALRUS_E_VERSION before level 3. */
+/* Does holders_exchange() on every replica. */
 enum walrus_code replicated_exchange_holders(struct service *service, const struct holder_id *one,
                                              const struct holder_id *other, struct walrus_error *error);
 

@@ -337,6 +337,12 @@ enum walrus_code discover_standing(struct replica *replica, struct standing_prob
         const struct question *question = await_question(*probe);
         if (!question->is_answered)
             continue;
+        if (question->report.level < LEVEL_OLDEST)
+            return service_fail(error, WALRUS_E_VERSION, ENOEXEC,
+                                "node %" PRIu64 " runs a version before " LAST_RELEASE
+                                ", which is too old to work with "
+                                "this one; stop all nodes, and then start them with this version",
+                                question->report.id);
         enum generation_verdict verdict = generation_judge(replica, &question->report);
         if (verdict == GENERATION_GIVE_UP) {
             generation_give_up(replica, question->report.generation.id);

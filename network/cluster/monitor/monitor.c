@@ -78,8 +78,7 @@ static void check_membership(struct replica *replica, const struct report *repor
 /* The leader's roster counts, because this node's own may be old. */
 static void note_backing(struct replica *replica, const struct report *report, const struct roster *roster)
 {
-    /* A leader before level 3 does not say which members answer it. */
-    if ((report->is_leader && report->level < LEVEL_3) || majority_backs_leader(report, roster, 0))
+    if (majority_backs_leader(report, roster, 0))
         replica->has_backed_leader = true;
 }
 
@@ -91,10 +90,9 @@ void monitor_check_membership(struct replica *replica, const struct report *repo
     check_membership(replica, report, roster);
 }
 
-/* A peer before level 3 does not say which members answer it. */
 static bool may_answer(const struct report *report, uint64_t id)
 {
-    bool is_heard = report->level < LEVEL_3;
+    bool is_heard = false;
     for (unsigned i = 0; i < report->heard_count; i++)
         is_heard |= report->heard[i] == id;
     return is_heard;
@@ -131,27 +129,8 @@ static void check_epoch(struct replica *replica, const struct report *report)
     say(SAY_WARN, "this node's directory is older than its last run; the node does not vote until it has caught up");
 }
 
-/* A leader of level 1 never sends again what this node had acknowledged. Any new leader does. */
-static void unseat_old_leader(struct monitor *monitor, struct watched_peer *leader)
-{
-    struct replica *replica = monitor->replica;
-    const struct roster *roster = &replica->identity.roster;
-    pthread_mutex_lock(&replica->mutex);
-    const struct roster_member *self = roster_find(roster, replica->config.node_id);
-    for (unsigned i = 0; self != NULL && self->is_voter && i < roster->count; i++) {
-        const struct roster_member *member = &roster->members[i];
-        if (member->is_voter && member->id != leader->probe.id && replica_report_locked(replica, member->id)->answers)
-            leader->transfer_id = member->id;
-    }
-    pthread_mutex_unlock(&replica->mutex);
-    /* A node in doubt must not be made the leader. */
-    INVARIANT(leader->transfer_id != replica->config.node_id);
-    if (leader->transfer_id != 0)
-        monitor->has_unseated = leader->is_urgent = true;
-}
-
-/* `report` is NULL if the peer did not answer. Its last report then stays. False if the slot has another peer now. */
-static bool keep_report(struct monitor *monitor, unsigned slot, const struct report *report, struct clock_pair now)
+/* `report` is NULL if the peer did not answer. Its last report then stays. */
+static void keep_report(struct monitor *monitor, unsigned slot, const struct report *report, struct clock_pair now)
 {
     struct replica *replica = monitor->replica;
     const struct watched_peer *peer = &monitor->peers[slot];
@@ -176,7 +155,6 @@ static bool keep_report(struct monitor *monitor, unsigned slot, const struct rep
     pthread_mutex_unlock(&replica->mutex);
     if (is_news)
         replica_wake_loop(replica);
-    return is_same_peer;
 }
 
 static void take_answer(struct monitor *monitor, const struct monitor_event *event, struct clock_pair now,
@@ -195,7 +173,7 @@ static void take_answer(struct monitor *monitor, const struct monitor_event *eve
     if (verdict != GENERATION_SAME) {
         actions->gives_up = verdict == GENERATION_GIVE_UP;
         actions->given_up_by = report->generation.id;
-        (void)keep_report(monitor, event->slot, NULL, now);
+        keep_report(monitor, event->slot, NULL, now);
         return;
     }
     check_epoch(replica, report);
@@ -206,9 +184,7 @@ static void take_answer(struct monitor *monitor, const struct monitor_event *eve
         note_unlisted_member(monitor, report, event->roster);
     }
     /* After the doubt and the roster, because the report can let a vote pass. */
-    bool is_kept = keep_report(monitor, event->slot, report, now);
-    if (is_kept && report->is_leader && report->level == LEVEL_1 && replica_in_doubt(replica) && !monitor->has_unseated)
-        unseat_old_leader(monitor, peer);
+    keep_report(monitor, event->slot, report, now);
 }
 
 static void end_probe(struct monitor *monitor, const struct monitor_event *event, struct clock_pair now,
@@ -226,7 +202,7 @@ static void end_probe(struct monitor *monitor, const struct monitor_event *event
     if (event->kind == MONITOR_ANSWER && event->report->answers)
         take_answer(monitor, event, now, actions);
     else
-        (void)keep_report(monitor, event->slot, NULL, now);
+        keep_report(monitor, event->slot, NULL, now);
 }
 
 /* ---- the next probes ---- */
@@ -284,13 +260,12 @@ static void begin_probes(struct monitor *monitor, struct clock_pair now, struct 
             continue;
         /* A report of this node would count it twice in a majority. */
         INVARIANT(replica->reports[slot].id != replica->config.node_id);
-        peer->probe = (struct probe){.id = replica->reports[slot].id, .transfer_id = peer->transfer_id};
+        peer->probe = (struct probe){.id = replica->reports[slot].id};
         memcpy(peer->probe.address, peer->address, sizeof peer->address);
         peer->asked_at = now;
         peer->had_joined = replica->identity.joined;
         peer->is_awaited = true;
         peer->is_urgent = false;
-        peer->transfer_id = 0;
         actions->probed_slots |= 1U << slot;
     }
     pthread_mutex_unlock(&replica->mutex);
@@ -355,7 +330,6 @@ static void assign_slots_locked(struct monitor *monitor)
         INVARIANT(slot < MEMBERS_MAX && !replica->reports[slot].answers);
         replica->reports[slot].id = member->id;
         memcpy(monitor->peers[slot].address, member->address, ADDRESS_MAX);
-        monitor->peers[slot].transfer_id = 0;
     }
 }
 

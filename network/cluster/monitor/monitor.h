@@ -16,7 +16,6 @@
 struct probe {
     uint64_t id;
     char address[ADDRESS_MAX];
-    uint64_t transfer_id; /* if not 0, first ask the peer to hand its leadership to this node */
 };
 
 /* The peer whose report is in replica->reports[slot]. */
@@ -25,10 +24,9 @@ struct watched_peer {
     bool is_awaited; /* `probe` is under way, and its end is the next event for this slot */
     struct probe probe;
     struct clock_pair asked_at;
-    bool had_joined;      /* this node, at `asked_at` */
-    uint64_t ended_ms;    /* of the last probe */
-    bool is_urgent;       /* the next probe does not wait for a heartbeat */
-    uint64_t transfer_id; /* for the next probe */
+    bool had_joined;   /* this node, at `asked_at` */
+    uint64_t ended_ms; /* of the last probe */
+    bool is_urgent;    /* the next probe does not wait for a heartbeat */
 };
 
 struct monitor {
@@ -39,7 +37,6 @@ struct monitor {
     uint64_t inquire_at_ms; /* the earliest time for the next inquiry */
     struct probe unlisted;  /* a node that only a peer's later roster has, for the next inquiry; its id may be 0 */
     unsigned inquiry_count;
-    bool has_unseated;
     struct stalls stalls;
 };
 

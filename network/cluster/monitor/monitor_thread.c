@@ -76,16 +76,12 @@ static enum monitor_event_kind dial_and_ask(struct line *line)
     struct replica *replica = line->owner->monitor.replica;
     const struct probe *probe = &line->probe;
     struct walrus_error error;
-    struct walrus_slice result;
     if (!is_connected(line)) {
         disconnect(line);
         line->connected_id = probe->id;
         if (peer_dial(replica, probe->address, probe->id, PURPOSE_CALLS, &line->peer, &error) != WALRUS_OK)
             return error.system_errno == PEER_REPLACED ? MONITOR_REPLACED : MONITOR_SILENCE;
     }
-    if (probe->transfer_id != 0)
-        (void)peer_call(&line->peer, &(struct peer_call){CALL_TRANSFER, {probe->transfer_id}},
-                        replica->config.write_timeout_ms + PEER_TIMEOUT_MS, &result, NULL);
     return status_call(&line->peer, &line->answer, NULL) == WALRUS_OK ? MONITOR_ANSWER : MONITOR_SILENCE;
 }
 
@@ -103,7 +99,7 @@ static void send_probe(struct line *line, const struct probe *probe)
     INVARIANT(line->state == LINE_IDLE);
     line->probe = *probe;
     /* The last call was answered, so the socket has room for this one. */
-    if (is_connected(line) && probe->transfer_id == 0) {
+    if (is_connected(line)) {
         bool is_sent = peer_send(&line->peer, &(struct peer_call){.operation = CALL_STATUS}, 0, NULL) == WALRUS_OK;
         line->deadline_ms = monotonic_ms() + PEER_TIMEOUT_MS;
         line->state = LINE_ASKED;

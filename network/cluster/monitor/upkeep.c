@@ -73,7 +73,7 @@ static struct upkeep_action request_digest(struct upkeep *upkeep, struct clock_p
         return apply_retention(upkeep, now);
     upkeep->digest_ms = clocks_ms(now);
     pthread_mutex_lock(&machine->mutex);
-    bool is_due = machine->level >= LEVEL_2 && machine->applied_index > machine->digests[0].index;
+    bool is_due = machine->applied_index > machine->digests[0].index;
     pthread_mutex_unlock(&machine->mutex);
     return is_due ? send_command(upkeep, UPKEEP_STAGE_DIGEST, COMMAND_DIGEST) : apply_retention(upkeep, now);
 }
@@ -163,7 +163,7 @@ static bool has_new_copy(struct upkeep *upkeep)
     const uint64_t copied_index = replica->identity.copied_index;
     pthread_mutex_unlock(&replica->mutex);
     if (copied_index == 0 || copied_index == upkeep->copied_index || replica->state.copy != COPY_SERVING ||
-        replica->machine.applied_index < copied_index || replica->machine.level < LEVEL_2)
+        replica->machine.applied_index < copied_index)
         return false;
     upkeep->copied_index = copied_index;
     return true;

@@ -10,7 +10,7 @@
 #define LAYOUT_FORMAT 1
 #define ATTEMPTS_MAX 64
 
-/* These end an entry only while a cluster is being restored. Version 0.2.2 cannot join such a cluster. */
+/* These end an entry only while a cluster is being restored. */
 static void encode_backups(const struct layout *layout, struct buffer *to)
 {
     unsigned last = layout->shard_count;

@@ -48,7 +48,6 @@ bool node_report_read(json_t *answer, struct node_report *report)
     *report = (struct node_report){.answer = answer,
                                    .is_complete = zone != NULL && address != NULL,
                                    .is_sharded = json_is_true(json_object_get(answer, "sharded")),
-                                   .lists_stored = stored != NULL,
                                    .free_bytes = number_of(answer, "free_bytes"),
                                    .total_bytes = number_of(answer, "total_bytes"),
                                    .open = calloc(count_copies(open) + 1, sizeof *report->open),

@@ -12,7 +12,7 @@ struct open_copy {
     uint64_t group_id; /* 0: the replica is still looking for its group */
     uint64_t bytes;
     uint64_t topic_count;
-    uint64_t level; /* that the replica has applied; 0 from version 0.2.2 */
+    uint64_t level; /* that the replica has applied */
     struct report report;
     struct roster roster;
     json_t *status; /* the source of all that, to show to an operator */
@@ -27,9 +27,8 @@ struct stored_copy {
 /* All zero for a node that has not answered. */
 struct node_report {
     json_t *answer;
-    bool is_complete;  /* it has the zone and the address */
-    bool is_sharded;   /* only in a survey */
-    bool lists_stored; /* version 0.2.2 reports only the replicas that are open */
+    bool is_complete; /* it has the zone and the address */
+    bool is_sharded;  /* only in a survey */
     char zone[ZONE_MAX];
     char client_address[ADDRESS_MAX];
     uint64_t free_bytes;

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "service/base/clock.h"
 #include "service/base/random_id.h"
@@ -75,18 +76,6 @@ static enum walrus_code check_undamaged(struct replica *replica, struct walrus_e
     return code;
 }
 
-static enum walrus_code check_packs(struct replica *replica, uint64_t level, struct walrus_error *error)
-{
-    struct walrus_compression_info info;
-    walrus_compression_info(replica->service->log, &info);
-    if (level < LEVEL_4 && info.may_have_packs)
-        return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
-                            "cannot use the compressed log in '%s' before cluster level 4, because older nodes could "
-                            "not read it",
-                            replica->config.log.data_dir);
-    return WALRUS_OK;
-}
-
 /* The log may be a single server's, or a backup. */
 static enum walrus_code take_revocations(struct replica *replica, struct walrus_error *error)
 {
@@ -132,16 +121,13 @@ static enum walrus_code found(struct replica *replica, struct walrus_error *erro
     struct image *image = NULL;
     uint64_t segment_entries = config->segment_entries != 0 ? config->segment_entries : SEGMENT_ENTRIES_DEFAULT;
     replica->machine.fence.floor = config->order.is_placed && replica->id != 0;
-    uint64_t level = config->level != 0 ? config->level : LEVEL_NEWEST;
+    uint64_t level = config->level != 0 ? MAX(config->level, LEVEL_OLDEST) : LEVEL_NEWEST;
     /* A new shard gets the setting from the directory. */
-    const bool before =
-        walrus_compress_new_logs(config->compresses_new_log && !config->order.is_placed && level >= LEVEL_4);
+    const bool before = walrus_compress_new_logs(config->compresses_new_log && !config->order.is_placed);
     enum walrus_code code = machine_found(&replica->machine, &rules, segment_entries, level, error);
     (void)walrus_compress_new_logs(before);
     if (code == WALRUS_OK)
         code = check_undamaged(replica, error);
-    if (code == WALRUS_OK)
-        code = check_packs(replica, level, error);
     if (code == WALRUS_OK)
         code = take_revocations(replica, error);
     if (code == WALRUS_OK)

@@ -18,7 +18,6 @@
 /* Busy topics must not cause a storm of elections. */
 #define ROTATION_INTERVAL_MS 300
 #define PROMOTION_LAG_ENTRIES 64
-#define LEVEL_LOOK_MS 2       /* between two turns while a leader awaits the level */
 #define CATCH_UP_ELECTIONS 10 /* timeouts for which a leader waits for a word from a member that is behind */
 
 /* ---- states ---- */
@@ -128,25 +127,11 @@ static int apply_at_once(struct raft_node *node, struct raft_apply *request, con
     return status;
 }
 
-bool leader_ends_outage(const struct leadership *leadership, uint64_t level, uint64_t now_ms)
+bool leader_ends_outage(const struct leadership *leadership, uint64_t now_ms)
 {
     /* After the grace, an answer that had waited would have come. */
     bool is_first = !leadership->has_proposed && now_ms < leadership->resumed_ms + WALRUS_OUTAGE_GRACE_MS;
-    return (is_first || commit_stalls_owe_time(&leadership->stalls, now_ms)) && level >= LEVEL_5;
-}
-
-bool leader_awaits_level(const struct leadership *leadership, uint64_t level, bool has_backlog, uint64_t now_ms)
-{
-    if (level >= LEVEL_5 || leadership->has_proposed || now_ms >= leadership->since_ms + LEVEL_WAIT_MS)
-        return false;
-    return leadership->state == LEADER_SETTLING || has_backlog;
-}
-
-static bool awaits_level(const struct raft_node *node, uint64_t now_ms)
-{
-    /* In this order, because the applier raises the level before its backlog shrinks. */
-    bool has_backlog = applier_backlog_bytes(node->replica->applier) > 0;
-    return leader_awaits_level(&node->leadership, node->replica->machine.level, has_backlog, now_ms);
+    return is_first || commit_stalls_owe_time(&leadership->stalls, now_ms);
 }
 
 /* False if the log lacks the chunk and cannot take it now. */
@@ -170,7 +155,7 @@ static bool propose(struct raft_node *node, const struct buffer *chunk)
     if (request != NULL && buffer.base != NULL) {
         memcpy(buffer.base, chunk->bytes, chunk->length);
         chunk_stamp(buffer.base, node->raft.id, stamp_ns);
-        if (leader_ends_outage(&node->leadership, node->replica->machine.level, now_ms))
+        if (leader_ends_outage(&node->leadership, now_ms))
             chunk_mark_resuming(buffer.base);
         status = apply_at_once(node, request, &buffer);
     }
@@ -546,13 +531,9 @@ static uint64_t lead(struct raft_node *node, uint64_t now_ms)
         submit_barrier(node);
     if (leadership->state == LEADER_SETTLING && !leadership->has_barrier)
         submit_barrier(node);
-    bool awaits = awaits_level(node, now_ms);
-    if (!awaits)
-        propose_all(node, now_ms);
+    propose_all(node, now_ms);
     change_members(node);
     announce_commit(node, index_before, now_ms);
-    if (awaits)
-        return LEVEL_LOOK_MS;
     return leadership->announce_at_ms != 0 ? leadership->announce_at_ms - now_ms : UINT64_MAX;
 }
 

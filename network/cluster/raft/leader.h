@@ -5,19 +5,12 @@
 #include "network/cluster/raft/raft_node.h"
 
 /* A slow applier must not stop all writes. */
-#define LEVEL_WAIT_MS 1000U
 
 /* Called in every turn of the loop, on any node. Returns in how many ms it needs the next turn, or UINT64_MAX. */
 uint64_t leader_work(struct raft_node *node, uint64_t now_ms);
 
 /* Whether the next chunk ends a stall or a time without a leader, and may say so. This node has applied `level`. */
-bool leader_ends_outage(const struct leadership *leadership, uint64_t level, uint64_t now_ms);
-
-/*
- * Whether the first chunk must wait, because the entries of earlier terms may still raise the level at which it can end
- * an outage. `has_backlog`: committed entries are not applied yet.
- */
-bool leader_awaits_level(const struct leadership *leadership, uint64_t level, bool has_backlog, uint64_t now_ms);
+bool leader_ends_outage(const struct leadership *leadership, uint64_t now_ms);
 
 /* How long this node has led without hearing from a member. */
 uint64_t leader_silence_ms(const struct raft_node *node, uint64_t id);

@@ -37,7 +37,7 @@ static void begin_catch_up(struct raft_node *node, const struct raft_message *me
     pthread_mutex_unlock(&replica->mutex);
 }
 
-/* Guard: a leader of version 0.2.2 can send a snapshot that lacks a change of members which this node has applied. */
+/* Guard: a snapshot that version 0.2.2 has stored can lack a change of members which this node has applied. */
 static void keep_applied_members(struct raft_node *node, struct raft_install_snapshot *install)
 {
     struct raft_configuration members;
@@ -297,7 +297,7 @@ static void receive_result(struct raft_node *node, struct raft_message *message)
     struct raft_append_entries_result *result = &message->append_entries_result;
     struct leadership *leadership = &node->leadership;
     raft_index match = 0;
-    /* Guard: a node of version 0.2.2 can report an index that it has not set. libraft would count all entries. */
+    /* Guard: for an index beyond the end of this log, libraft would count all entries. */
     if (result->rejected == 0 && result->term <= raft_current_term(&node->raft) &&
         result->last_log_index > raft_last_index(&node->raft))
         return;

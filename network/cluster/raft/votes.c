@@ -113,12 +113,12 @@ static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t las
         const struct report *report = replica_report_locked(replica, member->id);
         if (!member->is_voter || member->id == candidate || member->id == replica->config.node_id)
             continue;
-        if (report->answers && report->level >= LEVEL_2) {
+        if (report->answers) {
             supports &= has_no_better_log(report, last_term, last_index);
             continue;
         }
         /*
-         * This voter is silent, or too old to report its log. It may have the last copy of an entry that this node has
+         * This voter is silent. It may have the last copy of an entry that this node has
          * lost, so a node in doubt must wait for it. Any other node waits only for its first status call to end, and at
          * most one timeout, because the cluster must be able to elect a leader while a voter is down.
          */
@@ -216,7 +216,7 @@ static bool has_lost_promotion_locked(const struct raft_node *node)
 static bool may_have_more(struct raft_node *node, const struct report *report)
 {
     const uint64_t last_index = raft_last_index(&node->raft);
-    if (!report->answers || report->level < LEVEL_2 || report->in_doubt)
+    if (!report->answers || report->in_doubt)
         return true;
     return report->state_index > last_index || !has_no_better_log(report, node->last_term, last_index);
 }

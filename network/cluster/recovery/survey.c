@@ -88,9 +88,6 @@ static enum walrus_code check_answer(const struct question *question, struct wal
                             "node %" PRIu64 " has replaced the directory with --recover; stop this node, delete its "
                             "folder .shard-0 and nothing else, and start it with --join",
                             id);
-    if (question->code == WALRUS_E_VERSION)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "node %" PRIu64 " has a version without recoveries; restart it with the new version", id);
     return service_fail(
         error, peer_may_recover(question->code) ? WALRUS_E_WOULD_BLOCK : WALRUS_E_INVALID, question->error.system_errno,
         "node %" PRIu64 " cannot take part (%s); correct that, or stop it to give it up", id, question->error.message);

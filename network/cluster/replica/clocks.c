@@ -22,9 +22,8 @@ struct readings {
     unsigned count;
     unsigned voter_count;
     unsigned majority;
-    unsigned without_clock; /* voters of level 1 */
-    unsigned outdated;      /* among `count` */
-    unsigned awaited;       /* outdated, and the voter has not failed to answer since */
+    unsigned outdated; /* among `count` */
+    unsigned awaited;  /* outdated, and the voter has not failed to answer since */
 };
 
 static void add_reading(struct readings *readings, int64_t time_ns)
@@ -46,7 +45,7 @@ static bool is_outdated(const struct replica *replica, const struct report *repo
     int64_t passed_ns = now.monotonic_ns - report->asked_at.monotonic_ns;
     int64_t step_ns = now.wall_ns - report->asked_at.wall_ns - passed_ns;
     int64_t passed_max_ns = WRONG_NS + OUTDATED_ELECTIONS * (int64_t)replica->config.election_timeout_ms * 1000000;
-    return report->level >= LEVEL_2 && (llabs(step_ns) > NEAR_NS || passed_ns > passed_max_ns);
+    return report->level != 0 && (llabs(step_ns) > NEAR_NS || passed_ns > passed_max_ns);
 }
 
 bool clocks_await(const struct replica *replica, const struct report *report, struct clock_pair now)
@@ -67,10 +66,8 @@ static void read_clocks(struct replica *replica, struct clock_pair now, struct r
             continue;
         if (member->id == replica->config.node_id)
             add_reading(readings, readings->own_ns);
-        else if (report->level >= LEVEL_2)
+        else if (report->level != 0)
             add_reading(readings, now.monotonic_ns + report->clock_ns);
-        else if (report->level == LEVEL_1)
-            readings->without_clock++;
         if (is_outdated(replica, report, now)) {
             readings->outdated++;
             readings->awaited += report->answers;
@@ -79,7 +76,7 @@ static void read_clocks(struct replica *replica, struct clock_pair now, struct r
     readings->voter_count = roster_voters(roster);
     readings->majority = readings->voter_count / 2 + 1;
     /* No clock counts twice, and none of a node that does not vote. */
-    INVARIANT(readings->count + readings->without_clock <= readings->voter_count);
+    INVARIANT(readings->count <= readings->voter_count);
     INVARIANT(readings->outdated <= readings->count);
     pthread_mutex_unlock(&replica->mutex);
 }
@@ -94,7 +91,7 @@ static unsigned count_reached(const struct readings *readings, int64_t time_ns)
 
 static bool has_majority(const struct readings *readings)
 {
-    return readings->count + readings->without_clock >= readings->majority;
+    return readings->count >= readings->majority;
 }
 
 static int64_t agreed_ns(const struct readings *readings)
@@ -102,13 +99,13 @@ static int64_t agreed_ns(const struct readings *readings)
     if (readings->count == 0 || !has_majority(readings))
         return 0;
     /* The times are sorted, the latest first. So this is the latest time that a majority of the clocks has reached. */
-    unsigned needed = MIN(readings->count, readings->majority);
+    unsigned needed = readings->majority;
     int64_t time_ns = readings->times_ns[needed - 1];
     /*
      * Retention deletes by this time, so a minority of fast clocks must not decide it. Nor may a minority of slow ones
      * keep it back. Both are counted against all voters, so that they also catch a wrong `needed` or `majority`.
      */
-    INVARIANT(2 * (count_reached(readings, time_ns) + readings->without_clock) > readings->voter_count);
+    INVARIANT(2 * count_reached(readings, time_ns) > readings->voter_count);
     INVARIANT(2 * count_reached(readings, time_ns + 1) <= readings->voter_count);
     if (llabs(readings->own_ns - time_ns) <= NEAR_NS)
         return readings->own_ns;
@@ -123,7 +120,7 @@ static bool needs_new_reports(const struct readings *readings)
 {
     if (readings->outdated == 0)
         return false;
-    bool lacks_majority = readings->count - readings->outdated + readings->without_clock < readings->majority;
+    bool lacks_majority = readings->count - readings->outdated < readings->majority;
     if (agreed_ns(readings) == readings->own_ns)
         return lacks_majority && readings->awaited > 0;
     return lacks_majority || readings->awaited > 0;
@@ -158,7 +155,7 @@ uint64_t clocks_stamp_at(struct replica *replica, struct clock_pair now)
     /* Another thread may have noted a stamp since `now`. */
     uint64_t passed_ns = MAX((uint64_t)now.monotonic_ns, noted_ns) - noted_ns;
     int64_t running_ns = last_ns != 0 ? (int64_t)(last_ns + passed_ns - passed_ns / SLEW_SHARE) : 0;
-    if (replica->machine.level >= LEVEL_2 && readings.count >= readings.majority) {
+    if (readings.count >= readings.majority) {
         /* A majority's clocks are at or before this time. */
         int64_t latest_ns = readings.times_ns[readings.count - readings.majority];
         if (latest_ns > 0 && (int64_t)last_ns - latest_ns > 2 * (int64_t)TIME_STEP_NS)

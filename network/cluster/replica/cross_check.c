@@ -69,7 +69,7 @@ static void find_judges(struct replica *replica, struct judges *judges)
         if (!member->is_voter || member->id == replica->config.node_id)
             continue;
         judges->other_count++;
-        if (report->answers && report->level >= LEVEL_4 && majority_is_independent(MAJORITY_ON_DATA, report))
+        if (report->answers && majority_is_independent(MAJORITY_ON_DATA, report))
             judges->present.members[judges->present.count++] = *member;
     }
     pthread_mutex_unlock(&replica->mutex);

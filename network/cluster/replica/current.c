@@ -117,7 +117,6 @@ static enum outcome choose(struct replica *replica, struct quorum *quorum)
 {
     const struct replica_view *view = &replica->view;
     unsigned voters = 0;
-    bool has_old = false;
     pthread_mutex_lock(&replica->mutex);
     const struct member *self = view_member(view, view->id);
     const struct member *leader = view_member(view, view->leader);
@@ -128,10 +127,8 @@ static enum outcome choose(struct replica *replica, struct quorum *quorum)
     quorum->count = 0;
     if (leader != NULL && leader != self)
         add_member(replica->current, quorum, view, (unsigned)(leader - view->members));
-    for (unsigned i = 0; i < view->member_count; i++) {
+    for (unsigned i = 0; i < view->member_count; i++)
         voters += view->members[i].is_voter;
-        has_old |= replica_report_locked(replica, view->members[i].id)->level == LEVEL_1;
-    }
     for (unsigned i = 0; i < view->member_count && 2 * (quorum->count + quorum->includes_self) <= voters; i++) {
         const struct member *member = &view->members[i];
         const struct report *report = replica_report_locked(replica, member->id);
@@ -145,7 +142,7 @@ static enum outcome choose(struct replica *replica, struct quorum *quorum)
     if (leader == NULL)
         return ROUND_FAILED;
     /* A barrier command also finds a majority that the status calls have not found. */
-    return has_old || !is_majority ? ROUND_UNSUPPORTED : ROUND_CONFIRMED;
+    return is_majority ? ROUND_CONFIRMED : ROUND_UNSUPPORTED;
 }
 
 static bool send_call(struct replica *replica, struct line *line, uint64_t id, const char *address)
@@ -210,7 +207,7 @@ static struct round run_round(struct replica *replica)
         if (code != WALRUS_OK && quorum.lines[i]->id != 0)
             give_up_on(replica, quorum.lines[i]);
         if (code != WALRUS_OK || (!position.confirms && !position.leads))
-            round.outcome = code == WALRUS_E_VERSION ? ROUND_UNSUPPORTED : ROUND_FAILED;
+            round.outcome = ROUND_FAILED;
         else
             confirmed++;
         if (quorum.ids[i] == quorum.leader)

@@ -15,13 +15,6 @@ struct route {
     struct peer peer;
 };
 
-/* The wait for one chunk, at a leader that may have dropped it. */
-struct chunk_wait {
-    uint64_t serial; /* 0: none */
-    uint64_t since_ms;
-    uint64_t patience_ms;
-};
-
 static void disconnect(struct route *route)
 {
     if (route->id != 0)
@@ -47,31 +40,7 @@ static bool connect_route(struct replica *replica, struct route *route, uint64_t
     return false;
 }
 
-/*
- * A leader that does not offer level 5 drops a chunk that it cannot take, and tells nobody. Only the time shows that.
- * It doubles with each repeat, in case the cluster is only slow.
- */
-static void suspect_old_leader(struct replica *replica, uint64_t leader, struct chunk_wait *wait)
-{
-    const uint64_t serial = outbox_awaited_serial(replica->outbox);
-    const uint64_t now_ms = monotonic_ms();
-    const uint64_t least_ms = 2 * replica->config.election_timeout_ms;
-    if (serial != wait->serial)
-        *wait = (struct chunk_wait){.serial = serial, .since_ms = now_ms, .patience_ms = least_ms};
-    if (serial == 0 || now_ms < wait->since_ms + wait->patience_ms)
-        return;
-    pthread_mutex_lock(&replica->mutex);
-    const bool drops_chunks = replica_report_locked(replica, leader)->level < LEVEL_5;
-    pthread_mutex_unlock(&replica->mutex);
-    if (!drops_chunks)
-        return;
-    wait->since_ms = now_ms;
-    wait->patience_ms = MIN(2 * wait->patience_ms, MAX(least_ms, replica->config.write_timeout_ms));
-    outbox_rewind(replica->outbox);
-}
-
-static void forward(struct replica *replica, struct route routes[MEMBERS_MAX], struct chunk_wait *wait,
-                    struct buffer *chunk)
+static void forward(struct replica *replica, struct route routes[MEMBERS_MAX], struct buffer *chunk)
 {
     char address[ADDRESS_MAX];
     uint64_t term = 0;
@@ -83,7 +52,6 @@ static void forward(struct replica *replica, struct route routes[MEMBERS_MAX], s
         (void)replica_wait(replica, LOOK_INTERVAL_MS);
         return;
     }
-    suspect_old_leader(replica, leader, wait);
     uint64_t patience_ms = 2 * replica->config.election_timeout_ms;
     while (route->id != 0 && outbox_next(replica->outbox, term, chunk)) {
         if (link_write_frame(&route->peer.link, chunk->bytes, chunk->length, monotonic_ms() + patience_ms) != 0)
@@ -95,10 +63,9 @@ void *forwarder_run(void *argument)
 {
     struct replica *replica = argument;
     struct route routes[MEMBERS_MAX] = {0};
-    struct chunk_wait wait = {0};
     struct buffer chunk = {0};
     while (!replica_is_stopping(replica)) {
-        forward(replica, routes, &wait, &chunk);
+        forward(replica, routes, &chunk);
         pthread_mutex_lock(&replica->mutex);
         if (!replica->forward_due && !replica_is_stopping(replica))
             wait_ms(&replica->to_forward, &replica->mutex, replica_pace_ms(replica, LOOK_INTERVAL_MS));

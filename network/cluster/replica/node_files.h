@@ -18,20 +18,20 @@ struct identity {
     bool is_founder;
     bool joined; /* the cluster has added the node, so it must not ask again after it was removed */
     char address[ADDRESS_MAX];
-    /* Version 0.2.1 ignores the rest, and drops it. */
+    /* An identity that version 0.2.1 has stored ends here. */
     bool has_witness;
     bool in_doubt;      /* the node may have lost Raft entries or a vote */
     bool keeps_nothing; /* its entries may be valid but wrong, so it must copy all of them */
     struct roster roster;
     uint64_t former_id; /* of the cluster that the node left with --recover, or 0 */
-    /* See generation.h. Version 0.2.2 refuses an identity in which one of the next three is set. */
+    /* See generation.h. */
     struct generation generation;
     uint64_t promised;    /* the number of the last recovery for which the replica froze */
     uint64_t given_up_by; /* the generation that goes on without this replica; `group_id` for --recover; or 0 */
     uint64_t replaced_id; /* of the directory that --recover has replaced, on this node or on one that it joined */
-    /* Version 0.2.3 ignores the rest, and drops it. */
+    /* An identity that version 0.2.3 has stored ends here. */
     uint64_t copied_index; /* of a peer's state that this node has taken, until a digest has confirmed it; or 0 */
-    /* Version 0.2.4 ignores the rest, and drops it. */
+    /* An identity that version 0.2.4 has stored ends here. */
     uint64_t joined_ns; /* the wall clock when the replica got `group_id`; or 0 */
 };
 

@@ -42,8 +42,10 @@ enum walrus_code greeting_decode(const struct buffer *bytes, struct greeting *gr
     greeting->from_id = wire_number(&from);
     greeting->to_id = wire_number(&from);
     wire_text(&from, greeting->address, sizeof greeting->address);
-    greeting->is_older = from.left == 0;
-    greeting->generation_id = greeting->is_older ? 0 : wire_number(&from);
+    if (!from.failed && from.left == 0)
+        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "node %" PRIu64 " is too old for its peers; upgrade it", greeting->from_id);
+    greeting->generation_id = wire_number(&from);
     if (from.failed || greeting->purpose < PURPOSE_RAFT || greeting->purpose > PURPOSE_CLIENT ||
         greeting->from_id == 0 || greeting->from_id > INT64_MAX || address_check(greeting->address, NULL) != WALRUS_OK)
         return malformed("greeting", error);

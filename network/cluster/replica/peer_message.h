@@ -35,8 +35,7 @@ struct greeting {
     uint64_t from_id;
     uint64_t to_id; /* 0: any member */
     char address[ADDRESS_MAX];
-    uint64_t generation_id; /* older versions send none, which counts as 0 */
-    bool is_older;          /* it came without one */
+    uint64_t generation_id;
 };
 
 struct peer_call {

@@ -152,7 +152,7 @@ static uint64_t reserve_of_siblings(const struct replica *replica)
 /* A voter that has not reported its room has as much as this node. */
 static uint64_t room_of_voter(const struct report *report, uint64_t own_room_bytes, uint64_t free_bytes)
 {
-    if (report->level < LEVEL_2)
+    if (report->level == 0)
         return own_room_bytes;
     if (!report->answers)
         return report->room_bytes;

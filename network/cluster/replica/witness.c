@@ -14,7 +14,7 @@
 #define NEW_NAME "witness.new"
 #define SEAL_BYTES ((uint64_t)128 << 10) /* more than a block of any file system */
 
-/* Version 0.2.2 writes and reads only the first part. Each sum covers the rest of its part. */
+/* A witness of version 0.2.2 has only the first part. Each sum covers the rest of its part. */
 enum {
     AT_SUM = 0,
     AT_INDEX = 8,

@@ -116,10 +116,8 @@ static void note_shard(struct census *census, uint64_t id, uint64_t group_id)
         const struct open_copy *copy = node_report_find(&census->reports[i], id, group_id);
         if (copy == NULL || !copy->report.answers)
             continue;
-        /* A node of level 2 does not report the level, but no shard is below that one. */
-        uint64_t level = copy->level > LEVEL_2 ? copy->level : LEVEL_2;
-        if (level > census->levels[id])
-            census->levels[id] = level;
+        if (copy->level > census->levels[id])
+            census->levels[id] = copy->level;
         if (knows_better(copy, best))
             best = copy;
     }

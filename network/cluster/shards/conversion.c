@@ -397,12 +397,9 @@ static enum walrus_code change_wish(struct layout *layout, void *context, struct
     return WALRUS_OK;
 }
 
-static enum walrus_code check_members(struct cluster_node *node, struct replica *first, struct walrus_error *error)
+static enum walrus_code check_members(struct cluster_node *node, struct walrus_error *error)
 {
     struct neighbors neighbors;
-    if (first->machine.level < LEVEL_2)
-        return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
-                            "cannot add shards before cluster level %d; run 'walrus cluster upgrade'", LEVEL_2);
     node_neighbors(node, &neighbors);
     for (unsigned i = 0; i < neighbors.roster.count; i++) {
         if (!neighbors.answers[i])
@@ -418,7 +415,7 @@ static enum walrus_code begin_locked(struct cluster_node *node, struct wish *wis
     struct cluster_config config;
     enum walrus_code code = replicated_command(wish->first->service, COMMAND_BARRIER, NULL, 0, error);
     if (code == WALRUS_OK && wish->first->machine.fence.floor == 0)
-        code = check_members(node, wish->first, error);
+        code = check_members(node, error);
     /* A conversion that is under way goes on, unless its directory has no majority. */
     if (code == WALRUS_OK && node->directory != NULL &&
         node->directory->group_id == wish->first->machine.fence.directory_id) {

@@ -22,15 +22,11 @@ static enum walrus_code take_census(const struct loss *loss, const struct layout
 }
 
 /* A node that answers and has files of the shard, or 0. A node may have files without being wanted. */
-static uint64_t find_holder(const struct census *census, const struct layout_shard *place, uint64_t shard)
+static uint64_t find_holder(const struct census *census, uint64_t shard)
 {
     for (unsigned i = 0; i < census->roster.count; i++) {
         const uint64_t member = census->roster.members[i].id;
         const struct node_report *report = &census->reports[i];
-        /* Version 0.2.2 reports only the replicas that are open. */
-        if (report->answer != NULL && !report->lists_stored &&
-            (layout_wants(place, member) || node_report_find(report, shard, place->group_id) != NULL))
-            return member;
         for (size_t k = 0; k < report->stored_count; k++) {
             if (report->stored[k].shard == shard)
                 return member;
@@ -78,7 +74,7 @@ static enum walrus_code forget_node(struct layout *layout, void *context, struct
         if (!layout_wants(place, loss->id))
             continue;
         is_known = true;
-        uint64_t holder = find_holder(census, place, id);
+        uint64_t holder = find_holder(census, id);
         drop_wanted(place, loss->id);
         /* The shard was moving to the lost node, and stays where it is. */
         if (place->wanted_count == 0 && holder != 0 && place->group_id != 0)
@@ -112,7 +108,7 @@ static enum walrus_code check_no_copy(const struct loss *loss, const struct layo
     enum walrus_code code = take_census(loss, layout, &census, error);
     if (code != WALRUS_OK)
         return code;
-    uint64_t holder = find_holder(census, &layout->shards[loss->id], loss->id);
+    uint64_t holder = find_holder(census, loss->id);
     uint64_t silent = find_silent(census, &layout->shards[loss->id]);
     census_free(census);
     if (holder != 0)

@@ -55,14 +55,12 @@ static enum walrus_code read_log(struct service *service, struct log_settings *s
     return code;
 }
 
-/* A shard that has not reached level 4 yet gets the setting in a later round. It needs the others meanwhile. */
 static enum walrus_code copy_compression(struct copy *copy, enum walrus_compression has, enum walrus_compression wanted)
 {
     bool is_wanted = wanted == WALRUS_COMPRESSION_ON;
     if ((has == WALRUS_COMPRESSION_ON) == is_wanted)
         return WALRUS_OK;
-    enum walrus_code code = change(copy, (struct mutation){MUTATION_COMPRESSION_SET, .flags = is_wanted});
-    return code == WALRUS_E_VERSION ? WALRUS_OK : code;
+    return change(copy, (struct mutation){MUTATION_COMPRESSION_SET, .flags = is_wanted});
 }
 
 static enum walrus_code copy_log(struct copy *copy)

@@ -24,8 +24,6 @@ struct stray {
     struct replica *replica;
     char top[NAME_BYTES]; /* its new top-level name */
     uint64_t ticket;      /* of that name */
-    bool keeps_unlinked; /* before level 4: this reconciler has widened the undo settings, which a user can still change
-                          */
     struct walrus_error *error;
 };
 
@@ -54,12 +52,6 @@ static enum walrus_code choose_top(struct stray *stray, const char *unit)
     return service_fail(stray->error, WALRUS_E_EXISTS, EEXIST, "no name is free for the second '%s'", unit);
 }
 
-static enum walrus_code change(const struct stray *stray, struct mutation mutation)
-{
-    mutation.ticket = stray->ticket;
-    return service_submit(stray->replica->service, &mutation, stray->error);
-}
-
 static enum walrus_code rename_at_once(const struct stray *stray, const struct renaming *renaming)
 {
     struct buffer body = {0};
@@ -71,7 +63,6 @@ static enum walrus_code rename_at_once(const struct stray *stray, const struct r
     return code;
 }
 
-/* The report comes first, because before level 4 a crash in between leaves the topic among the deleted ones. */
 static enum walrus_code move_topic(const struct stray *stray, const char *name, uint64_t id)
 {
     char new_name[NAME_BYTES];
@@ -81,14 +72,7 @@ static enum walrus_code move_topic(const struct stray *stray, const char *name, 
         (void)snprintf(new_name, sizeof new_name, "%.*s/%" PRIu64, (int)WALRUS_NAME_COMPONENT_MAX, stray->top, id);
     say(SAY_WARN, "'%s' is on two shards after a recovery; this shard's topic %" PRIu64 " is set aside as '%s'", name,
         id, new_name);
-    if (stray->replica->machine.level >= LEVEL_4)
-        return rename_at_once(stray, &(struct renaming){id, stray->ticket, name, new_name});
-    /* Otherwise the unlink could delete the topic for good. */
-    INVARIANT(stray->keeps_unlinked);
-    enum walrus_code code = service_topic_unlink(stray->replica->service, name, NULL, stray->error);
-    return code == WALRUS_OK
-               ? change(stray, (struct mutation){MUTATION_TOPIC_RESTORE, .id = id, .other_name = new_name})
-               : code;
+    return rename_at_once(stray, &(struct renaming){id, stray->ticket, name, new_name});
 }
 
 static int put_child(const struct walrus_node *node, void *names)
@@ -117,24 +101,10 @@ static enum walrus_code move(const struct stray *stray, const char *name)
     return code == WALRUS_OK ? service_namespace_remove(service, name, stray->error) : code;
 }
 
-/* Before level 4, a topic is renamed by an unlink and a restore, so undo must keep it whatever its size. */
 enum walrus_code reconciler_set_aside(struct cluster_node *node, struct replica *replica, const char *unit,
                                       struct walrus_error *error)
 {
     struct stray stray = {node, replica, .error = error};
-    struct walrus_undo_info before;
-    enum walrus_code code = service_undo_info(replica->service, &before, error);
-    if (code != WALRUS_OK || (code = choose_top(&stray, unit)) != WALRUS_OK)
-        return code;
-    if (replica->machine.level >= LEVEL_4)
-        return move(&stray, unit);
-    struct walrus_undo_settings wide = {before.settings.time_ms, INT64_MAX};
-    if (wide.time_ms < WALRUS_UNDO_TIME_MS_DEFAULT)
-        wide.time_ms = WALRUS_UNDO_TIME_MS_DEFAULT;
-    code = change(&stray, (struct mutation){MUTATION_UNDO_CONFIGURE, .undo = wide});
-    stray.keeps_unlinked = code == WALRUS_OK;
-    if (code == WALRUS_OK)
-        code = move(&stray, unit);
-    return code == WALRUS_OK ? change(&stray, (struct mutation){MUTATION_UNDO_CONFIGURE, .undo = before.settings})
-                             : code;
+    enum walrus_code code = choose_top(&stray, unit);
+    return code == WALRUS_OK ? move(&stray, unit) : code;
 }

@@ -240,14 +240,6 @@ void kafka_describe_configs(struct kafka_client *client, struct kafka_request *r
 
 /* ---- altering ---- */
 
-void kafka_log_unstored(const struct kafka_request *request, const char *topic)
-{
-    say(SAY_WARN,
-        "topic '%s': of the configs from the Kafka client at %s, only one retention limit and the sync policy are "
-        "stored before cluster level 3; run 'walrus cluster upgrade'",
-        topic, request->host);
-}
-
 /* One partition's settings after the change. */
 struct plan {
     struct kafka_topic_configs configs;
@@ -309,13 +301,6 @@ static enum walrus_code apply_plan(struct kafka_request *request, struct service
         retention_change_of_topic(&freed, request->site->service, topic, &retention);
     enum walrus_code code = service_topic_configure_with_extras(topic, &plan->settings, &plan->extras,
                                                                 which | WALRUS_SET_ANNOTATION, error);
-    /* Before level 3, a cluster goes on accepting what version 0.2.2 did, unless that would drop a limit. */
-    if (code == WALRUS_E_VERSION && plan->extras.retention_bytes == 0 &&
-        !kafka_configs_need_annotation(&plan->configs)) {
-        if (plan->extras.annotation[0] != '\0')
-            kafka_log_unstored(request, service_topic_name(topic));
-        code = service_topic_configure(topic, &plan->settings, which, error);
-    }
     if (code == WALRUS_OK)
         retention_change_report(&freed, service_topic_name(topic));
     /* A crash must not bring back a rule that deletes more. A replicated change is durable already. */

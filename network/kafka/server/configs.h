@@ -25,9 +25,6 @@ void kafka_configs_put(struct kafka_request *request, const struct kafka_topic_c
 /* Of a topic whose creator names no number. */
 uint32_t kafka_default_partitions(const struct kafka_site *site);
 
-/* Logs that a cluster below level 3 has accepted configs without storing them. */
-void kafka_log_unstored(const struct kafka_request *request, const char *topic);
-
 /* Brings slot->batch_bytes_max up to date. A change through another node takes up to a second. */
 enum walrus_code kafka_slot_read_limit(struct kafka_slot *slot, struct walrus_error *error);
 

@@ -68,25 +68,6 @@ static enum walrus_code create_partitions(struct service *service, const struct 
     return service_topic_create(service, create->name, WALRUS_CREATE_PARENTS, &template, failure);
 }
 
-/* Before level 3, a cluster goes on accepting what version 0.2.2 did. There, a size limit replaces the seven days. */
-static enum walrus_code create_without_extras(const struct kafka_request *request, struct mutation *create,
-                                              uint32_t partitions, uint64_t size_limit,
-                                              struct kafka_topic_configs *configs, struct walrus_error *failure)
-{
-    if (kafka_configs_need_annotation(configs) ||
-        (size_limit != 0 && configs->of[CONFIG_RETENTION_MS].origin != ORIGIN_DEFAULT))
-        return WALRUS_E_VERSION;
-    if (size_limit != 0)
-        create->settings.retention = (struct walrus_retention){WALRUS_RETAIN_BYTES, size_limit};
-    kafka_log_unstored(request, create->name);
-    struct walrus_topic_info info = {.settings = create->settings,
-                                     .sync_inherited = create->settings.sync.mode == WALRUS_SYNC_INHERIT};
-    if (info.sync_inherited)
-        info.settings.sync.mode = WALRUS_SYNC_NONE;
-    kafka_configs_load(configs, &info, &(struct walrus_topic_extras){0});
-    return create_partitions(request->site->service, create, partitions, NULL, failure);
-}
-
 enum kafka_error kafka_topic_create(const struct kafka_request *request, const char *name, uint32_t partitions,
                                     struct kafka_topic_configs *configs, struct walrus_error *failure)
 {
@@ -105,10 +86,6 @@ enum kafka_error kafka_topic_create(const struct kafka_request *request, const c
     enum walrus_code code = access_create_parents(service, request->user, name, failure);
     if (code == WALRUS_OK)
         code = create_partitions(service, &create, partitions, has_extras ? &extras : NULL, failure);
-    if (code == WALRUS_E_VERSION && has_extras)
-        code = create_without_extras(request, &create, partitions, extras.retention_bytes, configs, failure);
-    if (code == WALRUS_E_VERSION && has_extras)
-        return KAFKA_E_INVALID_CONFIG;
     return code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE ? KAFKA_E_INVALID_TOPIC : kafka_error_of(code);
 }
 

@@ -157,13 +157,6 @@ enum walrus_code kafka_configs_store(const struct kafka_topic_configs *configs, 
     return WALRUS_OK;
 }
 
-bool kafka_configs_need_annotation(const struct kafka_topic_configs *configs)
-{
-    int64_t message_bytes = kafka_configs_number(configs, CONFIG_MAX_MESSAGE_BYTES);
-    return strcmp(configs->of[CONFIG_CLEANUP_POLICY].value, "delete") != 0 ||
-           (message_bytes < (int64_t)KAFKA_BATCH_BYTES_MAX && message_bytes != MESSAGE_BYTES_OF_KAFKA);
-}
-
 /* ---- from settings to configs ---- */
 
 static void reset(struct kafka_topic_configs *configs, enum kafka_config config)
@@ -292,7 +285,7 @@ void kafka_configs_compare(const struct kafka_topic_configs *first, struct kafka
         char value[KAFKA_CONFIG_VALUE_BYTES];
         bool is_set = changes->of[config].is_named && changes->of[config].operation == CONFIG_SET &&
                       kafka_config_check(config, changes->of[config].value, value, NULL) == WALRUS_OK;
-        /* Version 0.2.3 shows the rule that frees consumed entries as 0. */
+        /* A description saved from version 0.2.3 has the rule that frees consumed entries as 0. */
         bool is_old_form = is_set && config == CONFIG_RETENTION_MS && first->frees_consumed && strcmp(value, "0") == 0;
         changes->of[config].is_shown =
             is_old_form || (is_set && strcmp(value, kafka_configs_shown(first, config)) == 0);
@@ -300,7 +293,7 @@ void kafka_configs_compare(const struct kafka_topic_configs *first, struct kafka
     }
 }
 
-/* Whether the request writes the whole description back. Version 0.2.3 made tools leave out retention.ms. */
+/* Whether the request writes the whole description back. One saved from version 0.2.3 lacks retention.ms. */
 static bool is_description(const struct kafka_config_changes *changes)
 {
     for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
@@ -397,7 +390,7 @@ static enum walrus_code change_one(struct kafka_topic_configs *configs, enum kaf
         return code;
     if (is_left_alone(configs, config, changes, value))
         return WALRUS_OK;
-    /* A description from version 0.2.3 may come from a file, or from another node of the cluster. */
+    /* A tool may write back a description that it has saved from version 0.2.3. */
     if (config == CONFIG_RETENTION_MS && changes->names_rule && strcmp(value, "0") == 0)
         (void)snprintf(value, sizeof value, "%d", UNLIMITED);
     memcpy(list, configs->of[config].value, sizeof list);

@@ -68,9 +68,6 @@ enum walrus_code kafka_configs_change(struct kafka_topic_configs *configs, const
 enum walrus_code kafka_configs_store(const struct kafka_topic_configs *configs, struct walrus_topic_settings *settings,
                                      struct walrus_topic_extras *extras, struct walrus_error *error);
 
-/* True if a client would notice a missing annotation by more than a config that is not read back. */
-bool kafka_configs_need_annotation(const struct kafka_topic_configs *configs);
-
 /* True if cleanup.policy lacks `delete`. */
 bool kafka_configs_keep_everything(const struct kafka_topic_configs *configs);
 

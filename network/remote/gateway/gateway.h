@@ -13,9 +13,8 @@
 struct gateway;
 
 enum node_standing {
-    NODE_OLD_LEVEL, /* the cluster has no sessions before `walrus cluster upgrade` */
-    NODE_CUT_OFF,   /* this node's changes do not get through */
-    NODE_WAITING,   /* there is no leader at the moment */
+    NODE_CUT_OFF, /* this node's changes do not get through */
+    NODE_WAITING, /* there is no leader at the moment */
     NODE_FOLLOWING,
     NODE_LEADING
 };

@@ -10,10 +10,9 @@ import unittest
 
 import sharded
 from damage import await_sound, copy_directory
-from released import require_release
 from support.checks import wait_until
 from support.nodes import Client, Cluster
-from support.programs import SEED, WALRUS, numbered, run, run_tests
+from support.programs import SEED, numbered, run, run_tests
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s", "-o", "retention=all"]
 THOROUGH = os.environ.get("WALRUS_TEST_THOROUGH") == "1"
@@ -289,20 +288,6 @@ class Defragmentation(unittest.TestCase):
             shell(CHORES[1], two.data, one.disk / "unused")
             two.start()
             self.assertNotIn(DOUBT, two.messages_of_this_run())
-
-
-class Released(unittest.TestCase):
-    def test_the_versions_read_each_others_witness(self):
-        released = require_release("0.2.2")
-        with Cluster(*FLAGS, program=released) as cluster:
-            one, _, three = cluster.found()
-            for number, program in enumerate((WALRUS, released) * 2):
-                self.assertEqual(Client(one).send("REGISTER orders", f"PUT orders {number}"), ["OK"] * 2)
-                await_sound(*cluster.nodes)
-                three.stop()
-                three.program = program
-                three.start()
-                self.assertNotIn(DOUBT, three.messages_of_this_run())
 
 
 if __name__ == "__main__":

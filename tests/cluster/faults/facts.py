@@ -7,7 +7,6 @@ import signal
 import subprocess
 import unittest
 
-from released import require_release
 from sharded import FLAGS, convert, insist
 from support.checks import expect, wait_until
 from support.nodes import Cluster
@@ -268,53 +267,6 @@ class Revocations(RevocationCase):
         restored.start(*FLAGS)
         insist(restored, "cat", "t")
         self.check(restored)
-
-
-class Released(RevocationCase):
-    def setUp(self):
-        super().setUp()
-        self.old = require_release("0.2.4")
-
-    def switch(self, node, program, *flags):
-        node.stop()
-        node.program = program
-        return node.start(*flags)
-
-    def test_revocation_of_an_old_server(self):
-        server = self.switch(self.revoke_on(self.start(None, program=self.old)), WALRUS)
-        self.check(self.start(None, self.back_up(self.check(server))))
-
-    def test_old_server_becomes_a_cluster(self):
-        server = self.revoke_on(self.start(None, program=self.old))
-        server.stop()
-        node = self.check(self.start(1, server.data))
-        self.check(self.start(None, self.back_up(node)))
-
-    def test_server_goes_back(self):
-        server = self.check(self.switch(self.revoke_on(self.start(None)), self.old))
-        self.check(self.start(None, self.back_up(server)))
-
-    def test_revocation_in_a_mixed_cluster(self):
-        for number in 1, 2:
-            self.cluster.nodes.append(self.start(number, program=self.old))
-        one, two = self.cluster.nodes
-        self.cluster.await_voters()
-        self.revoke_on(self.switch(one, WALRUS))
-        insist(one, "cluster", "verify")
-        self.switch(self.check(two), WALRUS)
-        insist(one, "cluster", "upgrade")
-        insist(one, "cluster", "verify")
-        self.cluster.nodes.clear()
-        self.check(self.start(1, self.back_up(two)))
-
-    def test_options_of_an_upgraded_node(self):
-        self.cluster.has_mounts = True
-        node = self.start(1, program=self.old)
-        await_settings(self.switch(node, self.old, *as_flags(NEW)), NEW)
-        await_ignored(self.switch(node, WALRUS, *as_flags(OLD | {"undo": "3h"})), "retention", "undo_bytes")
-        await_settings(node, NEW | {"undo": "3h", "compress": "off"})
-        await_settings(self.switch(node, WALRUS, *as_flags(OLD)), NEW | {"undo": "1h", "compress": "off"})
-        await_settings(self.switch(node, self.old, *as_flags(OLD)), OLD)
 
 
 if __name__ == "__main__":

@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
-"""The directory and the shards keep one level, in clusters that version 0.2.2 has founded."""
+"""The directory and the shards keep one level, in clusters that the last release has founded."""
 import json
 import shutil
 import unittest
 
-import stored
 from released import require_release
 from sharded import (FLAGS, await_balanced, await_sound, await_status, convert, holders, insist, name_on_each_shard,
                      node_of, shard_in, shards_on)
-from support.nodes import NEWEST_LEVEL, Cluster
-from support.programs import WALRUS, can_unshare, numbered, run_tests
+from support.nodes import NEWEST_LEVEL, OLDEST_LEVEL, Cluster
+from support.programs import WALRUS, numbered, run_tests
 
 
 def levels_in(status):
@@ -32,32 +31,33 @@ def upgrade(node):
 
 class Levels(unittest.TestCase):
     def setUp(self):
-        self.old = require_release("0.2.2")
+        self.old = require_release()
 
-    def found_at_level_2(self, cluster, *conversion):
+    def found_at_old_level(self, cluster, *conversion):
         cluster.found()
         switch(cluster, WALRUS)
-        self.assertEqual(set(levels_in(convert(cluster, *conversion))), {2})
+        self.assertEqual(set(levels_in(convert(cluster, *conversion))), {OLDEST_LEVEL})
         return cluster.nodes
 
     def test_a_mixed_cluster_gets_shards_at_its_level(self):
         with Cluster(*FLAGS, program=self.old) as cluster:
             one, two, three = cluster.found()
             switch(cluster, WALRUS, one, two)
-            self.assertEqual(levels_in(convert(cluster, 2)), [2] * 3)
-            self.assertEqual(levels_in(convert(cluster, 4)), [2] * 5)
+            self.assertEqual(levels_in(convert(cluster, 2)), [OLDEST_LEVEL] * 3)
+            self.assertEqual(levels_in(convert(cluster, 4)), [OLDEST_LEVEL] * 5)
             names = name_on_each_shard(three, "mixed").values()
             for name in names:
                 one.walrus("produce", name, input=numbered(name, 3))
             self.assertEqual(len(shards_on(await_balanced(cluster), three)), 4)
             insist(one, "cluster", "verify")
-            self.assertIn("node 3 supports only level 2", one.attempt("cluster", "upgrade").stderr)
+            self.assertIn(f"node 3 supports only level {OLDEST_LEVEL}", one.attempt("cluster", "upgrade").stderr)
             self.assertNotIn("upgrade", one.walrus("cluster", "status"))
 
             switch(cluster, WALRUS, three)
             await_sound(cluster)
             self.assertIn("Run 'walrus cluster upgrade'", one.walrus("cluster", "status"))
-            self.assertEqual(upgrade(two), {"previous_level": 2, "level": NEWEST_LEVEL, "shards_behind": []})
+            self.assertEqual(upgrade(two),
+                             {"previous_level": OLDEST_LEVEL, "level": NEWEST_LEVEL, "shards_behind": []})
             self.assertEqual(levels_in(one.status()), [NEWEST_LEVEL] * 5)
             self.assertNotIn("level", one.walrus("cluster", "status"))
             self.assertEqual(levels_in(convert(cluster, 5)), [NEWEST_LEVEL] * 6)
@@ -65,7 +65,7 @@ class Levels(unittest.TestCase):
 
     def test_a_shard_without_a_majority_follows_later(self):
         with Cluster(*FLAGS, program=self.old) as cluster:
-            self.found_at_level_2(cluster, 3, "--copies", 2)
+            self.found_at_old_level(cluster, 3, "--copies", 2)
             status = await_balanced(cluster)
             lost, survivor = (node_of(cluster, number) for number in holders(status, 2))
             behind = sorted(shards_on(status, lost))
@@ -74,9 +74,10 @@ class Levels(unittest.TestCase):
             await_status(survivor, lambda now: now["leader"] not in (None, lost.id) and
                          all(shard_in(now, number)["leader"] is None for number in behind), "the shards are down")
             insist(survivor, "cluster", "remove", "--force", lost.id)
-            self.assertEqual(upgrade(survivor), {"previous_level": 2, "level": NEWEST_LEVEL, "shards_behind": behind})
+            self.assertEqual(upgrade(survivor),
+                             {"previous_level": OLDEST_LEVEL, "level": NEWEST_LEVEL, "shards_behind": behind})
             self.assertIn("shard 2 is not there yet", survivor.walrus("cluster", "upgrade"))
-            self.assertIn("Shard 2 is still at level 2", survivor.attempt("cluster", "status").stdout)
+            self.assertIn(f"Shard 2 is still at level {OLDEST_LEVEL}", survivor.attempt("cluster", "status").stdout)
             survivor.stop()
             survivor.start("--recover", shard_in(status, 2)["group"])
             await_status(survivor, lambda now: now["shards"] and shard_in(now, 2)["level"] == NEWEST_LEVEL,
@@ -84,7 +85,7 @@ class Levels(unittest.TestCase):
 
     def test_the_directory_follows_a_shard(self):
         with Cluster(*FLAGS, program=self.old) as cluster:
-            nodes = self.found_at_level_2(cluster, 2)
+            nodes = self.found_at_old_level(cluster, 2)
             for node in nodes:
                 node.stop()
                 shutil.copytree(node.data / ".shard-0", node.disk / "earlier")
@@ -100,7 +101,7 @@ class Levels(unittest.TestCase):
 
     def test_a_restored_shard_starts_at_the_level_of_the_directory(self):
         with Cluster(*FLAGS, program=self.old) as cluster:
-            self.found_at_level_2(cluster, 3, "--copies", 1)
+            self.found_at_old_level(cluster, 3, "--copies", 1)
             lost = node_of(cluster, *holders(await_balanced(cluster), 2))
             name = name_on_each_shard(lost, "kept")[2]
             lost.walrus("produce", name, input="entry\n")
@@ -115,7 +116,7 @@ class Levels(unittest.TestCase):
             shutil.copytree(cluster.root / "backup" / "shard-2", host.data / ".shard-2" / "log")
             host.start()
             self.assertEqual(insist(other, "cat", name), "entry\n")
-            self.assertEqual(shard_in(host.status(), 2)["level"], 2)
+            self.assertEqual(shard_in(host.status(), 2)["level"], OLDEST_LEVEL)
 
     def test_the_old_version_refuses_a_node_without_its_peers(self):
         """It cannot apply its Raft log alone, so it must find the level in the image."""
@@ -128,36 +129,6 @@ class Levels(unittest.TestCase):
                 each.stop()
             node.program = self.old
             self.assertIn("needs a newer version of walrus", node.refusal())
-
-    @unittest.skipUnless(can_unshare("--net"), "needs a network namespace")
-    def test_level_2_needs_no_node_of_this_version(self):
-        with Cluster(*stored.FLAGS) as cluster:
-            stored.prepare(cluster)[2].program = self.old
-            one, _, old = stored.unpack(cluster, stored.FIXTURES / "0.2.1.tar.zst")
-            cluster.await_voters()
-            self.assertIn("Run 'walrus cluster upgrade'", one.walrus("cluster", "status"))
-            self.assertEqual(upgrade(one), {"previous_level": 1, "level": 2})
-            one.walrus("produce", "--entry-key", "key", "keyed", input="value\n")
-            self.assertEqual(old.walrus("cat", "-f", "%k %s", "keyed"), "key value")
-
-
-class LargeBatches(unittest.TestCase):
-    def test_they_wait_for_level_6(self):
-        """A node of 0.2.5 would refuse the results that the others store, and fail on the reply to a large take."""
-        with Cluster(*FLAGS, program=require_release("0.2.5")) as cluster:
-            one, two, three = cluster.found()
-            switch(cluster, WALRUS, one, two)
-            insist(one, "produce", "lines", input=numbered("line", 9000))
-            insist(one, "produce", "job", input="job\n")
-            one.walrus("pipe", "--state", "--batch", 5000, "lines", "before", "wc", "-l")
-            self.assertEqual(one.walrus("cat", "before").split(), ["2000"] * 4 + ["1000"])
-            self.assertIn("before cluster level 6", one.attempt("pipe", "job", "rows", "seq", 3000).stderr)
-            switch(cluster, WALRUS, three)
-            upgrade(one)
-            one.walrus("pipe", "--batch", 5000, "lines", "after", "wc", "-l")
-            self.assertEqual(one.walrus("cat", "after").split(), ["5000", "4000"])
-            one.walrus("pipe", "job", "rows", "seq", 3000)
-            self.assertEqual(len(three.walrus("cat", "rows").split()), 3000)
 
 
 if __name__ == "__main__":

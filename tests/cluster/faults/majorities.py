@@ -8,7 +8,6 @@ import unittest
 import sharded
 from damage import await_sound, copy_directory
 from healing import falsify_image
-from released import require_release
 from sharded import FLAGS, insist
 from support.checks import expect, wait_until
 from support.nodes import Cluster
@@ -207,43 +206,6 @@ class OldCopies(unittest.TestCase):
 
     def test_a_copy_of_the_only_node_with_shards_takes_writes(self):
         self.move_only_node(2)
-
-
-class Released(unittest.TestCase):
-    def test_a_run_of_0_2_4_ends_an_interrupted_repair_of_the_raft_files(self):
-        """Otherwise the next upgrade would drop the entries of that run."""
-        released = require_release("0.2.4")
-        with Cluster(*FLAGS, has_mounts=False, program=released) as cluster:
-            node, = cluster.add(1)
-            node.stop()
-            node.program = WALRUS
-            (node.data / ".shard-1" / "raft" / "tmp-cut-2").touch()
-            self.assertIn("a repair of the Raft log was interrupted", node.refusal())
-            for program in (released, WALRUS):
-                node.program = program
-                node.start()
-                node.walrus("produce", "t", input="entry\n")
-                node.kill()
-            self.assertEqual(node.walrus("cat", "t"), "entry\n" * 2)
-
-    def test_the_operator_confirms_a_copy_of_a_released_only_node(self):
-        for version in ("0.2.2", "0.2.4"):
-            with self.subTest(version), Cluster(has_mounts=False, program=require_release(version)) as cluster:
-                node, = cluster.add(1)
-                node.walrus("produce", "t", input="before\n")
-                node.stop()
-                copy_directory(node.data, node.disk / "copy")
-                restore(node, node.disk / "copy")
-                node.program = WALRUS
-                node.launch()
-                node.await_start()
-                node.walrus("cluster", "recover", "--yes")
-                node.walrus("produce", "t", input="after\n")
-                self.assertEqual(node.walrus("cat", "t"), "before\nafter\n")
-
-    def test_a_new_node_gives_a_wrong_node_of_0_2_4_no_majority(self):
-        with Cluster(*FLAGS, has_mounts=False, program=require_release("0.2.4")) as cluster:
-            join_wrong_node(self, cluster)
 
 
 class Leaders(unittest.TestCase):

@@ -47,7 +47,6 @@ foreach each : [
   ['options', 'Options', ['programs', 'extra']],
   ['settings after a kill', 'Kills', ['plain', 'extra']],
   ['revocations', 'Revocations', 'programs'],
-  ['settings and revocations of 0.2.4', 'Released', ['plain', 'slow']],
 ]
   test('cluster ' + each[0], python, args: [files('facts.py'), each[1]], env: python_environment, depends: node_programs,
     suite: each[2], timeout: 600)
@@ -64,20 +63,12 @@ foreach each : [
     env: python_environment + {'WALRUS_TEST_PAUSE': pause_at_identity.full_path()},
     depends: node_programs + [pause_at_identity])
 endforeach
-# These build released versions from the git history. An upgrade keeps both processors busy, and no call may time out
+# These build the last release from the git history. An upgrade keeps both processors busy, and no call may time out
 # meanwhile, so it runs alone.
 foreach each : [
-  ['upgrade.py', 'upgrade', ['From022.test_without_shards'], 'plain'],
-  ['upgrade.py', 'upgrade with shards', ['From022.test_with_shards'], 'plain'],
-  ['upgrade.py', 'upgrade from 0.2.5', ['From025.test_without_shards'], 'plain'],
-  ['upgrade.py', 'upgrade from 0.2.5 with shards', ['From025.test_with_shards'], 'plain'],
-  ['upgrade.py', 'upgrade from 0.2.4', ['From024'], 'plain'],
-  ['upgrade.py', 'upgrade from 0.2.3', ['From023'], 'plain'],
-  ['upgrade.py', 'upgrade from 0.2.1', ['From021'], 'plain'],
-  ['levels.py', 'levels with shards', ['Levels.test_a_mixed_cluster_gets_shards_at_its_level'], 'plain'],
+  ['upgrade.py', 'upgrade from 0.2.6', ['Upgrade.test_without_shards'], 'plain'],
+  ['upgrade.py', 'upgrade from 0.2.6 with shards', ['Upgrade.test_with_shards'], 'plain'],
   ['levels.py', 'levels', [], 'plain'],
-  ['majorities.py', 'majorities with 0.2.4', ['Released'], 'plain'],
-  ['copies.py', 'witness of 0.2.2', ['Released'], 'plain'],
 ]
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], depends: node_programs, suite: [each[3], 'slow'], timeout: 600,
     env: python_environment, is_parallel: each[0] != 'upgrade.py')
@@ -110,7 +101,6 @@ foreach each : [
   ['shard_outages.py', 'mistakes', 'Mistakes', 'plain'],
   ['shard_outages.py', 'clocks', 'Clocks', 'plain'],
   ['shard_outages.py', 'space', 'Space', 'plain'],
-  ['shard_outages.py', 'upgrade', 'Upgrade', 'plain'],
 ]
   test('cluster shards ' + each[1], python, args: [files(each[0]), each[2]], depends: node_programs, suite: [each[3], 'slow', 'shards'],
     env: python_environment, timeout: 600)

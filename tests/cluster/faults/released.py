@@ -1,23 +1,18 @@
 #!/usr/bin/env python3
-"""The programs of the released versions with a cluster, built from the git history.
+"""The programs of the last release, built from the git history. Run this file to build them ahead of the tests.
 
-    released.py [VERSION]...   builds them ahead of the tests; by default all versions
-
-WALRUS_TEST_RELEASED may name a finished build directory of 0.2.1, and WALRUS_TEST_RELEASED_0_2_2 and so on those of the
-later versions. Otherwise the build is kept in build-releases, at the top of the tree.
+WALRUS_TEST_RELEASED_0_2_6 may name a finished build directory. Otherwise the build is kept in build-releases, at the
+top of the tree.
 """
 import fcntl
 import os
 import pathlib
 import shutil
 import subprocess
-import sys
 import unittest
 
-RELEASES = {"0.2.1": ("be0dd80", "WALRUS_TEST_RELEASED"), "0.2.2": ("047bfb3a", "WALRUS_TEST_RELEASED_0_2_2"),
-            "0.2.3": ("0cc4f60a", "WALRUS_TEST_RELEASED_0_2_3"), "0.2.4": ("e0a24877", "WALRUS_TEST_RELEASED_0_2_4"),
-            "0.2.5": ("a802b989", "WALRUS_TEST_RELEASED_0_2_5"), "0.2.6": ("c201f7a6", "WALRUS_TEST_RELEASED_0_2_6")}
-LAST_VERSION = list(RELEASES)[-1]
+LAST_VERSION, LAST_COMMIT = "0.2.6", "c201f7a6"
+VARIABLE = "WALRUS_TEST_RELEASED_" + LAST_VERSION.replace(".", "_")
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 TARGETS = ("fs/walrusfs", "tools/walrus", "tools/client/walrus-cli")
 OPTIONS = ("-Doptimization=0", "-Ddebug=false", "-Dwerror=false", "-Dtests=false", "-Dexamples=false",
@@ -49,31 +44,28 @@ def build(archive, folder):
     (folder / "complete").touch()
 
 
-def released_walrus(version="0.2.1"):
+def released_walrus():
     """The path of the released `walrus`, or None."""
-    commit, variable = RELEASES[version]
-    if ready := os.environ.get(variable):
+    if ready := os.environ.get(VARIABLE):
         return os.path.join(ready, "tools", "walrus")
-    folder = SOURCE / "build-releases" / commit
+    folder = SOURCE / "build-releases" / LAST_COMMIT
     if not (folder / "complete").exists():
         folder.parent.mkdir(exist_ok=True)
-        # All versions share the lock, so only one compiles at a time.
         with open(folder.with_name("lock"), "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not (folder / "complete").exists():
-                if not (archive := archive_of(commit)):
+                if not (archive := archive_of(LAST_COMMIT)):
                     return None
                 build(archive, folder)
     return str(folder / "build" / "tools" / "walrus")
 
 
-def require_release(version):
+def require_release():
     """Like released_walrus(), but skips the test if there is none."""
-    if not (program := released_walrus(version)):
-        raise unittest.SkipTest(f"needs the git history, or {RELEASES[version][1]}")
+    if not (program := released_walrus()):
+        raise unittest.SkipTest(f"needs the git history, or {VARIABLE}")
     return program
 
 
 if __name__ == "__main__":
-    for name in sys.argv[1:] or RELEASES:
-        print(f"{name}: {released_walrus(name) or 'not in the git history'}", flush=True)
+    print(f"{LAST_VERSION}: {released_walrus() or 'not in the git history'}", flush=True)

@@ -12,9 +12,8 @@ import time
 import unittest
 
 from damage import copy_directory, damage_text
-from released import released_walrus
-from sharded import (FLAGS, await_balanced, await_status, convert, current_places, fill, folders_of, holders, insist,
-                     name_on_each_shard, node_of, places, read_when_possible, shard_in, shards_on)
+from sharded import (FLAGS, await_balanced, await_status, convert, current_places, folders_of, holders, insist,
+                     name_on_each_shard, node_of, places, read_when_possible, shard_in)
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Client, Cluster
 from support.programs import WALRUS, can_unshare, faketime_library, noise, numbered, run, run_tests
@@ -533,41 +532,6 @@ class Space(unittest.TestCase):
                     file.write(noise(100_000))
             self.assertEqual(refusal.exception.errno, errno.ENOSPC)
         return counts
-
-
-class Upgrade(unittest.TestCase):
-    def test_shards_need_the_upgrade(self):
-        if not (old := released_walrus()):
-            self.skipTest("needs the git history, or WALRUS_TEST_RELEASED")
-        with Cluster(*FLAGS, program=old) as cluster:
-            one, *_, last = cluster.add(1, 2, 3, 4)
-            content = fill(one, "shop/orders", 100_000)
-            one.walrus("group", "create", "old")
-            one.walrus("consume", "-g", "old", "-n", 4, "shop/orders")
-            for node in cluster.nodes:
-                node.stop()
-                node.program = WALRUS
-                node.start()
-                self.assertIn("cluster upgrade", one.attempt("cluster", "shards", 2).stderr)
-            self.assertFalse(any((node.data / ".shard-0").exists() for node in cluster.nodes))
-            one.walrus("cluster", "upgrade")
-            convert(cluster, 2)
-            names = fill_each_shard(one, "new")
-            one.walrus("cluster", "drain", last.id)
-            self.assertFalse(shards_on(await_balanced(cluster), last))
-            self.assertEqual((last.mount / "shop" / "orders").read_bytes(), content)
-            self.assertEqual((last.mount / ".cursor" / "@old" / "shop" / "orders").read_text(), "4\n")
-            self.assertEqual(last.walrus("consume", "-g", "old", names[2]), numbered(names[2], 20))
-            for node in (one, last):
-                node.stop()
-                node.program = old
-                node.launch()
-                wait_until(lambda: node.process.poll() or "a cluster with shards" in node.messages_of_this_run(),
-                           "the old version stays out")
-                node.kill()
-                node.program = WALRUS
-                node.start()
-                await_balanced(cluster)
 
 
 if __name__ == "__main__":

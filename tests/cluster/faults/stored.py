@@ -12,12 +12,12 @@ import unittest
 
 from sharded import await_balanced, convert, name_on_each_shard, places
 from support.checks import expect, wait_until
-from support.nodes import NEWEST_LEVEL, Cluster
+from support.nodes import NEWEST_LEVEL, OLDEST_LEVEL, Cluster
 from support.programs import can_unshare, run, run_tests
 
 FIXTURES = pathlib.Path(__file__).resolve().parent.parent / "fixtures"
 LOG_FIXTURES = FIXTURES.parents[1] / "format" / "fixtures"
-KAFKA_LEVELS = FIXTURES.parents[1] / "service" / "kafka" / "configs_by_level.py"
+LETTERS = FIXTURES / "replay" / "0.2.1-letters.tar.zst"
 # The deleted topic must stay restorable for as long as the fixture is in use.
 FLAGS = ["--write-timeout", "60s", "--claim-timeout", "1h", "-o", "undo=36500d"]
 GROUPS = ("default", "audit", "workers")
@@ -309,6 +309,35 @@ def fill(cluster, has_shards):
            "an image came too early; try again on an idle machine")
 
 
+def pack(cluster, archive, folders):
+    run("tar", "--sparse", "--exclude=control.sock", "--owner=0", "--group=0", "-I", "zstd -19", "-cf", archive,
+        "-C", cluster.root, *folders)
+
+
+def write_letters():
+    """Level 1 moves a job to a topic that more users can read than its source. Later levels refuse that."""
+    expect(not LETTERS.exists(), f"{LETTERS} exists")
+    with Cluster(*FLAGS) as cluster:
+        node = prepare(cluster)[0]
+        for each in cluster.nodes:
+            each.start()
+        cluster.await_voters()
+        node.walrus("topic", "create", "--retention", "all", "--mode", "600", "private")
+        node.walrus("topic", "create", "--retention", "all", "--mode", "644", "dead")
+        node.walrus("group", "create", "--max-deliveries", 1, "--dead-letter", "dead", "workers")
+        node.walrus("produce", "private", input="failed\nnext\n")
+        applied = applied_indexes(node)[1]
+        with (node.mount / ".consume" / "@workers" / "private").open("r+b", buffering=0) as queue:
+            queue.read(100)
+            queue.write(b"nack\n")
+        for each in cluster.nodes:
+            expect(each.walrus("cat", "dead") == "failed\n", "the job has not moved")
+        for each in cluster.nodes:
+            each.kill()
+        expect(max(image_indexes(cluster, 1)) <= applied, "an image came too early; try again")
+        pack(cluster, LETTERS, [each.data.relative_to(cluster.root) for each in cluster.nodes])
+
+
 def write(name, has_shards):
     archives = FIXTURES / f"{name}.tar.zst", FIXTURES / f"{name}-backup.tar.zst"
     expect(not any(archive.exists() for archive in archives), f"the fixture {name} exists")
@@ -316,8 +345,7 @@ def write(name, has_shards):
         fill(cluster, has_shards)
         for archive, folders in zip(archives, ([node.data.relative_to(cluster.root) for node in cluster.nodes],
                                                ["backup"])):
-            run("tar", "--sparse", "--exclude=control.sock", "--owner=0", "--group=0", "-I", "zstd -19", "-cf", archive,
-                "-C", cluster.root, *folders)
+            pack(cluster, archive, folders)
     for archive in archives:
         with Cluster(*FLAGS) as cluster:
             description = describe(cluster, archive)
@@ -334,9 +362,10 @@ class Stored(unittest.TestCase):
         for archive in archives:
             with self.subTest(archive.name), Cluster(*FLAGS) as cluster:
                 expected = json.loads(description_of(archive).read_text())
-                if is_backup(archive) and "level" in expected:  # a restore makes a new cluster
-                    expected["level"] = NEWEST_LEVEL
+                if "level" in expected:  # a restore makes a new cluster, and a start leaves the old levels
+                    expected["level"] = NEWEST_LEVEL if is_backup(archive) else max(expected["level"], OLDEST_LEVEL)
                 self.assertEqual(describe(cluster, archive), expected)
+                cluster.nodes[0].walrus("cluster", "verify")
                 cluster.nodes[0].walrus("backup", "--verify", cluster.root / "verified")
                 for node in cluster.nodes:
                     node.stop()
@@ -346,53 +375,15 @@ class Stored(unittest.TestCase):
                     if "-shards" not in archive.name:
                         self.assertRegex(node.walrus("check"), "^clean")
 
-    def test_delays_wait_for_the_upgrade(self):
-        changes = (("group", "config", "audit", "--backoff", "1h"), ("topic", "config", "jobs", "unfinished=drop"))
+    def test_old_entries_are_replayed_under_the_rules_of_their_level(self):
         with Cluster(*FLAGS) as cluster:
-            node = unpack(cluster, FIXTURES / "0.2.1.tar.zst")[0]
-            for words in changes:
-                self.assertRaisesRegex(RuntimeError, "walrus cluster upgrade", node.walrus, *words)
-            with (node.mount / ".work" / "jobs").open("r+b", buffering=0) as queue:
-                queue.read(100)
-                for answer in (b"nack 1h", b"extend 1h"):
-                    self.assertRaisesRegex(OSError, "not supported", queue.write, answer)
-                node.walrus("cluster", "upgrade")
-                queue.write(b"nack 1h")
-            for words in changes:
-                node.walrus(*words)
-            self.assertIn("group.default.delayed 1", (node.mount / ".stat" / "jobs").read_text())
-
-    def test_unique_topics_wait_for_the_upgrade(self):
-        creations = [("topic", "create", "--unique", "1h", *rest) for rest in (["one"], ["--partitions", "2", "two"])]
-        with Cluster(*FLAGS) as cluster:
-            node = unpack(cluster, FIXTURES / "0.2.4.tar.zst")[0]
-            for words in creations:
-                self.assertRaisesRegex(RuntimeError, "level 5; run 'walrus cluster upgrade'", node.walrus, *words)
-                if os.geteuid() == 0:  # without the control socket, the command uses the files of the mount
-                    self.assertRaisesRegex(RuntimeError, "level 5.*created without it", run, "unshare", "-m", "sh",
-                                           "-c", 'mount -t tmpfs none "$0" && exec "$@"', node.data, node.program,
-                                           "-D", node.mount, *words[:-1], f"bare-{words[-1]}")
-                self.assertNotIn(words[-1], node.walrus("topic", "ls").split())
-            node.walrus("cluster", "upgrade")
-            for words in creations:
-                node.walrus(*words)
-                self.assertRegex(node.walrus("topic", "config", words[-1]), "unique.*1h")
-
-    def test_stored_configs_wait_for_the_upgrade(self):
-        with Cluster(*FLAGS) as cluster:
-            open_kafka_ports(prepare(cluster))
-            node = unpack(cluster, FIXTURES / "0.2.2.tar.zst")[0]
-            limits = ("--retention", "age:1h,bytes:1M")
-            changes = (("topic", "config", "jobs", *limits), ("topic", "create", "--partitions", "2", *limits, "both"))
-            for words in changes:
-                self.assertRaisesRegex(RuntimeError, "level 3; run 'walrus cluster upgrade'", node.walrus, *words)
-            self.assertNotIn("both", node.walrus("topic", "ls").split())
-            run(*node.enter, sys.executable, "-B", KAFKA_LEVELS, "before", 9000 + node.id)
-            self.assertIn("only one retention limit and the sync policy are stored", node.messages())
-            node.walrus("cluster", "upgrade")
-            for words in changes:
-                node.walrus(*words)
-            run(*node.enter, sys.executable, "-B", KAFKA_LEVELS, "after", 9000 + node.id)
+            nodes = unpack(cluster, LETTERS)
+            nodes[0].walrus("cluster", "verify")
+            for node in nodes:
+                self.assertEqual(rows(node, "data", "cat", "--json", "dead"), [{"data": "failed"}])
+                self.assertNotIn("walrus.", node.walrus("cat", "--json", "dead"))  # level 1 adds no headers
+                self.assertEqual(node.status()["level"], OLDEST_LEVEL)
+            self.assertEqual(nodes[1].walrus("consume", "-g", "workers", "private"), "next\n")
 
 
 def require_namespaces():
@@ -406,5 +397,7 @@ if __name__ == "__main__":
     if sys.argv[1:2] == ["--write"]:
         write(sys.argv[2], has_shards=False)
         write(f"{sys.argv[2]}-shards", has_shards=True)
+    elif sys.argv[1:] == ["--write-letters"]:
+        write_letters()
     else:
         run_tests()

@@ -4,7 +4,6 @@
 Producers and ids expire after a day, and the jobs are due then, so the nodes' clocks show the time of the fixture.
 """
 import itertools
-import sys
 import tarfile
 import time
 import unittest
@@ -18,7 +17,6 @@ from support.programs import faketime_library, run, run_tests
 VERSIONS = ("0.2.2", "0.2.3", "0.2.4", "0.2.5", "0.2.6")
 DAY_SECONDS = 86_400
 NO_PERMISSION = 77
-LEVEL_4_CHECKS = FIXTURES.parents[1] / "service" / "kafka_groups" / "by_level.py"
 
 
 def set_clocks(nodes, version, seconds_later):
@@ -66,13 +64,6 @@ def check_revocations(node, *prefixes):
 def unpack_log(node, archive):
     node.data.mkdir()
     run("tar", "--no-same-owner", "--strip-components=1", "-xzf", archive, "-C", node.data)
-
-
-def check_upgrade_to_level_4(node):
-    command = (*node.enter, sys.executable, "-B", LEVEL_4_CHECKS, 9000 + node.id, node.mount)
-    run(*command, "before")
-    node.walrus("cluster", "upgrade")
-    run(*command, "after")
 
 
 @unittest.skipUnless(faketime_library(), "needs libfaketime")
@@ -130,8 +121,6 @@ class StoredKafka(unittest.TestCase):
                     check_revocations(nodes[1], *PREFIXES)
                     if not is_backup(archive):  # a cluster's backup has no marks of last deliveries
                         job_state(nodes[1], "check-abandoned", *PREFIXES)
-                if archive.name == "0.2.3.tar.zst":
-                    check_upgrade_to_level_4(nodes[0])
 
 
 if __name__ == "__main__":

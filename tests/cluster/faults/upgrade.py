@@ -1,31 +1,23 @@
 #!/usr/bin/env python3
-"""Upgrades clusters of released versions node by node while clients run."""
+"""Upgrades a cluster of the last release node by node while clients run."""
 import concurrent.futures
 import itertools
 import threading
 import unittest
 
-from damage import await_healed, await_sound, damage_text
 from load import Load
 from released import require_release
 from shard_load import ShardLoad
 from sharded import await_balanced, convert, insist, read_when_possible
 from support.checks import wait_until
-from support.nodes import NEWEST_LEVEL, Client, Cluster, Node
-from support.programs import WALRUS, faketime_library, numbered, run_tests
+from support.nodes import NEWEST_LEVEL, OLDEST_LEVEL, Cluster, Node
+from support.programs import WALRUS, run, run_tests
 from support.remote_mount import RemoteMount, url_of
 from verdict import judge, settle
 
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s", "--raft-log-bytes", "128K", "-o", "undo=0"]
 SEGMENT_ENTRIES = 100
 MISSED_WRITES = 30  # a Raft log keeps 16 entries beyond its bytes
-
-
-def replace(node, program):
-    node.stop()
-    node.program = program
-    node.start()
-    settle(node.cluster)
 
 
 class OpenFiles:
@@ -70,12 +62,11 @@ class OpenFiles:
             file.close()
 
 
-class From022(unittest.TestCase):
+class Upgrade(unittest.TestCase):
     """The remote mount runs the old version from the beginning to the end."""
-    version, level = "0.2.2", 2
 
     def setUp(self):
-        self.old = require_release(self.version)
+        self.old = require_release()
 
     def found(self, cluster, count):
         cluster.flags += ["--cluster-key", cluster.key()]
@@ -91,6 +82,20 @@ class From022(unittest.TestCase):
         self.assertIn("needs a newer version of walrus", node.messages_of_this_run())
         node.kill()
         node.program = WALRUS
+
+    def assert_commands_work(self, program, node, name):
+        """The program is of the other version than the node."""
+        def walrus(*words, **more):
+            return run(program, "-D", node.data, *words, **more)
+        walrus("topic", "create", "--retention", "all", name)
+        walrus("group", "create", "--job-timeout", "1h", name)
+        walrus("produce", "--entry-key", "key", name, input="first\nsecond\n")
+        self.assertEqual(walrus("consume", "-g", name, "-n", 1, "--exec", "cat", name).split(), ["first"])
+        self.assertEqual(walrus("consume", "-g", name, name), "second\n")
+        for words in ("stat",), ("topic", "info", name), ("topic", "ls"), ("group", "ls"), ("group", "describe", name):
+            self.assertIn(name, walrus(*words))
+        walrus("topic", "rm", name)
+        walrus("group", "rm", name)
 
     def upgrade(self, cluster, files, await_writes):
         def restart(node, program, halt):
@@ -117,27 +122,18 @@ class From022(unittest.TestCase):
         for node in others:
             restart(node, WALRUS, Node.kill)
         restart_far_behind(last, self.old)
-        if self.level < NEWEST_LEVEL:
-            self.assertIn(f"node {last.id} supports only level {self.level}",
-                          first.attempt("cluster", "upgrade").stderr)
+        self.assert_commands_work(WALRUS, last, "new-command")
+        self.assert_commands_work(self.old, first, "old-command")
+        self.assertIn(f"node {last.id} supports only level {OLDEST_LEVEL}", first.attempt("cluster", "upgrade").stderr)
+        insist(first, "cluster", "verify")
         restart(last, WALRUS, Node.stop)
-        for node, halt in (first, Node.stop), (last, Node.kill):  # going back works until the level changes
-            restart(node, self.old, halt)
-            node.lead()
-            insist(node, "cluster", "verify")
-            restart(node, WALRUS, Node.stop)
-        self.assertEqual(first.status()["level"], self.level)
-        held = files[0].topic.replace("open", "held")
-        refusal = first.attempt("topic", "rename", "--replace", files[0].topic, held)
-        self.assertIn("before cluster level", refusal.stderr)
-        answer = insist(last, "cluster", "upgrade")
-        if self.level < NEWEST_LEVEL:
-            self.assertEqual(answer, f"the cluster is now at level {NEWEST_LEVEL}\n")
-            for node, halt in (last, Node.kill), (first, Node.stop):
-                halt(node)
-                self.assert_stays_out(node)
-                restart(node, WALRUS, Node.kill)
-            self.assert_stays_out(cluster.prepare(9))
+        self.assertEqual(first.status()["level"], OLDEST_LEVEL)
+        self.assertEqual(insist(last, "cluster", "upgrade"), f"the cluster is now at level {NEWEST_LEVEL}\n")
+        for node, halt in (last, Node.kill), (first, Node.stop):
+            halt(node)
+            self.assert_stays_out(node)
+            restart(node, WALRUS, Node.kill)
+        self.assert_stays_out(cluster.prepare(9))
         self.assertEqual([(status["level"], len(status["nodes"])) for status in map(Node.status, cluster.nodes)],
                          [(NEWEST_LEVEL, len(cluster.nodes))] * len(cluster.nodes))
         for each in files:
@@ -164,98 +160,6 @@ class From022(unittest.TestCase):
             self.upgrade(cluster, [OpenFiles(cluster, remote, folder) for folder in load.folders], load.settle)
             self.assertEqual([shard["level"] for shard in await_balanced(cluster)["shards"]], [NEWEST_LEVEL] * 3)
             print(load.judge())
-
-
-class From023(From022):
-    version, level = "0.2.3", 3
-
-
-class From024(From022):
-    version, level = "0.2.4", 4
-
-
-class From025(From022):
-    version, level = "0.2.5", 5
-
-
-class From021(unittest.TestCase):
-    def setUp(self):
-        self.old = require_release("0.2.1")
-
-    def catch_up(self, node, leader):
-        """The node misses more than the Raft log holds, so it must copy from a peer."""
-        node.stop()
-        for _ in range(MISSED_WRITES):
-            leader.walrus("produce", "churn", input=("z" * 30_000 + "\n") * 2)
-        leader.lead()
-        node.start()
-        settle(node.cluster)
-        self.assertRegex(node.messages_of_this_run(), "too far behind")
-
-    def assert_refused(self, node, old):
-        refusal = node.attempt("cluster", "upgrade")
-        self.assertNotEqual(refusal.returncode, 0)
-        self.assertIn(f"node {old.id}", refusal.stderr)
-        self.assertEqual(node.status()["level"], 1)
-
-    def test_node_by_node_under_load(self):
-        with Cluster(*FLAGS, program=self.old, WALRUS_MAX_SEGMENT_ENTRIES=str(SEGMENT_ENTRIES)) as cluster:
-            one, two, three = cluster.add(1, 2, 3)
-            one.walrus("topic", "create", "probe")
-            one.walrus("produce", "early", input=numbered("early", 20))
-            load = Load(cluster)
-            replace(two, WALRUS)
-            self.catch_up(two, leader=one)
-            replace(one, WALRUS)
-            self.catch_up(three, leader=two)
-            self.assert_refused(one, three)
-            replace(one, self.old)  # going back works until the level changes
-            replace(one, WALRUS)
-            three.stop()
-            self.assert_refused(two, three)
-            three.program = WALRUS
-            three.start()
-            settle(cluster)
-            self.assertEqual(three.status()["level"], 1)
-            three.walrus("cluster", "upgrade")
-            settle(cluster)
-            self.assertEqual([node.status()["level"] for node in cluster.nodes], [NEWEST_LEVEL] * 3)
-            one.walrus("cluster", "upgrade")
-            self.catch_up(one, leader=three)
-            # Entries from before the upgrade heal, too.
-            two.stop()
-            damage_text(two, "topic_data", "early-010")
-            two.start("--scrub-interval", "100ms")
-            await_healed(two)
-            self.assertEqual((two.mount / "early").read_text(), numbered("early", 20))
-            one.walrus("cluster", "verify")
-            two.stop()
-            two.program = self.old
-            self.assertIn("newer version", two.refusal())
-            two.program = WALRUS
-            two.start()
-            await_sound(*cluster.nodes)
-            print(judge(cluster, load.finish(), SEGMENT_ENTRIES))
-
-    @unittest.skipUnless(faketime_library(), "needs faketime")
-    def test_jobs_time_out_again_in_a_cluster_whose_time_is_ahead(self):
-        with Cluster(*FLAGS, program=self.old) as cluster:
-            founder = cluster.prepare(1)
-            founder.set_clock(400 * 86_400)
-            founder.start()
-            cluster.nodes.append(founder)
-            founder.walrus("topic", "create", "probe")
-            founder.walrus("group", "config", "default", "--job-timeout", "500ms")
-            founder.set_clock(0)
-            cluster.add(2, 3)
-            for node in cluster.nodes:
-                replace(node, WALRUS)
-            founder.walrus("cluster", "upgrade")
-            founder.walrus("produce", "jobs", input="job\n")
-            with open(founder.mount / ".consume" / "jobs", "r+b", buffering=0) as hung:
-                self.assertEqual(hung.read(100), b"job\n")
-                client = Client(cluster.nodes[1])
-                wait_until(lambda: client.ask("GET jobs") == "OK job", "the job times out")
 
 
 if __name__ == "__main__":

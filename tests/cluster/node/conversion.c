@@ -294,13 +294,10 @@ static void a_node_stops_with_its_directory_only_once_it_is_marked(void **state)
 
 /* ---- the request ---- */
 
-static void a_conversion_needs_level_two_and_every_member(void **state)
+static void a_conversion_needs_every_member(void **state)
 {
     (void)state;
     mock_begin_unsharded();
-    first->replica.machine.level = LEVEL_2 - 1;
-    assert_int_equal(conversion_begin(mock.node, 4, 2, &mock.error), WALRUS_E_VERSION);
-    first->replica.machine.level = LEVEL_2;
     first->replica.reports[3].answers = false;
     /* A second request is waiting, and must still cancel a join after this one has failed. */
     mock.node->conversion_waiters = 1;
@@ -410,7 +407,7 @@ int run_conversion_tests(void)
         cmocka_unit_test(a_member_of_the_directory_votes_without_the_first_shard),
         cmocka_unit_test(no_node_waits_for_a_directory_that_was_given_up),
         cmocka_unit_test(a_node_stops_with_its_directory_only_once_it_is_marked),
-        cmocka_unit_test(a_conversion_needs_level_two_and_every_member),
+        cmocka_unit_test(a_conversion_needs_every_member),
         cmocka_unit_test(a_directory_is_chosen_only_with_its_layout),
         cmocka_unit_test(a_second_request_changes_a_conversion_until_it_has_ended),
         cmocka_unit_test(a_second_request_replaces_a_silent_directory_until_the_fence_closes),

@@ -56,7 +56,6 @@ struct mock_shard {
 
 struct mock_peer {
     struct walrus_error refusal; /* of each connection, unless its code is WALRUS_OK */
-    bool is_old;                 /* it does not list its stored copies */
 };
 
 extern struct mock {

@@ -265,14 +265,12 @@ static void a_removal_that_the_conversion_overtakes_drains_the_node(void **state
 
 static void only_a_shard_without_any_copy_is_abandoned(void **state)
 {
-    enum { LOST, UNWANTED_COPY, OLD_NODE_IS_WANTED, OLD_NODE_HAS_COPY, OWN_PART, OWN_COPY, STARTING, CASE_COUNT };
+    enum { LOST, UNWANTED_COPY, OWN_PART, OWN_COPY, STARTING, CASE_COUNT };
     struct layout_shard *place = &mock.layout.shards[2];
     (void)state;
     for (unsigned i = 0; i < CASE_COUNT; i++) {
         mock_begin_sharded();
-        mock.shards[2].voters = i == UNWANTED_COPY || i == OLD_NODE_HAS_COPY ? "4" : "";
-        mock.peers[3].is_old = i == OLD_NODE_IS_WANTED;
-        mock.peers[4].is_old = i == OLD_NODE_HAS_COPY;
+        mock.shards[2].voters = i == UNWANTED_COPY ? "4" : "";
         if (i == OWN_PART)
             mock_make_folder(2, NULL);
         if (i == OWN_COPY)

@@ -48,8 +48,6 @@ static json_t *describe_peer(uint64_t node)
         (void)json_array_append_new(json_object_get(answer, "replicas"), describe_copy(node, id));
         (void)json_array_append_new(json_object_get(answer, "stored"), json_integer((json_int_t)id));
     }
-    if (mock.peers[node].is_old)
-        (void)json_object_del(answer, "stored");
     return answer;
 }
 

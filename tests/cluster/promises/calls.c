@@ -102,16 +102,9 @@ static enum walrus_code send_for_client(void)
     return code;
 }
 
-static void the_command_of_a_client_fits_the_level_and_names_the_history(void **state)
+static void the_command_of_a_client_names_the_history(void **state)
 {
     (void)state;
-    replica->machine.level = 1;
-    assert_int_equal(send_for_client(), WALRUS_E_INVALID);
-    assert_int_equal(rig.command_count, 0);
-    rig.on_barrier = begin_at_level_2;
-    assert_int_equal(send_for_client(), WALRUS_OK);
-    assert_int_equal(rig.command_end, 0);
-    replica->machine.level = LEVEL_3;
     assert_int_equal(send_for_client(), WALRUS_OK);
     const uint64_t history = rig.command_end;
     replica->recovery.generation_id = 77;
@@ -138,7 +131,6 @@ static void clients_hear_whether_a_node_can_serve_them(void **state)
 {
     const struct gateway_cluster cluster = replica_for_gateway(replica);
     (void)state;
-    assert_int_equal(cluster.standing(replica), NODE_OLD_LEVEL);
     begin_at_level_2();
     assert_int_equal(cluster.standing(replica), NODE_WAITING);
     replica->view.leader = 1;
@@ -155,7 +147,7 @@ int test_calls(void)
         RIG_TEST(an_upgrade_asks_the_members_that_this_node_has_missed),
         RIG_TEST(the_first_shard_is_not_upgraded_apart_from_the_others),
         RIG_TEST(the_status_names_the_survivor_with_the_best_log),
-        RIG_TEST(the_command_of_a_client_fits_the_level_and_names_the_history),
+        RIG_TEST(the_command_of_a_client_names_the_history),
         RIG_TEST(clients_hear_only_of_a_stored_generation),
         RIG_TEST(clients_hear_whether_a_node_can_serve_them),
     };

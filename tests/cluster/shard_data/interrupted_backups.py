@@ -6,11 +6,9 @@ import shutil
 import subprocess
 import unittest
 
-from released import require_release
 from sharded import FLAGS, convert, name_on_each_shard
 from support.nodes import Cluster
 from support.programs import WALRUS, run, run_tests
-from support.remote_mount import credential, url_of
 
 OLD, NEW = {"old\n"}, {"old\nnew\n"}
 EXIT_DAMAGED = 65
@@ -115,27 +113,6 @@ class Interrupted(TwoShards):
         self.assertIn("unfinished", refused.stderr)
         self.node.walrus("backup", self.backup)
         self.assertEqual(self.restored(), NEW)
-
-
-class Released(TwoShards):
-    def test_the_last_release_refuses_an_unfinished_backup_and_reads_a_finished_one(self):
-        old = require_release("0.2.4")
-        self.kill_after_commit()
-        self.assertIn("unfinished", self.restore(program=old).stderr)
-        self.assertEqual(self.restored(), NEW)
-        self.assertEqual(self.restored(program=old), NEW)
-
-    def test_it_also_updates_an_unfinished_one(self):
-        self.kill_after_commit()
-        run(require_release("0.2.4"), "-D", url_of(self.node.port), "--credential", credential(self.cluster), "backup",
-            self.backup)
-        self.assertEqual(self.restored(), NEW)
-
-    def test_a_client_without_packs_is_refused(self):
-        refused = attempt(require_release("0.2.3"), "-D", url_of(self.node.port), "--credential",
-                          credential(self.cluster), "backup", self.cluster.root / "by-old-client")
-        self.assertIn("use walrus 0.2.4 or later", refused.stderr)
-        self.assertFalse((self.cluster.root / "by-old-client" / "backup.json").exists())
 
 
 if __name__ == "__main__":

@@ -16,7 +16,6 @@ foreach each : [
   ['jobs.py', 'workers in an outage', ['Outage'], 'plain'],
   ['watching.py', 'on the status page', ['Watching'], 'programs'],
   ['scheduled.py', 'with ordered and later jobs', ['Faults'], 'plain'],
-  ['scheduled.py', 'with ordered and later jobs after 0.2.2', ['Released'], 'plain'],
   ['backups.py', 'backups', ['Backups'], 'plain'],
   ['backups.py', 'backups with faults', ['Faults'], 'plain'],
   ['restores.py', 'names of a restored shard', ['Names'], 'plain'],
@@ -29,7 +28,5 @@ foreach each : [
     depends: node_programs, suite: [each[3], 'slow'], timeout: 300)
 endforeach
 
-foreach each : [['that are interrupted', 'Interrupted', 'extra'], ['and released versions', 'Released', 'slow']]
-  test('shards backups ' + each[0], python, args: [files('interrupted_backups.py'), each[1]], env: shard_data_environment,
-    depends: node_programs, suite: ['plain', each[2]], timeout: 600)
-endforeach
+test('shards backups that are interrupted', python, args: [files('interrupted_backups.py'), 'Interrupted'],
+  env: shard_data_environment, depends: node_programs, suite: ['plain', 'extra'], timeout: 600)

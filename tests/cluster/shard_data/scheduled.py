@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
-"""Ordered groups and due times on a cluster: through a new leader and a move, and beside version 0.2.2."""
+"""Ordered groups and due times on a cluster: through a new leader and a move."""
 import os
 import time
 import unittest
 
-from released import require_release
 from sharded import FLAGS, await_balanced, convert, holders, insist, node_of, shard_in
 from support.checks import wait_until
 from support.nodes import Cluster
-from support.programs import WALRUS, numbered, run, run_tests
-from support.remote_mount import RemoteMount, credential, url_of
+from support.programs import numbered, run_tests
+from support.remote_mount import RemoteMount, url_of
 
 PASSED_COUNT = 40_000  # more than a replica passes over in two mutations
 
@@ -92,55 +91,6 @@ class Faults(unittest.TestCase):
             refusal = user.attempt("batch", input="@header\twalrus.not-before=soon\njobs\tbad\n")
             self.assertIn("walrus.not-before", refusal.stderr)
             insist(user, "cluster", "verify")
-
-
-class Released(unittest.TestCase):
-    def setUp(self):
-        self.old = require_release("0.2.2")
-
-    def assert_refused(self, message, *log):
-        def refusal(*words, text=""):
-            with self.assertRaisesRegex(RuntimeError, message):
-                run(WALRUS, *log, *words, input=text)
-
-        refusal("group", "config", "default", "--ordered", "--job-timeout", "1m")
-        refusal("group", "create", "new", "--ordered")
-        refusal("produce", "--delay", "1h", "jobs", text="later\n")
-        refusal("batch", text=f"@header\twalrus.not-before=@{time.time() + 3600:.0f}\njobs\tlater\nside\tx\n")
-        run(WALRUS, *log, "group", "config", "default", "--unordered")
-        self.assertEqual(run(WALRUS, *log, "group", "ls").split(), ["default", "strict", "(log)"])
-        self.assertNotIn("later", run(WALRUS, *log, "cat", "jobs"))
-
-    def test_both_need_a_new_server_and_level_3(self):
-        with Cluster(*FLAGS, program=self.old) as cluster:
-            cluster.flags += ["--cluster-key", cluster.key()]
-            node, = cluster.found(1)
-            url = url_of(node.port)
-            node.walrus("topic", "create", "--retention", "all", "jobs", "side")
-            for value in "soon", "2200-01-01T00:00:00Z":
-                node.walrus("produce", "--header", f"walrus.not-before={value}", "jobs", input="stored\n")
-            node.walrus("produce", "--header", f"walrus.not-before=@{time.time() + 3600:.0f}", "side", input="early\n")
-            self.assert_refused("older than this program", "-D", node.data)
-            self.assert_refused("older than this program", "-D", url, "--credential", credential(cluster))
-            with self.assertRaisesRegex(RuntimeError, "older than this program"):
-                run(WALRUS, "produce", "--delay", "1h", node.mount / "jobs", input="later\n")
-            node.stop()
-            node.program = WALRUS
-            node.start()
-            self.assert_refused("before cluster level 3; run 'walrus cluster upgrade'", "-D", node.data)
-            self.assertEqual(node.walrus("consume", "side"), "early\n")  # as a node of 0.2.2 would decide
-            insist(node, "cluster", "upgrade")
-            self.assertEqual(node.walrus("consume", "jobs"), "stored\nstored\n")
-
-            # The server decides, so a remote mount of 0.2.2 gets both features.
-            node.walrus("group", "config", "default", "--ordered")
-            produce(node, "a1", "--delay", "1h")
-            produce(node, "a2 b1 b2")
-            remote = RemoteMount(cluster, url, program=self.old)
-            first, second = Worker(cluster, remote), Worker(cluster, remote)
-            self.assertEqual([first.await_job(), second.take()], ["b1", None])
-            first.answer("ack")
-            self.assertEqual(second.await_job(), "b2")
 
 
 if __name__ == "__main__":

@@ -128,15 +128,12 @@ static void test_only_a_majority_of_the_voters_outvotes_entries(void **state)
     }
 }
 
-static void test_a_standby_and_an_older_version_are_no_judges(void **state)
+static void test_a_standby_is_no_judge(void **state)
 {
     (void)state;
     begin("1122");
     rig.replica.identity.roster.members[1].is_voter = false;
     assert_int_equal(compare(), OUTVOTED);
-    begin("122");
-    rig.replica.reports[3].level = LEVEL_3;
-    assert_int_equal(compare(), OPEN);
 }
 
 static void test_an_unconfirmed_copy_is_no_judge(void **state)
@@ -212,7 +209,7 @@ int run_comparisons(void)
 {
     const struct CMUnitTest tests[] = {
         WATCH_TEST(test_only_a_majority_of_the_voters_outvotes_entries),
-        WATCH_TEST(test_a_standby_and_an_older_version_are_no_judges),
+        WATCH_TEST(test_a_standby_is_no_judge),
         WATCH_TEST(test_an_unconfirmed_copy_is_no_judge),
         WATCH_TEST(test_entries_that_cannot_be_read_are_compared_later),
         WATCH_TEST(test_a_verdict_on_entries_that_were_replaced_meanwhile_does_not_count),

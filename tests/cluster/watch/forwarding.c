@@ -12,7 +12,7 @@ __typeof__(replica_leader) __real_replica_leader;     /* NOLINT(bugprone-reserve
 
 enum mishap { NO_MISHAP, REFUSES, HAS_CLOSED, WRITE_FAILS };
 
-/* One chunk waits through all these rounds. Node 3 offers level 4, and the election timeout is a second. */
+/* One chunk waits through all these rounds. */
 static const struct round {
     uint64_t leader;
     uint64_t term;
@@ -21,16 +21,12 @@ static const struct round {
     unsigned write_count;
     uint64_t after_ms;
 } rounds[] = {
-    {0, 1, NO_MISHAP, false, 0},    {1, 1, NO_MISHAP, false, 0},
-    {2, 2, REFUSES, true, 0},       {2, 2, NO_MISHAP, true, 1},
-    {2, 2, NO_MISHAP, false, 0},    {2, 2, NO_MISHAP, false, 0, 60000},
-    {2, 2, HAS_CLOSED, true, 1},    {3, 3, NO_MISHAP, true, 1},
-    {3, 3, NO_MISHAP, false, 0},    {3, 3, NO_MISHAP, false, 0, 1999},
-    {3, 3, NO_MISHAP, false, 1, 1}, {3, 3, NO_MISHAP, false, 0, 3999},
-    {3, 3, NO_MISHAP, false, 1, 1}, {3, 3, NO_MISHAP, false, 0, 4999},
-    {3, 3, NO_MISHAP, false, 1, 1}, /* after the write timeout at the latest */
-    {2, 4, NO_MISHAP, false, 1},    {2, 5, WRITE_FAILS, false, 1},
-    {2, 5, NO_MISHAP, true, 1},     {2 + MEMBERS_MAX, 6, NO_MISHAP, true, 1}, /* it shares the place of node 2 */
+    {0, 1, NO_MISHAP, false, 0}, {1, 1, NO_MISHAP, false, 0},
+    {2, 2, REFUSES, true, 0},    {2, 2, NO_MISHAP, true, 1},
+    {2, 2, NO_MISHAP, false, 0}, {2, 2, NO_MISHAP, false, 0, 60000},
+    {2, 2, HAS_CLOSED, true, 1}, {3, 3, NO_MISHAP, true, 1},
+    {2, 4, NO_MISHAP, false, 1}, {2, 5, WRITE_FAILS, false, 1},
+    {2, 5, NO_MISHAP, true, 1},  {2 + MEMBERS_MAX, 6, NO_MISHAP, true, 1}, /* it shares the place of node 2 */
 };
 
 static struct {
@@ -91,8 +87,6 @@ static void test_a_chunk_is_sent_again_at_once_if_it_may_be_lost(void **state)
     replica->outbox = outbox_create(&(struct outbox_config){.origin = {1, 1, 1}});
     outbox_add(replica->outbox, proposal_create(COMMAND_BARRIER, 0), NULL, true, rig.now_ms);
     rig_set_voters(3);
-    for (unsigned i = 0; i < MEMBERS_MAX; i++)
-        replica->reports[i].level = replica->reports[i].id == 3 ? LEVEL_4 : LEVEL_NEWEST;
     course.is_running = true;
     (void)forwarder_run(replica);
     course.is_running = false;

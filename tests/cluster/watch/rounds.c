@@ -47,7 +47,7 @@ static const char *round_after(uint64_t ms)
     return letters;
 }
 
-static void test_a_digest_follows_changes_if_all_nodes_know_that_command(void **state)
+static void test_a_digest_follows_changes(void **state)
 {
     struct machine *machine = &rig.replica.machine;
     (void)state;
@@ -56,8 +56,6 @@ static void test_a_digest_follows_changes_if_all_nodes_know_that_command(void **
     machine->applied_index = 20;
     assert_string_equal(round_after(DIGEST_MS - 1), "");
     assert_string_equal(round_after(1), "d");
-    machine->level = LEVEL_1;
-    assert_string_equal(round_after(DIGEST_MS), "");
 }
 
 static void test_a_follower_asks_for_one_digest_after_it_has_loaded_a_copy(void **state)
@@ -100,7 +98,7 @@ static void test_a_lease_ends_on_time_and_learns_that_the_clocks_were_set_back(v
 int run_rounds(void)
 {
     const struct CMUnitTest tests[] = {
-        WATCH_TEST(test_a_digest_follows_changes_if_all_nodes_know_that_command),
+        WATCH_TEST(test_a_digest_follows_changes),
         WATCH_TEST(test_a_follower_asks_for_one_digest_after_it_has_loaded_a_copy),
         WATCH_TEST(test_expiries_are_applied_before_the_next_listing_and_hurry_on_a_full_disk),
         WATCH_TEST(test_a_lease_ends_on_time_and_learns_that_the_clocks_were_set_back),

@@ -9,7 +9,7 @@ foreach name, suite : {'Single': ['programs', 'threads'], 'Replaced': ['programs
 endforeach
 
 foreach name, suite : {'Server': ['programs', 'threads'], 'Daemons': ['programs', 'extra'], 'Clusters': ['programs', 'extra'],
-                       'Clocks': ['plain', 'extra'], 'Released': ['plain', 'slow']}
+                       'Clocks': ['plain', 'extra']}
   test('remote history ' + name.to_lower(), python, args: [files('test_history.py'), name], env: client_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 400)
 endforeach
@@ -33,10 +33,6 @@ test('remote conformance', executable('test_conformance', 'test_conformance.c', 
 
 test('full disk', python, args: files('test_full_disk.py'), env: client_environment,
   depends: [walrusfs, walrus_tool] + node_libraries, suite: ['programs', 'threads', 'extra'], timeout: 200)
-
-test('remote reading ahead, released', python, args: [files('test_slow_link.py'), 'Released'], suite: ['plain', 'slow'], timeout: 600,
-  env: client_environment,
-  depends: [walrusfs, walrus_tool] + node_libraries)
 
 test('remote released', python, args: [files('test_remote.py'), 'Released'], suite: ['plain', 'slow'], timeout: 600,
   env: client_environment,

@@ -7,7 +7,6 @@ import signal
 import subprocess
 import unittest
 
-from released import require_release
 from sharded import FLAGS, await_balanced, convert, insist, name_on_each_shard
 from support.checks import wait_until
 from support.nodes import Cluster
@@ -406,45 +405,6 @@ class Clusters(Case):
         insist(self.server, "produce", topic, input="moved\n")
         self.assert_goes_on(fresh, "moved")
         self.assert_stale(idle)
-
-
-class Released(Case):
-    def test_a_server_of_the_last_release(self):
-        self.begin()
-        self.server = self.cluster.prepare(None)
-        self.server.program = require_release("0.2.4")
-        self.server.start()
-        self.remote = RemoteMount(self.cluster, url_of(self.server.port))
-        readers = self.back_up_and_go_on(NEW_COUNTS)
-        self.restore(NEW_COUNTS)
-        self.assert_stale(readers)
-
-    def test_a_client_backs_up_only_what_it_can_update(self):
-        self.begin()
-        for compresses, version, works in ("on", "0.2.3", False), ("off", "0.2.3", True), ("on", "0.2.4", True):
-            server = self.cluster.prepare_single(f"--compress={compresses}").start()
-            copy = self.cluster.root / f"copy-{compresses}-{version}"
-            for _ in range(2):
-                server.walrus("produce", "t", input="entry\n")
-                done = subprocess.run([require_release(version), "-D", url_of(server.port), "--credential",
-                                       credential(self.cluster), "backup", copy], capture_output=True, text=True)
-                self.assertEqual(done.returncode == 0, works, done.stderr)
-                self.assertEqual("use walrus 0.2.4 or later" in done.stderr, not works)
-            self.assertEqual(copy.exists(), works)
-
-    def test_a_move_to_the_end_blames_no_version(self):
-        self.begin()
-        server = self.cluster.prepare(None)
-        server.program = require_release("0.2.3")
-        server.start()
-        for place, blames in ("2", True), ("end", False):
-            server.walrus("produce", "t", input=numbered("job", 3))
-            with open(server.mount / ".work" / "t", "r+b", buffering=0) as worker:
-                worker.readline()
-                done = subprocess.run([WALRUS, "-D", server.data, "cursor", "set", "t", place], capture_output=True,
-                                      text=True, check=True)
-            self.assertIn("dropped up to", done.stderr)
-            self.assertEqual("kept only from version" in done.stderr, blames)
 
 
 if __name__ == "__main__":

@@ -399,35 +399,20 @@ class Replaced(Replacing):
 
 class Released(Replacing):
     def setUp(self):
-        self.old = require_release("0.2.2")
-        self.enterContext(unittest.mock.patch.dict(os.environ, WALRUS_COMPRESS="off"))  # both versions open the log
+        self.old = require_release()
         super().setUp()
-
-    def test_a_restore_of_a_server_that_names_no_history(self):
-        self.server.program = self.old
-        self.come_back_with(self.server.data)
-        self.check_restore(lambda copy: self.server.walrus("backup", copy))
-
-    def test_an_old_server_creates_no_topic_that_was_to_be_unique(self):
-        self.server.program = self.old
-        self.come_back_with(self.server.data)
-        for command in self.words(), [WALRUS, "-D", self.server.data], [WALRUS, "-D", self.server.mount]:
-            for options in [], ["--partitions", "2"]:
-                with self.assertRaisesRegex(RuntimeError, "older than this program|too old"):
-                    run(*command, "topic", "create", "--unique", "1h", *options, "t")
-                self.assertFalse((self.server.mount / "t").exists())
 
     def test_both_clients_go_on_with_both_servers(self):
         mounts = [RemoteMount(self.cluster, self.url, name=name, program=program).mount
                   for name, program in (("old", self.old), ("new", WALRUS))]
         writers = [self.open(mount / "t", APPEND | os.O_CREAT) for mount in mounts]
-        for program in self.old, WALRUS, self.old:
+        for program in self.old, WALRUS:
             self.server.kill()
             self.server.program = program
             self.server.start()
             for writer in writers:
                 os.write(writer, b"x\n")
-        self.assertEqual((self.server.mount / "t").read_text(), "x\n" * 6)
+        self.assertEqual((self.server.mount / "t").read_text(), "x\n" * 4)
 
 
 class ThreeNodes(Case):

@@ -12,9 +12,7 @@ import subprocess
 import sys
 import threading
 import time
-import unittest.mock
 
-from released import require_release
 from sharded import convert, insist
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.programs import SEED, WALRUS, numbered, run, run_tests
@@ -660,33 +658,6 @@ class Jobs(Slow):
         (self.own / "dead").chmod(0o644)
         self.assert_fails(errno.EACCES, os.read, worker, 100)
         self.assertEqual(self.next_job(), b"job-006\n")
-
-
-class Released(Slow):
-    def setUp(self):
-        self.enterContext(unittest.mock.patch.dict(os.environ, WALRUS_COMPRESS="off"))  # 0.2.2 opens the log too
-        super().setUp()
-
-    def test_both_versions_read_and_work_together(self):
-        old = require_release("0.2.2")
-        (self.own / "lines").write_bytes(LINES)
-        (self.own / "jobs").write_text(numbered("job", 20))
-        mounts = self.remote.mount, RemoteMount(self.cluster, self.url, name="old", program=old).mount
-        readers = [self.start_reading(mount / "lines") for mount in mounts]
-        jobs = []
-        for program in old, WALRUS:
-            self.server.program = program
-            self.come_back_with(self.server.data)
-            for mount in mounts:
-                self.assertTrue(read_rest(self.open(mount / "lines", os.O_RDONLY)) == LINES)
-                worker = os.open(mount / ".work" / "jobs", os.O_RDWR)
-                for _ in range(5):
-                    jobs.append(os.read(worker, 100).decode())
-                    os.write(worker, b"ack\n")
-                os.close(worker)
-        self.assertEqual("".join(jobs), numbered("job", 20))
-        for reader, start in readers:
-            self.assertTrue(start + read_rest(reader) == LINES)
 
 
 if __name__ == "__main__":

@@ -111,11 +111,9 @@ static void test_chunks_are_sent_again(void **state)
         assert_int_equal(next(1), i + 1);
     }
     assert_int_equal(next(1), 0);
-    assert_int_equal(outbox_awaited_serial(outbox), 1);
     assert_int_equal(next(2), 1); /* a new leader */
     assert_ptr_equal(outbox_claim(outbox), &waiters[0]);
     outbox_passed(outbox, 1, 1, 0);
-    assert_int_equal(outbox_awaited_serial(outbox), 0);
     assert_int_equal(next(2), 2);
     outbox_rewind(outbox);
     assert_int_equal(next(2), 2);

@@ -126,11 +126,10 @@ static void create_on_second(const char *name)
     assert_true(put_letter(far, name, '2'));
 }
 
-static void set_strays_aside(unsigned level)
+static void set_strays_aside(void)
 {
     struct walrus_undo_info undo;
     (void)lagging_open(NULL);
-    near->copies[1].replica.machine.level = level;
     OK(service_undo_configure(near->router, &(struct walrus_undo_settings){0}, &error));
     create_on_second("n/t");
     create_on_second("n.recovered");
@@ -151,8 +150,7 @@ static void set_strays_aside(unsigned level)
 void test_strays_get_a_free_name_even_without_undo(void **state)
 {
     (void)state;
-    set_strays_aside(LEVEL_3);
-    set_strays_aside(LEVEL_4);
+    set_strays_aside();
 }
 
 void test_a_stray_keeps_a_name_that_nobody_else_uses(void **state)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A cluster of 0.2.1 stores keys and headers only after its upgrade. Then all nodes have them, also by catch-up."""
+"""A cluster of 0.2.1 gets its first keys and headers. All nodes then have them, also by catch-up."""
 import json
 import os
 import pathlib
@@ -46,25 +46,11 @@ def truncate_raft_logs(*nodes):
 
 
 class Metadata(unittest.TestCase):
-    def test_upgrade_and_catch_up(self):
+    def test_first_metadata_and_catch_up(self):
         with Cluster(*FLAGS, "--raft-log-bytes", "16K") as cluster:
             one, two, slow = nodes = unpack(cluster, FIXTURES / "0.2.1.tar.zst")
-            refusal = one.attempt("produce", "--entry-key", "k", "work", input="keyed\n")
-            self.assertNotEqual(refusal.returncode, 0)
-            self.assertIn("walrus cluster upgrade", refusal.stderr)
-            self.assertNotIn("newer version", refusal.stderr)
-            with self.assertRaises(OSError):
-                (two.mount / ".batch").write_text("@key\tk\nwork\tkeyed\nCOMMIT\n")
-            one.walrus("produce", "work", input="plain\n")
-            fail_a_job(two)
             for node in nodes:
-                letters = [(row["data"], "headers" in row) for row in records(node, "failed")]
-                self.assertEqual(letters, [("plain", False)])
                 self.assertFalse(has_feature(node))
-
-            upgrade = one.attempt("cluster", "upgrade")
-            self.assertEqual(upgrade.returncode, 0, upgrade.stderr)
-            self.assertIn("can no longer run a node", upgrade.stderr)
             one.lead()
             slow.stop()  # a frozen node could still find the entries in its connection
             two.walrus("produce", "--entry-key", "k", "--header", "a=b", "work", input="keyed\n")
@@ -74,10 +60,10 @@ class Metadata(unittest.TestCase):
                        input="".join(f"{number:060000}:{number:02000000}\n" for number in range(9)))
             truncate_raft_logs(one, two)
             slow.start()
-            letter = records(slow, "failed")[1]
+            letter = records(slow, "failed")[0]
             self.assertIn("catching up from", slow.messages_of_this_run())
             self.assertEqual((letter["key"], {header["key"]: header["value"] for header in letter["headers"]}), ("k", {
-                "a": "b", "walrus.topic": "work", "walrus.group": "default", "walrus.sequence": "1",
+                "a": "b", "walrus.topic": "work", "walrus.group": "default", "walrus.sequence": "0",
                 "walrus.deliveries": "2", "walrus.reason": "max-deliveries",
                 "walrus.detail": "the command exited with code 1"}))
             self.assertEqual((records(slow, "x")[0]["key"], records(slow, "y")[0]["null"]), ("left", True))
@@ -90,7 +76,7 @@ class Metadata(unittest.TestCase):
             fail_a_job(one)
             for topic in ("failed", "large"):
                 self.assertTrue(records(one, topic) == records(two, topic) == records(slow, topic), topic)
-            self.assertEqual(len(records(two, "failed")[2]["headers"]), 6)
+            self.assertEqual(len(records(two, "failed")[1]["headers"]), 6)
             one.walrus("cluster", "verify")
             for node in nodes:
                 node.stop()

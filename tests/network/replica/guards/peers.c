@@ -47,9 +47,6 @@ static void only_a_majority_sets_the_time_back(void **state)
     assert_int_equal(stamp_after(HOUR_NS), 0);
     set_clocks(HOUR_NS, HOUR_NS);
     assert_true(stamp_after(HOUR_NS) > HOUR_NS);
-    set_clocks(0, 0);
-    machine->level = LEVEL_1; /* its state machine would not follow */
-    assert_true(stamp_after(HOUR_NS) > HOUR_NS);
 }
 
 static void old_reports_decide_no_time(void **state)

@@ -268,20 +268,6 @@ static void a_read_does_not_wait_for_an_entry_that_a_new_term_has_dropped(void *
     assert_true(read_behind_the_log(lose_the_change_in_a_new_term));
 }
 
-static void a_member_of_level_1_makes_reads_use_a_barrier(void **state)
-{
-    (void)state;
-    set_voters(2);
-    replica->view.members[1].is_voter = false;
-    replica->view.leader = OWN_ID;
-    replica->term = replica->leading_term = 2;
-    OK(current_create(replica, &error));
-    assert_true(current_await(replica));
-    report_of(PEER_ID)->level = LEVEL_1;
-    assert_false(current_await(replica));
-    current_destroy(replica->current);
-}
-
 static void an_old_copy_is_not_served_while_the_others_go_on(void **state)
 {
     enum { NONE, FULL, STARVED, BLOCKED, STALLED, IN_DOUBT, CAUSE_COUNT };
@@ -392,7 +378,6 @@ int run_read_tests(void)
         CASE(a_read_has_damage_healed_and_waits_if_it_may),
         CASE(a_read_waits_for_the_last_change),
         CASE(a_read_does_not_wait_for_an_entry_that_a_new_term_has_dropped),
-        CASE(a_member_of_level_1_makes_reads_use_a_barrier),
         CASE(an_old_copy_is_not_served_while_the_others_go_on),
         CASE(a_sum_covers_exactly_its_entries),
         CASE(a_peer_gets_a_sum_only_of_the_whole_range),

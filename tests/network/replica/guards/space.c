@@ -103,7 +103,7 @@ static void an_append_must_fit_on_a_majority(void **state)
     assert_room_mib(50);
     replica->identity.roster.members[2].is_voter = false;
     assert_room_mib(10);
-    report_of(2)->level = LEVEL_1;
+    report_of(2)->level = 0; /* it has not reported yet */
     assert_room_mib(100);
 }
 
