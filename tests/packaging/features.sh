@@ -25,7 +25,7 @@ features=(--auto-features=disabled -Dman=enabled)
 export WALRUS=$WORK/build/tools/walrus WALRUSFS=$WORK/build/fs/walrusfs
 if [ $# = 0 ]; then
     expect "optional libraries that the programs need" "" "$(readelf -d "$WALRUS" "$WALRUSFS" |
-        grep -oE 'lib(raft|uv|ssl|crypto|microhttpd|seccomp|ncursesw|pcre2-8|edit|z|lz4|snappy)\.so' | xargs)"
+        grep -oE 'lib(raft|uv|ssl|crypto|microhttpd|seccomp|ncursesw|edit|z|lz4|snappy)\.so' | xargs)"
     refused "built without libmicrohttpd" "$WALRUSFS" "$DATA" "$MNT" -o metrics=127.0.0.1:0
     WALRUS_CLI=$WORK/build/tools/client/walrus-cli python3 -B "$top/tests/network/tcp/test_without_cluster.py" ||
         fail "the TCP port without clusters"

@@ -25,7 +25,6 @@ libsnappy-dev       snappy         -       snappy stdc++
 libuv1-dev          libuv          -       $uv
 libssl-dev          openssl        -       ssl crypto z zstd
 libjansson-dev      jansson        -       jansson
-libpcre2-dev        libpcre2-8     -       pcre2-8
 libncurses-dev      ncursesw       -       ncursesw tinfo
 libedit-dev         libedit        -       edit tinfo bsd md
 libbsd-dev          -              -
@@ -57,9 +56,9 @@ downloads_of() {
     echo "$directory"
 }
 
-# Debian has no archive of ISA-L. walrus uses only its checksums.
+# Debian has no archive of ISA-L. walrus uses only its checksums and its reader of gzip.
 build_isal() {
-    make -j"$(nproc)" -f Makefile.unx units=crc lib
+    make -j"$(nproc)" -f Makefile.unx units="crc igzip" lib
     cp bin/isa-l.a built.a
 }
 
