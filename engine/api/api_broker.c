@@ -6,7 +6,7 @@
 #include "api/api_consume.h"
 #include "base/error.h"
 #include "io/cache_id.h"
-#include "store/consume/leases.h"
+#include "store/consume/kafka_brokers.h"
 #include "store/consume/offsets.h"
 #include "store/log/revocations.h"
 #include "store/state/log_state.h"
@@ -53,7 +53,7 @@ enum walrus_code walrus_coordinator_fence(struct walrus_log *log, uint64_t epoch
     if (epoch > INT64_MAX)
         return error_set(error, WALRUS_E_INVALID, 0, "a coordinator's epoch must be below 2^63");
     enum walrus_code code = log_check_writable(log, error);
-    return code == WALRUS_OK ? leases_fence(log, epoch, error) : code;
+    return code == WALRUS_OK ? brokers_fence(log, epoch, error) : code;
 }
 
 enum walrus_code walrus_offsets_commit(struct walrus_log *log, const char *group, uint64_t epoch,
@@ -101,7 +101,7 @@ enum walrus_code walrus_group_reserve(struct walrus_log *log, const char *group,
     enum walrus_code code = api_check_group_name(group, error);
     if (code == WALRUS_OK)
         code = walrus_coordinator_fence(log, epoch, error);
-    return code == WALRUS_OK ? leases_reserve(log, group, lease_ms, error) : code;
+    return code == WALRUS_OK ? brokers_reserve_group(log, group, lease_ms, error) : code;
 }
 
 enum walrus_code walrus_groups_expire(struct walrus_log *log, uint32_t idle_ms,
@@ -120,7 +120,7 @@ enum walrus_code walrus_broker_announce(struct walrus_log *log, uint64_t node, c
                          "a broker needs a node other than 0, and an address of at most %u bytes",
                          WALRUS_BROKER_ADDRESS_MAX);
     enum walrus_code code = log_check_writable(log, error);
-    return code == WALRUS_OK ? leases_announce(log, node, address, lease_ms, epoch, error) : code;
+    return code == WALRUS_OK ? brokers_announce(log, node, address, lease_ms, epoch, error) : code;
 }
 
 enum walrus_code walrus_broker_list(struct walrus_log *log,
@@ -129,7 +129,7 @@ enum walrus_code walrus_broker_list(struct walrus_log *log,
 {
     if (!visit)
         return error_set(error, WALRUS_E_INVALID, 0, "'visit' must not be NULL");
-    return leases_list_brokers(log, visit, context, error);
+    return brokers_list(log, visit, context, error);
 }
 
 enum walrus_code walrus_members_store(struct walrus_log *log, uint64_t epoch, struct walrus_slice bytes,
@@ -141,7 +141,7 @@ enum walrus_code walrus_members_store(struct walrus_log *log, uint64_t epoch, st
         return error_set(error, WALRUS_E_TOO_LARGE, 0, "the members may take at most %u bytes",
                          WALRUS_MEMBERS_BYTES_MAX);
     enum walrus_code code = walrus_coordinator_fence(log, epoch, error);
-    return code == WALRUS_OK ? leases_store_members(log, bytes, error) : code;
+    return code == WALRUS_OK ? brokers_store_members(log, bytes, error) : code;
 }
 
 enum walrus_code walrus_members_load(struct walrus_log *log, void *bytes, size_t room, size_t *size,
@@ -149,7 +149,7 @@ enum walrus_code walrus_members_load(struct walrus_log *log, void *bytes, size_t
 {
     if (!bytes || !size)
         return error_set(error, WALRUS_E_INVALID, 0, "'bytes' and 'size' must not be NULL");
-    return leases_load_members(log, bytes, room, size, error);
+    return brokers_load_members(log, bytes, room, size, error);
 }
 
 enum walrus_code walrus_revocation_add(struct walrus_log *log, const char *name, struct walrus_error *error)

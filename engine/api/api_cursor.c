@@ -164,22 +164,21 @@ enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_
     enum walrus_code code = log_check_writable(cursor->shared->topic->log, error);
     if (code != WALRUS_OK || count == 0)
         return code;
-    return topic_note_fault(cursor->shared->topic, ack_commit(cursor, sequence, count, &own), &own, error);
-}
-
-enum walrus_code walrus_cursor_try_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                               struct walrus_error *error)
-{
-    return count == 0 ? WALRUS_OK : cursor_try_acknowledge(cursor, sequence, count, error);
+    code = ack_commit(&(struct ack_request){cursor, sequence, count}, ACK_COMPLETE, &own);
+    return topic_note_fault(cursor->shared->topic, code, &own, error);
 }
 
 enum walrus_code walrus_cursor_acknowledge_start(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                                 struct walrus_error *error)
+                                                 bool *waits, struct walrus_error *error)
 {
+    const struct ack_request request = {cursor, sequence, count};
+    *waits = count > 0 && ack_commit(&request, ACK_TRY, NULL) != WALRUS_OK;
     /* A log that is read-only until its first change would have to wait for that here. */
-    if (count == 0 || cursor->shared->topic->log->read_only_errno != 0)
+    if (!*waits || cursor->shared->topic->log->read_only_errno != 0)
         return WALRUS_OK;
-    return ack_commit_start(cursor, sequence, count, error);
+    enum walrus_code code = ack_commit(&request, ACK_START, error);
+    *waits = code == WALRUS_OK;
+    return code;
 }
 
 static enum walrus_code give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,

@@ -12,7 +12,7 @@
 #include "api/api_room.h"
 #include "base/error.h"
 #include "base/stamp.h"
-#include "store/consume/leases.h"
+#include "store/consume/kafka_brokers.h"
 #include "store/retain/head.h"
 #include "store/log/log.h"
 #include "store/topic/linger.h"
@@ -341,7 +341,7 @@ struct member_check {
 static int refuse_if_reserved(const struct walrus_group_info *group, void *context)
 {
     struct member_check *check = context;
-    if (leases_check_free(check->topic->log, group->name, NULL) == WALRUS_OK ||
+    if (brokers_check_group_free(check->topic->log, group->name, NULL) == WALRUS_OK ||
         walrus_cursor_find(check->topic, group->name, NULL, NULL, NULL) == WALRUS_E_NOT_FOUND)
         return 0;
     check->code = error_set(check->error, WALRUS_E_BUSY, 0,

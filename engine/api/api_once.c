@@ -203,6 +203,11 @@ static enum walrus_code check_finish(struct walrus_log *log, const struct walrus
     return code == WALRUS_OK ? api_check_results(log, results, result_count, bytes, error) : code;
 }
 
+static enum walrus_code commit(struct job_results *call, enum ack_step step, struct walrus_error *error)
+{
+    return ack_commit(&(struct ack_request){.handle = call->handle, .results = call}, step, error);
+}
+
 /* ---- a call that was only started ---- */
 
 /* It has its own copy of the results' bytes, because any thread's round may read them at any time. */
@@ -274,8 +279,8 @@ enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct
         code = copy_entries(started, error);
     started->call =
         (struct job_results){cursor, &started->run, 1, finishing->entries, finishing->metadata, finishing->entry_count};
-    if (code == WALRUS_OK && !ack_commit_start_results(&started->call))
-        code = no_memory(error);
+    if (code == WALRUS_OK)
+        code = commit(&started->call, ACK_START, error);
     if (code == WALRUS_OK)
         atomic_store(&cursor->started_finish, started);
     else
@@ -301,10 +306,10 @@ static enum walrus_code commit_or_draw(struct job_results *call, uint64_t bytes,
     enum walrus_code code;
     call->may_draw = false;
     do
-        code = ack_commit_results(call, error);
+        code = commit(call, ACK_COMPLETE, error);
     while (api_retry(source->log, &wanted, &code, error));
     call->may_draw = api_lacks_disk_space(source->log, code, error) && retention_frees_next(source, call->runs->first);
-    return call->may_draw ? ack_commit_results(call, error) : code;
+    return call->may_draw ? commit(call, ACK_COMPLETE, error) : code;
 }
 
 static enum walrus_code commit_with_room(const struct finishing *finishing, struct job_results *call, uint64_t bytes,
@@ -352,7 +357,7 @@ static void end_started(struct started_finish *started)
 {
     if (!started)
         return;
-    (void)ack_commit_results(&started->call, NULL);
+    (void)commit(&started->call, ACK_COMPLETE, NULL);
     free_started(started);
 }
 

@@ -191,16 +191,6 @@ static enum walrus_code start_finishing(const struct mutation *mutation, struct 
     return code;
 }
 
-static enum walrus_code start_acknowledging(const struct mutation *mutation, struct walrus_cursor *cursor)
-{
-    if (walrus_cursor_try_acknowledge(cursor, mutation->sequence, mutation->count, NULL) == WALRUS_OK)
-        return WALRUS_OK;
-    enum walrus_code code =
-        walrus_cursor_acknowledge_start(cursor, mutation->sequence, mutation->count, mutation->result.error);
-    mutation->pending->waits = code == WALRUS_OK;
-    return code;
-}
-
 static enum walrus_code change_cursor(struct walrus_log *log, const struct mutation *mutation,
                                       struct walrus_cursor *cursor, struct walrus_entries *entries, uint64_t *affected)
 {
@@ -213,7 +203,8 @@ static enum walrus_code change_cursor(struct walrus_log *log, const struct mutat
         return walrus_cursor_take(cursor, &mutation->limits, mutation->flags, mutation->lease_ms, entries, error);
     case MUTATION_ACKNOWLEDGE:
         if (mutation->pending != NULL)
-            return start_acknowledging(mutation, cursor);
+            return walrus_cursor_acknowledge_start(cursor, mutation->sequence, mutation->count,
+                                                   &mutation->pending->waits, error);
         return walrus_cursor_acknowledge(cursor, mutation->sequence, mutation->count, error);
     case MUTATION_FINISH:
         return mutation->pending != NULL ? start_finishing(mutation, cursor) : finish(log, mutation, cursor, affected);

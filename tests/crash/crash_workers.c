@@ -7,6 +7,7 @@
 #include "engine/support/queueing.h"
 
 #include <pthread.h>
+#include "../support/short_calls.h"
 
 #define WORKERS 12U
 #define JOBS 1500U
@@ -73,7 +74,7 @@ static void *work(void *context)
         if (job >= run->first_hung && job % HUNG_EVERY == 0)
             continue;
         run->states[job] = JOB_ACKNOWLEDGING;
-        REQUIRE(me % 2 == 0 || walrus_cursor_acknowledge_start(cursor, job, 1, NULL) == WALRUS_OK);
+        REQUIRE(me % 2 == 0 || start_acknowledging(cursor, job, 1, NULL) == WALRUS_OK);
         sched_yield();
         REQUIRE(walrus_cursor_acknowledge(cursor, job, 1, NULL) == WALRUS_OK);
         run->states[job] = JOB_ACKNOWLEDGED;

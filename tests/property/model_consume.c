@@ -463,10 +463,11 @@ static void acknowledge_by(struct run *run, struct grip grip, size_t at, size_t 
     struct walrus_error error = {0};
     uint64_t sequence = grip.cursor->taken[at].sequence;
     bool slot_was_due = cursor_state_slot_is_due(grip.handle->cursor);
-    enum walrus_code code = WALRUS_E_WOULD_BLOCK;
+    bool waits = true;
+    enum walrus_code code = WALRUS_OK;
     if (sequence % 2 == 0)
-        code = walrus_cursor_try_acknowledge(grip.handle->cursor, sequence, count, &error);
-    if (code == WALRUS_E_WOULD_BLOCK)
+        code = walrus_cursor_acknowledge_start(grip.handle->cursor, sequence, count, &waits, &error);
+    if (code == WALRUS_OK && waits)
         code = walrus_cursor_acknowledge(grip.handle->cursor, sequence, count, &error);
     must(run, code, &error, "acknowledge");
     remove_taken(grip.cursor, at, count);

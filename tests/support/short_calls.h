@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_daemon.h>
 #include <walrus/walrus_jobs.h>
 
 static inline enum walrus_code group_set_consistency(struct walrus_log *log, const char *group,
@@ -134,6 +135,17 @@ static inline struct walrus_topic_info topic_info_now(struct walrus_topic *topic
     if (walrus_topic_info(topic, &info, NULL) != WALRUS_OK)
         abort();
     return info;
+}
+
+/* For a strict group, whose acknowledgements always wait. */
+static inline enum walrus_code start_acknowledging(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                   struct walrus_error *error)
+{
+    bool waits = false;
+    enum walrus_code code = walrus_cursor_acknowledge_start(cursor, sequence, count, &waits, error);
+    if (code == WALRUS_OK && !waits)
+        abort();
+    return code;
 }
 
 #endif

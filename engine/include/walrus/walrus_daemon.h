@@ -171,20 +171,15 @@ enum walrus_code walrus_metadata_not_before(struct walrus_slice metadata, uint64
 /* ---- jobs -------------------------------------------------------------------------------------------------------- */
 
 /*
- * As walrus_cursor_acknowledge(), but it never waits. WALRUS_E_WOULD_BLOCK, with nothing done, if the acknowledgement
- * needs a sync or another thread is using the cursor. So only an at-least-once acknowledgement can succeed.
- */
-enum walrus_code walrus_cursor_try_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                               struct walrus_error *error);
-
-/*
- * For a thread that serves many consumers: announces the handle's next walrus_cursor_acknowledge(), and never waits.
- * Start several, and then make each call with the same arguments; the first sync covers them all. The acknowledgement
- * can take effect at any time after the start, at the latest when the handle is closed, but only that call says whether
- * it did. WALRUS_E_BUSY if the handle has started another.
+ * The first step of walrus_cursor_acknowledge(), for a thread that serves many consumers. It never waits. If it leaves
+ * `*waits` false, the entries are acknowledged, which is usual for an at-least-once group.
+ *
+ * Otherwise call walrus_cursor_acknowledge() with the same arguments. One sync covers all that were started before.
+ * The acknowledgement can take effect at any time after the start, at the latest when the handle is closed, but only
+ * that call says whether it did. WALRUS_E_BUSY if the handle has started another.
  */
 enum walrus_code walrus_cursor_acknowledge_start(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                                 struct walrus_error *error);
+                                                 bool *waits, struct walrus_error *error);
 
 #define WALRUS_STARTED_RESULTS_MAX 65536U /* bytes of payloads and metadata */
 

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "store/consume/acknowledge.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/first_delivery.h"
 #include "store/consume/queue_state.h"
 #include "store/queue/queue_round.h"
@@ -74,7 +75,7 @@ static bool hold_locked(struct group_cursor *cursor, struct queued_ack *ack)
     ack->before = cursor_terms_of_held(ack->handle, range);
     ack->holder = (struct holder){0};
     const struct claim_terms held = {.holder = &ack->holder, .lease_end_ns = NO_LEASE, .taken_ns = range->taken_ns};
-    outstanding_pass(set, ack->first, end_of(ack), &held);
+    cursor_pass_locked(cursor, EVENT_BEGIN_ROUND, ack->first, end_of(ack), &held);
     return true;
 }
 
@@ -162,9 +163,9 @@ static void commit_held_locked(struct group_cursor *cursor, struct queued_ack *a
          * its handle holds it as before.
          */
         if (ack->code == WALRUS_OK)
-            cursor_finish_locked(cursor, ack->first, end_of(ack));
+            cursor_finish_locked(cursor, EVENT_SETTLE, ack->first, end_of(ack));
         else
-            outstanding_pass(&cursor->claims.outstanding, ack->first, end_of(ack), &ack->before);
+            cursor_pass_locked(cursor, EVENT_SETTLE, ack->first, end_of(ack), &ack->before);
     }
     cursor->checkpoint.moves--;
     pthread_cond_broadcast(&cursor->checkpoint.ended);
@@ -216,7 +217,7 @@ static struct queued_ack *commit_locked(struct group_cursor *cursor, struct queu
     {
         if (can_share_locked(cursor, ack))
             continue;
-        ack->code = cursor_acknowledge_locked(ack->handle, ack->first, ack->count, &ack->error);
+        ack->code = cursor_acknowledge_locked(ack->handle, ack->first, ack->count, false, &ack->error);
         DL_DELETE(queued, ack);
         DL_APPEND(ended, ack);
     }
@@ -259,13 +260,15 @@ static struct queued_ack *run_round(struct group_cursor *cursor)
 
 /* ---- the queue; these need its lock, and not the cursor's ---- */
 
-static void join_locked(struct queued_ack *ack, struct walrus_cursor *handle, uint64_t first, uint64_t count)
+static void join_locked(struct queued_ack *ack, const struct ack_request *request)
 {
+    struct walrus_cursor *handle = request->handle;
     ack->state = ACK_WAITING;
     ack->handle = handle;
-    ack->first = first;
-    ack->count = count;
-    ack->results = NULL;
+    ack->first = request->first;
+    ack->count = request->count;
+    ack->results = request->results;
+    ack->code = WALRUS_OK;
     DL_APPEND(handle->shared->acks.first, ack);
     handle->shared->acks.count++;
     if (!handle->shared->topic->log->is_replica) /* it waits for no sync */
@@ -295,8 +298,10 @@ static enum walrus_code await_locked(struct group_cursor *cursor, struct queued_
     return ack->code;
 }
 
-enum walrus_code ack_commit_start(struct walrus_cursor *handle, uint64_t first, uint64_t count,
-                                  struct walrus_error *error)
+/* ---- the steps ---- */
+
+static enum walrus_code start_plain(struct walrus_cursor *handle, const struct ack_request *request,
+                                    struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     enum walrus_code code = WALRUS_OK;
@@ -310,68 +315,86 @@ enum walrus_code ack_commit_start(struct walrus_cursor *handle, uint64_t first, 
                          "an acknowledgement on '%s' was started before; complete it with walrus_cursor_acknowledge()",
                          cursor->topic->name);
     } else {
-        join_locked(handle->ack_room, handle, first, count);
+        join_locked(handle->ack_room, request);
         atomic_store(&handle->has_started_ack, true);
     }
     pthread_mutex_unlock(&cursor->acks.lock);
     return code;
 }
 
-enum walrus_code ack_commit(struct walrus_cursor *handle, uint64_t first, uint64_t count, struct walrus_error *error)
+static enum walrus_code start_with_results(struct group_cursor *cursor, const struct ack_request *request,
+                                           struct walrus_error *error)
 {
-    struct group_cursor *cursor = handle->shared;
-    struct queued_ack own, *ack = &own;
-    if (!atomic_load(&handle->has_started_ack) && !is_synced(handle))
-        return cursor_acknowledge(handle, first, count, error);
+    request->results->started = malloc(sizeof(*request->results->started));
+    if (!request->results->started)
+        return group_cursor_no_memory(cursor->topic, error);
     pthread_mutex_lock(&cursor->acks.lock);
-    if (atomic_load(&handle->has_started_ack) && handle->ack_room->first == first && handle->ack_room->count == count) {
-        atomic_store(&handle->has_started_ack, false);
-        ack = handle->ack_room;
-    } else {
-        join_locked(ack, handle, first, count);
-    }
-    enum walrus_code code = await_locked(cursor, ack, error);
+    join_locked(request->results->started, request);
     pthread_mutex_unlock(&cursor->acks.lock);
-    return code;
+    return WALRUS_OK;
 }
 
-static void join_with_results_locked(struct queued_ack *ack, struct job_results *results)
+/* Returns what ACK_START has queued for the same request, or NULL. Needs the queue's lock. */
+static struct queued_ack *claim_started_locked(struct walrus_cursor *handle, const struct ack_request *request)
 {
-    join_locked(ack, results->handle, 0, 0);
-    ack->results = results;
-    ack->code = WALRUS_OK;
+    if (request->results)
+        return request->results->started;
+    if (!atomic_load(&handle->has_started_ack) || handle->ack_room->first != request->first ||
+        handle->ack_room->count != request->count)
+        return NULL;
+    atomic_store(&handle->has_started_ack, false);
+    return handle->ack_room;
 }
 
-bool ack_commit_start_results(struct job_results *results)
+static enum walrus_code store_in_round(struct group_cursor *cursor, const struct ack_request *request,
+                                       struct walrus_error *error)
 {
-    struct ack_queue *queue = &results->handle->shared->acks;
-    results->started = malloc(sizeof(*results->started));
-    if (!results->started)
-        return false;
-    pthread_mutex_lock(&queue->lock);
-    join_with_results_locked(results->started, results);
-    pthread_mutex_unlock(&queue->lock);
-    return true;
-}
-
-enum walrus_code ack_commit_results(struct job_results *results, struct walrus_error *error)
-{
-    struct group_cursor *cursor = results->handle->shared;
-    struct queued_ack own, *ack = results->started ? results->started : &own;
+    struct job_results *results = request->results;
+    struct queued_ack own;
     pthread_mutex_lock(&cursor->acks.lock);
-    if (ack == &own)
-        join_with_results_locked(ack, results);
-    (void)await_locked(cursor, ack, NULL);
+    struct queued_ack *started = claim_started_locked(request->handle, request);
+    if (!started)
+        join_locked(&own, request);
+    enum walrus_code code = await_locked(cursor, started ? started : &own, error);
     pthread_mutex_unlock(&cursor->acks.lock);
+    if (!results)
+        return code;
     free(results->started);
     results->started = NULL;
     return error_pass(error, results->code, &results->error);
 }
 
+static enum walrus_code store_alone(struct group_cursor *cursor, const struct ack_request *request, bool nonblock,
+                                    struct walrus_error *error)
+{
+    if (!nonblock)
+        pthread_mutex_lock(&cursor->lock);
+    else if (pthread_mutex_trylock(&cursor->lock) != 0)
+        return cursor_ack_would_block(cursor, error);
+    enum walrus_code code = cursor_acknowledge_locked(request->handle, request->first, request->count, nonblock, error);
+    group_cursor_unlock(cursor);
+    return code;
+}
+
+enum walrus_code ack_commit(const struct ack_request *request, enum ack_step step, struct walrus_error *error)
+{
+    struct walrus_cursor *handle = request->handle;
+    struct group_cursor *cursor = handle->shared;
+    const struct walrus_log *log = cursor->topic->log;
+    if (step == ACK_START)
+        return request->results ? start_with_results(cursor, request, error) : start_plain(handle, request, error);
+    const bool needs_round = request->results || is_synced(handle) || atomic_load(&handle->has_started_ack);
+    /* Whether a try succeeds depends on other threads, so replicas would differ. */
+    if (step == ACK_TRY && (needs_round || log->is_replica || log->read_only_errno != 0))
+        return cursor_ack_would_block(cursor, error);
+    return needs_round ? store_in_round(cursor, request, error) : store_alone(cursor, request, step == ACK_TRY, error);
+}
+
 void ack_commit_close(struct walrus_cursor *handle)
 {
     if (atomic_load(&handle->has_started_ack))
-        (void)ack_commit(handle, handle->ack_room->first, handle->ack_room->count, NULL);
+        (void)ack_commit(&(struct ack_request){handle, handle->ack_room->first, handle->ack_room->count}, ACK_COMPLETE,
+                         NULL);
     free(handle->ack_room);
     handle->ack_room = NULL;
 }

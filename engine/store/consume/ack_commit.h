@@ -1,10 +1,16 @@
 /*
- * ack_commit.h - group commit for the strict acknowledgements of one cursor.
+ * ack_commit.h - the way in for every acknowledgement, and group commit for those of one cursor that need a sync.
  *
- * An acknowledgement joins the cursor's queue, which changes nothing yet. The first thread that waits for one runs a
- * *round* for all that are queued, with one write and one sync. The write is the slot if the cursor can pass them all,
- * and otherwise records in the queue file. The slot then follows a moment later (checkpoint_soon_locked()). Only
- * acknowledgements that overlap can leave it behind: one that finds it lagging for another reason writes it first.
+ * ack_commit() chooses how an acknowledgement is stored:
+ *
+ *   it has results                                  in a round, as one batch with those results (results.h)
+ *   its group is strict                             in a round, as described below
+ *   its group is at-least-once, or on a replica     by itself, usually only in memory (acknowledge.h)
+ *
+ * For a round, an acknowledgement joins the cursor's queue, which changes nothing yet. The first thread that waits for
+ * one runs a *round* for all that are queued, with one write and one sync. The write is the slot if the cursor can pass
+ * them all, and otherwise records in the queue file. The slot then follows a moment later (checkpoint_soon_locked()).
+ * Only acknowledgements that overlap can leave it behind: one that finds it lagging for another reason writes it first.
  * Jobs that are not durable yet also get records, because the journal can sync those together with them
  * (queue_round.h).
  *
@@ -19,16 +25,21 @@
 
 #include "store/consume/results.h"
 
-/* walrus_cursor_acknowledge_start() and walrus_cursor_acknowledge(), arguments checked. */
-enum walrus_code ack_commit_start(struct walrus_cursor *handle, uint64_t first, uint64_t count,
-                                  struct walrus_error *error);
-enum walrus_code ack_commit(struct walrus_cursor *handle, uint64_t first, uint64_t count, struct walrus_error *error);
+/* One acknowledgement, with its arguments checked. */
+struct ack_request {
+    struct walrus_cursor *handle;
+    uint64_t first, count;
+    struct job_results *results; /* in place of these two, or NULL */
+};
 
-/* walrus_cursor_finish() likewise. Plain acknowledgements of the same round share the sync of the results. */
-enum walrus_code ack_commit_results(struct job_results *results, struct walrus_error *error);
+/* How far ack_commit() goes. Only ACK_COMPLETE waits. */
+enum ack_step {
+    ACK_COMPLETE, /* stores it, whether or not it was started */
+    ACK_TRY,      /* stores it if that needs no wait; otherwise WALRUS_E_WOULD_BLOCK, with nothing done */
+    ACK_START     /* only joins the queue, so that it shares the next sync; ACK_COMPLETE must follow */
+};
 
-/* Only joins the queue, and the call above must follow. False without memory. */
-bool ack_commit_start_results(struct job_results *results);
+enum walrus_code ack_commit(const struct ack_request *request, enum ack_step step, struct walrus_error *error);
 
 /* Before the handle is closed: completes an acknowledgement that was only started, and frees its memory. */
 void ack_commit_close(struct walrus_cursor *handle);

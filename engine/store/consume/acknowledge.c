@@ -8,6 +8,7 @@
 #include "format/not_before.h"
 #include "store/consume/activity.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/first_delivery.h"
 #include "store/consume/group_limits.h"
 #include "store/consume/kept.h"
@@ -45,13 +46,14 @@ static bool hold_run_locked(struct walrus_cursor *handle, const struct cursor_ru
     if (run->again) {
         if (!outstanding_cut(set, run->first, run->after.sequence))
             return false;
-        outstanding_pass(set, run->first, run->after.sequence, claim);
+        cursor_pass_locked(handle->shared, EVENT_TAKE, run->first, run->after.sequence, claim);
         return true;
     }
     struct outstanding_span span = {.first = run->first,
                                     .end = run->after.sequence,
                                     .first_offset = entries->items[0].offset,
                                     .end_offset = run->after.offset};
+    MUST(cursor_allows_locked(handle->shared, EVENT_TAKE, span.first, span.end, ENTRY_HELD));
     if (!outstanding_add(set, &span, claim))
         return false;
     cursor_advance_locked(handle->shared, &run->after);
@@ -298,7 +300,7 @@ static void hold_claimed_locked(struct walrus_cursor *handle, uint64_t first, ui
         uint64_t range_end = range->end;
         claim.is_last = terms->max_deliveries > 0 && range->deliveries >= terms->max_deliveries;
         claim.backoff_ms = claim.is_last ? 0 : backoff_ms;
-        outstanding_pass(set, first, range_end, &claim);
+        cursor_pass_locked(handle->shared, EVENT_CLAIM, first, range_end, &claim);
         first = range_end;
     }
 }
@@ -437,7 +439,7 @@ enum walrus_code cursor_allow_unsaved(const struct group_cursor *cursor, struct 
                      cursor->group->name, cursor->topic->name);
 }
 
-static enum walrus_code ack_would_block(const struct group_cursor *cursor, struct walrus_error *error)
+enum walrus_code cursor_ack_would_block(const struct group_cursor *cursor, struct walrus_error *error)
 {
     return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "acknowledging entries of '%s' would wait for the disk",
                      cursor->topic->name);
@@ -448,7 +450,7 @@ static enum walrus_code step_locked(struct group_cursor *cursor, const struct ch
                                     struct walrus_error *error)
 {
     if (step->nonblock && checkpoint_step_waits_locked(cursor, step))
-        return ack_would_block(cursor, error);
+        return cursor_ack_would_block(cursor, error);
     return checkpoint_step_locked(cursor, step, again, error);
 }
 
@@ -466,7 +468,7 @@ static enum walrus_code persist_unordered_locked(struct group_cursor *cursor, st
     uint64_t lag = low - min_u64(low, atomic_load(&cursor->durable_sequence));
     bool saves = unsaved > interval / 2 && lag + unsaved > interval;
     if (saves && step->nonblock)
-        return ack_would_block(cursor, error);
+        return cursor_ack_would_block(cursor, error);
     if (!saves && !strict)
         step->consistency.interval_entries -= (uint32_t)unsaved;
     /* The write that covers this acknowledgement comes last: if the call fails, nothing says that it happened. */
@@ -487,11 +489,10 @@ static enum walrus_code persist_unordered_locked(struct group_cursor *cursor, st
     return saves && cursor->queue.unsaved > 0 ? cursor_allow_unsaved(cursor, error) : WALRUS_OK;
 }
 
-void cursor_finish_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
+void cursor_finish_locked(struct group_cursor *cursor, enum cursor_event event, uint64_t first, uint64_t end)
 {
-    MUST(outstanding_count(&cursor->claims.outstanding, first, end) == end - first);
     activity_note_acknowledged_locked(cursor, first, end);
-    outstanding_remove(&cursor->claims.outstanding, first, end);
+    cursor_remove_locked(cursor, event, first, end);
 }
 
 void cursor_advance_slot_locked(struct walrus_cursor *handle)
@@ -525,7 +526,7 @@ static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_
         code = step_locked(cursor, &step, again, error);
     if (code != WALRUS_OK || *again)
         return code;
-    cursor_finish_locked(cursor, first, first + count);
+    cursor_finish_locked(cursor, EVENT_ACKNOWLEDGE, first, first + count);
     if (step.consistency.mode != WALRUS_STRICTLY_AT_ONCE)
         queue_state_note_finished_locked(cursor, first, first + count);
     if (leased)
@@ -534,36 +535,13 @@ static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_
 }
 
 enum walrus_code cursor_acknowledge_locked(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
-                                           struct walrus_error *error)
+                                           bool nonblock, struct walrus_error *error)
 {
     enum walrus_code code = group_cursor_check_locked(handle->shared, error);
-    for (bool again = code == WALRUS_OK; again;)
-        code = acknowledge_locked(handle, sequence, count, false, &again, error);
-    return code;
-}
-
-enum walrus_code cursor_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
-                                    struct walrus_error *error)
-{
-    pthread_mutex_lock(&handle->shared->lock);
-    enum walrus_code code = cursor_acknowledge_locked(handle, sequence, count, error);
-    group_cursor_unlock(handle->shared);
-    return code;
-}
-
-enum walrus_code cursor_try_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
-                                        struct walrus_error *error)
-{
-    const struct walrus_log *log = handle->shared->topic->log;
-    bool again = false;
-    if (cursor_ack_consistency(handle).mode == WALRUS_STRICTLY_AT_ONCE || log->is_replica || log->read_only_errno != 0)
-        return ack_would_block(handle->shared, error);
-    enum walrus_code code = cursor_lock(handle, WALRUS_NONBLOCK, error);
-    if (code != WALRUS_OK)
-        return code;
-    code = acknowledge_locked(handle, sequence, count, true, &again, error);
-    MUST(!again);
-    group_cursor_unlock(handle->shared);
+    for (bool again = code == WALRUS_OK; again;) {
+        code = acknowledge_locked(handle, sequence, count, nonblock, &again, error);
+        MUST(!again || !nonblock);
+    }
     return code;
 }
 
@@ -601,7 +579,7 @@ enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequenc
         if (may_delay)
             delay_run_locked(cursor, sequence, sequence + count, terms);
         else
-            outstanding_pass(&cursor->claims.outstanding, sequence, sequence + count, &back);
+            cursor_pass_locked(cursor, EVENT_GIVE_BACK, sequence, sequence + count, &back);
         cursor_worker_note_leases(cursor);
         cursor->wake_due = true;
     }
@@ -629,7 +607,7 @@ enum walrus_code cursor_extend(struct walrus_cursor *handle, uint64_t sequence, 
         claim.taken_ns = range->taken_ns;
         claim.backoff_ms = range->backoff_ms;
         claim.is_last = range->is_last;
-        outstanding_pass(set, first, at, &claim);
+        cursor_pass_locked(cursor, EVENT_EXTEND, first, at, &claim);
     }
     cursor_worker_note_leases(cursor);
     group_cursor_unlock(cursor);

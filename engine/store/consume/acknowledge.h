@@ -13,6 +13,7 @@
 #include <walrus/walrus_daemon.h>
 
 #include "store/consume/cursor.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/delay.h"
 
 /* The terms of a take. */
@@ -49,20 +50,17 @@ static inline struct claim_terms cursor_terms_of_held(struct walrus_cursor *hand
 }
 
 /* The acknowledgement of first .. end - 1, which are cut, is as durable as it has to be. Needs the lock. */
-void cursor_finish_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);
+void cursor_finish_locked(struct group_cursor *cursor, enum cursor_event event, uint64_t first, uint64_t end);
 
 /* After a move, which is durable already: lets retention and the lag follow. Needs the lock. */
 void cursor_advance_slot_locked(struct walrus_cursor *handle);
 
-/* Acknowledges by itself, and keeps the lock during a sync. ack_commit.h lets several share one. */
-enum walrus_code cursor_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
-                                    struct walrus_error *error);
+/* Only for ack_commit(): stores an acknowledgement by itself, and keeps the lock during a sync. */
 enum walrus_code cursor_acknowledge_locked(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
-                                           struct walrus_error *error);
+                                           bool nonblock, struct walrus_error *error);
+enum walrus_code cursor_ack_would_block(const struct group_cursor *cursor, struct walrus_error *error);
 
 /* The calls of walrus_consume.h, arguments checked. */
-enum walrus_code cursor_try_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
-                                        struct walrus_error *error);
 enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
                                   const struct return_terms *terms, struct walrus_error *error);
 enum walrus_code cursor_extend(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,

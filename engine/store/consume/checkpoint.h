@@ -14,7 +14,7 @@
  * At least once (n): the cursor may lag n entries, so the worker (cursor_worker.h) is asked for a checkpoint when it
  * lags half of that, and reading waits only when it does not keep up. What it then writes is what earlier calls handed
  * out, never what the call that asks is about to. Who takes more than half with each call waits each time: he writes
- * his cursor himself, while another thread fetches what comes next (read_ahead.h).
+ * his cursor himself.
  */
 #ifndef WALRUS_STORE_CHECKPOINT_H
 #define WALRUS_STORE_CHECKPOINT_H

@@ -12,13 +12,13 @@
 #include "format/not_before.h"
 #include "store/consume/activity.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/delay.h"
 #include "store/consume/group_limits.h"
 #include "store/consume/kept.h"
 #include "store/consume/overdue.h"
 #include "store/consume/queue_state.h"
-#include "store/consume/read_ahead.h"
 #include "store/consume/reserve.h"
 #include "store/consume/schedule.h"
 #include "store/state/log_state.h"
@@ -27,7 +27,7 @@
 
 /* Single reads are served from memory that one larger read filled. */
 #define READ_AHEAD_BYTES (64u << 10)
-/* What comes after a larger read is not read ahead: each cursor keeps the memory. */
+/* A larger entry is not kept in a window, because each cursor keeps that memory. */
 #define NEXT_BYTES_MAX (1u << 20)
 /* So many entries that wait to be handed out again are worth reading ahead. */
 #define LONG_RANGE_ENTRIES 64u
@@ -152,8 +152,6 @@ static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walr
     *after = cursor->claims.position;
     if (ahead)
         return serve_ahead(cursor, limits, entries, after, error);
-    if (cursor->piece && read_ahead_take(log_read_ahead(cursor->topic->log), cursor->piece, limits, after, entries))
-        return WALRUS_OK;
     return read_completely(cursor->topic, limits, after, entries, error);
 }
 
@@ -288,41 +286,6 @@ static void step_of_run(const struct group_cursor *cursor, const struct cursor_r
         step->after = (struct cursor_place){run->after.sequence, run->after.offset};
 }
 
-/* Whether reads like this one have to wait for a checkpoint each. */
-static bool waits_each_time(const struct cursor_run *run, const struct walrus_consistency *consistency)
-{
-    return consistency->mode == WALRUS_STRICTLY_AT_ONCE ||
-           run->after.sequence - run->first > consistency->interval_entries / 2;
-}
-
-/* Whether another thread can fetch the next read. */
-static bool can_fetch_next_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits)
-{
-    /* How much that thread reads depends on when it runs, and all replicas must read the same. */
-    if (cursor->topic->log->is_replica)
-        return false;
-    if (schedule_needs_search_locked(cursor))
-        return false;
-    return !is_small(cursor, limits) && limits->max_bytes <= NEXT_BYTES_MAX;
-}
-
-/* Who reads one large piece after the other gets the next one fetched while the disk is at work on the cursor, if there
- * is as much again. */
-static void ask_for_next(struct group_cursor *cursor, const struct walrus_read_limits *limits,
-                         const struct cursor_run *run)
-{
-    struct topic_view view;
-    bool goes_on = !run->again && run->first > 0 && run->first == cursor->large_end;
-    cursor->large_end = run->after.sequence;
-    topic_view(cursor->topic, &view);
-    if (!goes_on || view.end_sequence - run->after.sequence < run->after.sequence - run->first)
-        return;
-    if (!cursor->piece)
-        cursor->piece = calloc(1, sizeof(*cursor->piece));
-    if (cursor->piece)
-        read_ahead_ask(log_read_ahead(cursor->topic->log), cursor->piece, cursor->topic, &run->after, limits);
-}
-
 /* Makes durable what earlier reads have finished, and first .. end - 1 with it. */
 static enum walrus_code save_read_locked(struct group_cursor *cursor, const struct checkpoint_step *step,
                                          uint64_t first, uint64_t end, bool *again, struct walrus_error *error)
@@ -384,9 +347,8 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     *again = false;
     if (cursor->topic->log->is_replica && !(flags & WALRUS_PEEK))
         group_cursor_expire_locked(cursor);
-    /* It runs while the entries are fetched; where they are fetched already, there is nothing to gain by a thread. */
-    bool fetched = !is_small(cursor, limits) && cursor->piece && cursor->piece->awaited;
-    if (!(flags & WALRUS_PEEK) && !fetched)
+    /* It runs while the entries are fetched. */
+    if (!(flags & WALRUS_PEEK))
         checkpoint_early_locked(cursor, consistency);
     enum walrus_code code = cursor_fetch_locked(cursor, limits, entries, run, error);
     *again = code == WALRUS_OK && cursor_search_goes_on_locked(handle, run, flags, &code, error);
@@ -405,8 +367,6 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     if (code == WALRUS_OK) {
         struct checkpoint_step step = {.consistency = *consistency, .nonblock = (flags & WALRUS_NONBLOCK) != 0};
         step_of_run(cursor, run, &step);
-        if (!step.nonblock && waits_each_time(run, consistency) && can_fetch_next_locked(cursor, limits))
-            ask_for_next(cursor, limits, run);
         code = reserve_applies_locked(cursor, limits, consistency, flags)
                    ? reserve_step_locked(cursor, &step, again, error)
                    : persist_read_locked(cursor, run, &step, again, error);
@@ -423,7 +383,7 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     else if (cursor->claims.outstanding.root)
         queue_state_note_finished_locked(cursor, run->first, run->after.sequence);
     if (run->again)
-        outstanding_remove(&cursor->claims.outstanding, run->first, run->after.sequence);
+        cursor_remove_locked(cursor, EVENT_READ, run->first, run->after.sequence);
     else
         cursor_advance_locked(cursor, &run->after);
     return WALRUS_OK;
@@ -549,7 +509,7 @@ static enum walrus_code skip_locked(struct group_cursor *cursor, uint64_t *skipp
         if (low.sequence != atomic_load(&cursor->durable_sequence))
             code = checkpoint_locked(cursor, low, error);
         if (code == WALRUS_OK)
-            outstanding_remove(&cursor->claims.outstanding, first, end);
+            cursor_remove_locked(cursor, EVENT_READ, first, end);
         return code;
     }
     if (group_cursor_low_locked(cursor).sequence == cursor->claims.position.sequence)

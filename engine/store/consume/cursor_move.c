@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/kept.h"
 #include "store/consume/queue_state.h"
 #include "store/consume/schedule.h"
@@ -117,7 +118,7 @@ static enum walrus_code move_locked(struct group_cursor *cursor, uint64_t from, 
     if (code != WALRUS_OK)
         return code;
     *dropped = claims_count_unfinished(&cursor->claims, &cursor->topic->gaps, kept_end, to->sequence);
-    outstanding_remove(set, kept_end, UINT64_MAX);
+    cursor_remove_locked(cursor, EVENT_MOVE, kept_end, UINT64_MAX);
     set->keyed_end = min_u64(set->keyed_end, kept_end);
     go_to_locked(cursor, to);
     cursor->wake_due = true;

@@ -10,7 +10,7 @@
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/group_limits.h"
-#include "store/consume/leases.h"
+#include "store/consume/kafka_brokers.h"
 #include "store/consume/schedule.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
@@ -199,7 +199,8 @@ enum walrus_code cursors_describe(struct walrus_topic *topic, const char *name, 
         pthread_mutex_lock(&cursor->lock);
         *parts->activity = activity_describe_locked(cursor);
         pthread_mutex_unlock(&cursor->lock);
-        parts->activity->has_kafka_members = parts->activity->workers == 0 && leases_is_reserved(topic->log, name);
+        parts->activity->has_kafka_members =
+            parts->activity->workers == 0 && brokers_group_is_reserved(topic->log, name);
     }
     if (parts->limits)
         *parts->limits = (struct walrus_limits_info){0};

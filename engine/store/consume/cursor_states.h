@@ -15,11 +15,14 @@
  *   new        nobody has had it. A take makes it held, and a read finished. Either can pass over it, and it then waits
  *   waiting    it was given back, or waits for its key or its time. Once it is ready, it comes before all new entries
  *   held       a handle has taken it. A give-back, a timeout or a close makes it wait, and an answer makes it settle
+ *   lapsed     its plain lease has ended. Any handle can take it, and until then its holder can still answer
  *   settling   a round of acknowledgements or a move to a dead-letter topic holds it during a sync, without a lease.
  *              It is then finished, or after a failure held as before. At-least-once groups skip this state
  *   finished   it was acknowledged, read, cancelled or moved to a dead-letter topic
  *
- * Waiting, held and settling entries are *outstanding*. An open makes all outstanding entries wait.
+ * Waiting, held, lapsed and settling entries are *outstanding*. The table in cursor_states.c says which events change
+ * which states, and the calls below check it. Three changes concern the whole set, and happen inside claims/: an open
+ * makes all outstanding entries wait, time ends leases and delays, and a trim finishes what waits before it.
  *
  *   step                                      after a kill there           after a power cut there
  *   take (acknowledge.h)
@@ -56,7 +59,7 @@
  *     new entry could get its sequence after a power cut, and would never be delivered.
  *  7. A write of the slot leaves its durable copy alone, so a torn write loses nothing.
  *  8. The epoch does not change while entries are settling, because their round writes records without the lock.
- *  9. Only an outstanding entry is acknowledged, so none is finished twice.
+ *  9. Only the holder of an entry acknowledges it, so none is finished twice. The table of transitions says that.
  * 10. A limit moves only an entry that has a count. An uncertain entry has none, so it runs before it can be moved.
  *
  * A replica syncs nothing, because it is restored from a snapshot after a crash. On a full disk, records can be missing
@@ -64,5 +67,61 @@
  */
 #ifndef WALRUS_STORE_CURSOR_STATES_H
 #define WALRUS_STORE_CURSOR_STATES_H
+
+#include "store/consume/group_cursor.h"
+#include "store/files/must.h"
+
+/* Bits, so that the table can name several. */
+enum entry_state {
+    ENTRY_NEW = 1 << 0,
+    ENTRY_WAITING = 1 << 1,
+    ENTRY_HELD = 1 << 2,
+    ENTRY_LAPSED = 1 << 3,
+    ENTRY_SETTLING = 1 << 4,
+    ENTRY_FINISHED = 1 << 5
+};
+
+/* The rows of the table. */
+enum cursor_event {
+    EVENT_READ,
+    EVENT_PASS_OVER,
+    EVENT_TAKE,
+    EVENT_CLAIM,
+    EVENT_UNREAD,
+    EVENT_EXTEND,
+    EVENT_GIVE_BACK,
+    EVENT_RESCHEDULE,
+    EVENT_ACKNOWLEDGE,
+    EVENT_BEGIN_ROUND,
+    EVENT_BEGIN_LETTER,
+    EVENT_SETTLE,
+    EVENT_CANCEL,
+    EVENT_MOVE
+};
+
+/* Whether the event may take all of the entries first .. end - 1 from their present states to `to`. */
+bool cursor_allows_locked(const struct group_cursor *cursor, enum cursor_event event, uint64_t first, uint64_t end,
+                          enum entry_state to);
+
+/* Passes outstanding entries, which are cut, to the holder of `terms`, or makes them wait. */
+static inline void cursor_pass_locked(struct group_cursor *cursor, enum cursor_event event, uint64_t first,
+                                      uint64_t end, const struct claim_terms *terms)
+{
+    const bool settles = terms->holder && !terms->holder->is_handle;
+    MUST(cursor_allows_locked(cursor, event, first, end,
+                              settles         ? ENTRY_SETTLING
+                              : terms->holder ? ENTRY_HELD
+                                              : ENTRY_WAITING));
+    MUST(!settles || terms->lease_end_ns == NO_LEASE); /* a timeout would hand them out during the sync */
+    outstanding_pass(&cursor->claims.outstanding, first, end, terms);
+}
+
+/* Finishes outstanding entries, which are cut. */
+static inline void cursor_remove_locked(struct group_cursor *cursor, enum cursor_event event, uint64_t first,
+                                        uint64_t end)
+{
+    MUST(cursor_allows_locked(cursor, event, first, end, ENTRY_FINISHED));
+    outstanding_remove(&cursor->claims.outstanding, first, end);
+}
 
 #endif

@@ -10,10 +10,9 @@
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_worker.h"
 #include "store/consume/group_limits.h"
-#include "store/consume/leases.h"
+#include "store/consume/kafka_brokers.h"
 #include "store/consume/offset_notes.h"
 #include "store/consume/queue_state.h"
-#include "store/consume/read_ahead.h"
 #include "store/state/log_state.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_table.h"
@@ -140,7 +139,7 @@ enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *name,
     if (!group)
         return group_not_found(name, error);
     atomic_fetch_add(&group->handle_count, 1);
-    enum walrus_code code = leases_check_free(topic->log, name, error);
+    enum walrus_code code = brokers_check_group_free(topic->log, name, error);
     if (code == WALRUS_OK && atomic_load(&group->is_committing))
         code = error_set(error, WALRUS_E_BUSY, 0, "a Kafka client is committing offsets for group '%s'", name);
     if (code == WALRUS_OK)
@@ -168,7 +167,7 @@ void group_cursor_close(struct walrus_cursor *handle)
     offset_notes_drop_stale_locked(handle->shared);
     pthread_mutex_unlock(&handle->shared->lock);
     group_cursor_leave(handle);
-    if (log->read_only_errno == 0 && leases_note_use(log, group))
+    if (log->read_only_errno == 0 && brokers_note_group_use(log, group))
         (void)notes_sync(&log->notes, NULL); /* the next sync tries again */
     atomic_fetch_sub(&group->handle_count, 1);
     group_release(group);
@@ -189,8 +188,6 @@ void group_cursor_leave(struct walrus_cursor *handle)
         cursor->ahead_next = 0;
         entry_window_free(&cursor->schedule.of_new);
         entry_window_free(&cursor->schedule.of_old);
-        read_ahead_drop(log_read_ahead(topic->log), cursor->piece);
-        cursor->piece = NULL;
         pace_reset(&cursor->reservation.pace); /* a program that opens the cursor for each entry reserves nothing */
         cursor->limits.wake_ns = 0;
         /* With no handle nobody holds anything. A lease that ended, and whose entries went to others, may still be
@@ -292,7 +289,7 @@ static enum walrus_code forget(struct walrus_topic *topic, void *group, struct w
 enum walrus_code cursors_delete_group(struct walrus_log *log, const char *name, struct walrus_error *error)
 {
     struct group *group = NULL;
-    enum walrus_code code = leases_check_free(log, name, error);
+    enum walrus_code code = brokers_check_group_free(log, name, error);
     if (code == WALRUS_OK)
         code = groups_delete(log, name, &group, error);
     if (code != WALRUS_OK)

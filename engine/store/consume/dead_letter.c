@@ -13,6 +13,7 @@
 #include "store/consume/acknowledge.h"
 #include "store/consume/activity.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/letter_readers.h"
 #include "store/consume/queue_state.h"
 #include "store/files/must.h"
@@ -184,14 +185,15 @@ static bool cut_entries(struct outstanding *set, const struct walrus_entries *en
 }
 
 /* Without `terms`, the entries are finished. */
-static void pass_entries(struct outstanding *set, const struct walrus_entries *entries, const struct claim_terms *terms)
+static void pass_entries(struct group_cursor *cursor, enum cursor_event event, const struct walrus_entries *entries,
+                         const struct claim_terms *terms)
 {
     for (size_t i = 0; i < entries->count;) {
         const struct walrus_run run = next_neighbors(entries, &i);
         if (terms)
-            outstanding_pass(set, run.first, run.end, terms);
+            cursor_pass_locked(cursor, event, run.first, run.end, terms);
         else
-            outstanding_remove(set, run.first, run.end);
+            cursor_remove_locked(cursor, event, run.first, run.end);
     }
 }
 
@@ -233,7 +235,7 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
                                                   .keeps_old_detail = !log_steers_jobs(cursor->topic->log)};
         struct holder mover = {0};
         struct claim_terms moving = {&mover, NO_LEASE, .taken_ns = group_cursor_clock_ns(cursor->topic->log)};
-        pass_entries(set, entries, &moving);
+        pass_entries(cursor, EVENT_BEGIN_LETTER, entries, &moving);
         cursor->checkpoint.moves++;
         group_cursor_unlock(cursor);
         code = append_copies(&move, cursor->topic, target, entries->items, error);
@@ -241,11 +243,11 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
         cursor->checkpoint.moves--;
         pthread_cond_broadcast(&cursor->checkpoint.ended);
         if (code == WALRUS_OK) {
-            pass_entries(set, entries, NULL);
+            pass_entries(cursor, EVENT_SETTLE, entries, NULL);
             cursor->queue.dead_letters += !target->is_redrive;
             cursor->queue.totals_changed = true;
         } else {
-            pass_entries(set, entries, fallback);
+            pass_entries(cursor, EVENT_SETTLE, entries, fallback);
         }
         cursor_worker_note_leases(cursor);
     }
@@ -365,7 +367,7 @@ void dead_letter_postpone(struct walrus_cursor *handle, uint64_t first, uint32_t
     for (uint64_t at = first; (range = range_tree_ready_from(set->root, at)) != NULL;) {
         at = range->end;
         if (range->deliveries >= max_deliveries)
-            outstanding_pass(set, range->first, range->end, &delayed);
+            cursor_pass_locked(cursor, EVENT_RESCHEDULE, range->first, range->end, &delayed);
     }
     cursor_worker_note_leases(cursor);
     group_cursor_unlock(cursor);

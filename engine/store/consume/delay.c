@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "store/claims/backoff.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/queue_state.h"
 #include "store/state/log_state.h"
 
@@ -24,7 +25,8 @@ void delay_run_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
     for (uint64_t at = first; at < end;) {
         const struct outstanding_range *range = outstanding_from(set, at);
         uint64_t range_end = range->end;
-        outstanding_pass(set, at, range_end, &(struct claim_terms){.lease_end_ns = due_of(range, terms, now_ns)});
+        cursor_pass_locked(cursor, EVENT_GIVE_BACK, at, range_end,
+                           &(struct claim_terms){.lease_end_ns = due_of(range, terms, now_ns)});
         at = range_end;
     }
     if (set->delayed_entries != delayed_before)

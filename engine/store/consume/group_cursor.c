@@ -9,7 +9,6 @@
 #include "base/error.h"
 #include "base/stamp.h"
 #include "base/system_clock.h"
-#include "store/consume/cursor_states.h"
 #include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"

@@ -206,8 +206,6 @@ struct group_cursor {
     bool wake_due;                  /* leases have ended, and nobody was told */
     struct walrus_entries ahead; /* entries read ahead of single reads: from ahead_next on they are the next ones */
     size_t ahead_next;
-    uint64_t large_end;        /* where the last large strict read ended */
-    struct ahead_piece *piece; /* NULL, or what the next one may get (read_ahead.h) */
     bool has_slot;
     uint64_t slot;
     struct cursor_checkpoint checkpoint;

@@ -103,7 +103,7 @@ struct group_table {
     pthread_mutex_t cursors_lock; /* no other lock is taken under it */
     struct cursor_link *cursors;  /* of all groups on all topics */
     struct queue_file queue;
-    pthread_mutex_t lease_lock;  /* over a change of the notes in leases.c; before the groups lock */
+    pthread_mutex_t lease_lock;  /* over a change of the notes in kafka_brokers.c; before the groups lock */
     pthread_mutex_t create_lock; /* held while a commit creates its group; likewise */
 };
 

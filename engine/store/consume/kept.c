@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/queue_state.h"
 #include "store/state/log_state.h"
 #include "store/topic/retention_notes.h"
@@ -76,6 +77,7 @@ enum walrus_code kept_take_locked(struct walrus_cursor *handle, uint64_t first, 
                          first, first + count - 1, cursor->topic->name);
     struct outstanding_span span = {first, first + count, OFFSET_UNKNOWN, OFFSET_UNKNOWN};
     struct claim_terms claim = {.holder = &handle->holder, .lease_end_ns = NO_LEASE};
+    MUST(cursor_allows_locked(cursor, EVENT_UNREAD, span.first, span.end, ENTRY_HELD));
     if (!outstanding_add(&cursor->claims.outstanding, &span, &claim) || !stays_due_locked(cursor, first, span.end))
         return group_cursor_no_memory(cursor->topic, error);
     cursor->checkpoint.due_place = (struct cursor_place){0}; /* it may lie beyond these entries */

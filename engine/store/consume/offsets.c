@@ -10,7 +10,7 @@
 #include "store/consume/cursor.h"
 #include "store/consume/cursor_move.h"
 #include "store/consume/cursor_table.h"
-#include "store/consume/leases.h"
+#include "store/consume/kafka_brokers.h"
 #include "store/consume/offset_notes.h"
 #include "store/consume/queue_state.h"
 #include "store/consume/unsaved.h"
@@ -259,7 +259,7 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++)
         code = prepare(committing, &moves[i], error);
     if (code == WALRUS_OK) {
-        (void)leases_note_use(log, committing->group);
+        (void)brokers_note_group_use(log, committing->group);
         code = sync_notes(committing, error);
     }
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++) {
@@ -284,8 +284,8 @@ static enum walrus_code commit_alone(struct committing *committing, struct walru
     struct group *group = committing->group;
     pthread_mutex_lock(&group->commit_lock);
     atomic_store(&group->is_committing, true);
-    bool is_reserved = leases_check_free(committing->log, group->name, NULL) != WALRUS_OK;
-    enum walrus_code code = is_reserved ? WALRUS_OK : leases_check_no_handles(group, error);
+    bool is_reserved = brokers_check_group_free(committing->log, group->name, NULL) != WALRUS_OK;
+    enum walrus_code code = is_reserved ? WALRUS_OK : brokers_check_no_handles(group, error);
     if (code == WALRUS_OK)
         code = move_all(committing, error);
     atomic_store(&group->is_committing, false);
@@ -350,7 +350,7 @@ static int expire_group(const struct walrus_group_info *info, void *context)
     enum walrus_code code = WALRUS_E_BUSY;
     pthread_mutex_lock(&group->commit_lock);
     /* The lock keeps a commit from arriving between the check and the deletion, which would lose that commit. */
-    if (leases_group_is_idle(expiring->log, group, expiring->idle_ms))
+    if (brokers_group_is_idle(expiring->log, group, expiring->idle_ms))
         code = cursors_delete_group(expiring->log, info->name, &own);
     pthread_mutex_unlock(&group->commit_lock);
     group_release(group);
@@ -422,7 +422,7 @@ enum walrus_code offsets_expire_groups(struct walrus_log *log, uint32_t idle_ms,
         code = expiring.code;
     for (size_t i = 0; code == WALRUS_OK && i < sizeof(kinds) / sizeof(kinds[0]); i++)
         code = remove_orphans(log, kinds[i], error);
-    if (code == WALRUS_OK && !leases_sweep(log))
+    if (code == WALRUS_OK && !brokers_sweep(log))
         code = error_system(error, -ENOMEM, "end reservations");
     return code == WALRUS_OK ? notes_sync(&log->notes, error) : code;
 }

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "store/claims/backoff.h"
 #include "store/consume/cursor_list.h"
+#include "store/consume/cursor_states.h"
 #include "store/read/read.h"
 #include "store/state/log_state.h"
 #include "store/topic/retention_notes.h"
@@ -43,7 +44,7 @@ void overdue_orphan_locked(struct walrus_cursor *handle)
             .lease_end_ns = NO_LEASE, .taken_ns = min_u64(range->lease_end_ns, latest_ns), .is_last = true};
         next = range->next;
         if (range->is_last)
-            outstanding_pass(set, range->first, range->end, &orphaned);
+            cursor_pass_locked(cursor, EVENT_GIVE_BACK, range->first, range->end, &orphaned);
     }
     group_cursor_note_overdue_locked(cursor);
 }
@@ -55,7 +56,7 @@ static void pass_marked_locked(struct group_cursor *cursor, const struct claim_t
     for (uint64_t at = 0; set->last_entries > 0 && (range = outstanding_from(set, at));) {
         at = range->end;
         if (range->is_last)
-            outstanding_pass(set, range->first, at, terms);
+            cursor_pass_locked(cursor, EVENT_RESCHEDULE, range->first, at, terms);
     }
 }
 
@@ -205,7 +206,7 @@ void overdue_give_up(struct group_cursor *cursor)
     const struct outstanding_range *range = NULL;
     pthread_mutex_lock(&cursor->lock);
     while ((range = first_overdue_locked(cursor)))
-        outstanding_pass(&cursor->claims.outstanding, range->first, range->end, &CLAIM_NONE);
+        cursor_pass_locked(cursor, EVENT_RESCHEDULE, range->first, range->end, &CLAIM_NONE);
     group_cursor_unlock(cursor);
 }
 

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "store/consume/acknowledge.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/queue_state.h"
 #include "store/files/must.h"
 #include "store/files/sabotage.h"
@@ -59,7 +60,7 @@ static void restore_locked(struct round *round, size_t from)
 {
     for (; round->held_count > from; round->held_count--) {
         const struct held_run *held = &round->held[round->held_count - 1];
-        outstanding_pass(&round->cursor->claims.outstanding, held->run.first, held->run.end, &held->before);
+        cursor_pass_locked(round->cursor, EVENT_SETTLE, held->run.first, held->run.end, &held->before);
         free(held->holder);
     }
 }
@@ -80,7 +81,7 @@ static bool hold_run_locked(struct round *round, struct walrus_cursor *handle, s
             return false;
         const struct claim_terms own = {.holder = held.holder, .lease_end_ns = NO_LEASE, .taken_ns = range->taken_ns};
         round->held[round->held_count++] = held;
-        outstanding_pass(set, held.run.first, held.run.end, &own);
+        cursor_pass_locked(round->cursor, EVENT_BEGIN_ROUND, held.run.first, held.run.end, &own);
         run.first = held.run.end;
     }
     return true;
@@ -328,7 +329,7 @@ static enum walrus_code gather_locked(struct round *round, struct job_results *f
 static void finish_locked(struct round *round, struct walrus_cursor *any_handle)
 {
     for (size_t i = 0; i < round->held_count; i++) {
-        cursor_finish_locked(round->cursor, round->held[i].run.first, round->held[i].run.end);
+        cursor_finish_locked(round->cursor, EVENT_SETTLE, round->held[i].run.first, round->held[i].run.end);
         free(round->held[i].holder);
     }
     if (round->cursor->topic->log->is_replica)

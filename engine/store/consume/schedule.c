@@ -5,6 +5,7 @@
 #include "base/stamp.h"
 #include "format/not_before.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/cursor_worker.h"
 #include "store/files/sabotage.h"
@@ -175,7 +176,7 @@ static bool finish_foreign(struct search *search, const struct job *job, const s
         cursor_advance_locked(search->cursor,
                               &(struct walrus_position){.sequence = span->end, .offset = span->end_offset});
     else if (outstanding_cut(search->set, span->first, span->end))
-        outstanding_remove(search->set, span->first, span->end);
+        cursor_remove_locked(search->cursor, EVENT_READ, span->first, span->end);
     else
         return false;
     search->has_finished = true;
@@ -215,6 +216,7 @@ static bool pass_over(struct search *search, const struct job *job)
     size_t bytes = job->entry->length + metadata_before(job->entry->data).length;
     bool may_join = bytes <= JOINING_BYTES_MAX && search->set->later_entries >= cursor->schedule.joins_from;
     bool is_new = !job->range;
+    MUST(cursor_allows_locked(cursor, EVENT_PASS_OVER, span.first, span.end, ENTRY_WAITING));
     if (!outstanding_pass_over(search->set, &span, job->key, due_ns, may_join))
         return false;
     if (is_new)

@@ -5,6 +5,7 @@
 #include "store/consume/acknowledge.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_move.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/queue_state.h"
 #include "store/state/log_state.h"
@@ -119,7 +120,7 @@ static uint64_t remove_jobs(struct group_cursor *cursor, struct selection select
         if (run.first == run.end || run.end > limit)
             break;
         count += outstanding_count(&cursor->claims.outstanding, run.first, run.end);
-        outstanding_remove(&cursor->claims.outstanding, run.first, run.end);
+        cursor_remove_locked(cursor, EVENT_CANCEL, run.first, run.end);
     }
     cursor->activity.cancelled += count;
     return count;
@@ -252,7 +253,8 @@ static enum walrus_code apply_time_locked(struct group_cursor *cursor, struct se
             if (!outstanding_cut(set, part.first, part.end))
                 return group_cursor_no_memory(cursor->topic, error);
             outstanding_set_rescheduled(set, part.first, part.end, true);
-            outstanding_pass(set, part.first, part.end, &terms);
+            cursor_pass_locked(cursor, time->is_snooze ? EVENT_GIVE_BACK : EVENT_RESCHEDULE, part.first, part.end,
+                               &terms);
             *changed += part.end - part.first;
         }
     }

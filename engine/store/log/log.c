@@ -17,7 +17,6 @@
 #include "store/consume/group_limits.h"
 #include "store/consume/group_table.h"
 #include "store/consume/overdue.h"
-#include "store/consume/read_ahead.h"
 #include "store/files/filled_holes.h"
 #include "store/files/idle_space.h"
 #include "store/files/rollback.h"
@@ -156,7 +155,6 @@ struct walrus_log *log_allocate(void)
         struct group_table groups;
         struct system_clock clock;
         struct cursor_worker cursor_worker;
-        struct read_ahead read_ahead;
         struct producer_table producers;
     } *whole = calloc(1, sizeof(*whole));
     if (!whole)
@@ -165,7 +163,6 @@ struct walrus_log *log_allocate(void)
     whole->log.clock = &whole->clock;
     whole->log.timer.due_ns = UINT64_MAX;
     whole->log.cursor_worker = &whole->cursor_worker;
-    whole->log.read_ahead = &whole->read_ahead;
     whole->log.producers = &whole->producers;
     return &whole->log;
 }
@@ -205,7 +202,6 @@ static void release_parts(struct walrus_log *log)
     producers_fini(log->producers);
     notes_fini(&log->notes);
     cursor_worker_fini(log_cursor_worker(log));
-    read_ahead_fini(log_read_ahead(log));
     segment_set_fini(&log->segments);
     journal_fini(&log->journal);
     packer_fini(&log->packer);
@@ -305,7 +301,6 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     notes_init(&made->notes, io, &made->syncs, is_replica);
     producers_init(made->producers);
     cursor_worker_init(log_cursor_worker(made), made->clock);
-    read_ahead_init(log_read_ahead(made));
     journal_init(&made->journal, io, options->journal_bytes, &made->syncs);
     segment_set_init(&made->segments, io, options->segment_bytes, &made->syncs,
                      options->journal_bytes > 0 ? &made->journal : NULL);
@@ -442,7 +437,6 @@ enum walrus_code log_close(struct walrus_log *log, struct walrus_error *error)
     overdue_stop_timer(log);
     packer_stop(&log->packer);
     cursor_worker_stop(log_cursor_worker(log));
-    read_ahead_stop(log_read_ahead(log));
     marker_stop(&log->marker);
     flusher_stop(&log->flusher);
     janitor_stop(&log->janitor);

@@ -168,7 +168,6 @@ struct walrus_log {
     void (*before_growth)(struct walrus_log *log, uint64_t bytes);
     struct system_clock *clock; /* converts the times of leases and delays */
     struct cursor_worker *cursor_worker;
-    struct read_ahead *read_ahead;
     struct flusher flusher;
     struct janitor janitor;
     struct log_timer timer;
@@ -201,11 +200,6 @@ static inline struct group_table *log_groups(const struct walrus_log *log)
 static inline struct cursor_worker *log_cursor_worker(const struct walrus_log *log)
 {
     return log->cursor_worker;
-}
-
-static inline struct read_ahead *log_read_ahead(const struct walrus_log *log)
-{
-    return log->read_ahead;
 }
 
 /* For whatever is about to change the log: the error, if it stays read-only. */

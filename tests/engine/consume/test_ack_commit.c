@@ -3,6 +3,7 @@
 
 #include <pthread.h>
 #include "../../support/short_calls.h"
+#include "store/consume/ack_commit.h"
 
 #define WORKERS 8U
 #define JOBS 40U
@@ -50,7 +51,7 @@ static void close_crew(struct crew *crew)
 static void start_all(struct crew *crew)
 {
     for (unsigned i = WORKERS; i-- > 0;)
-        OK(walrus_cursor_acknowledge_start(crew->workers[i], i + 1, 1, &failure));
+        OK(start_acknowledging(crew->workers[i], i + 1, 1, &failure));
 }
 
 static void complete_all(struct crew *crew, enum walrus_code wanted)
@@ -92,7 +93,7 @@ static void started_acknowledgements_share_one_sync(void **state)
         struct crew crew;
         open_crew(&crew, *state, has_gap, 0);
         start_all(&crew);
-        FAILS(WALRUS_E_BUSY, walrus_cursor_acknowledge_start(crew.workers[0], 1, 1, &failure));
+        FAILS(WALRUS_E_BUSY, start_acknowledging(crew.workers[0], 1, 1, &failure));
         assert_int_equal(state_of(crew.jobs.topic).lag_entries, JOBS - !has_gap);
         complete_all(&crew, WALRUS_OK);
         assert_int_equal(syncs(&crew), 1);
@@ -106,11 +107,11 @@ static void a_refused_acknowledgement_does_not_fail_the_others(void **state)
 {
     struct crew crew;
     open_crew(&crew, *state, true, 0);
-    OK(walrus_cursor_acknowledge_start(crew.jobs.cursor, 1, 1, &failure)); /* another's job */
+    OK(start_acknowledging(crew.jobs.cursor, 1, 1, &failure)); /* another's job */
     start_all(&crew);
     complete_all(&crew, WALRUS_OK);
     FAILS(WALRUS_E_RANGE, walrus_cursor_acknowledge(crew.jobs.cursor, 1, 1, &failure));
-    OK(walrus_cursor_acknowledge_start(crew.jobs.cursor, 0, 1, &failure));
+    OK(start_acknowledging(crew.jobs.cursor, 0, 1, &failure));
     close_cursor(crew.jobs.cursor);
     crew.jobs.cursor = NULL;
     assert_int_equal(lag_after_power_cut(&crew), JOBS - WORKERS - 1);
@@ -267,14 +268,14 @@ static void a_try_never_syncs_and_leaves_a_refused_job_unfinished(void **state)
     struct jobs jobs = open_jobs(temp, 10);
     struct walrus_cursor *lax = open_cursor(jobs.topic, &(struct walrus_consistency){WALRUS_AT_LEAST_ONCE, 4});
     take_expect(jobs.cursor, 1, 0, 0, 1);
-    FAILS(WALRUS_E_WOULD_BLOCK, walrus_cursor_try_acknowledge(jobs.cursor, 0, 1, &failure));
+    FAILS(WALRUS_E_WOULD_BLOCK, ack_commit(&(struct ack_request){jobs.cursor, 0, 1}, ACK_TRY, &failure));
     OK(walrus_cursor_acknowledge(jobs.cursor, 0, 1, &failure));
     take_expect(lax, 9, 0, 1, 9);
     const uint64_t before = memory_disk_operations(temp->disk, MEMORY_DISK_SYNC);
-    OK(walrus_cursor_try_acknowledge(lax, 1, 4, &failure));
-    FAILS(WALRUS_E_RANGE, walrus_cursor_try_acknowledge(lax, 1, 1, &failure));
-    FAILS(WALRUS_E_WOULD_BLOCK, walrus_cursor_try_acknowledge(lax, 5, 1, &failure));
-    FAILS(WALRUS_E_WOULD_BLOCK, walrus_cursor_try_acknowledge(lax, 6, 4, &failure));
+    OK(ack_commit(&(struct ack_request){lax, 1, 4}, ACK_TRY, &failure));
+    FAILS(WALRUS_E_RANGE, ack_commit(&(struct ack_request){lax, 1, 1}, ACK_TRY, &failure));
+    FAILS(WALRUS_E_WOULD_BLOCK, ack_commit(&(struct ack_request){lax, 5, 1}, ACK_TRY, &failure));
+    FAILS(WALRUS_E_WOULD_BLOCK, ack_commit(&(struct ack_request){lax, 6, 4}, ACK_TRY, &failure));
     assert_int_equal(atomic_load(&lax->shared->checkpoint.ahead_state), AHEAD_IDLE);
     assert_int_equal(memory_disk_operations(temp->disk, MEMORY_DISK_SYNC), before);
     OK(walrus_cursor_give_back(lax, 5, 5, &failure));
@@ -321,7 +322,7 @@ static void a_round_succeeds_on_a_full_disk(void **state)
     struct crew crew;
     open_crew(&crew, *state, false, 0);
     for (unsigned i = 0; i < WORKERS; i += 2)
-        OK(walrus_cursor_acknowledge_start(crew.workers[i], i + 1, 1, &failure));
+        OK(start_acknowledging(crew.workers[i], i + 1, 1, &failure));
     memory_disk_fail(crew.temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
     for (unsigned i = 0; i < WORKERS; i += 2)
         acknowledge(crew.workers[i], i + 1, 1);
@@ -339,7 +340,7 @@ static void the_slot_follows_a_round_that_wrote_records(void **state)
     struct crew crew;
     memory_disk_knobs(temp->disk)->threads = true;
     open_crew(&crew, temp, false, 0);
-    OK(walrus_cursor_acknowledge_start(crew.workers[0], 1, 1, &failure));
+    OK(start_acknowledging(crew.workers[0], 1, 1, &failure));
     acknowledge(crew.workers[2], 3, 1);
     acknowledge(crew.workers[0], 1, 1);
     assert_int_equal(lag_after_power_cut(&crew), JOBS - 3);
@@ -377,7 +378,7 @@ static void the_slot_does_not_follow_a_round_after_a_move_back(void **state)
     struct crew crew;
     memory_disk_knobs(temp->disk)->threads = true;
     open_crew(&crew, temp, false, 0);
-    OK(walrus_cursor_acknowledge_start(crew.workers[0], 1, 1, &failure));
+    OK(start_acknowledging(crew.workers[0], 1, 1, &failure));
     acknowledge(crew.workers[2], 3, 1);
     acknowledge(crew.workers[0], 1, 1);
     OK(walrus_cursor_set(crew.jobs.cursor, 0, &failure));

@@ -7,6 +7,8 @@
 #include "../sweeps/allocation_faults.h"
 #include "quiet_jobs.h"
 
+#include "store/consume/ack_commit.h"
+#include "store/consume/cursor_states.h"
 #include "store/consume/schedule.h"
 #include "../../support/short_calls.h"
 
@@ -53,7 +55,7 @@ static void answer_together(struct temp_log *temp, struct jobs jobs, unsigned mi
         if (answers[i] == WITH_RESULT)
             OK(walrus_cursor_finish_start(workers[i], run, &result, 1, &failure));
         else
-            OK(walrus_cursor_acknowledge_start(workers[i], run.first, 1, &failure));
+            OK(ack_commit(&(struct ack_request){workers[i], run.first, 1}, ACK_START, &failure));
     }
     for (unsigned i = 0; i < WORKERS; i++) {
         const struct walrus_run run = {first + i, first + i + 1};
@@ -90,7 +92,7 @@ static void an_acknowledgement_must_match_what_is_held(void **state)
     take_expect(jobs.cursor, 6, 0, 0, 6);
     acknowledge(jobs.cursor, 1, 1);
     refused(jobs.cursor, 1, 2);
-    OK(walrus_cursor_acknowledge_start(jobs.cursor, 3, 1, &failure));
+    OK(start_acknowledging(jobs.cursor, 3, 1, &failure));
     FAILS(WALRUS_E_RANGE, walrus_cursor_acknowledge(jobs.cursor, 3, 2, &failure)); /* the started one came first */
     acknowledge(jobs.cursor, 3, 1);
     jobs = cut_power(*state, jobs, 1);
@@ -105,7 +107,7 @@ static void a_close_drops_a_started_acknowledgement_of_a_foreign_job(void **stat
     struct jobs jobs = open_quiet(*state, 1);
     struct walrus_cursor *other = open_cursor(jobs.topic, &strict);
     take_expect(jobs.cursor, 1, 0, 0, 1);
-    OK(walrus_cursor_acknowledge_start(other, 0, 1, &failure));
+    OK(start_acknowledging(other, 0, 1, &failure));
     close_cursor(other);
     acknowledge(jobs.cursor, 0, 1);
     close_jobs(*state, jobs);
@@ -407,10 +409,35 @@ static void a_rewind_frees_the_key_of_a_job_whose_lease_has_ended(void **state)
     close_jobs(temp, jobs);
 }
 
+static void the_table_of_states_refuses_what_would_repeat_or_lose_a_job(void **state)
+{
+    struct jobs jobs = open_jobs(*state, 5);
+    struct group_cursor *cursor = jobs.cursor->shared;
+    take_expect(jobs.cursor, 4, 0, 0, 4);
+    OK(walrus_cursor_acknowledge(jobs.cursor, 1, 1, &failure));
+    OK(walrus_cursor_give_back(jobs.cursor, 2, 1, &failure));
+    /* Entry 0 is held, 1 finished, 2 waiting, 3 held and 4 new. */
+    bool takes[5], acknowledges[5];
+    pthread_mutex_lock(&cursor->lock);
+    for (uint64_t i = 0; i < 5; i++) {
+        takes[i] = cursor_allows_locked(cursor, EVENT_TAKE, i, i + 1, ENTRY_HELD);
+        acknowledges[i] = cursor_allows_locked(cursor, EVENT_ACKNOWLEDGE, i, i + 1, ENTRY_FINISHED);
+    }
+    const bool passes_a_gap = cursor_allows_locked(cursor, EVENT_ACKNOWLEDGE, 0, 2, ENTRY_FINISHED);
+    const bool passes_the_position = cursor_allows_locked(cursor, EVENT_ACKNOWLEDGE, 3, 5, ENTRY_FINISHED);
+    const bool loses_by_giving_back = cursor_allows_locked(cursor, EVENT_GIVE_BACK, 0, 1, ENTRY_FINISHED);
+    pthread_mutex_unlock(&cursor->lock);
+    assert_memory_equal(takes, ((bool[]){false, false, true, false, true}), sizeof takes);
+    assert_memory_equal(acknowledges, ((bool[]){true, false, false, true, false}), sizeof acknowledges);
+    assert_false(passes_a_gap || passes_the_position || loses_by_giving_back);
+    close_jobs(*state, jobs);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(each_answer_of_a_mixed_round_has_its_own_outcome),
+        LOG_TEST(the_table_of_states_refuses_what_would_repeat_or_lose_a_job),
         LOG_TEST(an_acknowledgement_must_match_what_is_held),
         LOG_TEST(a_close_drops_a_started_acknowledgement_of_a_foreign_job),
         LOG_TEST(every_call_says_that_the_group_is_deleted),

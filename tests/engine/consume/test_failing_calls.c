@@ -8,6 +8,7 @@
 #include "../sweeps/allocation_faults.h"
 #include "quiet_jobs.h"
 #include "../../support/short_calls.h"
+#include "store/consume/ack_commit.h"
 
 #define JOBS 16U
 #define ALL_JOBS ((1U << JOBS) - 1)
@@ -129,7 +130,7 @@ static enum walrus_code acknowledge_past_a_started_one(struct scene *scene)
 {
     enum walrus_code code = WALRUS_OK;
     if (!(scene->finished & set_of(9, 1)))
-        code = walrus_cursor_acknowledge_start(scene->jobs.cursor, 9, 1, NULL);
+        code = ack_commit(&(struct ack_request){scene->jobs.cursor, 9, 1}, ACK_START, NULL);
     if (code != WALRUS_OK)
         return code;
     code = ack(scene, 6, 1);

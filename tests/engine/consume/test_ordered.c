@@ -193,7 +193,7 @@ static void a_full_disk_fails_the_acknowledgements_that_need_a_record(void **sta
         take_none(jobs.cursor);
     }
     acknowledge(jobs.cursor, 2, 1);
-    OK(walrus_cursor_acknowledge_start(oldest, 0, 1, &failure));
+    OK(start_acknowledging(oldest, 0, 1, &failure));
     memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, 1, ENOSPC, MEMORY_FAULT_ONCE);
     FAILS(WALRUS_E_NO_SPACE, walrus_cursor_acknowledge(jobs.cursor, 3, 1, &failure));
     acknowledge(oldest, 0, 1);

@@ -6,6 +6,7 @@
 #include <walrus/walrus_once.h>
 
 #include "store/state/log_state.h"
+#include "../../support/short_calls.h"
 
 #define JOURNAL_BYTES (128U << 10)
 #define ROOM_BYTES (64U << 10) /* a topic's second block is about as large as its first entry */
@@ -145,7 +146,7 @@ static uint64_t finish_beside_plain(struct stage *stage, const struct walrus_res
     const uint64_t job = take_new_job(stage);
     append_keyed(stage->jobs.topic, 10, 1);
     (void)take_job(second, &no_settings, stage->next_job++, 1);
-    OK(walrus_cursor_acknowledge_start(stage->jobs.cursor, job, 1, &failure));
+    OK(start_acknowledging(stage->jobs.cursor, job, 1, &failure));
     const uint64_t before = count_syncs(stage->temp);
     assert_int_equal(finish(second, job + 1, result, 1), wanted);
     assert_int_equal(finish(stage->jobs.cursor, job, NULL, 0), WALRUS_OK);

@@ -1,15 +1,12 @@
 /*
- * test_large_reads.c - reads of large pieces that each wait for a checkpoint, while the next is fetched ahead
- * (read_ahead.h): whatever comes between two of them, each gets what a read by position gets, and the cursor never lags
- * more than it may.
+ * test_large_reads.c - reads of large pieces that each wait for a checkpoint: whatever comes between two of them, each
+ * gets what a read by position gets, and the cursor never lags more than it may.
  */
 #include "consuming.h"
 
 #include <pthread.h>
-#include <sched.h>
 
 #include "store/consume/group_cursor.h"
-#include "store/consume/read_ahead.h"
 
 #define STEPS 150u
 #define INTERVAL 70u /* less than a large read would get */
@@ -29,20 +26,7 @@ struct consumer {
     struct walrus_cursor *cursor;
     struct walrus_entries entries; /* the same for all calls, as a consumer has it */
     uint64_t next;
-    uint64_t pieces; /* that were ready when they were wanted */
 };
-
-/* Sometimes a consumer comes back at once, and sometimes late. */
-static void let_it_be_fetched(struct consumer *consumer)
-{
-    struct ahead_piece *piece = consumer->cursor->shared->piece;
-    if (!piece)
-        return;
-    piece->pause = piece->last_pause = 0; /* it is asked for again, however often that was in vain */
-    while (atomic_load(&piece->state) == PIECE_ASKED || atomic_load(&piece->state) == PIECE_UNDER_WAY)
-        sched_yield();
-    consumer->pieces += atomic_load(&piece->state) == PIECE_READY;
-}
 
 static void read_and_compare(struct consumer *consumer, const struct walrus_read_limits *limits, unsigned flags)
 {
@@ -91,12 +75,10 @@ static void whatever_comes_between(struct temp_log *temp, const struct walrus_co
             consumer.next = random_next(&random) % info_of(consumer.topic).next_sequence;
             OK(walrus_cursor_set(consumer.cursor, consumer.next, &failure));
         }
-        if (choice == 7) { /* perhaps in the midst of it */
+        if (choice == 7) {
             OK(walrus_cursor_close(consumer.cursor, &failure));
             consumer.cursor = cursor_on(consumer.topic, consistency);
         }
-        if (choice % 2 == 0)
-            let_it_be_fetched(&consumer);
         read_and_compare(&consumer, limits, 0);
     }
     walrus_entries_free(&consumer.entries);
@@ -115,35 +97,7 @@ static void whatever_comes_between_no_more_is_repeated_than_may_be(void **state)
     whatever_comes_between(*state, &sometimes);
 }
 
-/* The one that reads on steadily does get them. */
-static void read_steadily(struct temp_log *temp, const struct walrus_consistency *consistency)
-{
-    temp_log_open(temp);
-    struct consumer consumer = {.consistency = consistency, .topic = line_topic(temp, "t")};
-    assert_int_equal(append_even_batch(consumer.topic, 200, 1000), WALRUS_OK);
-    consumer.cursor = cursor_on(consumer.topic, consistency);
-    while (consumer.next < 1000) {
-        read_and_compare(&consumer, &kinds[0], 0);
-        let_it_be_fetched(&consumer);
-    }
-    assert_true(consumer.pieces > 0);
-    walrus_entries_free(&consumer.entries);
-    OK(walrus_cursor_close(consumer.cursor, &failure));
-    walrus_topic_close(consumer.topic);
-    temp_log_close(temp);
-}
-
-static void a_steady_strict_reader_gets_pieces_that_were_read_ahead(void **state)
-{
-    read_steadily(*state, &strictly);
-}
-
-static void so_does_one_whose_calls_are_larger_than_his_interval(void **state)
-{
-    read_steadily(*state, &sometimes);
-}
-
-/* ---- several consumers, of whom one at a time is read ahead for ---- */
+/* ---- several consumers ---- */
 
 struct steady {
     struct walrus_topic *topic;
@@ -195,9 +149,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(whatever_comes_between_nothing_is_lost_or_repeated),
         LOG_TEST(whatever_comes_between_no_more_is_repeated_than_may_be),
-        LOG_TEST(a_steady_strict_reader_gets_pieces_that_were_read_ahead),
         LOG_TEST(several_consumers_get_what_is_theirs),
-        LOG_TEST(so_does_one_whose_calls_are_larger_than_his_interval),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

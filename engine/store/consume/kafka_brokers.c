@@ -1,4 +1,4 @@
-#include "store/consume/leases.h"
+#include "store/consume/kafka_brokers.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -40,7 +40,7 @@ static enum walrus_code put_epoch(struct walrus_log *log, uint64_t epoch, struct
     return notes_put(&log->notes, &(struct note){.key = {NOTE_FENCE}, .count = 1, .numbers = {epoch}}, error);
 }
 
-enum walrus_code leases_fence(struct walrus_log *log, uint64_t epoch, struct walrus_error *error)
+enum walrus_code brokers_fence(struct walrus_log *log, uint64_t epoch, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
     if (epoch == 0)
@@ -78,13 +78,13 @@ static bool keeps_running_locked(struct walrus_log *log, struct note_key key)
     return false;
 }
 
-bool leases_is_reserved(struct walrus_log *log, const char *group)
+bool brokers_group_is_reserved(struct walrus_log *log, const char *group)
 {
     struct note lease;
     return notes_get(&log->notes, reservation_key(group), &lease, NULL) && is_running(&lease, stamp_time_ns());
 }
 
-enum walrus_code leases_check_free(struct walrus_log *log, const char *group, struct walrus_error *error)
+enum walrus_code brokers_check_group_free(struct walrus_log *log, const char *group, struct walrus_error *error)
 {
     pthread_mutex_lock(&log_groups(log)->lease_lock);
     bool is_reserved = keeps_running_locked(log, reservation_key(group));
@@ -93,7 +93,7 @@ enum walrus_code leases_check_free(struct walrus_log *log, const char *group, st
                        : WALRUS_OK;
 }
 
-enum walrus_code leases_check_no_handles(const struct group *group, struct walrus_error *error)
+enum walrus_code brokers_check_no_handles(const struct group *group, struct walrus_error *error)
 {
     if (atomic_load(&group->handle_count) == 0)
         return WALRUS_OK;
@@ -108,7 +108,7 @@ static uint64_t last_use_ns(struct walrus_log *log, const struct group *group)
                                                                                               : group->created_ns;
 }
 
-bool leases_note_use(struct walrus_log *log, const struct group *group)
+bool brokers_note_group_use(struct walrus_log *log, const struct group *group)
 {
     if (!group->is_temporary || atomic_load(&group->deleted))
         return false;
@@ -117,12 +117,13 @@ bool leases_note_use(struct walrus_log *log, const struct group *group)
            notes_put(&log->notes, &note, NULL) == WALRUS_OK;
 }
 
-bool leases_group_is_idle(struct walrus_log *log, const struct group *group, uint32_t idle_ms)
+bool brokers_group_is_idle(struct walrus_log *log, const struct group *group, uint32_t idle_ms)
 {
     if (!group->is_temporary)
         return false;
-    if (leases_check_no_handles(group, NULL) != WALRUS_OK || leases_check_free(log, group->name, NULL) != WALRUS_OK) {
-        (void)leases_note_use(log, group);
+    if (brokers_check_no_handles(group, NULL) != WALRUS_OK ||
+        brokers_check_group_free(log, group->name, NULL) != WALRUS_OK) {
+        (void)brokers_note_group_use(log, group);
         return false;
     }
     uint64_t now_ns = stamp_time_ns();
@@ -130,7 +131,8 @@ bool leases_group_is_idle(struct walrus_log *log, const struct group *group, uin
 }
 
 /* An open counts its handle and then looks for a lease under the lock, so one of the two sees the other. */
-enum walrus_code leases_reserve(struct walrus_log *log, const char *name, uint32_t lease_ms, struct walrus_error *error)
+enum walrus_code brokers_reserve_group(struct walrus_log *log, const char *name, uint32_t lease_ms,
+                                       struct walrus_error *error)
 {
     const struct note lease = {.key = reservation_key(name), .count = 2, .numbers = {stamp_time_ns(), lease_ms}};
     struct group_table *groups = log_groups(log);
@@ -141,17 +143,17 @@ enum walrus_code leases_reserve(struct walrus_log *log, const char *name, uint32
     if (lease_ms == 0)
         (void)notes_remove(&log->notes, lease.key);
     else if (keeps_running_locked(log, lease.key) || !group ||
-             (code = leases_check_no_handles(group, error)) == WALRUS_OK)
+             (code = brokers_check_no_handles(group, error)) == WALRUS_OK)
         code = notes_put(&log->notes, &lease, error);
     pthread_mutex_unlock(&groups->lease_lock);
-    if (group && code == WALRUS_OK && leases_note_use(log, group))
+    if (group && code == WALRUS_OK && brokers_note_group_use(log, group))
         (void)notes_sync(&log->notes, NULL); /* the next sync tries again */
     if (group)
         group_release(group);
     return code;
 }
 
-bool leases_sweep(struct walrus_log *log)
+bool brokers_sweep(struct walrus_log *log)
 {
     size_t count = 0;
     struct note_key *keys = notes_keys(&log->notes, NOTE_RESERVATION, &count);
@@ -200,8 +202,8 @@ static enum walrus_code announce_locked(struct walrus_log *log, struct note *bro
     return code == WALRUS_OK ? notes_put(&log->notes, broker, error) : code;
 }
 
-enum walrus_code leases_announce(struct walrus_log *log, uint64_t node, const char *address, uint32_t lease_ms,
-                                 uint64_t *epoch, struct walrus_error *error)
+enum walrus_code brokers_announce(struct walrus_log *log, uint64_t node, const char *address, uint32_t lease_ms,
+                                  uint64_t *epoch, struct walrus_error *error)
 {
     struct note broker = {.key = {NOTE_BROKER, node},
                           .count = 3,
@@ -221,9 +223,9 @@ enum walrus_code leases_announce(struct walrus_log *log, uint64_t node, const ch
     return code;
 }
 
-enum walrus_code leases_list_brokers(struct walrus_log *log,
-                                     int (*visit)(uint64_t node, const char *address, uint64_t epoch, void *context),
-                                     void *context, struct walrus_error *error)
+enum walrus_code brokers_list(struct walrus_log *log,
+                              int (*visit)(uint64_t node, const char *address, uint64_t epoch, void *context),
+                              void *context, struct walrus_error *error)
 {
     char address[NOTE_TEXT_MAX + 1];
     size_t count = 0;
@@ -252,7 +254,7 @@ static struct note_key piece_key(size_t offset)
     return (struct note_key){NOTE_MEMBERS, offset / NOTE_TEXT_MAX};
 }
 
-enum walrus_code leases_store_members(struct walrus_log *log, struct walrus_slice bytes, struct walrus_error *error)
+enum walrus_code brokers_store_members(struct walrus_log *log, struct walrus_slice bytes, struct walrus_error *error)
 {
     struct note note = {.count = MEMBERS_NUMBERS, .numbers = {bytes.length}};
     enum walrus_code code = WALRUS_OK;
@@ -282,8 +284,8 @@ static bool copy_pieces_locked(struct notes *notes, uint8_t *bytes, size_t size)
     return true;
 }
 
-enum walrus_code leases_load_members(struct walrus_log *log, uint8_t *bytes, size_t room, size_t *size,
-                                     struct walrus_error *error)
+enum walrus_code brokers_load_members(struct walrus_log *log, uint8_t *bytes, size_t room, size_t *size,
+                                      struct walrus_error *error)
 {
     struct note first = {0};
     enum walrus_code code = WALRUS_OK;
