@@ -60,9 +60,6 @@ int data_dir_prepare(struct fs_options *options, bool *created)
         report("%s", error.message);
         return EX_USAGE;
     }
-    if (mistaken_url_is_likely(options->data_dir, suspicion_of(options))) {
-        report_note(MISTAKEN_URL_WARNING, options->data_dir);
-    }
     *created = mkdir(options->data_dir, 0700) == 0;
     if (!*created && errno != EEXIST) {
         int status = errno;

@@ -20,6 +20,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/base/shell_word.h"
 #include "service/base/signals.h"
 #include "service/host/mount_table.h"
 
@@ -94,7 +95,7 @@ int mountpoint_take_dead_away(const char *path)
     struct stat st;
     (void)unmount_lazily(path); /* fails, too, where a daemon that was told to end has just done that */
     if (look_at(path, &st) != 0 && is_death(errno)) {
-        report("cannot remove the dead mount on %s; run: fusermount3 -u %s", path, path);
+        report("cannot remove the dead mount on %s; run: fusermount3 -u %s", path, SHELL_OPERAND(path));
         return EX_UNAVAILABLE;
     }
     return 0;
@@ -224,7 +225,7 @@ static int judge(const char *path, const struct place *place)
     /* A second mount would hide the first one, whose readers and writers go on with a log that nobody sees any more. */
     if (place->ours) {
         report("cannot mount on %s: the log in %s is mounted there; unmount it first: walrus umount %s", path,
-               place->found.source, path);
+               place->found.source, SHELL_OPERAND(path));
         return EX_UNAVAILABLE;
     }
     if (holds_log(path)) {

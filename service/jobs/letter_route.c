@@ -10,6 +10,7 @@
 
 #include <walrus/walrus_metadata.h>
 
+#include "service/base/shell_word.h"
 #include "service/partitions/partitions.h"
 #include "service/core/broker.h"
 #include "service/core/operation.h"
@@ -310,7 +311,7 @@ static enum walrus_code check_not_renamed(struct letter_routes *routes, struct p
         return code;
     return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT,
                         "'%s' may have been renamed to '%s' since; choose the topic with --from %s --to TOPIC",
-                        place->key.topic, youngest->name, place->key.topic);
+                        place->key.topic, youngest->name, SHELL_WORD(place->key.topic));
 }
 
 /* ---- after a topic has grown ------------------------------------------------------------------------------------- */
@@ -423,7 +424,7 @@ static enum walrus_code check_trust(const struct letter_routes *routes, const st
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_PERMISSION, EACCES,
                         "'%s' has another owner or fewer writers than '%s'; if the letters are genuine, add --from %s",
-                        target->topic, service_topic_name(routes->letters), named->key.topic);
+                        target->topic, service_topic_name(routes->letters), SHELL_WORD(named->key.topic));
 }
 
 enum walrus_code letter_route(struct letter_routes *routes, const struct service_job *letter,

@@ -10,6 +10,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "service/base/shell_word.h"
 #include "service/core/service.h"
 #include "service/net/address_list.h"
 
@@ -126,23 +127,17 @@ static void suggest(const char *addresses, char *form, size_t size)
 enum walrus_code mistaken_url_check(const char *path, enum url_suspicion suspicion, struct walrus_error *error)
 {
     const char *addresses = find_addresses(path, suspicion);
-    bool is_bare_name = suspicion == SUSPECT_TYPED_CREDENTIAL && strchr(path, '/') == NULL;
-    if ((addresses == NULL && !is_bare_name) || first_part_exists(path))
-        return WALRUS_OK;
-    if (addresses == NULL)
+    char form[100] = "HOST:PORT";
+    if (addresses != NULL)
+        suggest(addresses, form, sizeof form);
+    if (suspicion == SUSPECT_TYPED_CREDENTIAL)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "a credential is for a server, but '%.60s' would be a new directory; write "
-                            "walrus://HOST:PORT for a server, or ./%.60s for a directory",
-                            path, path);
-    char form[100];
-    suggest(addresses, form, sizeof form);
+                            "a credential is for a server, but '%.60s' is a local directory; write walrus://%s for a "
+                            "server, or leave out the credential",
+                            path, form);
+    if (addresses == NULL || (suspicion != SUSPECT_SET_CREDENTIAL && first_part_exists(path)))
+        return WALRUS_OK;
     return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                        "'%.60s' looks like an address; write walrus://%s for a server, or ./%.60s for a directory",
-                        path, form, path);
-}
-
-bool mistaken_url_is_likely(const char *path, enum url_suspicion suspicion)
-{
-    return suspicion == SUSPECT_TYPED_CREDENTIAL ||
-           (suspicion == SUSPECT_SET_CREDENTIAL && find_addresses(path, SUSPECT_LOG) != NULL);
+                        "'%.60s' looks like an address; write walrus://%s for a server, or ./%.100s for a directory",
+                        path, form, SHELL_WORD(path));
 }

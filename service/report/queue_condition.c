@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "service/base/escape.h"
+#include "service/base/shell_word.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 #define STUCK_AFTER_NS (30 * SECOND_NS)
@@ -156,26 +157,12 @@ void queue_explain(struct buffer *text, enum queue_condition condition, const st
 /* Any user may choose a name, and an operator may paste the command into a root shell. */
 void advice_add_word(struct buffer *text, const char *word)
 {
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:@+,";
-    const size_t length = strlen(word);
-
-    if (strspn(word, plain) == length) {
-        buffer_printf(text, " %s", word);
-    } else if (escape_plain_length(word, length) == length && strpbrk(word, "'\\") == NULL) {
-        buffer_printf(text, " '%s'", word);
-    } else {
-        buffer_printf(text, " $'");
-        for (const char *at = word; *at != '\0'; at++)
-            buffer_printf(text, strchr(plain, *at) != NULL ? "%c" : "\\x%02x", (unsigned char)*at);
-        buffer_printf(text, "'");
-    }
+    buffer_printf(text, " %s", SHELL_WORD(word));
 }
 
 void advice_add_operand(struct buffer *text, const char *word)
 {
-    if (word[0] == '-')
-        buffer_printf(text, " --");
-    advice_add_word(text, word);
+    buffer_printf(text, " %s", SHELL_OPERAND(word));
 }
 
 /* The letters say why their jobs have failed. Only a worker knows a dead-letter topic from its own command line. */

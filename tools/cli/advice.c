@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "service/base/buffer.h"
+#include "service/base/shell_word.h"
 #include "tools/cli/remote_log.h"
 
 #define OPENING "`walrus "
-#define NEEDS_NO_QUOTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:,@+="
 
 /* `words` is the advised command, without the program's name. */
 static bool lacks_log(const char *words, size_t length)
@@ -17,7 +17,7 @@ static bool lacks_log(const char *words, size_t length)
     static const char *const users[] = {"topic ",   "group ", "job ",  "cursor ", "produce ", "cat ",     "tail ",
                                         "consume ", "peek ",  "trim ", "stat",    "check",    "compress", "dump"};
 
-    if (memmem(words, length, " -D ", 4) != NULL || memmem(words, length, " -- ", 4) != NULL)
+    if (memmem(words, length, " -D ", 4) != NULL)
         return false;
     for (size_t i = 0; i < sizeof(users) / sizeof(users[0]); i++) {
         if (strncmp(words, users[i], strlen(users[i])) == 0)
@@ -28,13 +28,8 @@ static bool lacks_log(const char *words, size_t length)
 
 static void add_option(struct buffer *line, const char *option, const char *value)
 {
-    if (value == NULL)
-        return;
-    const char *quote = value[0] == '\0' || value[strspn(value, NEEDS_NO_QUOTES)] != '\0' ? "'" : "";
-    buffer_printf(line, " %s %s", option, quote);
-    for (; *value != '\0'; value++)
-        buffer_append(line, *value == '\'' ? "'\\''" : value, *value == '\'' ? 4 : 1);
-    buffer_printf(line, "%s", quote);
+    if (value != NULL)
+        buffer_printf(line, " %s %s", option, SHELL_WORD(value));
 }
 
 void advice_print(const char *dir, const char *key, const char *prefix, const char *text)
@@ -45,7 +40,9 @@ void advice_print(const char *dir, const char *key, const char *prefix, const ch
     for (const char *words; (words = strstr(rest, OPENING)) != NULL;) {
         words += strlen(OPENING);
         size_t length = strcspn(words, "`");
+        const char *operands = memmem(words, length, " -- ", 4); /* the options go before them */
 
+        length = operands != NULL ? (size_t)(operands - words) : length;
         buffer_append(&line, rest, (size_t)(words - rest) + length);
         rest = words + length;
         if (!lacks_log(words, length))

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/shell_word.h"
 #include "service/base/signals.h"
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
@@ -118,7 +119,7 @@ static void check_arguments(const struct cli *cli, struct argp_state *state)
     if (command->arguments_max == 0 && cli->argument_count > 0)
         argp_error(state, "unexpected argument '%s'", cli->arguments[0]);
     if (cli->argument_count > command->arguments_max && cli->data_dir == NULL && cli_is_mount_point(cli->arguments[0]))
-        argp_error(state, "too many arguments: to select the log, write -D %s", cli->arguments[0]);
+        argp_error(state, "too many arguments: to select the log, write -D %s", SHELL_WORD(cli->arguments[0]));
     if (cli->argument_count > command->arguments_max && command->arguments_max == 1)
         argp_error(state, "too many arguments: expected one %s", strchr(argument_noun(command), ' ') + 1);
     if (cli->argument_count > command->arguments_max) {
@@ -410,7 +411,8 @@ int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const 
     if (error->code == WALRUS_E_NOT_FOUND && cli->instance_key != NULL)
         return cli_fail(cli, error, "-k (--key) selects a separate log and is not a message key; -D DIR selects the log");
     if (error->code == WALRUS_E_NOT_FOUND && cli_find_other_log(cli, true, other)) {
-        snprintf(text, sizeof(text), "there is a log in '%s'; -D %s or WALRUS_DATA_DIR selects the log", other, other);
+        snprintf(text, sizeof(text), "there is a log in '%s'; -D %s or WALRUS_DATA_DIR selects the log", other,
+                 SHELL_WORD(other));
         return cli_fail(cli, error, text);
     }
     if (error->code == WALRUS_E_READ_ONLY)

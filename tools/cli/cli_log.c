@@ -1,15 +1,14 @@
 /* cli_log.c - the calls of cli.h that open a log, and that check names. */
 #include <errno.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/base/shell_word.h"
 #include "service/core/compression.h"
 #include "service/core/result_list.h"
-#include "service/host/proc.h"
 #include "service/mounted/mounted.h"
 #include "service/parse/words.h"
 #include "service/base/escape.h"
@@ -25,16 +24,6 @@ static struct {
     uint64_t waiting_bytes; /* to be packed, at the open */
 } writer;
 
-/* A command may read its options several times. */
-static void note_ignored_credential(const struct cli *cli, const char *data_dir)
-{
-    static atomic_flag has_noted = ATOMIC_FLAG_INIT;
-
-    if (!client_is_url(data_dir) && mistaken_url_is_likely(data_dir, remote_log_suspicion()) &&
-        !atomic_flag_test_and_set(&has_noted))
-        cli_note(cli, MISTAKEN_URL_WARNING, data_dir);
-}
-
 static int read_options(const struct cli *cli, struct walrus_options *options)
 {
     char mounted[PATH_MAX];
@@ -44,12 +33,11 @@ static int read_options(const struct cli *cli, struct walrus_options *options)
         return cli_fail(cli, &error, "correct or unset that environment variable");
     if (cli_read_options(cli, options, &error) != WALRUS_OK)
         return cli_fail_path(cli, &error);
-    note_ignored_credential(cli, options->data_dir);
     if (cli_location()->root[0] != '\0' || client_is_url(options->data_dir) ||
         !cli_is_in_mount(options->data_dir, mounted))
         return CLI_OK;
     cli_error(cli, 0, "'%s' is inside a walrus mount, so it cannot be a data directory", options->data_dir);
-    fprintf(stderr, "  hint: to use the mounted log, give -D MOUNTPOINT or -D %s\n", mounted);
+    fprintf(stderr, "  hint: to use the mounted log, give -D MOUNTPOINT or -D %s\n", SHELL_WORD(mounted));
     return CLI_USAGE;
 }
 
@@ -69,7 +57,7 @@ int cli_options_or_url(const struct cli *cli, struct walrus_options *options)
 
     if (status == CLI_OK && cli_location()->through_mount && client_is_url(options->data_dir))
         return cli_error(cli, CLI_USAGE, "%s is a remote mount; give -D %s and --credential FILE", cli_location()->root,
-                         options->data_dir);
+                         SHELL_WORD(options->data_dir));
     if (status == CLI_OK && cli_location()->through_mount)
         return cli_error(cli, CLI_PERMISSION,
                          "this command needs the data directory of %s; only root and the log's owner may use it, with "
@@ -141,57 +129,28 @@ bool cli_log_is_replica(const struct cli *cli, const struct service *log)
            (client_is_url(options.data_dir) || log_has_file(&options, "replica"));
 }
 
-static bool may_mean_entry_key(const struct cli *cli, const struct walrus_options *options)
+/* In other programs, -k of a producer is a message key. Here each such key would silently get a log of its own. */
+static bool may_mean_entry_key(const struct cli *cli, bool is_second)
 {
-    const struct walrus_options without_key = {.data_dir = options->data_dir};
-
-    return cli->instance_key != NULL && cli->instance_key[0] != '\0' && cli_has_option(cli, "entry-key") &&
-           log_has_file(&without_key, "catalog");
+    return is_second && cli->instance_key != NULL && cli->instance_key[0] != '\0' && cli_has_option(cli, "entry-key");
 }
 
-/*
- * An interactive shell puts each command into its own process group. The commands of a script share the script's. But
- * sudo gives its command a group too, and `ssh -t` a whole session, even when a script calls them.
- */
-static bool is_typed_at_prompt(void)
-{
-    char parent[32];
-
-    (void)proc_read(getppid(), "comm", parent, sizeof(parent));
-    return tcgetpgrp(STDERR_FILENO) == getpgrp() && getpgid(getppid()) != getpgrp() && getsid(0) != getpid() &&
-           strncmp(parent, "sudo", strlen("sudo")) != 0;
-}
-
-/* Once a stray log exists, later commands use it too. Scripts may create one on purpose, so they only get a note. */
-static int refuse_second_log(const struct cli *cli, const struct walrus_options *options)
+/* Refuses to guess between two logs. Once a stray one exists, later commands would use it too. */
+static int refuse_second_log(const struct cli *cli, const struct walrus_options *options, bool is_new, bool is_second)
 {
     char other[PATH_MAX];
 
-    if (!is_typed_at_prompt())
+    if (cli_location()->root[0] != '\0')
         return CLI_OK;
-    if (may_mean_entry_key(cli, options))
+    if (may_mean_entry_key(cli, is_second))
         return cli_error(cli, CLI_USAGE,
                          "--key would create a separate log in '%s/%s'; for a message key, write --entry-key %s, or "
                          "create that log first with `topic create --key`",
-                         options->data_dir, cli->instance_key, cli->instance_key);
-    if (cli_find_other_log(cli, true, other))
-        return cli_error(cli, CLI_USAGE,
-                         "no log is named; add -D %s for the one there, or -D %s to create a second log", other,
-                         options->data_dir);
+                         options->data_dir, cli->instance_key, SHELL_WORD(cli->instance_key));
+    if ((is_new || access(options->data_dir, F_OK) == 0) && cli_find_other_log(cli, is_new, other))
+        return cli_error(cli, CLI_USAGE, "no log is named; add -D %s for the one there, or -D %s %s", SHELL_WORD(other),
+                         SHELL_WORD(options->data_dir), is_new ? "to create a second log" : "for the default one");
     return CLI_OK;
-}
-
-static void note_other_log(const struct cli *cli, const struct walrus_options *options, bool is_new)
-{
-    const char *key = cli->instance_key;
-    char other[PATH_MAX];
-
-    if (may_mean_entry_key(cli, options))
-        cli_note(cli, "for a message key, write --entry-key %s; --key sends the entries to the separate log in '%s/%s'",
-                 key, options->data_dir, key);
-    if (cli_find_other_log(cli, is_new, other))
-        cli_note(cli, "this command uses the log in '%s', not the one in '%s'; for that one, add -D %s",
-                 options->data_dir, other, other);
 }
 
 static void note_opened(const struct cli *cli, const struct walrus_options *options, struct service *log, bool is_new,
@@ -231,7 +190,7 @@ static int fail_to_open(const struct cli *cli, const struct walrus_options *opti
         return cli_fail_remote(cli, error);
     if (error->code == WALRUS_E_PERMISSION && location_of_data_dir(options->data_dir, root)) {
         cli_error(cli, 0, "%s", error->message);
-        fprintf(stderr, "  hint: run as the log's owner or as root, or use its mount with -D %s\n", root);
+        fprintf(stderr, "  hint: run as the log's owner or as root, or use its mount with -D %s\n", SHELL_WORD(root));
         return CLI_PERMISSION;
     }
     if (error->code == WALRUS_E_PERMISSION && strstr(error->message, "held by process ") != NULL)
@@ -287,11 +246,9 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct se
         options.lock_wait_ms = 0;
     bool is_new = create && !log_has_file(&options, "catalog");
     bool is_second = is_new && log_is_new_beside_another(&options);
-    if (is_new && cli_location()->root[0] == '\0' && (status = refuse_second_log(cli, &options)) != CLI_OK)
+    if ((status = refuse_second_log(cli, &options, is_new, is_second)) != CLI_OK)
         return status;
     if (cli_connect(&options, false, log, &error) == WALRUS_OK) {
-        if (!options.quiet && create)
-            note_other_log(cli, &options, is_new);
         if (!options.quiet && !service_is_remote(*log))
             note_opened(cli, &options, *log, is_new, is_second);
         note_retention(cli, &options, *log);

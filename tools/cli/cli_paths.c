@@ -7,9 +7,9 @@
 
 #include "service/base/buffer.h"
 #include "service/base/invariant.h"
+#include "service/base/shell_word.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/location.h"
-#include "tools/cli/log_notes.h"
 #include "tools/cli/remote_log.h"
 
 #define PATH_OPTIONS_MAX 2    /* of one command */
@@ -104,24 +104,25 @@ static bool is_path(const struct cli *cli, const char *word)
     return location_is_path(word) || ((takes_unmarked_options || cli_lacks_log(cli)) && leads_into_mount(word));
 }
 
-/* For a word that stays a name. Suggests the path if `may_be_path`, and else the topic's name in the mount. */
-static void note_unmarked_path(const struct cli *cli, const char *name, bool may_be_path)
+/* For a word that would stay a name. Fails if it is also the path of another topic. */
+static enum walrus_code check_unmarked(const struct cli *cli, const char *name, bool may_be_log,
+                                       struct walrus_error *error)
 {
     struct walrus_error not_mounted;
     struct location found;
     char topic[PATH_MAX];
     const char *data_dir = cli->data_dir != NULL ? cli->data_dir : getenv("WALRUS_DATA_DIR");
-    bool may_be_log = may_be_path && arguments_begin(cli->command, "[");
 
-    if ((strchr(name, '/') == NULL && !may_be_log) || !log_wants_notes())
-        return;
     /* A look at a stalled mount could outlast the timeout of a command that needs no file. */
-    if (data_dir != NULL && client_is_url(data_dir))
-        return;
-    if (begins_with_file(name) && location_find(name, &found, topic, &not_mounted) == WALRUS_OK &&
-        strcmp(topic, name) != 0)
-        cli_note(cli, "'%s' is read as a topic's name, not as a path; for the topic in the mount, write %s%s", name,
-                 may_be_path ? "./" : "", may_be_path ? name : topic);
+    if ((strchr(name, '/') == NULL && !may_be_log) || client_is_url(data_dir))
+        return WALRUS_OK;
+    if (!begins_with_file(name) || location_find(name, &found, topic, &not_mounted) != WALRUS_OK ||
+        strcmp(topic, name) == 0)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                        "'%s' can be a path or a topic's name; write ./%s for the path, or run the command in another "
+                        "directory for the name",
+                        name, SHELL_WORD(name));
 }
 
 static enum walrus_code use_location(const struct cli *cli, struct location *found, struct walrus_error *error)
@@ -192,7 +193,8 @@ static enum walrus_code take_mount_of_groups(struct cli *cli, struct walrus_erro
         return WALRUS_OK;
     if (name[0] == '\0' && cli->argument_count == cli->command->arguments_min)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "missing GROUP after the mount point; `walrus group ls %s` lists the groups", word);
+                            "missing GROUP after the mount point; `walrus group ls %s` lists the groups",
+                            SHELL_WORD(word));
     if (name[0] == '\0') {
         cli->arguments++;
         cli->argument_count--;
@@ -217,9 +219,11 @@ static enum walrus_code take_topics(struct cli *cli, struct walrus_error *error)
     for (unsigned i = 0; i < count; i++)
         paths += location_is_path(cli->arguments[i]) || (takes_unmarked && leads_into_mount(cli->arguments[i]));
     if (paths == 0) {
-        for (unsigned i = 0; i < count; i++)
-            note_unmarked_path(cli, cli->arguments[i], true);
-        return WALRUS_OK;
+        enum walrus_code code = WALRUS_OK;
+
+        for (unsigned i = 0; i < count && code == WALRUS_OK && has_topic_arguments(cli); i++)
+            code = check_unmarked(cli, cli->arguments[i], arguments_begin(cli->command, "["), error);
+        return code;
     }
     if (paths < count)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "give all topics as paths, or all by name");
@@ -284,7 +288,7 @@ static enum walrus_code resolve_option(const struct cli *cli, const char *path, 
     if (code == WALRUS_OK && (location.through_mount || !shows_log(&found, &options)))
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "'%s' is in the mount %s; name the other topics by paths in that mount too, or give -D %s",
-                            path, found.root, found.root);
+                            path, found.root, SHELL_WORD(found.root));
     return code;
 }
 
@@ -296,10 +300,8 @@ int cli_resolve_option(const struct cli *cli, const char **value)
 
     if (*value == NULL)
         return CLI_OK;
-    if (!is_path(cli, *value)) {
-        note_unmarked_path(cli, *value, false);
-        return CLI_OK;
-    }
+    if (!is_path(cli, *value))
+        return check_unmarked(cli, *value, false, &error) == WALRUS_OK ? CLI_OK : cli_fail_path(cli, &error);
     INVARIANT(count < PATH_OPTIONS_MAX);
     if (resolve_option(cli, *value, names[count], &error) != WALRUS_OK)
         return cli_fail_path(cli, &error);
@@ -335,7 +337,7 @@ static enum walrus_code use_current_mount(const struct cli *cli, const struct wa
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "write ./%s for the topic in this directory, or give -D %s for a name that starts at the "
                             "mount point",
-                            cli->arguments[0], found.root);
+                            SHELL_WORD(cli->arguments[0]), SHELL_WORD(found.root));
     const char *key = options->instance_key;
     if (key != NULL && key[0] != '\0' && location_choose_way(&found, error) == WALRUS_OK && strcmp(key, found.key) != 0)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
@@ -358,9 +360,6 @@ enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *
         options->instance_key = cli->instance_key;
     if (!names_a_log(cli) && use_current_mount(cli, options, error) != WALRUS_OK)
         return error->code;
-    if (location.root[0] == '\0' && !client_is_url(options->data_dir) &&
-        mistaken_url_check(options->data_dir, remote_log_suspicion(), error) != WALRUS_OK)
-        return error->code;
     if (cli->only_reads)
         options->access = cli->may_configure ? WALRUS_READ_UNTIL_CHANGED : WALRUS_READ_ONLY;
     if (cli->only_reads)
@@ -372,6 +371,9 @@ enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *
         options->data_dir = location.data_dir;
         options->instance_key = location.key[0] != '\0' ? location.key : NULL;
     }
+    if (code == WALRUS_OK && !client_is_url(options->data_dir) &&
+        (location.root[0] == '\0' || remote_log_suspicion() == SUSPECT_TYPED_CREDENTIAL))
+        code = mistaken_url_check(options->data_dir, remote_log_suspicion(), error);
     return code;
 }
 

@@ -10,10 +10,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/shell_word.h"
 #include "service/rules/group_rules.h"
 #include "service/rules/topic_rules.h"
 #include "tools/cli/cli.h"
-#include "tools/cli/log_notes.h"
 #include "tools/cli/rule_options.h"
 
 #define NAME_BYTES 32
@@ -83,9 +83,9 @@ static void refuse(struct cli *cli, const char *name, const char *value)
         cli->argument_count = 1;
     if (cli_resolve_paths(cli, &error) == WALRUS_OK && has_topic && cli->argument_count > 0)
         topic = cli->arguments[0];
-    exit(cli_error(cli, CLI_USAGE, "%s is a setting of %s; use `walrus %s config %s %s%s%s`", name,
+    exit(cli_error(cli, CLI_USAGE, "%s is a setting of %s; use `walrus %s config %s %s=%s%s`", name,
                    is_of_topic ? "a topic" : "a consumer group", is_of_topic ? "topic" : "group",
-                   is_of_topic ? topic : "default", name, value,
+                   is_of_topic ? SHELL_OPERAND(topic) : "default", name, SHELL_WORD(value + 1),
                    strcmp(name, "max-deliveries") == 0 ? " dead-letter=failed" : ""));
 }
 
@@ -126,6 +126,7 @@ void cli_take_settings(struct cli *cli, unsigned quoted, struct argp_state *stat
     unsigned kept = 0;
     unsigned settings = 0;
     const char *foreign = NULL;
+    const char *doubtful = NULL; /* a name, or a misspelt setting */
     char name[NAME_BYTES];
 
     if (!takes_settings(command))
@@ -145,11 +146,14 @@ void cli_take_settings(struct cli *cli, unsigned quoted, struct argp_state *stat
             (void)command->parse(key, strchr(word, '=') + 1, state);
         else
             cli->arguments[kept++] = word;
-        if (!is_taken && command->creates && strchr(word, '=') != NULL && strchr(word, '/') == NULL &&
-            log_wants_notes())
-            cli_note(cli, "'%s' is read as a name, not as a setting; --help lists the settings", word);
+        if (!is_taken && command->creates && i < cli->quoted_from && strchr(word, '=') != NULL &&
+            strchr(word, '/') == NULL)
+            doubtful = word;
     }
     cli->argument_count = kept;
     if (foreign != NULL)
         refuse(cli, name_of(foreign, name), strchr(foreign, '='));
+    if (doubtful != NULL && kept > 1)
+        argp_error(state, "'%s' is not a setting here; --help lists the settings; for a name, write -- before it",
+                   doubtful);
 }

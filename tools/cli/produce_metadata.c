@@ -24,19 +24,33 @@ static void examine(struct produce_metadata *metadata, const struct walrus_field
 }
 
 /* Any line may lack a key. If the first one does, the file probably has another separator or a title. */
-static void examine_first_line(struct produce_metadata *metadata, struct walrus_slice line)
+static enum walrus_code examine_first_line(struct produce_metadata *metadata, struct walrus_slice line,
+                                           struct walrus_error *error)
 {
-    if (!metadata->has_separator || metadata->remark[0] != '\0' || word_is(line.data, line.length, ""))
-        return;
+    if (!metadata->has_separator || word_is(line.data, line.length, ""))
+        return WALRUS_OK;
     const char *start = line.data;
     const char *cr = memchr(start, '\r', line.length);
-    const char *remark = "";
 
     if (cr != NULL && memchr(cr + 1, metadata->separator, line.length - (size_t)(cr + 1 - start)) != NULL)
-        remark = "the lines seem to end in CR alone, so they become one entry; save the text with LF, or use -d";
-    else if (metadata->key == NULL && memchr(start, metadata->separator, line.length) == NULL)
-        remark = "the first line lacks the --key-separator, so it has no key";
-    (void)snprintf(metadata->remark, sizeof(metadata->remark), "%s", remark);
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "the lines seem to end in CR alone; save the text with LF, or add -d '\\r'");
+    if (metadata->remark[0] == '\0' && metadata->key == NULL && memchr(start, metadata->separator, line.length) == NULL)
+        (void)snprintf(metadata->remark, sizeof(metadata->remark),
+                       "the first line lacks the --key-separator, so it has no key");
+    return WALRUS_OK;
+}
+
+/* A shell that reads a list from Windows passes these on. A key or an id would then differ from the clean one. */
+static void refuse_traces_of_editor(const char *argument, struct argp_state *state)
+{
+    const size_t length = strlen(argument);
+
+    if (word_bom_length(argument, length) > 0 || (length > 0 && argument[length - 1] == '\r'))
+        argp_error(state,
+                   "'%s' has a byte order mark or a Windows line end; save its list without them, or use `walrus "
+                   "batch` with =LENGTH if that is meant",
+                   argument);
 }
 
 static void add_header(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
@@ -79,6 +93,8 @@ static void try_options(struct produce_metadata *metadata, struct argp_state *st
 error_t produce_metadata_parse(const struct cli *cli, struct produce_metadata *metadata, int key, const char *argument,
                                struct argp_state *state)
 {
+    if (key == KEY_ENTRY_KEY || key == KEY_ID || key == KEY_HEADER)
+        refuse_traces_of_editor(argument, state);
     switch (key) {
     case KEY_ENTRY_KEY:
         metadata->key = argument;
@@ -178,8 +194,8 @@ enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t 
     enum walrus_code code = WALRUS_OK;
 
     examine(metadata, &key);
-    if (metadata->starts_lines)
-        examine_first_line(metadata, line);
+    if (metadata->starts_lines && (code = examine_first_line(metadata, line, error)) != WALRUS_OK)
+        return code;
     metadata->starts_lines = false;
     if (index == 0)
         buffer_clear(&metadata->bytes);

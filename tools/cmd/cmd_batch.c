@@ -15,7 +15,6 @@
 #include "tools/cli/output.h"
 #include "tools/cli/pipe_input.h"
 #include "service/parse/batch_parser.h"
-#include "service/parse/field_doubt.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cli/time_options.h"
 
@@ -28,7 +27,6 @@ struct batch {
     char **command; /* whose output it is, and without whose success nothing is committed; or NULL */
     bool durable;
     bool reads_standard_input;
-    bool has_noted_doubt;
     bool has_noted_time;
     struct pipe_input standard_input;
     struct service *log;
@@ -178,16 +176,29 @@ static int try_to_commit(struct batch *batch)
     return status == LOST ? close_log(batch, LOST) : status;
 }
 
+static int reject(const struct batch *batch, const char *reason, int failed_errno)
+{
+    cli_error(batch->cli, 0, "%s; no entry of this batch was appended", reason);
+    if (batch->committed_batches > 0)
+        cli_note(batch->cli, "%" PRIu64 " earlier batches were committed", batch->committed_batches);
+    if (failed_errno == ENOMEM)
+        return CLI_UNAVAILABLE;
+    return failed_errno == E2BIG || failed_errno == EFBIG || failed_errno == EMSGSIZE ? CLI_USAGE : CLI_DATA;
+}
+
 static int commit(struct batch *batch)
 {
     int status = CLI_OK;
 
     if (batch->parser.entry_count == 0)
         return CLI_OK;
-    if (batch->parser.doubt != NULL && !batch->has_noted_doubt && log_wants_notes())
-        cli_note(batch->cli, "line %" PRIu64 ": " FIELD_DOUBT_FORMAT, batch->parser.doubt_line,
-                 batch->parser.doubt_noun, batch->parser.doubt);
-    batch->has_noted_doubt = batch->parser.doubt != NULL;
+    if (batch->parser.doubt != NULL) {
+        char reason[160];
+
+        (void)snprintf(reason, sizeof(reason), "line %" PRIu64 ": a %s has %s; if that is meant, use the form with =LENGTH",
+                       batch->parser.doubt_line, batch->parser.doubt_noun, batch->parser.doubt);
+        return reject(batch, reason, EINVAL);
+    }
     if (batch->parser.doubtful_time_line != 0 && !batch->has_noted_time)
         time_option_note_line(batch->cli, batch->parser.doubtful_time_line, &batch->parser.doubtful_time);
     batch->has_noted_time = batch->parser.doubtful_time_line != 0;
@@ -197,16 +208,6 @@ static int commit(struct batch *batch)
     batch->committed_batches += status == CLI_OK;
     batch_parser_reset(&batch->parser);
     return status;
-}
-
-static int reject(const struct batch *batch, const char *reason, int failed_errno)
-{
-    cli_error(batch->cli, 0, "%s; no entry of this batch was appended", reason);
-    if (batch->committed_batches > 0)
-        cli_note(batch->cli, "%" PRIu64 " earlier batches were committed", batch->committed_batches);
-    if (failed_errno == ENOMEM)
-        return CLI_UNAVAILABLE;
-    return failed_errno == E2BIG || failed_errno == EFBIG || failed_errno == EMSGSIZE ? CLI_USAGE : CLI_DATA;
 }
 
 static int feed(struct batch *batch, const void *data, size_t length)
@@ -227,8 +228,7 @@ static int feed(struct batch *batch, const void *data, size_t length)
         case BATCH_ABORT:
             cli_note(batch->cli, "ABORT: %zu %s discarded", batch->parser.aborted_count,
                      noun_for(batch->parser.aborted_count, "entry", "entries"));
-            if (!batch->has_noted_doubt)
-                batch->parser.doubt = NULL;
+            batch->parser.doubt = NULL;
             break;
         case BATCH_FAILED:
             status = reject(batch, batch->parser.reason, batch->parser.failed_errno);

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/shell_word.h"
 #include "service/core/retention_change.h"
 #include "service/report/holds.h"
 #include "tools/cmd/commands.h"
@@ -37,7 +38,8 @@ static void refuse_argument(const struct stat_command *stat, const char *argumen
     if (stat->bare_watch && cli_parse_duration_ns(argument, &interval_ns))
         argp_error(state, "unexpected argument '%s'; to set the interval, write --watch=%s", argument, argument);
     else
-        argp_error(state, "unexpected argument '%s'; for one topic, use `walrus topic info %s`", argument, argument);
+        argp_error(state, "unexpected argument '%s'; for one topic, use `walrus topic info %s`", argument,
+                   SHELL_OPERAND(argument));
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)

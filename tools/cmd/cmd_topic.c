@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/shell_word.h"
 #include "service/consumer/topic_users.h"
 #include "service/parse/topic_config.h"
 #include "tools/cmd/commands.h"
@@ -377,7 +378,7 @@ static void note_waiting_letters(const struct cli *cli, struct service *log, con
         cli_note(cli,
                  "dead letters in '%s' wait for group 'default', and hold back retention; redrive them, give the topic "
                  "an age limit, or drop them with `walrus job cancel --all %s`",
-                 name, name);
+                 name, SHELL_OPERAND(name));
     service_topic_close(topic);
 }
 

@@ -7,6 +7,7 @@
 
 #include <utlist.h>
 
+#include "service/base/shell_word.h"
 #include "service/parse/rule_text.h"
 #include "service/parse/words.h"
 #include "tools/cli/cli.h"
@@ -285,7 +286,7 @@ static void note_held_jobs(const struct cli *cli, struct service *log, const cha
         cli_note(cli,
                  "the new timeout does not apply to jobs that are held already; `walrus job ls -g %s --state held "
                  "TOPIC` names their workers",
-                 name);
+                 SHELL_WORD(name));
 }
 
 static enum walrus_code config(struct groups *groups, struct service *log, const char *name, struct walrus_error *error)

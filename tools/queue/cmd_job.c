@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "service/base/clock.h"
+#include "service/base/shell_word.h"
 #include "service/consumer/topic_users.h"
 #include "service/core/broker.h"
 #include "service/jobs/job_json.h"
@@ -130,9 +131,10 @@ static int check_group(struct arguments *arguments, const struct topic_part *par
         return cli_error(arguments->cli, CLI_NO_INPUT,
                          "group 'default' has not used '%s', so nothing was changed; did you mean -g %s? "
                          "Otherwise add -g default",
-                         part->name, users->other);
+                         part->name, SHELL_WORD(users->other));
     cli_note(arguments->cli,
-             "these are the jobs of group 'default', which has not used this topic; did you mean -g %s?", users->other);
+             "these are the jobs of group 'default', which has not used this topic; did you mean -g %s?",
+             SHELL_WORD(users->other));
     return CLI_OK;
 }
 
@@ -151,7 +153,7 @@ static int read_rules(struct arguments *arguments, const struct topic_part *part
     int status = check_group(arguments, part);
     if (status == CLI_OK && arguments->rules.is_paused)
         cli_note(arguments->cli, "group '%s' is paused, so no job starts; `walrus group resume %s` ends that",
-                 arguments->group, arguments->group);
+                 arguments->group, SHELL_OPERAND(arguments->group));
     return status;
 }
 
@@ -374,7 +376,7 @@ static void note_new_cursor(const struct arguments *arguments, const struct topi
         cli_note(arguments->cli,
                  "this changes only group '%s', which had not used '%s' and now holds back its retention; "
                  "`walrus cursor rm -g %s %s` undoes that",
-                 arguments->group, part->name, arguments->group, part->name);
+                 arguments->group, part->name, SHELL_WORD(arguments->group), SHELL_OPERAND(part->name));
 }
 
 /* A producer that adds the job again gets no error, so this is the moment to say it. */
@@ -386,7 +388,7 @@ static void note_kept_ids(const struct cli *cli, const struct topic_part *part)
         cli_note(cli,
                  "'%s' is unique and keeps the id of a cancelled job, so it leaves that job out as a repeat until the "
                  "id expires; to add the job again, give it a new id with `walrus produce --id ID %s`",
-                 part->name, part->name);
+                 part->name, SHELL_OPERAND(part->name));
 }
 
 static int steer(const struct topic_part *part, void *args)

@@ -13,6 +13,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
+#include "service/base/shell_word.h"
 #include "service/base/wait_scope.h"
 #include "service/consumer/topic_users.h"
 #include "service/parse/words.h"
@@ -251,13 +252,13 @@ static int check_group(const struct job_wait *wait)
         return cli_fail_group(wait->cli, &error);
     if (rules.is_paused)
         cli_note(wait->cli, "group '%s' is paused, so no job starts; `walrus group resume %s` ends that", wait->group,
-                 wait->group);
+                 SHELL_OPERAND(wait->group));
     if (wait->has_group || wait->set.topics[0] == NULL)
         return CLI_OK;
     const struct topic_users users = topic_users_find(wait->set.topics[0], wait->group);
     if (topic_users_are_others(&users))
         cli_note(wait->cli, "waiting for group 'default', which has not used this topic; did you mean -g %s?",
-                 users.other);
+                 SHELL_WORD(users.other));
     return CLI_OK;
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "service/base/escape.h"
+#include "service/base/shell_word.h"
 #include "tools/cli/location.h"
 
 int topics_for_each(const struct cli *cli, struct service *log, const char *name_space, topic_visitor *visit,
@@ -73,10 +74,10 @@ int topics_fail_group(const struct cli *cli, struct service *log, const char *wo
     /* A guess at the group must not advise to delete it. */
     if (strcmp(cli->command->name, "group rm") != 0)
         (void)snprintf(example, sizeof(example), ", as in `walrus %s %s`", cli->command->name,
-                       is_topic && report.group_count > 0 ? report.groups[0].name : "default");
+                       SHELL_OPERAND(is_topic && report.group_count > 0 ? report.groups[0].name : "default"));
     (void)snprintf(hint, sizeof(hint),
                    "'%s' is a topic, but this command takes a group%s; `walrus topic info %s` lists the topic's groups",
-                   word, example, is_path ? below : word);
+                   word, example, SHELL_OPERAND(is_path ? below : word));
     topic_report_free(&report);
     return is_topic ? cli_fail(cli, error, hint) : cli_fail_group(cli, error);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/shell_word.h"
 #include "service/core/backup.h"
 #include "service/net/log_url.h"
 #include "tools/cli/output.h"
@@ -128,7 +129,7 @@ static int check_destination(const struct backup *backup)
         return cli_error(backup->cli, CLI_USAGE,
                          "cannot back up to '%s': it looks like an address; give a server as -D walrus://HOST:PORT, "
                          "and a directory of that name as ./%s",
-                         destination, destination);
+                         destination, SHELL_WORD(destination));
     if (cli_is_in_mount(destination, mounted))
         problem = "it is inside a walrus mount, where every file is a topic";
     else if (is_inside_log(destination, &backup->options))

@@ -11,6 +11,7 @@
 
 #include "build_features.h"
 #include "network/cluster/replica/cluster_config.h"
+#include "service/base/shell_word.h"
 #include "service/core/operation.h"
 #include "service/host/mount_table.h"
 #include "service/base/buffer.h"
@@ -282,27 +283,16 @@ static void print_json(const struct local_node *node)
                        (int)node->client_port, "raft_port", (int)node->raft_port));
 }
 
-/* The examples are meant to be pasted into a shell. */
-static void add_shell_word(struct buffer *text, const char *word, size_t length)
-{
-    bool plain = strspn(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+./") >= length;
-    buffer_printf(text, "%s%s", word[0] == '-' ? "./" : "", plain ? "" : "'");
-    for (size_t i = 0; i < length; i++) {
-        buffer_append(text, word[i] == '\'' ? "'\\''" : word + i, word[i] == '\'' ? 4 : 1);
-    }
-    buffer_append(text, plain ? "" : "'", plain ? 1 : 2);
-}
-
 static void print_for_people(const struct up *up)
 {
     const char *typed = up->cli->arguments[0];
     size_t length = strlen(typed);
-    struct buffer word = {0};
+    char path[PATH_MAX];
     while (length > 1 && typed[length - 1] == '/') {
         length--;
     }
-    add_shell_word(&word, typed, length);
-    const char *directory = word.failed ? "DIR" : word.chars;
+    (void)snprintf(path, sizeof(path), "%s%.*s", typed[0] == '-' ? "./" : "", (int)length, typed);
+    const char *directory = SHELL_WORD(path);
     out_printf(&std_out, "The cluster is running.\n\n%-5s %-8s %-16s %s\n", "NODE", "PID", "CLIENTS", "MOUNT");
     for (const struct local_node *node = up->local.nodes; node < up->local.nodes + up->local.count; node++) {
         out_printf(&std_out, "%-5u %-8d 127.0.0.1:%-6u %s/mnt%u\n", node->id, (int)local_node_process(node),
@@ -319,7 +309,6 @@ static void print_for_people(const struct up *up)
                    "walrus://127.0.0.1:%u,127.0.0.1:%u,127.0.0.1:%u %s/remote -o credential=%s/" CREDENTIAL_NAME "\n",
                    directory, nodes[0].client_port, nodes[1].client_port, nodes[2].client_port, directory, directory);
     }
-    buffer_free(&word);
 }
 
 static int run_up(struct cli *cli, int argc, char **argv)

@@ -15,6 +15,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "service/base/shell_word.h"
 #include "service/base/signals.h"
 #include "service/control/socket_calls.h"
 #include "service/host/replace_file.h"
@@ -149,7 +150,7 @@ int local_nodes_open(struct local_nodes *local, const struct cli *cli, const cha
         return cli_error(cli, CLI_USAGE,
                          "'%s' looks like an address, but the nodes choose their own ports; give a directory for their "
                          "data, such as demo or ./%s",
-                         directory, directory);
+                         directory, SHELL_WORD(directory));
     }
     if (create && mkdir(directory, 0755) != 0 && errno != EEXIST) {
         return fail(local, "create", directory);

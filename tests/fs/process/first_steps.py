@@ -124,18 +124,14 @@ class Addresses(Tool):
             self.assertIn(f"write walrus://{form} for a server", said)
         self.assertEqual(set(self.work.iterdir()), before)
 
-    def test_a_typed_credential_is_not_ignored_in_silence(self):
-        (self.work / "data").mkdir(exist_ok=True)
-        self.assertIn(b"ignoring the credential", self.tool("--credential=app", "produce", "t").stderr)
-        self.assertIn(b"ignoring the credential", self.tool("--credential=app", "cat", "t").stderr)
-        self.assertEqual(self.tool("produce", "t", WALRUS_CREDENTIAL="app").stderr, b"")
-        said = self.tool("--credential=app", "mount", "-o", "config=none", "mnt").stderr
-        self.tool("umount", "mnt")
-        self.assertEqual(said.count(b"ignoring the credential"), 1)
+    def test_a_typed_credential_is_refused_for_a_local_log(self):
+        self.assertNotIn(b"credential", self.tool("produce", "t", WALRUS_CREDENTIAL="app").stderr)
+        for command in ("produce", "t"), ("cat", "t"), ("mount", "-o", "config=none", "mnt"):
+            self.assertIn(b"leave out the credential", self.tool("--credential=app", *command, code=64).stderr)
         mount = ["./walrusfs", "-o", "config=none,credential=app", "data", "mnt"]
-        said = subprocess.run(mount, cwd=self.work, check=True, capture_output=True).stderr
-        self.tool("umount", "mnt")
-        self.assertIn(b"ignoring the credential", said)
+        done = subprocess.run(mount, cwd=self.work, check=False, capture_output=True)
+        self.assertEqual(done.returncode, 64)
+        self.assertIn(b"leave out the credential", done.stderr)
 
     def test_a_credential_is_for_a_server(self):
         self.tool("-D", "node1", "--credential=app", "produce", "t", code=64)
@@ -144,9 +140,8 @@ class Addresses(Tool):
         done = subprocess.run([*mount, "-o", "credential=app"], cwd=self.work, check=False, capture_output=True)
         self.assertEqual((done.returncode, list(self.work.glob("node1*"))), (64, []))
         self.tool("-D", "local", "produce", "t", WALRUS_CREDENTIAL="app")
-        self.tool("-D", "./localhost:8080", "--credential=app", "produce", "t")
-        said = self.tool("-D", "localhost:8080", "--credential=app", "produce", "t").stderr
-        self.assertIn(b"is a local directory", said)
+        self.tool("-D", "./localhost:8080", "produce", "t", WALRUS_CREDENTIAL="app")
+        self.tool("-D", "localhost:8080", "produce", "t", code=64, WALRUS_CREDENTIAL="app")
         (self.work / "conf").write_text("credential = app\n")
         self.mount()
 
@@ -215,26 +210,35 @@ class Files(Tool):
                                     ("--key-separator=,", b"ann ,1\n", b"key has spaces"),
                                     ("--key-separator=,", "a,1\n".encode("utf-16"), b"UTF-16"),
                                     ("--key-separator=,", b"ann;1\n", b"lacks the --key-separator"),
-                                    ("--key-separator=,", b"ann,1\r", b"CR alone"),
-                                    ("--entry-key=ann\r", b"1\n", b"key has a Windows line end"),
                                     ("--header=trace =a1", b"1\n", b"header has spaces")):
             self.assertEqual(self.tool("produce", option, "t", given=line * 2).stderr.count(cause), 1, option)
         self.assertEqual(self.tool("produce", "--key-separator=,", "t", given=b" \1\xff,1\n2\n").stderr, b"")
         self.assertEqual(self.tool("produce", "--entry-key= a", "t", given=b"1\n", WALRUS_QUIET="1").stderr, b"")
-        said = self.tool("batch", given=b't\t0\n' + b'@key\t"ann"\nb\t1\nCOMMIT\n' * 2).stderr
-        self.assertRegex(said, b"^walrus batch: line 2: a key has quotes[^\n]*\n$")
-        self.assertEqual(self.keys("b"), b'"ann"=1;' * 2)
 
-    def test_a_doubtful_topic_of_a_batch_stays_and_is_named_once(self):
+    def test_what_an_editor_has_added_is_refused(self):
+        self.tool("topic", "create", "clean")
+        for option in "--entry-key=ann\r", "--entry-key=\ufeffann", "--id=a\r", "--header=trace=a1\r":
+            self.assertIn(b"Windows line end", self.tool("produce", option, "clean", given=b"1\n", code=64).stderr)
+        produce = ("produce", "--key-separator=,", "clean")
+        self.assertIn(b"CR alone", self.tool(*produce, given=b"ann,1\rbob,2\r", code=64).stderr)
+        self.tool(*produce, "-d", r"\r", given=b"ann,1\rbob,2\r")
+        self.assertEqual(self.keys("clean"), b"ann=1;bob=2;")
+
+    def test_a_batch_with_a_doubtful_key_or_topic_is_refused(self):
+        said = self.tool("batch", given=b'b\t0\nCOMMIT\n@key\t"ann"\nb\t1\n', code=65).stderr
+        self.assertIn(b"line 3: a key has quotes", said)
+        self.tool("batch", given=b'@key =5\n"ann"\nb\t1\n')
+        self.assertEqual(self.keys("b"), b'=0;"ann"=1;')
         for name, cause in (("t ", "spaces"), (" t", "spaces"), ('"t"', "quotes"), ("# topic", "a comment sign")):
-            said = self.tool("batch", given=f"t\t0\n{name}\t1\nCOMMIT\n{name}\t2\n".encode()).stderr.decode()
-            self.assertRegex(said, f"^walrus batch: line 2: a topic's name has {cause}[^\n]*\n(?!.*name has)")
-            self.assertEqual(self.tool("cat", name).stdout, b"1\n2\n")
+            said = self.tool("batch", given=f"t\t0\n{name}\t1\n".encode(), code=65).stderr.decode()
+            self.assertIn(f"line 2: a topic's name has {cause}", said)
+            self.tool("cat", name, code=66)
+        self.tool("batch", given=b"t  =1\n1\n")
+        self.assertEqual(self.tool("cat", "t ").stdout, b"1\n")
         self.assertEqual(self.tool("batch", given=b'#general\t1\na b\t2\n"t" =1\n3\n').stderr, b"")
 
-    def test_an_aborted_line_does_not_use_up_the_note(self):
-        said = self.tool("batch", given=b'"t"\t1\nABORT\nt \t2\n').stderr
-        self.assertEqual(re.findall(rb"line (\d): a topic's name has (\w+)", said), [(b"3", b"spaces")])
+    def test_an_aborted_line_raises_no_doubt(self):
+        self.tool("batch", given=b'"t"\t1\nABORT\nt\t2\n')
 
     def test_a_batch_of_joined_windows_files(self):
         saved = BOM + b"@key\tann\r\nt\t1\r\n"

@@ -33,7 +33,7 @@ tail|0|@
 grep|0|-e retention=all -e 1 @/t @/later
 peek|0|@/t
 pipe|0|@/t @/piped cat
-consume|0|@/t -n 1 --exec false --dead-letter @/failed --output @/results
+consume|0|@/t -g default -n 1 --exec false --dead-letter @/failed --output @/results
 job ls|0|@/t
 job cancel|0|@/t 2
 job wait|0|@/t 2
@@ -132,9 +132,11 @@ walrus topic create partitions=2 mnt/split
 expect "partitions" "0 1" "$(cd mnt/split && echo *)"
 for name in day=7 sync=each; do
     expect "the name $name" 0 "$(code_of walrus -D mnt topic create $name)"
-    grep -q 'read as a name' said || fail "no note for the name $name"
     [ -f mnt/$name ] || fail "no topic $name"
 done
+refused "'retension=1d' is not a setting" walrus -D mnt topic create misspelt retension=1d
+[ ! -e mnt/misspelt ] || fail "a topic without its setting"
+walrus -D mnt topic create -- day=8 day=9 || fail "names after --"
 seq 2 >>mnt/jobs
 walrus consume mnt/jobs -n 1 dead-letter=mnt/dead -- false 2>/dev/null
 expect "a setting for consume" 1 "$(<mnt/dead)"
@@ -171,29 +173,14 @@ expect "stray logs" "" "$(ls -d wal_files 2>/dev/null)"
 
 refused "-D mnt" walrus backup mnt copy
 
-# ---- a typed command creates no second log; job control makes a shell start commands as at a prompt
-if command -v script >/dev/null || leave_out "typed commands, which need script"; then
-    for typed in 'topic create web|add -D mnt' '-D data produce --key customer7 jobs|--entry-key customer7'; do
-        SHELL=$BASH script -qec "set -m; '$WALRUS' ${typed%|*} </dev/null; exit \$?" screen </dev/null >/dev/null
-        expect "typed ${typed%|*}" 64 $?
-        tail -n +2 screen | grep -q -- "${typed#*|}" || fail "no advice: $(<screen)"
-    done
-    expect "logs of typed commands" "" "$(ls -d wal_files data/customer7 2>/dev/null)"
-    SHELL=$BASH script -qec "'$WALRUS' topic create web; exit \$?" screen </dev/null >/dev/null
-    expect "a script on a terminal" "0 wal_files" "$? $(ls -d wal_files)"
-    rm -r wal_files
-    SHELL=$BASH script -qec "exec '$WALRUS' topic create web" screen </dev/null >/dev/null
-    expect "the only command of a terminal, as with ssh -t" "0 wal_files" "$? $(ls -d wal_files)"
-fi
-
-# ---- a script may use a second log, but each write says so
-for _ in 1 2; do
-    expect "the default log" 0 "$(code_of walrus produce jobs)"
-    grep -q 'add -D mnt' said || fail "no word of the mount: $(<said)"
-    expect "another key" 0 "$(code_of walrus -D data produce --key customer7 jobs)"
-    grep -q -- '--entry-key customer7' said || fail "no word of the message key: $(<said)"
-done
-expect "a name in the default log" "0 mnt/jobs" "$(code_of walrus produce mnt/jobs) $(walrus topic ls | grep /)"
+# ---- no command guesses between two logs
+refused "add -D mnt" walrus topic create web
+refused "--entry-key customer7" walrus -D data produce --key customer7 jobs </dev/null
+expect "stray logs" "" "$(ls -d wal_files data/customer7 2>/dev/null)"
+walrus -D data topic create --key customer7 jobs 2>/dev/null
+expect "a separate log that exists" "0 " "$(code_of walrus -D data produce --key customer7 jobs) $(<said)"
+expect "the default log by its name" 0 "$(code_of walrus -D wal_files produce jobs)"
+for command in produce cat; do refused "add -D mnt" walrus $command jobs </dev/null; done
 rm -r wal_files
 refused "--entry-key" walrus produce --key customer7 mnt/jobs
 

@@ -26,7 +26,7 @@ refused "is in the mount $MNT" walrus -D other group create --dead-letter ./mnt/
 refused "is in the mount $MNT" walrus -D data -k other group create --dead-letter ./mnt/a elsewhere
 refused "invalid topic name" walrus group config selected --dead-letter ./mnt
 refused "is in the mount $MNT" walrus consume --exec cat --output ./mnt/results jobs
-walrus -D mnt consume -n 1 --exec cat --output ./mnt/results jobs
+walrus -D mnt consume -g default -n 1 --exec cat --output ./mnt/results jobs
 expect "--output" 2 "$(<mnt/results)"
 echo 0 >>mnt/again
 walrus job redrive --all --from ./mnt/jobs --to ./mnt/again ./mnt/failed >/dev/null

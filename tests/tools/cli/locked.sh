@@ -152,7 +152,7 @@ stopped_while_waiting batch 'stopped\tbatch\nCOMMIT\n' 'stopped\tone\nCOMMIT\nst
 out_is <(printf 'stopped =3\none\nCOMMIT\nstopped\tkept\n')
 
 # another key is another log
-echo job | expect 0 "$WALRUS" -k one produce t
+echo job | expect 0 env WALRUS_INSTANCE_KEY=one "$WALRUS" produce t
 "$WALRUS" -k one consume --exec "touch '$tmp/has one'; exec sleep 1000" t &
 holder=$!
 until_true test -e "$tmp/has one" || fail "no holder"

@@ -1,7 +1,7 @@
 #!/bin/bash
-# The commands treat abbreviations, ignored signals and a closed output as other Unix programs do.
+# The commands treat abbreviations, ignored signals and a closed output as other Unix programs do, and quote names.
 # shellcheck source=tests/fs/lib.sh
-# shellcheck disable=SC2317 # conditions are called by name
+# shellcheck disable=SC2016,SC2317 # names must not expand; conditions are called by name
 . "$(dirname "$0")/../../fs/lib.sh"
 : "${WALRUS:=walrus}"
 setup
@@ -16,6 +16,15 @@ echo a,b | "$WALRUS" produce --delim , short
 expect "a unique abbreviation" "a b" "$(xargs <mnt/short)"
 refused ambiguous "$WALRUS" produce --del 5 short </dev/null
 refused ambiguous "$WALRUS" consume --job 1 short -- true
+
+# ---- an advised command works when it is pasted ----
+for group in 'night shift' "it's" '-x' 'a -- b' 'a -D b' '$(touch pasted)`touch pasted`' 'größe'; do
+    "$WALRUS" group create -- "$group" && "$WALRUS" group pause -- "$group" >/dev/null
+    hint=$(env -u WALRUS_DATA_DIR "$WALRUS" -D mnt consume -g "$group" short 2>&1 | sed 's/.*`walrus \(.*\)` ends that/\1/')
+    env -u WALRUS_DATA_DIR bash -c "'$WALRUS' $hint" >/dev/null
+    expect "after $hint" a "$("$WALRUS" consume -n 1 -g "$group" short)"
+done
+[ ! -e pasted ] || fail "a name ran as code"
 
 # ---- nohup ----
 echo 1 | tee -a mnt/web mnt/jobs >>mnt/awaited

@@ -38,22 +38,21 @@ expect "its own dead letters" 64 "$(code_of ./walrus consume --exec false --dead
 expect "the owner's commands" 0 "$(code_of ./walrus -D mnt group create --consistency at-least-once:2 loose)"
 expect "logs that were created by the way" "" "$(ls -A scratch; ls -d wal_files 2>/dev/null)"
 
-# ---- without ./ a path is a name, which keeps working, with a note
+# ---- once a log is named, a path without ./ could also be a name, so it is refused
 ./walrus -D scratch/log topic create other 2>/dev/null
 for log in mnt scratch/log; do
     for command in produce "topic info" "topic rm"; do
         # shellcheck disable=SC2086 # a command may have two words
-        expect "$command in $log" 0 "$(WALRUS_DATA_DIR=$log code_of ./walrus $command mnt/jobs <<<a)"
-        expect "its note" 1 "$(grep -c 'write \./mnt/jobs' said)"
+        expect "$command in $log" 64 "$(WALRUS_QUIET=1 WALRUS_DATA_DIR=$log code_of ./walrus $command mnt/jobs <<<a)"
+        expect "its advice" 1 "$(grep -c 'write \./mnt/jobs' said)"
     done
 done
-expect "the value of an option" 0 "$(code_of ./walrus -D scratch/log group create --dead-letter mnt/dead noted)"
-expect "its note" 1 "$(grep -c 'write dead$' said)"
+expect "the value of an option" 64 "$(code_of ./walrus -D scratch/log group create --dead-letter mnt/dead noted)"
+expect "its advice" 1 "$(grep -c 'write \./mnt/dead' said)"
 expect "a namespace" "" "$(cd mnt && ../walrus -D . cat new/space/t 2>&1 >/dev/null)"
 expect "a plain directory" "" "$(./walrus -D scratch/log produce scratch/t 2>&1 <<<a)"
-expect "WALRUS_QUIET" "" "$(WALRUS_QUIET=1 ./walrus -D scratch/log produce mnt/jobs 2>&1 <<<a)"
 rm -r scratch/log
-rmdir mnt/mnt
+[ ! -e mnt/mnt ] || fail "a path became a name"
 
 # ---- each command needs what the mount needs: read, write, both
 mkdir -m 700 mnt/closed
