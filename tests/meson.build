@@ -24,8 +24,9 @@ examples_check = files('structure/test_examples.py')
 test('examples run', python, args: [examples_check, meson.project_source_root()], suite: 'plain')
 test('examples run self test', python, args: [examples_check, meson.project_source_root(), '--self'], suite: 'plain')
 controls_check = files('structure/test_controls.py')
-test('controls fit', python, args: [controls_check, meson.project_source_root()], suite: 'plain')
-test('controls fit self test', python, args: [controls_check, meson.project_source_root(), '--self'], suite: 'plain')
+test('controls fit', python, args: [controls_check, meson.project_source_root()], suite: ['plain', 'extra'])
+test('controls fit self test', python, args: [controls_check, meson.project_source_root(), '--self'],
+  suite: ['plain', 'extra'])
 test('planted bug in the engine', python, args: ['-B', files('controls/run.py'), 'no cap of 2,000'], suite: ['plain', 'slow'],
   is_parallel: false, timeout: 600)
 test('test scaffolding', python, args: ['-B', files('support/test_checks.py')], suite: 'plain')

@@ -311,7 +311,9 @@ static void receive_result(struct raft_node *node, struct raft_message *message)
             leadership->forgetful = message->server_id;
             leadership->step_down_ms = monotonic_ms() + 2 * (uint64_t)node->raft.election_timeout;
         }
-        result->term += monotonic_ms() >= leadership->step_down_ms;
+        /* No other node has taken over in time. libraft has no call to step down, but does so for a later term. */
+        if (monotonic_ms() >= leadership->step_down_ms)
+            result->term = leadership->term + 1;
     } else if (result->rejected == 0 && message->server_id == leadership->forgetful &&
                raft_match_index(&node->raft, message->server_id, &match) == 0 && result->last_log_index > match) {
         leadership->forgetful = 0;
