@@ -17,6 +17,7 @@
 #include "fs/state/access.h"
 #include "service/base/clock.h"
 #include "service/base/escape.h"
+#include "service/core/entry_ids.h"
 #include "service/parse/batch_parser.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
@@ -219,8 +220,9 @@ static int append_staged(struct fs *fs, struct batch_session *session, struct se
         metadata[i] = batch_parser_metadata(parser, i);
     }
     unsigned flags = fs->options->batch_uring ? WALRUS_USE_RING : 0;
-    if (service_append_topics_with_metadata(fs->log, entries, metadata, parser->entry_count, flags, receipts, &error) !=
-        WALRUS_OK) {
+    if (entry_ids_check_batch(entries, metadata, parser->entry_count, &error) != WALRUS_OK ||
+        service_append_topics_with_metadata(fs->log, entries, metadata, parser->entry_count, flags, receipts, &error) !=
+            WALRUS_OK) {
         status = error.system_errno;
         add_refusal(fs, session, status, error.message);
     } else {

@@ -9,6 +9,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/views/staged_entries.h"
+#include "service/core/entry_ids.h"
 #include "service/core/handover.h"
 #include "service/parse/field_doubt.h"
 
@@ -36,6 +37,19 @@ void held_results_destroy(struct result_parser *results)
 
 /* ---- storing ---- */
 
+/* `topic` is the batch's topic with that index, or NULL if it does not exist. */
+static enum walrus_code check_ids(const struct batch_parser *batch, size_t index, struct service_topic *topic,
+                                  struct walrus_error *error)
+{
+    for (size_t i = 0; i < batch->entry_count; i++) {
+        const struct walrus_slice metadata = batch_parser_metadata(batch, i);
+        if (batch->entries[i].topic == index && entry_ids_are_given(&metadata, 1)) {
+            return entry_ids_check_topic(topic, batch->topics[index], error);
+        }
+    }
+    return WALRUS_OK;
+}
+
 /* As for .batch, no topic is created before all are allowed. */
 static enum walrus_code prepare_topics(struct fs *fs, const struct caller *opener, const struct batch_parser *batch,
                                        struct walrus_error *error)
@@ -57,7 +71,11 @@ static enum walrus_code prepare_topics(struct fs *fs, const struct caller *opene
                                     batch->topics[i], doubt);
             }
             lacks_some |= topic == NULL;
+            enum walrus_code code = check_ids(batch, i, topic, error);
             service_topic_close(topic);
+            if (code != WALRUS_OK) {
+                return code;
+            }
         }
     }
     return WALRUS_OK;
@@ -80,7 +98,8 @@ static bool may_append_to_all(struct fs *fs, const struct caller *opener, const 
     bool may_append = true;
     for (size_t i = 0; may_append && i < batch->topic_count; i++) {
         struct service_topic *topic = NULL;
-        may_append = staged_entries_open_topic(fs, opener, batch->topics[i], false, &topic) == 0 && topic != NULL;
+        may_append = staged_entries_open_topic(fs, opener, batch->topics[i], false, &topic) == 0 && topic != NULL &&
+                     check_ids(batch, i, topic, NULL) == WALRUS_OK;
         service_topic_close(topic);
     }
     return may_append;

@@ -4,6 +4,7 @@ service_sources += files(
   'backup.c',
   'compression.c',
   'empty_id.c',
+  'entry_ids.c',
   'file_check.c',
   'excerpts.c',
   'frames.c',

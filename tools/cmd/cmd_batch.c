@@ -14,6 +14,7 @@
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/pipe_input.h"
+#include "service/core/entry_ids.h"
 #include "service/parse/batch_parser.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cli/time_options.h"
@@ -105,7 +106,8 @@ static int append_staged(struct batch *batch, struct service_topic **topics)
                                                   .length = parser->entries[i].length};
     if (entries == NULL || receipts == NULL || metadata == NULL)
         status = cli_error(batch->cli, CLI_UNAVAILABLE, "out of memory");
-    else if (service_append_topics_with_metadata(batch->log, entries, metadata, parser->entry_count,
+    else if (entry_ids_check_batch(entries, metadata, parser->entry_count, &error) != WALRUS_OK ||
+             service_append_topics_with_metadata(batch->log, entries, metadata, parser->entry_count,
                                                  batch->durable ? WALRUS_DURABLE : 0, receipts, &error) != WALRUS_OK)
         status = fail(batch, &error);
     else if (batch->cli->json)

@@ -18,6 +18,7 @@
 #include "service/base/cut_line.h"
 #include "service/base/escape.h"
 #include "service/core/broker.h"
+#include "service/core/entry_ids.h"
 #include "service/parse/binary.h"
 #include "service/parse/words.h"
 #include "tools/cli/log_notes.h"
@@ -64,7 +65,6 @@ struct produce {
     int patience_ms; /* before that */
     uint64_t opened_ns;
     bool has_checked_retention;
-    bool has_checked_id;
     bool was_served; /* by a daemon, which may be started anew */
     struct pipe_input standard_input;
     char *buffer;
@@ -440,10 +440,9 @@ static int notice_unique(struct produce *produce, const struct walrus_slice *met
                               set->is_unique, set->found.count, &index);
     while (status == CLI_OK && topic_set_learn(set, index % set->found.count, &error) != WALRUS_OK)
         status = outlive_daemon(produce, &error);
-    if (status == CLI_OK && produce->metadata.id != NULL && !set->is_unique && !produce->has_checked_id)
-        cli_note(produce->cli, "'%s' stores repeats; `walrus topic config %s unique=24h` makes --id prevent them",
-                 produce->topic_name, produce->topic_name);
-    produce->has_checked_id = true;
+    if (status == CLI_OK && !set->is_unique && entry_ids_are_given(metadata, 1) &&
+        entry_ids_check_topic(NULL, produce->topic_name, &error) != WALRUS_OK)
+        return cli_fail(produce->cli, &error, NULL);
     return status;
 }
 
@@ -860,7 +859,7 @@ static const struct argp_option produce_options[] = {
     {"key-separator", KEY_KEY_SEPARATOR, "BYTE", 0,
      "take the text before an entry's first BYTE as its key; an entry without BYTE gets only the --entry-key", 0},
     {"id", KEY_ID, "ID", 0,
-     "give the entry this id, so that a topic with the setting `unique` stores it once; further entries get ID, a tab "
+     "give the entry this id, so that the topic, which must be `unique`, stores it once; further entries get ID, a tab "
      "and their number", 0},
     {"header", KEY_HEADER, "NAME=VALUE", 0, "give every entry this header (may be repeated)", 0},
     {"producer-time", KEY_PRODUCER_TIME, "DATE", 0,

@@ -371,8 +371,8 @@ const struct command cmd_cluster_up = {
            "DIR/dataN, is mounted on DIR/mntN, and writes its messages to DIR/nodeN.log. Run the command again to "
            "resume the cluster, or to start only the nodes that are down. A new cluster gets the key DIR/" KEY_NAME
            " and a credential with all rights, DIR/" CREDENTIAL_NAME ".\v"
-           "The nodes use free ports on 127.0.0.1, which are saved in DIR/ports. Every local user can connect to them, "
-           "unless the nodes have --require-credential. "
+           "The nodes use free ports on 127.0.0.1, which are saved in DIR/ports. They admit the users that the mounts "
+           "admit, and clients with a credential. "
            "Options after -- go to `walrus serve` for each node that is started; they are not saved. One machine gives "
            "no protection against losing that machine, so use this for trying out and testing.\n"
            "--json prints one object per node: node, pid, data_dir, mount, client_port, raft_port.",

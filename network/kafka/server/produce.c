@@ -12,6 +12,7 @@
 
 #include "service/base/clock.h"
 #include "service/core/broker.h"
+#include "service/core/entry_ids.h"
 #include "network/kafka/server/configs.h"
 #include "network/kafka/server/slots.h"
 
@@ -137,7 +138,11 @@ static enum kafka_error start(struct produce *produce, struct kafka_slot *slot)
                                .slot = slot,
                                .place = produce->place,
                                .reply_at = produce->acks != 0 ? client->out.length : 0};
-    enum walrus_code code = service_batch_start(&started->batch, &produce->error);
+    enum walrus_code code = entry_ids_are_given(started->batch.metadata, batch->count)
+                                ? entry_ids_check_topic(slot->topic, service_topic_name(slot->topic), &produce->error)
+                                : WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = service_batch_start(&started->batch, &produce->error);
     if (code != WALRUS_OK) {
         free(started);
         produce->problem = produce->error.message;

@@ -172,6 +172,8 @@ class Clients(Case):
                           send(b"c", **with_id), send(b"d")], [0, None, 1, 2, None, 3])
         kcat(server, "-P", "-t", "u", "-X", "enable.idempotence=true", given="d\ne\ne\nf\n")
         self.assertEqual(kcat(server, "-C", "-t", "u", "-e", "-f", "%o%s ").stdout, "0a 1a 2b 3d 4e 5f ")
+        self.assertNotEqual(kcat(server, "-P", "-t", "p", "-H", "walrus.id=7", given="a\n", check=False).returncode, 0)
+        self.assertEqual(entries(server, "p"), [])
 
     def test_kafka_python(self):
         server = self.broker().start()

@@ -31,7 +31,8 @@ head -c 8192 all >part
 w produce complete part
 expect "a file is complete" "$(tail -n 1 part)" "$(w cat complete | tail -n 1)"
 head -c 8192 all | w produce plain 2>said
-expect "a topic that is not unique" "65 $(tail -n 2 part | head -n 1)" "$? $(w cat plain | tail -n 1)"
+expect "a topic that is not unique" 65 $?
+expect "its last entry" "$(tail -n 2 part | head -n 1)" "$(w cat plain | tail -n 1)"
 
 # ---- the same through the mount ----
 fresh appended
@@ -80,6 +81,19 @@ refused "Invalid argument" by_emit
 expect "reasons for emit" 2 "$(grep -c 'walrus.id is empty' mnt/.walrus/errors)"
 expect "nothing is stored, and the job is unfinished" job "$(cat mnt/ids && w consume jobs)"
 w produce --header walrus.id= plain <<<a || fail "a topic that is not unique refuses an empty id"
+
+# ---- an id for a topic that is not unique ----
+echo job >>mnt/jobs
+# shellcheck disable=SC2317 # refused calls it
+emit_to() { { read -r _ <&5 && printf '@header\twalrus.id=1\nemit %s\tb\n' "$1" >&5 && echo ack >&5; } 5<>mnt/.work/jobs; }
+refused "'plain' stores repeats" w produce --id 1 plain <<<b
+refused "'plain' stores repeats" w produce --header walrus.id=1 plain <<<b
+refused "'plain' stores repeats" w batch <<<$'plain\tb\n@header\twalrus.id=1\nids\tb\n@header\twalrus.id=1\nplain\tb'
+refused "Invalid argument" bash -c "printf '@header\twalrus.id=1\nplain\tb\nCOMMIT\n' >mnt/.batch"
+refused "Invalid argument" emit_to plain
+refused "Invalid argument" emit_to missing
+expect "reasons on the mount" 3 "$(grep -c 'stores repeats' mnt/.walrus/errors)"
+expect "nothing is stored, and the job is unfinished" "a job" "$({ cat mnt/ids && tail -n 1 mnt/plain && w consume jobs; } | xargs)"
 
 # ---- a cancel ----
 echo job >>mnt/ids

@@ -193,11 +193,10 @@ expect "the order of each key" "$(w cat -f '%k %s\n' keyed | sort -s -k1,1)" "$(
 
 # ---- produce --id ----
 for id in '' $'a\tb'; do refused "invalid value for --id" w produce --id "$id" flags </dev/null; done
+w topic create --unique 1h cut
 printf 'a\nb' | w produce --id cut cut 2>said
 exited 65 $?
 expect "a line that may be cut" a "$(w cat cut)"
-echo x | w produce --id a plain 2>said
-said "'plain' stores repeats"
 for count in 1 3; do
     in=ids$count
     if [ $count = 1 ]; then w topic create --unique 1h "$in"; else w topic create --unique 1h --partitions $count "$in"; fi
