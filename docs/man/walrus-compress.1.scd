@@ -10,8 +10,7 @@ walrus-compress - pack a log at once, or turn compression on or off
 # DESCRIPTION
 
 A log with compression on rewrites its finished blocks as packs, in the background. New logs have it on, unless
-*WALRUS\_COMPRESS* or the daemon's option *compress* is off. Versions before 0.2.4 cannot open a log in which it has ever
-been on.
+*WALRUS\_COMPRESS* or the daemon's option *compress* is off.
 
 A daemon that has the option stores it again at each start and reload, which overrides this command. Only root, the
 log's owner, and a credential with the right *admin* and without a uid may run it.

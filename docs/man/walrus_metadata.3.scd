@@ -17,8 +17,6 @@ One entry has at most WALRUS\_METADATA\_MAX (61,440) bytes of it. A key counts i
 name, its value and 5 bytes, a time 11 bytes and the null mark 3. The five headers of a dead letter do not count.
 A buffer of WALRUS\_METADATA\_BUFFER\_BYTES holds the metadata of any entry.
 
-After the first entry with metadata, versions before 0.2.2 refuse to open the log.
-
 @functions walrus_metadata_add walrus_metadata_check walrus_metadata_next walrus_metadata_find walrus_entry_metadata walrus_item_metadata walrus_append_with_metadata@
 # TYPES
 

@@ -60,7 +60,7 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 
 *-o compress*=on|off
 	Pack finished blocks in the background. Stored in the log. Without this option, a new log is compressed and an existing
-	one keeps its setting. Versions before 0.2.4 cannot open a log in which it has ever been on.
+	one keeps its setting.
 
 *-o compress\_delay*=_TIME_
 	Leave a finished block uncompressed for this long (default 10s). A topic's last block waits at least six times as long.

@@ -287,42 +287,6 @@ static enum walrus_code go_round(struct repair *repair, bool *again, struct walr
     return code;
 }
 
-static int find_metadata(const struct walrus_item *item, void *context)
-{
-    /* An entry that cannot be read may have had metadata, and the search for the next entry must allow for that. */
-    bool *needed = context;
-    bool is_unreadable = item->kind == WALRUS_ITEM_GAP || item->verdict == WALRUS_VERDICT_GONE;
-    *needed = item->payload ? metadata_before(item->payload).length > 0
-                            : is_unreadable && item->segment != WALRUS_NOWHERE;
-    return *needed;
-}
-
-/* A new header of the catalog has all features. Without those that are unused, older versions can open the log. */
-static enum walrus_code drop_unused_features(struct repair *repair, struct walrus_error *error)
-{
-    uint8_t bytes[FILE_HEADER_BYTES];
-    struct repair_step step = {.file = CATALOG_NAME, .bytes = bytes, .size = sizeof(bytes)};
-    struct file_header header;
-    struct io_file *file = NULL;
-    bool needed = false;
-    enum walrus_code code = inspect_on(repair->io, INSPECT_LOCK_HELD, find_metadata, &needed, NULL, error);
-    uint32_t unused = (needed ? 0 : FORMAT_METADATA) | (repair->uses_packs ? 0 : FORMAT_PACKS);
-    if (code != WALRUS_OK || unused == 0)
-        return code;
-    int rc = repair->io->ops->open(repair->io, CATALOG_NAME, 0, &file);
-    if (rc == 0) {
-        rc = io_full_read(file, bytes, sizeof(bytes), 0);
-        file->ops->close(file);
-    }
-    if (rc == 0 && file_header_decode(bytes, FILE_CATALOG, &header) != FILE_HEADER_OK)
-        rc = -EIO;
-    if (rc != 0)
-        return error_system(error, rc, "read %s", CATALOG_NAME);
-    header.incompatible &= ~unused;
-    file_header_encode(&header, bytes);
-    return write_step(repair, &step, error);
-}
-
 enum walrus_code repair_on(struct io *io, unsigned flags, int (*visit)(const struct walrus_repair_step *, void *),
                            void *context, struct walrus_repair_summary *summary, struct walrus_error *error)
 {
@@ -336,8 +300,6 @@ enum walrus_code repair_on(struct io *io, unsigned flags, int (*visit)(const str
         code = go_round(&repair, &again, error);
     if (code == WALRUS_OK && again)
         code = error_set(error, WALRUS_E_DAMAGED, 0, "damage remains after %u rounds of repair", ROUNDS_MAX);
-    if (code == WALRUS_OK && repair.guesses_features && repair.changed)
-        code = drop_unused_features(&repair, error);
     if (code == WALRUS_OK && !repair.summary.looked_on)
         code = inspect_on(io, INSPECT_LOCK_HELD, NULL, NULL, &repair.summary.after, error);
     if (repair.changed)

@@ -366,7 +366,7 @@ bool journal_takes_rounds(struct journal *journal, uint64_t spare_bytes)
         (free_bytes - min_u64(free_bytes, spare_bytes)) / FREE_SPACE_PARTS < journal->bytes)
         return false;
     pthread_mutex_lock(&journal->lock);
-    /* Version 0.2.5 must refuse a journal with rounds, and can still replay one without. */
+    /* The header must have the feature before the first round, and only an empty journal gets a new header. */
     if (!journal->given_up && !journal->has_rounds_feature)
         (void)clear_locked(journal, NULL);
     atomic_store(&rounds->are_taken, true);

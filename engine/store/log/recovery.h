@@ -172,7 +172,6 @@ struct found_node {
     bool deleted;
     bool has_created;         /* its record of creation was seen */
     bool trimmed;             /* that it was trimmed is on record */
-    bool lacks_rename;        /* only the removal of the topic that it replaced has its name */
     uint64_t settings_number; /* of the catalogue's record that the settings are of */
     uint64_t name_block;      /* without has_created: the block that gave the name; UINT64_MAX: a record did */
     struct gap_list gaps;     /* the topic's, once it is made */

@@ -115,7 +115,6 @@ static bool take_link(struct recovery *recovery, struct found_node *node, const 
         return true;
     }
     node->unlink = (struct found_unlink){0};
-    node->lacks_rename = false;
     recovery->dead_records += 2;
     return name_check(record->name) != NAME_OK || recovery_name_node(node, record->name);
 }
@@ -150,9 +149,7 @@ static bool take_successor(struct recovery *recovery, const struct catalog_recor
     if (rename.named_ns < node->record.named_ns)
         return true;
     node->record.named_ns = rename.named_ns;
-    bool is_taken = take_link(recovery, node, &rename);
-    node->lacks_rename = true;
-    return is_taken;
+    return take_link(recovery, node, &rename);
 }
 
 enum walrus_code recovery_take_record(const struct catalog_record *record, void *context, struct walrus_error *error)

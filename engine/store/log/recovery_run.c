@@ -77,7 +77,6 @@ static enum walrus_code find_topic(struct recovery *recovery, struct found_node 
                       "topic '%s' was not in the catalog and was recovered from its blocks", node->record.name);
         log->names.has_unrecorded = true;
     }
-    log->names.has_unrecorded |= node->lacks_rename; /* version 0.2.5 would still find it under its old name */
     uint8_t framing = node->record.framing <= WALRUS_FRAMING_NUL ? node->record.framing : 0;
     struct walrus_topic *topic = topic_create(log, node->id, node->record.name, (enum walrus_framing)framing);
     if (!topic)

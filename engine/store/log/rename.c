@@ -4,8 +4,7 @@
  * One catalog record holds the new name, so a crash leaves the topic under exactly one name. The tree changes only when
  * that record is durable. Otherwise a new topic could take the old name, and a crash could leave two topics with it.
  *
- * To replace a topic, that one record is the removal of the replaced topic, which also names its successor. The usual
- * record of a rename follows it for version 0.2.5, which sees only the removal in the first.
+ * To replace a topic, that one record is the removal of the replaced topic, which also names its successor.
  *
  * The names lock is not held over the syncs. Lookups go on meanwhile, but other changes of names wait in
  * table_await_rename_locked(), so what was checked at the start stays true.
@@ -94,8 +93,7 @@ static enum walrus_code begin(struct topic_table *table, struct rename *rename, 
     return code;
 }
 
-/* An open on a full disk may have left the topic without a record. Before version 0.2.5, recovery ignores the new name
- * of such a topic. */
+/* An open on a full disk may have left the topic without a record. */
 static enum walrus_code record_source_locked(struct walrus_log *log, const struct table_node *node,
                                              struct walrus_error *error)
 {
@@ -146,7 +144,6 @@ static enum walrus_code prepare_locked(struct walrus_log *log, struct rename *re
 
 static enum walrus_code store(struct catalog *catalog, struct rename *rename, struct walrus_error *error)
 {
-    struct catalog_record repeat;
     uint64_t ticket = 0;
     MUST(rename->record.node_id != rename->record.successor_id);
     /* A crash must not keep the new name and lose the records of the topic or of its new namespaces. */
@@ -157,9 +154,6 @@ static enum walrus_code store(struct catalog *catalog, struct rename *rename, st
     rename->may_be_stored = code != WALRUS_E_NO_SPACE;
     if (code == WALRUS_OK)
         code = catalog_wait(catalog, ticket, error);
-    /* The repeat must not reach the disk before the removal. If it is lost, the next open writes the name again. */
-    if (code == WALRUS_OK && catalog_record_get_rename(&rename->record, &repeat))
-        (void)catalog_append(catalog, &repeat, &ticket, NULL);
     return code;
 }
 

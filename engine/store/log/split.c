@@ -105,9 +105,6 @@ static enum walrus_code finish_locked(struct walrus_log *log, struct split *spli
     parent->changed_ns = max_u64(parent->changed_ns, node->changed_ns);
     log->names.topic_count--;
     log->names.namespace_count++;
-    /* Only version 0.2.2 needs this record. Without it, that version sees a namespace without a count. */
-    table_record(node, CATALOG_NAMESPACE_CREATED, record);
-    (void)catalog_append(&log->catalog, record, &split->ticket, NULL);
     return WALRUS_OK;
 }
 

@@ -309,7 +309,7 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
     mutation->stamp.time_ns = machine->time_ns;
     mutation->is_expiry = is_expiry;
     mutation->cluster_level = (uint8_t)machine->level;
-    /* Only a recovered shard asks for more, and version 0.2.2 cannot be its member. */
+    /* Only a recovered shard asks for more. */
     if (mutation->stamp.first_id < machine->first_id)
         mutation->stamp.first_id = machine->first_id;
     const bool cancels_trims = !is_expiry && !is_routine(mutation);

@@ -19,7 +19,6 @@
 /*
  * An empty file, whose name ends in an index. A repair is dropping the segments from there on; with 0, the whole log.
  * The files that show the others to be wrong are among those, so a crash would otherwise leave a log that looks sound.
- * libraft removes "tmp-" files at its start. So the file does not outlast a run of version 0.2.4, which ignores it.
  */
 #define CUT_PREFIX "tmp-cut-"
 #define NO_CUT UINT64_MAX

@@ -333,14 +333,6 @@ static void a_new_catalog_keeps_compression(void **state)
     assert_int_equal(info.setting, WALRUS_COMPRESSION_ON);
     temp_log_close(sample.temp);
     assert_lost(0, 0);
-
-    /* Older versions can still open a log that never had a pack. */
-    image_put(sample.temp, &sample.plain);
-    file_remove(sample.temp, "catalog");
-    wipe(sample.plain_file, 0, FILE_HEADER_BYTES);
-    (void)repair_log(sample.temp);
-    assert_false(has_pack_feature("catalog", FILE_CATALOG));
-    assert_false(has_pack_feature(sample.plain_file, FILE_SEGMENT));
 }
 
 /* ---- lost entries ---- */

@@ -136,25 +136,7 @@ static void the_name_keeps_its_topic_until_the_change_is_durable(void **state)
     temp_log_close(temp);
 }
 
-/* Whether version 0.2.5, which ignores the successor in a removal, finds the topic under this name. */
-static bool has_own_record(struct temp_log *temp, uint64_t id, const char *name)
-{
-    const struct catalog *catalog = &temp->log->catalog;
-    struct catalog_record record;
-    uint8_t *bytes = malloc(catalog->end);
-    bool has_name = false;
-    assert_int_equal(io_read_padded(catalog->file, bytes, catalog->end, 0), 0);
-    for (size_t at = FILE_HEADER_BYTES, size; at < catalog->end; at += size) {
-        size = catalog_record_decode(bytes + at, catalog->end - at, catalog->log_id, &record);
-        assert_int_not_equal(size, 0);
-        if (record.node_id == id && (record.type == CATALOG_TOPIC_CREATED || record.type == CATALOG_TOPIC_RESTORED))
-            has_name = strcmp(record.name, name) == 0;
-    }
-    free(bytes);
-    return has_name;
-}
-
-static void an_open_writes_the_rename_again_that_a_power_cut_has_lost(void **state)
+static void a_replacement_outlasts_a_power_cut(void **state)
 {
     struct temp_log *temp = *state;
     struct walrus_node before;
@@ -164,7 +146,6 @@ static void an_open_writes_the_rename_again_that_a_power_cut_has_lost(void **sta
     undo_log(state, 1 << 20);
     struct pair pair = create_pair(temp);
     OK(walrus_topic_rename(temp->log, "newer", "dir/older", WALRUS_REPLACE, NULL, &failure));
-    assert_true(has_own_record(temp, pair.newer, "dir/older"));
     OK(walrus_lookup(temp->log, "dir/older", &before, &failure));
     struct memory_disk *cut = memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_LOSES_ALL);
     temp_log_close(temp);
@@ -173,7 +154,6 @@ static void an_open_writes_the_rename_again_that_a_power_cut_has_lost(void **sta
 
     temp_log_open(temp);
     expect_replaced(temp, pair);
-    assert_true(has_own_record(temp, pair.newer, "dir/older"));
     OK(walrus_lookup(temp->log, "dir/older", &after, &failure));
     assert_int_equal(after.changed_ns, before.changed_ns);
     expect_restorable(temp);
@@ -204,7 +184,7 @@ int main(void)
         LOG_TEST(a_topic_above_the_limit_of_undo_is_deleted_for_good),
         LOG_TEST(what_cannot_be_replaced),
         LOG_TEST(the_name_keeps_its_topic_until_the_change_is_durable),
-        LOG_TEST(an_open_writes_the_rename_again_that_a_power_cut_has_lost),
+        LOG_TEST(a_replacement_outlasts_a_power_cut),
         LOG_TEST(a_failed_write_leaves_both_topics),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
