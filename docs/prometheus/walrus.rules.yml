@@ -53,18 +53,6 @@ groups:
         annotations:
           summary: "Jobs of {{ $labels.topic }} arrive faster than the limits of group {{ $labels.group }} allow."
 
-      # With shards, the group's cursors may all be on other nodes, or have been there.
-      - alert: WalrusGroupUnused
-        expr: >-
-          walrus_unused_group_lag_entries > 0 unless (
-            walrus_unused_group_lag_entries
-            and ignoring (group) count without (shard) (walrus_shard_copies)
-            and ignoring (instance) count without (instance, topic) (walrus_group_cursor or walrus_shard_used_group))
-        for: 1h
-        labels: {severity: warning}
-        annotations:
-          summary: "Group {{ $labels.group }} has never been used, so it holds back retention. Use it or delete it."
-
       - alert: WalrusPartitionsUnread
         expr: walrus_missing_cursors > 0
         for: 1h

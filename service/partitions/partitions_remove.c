@@ -31,14 +31,12 @@ static enum walrus_code submit_unlink(struct service *service, const char *name,
     return code;
 }
 
-/* 0 if undo is off, or its settings are unknown. */
-static uint64_t undo_bytes_of(struct service *service)
+static bool is_undo_on(struct service *service)
 {
     struct walrus_undo_info undo;
 
-    if (service_undo_info(service, &undo, &(struct walrus_error){0}) != WALRUS_OK || undo.settings.time_ms == 0)
-        return 0;
-    return undo.settings.bytes;
+    return service_undo_info(service, &undo, &(struct walrus_error){0}) == WALRUS_OK && undo.settings.time_ms > 0 &&
+           undo.settings.bytes > 0;
 }
 
 static void leave_stand_in(struct service *service, const char *name, uint64_t directory_ns,
@@ -55,22 +53,9 @@ static void leave_stand_in(struct service *service, const char *name, uint64_t d
     (void)submit_unlink(service, name, directory_ns, &kept, &ignored);
 }
 
-/* A cluster would free such a partition seconds after the unlink, when nobody can leave a stand-in for it. */
-static bool exceeds_undo(struct service *service, const char *name, uint64_t undo_bytes)
-{
-    struct service_topic *topic = NULL;
-    struct walrus_topic_info info;
-    struct walrus_error ignored; /* the unlink decides then */
-    bool exceeds = service_topic_open(service, name, 0, NULL, &topic, &ignored) == WALRUS_OK &&
-                   service_topic_info_current(topic, &info, &ignored) == WALRUS_OK && info.block_bytes > undo_bytes;
-
-    service_topic_close(topic);
-    return exceeds;
-}
-
 /* A restore derives the directory's mode from the partitions, so they take over what the directory forbids. */
-static enum walrus_code unlink_partition(const struct partitions *partitions, const char *name, uint64_t undo_bytes,
-                                         bool *all_kept, struct walrus_error *error)
+static enum walrus_code unlink_partition(const struct partitions *partitions, const char *name, bool *all_kept,
+                                         struct walrus_error *error)
 {
     struct service *service = partitions->service;
     struct walrus_node directory;
@@ -89,29 +74,24 @@ static enum walrus_code unlink_partition(const struct partitions *partitions, co
         node.attributes.mode &= ~hidden;
         code = service_change_attributes(service, name, node.id, &node.attributes, WALRUS_SET_MODE, error);
     }
-    const bool is_too_large = undo_bytes != 0 && exceeds_undo(service, name, undo_bytes);
     if (code == WALRUS_OK)
         code = submit_unlink(service, name, directory.created_ns, &kept, error);
-    if (code != WALRUS_OK || (kept && !is_too_large))
+    if (code != WALRUS_OK || kept)
         return code;
     *all_kept = false;
-    if (undo_bytes != 0)
+    if (is_undo_on(service))
         leave_stand_in(service, name, directory.created_ns, node.attributes);
-    /* The purge comes last, because the kept partition stops producers from creating it again. */
-    if (kept)
-        (void)service_topic_purge(service, name, node.id, NULL, &(struct walrus_error){0});
     return code;
 }
 
 static enum walrus_code remove_once(const struct partitions *partitions, bool *all_kept, struct walrus_error *error)
 {
-    const uint64_t undo_bytes = all_kept != NULL ? undo_bytes_of(partitions->service) : 0;
     char name[WALRUS_NAME_MAX + 1];
 
     for (uint32_t i = 0; i < partitions->count; i++) {
         /* service_topic_delete() would refuse a partition. */
         struct mutation deletion = {.kind = MUTATION_TOPIC_DELETE, .name = partitions_name(partitions, i, name)};
-        enum walrus_code code = all_kept != NULL ? unlink_partition(partitions, name, undo_bytes, all_kept, error)
+        enum walrus_code code = all_kept != NULL ? unlink_partition(partitions, name, all_kept, error)
                                                  : service_submit(partitions->service, &deletion, error);
         if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND)
             return code;

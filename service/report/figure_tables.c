@@ -283,18 +283,6 @@ void figures_from_missing_cursor(struct figures *figures, const struct hold_lag 
     }
 }
 
-void figures_from_unused_group(struct figures *figures, const struct hold_lag *lag)
-{
-    const struct figure rows[] = {
-        NUMBER(NULL, 0, lag->entries,
-               METRIC("unused_group_lag_entries", "Entries that are kept for a group that has never been used.")),
-        NUMBER(NULL, 0, lag->bytes,
-               METRIC("unused_group_lag_bytes", "Bytes that are kept for a group that has never been used.")),
-    };
-    figures->count = 0;
-    ADD_ROWS(figures, rows);
-}
-
 void figures_from_holds(struct figures *figures, const struct hold_totals *totals)
 {
     const struct figure rows[] = {

@@ -68,7 +68,6 @@ void figures_from_queue(struct figures *figures, const struct service_cursor_rep
 
 /* The metrics of holds.h. A missing cursor has the rows of a cursor, but only those of its lag are metrics. */
 void figures_from_missing_cursor(struct figures *figures, const struct hold_lag *lag);
-void figures_from_unused_group(struct figures *figures, const struct hold_lag *lag);
 void figures_from_holds(struct figures *figures, const struct hold_totals *totals);
 
 /* The disk space that packing has saved. */

@@ -7,7 +7,6 @@
 #include "service/base/array.h"
 #include "service/partitions/partitions.h"
 #include "service/core/backend.h"
-#include "service/core/points.h"
 
 /* A group that has a cursor somewhere. */
 struct user {
@@ -43,10 +42,8 @@ struct holds {
     struct user **cursors; /* of the partitions */
     size_t cursor_count, cursor_capacity;
 
-    struct hold_lag held; /* the sum of all topics */
     struct hold_totals totals;
     bool is_in_partition; /* the last topic is the last of `partitions` */
-    bool has_gap;
     bool lacks_memory;
 
     /* For holds_read(). */
@@ -107,8 +104,6 @@ void holds_add_topic(struct holds *holds, const char *name, const struct walrus_
         partition.held.entries = info->next_sequence - info->first_sequence - info->gone_entries;
         partition.held.bytes = info->next_offset - info->first_offset - info->gone_bytes;
     }
-    holds->held.entries += partition.held.entries;
-    holds->held.bytes += partition.held.bytes;
 
     holds->is_in_partition = false;
     if (!partitions_parse_name(name, &parent_length, &partition.index))
@@ -162,11 +157,6 @@ void holds_add_cursor(struct holds *holds, const struct walrus_cursor_info *curs
         holds->cursors[holds->cursor_count++] = user;
         holds->partitions[holds->partition_count - 1].cursor_count++;
     }
-}
-
-void holds_note_gap(struct holds *holds)
-{
-    holds->has_gap = true;
 }
 
 /* ---- partitions ---- */
@@ -267,34 +257,9 @@ static void read_family(struct holds *holds, const struct family *family)
     }
 }
 
-/* ---- unused groups ---- */
-
-/* After a gap in the reports, only the process that holds the log is sure that the group has no cursor. */
-static bool is_unused(const struct holds *holds, const struct walrus_group_info *group)
-{
-    points_use_log(holds->service->points);
-    bool has_engine = holds->service->log != NULL;
-    points_leave_log(holds->service->points);
-    return !group->was_used && (has_engine || !holds->has_gap);
-}
-
-static int read_group(const struct walrus_group_info *group, void *context)
-{
-    const struct holds *holds = context;
-    if (group->id == 0 || group->is_temporary || find_user(holds, group->name) != NULL)
-        return 0;
-    if (holds->held.entries > 0 && is_unused(holds, group))
-        holds->reader->unused_group(group->name, holds->held, holds->reader->context);
-    if (holds->is_sharded && group->was_used && holds->reader->used_group != NULL)
-        holds->reader->used_group(group->name, holds->reader->context);
-    return 0;
-}
-
 bool holds_read(struct holds *holds, struct service *service, enum read_mode mode, const struct hold_reader *reader,
                 struct hold_totals *totals)
 {
-    struct walrus_error ignored;
-
     if (holds->lacks_memory)
         return false;
     holds->service = service;
@@ -303,8 +268,6 @@ bool holds_read(struct holds *holds, struct service *service, enum read_mode mod
     holds->reader = reader;
     for (size_t i = 0; i < holds->family_count; i++)
         read_family(holds, &holds->families[i]);
-    if (holds->held.entries > 0 || holds->is_sharded)
-        (void)service_group_list_with(service, read_group, holds, mode, &ignored);
     *totals = holds->totals;
     return !holds->lacks_memory;
 }

@@ -1,8 +1,8 @@
 /*
  * holds.h - finds the groups that hold back retention=consumed without a cursor, and so have no report of their own.
  *
- * A group that has never been used holds back all topics. A group with a cursor in one partition holds back the
- * partitions in which it has none. Both follow from the reports of topics and cursors.
+ * A group with a cursor in one partition holds back the partitions in which it has none. That follows from the reports
+ * of topics and cursors.
  */
 #ifndef WALRUS_SERVICE_HOLDS_H
 #define WALRUS_SERVICE_HOLDS_H
@@ -27,14 +27,11 @@ struct hold_totals {
 
 struct hold_reader {
     void (*missing_cursor)(const char *partition, const char *group, struct hold_lag lag, void *context);
-    void (*unused_group)(const char *group, struct hold_lag lag, void *context);
     /*
      * Only with shards, where the cursors of other partitions may be in another node's reports. It is called for each
      * partition that has a block to free.
      */
     void (*shard_partition)(const char *partition, const char *parent, uint64_t cursors, void *context);
-    /* Only with shards, for each group that was used and has no cursor in the reports. May be NULL. */
-    void (*used_group)(const char *group, void *context);
     void *context;
 };
 
@@ -45,9 +42,6 @@ void holds_destroy(struct holds *holds);
 /* Add the topics in the order of their names, each followed by its cursors. These calls do not use the service. */
 void holds_add_topic(struct holds *holds, const char *name, const struct walrus_topic_info *info);
 void holds_add_cursor(struct holds *holds, const struct walrus_cursor_info *cursor);
-
-/* Says that a topic was left out. A group without a cursor in the reports may then have one there. */
-void holds_note_gap(struct holds *holds);
 
 /* Hands out the holds. It leaves out those about which the service cannot answer. False without memory. */
 bool holds_read(struct holds *holds, struct service *service, enum read_mode mode, const struct hold_reader *reader,

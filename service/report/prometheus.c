@@ -25,11 +25,9 @@ struct page {
     const char *topic;
     struct buffer of_topics[FIGURES_MAX];
     struct buffer of_cursors[FIGURES_MAX];
-    struct buffer of_unused_groups[FIGURES_MAX];
     struct buffer of_troubles;
     struct buffer of_letters;
     struct buffer of_shard_partitions;
-    struct buffer of_used_groups;
 
     struct holds *holds;
 };
@@ -208,14 +206,6 @@ static void add_missing_cursor(const char *partition, const char *group, struct 
     add_samples(page->of_cursors, &figures, partition, group);
 }
 
-static void add_unused_group(const char *group, struct hold_lag lag, void *context)
-{
-    struct page *page = context;
-    struct figures figures;
-    figures_from_unused_group(&figures, &lag);
-    add_samples(page->of_unused_groups, &figures, NULL, group);
-}
-
 static void add_shard_partition(const char *partition, const char *parent, uint64_t cursors, void *context)
 {
     struct page *page = context;
@@ -230,26 +220,10 @@ static void add_shard_partition(const char *partition, const char *parent, uint6
     buffer_free(&labels);
 }
 
-static void add_used_group(const char *group, void *context)
-{
-    struct page *page = context;
-    const struct figure figure = {.metric = "walrus_shard_used_group",
-                                  .help = "1 for a group that has been used, but has no cursor on these shards.",
-                                  .number = 1};
-    struct buffer labels = {0};
-    add_label(&labels, "{group", group);
-    buffer_append(&labels, "}", 1);
-    add_to_lines(&page->of_used_groups, &figure, &labels);
-    buffer_free(&labels);
-}
-
 static enum walrus_code add_holds(struct page *page, struct buffer *text)
 {
-    const struct hold_reader reader = {.missing_cursor = add_missing_cursor,
-                                       .unused_group = add_unused_group,
-                                       .shard_partition = add_shard_partition,
-                                       .used_group = add_used_group,
-                                       .context = page};
+    const struct hold_reader reader = {
+        .missing_cursor = add_missing_cursor, .shard_partition = add_shard_partition, .context = page};
     struct hold_totals totals;
     struct figures figures;
     if (!holds_read(page->holds, page->service, page->options->mode, &reader, &totals)) {
@@ -282,7 +256,6 @@ static int keep_if_shown(const struct walrus_node *node, void *context)
     struct page *page = context;
     size_t length = strlen(page->path);
     if (!page->options->shows(node, page->options->context)) {
-        holds_note_gap(page->holds);
         return 0;
     }
     (void)snprintf(page->path + length, sizeof page->path - length, "%s%s", length > 0 ? "/" : "", node->name);
@@ -312,7 +285,6 @@ static enum walrus_code accept_incomplete(const struct page *page, enum walrus_c
     if (code != WALRUS_E_IO || page->error->system_errno != EREMOTEIO) {
         return code;
     }
-    holds_note_gap(page->holds);
     return WALRUS_OK;
 }
 
@@ -381,8 +353,6 @@ enum walrus_code prometheus_add_all(struct buffer *text, struct service *service
     move_text(&page.of_troubles, text);
     move_text(&page.of_letters, text);
     move_lines(page.of_cursors, text);
-    move_lines(page.of_unused_groups, text);
     move_text(&page.of_shard_partitions, text);
-    move_text(&page.of_used_groups, text);
     return code == WALRUS_OK && text->failed ? service_fail_memory(error, "format the metrics") : code;
 }

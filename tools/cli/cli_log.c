@@ -66,6 +66,16 @@ int cli_options_or_url(const struct cli *cli, struct walrus_options *options)
     return status;
 }
 
+/* A command keeps what a mount would keep. On a full disk that cannot be stored, and nothing would be kept anyway. */
+static void turn_undo_on(struct service *log)
+{
+    const struct walrus_undo_settings settings = {WALRUS_UNDO_TIME_MS_DEFAULT, WALRUS_UNDO_BYTES_DEFAULT};
+    struct walrus_undo_info stored;
+
+    if (service_undo_info(log, &stored, NULL) == WALRUS_OK && !stored.configured)
+        (void)service_undo_configure(log, &settings, NULL);
+}
+
 /* Only a command that may create the log stores WALRUS_COMPRESS. It goes on if that fails, as on a full disk. */
 static enum walrus_code open_here_or_served(const struct walrus_options *options, struct service **log,
                                             struct walrus_error *error)
@@ -83,6 +93,8 @@ static enum walrus_code open_here_or_served(const struct walrus_options *options
     (void)walrus_compress_new_logs(before);
     if (code != WALRUS_OK)
         return code;
+    if (!service_is_remote(opened) && options->access == WALRUS_READ_WRITE)
+        turn_undo_on(opened);
     if (!options->create)
         compression.setting = WALRUS_COMPRESSION_UNSET;
     if (!service_is_remote(opened) && service_compression_apply(opened, &compression, NULL, error) != WALRUS_OK)

@@ -7,7 +7,6 @@
 #include "service/base/clock.h"
 #include "service/base/shell_word.h"
 #include "service/core/retention_change.h"
-#include "service/report/holds.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/look.h"
 #include "tools/cli/shared_options.h"
@@ -132,9 +131,8 @@ static void print_space(const struct service_space *space)
                    size_phrase(undo->consumed_bytes, sizes[0]), size_phrase(undo->deleted_bytes, sizes[1]),
                    undo->deleted_topics, report_noun(undo->deleted_topics, "topic", "topics"));
     if (undo->settings.time_ms > 0 && undo->settings.bytes > 0)
-        out_printf(&std_out, "undo           %s can be recovered for %s\n",
-                   undo->default_retention ? "consumed entries and deleted topics" : "deleted topics",
-                   duration_text(undo_ns, text));
+        out_printf(&std_out, "undo           while the disk has room, %sdeleted topics stay for %s\n",
+                   undo->default_retention ? "consumed entries stay, and " : "", duration_text(undo_ns, text));
 }
 
 static void print_log(const struct snapshot *snapshot)
@@ -333,59 +331,6 @@ static void print_all(const struct stat_command *stat)
         print_queues(&stat->now);
 }
 
-static void print_unused_group(const char *group, struct hold_lag lag, void *context)
-{
-    (void)context;
-    out_printf(&std_out, "\ngroup '%s' has no cursor; if it has never been used, it holds back %" PRIu64 " %s\n",
-               group, lag.entries, noun_for(lag.entries, "entry", "entries"));
-}
-
-static void ignore_missing_cursor(const char *partition, const char *group, struct hold_lag lag, void *context)
-{
-    (void)partition;
-    (void)group;
-    (void)lag;
-    (void)context;
-}
-
-static void ignore_shard_partition(const char *partition, const char *parent, uint64_t cursors, void *context)
-{
-    (void)partition;
-    (void)parent;
-    (void)cursors;
-    (void)context;
-}
-
-/* A group that has never been used has no cursor, so the table does not show it. */
-static void print_unused_groups(struct service *log, const struct snapshot *snapshot)
-{
-    const struct hold_reader reader = {.missing_cursor = ignore_missing_cursor,
-                                       .unused_group = print_unused_group,
-                                       .shard_partition = ignore_shard_partition};
-    struct hold_totals totals;
-    struct holds *holds = holds_create();
-
-    if (holds == NULL)
-        return;
-    for (size_t i = 0; i < snapshot->topic_count; i++) {
-        const struct topic_report *report = &snapshot->topics[i].report;
-        struct walrus_topic_info info = report->info;
-
-        /* The report has renamed the rule that the holds look for. */
-        if (info.settings.retention.mode == WALRUS_RETAIN_DEFAULT)
-            info.settings.retention.mode = WALRUS_RETAIN_CONSUMED;
-        holds_add_topic(holds, snapshot->topics[i].name, &info);
-        for (size_t j = 0; j < report->group_count; j++) {
-            struct walrus_cursor_info cursor = report->groups[j].cursor;
-
-            cursor.group = report->groups[j].name;
-            holds_add_cursor(holds, &cursor);
-        }
-    }
-    (void)holds_read(holds, log, READ_FRESH, &reader, &totals);
-    holds_destroy(holds);
-}
-
 /* ---- once, and again and again ------------------------------------------------------------------------------------
  */
 
@@ -430,10 +375,6 @@ static int stat_once(struct service *log, void *args)
         print_all(stat);
     else
         status = cli_fail(stat->cli, &error, NULL);
-    /* Scripts read the table to its end. Through a mount, a group's cursor may be in a topic that the user cannot see.
-     */
-    if (status == CLI_OK && std_out.is_terminal && !stat->cli->json && !cli_goes_through_mount())
-        print_unused_groups(log, &stat->now);
     snapshot_free(&stat->now);
     return status;
 }

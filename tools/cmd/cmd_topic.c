@@ -424,8 +424,24 @@ const struct command cmd_topic_info = {
 
 /* ---- rm ---------------------------------------------------------------------------------------------------------- */
 
+static enum walrus_code remove_topic(const struct cli *cli, struct service *log, const char *name,
+                                     struct walrus_error *error)
+{
+    bool restorable = true;
+    /* A mount keeps whatever is deleted through it. */
+    enum walrus_code code = cli_goes_through_mount() ? partitions_delete(log, name, error)
+                                                     : partitions_unlink(log, name, &restorable, error);
+    struct walrus_undo_info undo;
+
+    if (code == WALRUS_OK && !restorable && service_undo_info(log, &undo, NULL) == WALRUS_OK &&
+        undo.settings.time_ms > 0 && undo.settings.bytes > 0)
+        cli_note(cli, "'%s' cannot be restored, because the disk has no room to keep it", name);
+    return code;
+}
+
 /* Behind `name/`, as a shell completes it, is no plain topic. */
-static enum walrus_code remove_name(struct service *log, const char *name, struct walrus_error *error)
+static enum walrus_code remove_name(const struct cli *cli, struct service *log, const char *name,
+                                    struct walrus_error *error)
 {
     size_t length = strlen(name);
     enum walrus_code code = WALRUS_E_NOT_TOPIC;
@@ -433,7 +449,7 @@ static enum walrus_code remove_name(struct service *log, const char *name, struc
     char *name_space;
 
     if (length < 2 || name[length - 1] != '/')
-        code = partitions_delete(log, name, error);
+        code = remove_topic(cli, log, name, error);
     if (code != WALRUS_E_NOT_TOPIC)
         return code;
     while (length > 1 && name[length - 1] == '/')
@@ -442,7 +458,7 @@ static enum walrus_code remove_name(struct service *log, const char *name, struc
     if (name_space == NULL)
         return topics_no_memory(error);
     if (partitions_find(log, name_space, &found, error) == WALRUS_OK && found.is_directory)
-        code = partitions_delete(log, name_space, error);
+        code = remove_topic(cli, log, name_space, error);
     else
         code = service_namespace_remove(log, name_space, error);
     free(name_space);
@@ -459,7 +475,7 @@ static int remove_names(struct service *log, void *args)
 
         if (cli->arguments[i][0] == '\0' && cli->has_paths)
             failed = cli_check_topic_name(cli, cli->arguments[i]);
-        else if (remove_name(log, cli->arguments[i], &error) != WALRUS_OK)
+        else if (remove_name(cli, log, cli->arguments[i], &error) != WALRUS_OK)
             failed = cli_fail(cli, &error, NULL);
         else if (cli->json)
             out_json(&std_out, json_pack("{s:o, s:b}", "topic", json_name(cli->arguments[i]), "removed", 1));
@@ -475,12 +491,13 @@ static int run_topic_rm(struct cli *cli, int argc, char **argv)
 
 const struct command cmd_topic_rm = {
     .name = "topic rm",
-    .summary = "delete topics or empty namespaces permanently",
+    .summary = "delete topics or empty namespaces",
     .arguments = "TOPIC...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Deletes topics with their partitions, entries and cursors, or empty namespaces. Unlike deleting a topic "
-           "through a mount, this cannot be undone. If one name fails, the others are still deleted.\v--json prints "
+    .doc = "Deletes topics with their partitions, entries and cursors, or empty namespaces. If one name fails, the "
+           "others are still deleted.\v`walrus topic restore` brings a topic back for a day, while the disk has room. "
+           "`walrus topic purge` frees its space at once.\n--json prints "
            "one object per deleted name: topic, removed (true).",
     .run = run_topic_rm,
 };

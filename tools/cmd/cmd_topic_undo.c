@@ -1,4 +1,4 @@
-/* walrus topic restore|purge - topics that were deleted through a mount and are kept for undo. */
+/* walrus topic restore|purge - deleted topics that are kept for undo. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -48,8 +48,8 @@ static int fail(const struct cli *cli, const struct walrus_error *error)
 {
     const char *hint = NULL;
     if (error->code == WALRUS_E_NOT_FOUND) {
-        hint = "`walrus topic ls --deleted` lists the topics that are kept; the mount options undo and undo_bytes "
-               "limit them";
+        hint = "`walrus topic ls --deleted` lists the topics that are kept; they stay for the time of the mount "
+               "option undo, while the disk has room";
     } else if (error->code == WALRUS_E_EXISTS) {
         hint = "restore it under another name with --as NEW";
     }
@@ -191,15 +191,14 @@ static const struct argp_option restore_options[] = {
 
 const struct command cmd_topic_restore = {
     .name = "topic restore",
-    .summary = "restore a topic that was deleted through a mount",
+    .summary = "restore a deleted topic",
     .parse = parse,
     .arguments = "NAME\n--id=ID",
     .arguments_max = 1,
-    .doc = "Restores a topic that was deleted through a mount, with its entries, settings and cursors. This works with "
+    .doc = "Restores a deleted topic, with its entries, settings and cursors. This works with "
            "or without a mount. `walrus topic ls --deleted` lists what can be restored.\v"
-           "A deleted topic is kept for the time of the mount option undo (default: 24h), unless undo_bytes is "
-           "exceeded or the space is needed. If several had the same name, the most recent one that had entries is "
-           "restored. A topic deleted with `walrus topic rm` cannot be restored.\n"
+           "A deleted topic is kept for the time of the mount option undo (default: 24h), unless the disk "
+           "needs the room. If several had the same name, the most recent one that had entries is restored.\n"
            "The list shows a partitioned topic as its partitions. The name without a number restores all of them. "
            "Of several partitioned topics only the newest is considered, even if it is empty.\n"
            "--json prints one object, like `topic info --json`.",

@@ -165,11 +165,13 @@ static void put_broker_default(struct description *description, const char *name
 static void put_broker_configs(struct description *description)
 {
     char partitions[16];
+    struct kafka_topic_configs fresh;
+    kafka_configs_init(&fresh, description->request->site->service);
     (void)snprintf(partitions, sizeof partitions, "%u", (unsigned)kafka_default_partitions(description->request->site));
     put_config(description, "auto.create.topics.enable", "true", CONFIG_TYPE_BOOLEAN, true);
     put_broker_default(description, "log.cleanup.policy", CONFIG_CLEANUP_POLICY);
-    put_broker_default(description, "log.retention.bytes", CONFIG_RETENTION_BYTES);
-    put_broker_default(description, "log.retention.ms", CONFIG_RETENTION_MS);
+    put_config(description, "log.retention.bytes", fresh.of[CONFIG_RETENTION_BYTES].value, CONFIG_TYPE_LONG, true);
+    put_config(description, "log.retention.ms", fresh.of[CONFIG_RETENTION_MS].value, CONFIG_TYPE_LONG, true);
     put_broker_default(description, "message.max.bytes", CONFIG_MAX_MESSAGE_BYTES);
     put_config(description, "min.insync.replicas", "1", CONFIG_TYPE_INT, true);
     put_config(description, "num.partitions", partitions, CONFIG_TYPE_INT, true);
@@ -247,18 +249,13 @@ struct plan {
     struct walrus_topic_extras extras;
 };
 
-/* A rule from outside Kafka has no known default. On a log that keeps everything, seven days would be a surprise. */
-static enum walrus_code find_default_rule(struct service *service, struct kafka_topic_configs *configs,
-                                          const struct kafka_config_changes *changes, struct walrus_error *error)
+/* A limit that is deleted gives way to the log's rule, unless the topic remembers another one. */
+static void find_default_rule(struct service *service, struct kafka_topic_configs *configs)
 {
-    struct walrus_log_info log;
-    bool may_replace = changes->of[CONFIG_RETENTION_MS].is_named || changes->of[CONFIG_CLEANUP_POLICY].is_named;
-    if (!may_replace || configs->of[CONFIG_RETENTION_MS].origin != ORIGIN_SETTING)
-        return WALRUS_OK;
-    enum walrus_code code = service_log_info(service, &log, error);
-    if (code == WALRUS_OK && log.retention.mode == WALRUS_RETAIN_ALL)
-        configs->default_rule = (struct kafka_default_rule){true, log.retention};
-    return code;
+    const struct kafka_default_rule *rule = &configs->default_rule;
+    if (!rule->is_inherited && rule->retention.mode == WALRUS_RETAIN_AGE &&
+        configs->of[CONFIG_RETENTION_MS].origin != ORIGIN_DEFAULT)
+        configs->default_rule = kafka_rule_of_log(service);
 }
 
 /*
@@ -283,9 +280,8 @@ static enum walrus_code make_plan(struct kafka_request *request, struct service_
     kafka_configs_load(&plan->configs, &info, &plan->extras);
     if (index == 0)
         kafka_configs_compare(&plan->configs, &given->changes);
-    code = find_default_rule(request->site->service, &plan->configs, &given->changes, error);
-    if (code == WALRUS_OK)
-        code = kafka_configs_change(&plan->configs, &given->changes, error);
+    find_default_rule(request->site->service, &plan->configs);
+    code = kafka_configs_change(&plan->configs, &given->changes, error);
     return code == WALRUS_OK ? kafka_configs_store(&plan->configs, &plan->settings, &plan->extras, error) : code;
 }
 

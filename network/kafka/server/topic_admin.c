@@ -76,7 +76,7 @@ enum kafka_error kafka_topic_create(const struct kafka_request *request, const c
     struct walrus_topic_extras extras = {0};
     struct kafka_topic_configs defaults;
     if (configs == NULL) {
-        kafka_configs_init(&defaults);
+        kafka_configs_init(&defaults, service);
         configs = &defaults;
     }
     enum kafka_error error = prepare(request, configs, &create, &extras, failure);
@@ -129,7 +129,7 @@ static void create_one(struct kafka_client *client, struct kafka_request *reques
         kafka_get_tags(in);
     }
     kafka_configs_read(request, &configs);
-    kafka_configs_init(&wanted);
+    kafka_configs_init(&wanted, request->site->service);
     if (configs.error == KAFKA_E_NONE && kafka_configs_change(&wanted, &configs.changes, &configs.failure) != WALRUS_OK)
         configs.error = KAFKA_E_INVALID_CONFIG;
     if (partitions == BY_DEFAULT)

@@ -28,6 +28,7 @@
 #define MS_OF_LOG_CONSUMED "9000000000000000"
 #define MS_OF_OWN_CONSUMED "8000000000000000"
 
+/* A stored limit of a week without an annotation counts as Kafka's default, so other changes leave it in place. */
 static const struct kafka_default_rule one_week = {.retention = {WALRUS_RETAIN_AGE, WEEK_MS}};
 
 int64_t kafka_configs_number(const struct kafka_topic_configs *configs, enum kafka_config config)
@@ -167,11 +168,25 @@ static void reset(struct kafka_topic_configs *configs, enum kafka_config config)
         put_text(configs, config, ORIGIN_DEFAULT, kafka_config_rows[config].fallback);
 }
 
-void kafka_configs_init(struct kafka_topic_configs *configs)
+static void init_with(struct kafka_topic_configs *configs, struct kafka_default_rule rule)
 {
-    *configs = (struct kafka_topic_configs){.default_rule = one_week};
+    *configs = (struct kafka_topic_configs){.default_rule = rule};
+    configs->frees_consumed = rule.retention.mode == WALRUS_RETAIN_CONSUMED;
     for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++)
         reset(configs, config);
+}
+
+struct kafka_default_rule kafka_rule_of_log(struct service *service)
+{
+    struct walrus_log_info log;
+    if (service_log_info(service, &log, NULL) != WALRUS_OK)
+        log.retention = (struct walrus_retention){WALRUS_RETAIN_CONSUMED};
+    return (struct kafka_default_rule){true, log.retention};
+}
+
+void kafka_configs_init(struct kafka_topic_configs *configs, struct service *service)
+{
+    init_with(configs, kafka_rule_of_log(service));
 }
 
 static void read_default_rule(struct kafka_topic_configs *configs, const char *text)
@@ -263,7 +278,7 @@ static void load_sync(struct kafka_topic_configs *configs, const struct walrus_t
 void kafka_configs_load(struct kafka_topic_configs *configs, const struct walrus_topic_info *info,
                         const struct walrus_topic_extras *extras)
 {
-    kafka_configs_init(configs);
+    init_with(configs, one_week);
     read_annotation(configs, extras->annotation);
     load_retention(configs, info, extras->retention_bytes);
     load_sync(configs, info);
@@ -413,6 +428,7 @@ enum walrus_code kafka_configs_change(struct kafka_topic_configs *configs, const
         else if (changes->resets_others && is_reset_by_omission(configs, config))
             unset(configs, config);
     }
+    configs->frees_consumed = configs->frees_consumed && has_default_rule(configs);
     if (code == WALRUS_OK && kafka_configs_number(configs, CONFIG_MIN_COMPACTION_LAG) >
                                  kafka_configs_number(configs, CONFIG_MAX_COMPACTION_LAG))
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "min.compaction.lag.ms exceeds max.compaction.lag.ms");

@@ -48,8 +48,11 @@ struct kafka_config_changes {
     bool shows_consumed; /* the topic shows the rule that frees consumed entries */
 };
 
-/* For a topic that a Kafka client creates. Such clients expect to replay a week, and many never commit. */
-void kafka_configs_init(struct kafka_topic_configs *configs);
+/* For a topic that a Kafka client creates. It follows the log's retention. */
+void kafka_configs_init(struct kafka_topic_configs *configs, struct service *service);
+
+/* The log's rule, or the default retention if the service cannot tell. */
+struct kafka_default_rule kafka_rule_of_log(struct service *service);
 
 void kafka_configs_load(struct kafka_topic_configs *configs, const struct walrus_topic_info *info,
                         const struct walrus_topic_extras *extras);

@@ -11,7 +11,7 @@ from support.programs import run, run_tests
 
 
 class Partitions(unittest.TestCase):
-    def test_one_is_too_large_for_undo(self):
+    def test_one_is_purged(self):
         cluster = self.enterContext(Cluster(*FLAGS, "-o", "undo_bytes=2M", WALRUS_MONITOR_CHECK_MS="100"))
         cluster.flags += ["--cluster-key", cluster.key()]
         node, *_ = cluster.found()
@@ -26,7 +26,11 @@ class Partitions(unittest.TestCase):
         for index in (0, 1):
             node.walrus("produce", f"{name}/{index}", input=f"in {index}\n")
         fill(node, f"{name}/2", 6_000_000)
+        node.walrus("topic", "rm", name)
+        node.walrus("topic", "restore", name)
+        self.assertGreater((node.mount / name / "2").stat().st_size, 2 << 20, "undo_bytes counts only on a low disk")
         run("rm", "-r", node.mount / name)
+        node.walrus("topic", "purge", f"{name}/2")
 
         def kept_entries():
             lines = node.walrus("topic", "ls", "--deleted", "--json").splitlines()

@@ -19,10 +19,6 @@ RULES = DOCS / "prometheus/walrus.rules.yml"
 
 # For each alert: series that raise it after 90 minutes, and series that must not.
 DISK = {"walrus_undo_bytes": "0x90", "walrus_disk_size_bytes": "1000x90"}
-UNUSED = {'walrus_unused_group_lag_entries{instance="a",group="g"}': "5x90",
-          'walrus_group_cursor{instance="b",topic="t",group="g"}': "1x90"}
-FORMER = {'walrus_unused_group_lag_entries{instance="a",group="former"}': "5x90",
-          'walrus_shard_used_group{instance="b",group="former"}': "1x90"}
 PARTITIONS = {'walrus_shard_partition_cursors{instance="a",topic="t/0",parent="t"}': "1x90",
               'walrus_group_cursor{instance="a",topic="t/0",group="g"}': "1x90",
               'walrus_group_cursor{instance="b",topic="t/1",group="g"}': "1x90"}
@@ -30,7 +26,6 @@ REFUSING = 'walrus_topic_attention{topic="t",reason="refuses appends"}'
 LETTERS = 'walrus_topic_attention{topic="t",reason="dead letters"}'
 LIMITED = {'walrus_group_condition{condition="limited"}': "1x90"}
 ALERTS = {
-    "WalrusGroupUnused": (UNUSED, {**UNUSED, **FORMER, 'walrus_shard_copies{instance="a",shard="1"}': "1x90"}),
     "WalrusPartitionsUnread": ({"walrus_missing_cursors": "2x90"}, {"walrus_missing_cursors": "0x50 2x40"}),
     "WalrusShardPartitionUnread": ({**PARTITIONS, 'walrus_group_cursor{instance="b",topic="t/1",group="h"}': "1x90"},
                                    {**PARTITIONS, 'walrus_group_cursor{instance="b",topic="u/1",group="h"}': "1x90"}),

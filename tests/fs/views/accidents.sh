@@ -100,7 +100,7 @@ walrus topic restore kept --as back >/dev/null || fail "restore"
 expect "restored" "10 1 other" "$(wc -l <back) $(cat .cursor/back) $(cat kept)"
 exec 7<&-
 expect "undo in force" "undo=1d undo_bytes=1073741824" "$(grep '^undo' .walrus/options | xargs)"
-expect "undo in stat" "undo consumed entries and deleted topics can be recovered for 24h00m" \
+expect "undo in stat" "undo while the disk has room, consumed entries stay, and deleted topics stay for 24h00m" \
     "$(walrus stat | grep '^undo' | xargs)"
 
 # chmod and chown through two nodes of one topic do not undo each other.

@@ -111,14 +111,28 @@ class Single(Case):
                 self.assertEqual(rule(self.server, own), own)
                 self.assertIn("sync=each\n", walrus(self.server, "topic", "config", own))
 
-    def test_omission_resets_only_what_a_client_has_set_or_what_keeps_less(self):
+    def test_omission_resets_only_what_a_client_has_set(self):
         self.start()
-        for own, after in ("log", "log"), ("all", "all"), ("age:30d", "age:30d"), ("age:1h", "age:7d"):
+        for own, after in ("log", "log"), ("all", "all"), ("age:30d", "age:30d"), ("age:1h", "age:1h"):
             walrus(self.server, "topic", "create", "--retention", own, own)
             self.assertEqual((self.admin.replace(own, {"segment.ms": "5"}), rule(self.server, own)), (0, after))
         self.kafka.create("t", retention_ms=-1, flush_messages=1, segment_ms=9)
-        self.assertEqual((self.admin.replace("t", {}), self.admin.own("t"), rule(self.server, "t")), (0, {}, "age:7d"))
+        self.assertEqual((self.admin.replace("t", {}), self.admin.own("t"), rule(self.server, "t")), (0, {}, "log"))
         self.assertIn("sync=every:200ms (log)", walrus(self.server, "topic", "config", "t"))
+
+    def test_a_created_topic_follows_the_log(self):
+        for log, shown in ("default", LOG_CONSUMED), ("age:30d", str(30 * 86400000)):
+            self.start("-o", "retention=" + log)
+            self.assertEqual((self.kafka.describe(log[:3], creates=1).error, self.kafka.create(log[:2]).error), (0, 0))
+            for topic in log[:3], log[:2]:
+                self.assertEqual((rule(self.server, topic), self.admin.limits(topic)), ("log", (shown, "-1")))
+            self.server.stop()
+
+    def test_a_stored_week_stays_beside_other_changes(self):
+        self.start()
+        walrus(self.server, "topic", "create", "--retention", "age:7d", "t")
+        self.assertEqual((self.admin.replace("t", {"retention.bytes": "9"}), rule(self.server, "t")),
+                         (0, "age:7d,bytes:9"))
 
     def test_a_deleted_limit_returns_to_the_rule_of_the_log(self):
         self.start("-o", "retention=all")
@@ -262,7 +276,7 @@ class Single(Case):
             self.assertEqual(rule(self.server, f"{own}-second"), "all")
 
     def test_tools_copy_the_description_of_consumed(self):
-        """Tools leave out what is read-only, and a copy without retention.ms would keep only seven days."""
+        """Tools leave out what is read-only, and a copy without retention.ms would get the defaults of its broker."""
         self.start()
         for own, fixed in ("log", {"walrus.retention"}), ("age:1h", set()):
             walrus(self.server, "topic", "create", "--retention", own, own)
@@ -291,7 +305,7 @@ class Single(Case):
         self.start()
         self.kafka.create("size", 2, retention_ms=3600000)
         self.kafka.create("age", retention_bytes=1 << 30)
-        self.assertEqual(self.admin.limits("age"), (WEEK, str(1 << 30)))
+        self.assertEqual(self.admin.limits("age"), ("-1", str(1 << 30)))
         for topic in "size", "age":
             fill(self.kafka, topic)
         self.assertEqual([self.admin.change("size", retention_bytes=9), self.admin.change("age", retention_ms=1)],
@@ -364,7 +378,7 @@ class Single(Case):
         self.assertEqual(self.admin.send("AlterConfigs", "t", [one], validates=1).error, 0)
         long = {f"{side}.replication.throttled.replicas": "1:" + "1" * 250 for side in ("leader", "follower")}
         self.assertEqual(self.admin.replace("t", {**DEFAULTS_OF_KAFKA, **long, "retention.ms": "1"}), INVALID_CONFIG)
-        self.assertEqual((self.admin.all("t"), rule(self.server, "t/1")), (before, "age:7d"))
+        self.assertEqual((self.admin.all("t"), rule(self.server, "t/1")), (before, "log"))
 
     def test_max_message_bytes_is_enforced(self):
         self.start()
@@ -386,7 +400,7 @@ class Single(Case):
     def test_min_insync_replicas_is_described(self):
         self.start()
         self.kafka.create("t")
-        self.assertEqual(self.admin.all("t").keys(), DEFAULTS_OF_KAFKA.keys())
+        self.assertEqual(self.admin.all("t").keys(), DEFAULTS_OF_KAFKA.keys() | {"walrus.retention"})
         for rows in self.admin.rows("t"), self.admin.rows("1", kind=4):
             self.assertEqual([row.value for row in rows if row.name == "min.insync.replicas"], ["1"])
 
@@ -454,7 +468,8 @@ class Single(Case):
         self.server.stop()
         read = subprocess.run([sys.executable, READER, self.server.data], capture_output=True, check=True).stdout
         self.assertEqual([(row["retention_bytes"], row["annotation"]) for row in map(json.loads, read.splitlines())
-                          if row["kind"] == "topic"], [(1 << 20, "2=3600000\n3=1048576\n6=1000\n35=9\n")] * 3)
+                          if row["kind"] == "topic"],
+                         [(1 << 20, "0=1 1 0\n2=3600000\n3=1048576\n6=1000\n35=9\n")] * 3)
         subprocess.run([WALRUS, "-D", os.path.join(self.work, "copy"), "backup", os.path.join(self.work, "restored")],
                        check=True, capture_output=True)
         self.server = self.broker(name="restored").start()
@@ -485,7 +500,7 @@ class Shards(Case):
                    "another node has the new limit")
         fill(admins[3].kafka, "p")
         wait_until(lambda: admins[1].kafka.offset("p", -2).offset > 0, "the size limit frees blocks")
-        self.assertEqual(rule(nodes[2], "p/5"), "age:7d,bytes:1")
+        self.assertEqual(rule(nodes[2], "p/5"), "bytes:1")
 
 
 if __name__ == "__main__":

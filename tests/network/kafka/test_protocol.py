@@ -76,7 +76,7 @@ class Data(Served):
                             ("", INVALID_TOPIC), ("a\0b", INVALID_TOPIC), ("x" * 2000, INVALID_TOPIC),
                             ("parts/1", INVALID_TOPIC)]:
             self.assertEqual(self.kafka.describe(name, creates=1).error, error, name)
-        self.assertEqual(self.configs("new.1_a-b")["retention.ms"], "604800000")
+        self.assertEqual(self.configs("new.1_a-b")["retention.ms"], "9000000000000000")
         self.assertIn("topic 'a b' does not exist, and is not created on demand", self.server.messages())
 
     def test_records_come_back_unchanged(self):
@@ -365,9 +365,9 @@ class Administration(Served):
         self.assertEqual(alter("IncrementalAlterConfigs", 1, 1, retention_ms="5"), (0, "60000", "4096", "70"))
         self.assertEqual(alter("IncrementalAlterConfigs", 1, cleanup_policy="keep", flush_ms="1"),
                          (40, "60000", "4096", "70"))
-        self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms=None), (0, "604800000", "4096", "70"))
+        self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms=None), (0, "-1", "4096", "70"))
         self.assertEqual(alter("AlterConfigs", 0, retention_ms="-1", flush_messages="1"), (0, "-1", "-1", "0"))
-        self.assertEqual(alter("AlterConfigs", 2), (0, "604800000", "-1", "200"))
+        self.assertEqual(alter("AlterConfigs", 2), (0, "9000000000000000", "-1", "200"))
 
     def test_a_due_time_holds_back_consumers_of_the_mount_but_no_fetch(self):
         later = [(b"walrus.not-before", b"@%d" % (time.time() + 86400))]

@@ -523,7 +523,6 @@ static void test_holds_need_no_other_node(void **state)
     (void)state;
     create_orders();
     OK(service_group_create(service, "left", NULL, &error));
-    OK(service_group_create(service, "idle", NULL, &error));
     struct service_topic *unread = open_topic("orders/0", 0);
     append_letters(unread, "xy");
     service_topic_close(unread);
@@ -541,34 +540,7 @@ static void test_holds_need_no_other_node(void **state)
     (void)wait_scope_enter(NULL);
     buffer_append(&page, "", 1);
     assert_non_null(strstr(page.chars, "walrus_group_lag_entries{topic=\"orders/0\",group=\"left\"} 2\n"));
-    assert_non_null(strstr(page.chars, "walrus_unused_group_lag_entries{group=\"idle\"} 2\n"));
     assert_int_equal(fake.shards[1].connections, 0);
-    buffer_free(&page);
-}
-
-/* Only the shard of the cursor knows that the group has had one. */
-static void test_a_group_without_its_last_cursor_is_not_unused(void **state)
-{
-    struct buffer page = {0};
-    struct service_cursor *cursor = NULL;
-    (void)state;
-    create_orders();
-    OK(service_group_create(service, "former", NULL, &error));
-    OK(service_group_create(service, "idle", NULL, &error));
-    struct service_topic *read = open_topic("orders/1", 0);
-    append_letters(read, "xy");
-    OK(service_cursor_open(read, "former", NULL, &cursor, &error));
-    OK(service_cursor_set(cursor, 0, &error));
-    OK(service_cursor_close(cursor, &error));
-    OK(service_cursor_delete(read, "former", &error));
-    service_topic_close(read);
-
-    OK(prometheus_add_all(&page, service, &(struct prometheus_options){.mode = READ_FRESH}, &error));
-    buffer_append(&page, "", 1);
-    assert_non_null(strstr(page.chars, "walrus_unused_group_lag_entries{group=\"idle\"} 2\n"));
-    assert_null(strstr(page.chars, "walrus_unused_group_lag_entries{group=\"former\"}"));
-    assert_non_null(strstr(page.chars, "walrus_shard_used_group{group=\"former\"} 1\n"));
-    assert_null(strstr(page.chars, "walrus_shard_used_group{group=\"idle\"}"));
     buffer_free(&page);
 }
 
@@ -945,7 +917,6 @@ int main(void)
         SHARDED(test_an_unavailable_shard),
         SHARDED(test_metrics_need_no_other_node),
         SHARDED(test_holds_need_no_other_node),
-        SHARDED(test_a_group_without_its_last_cursor_is_not_unused),
         SHARDED(test_a_new_copy_catches_up_in_the_switch),
         SHARDED(test_readers_compare_their_marks_after_a_move),
         SHARDED(test_handles_survive_moves),

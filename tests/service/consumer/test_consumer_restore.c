@@ -28,6 +28,16 @@ enum walrus_code __wrap_service_deleted_list(struct service *service, deleted_vi
     visitor = visit;
     return __real_service_deleted_list(service, visit_with_step, context, failure);
 }
+
+/* The disk is low, so a topic above the byte limit is not kept. */
+bool __wrap_undo_has_room_for(struct walrus_log *log, uint64_t bytes);
+
+bool __wrap_undo_has_room_for(struct walrus_log *log, uint64_t bytes)
+{
+    struct walrus_undo_info undo;
+
+    return walrus_undo_info(log, &undo, NULL) == WALRUS_OK && undo.settings.time_ms > 0 && bytes <= undo.settings.bytes;
+}
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static enum walrus_code open_to_produce(const char *name)

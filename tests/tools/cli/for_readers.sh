@@ -60,14 +60,6 @@ out_has "remove 1 entry;"
 expect 0 "$WALRUS" trim --dry-run pair 1
 out_has "remove 1 entries;"
 
-# ---- a group that has never been used
-expect 0 "$WALRUS" group create idle
-on_terminal stat
-out_has "group 'idle' has no cursor"
-grep -q "group 'mail'" "$tmp/out" && fail "a group with a cursor is called unused"
-expect 0 "$WALRUS" stat
-grep -q idle "$tmp/out" && fail "the table for scripts has a new line"
-
 # ---- a time that people can read
 expect 0 "$WALRUS" tail -n 1 --format '%T' pair
 ms=$(cat "$tmp/out")

@@ -76,15 +76,6 @@ for _ in 1 2; do
 done
 eventually "a letter in transit" reports "$asked" "walrus_shard_transit_letters{shard=\"$shard\"} 1"
 
-# A group loses its only cursor with the topic.
-"$WALRUS" -D c/data1 group create former || fail "group create"
-"$WALRUS" -D c/data1 topic create --with c gone || fail "topic create"
-echo entry >>c/mnt1/gone
-expect "the group's only read" entry "$("$WALRUS" -D c/data1 consume -g former gone)"
-"$WALRUS" -D c/data1 topic rm gone || fail "topic rm"
-eventually "a group without its cursor" reports "$asked" 'walrus_shard_used_group{group="former"} 1'
-! grep 'unused_group.*former' "c/mnt$asked/.walrus/metrics" || fail "that group is called unused"
-
 kill_node "$second"
 eventually "a degraded shard" shows "^$shard +degraded +2/3 .*$second \(unreachable\)"
 grep -qF "walrus cluster remove $second" shown || fail "no advice on a dead node: $(cat shown)"

@@ -19,7 +19,6 @@ walrus topic create --partitions 3 orders
 walrus topic create --partitions 2 --retention all kept
 mkdir "$MNT/plain"
 walrus group create left right idle
-expect_series "no entries are held" unused_group_lag_entries ""
 for topic in orders/0 kept/0 kept/1 plain/0 plain/1; do seq 2 >>"$MNT/$topic"; done
 seq 3 >>"$MNT/orders/1"
 for topic in orders/0 kept/0 plain/0; do walrus consume -g left "$topic" >/dev/null; done
@@ -33,19 +32,13 @@ expect_series "an ordinary namespace" 'group_lag_entries{topic="plain.' "0,group
 expect_series "bytes without a cursor" 'group_lag_bytes{topic="orders.1",group="left"}' 6
 expect_series "missing cursors" "missing_cursors " 2
 expect_series "their lag" "missing_cursor_lag_entries " 5
-expect_series "an unused group" unused_group_lag_entries "{group=idle} 9"
-expect_series "its bytes" unused_group_lag_bytes "{group=idle} 18"
 expect "the table for scripts" 1 "$(walrus group describe idle | wc -l)"
 if [ "${1-}" = --promtool ]; then
     promtool check metrics <"$MNT/.walrus/metrics" || fail "promtool refuses the metrics"
 fi
 
-walrus consume -g idle plain/1 >/dev/null
 walrus consume -g left orders/1 >/dev/null
-expect_series "a used group" unused_group_lag_entries ""
 expect_series "a new cursor" "missing_cursor_lag_entries " 2
-walrus topic rm plain/1
-expect_series "a group that has lost its last cursor" unused_group_lag_entries ""
 
 # 30 groups lack a cursor in 39 partitions each, which is more than the page names.
 walrus topic rm orders

@@ -16,9 +16,8 @@ delete_through_mount() {
     seq 2 >>"$MNT/$1/twice" && rm "$MNT/$1/twice"
     seq 5 >>"$MNT/$1/twice"
     echo secret >>"$MNT/$1/secret"
-    echo final >>"$MNT/$1/final"
-    rm "$MNT/$1/"{jobs,twice,secret}
-    walrus topic rm "$1/final"
+    rm "$MNT/$1/"{jobs,twice}
+    walrus topic rm "$1/secret"
     echo newer | walrus produce "$1/jobs"
 }
 
@@ -38,7 +37,6 @@ bring_back() {
     expect "purge" "1 1" "$(walrus topic purge --json "$1/secret" "$1/twice" | jq .purged | xargs)"
     expect "the live namesake" "$(seq 2)" "$(walrus cat "$1/twice")"
     expect "after a purge" 66 "$(code_of topic restore "$1/secret")"
-    expect "after topic rm" 66 "$(code_of topic restore "$1/final")"
     expect "purge without a name" 64 "$(code_of topic purge)"
     expect "nothing is left" "" "$(walrus topic ls --deleted "$1")"
 }
@@ -54,4 +52,14 @@ bring_back alone
 expect "stat" 1 "$(walrus stat --json | jq 'select(.type == "log" and .undo_bytes > 0) | .deleted_topics')"
 expect "--all" 1 "$(walrus topic purge --all --json | jq .purged)"
 expect "after --all" "" "$(walrus topic ls --deleted)"
+
+# A log that was never mounted keeps as much as a mounted one.
+rm -r "$DATA"
+seq 300000 | walrus produce web
+walrus pipe web sevens grep 777
+walrus topic create --partitions 2 orders
+seq 5 | walrus produce orders/1
+walrus topic rm web orders
+walrus topic restore web >/dev/null && walrus topic restore orders >/dev/null
+expect "after a pipe and topic rm" "300000 5" "$(walrus cat web | wc -l) $(walrus cat orders | wc -l)"
 finish

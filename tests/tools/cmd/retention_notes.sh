@@ -74,25 +74,16 @@ daemon_has_said "$ALL" || fail "no note of .config in the daemon's log"
 expect "the note is no error of the topic" "" "$(grep ^last_error "$MNT/.stat/file")"
 stop
 
-# The default retention frees consumed entries at once only if undo has no room for them.
-consumed_log() {
+# The default retention frees nothing while the disk has room.
+for command in stat_quietly "walrus produce queue"; do
     rm -rf "$DATA"
-    start -o retention=all,undo_bytes="$1"
+    start -o retention=all
     stop
     fill queue queue
     walrus consume -n 2000 queue >/dev/null
-}
-UNDO="consumed entries only while undo has room, so it frees"
-for command in stat_quietly "walrus produce queue"; do
-    consumed_log 1M
     # shellcheck disable=SC2086 # a command with its arguments
-    WALRUS_RETENTION=default says "$command: undo has room" "" $command
+    WALRUS_RETENTION=default says "$command: a change to the default" "" $command
 done
-consumed_log 4k
-WALRUS_RETENTION=default says "stat: undo has no room" "$UNDO up to 2000 entries (7786 bytes)" stat_quietly
-consumed_log 4k
-WALRUS_RETENTION=default walrus produce queue </dev/null 2>"$WORK/err"
-grep -q "$UNDO 1[0-9]* entries" "$WORK/err" || fail "produce: undo has no room: $(cat "$WORK/err")"
 
 new_log
 WALRUS_RETENTION=age:1d says "a variable that frees nothing" "" walrus produce one
