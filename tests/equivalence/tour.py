@@ -189,7 +189,8 @@ def exactly_once():
     yield step("read", "read", "shop/once", gives="e1\ne1\ne2\ne3\n")
     yield step("describe", "describe", "topic info shop/once --json".split())
     yield command("topic_create", "topic create -m 666 --partitions 3 --unique 1h spread")
-    yield command("consume", "consume --batch 3 --exec cat --output spread shop/once", user="app", topic="shop/once")
+    yield command("consume", "consume -g default --batch 3 --exec cat --output spread shop/once", user="app",
+                  topic="shop/once")
     yield command("produce", "produce spread", text="e3\ne2\n")
     yield command("cat", "cat spread", gives="e1\ne2\ne3\n")
     yield from new_topic("results", "")

@@ -107,7 +107,7 @@ class Pipeline(contextlib.ExitStack):
         command = f"echo {number} {place} >>{self.begun}; exec {stage.command}"
         options = ["--follow", "--served", *stage.options]
         words = (["pipe", *options, source, target, "sh", "-c", command] if "--state" in options else
-                 ["consume", *options, "--output", target, "--exec", command, source])
+                 ["consume", "-g", "default", *options, "--output", target, "--exec", command, source])
         return subprocess.Popen([WALRUS, "-D", random.choice(self.cluster.nodes).data, *words], stdin=subprocess.DEVNULL,
                                 stderr=self.messages, env=dict(os.environ, TMPDIR=self.cluster.root))
 

@@ -40,7 +40,7 @@ class Results(unittest.TestCase):
         await_sound(self.cluster)
         insist(self.nodes[0], "topic", "ls")  # it reaches every shard again
         insist(self.nodes[0], "produce", self.source, input="last\n")
-        insist(self.nodes[0], "consume", "--exec", "cat", "--output", self.target, self.source)
+        insist(self.nodes[0], "consume", "-g", "default", "--exec", "cat", "--output", self.target, self.source)
         for node in self.nodes:
             wait_until(lambda: insist(node, "cat", self.target).endswith("last\n"), "the results have arrived")
             self.assertEqual(insist(node, "cat", self.target), self.expected(is_unique) + "last\n")
@@ -97,7 +97,7 @@ class ThreeCopies(Results):
         self.prepare("spread", 30)
         node.walrus("topic", "create", "--partitions", 3, "--unique", "1h", "parts")
         node.walrus("produce", self.source, input="".join(self.jobs))
-        node.walrus("consume", "--batch", 7, "--exec", "cat", "--output", "parts", self.source)
+        node.walrus("consume", "-g", "default", "--batch", 7, "--exec", "cat", "--output", "parts", self.source)
 
         def repeats():
             return sum(int(line.split()[1]) for index in range(3) for each in self.nodes
@@ -149,8 +149,8 @@ class OneCopy(Results):
         source, target = self.holder_of(2), self.holder_of(3)
         started, go = source.disk / "started", source.disk / "go"
         job = f"touch {started}; until [ -e {go} ]; do sleep 0.1; done; sed 'a same'"
-        worker = start_walrus(source, "worker", "consume", "--batch", 2, "--exec", job, "--output", self.target,
-                              self.source)
+        worker = start_walrus(source, "worker", "consume", "-g", "default", "--batch", 2, "--exec", job,
+                              "--output", self.target, self.source)
         wait_until(started.exists, "the worker has a job")
         target.kill()
         go.touch()

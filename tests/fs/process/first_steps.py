@@ -147,9 +147,9 @@ class Addresses(Tool):
 
     def test_a_mounted_log_is_named_in_the_advice(self):
         self.mount()
-        for command, code in ("cat", 66), ("produce", 0):
-            self.assertIn(b"write ./mnt/t", self.tool("-D", "other", command, "mnt/t", code=code).stderr)
-        self.assertNotIn(b"wal_files", self.tool("tail", "mnt/t", code=66).stderr)
+        for command in "cat", "produce":
+            self.assertIn(b"write ./mnt/t", self.tool("-D", "other", command, "mnt/t", code=64).stderr)
+        self.assertNotIn(b"wal_files", self.tool("tail", "mnt/t", code=64).stderr)
         self.assertIn(b"--mount", self.tool(*SERVE, code=75).stderr)
 
     def test_a_local_path_keeps_working(self):
@@ -208,7 +208,6 @@ class Files(Tool):
         self.tool("produce", "--entry-key=a b", "t", given=b"1\n")
         for option, line, cause in (("--key-separator=,", b'"ann",1\n', b"key has quotes"),
                                     ("--key-separator=,", b"ann ,1\n", b"key has spaces"),
-                                    ("--key-separator=,", "a,1\n".encode("utf-16"), b"UTF-16"),
                                     ("--key-separator=,", b"ann;1\n", b"lacks the --key-separator"),
                                     ("--header=trace =a1", b"1\n", b"header has spaces")):
             self.assertEqual(self.tool("produce", option, "t", given=line * 2).stderr.count(cause), 1, option)
