@@ -2,19 +2,7 @@
 
 #include <sys/param.h>
 
-#include "service/core/backend.h"
-
-enum walrus_code service_read_excerpts(struct service *service, char *const *names, size_t count,
-                                       const struct excerpt_choice *choice,
-                                       int (*visit)(const void *row, void *context), void *context,
-                                       struct walrus_error *error)
-{
-    const struct walrus_read_limits limits = {.max_bytes = choice->bytes_max, .max_entries = choice->entries_max};
-    struct query read = {QUERY_EXCERPTS, .names = names, .count = count, .start = choice->since_ns, .limits = &limits};
-    read.visit = visit;
-    read.context = context;
-    return service_query(service, &read, READ_FRESH, error);
-}
+#include "service/base/buffer.h"
 
 static bool read_text(struct walrus_topic *topic, const struct walrus_topic_info *info, const struct query *query,
                       size_t bytes_max, struct buffer *text, struct topic_excerpt *excerpt)

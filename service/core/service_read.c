@@ -4,6 +4,7 @@
  * With the local back end, the most frequent reads call the engine directly. A query would add 3 to 12 % to them.
  */
 #include "service/core/backend.h"
+#include "service/core/excerpts.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -508,4 +509,16 @@ enum walrus_code service_topic_reports(struct service *service, char *const *nam
                                        const struct service_report_reader *reader, struct walrus_error *error)
 {
     return service_topic_reports_with(service, names, count, reader, READ_FRESH, error);
+}
+
+enum walrus_code service_read_excerpts(struct service *service, char *const *names, size_t count,
+                                       const struct excerpt_choice *choice,
+                                       int (*visit)(const void *row, void *context), void *context,
+                                       struct walrus_error *error)
+{
+    const struct walrus_read_limits limits = {.max_bytes = choice->bytes_max, .max_entries = choice->entries_max};
+    struct query read = {QUERY_EXCERPTS, .names = names, .count = count, .start = choice->since_ns, .limits = &limits};
+    read.visit = visit;
+    read.context = context;
+    return service_query(service, &read, READ_FRESH, error);
 }
