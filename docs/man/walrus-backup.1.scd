@@ -29,12 +29,6 @@ $ walrus backup -D copy restored
 $ walrus cat -D restored orders
 ```
 
-A plain backup has no compression, so version 0.2.3 can open it.
-
-```
-$ walrus backup --plain uncompressed
-```
-
 # SEE ALSO
 
 *walrus*(1), *walrus-check*(1), *walrus-cluster*(1)

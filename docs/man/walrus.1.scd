@@ -109,4 +109,4 @@ $ walrus group describe billing
 *walrus-check*(1), *walrus-stat*(1), *walrus-compress*(1),
 *walrus-backup*(1), *walrus-serve*(1), *walrus-cluster*(1), *walrus-credential*(1),
 *walrus-mount*(1), *walrus-import*(1), *walrus-bench*(1), *walrus-completion*(1), *walrusfs*(8), *walrusfs*(5),
-*walrus-queue*(7), *walrus-json*(7), *walrus-versions*(7), *walrus-format*(5), *libwalrus*(3)
+*walrus-queue*(7), *walrus-json*(7), *walrus-format*(5), *libwalrus*(3)

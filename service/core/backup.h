@@ -48,7 +48,6 @@ struct service_backup {
     const char *instance_key;
     const char *destination;
     unsigned flags;                      /* enum walrus_backup_flags */
-    bool is_plain;                       /* see walrus_backup_plain() */
     uint64_t *prepared_id;               /* if set, see walrus_backup_prepare() */
     struct walrus_backup_report *report; /* may be NULL */
     /* As in struct walrus_copy. May be NULL. */

@@ -13,7 +13,6 @@ example_pages = {
   'docs/kafka': 4,
   'docs/limits': 2,
   'docs/man/walrus-json.7': 2,
-  'docs/man/walrus-versions.7': 1,
   'docs/monitoring': 3,
   'docs/pipelines': 7,
   'docs/remote': 1,

@@ -113,7 +113,6 @@ static void prepare_shard(void *argument)
     struct walrus_error error;
     const struct service_backup request = {.destination = folder,
                                            .flags = run->request.flags,
-                                           .is_plain = run->request.is_plain,
                                            .prepared_id = &run->index.point_ids[copy->shard],
                                            .report = &copy->report,
                                            .progress = on_progress,

@@ -20,11 +20,10 @@ struct backup {
     struct progress shown;
     struct walrus_copy_progress last;
     bool verifies;
-    bool is_plain;
     struct walrus_backup_report found;
 };
 
-enum { KEY_VERIFY = CLI_KEY_PRIVATE, KEY_PLAIN };
+enum { KEY_VERIFY = CLI_KEY_PRIVATE };
 
 /* NOLINTNEXTLINE(readability-non-const-parameter): argp defines the signature */
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -33,8 +32,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     (void)argument;
     if (key == KEY_VERIFY)
         backup->verifies = true;
-    else if (key == KEY_PLAIN)
-        backup->is_plain = true;
     else
         return ARGP_ERR_UNKNOWN;
     return 0;
@@ -65,10 +62,7 @@ static void report(const struct backup *backup, const char *destination)
     out_printf(&std_out, "%s: the backup is complete; copied %s of %s bytes\n", destination,
                bytes_text((double)backup->last.copied_bytes, copied),
                bytes_text((double)backup->last.total_bytes, total));
-    if (backup->verifies && backup->is_plain)
-        out_printf(&std_out, "%s: verified %" PRIu64 " %s\n", destination, backup->found.verified_entries,
-                   report_noun(backup->found.verified_entries, "entry", "entries"));
-    else if (backup->verifies)
+    if (backup->verifies)
         out_printf(&std_out, "%s: verified %" PRIu64 " entries; replaced %s bytes of damaged blocks\n", destination,
                    backup->found.verified_entries, bytes_text((double)backup->found.repaired_bytes, copied));
 }
@@ -81,7 +75,6 @@ static int copy_log(struct service *log, void *context)
                                            .instance_key = backup->options.instance_key,
                                            .destination = backup->cli->arguments[0],
                                            .flags = WALRUS_BACKUP_WARN | (backup->verifies ? WALRUS_BACKUP_VERIFY : 0),
-                                           .is_plain = backup->is_plain,
                                            .report = &backup->found,
                                            .progress = on_progress,
                                            .context = backup};
@@ -154,7 +147,6 @@ static int run_backup(struct cli *cli, int argc, char **argv)
 static const struct argp_option backup_options[] = {
     {"verify", KEY_VERIFY, NULL, 0, "check every entry of the log and of the copy, and copy damaged parts of DIR again",
      0},
-    {"plain", KEY_PLAIN, NULL, 0, "make a copy without compression", 0},
     {0},
 };
 
@@ -164,18 +156,15 @@ const struct command cmd_backup = {
     .arguments = "DIR",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc =
-        "Copies the log to DIR, with whole batches, cursors and settings. The log may be mounted or belong to "
-        "a running cluster node. The copy is an ordinary log. A later backup to the same directory copies only what "
-        "is new, and an interrupted one leaves the previous backup intact.\v"
-        "On a cluster with shards, DIR gets a log for each shard, all of one moment. Restore those with `walrus "
-        "cluster restore`.\n"
-        "With --verify, damage in the log ends the command with exit code 65 before DIR is changed.\n"
-        "The command refuses to update a DIR that still has entries which a repair of the log gave up. Keep that "
-        "copy, and back up to a new directory.\n"
-        "With --plain, the copy needs the space of an uncompressed log. Give the option to each later backup too, or "
-        "DIR is compressed again.\n"
-        "--json: one object: destination, bytes, copied_bytes, verified_entries, repaired_bytes.",
+    .doc = "Copies the log to DIR, with whole batches, cursors and settings. The log may be mounted or belong to "
+           "a running cluster node. The copy is an ordinary log. A later backup to the same directory copies only what "
+           "is new, and an interrupted one leaves the previous backup intact.\v"
+           "On a cluster with shards, DIR gets a log for each shard, all of one moment. Restore those with `walrus "
+           "cluster restore`.\n"
+           "With --verify, damage in the log ends the command with exit code 65 before DIR is changed.\n"
+           "The command refuses to update a DIR that still has entries which a repair of the log gave up. Keep that "
+           "copy, and back up to a new directory.\n"
+           "--json: one object: destination, bytes, copied_bytes, verified_entries, repaired_bytes.",
     .options = backup_options,
     .parse = parse,
     .run = run_backup,

@@ -81,8 +81,8 @@ class Interrupted(TwoShards):
     def test_a_kill_at_each_rename(self):
         self.check_each_rename("signal=KILL")
 
-    def test_an_error_at_each_rename_of_a_plain_backup(self):
-        self.check_each_rename("error=EIO", "--plain")
+    def test_an_error_at_each_rename(self):
+        self.check_each_rename("error=EIO")
 
     def test_a_next_run_that_fails_keeps_the_committed_state(self):
         self.kill_after_commit("--verify")

@@ -1,6 +1,6 @@
 #!/bin/bash
 # walrus backup refuses a destination inside a mount or inside the log that it copies, and creates nothing there.
-# It does not write through the hard links of a destination. --plain makes a copy without the feature of packs.
+# It does not write through the hard links of a destination.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../../fs/lib.sh"
 : "${WALRUS:=walrus}"
@@ -26,10 +26,5 @@ echo later >>"$MNT/t"
 "$WALRUS" -D "$DATA" backup "$DATA-copy" >/dev/null || fail "a destination with hard links"
 expect "the copy that shared its files" "$before" "$(cat "$WORK"/yesterday/* | cksum)"
 expect "the updated backup" "entry later" "$("$WALRUS" -D "$DATA-copy" cat t | xargs)"
-
-seq 100000 >>"$MNT/t"
-"$WALRUS" -D "$DATA" backup --plain "$DATA-copy" >/dev/null || fail "a plain backup over an ordinary one"
-same "the plain backup" "$MNT/t" <("$WALRUS" -D "$DATA-copy" cat t)
-expect "bit 5 in its catalog" 0 $(($(od -An -tu1 -j16 -N1 "$DATA-copy/catalog") & 32))
 stop
 finish

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# What `walrus compress` says about damage, and that `backup --plain` copies whatever a repair leaves of lost packs.
+# What `walrus compress` says about damage, and that `backup` copies whatever a repair leaves of lost packs.
 # shellcheck source=tests/tools/lib.sh
 . "$(dirname "$0")/../lib.sh"
 
 export WALRUS_COMPRESS_DELAY=1d WALRUS_RETENTION=all
 
 new_log() {
-    rm -rf "$WALRUS_DATA_DIR" "$tmp/plain"
+    rm -rf "$WALRUS_DATA_DIR" "$tmp/copy"
 }
 
 # append FIRST LAST: adds these numbered lines to the topic t.
@@ -53,16 +53,16 @@ lose_packs() {
 }
 
 # The copy has the same entries, and gives the next one the same number.
-check_plain_backup() {
+check_backup() {
     local log
-    expect 0 "$WALRUS" backup --plain "$tmp/plain"
-    expect 0 "$WALRUS" -D "$tmp/plain" check
-    for log in "$WALRUS_DATA_DIR" "$tmp/plain"; do
+    expect 0 "$WALRUS" backup "$tmp/copy"
+    expect 0 "$WALRUS" -D "$tmp/copy" check
+    for log in "$WALRUS_DATA_DIR" "$tmp/copy"; do
         echo next | expect 0 "$WALRUS" -D "$log" produce t
         "$WALRUS" -D "$log" cat --json t 2>/dev/null | sed 's/"time[a-z_]*":[^,}]*//g' >"$log.entries"
     done
-    grep -q '"sequence"' "$tmp/plain.entries" || fail "$1: the copy has no entries"
-    cmp -s "$WALRUS_DATA_DIR.entries" "$tmp/plain.entries" || fail "$1: the copy differs"
+    grep -q '"sequence"' "$tmp/copy.entries" || fail "$1: the copy has no entries"
+    cmp -s "$WALRUS_DATA_DIR.entries" "$tmp/copy.entries" || fail "$1: the copy differs"
 }
 
 for shape in all all_then_more all_then_trimmed trimmed_then_all first; do
@@ -74,6 +74,6 @@ for shape in all all_then_more all_then_trimmed trimmed_then_all first; do
     lose_packs
     [ "$shape" != all_then_more ] || append 3001 3010
     [ "$shape" != all_then_trimmed ] || expect 0 "$WALRUS" trim t end
-    check_plain_backup "$shape"
+    check_backup "$shape"
 done
 finish
