@@ -59,6 +59,7 @@ for log in plain plain-saved; do
 done
 # Without partitions, version 0.2.1 can open the log again.
 walrus -D plain topic rm p
+walrus -D plain topic purge p
 walrus -D plain topic create t
 same "features after their removal" <(echo 3) <(features plain)
 

@@ -28,8 +28,6 @@ foreach each : [
   ['surroundings.py', 'looking', ['Looking'], 'programs'],
   ['surroundings.py', 'space', ['Space'], 'programs'],
   ['full_node.py', 'full node', [], 'plain'],
-  ['busy_queue.py', 'busy queue', ['ThreeNodes'], 'plain'],
-  ['busy_queue.py', 'busy queue with shards', ['Shards'], 'plain'],
   ['surroundings.py', 'outages', ['Outages'], 'plain'],
   ['surroundings.py', 'clocks', ['Clocks'], 'plain'],
   ['surroundings.py', 'all clocks', ['AllClocks'], 'plain'],
@@ -39,6 +37,10 @@ foreach each : [
 endforeach
 test('busy queue', python, args: [files('busy_queue.py'), 'OneMachine'], env: python_environment, depends: node_programs,
   suite: 'programs', timeout: 200)
+foreach name, case : {'': 'ThreeNodes', ' with shards': 'Shards'}
+  test('cluster busy queue' + name, python, args: [files('busy_queue.py'), case], env: python_environment,
+    depends: node_programs, suite: ['plain', 'slow'], timeout: 600)
+endforeach
 foreach name, case : {'on data': 'Data', 'for old copies': 'OldCopies', 'on leaders': 'Leaders'}
   test('cluster majorities ' + name, python, args: [files('majorities.py'), case], env: python_environment,
     depends: node_programs, suite: ['programs', 'extra'], timeout: 300)

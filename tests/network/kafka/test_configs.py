@@ -318,7 +318,7 @@ class Single(Case):
         self.assertEqual((self.admin.delete("size", "retention_bytes"), self.admin.limits("size")),
                          (0, ("3600000", "-1")))
         self.assertEqual((self.admin.delete("age", "retention_ms"), self.admin.limits("age")),
-                         (0, (WEEK, str(1 << 30))))
+                         (0, ("-1", str(1 << 30))))
 
     def test_freeing_consumed_entries_differs_from_keeping_everything(self):
         self.start()
