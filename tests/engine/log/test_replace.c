@@ -67,9 +67,9 @@ static void the_replaced_topic_can_be_restored_with_its_cursors(void **state)
     temp_log_close(temp);
 }
 
-static void a_topic_above_the_limit_of_undo_is_deleted_for_good(void **state)
+static void a_topic_that_undo_cannot_keep_is_deleted_for_good(void **state)
 {
-    struct temp_log *temp = undo_log(state, 4096);
+    struct temp_log *temp = undo_log(state, 0);
     struct pair pair = create_pair(temp);
     bool restorable = true;
     OK(walrus_topic_rename(temp->log, "newer", "dir/older", WALRUS_REPLACE, &restorable, &failure));
@@ -181,7 +181,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(the_replaced_topic_can_be_restored_with_its_cursors),
-        LOG_TEST(a_topic_above_the_limit_of_undo_is_deleted_for_good),
+        LOG_TEST(a_topic_that_undo_cannot_keep_is_deleted_for_good),
         LOG_TEST(what_cannot_be_replaced),
         LOG_TEST(the_name_keeps_its_topic_until_the_change_is_durable),
         LOG_TEST(a_replacement_outlasts_a_power_cut),
