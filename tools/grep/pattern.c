@@ -70,37 +70,50 @@ static void find_clues(struct pattern *pattern)
     pattern->clue_count = has_all ? count : 0;
 }
 
-static inline byte_vector probe(const struct clue *clue, size_t index, const char *at)
+static inline byte_vector probe(const struct clue *clue, size_t index, const char *at, bool ignores_case)
 {
     byte_vector text;
 
     memcpy(&text, at + clue->offsets[index], sizeof(text));
-    return (byte_vector)((text | clue->case_bits[index]) == clue->bytes[index]);
+    return (byte_vector)((ignores_case ? text | clue->case_bits[index] : text) == clue->bytes[index]);
 }
 
-/* Returns the first place where a clue may begin. Near the end, that is any place. */
-static const char *skip_to_clue(const struct pattern *pattern, const char *at, const char *end)
+/* Most strides fail on the first and the last probe, so only the others get the middle one. */
+__attribute__((always_inline)) static inline const char *scan(const struct clue *clues, size_t count, bool ignores_case,
+                                                              const char *at, const char *end)
 {
     for (; (size_t)(end - at) > STRIDE_BYTES + CLUE_BYTES_MAX; at += STRIDE_BYTES) {
-        byte_vector hits[STRIDE_VECTORS] = {0};
-        uint64_t any[2];
+        byte_vector any = {0};
+        uint64_t halves[2];
 
-        for (const struct clue *clue = pattern->clues; clue < pattern->clues + pattern->clue_count; clue++) {
+        for (const struct clue *clue = clues; clue < clues + count; clue++) {
 #pragma GCC unroll 4
-            for (size_t i = 0; i < STRIDE_VECTORS; i++) {
-                const char *part = at + i * sizeof(byte_vector);
-
-                hits[i] |= probe(clue, 0, part) & probe(clue, 1, part) & probe(clue, 2, part);
-            }
+            for (size_t i = 0; i < STRIDE_BYTES; i += sizeof(byte_vector))
+                any |= probe(clue, 0, at + i, ignores_case) & probe(clue, 2, at + i, ignores_case);
         }
-        memcpy(any, (byte_vector[]){hits[0] | hits[1] | hits[2] | hits[3]}, sizeof(any));
-        if ((any[0] | any[1]) != 0) {
-            const byte_vector copy[] = {hits[0], hits[1], hits[2], hits[3]}; /* so that `hits` stays in registers */
+        memcpy(halves, &any, sizeof(halves));
+        if (__builtin_expect((halves[0] | halves[1]) == 0, 1))
+            continue;
+        for (const char *part = at; part < at + STRIDE_BYTES; part += sizeof(byte_vector)) {
+            byte_vector hits = {0};
 
-            return at + ((const char *)memchr(copy, 0xff, sizeof(copy)) - (const char *)copy);
+            for (const struct clue *clue = clues; clue < clues + count; clue++)
+                hits |= probe(clue, 0, part, true) & probe(clue, 1, part, true) & probe(clue, 2, part, true);
+            memcpy(halves, &hits, sizeof(halves));
+            if ((halves[0] | halves[1]) != 0)
+                return part + ((const char *)memchr(halves, 0xff, sizeof(halves)) - (const char *)halves);
         }
     }
     return at;
+}
+
+/* Returns the first place where a clue may begin. Near the end, that is any place. One exact clue stays in registers.
+ */
+static const char *skip_to_clue(const struct pattern *pattern, const char *at, const char *end)
+{
+    if (pattern->clue_count == 1 && !pattern->program.ignores_case)
+        return scan(pattern->clues, 1, false, at, end);
+    return scan(pattern->clues, pattern->clue_count, true, at, end);
 }
 
 /* ---- patterns ---- */
