@@ -18,6 +18,7 @@
 #include "store/consume/cursor_table.h"
 #include "store/consume/dead_letter.h"
 #include "store/consume/letter_readers.h"
+#include "store/consume/worker_mark.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/topic/topic_faults.h"
@@ -299,6 +300,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
         terms.max_deliveries > 0 && (settings == &stored || is_groups_target(cursor, settings->dead_letter));
     terms.stops_before_last = (flags & WALRUS_BEFORE_LAST) != 0;
     api_prepare_timer(topic->log);
+    worker_mark_set(cursor->shared, (flags & (WALRUS_NONBLOCK | WALRUS_AT_HAND)) == 0);
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_TAKE);
     while (code == WALRUS_OK) {
         uint64_t exhausted = NOTHING_EXHAUSTED;

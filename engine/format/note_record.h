@@ -24,6 +24,7 @@ enum note_kind {
     NOTE_MEMBERS,      /* index of a piece: the size and the checksum of the whole; the piece */
     NOTE_REVOCATION,   /* the name's checksum, its rank among the names with that checksum: 0; the name */
     NOTE_IDS,          /* topic, chunk: the base of its times, the topic's end; the ids */
+    NOTE_WORKERS,      /* group, topic: 0 */
 };
 
 struct note_key {

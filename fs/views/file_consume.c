@@ -10,6 +10,7 @@
 #include "fs/state/open_files.h"
 #include "fs/consuming/nonblock_consumer.h"
 #include "fs/consuming/consuming.h"
+#include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 
 /* The next piece of an entry larger than the reader's buffer. With the last one the cursor moves, before it is handed
@@ -53,11 +54,32 @@ static enum walrus_code next_entries(struct request *request, struct open_file *
     return code;
 }
 
+/* Many programs set O_NONBLOCK out of habit, and a job that one of them took would never run. 0 or an errno. */
+static int check_no_workers(const struct request *request, const struct open_file *file)
+{
+    struct service_cursor_report report;
+    struct walrus_error error;
+    if (file->kind != &file_kind_nonblock) {
+        return 0;
+    }
+    enum walrus_code code = service_cursor_find(file->topic, "default", &report, &error);
+    if (code != WALRUS_OK) { /* the read deals with a topic that is deleted */
+        return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED ? 0 : fs_errno(request->fs, &error);
+    }
+    if (!report.activity.has_had_workers) {
+        return 0;
+    }
+    return refusal(request, NULL, EBUSY,
+                   "a read with O_NONBLOCK would take jobs from the workers of group 'default'; to read the topic, use "
+                   "`cat TOPIC | PROGRAM`, and to consume it, read .drain");
+}
+
 static void reply_next(struct request *request, struct open_file *file)
 {
     struct walrus_error error;
     size_t length;
     int status = consuming_check_share(request->fs, file);
+    status = status == 0 ? check_no_workers(request, file) : status;
     if (status != 0) {
         fuse_reply_err(request->req, status);
         return;

@@ -27,6 +27,7 @@ struct holder {
     struct caller opener;
     struct result_parser *results; /* NULL until the first `emit` */
     bool has_swallowed_ack;        /* the last write was only `ack`, but it continued the payload of a result */
+    bool is_known_worker;          /* needs_job_take() */
 };
 
 static const struct caller *opener_of(const struct open_file *file)
@@ -208,6 +209,13 @@ static void note_moved(struct fs *fs, struct open_file *file, const struct consu
     }
 }
 
+/* The log remembers a take of jobs from the default group, and readers with O_NONBLOCK then leave the cursor alone. */
+static bool needs_job_take(const struct open_file *file)
+{
+    const struct holder *holder = file->state;
+    return !holder->is_known_worker && strcmp(consumer_group(file->consuming->consumer), "default") == 0;
+}
+
 struct taker {
     struct fs *fs;
     struct open_file *file;
@@ -216,7 +224,9 @@ struct taker {
 static enum walrus_code read_rules_of_taker(void *context, struct consumer_rules *rules, struct walrus_error *error)
 {
     const struct taker *taker = context;
-    return read_rules(taker->fs, taker->file, rules, error);
+    enum walrus_code code = read_rules(taker->fs, taker->file, rules, error);
+    rules->stores_deliveries = needs_job_take(taker->file);
+    return code;
 }
 
 enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct walrus_entries *entries,
@@ -232,6 +242,7 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
         .is_far = fs->options->is_remote || service_topic_is_far(fs->log, file->topic_id),
     };
     enum walrus_code code = consumer_take_by_rules(file->consuming->consumer, &source, &rules, entries, &tally, error);
+    ((struct holder *)file->state)->is_known_worker |= code == WALRUS_OK;
     file->consuming->take_waited = service_lookups_wait(fs->log) || rules.settings.max_deliveries > 0;
     expect_answer(file, code == WALRUS_OK && entries->count > 0 ? rules.settings.job_timeout_ms : 0);
     note_moved(fs, file, &rules, tally.dead_letters);
@@ -247,7 +258,7 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
 bool held_entries_take_at_hand(struct open_file *file, struct walrus_entries *entries)
 {
     uint32_t job_timeout_ms = 0;
-    if (!consumer_take_at_hand(file->consuming->consumer, entries, &job_timeout_ms)) {
+    if (needs_job_take(file) || !consumer_take_at_hand(file->consuming->consumer, entries, &job_timeout_ms)) {
         return false;
     }
     expect_answer(file, job_timeout_ms);

@@ -286,6 +286,7 @@ static const struct row_field report_fields[] = {
     NUMBER(limits.running),
     FLAG(limits.is_blocked),
     FLAG(limits.is_limited),
+    FLAG(activity.has_had_workers),
 };
 TABLE(report, 512);
 #undef STRUCT

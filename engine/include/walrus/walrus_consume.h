@@ -442,6 +442,7 @@ struct walrus_activity_info {
     uint32_t recent_answers;  /* the last acknowledgements and failures, up to WALRUS_RECENT_ANSWERS */
     uint32_t recent_failures; /* among those; jobs that fail together count once */
     bool has_kafka_members;   /* they have no handles, so they are not among the workers */
+    bool has_had_workers;     /* of the group "default": walrus_cursor_take_jobs() has used the cursor; stored */
 };
 
 /* What the limits of its group mean for one cursor now. All 0 if the group has none. */

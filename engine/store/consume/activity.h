@@ -19,7 +19,7 @@ void activity_note_acknowledged_locked(struct group_cursor *cursor, uint64_t fir
 
 void activity_note_failure_locked(struct group_cursor *cursor, uint64_t count);
 
-/* Leaves `has_kafka_members` false. */
+/* Leaves `has_kafka_members` and `has_had_workers` false. */
 struct walrus_activity_info activity_describe_locked(struct group_cursor *cursor);
 
 /* The machine's name points into the handle. The list of handles needs the topic's lock too. */

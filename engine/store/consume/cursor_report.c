@@ -12,6 +12,7 @@
 #include "store/consume/group_limits.h"
 #include "store/consume/kafka_brokers.h"
 #include "store/consume/schedule.h"
+#include "store/consume/worker_mark.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/read/seek.h"
@@ -201,6 +202,7 @@ enum walrus_code cursors_describe(struct walrus_topic *topic, const char *name, 
         pthread_mutex_unlock(&cursor->lock);
         parts->activity->has_kafka_members =
             parts->activity->workers == 0 && brokers_group_is_reserved(topic->log, name);
+        parts->activity->has_had_workers = worker_mark_is_set(cursor);
     }
     if (parts->limits)
         *parts->limits = (struct walrus_limits_info){0};

@@ -13,6 +13,7 @@
 #include "store/consume/kafka_brokers.h"
 #include "store/consume/offset_notes.h"
 #include "store/consume/queue_state.h"
+#include "store/consume/worker_mark.h"
 #include "store/state/log_state.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_table.h"
@@ -67,6 +68,8 @@ void group_cursors_destroy(struct walrus_topic *topic)
     while (topic->cursors) {
         struct group_cursor *cursor = topic->cursors;
         unlink_locked(topic, cursor);
+        if (deleted)
+            (void)worker_mark_clear(cursor);
         if (deleted || (!atomic_load(&cursor->exists) && !atomic_load(&cursor->lost)))
             free_slot_locked(cursor); /* nobody else knows it */
         if (cursor->counted)
@@ -353,6 +356,8 @@ enum walrus_code cursors_delete(struct walrus_topic *topic, const char *name, st
         group_note_stood(topic->log, cursor->group);
     if (cursor && code == WALRUS_OK)
         code = delete_existing(topic, cursor, &existed, error);
+    if (code == WALRUS_OK && existed && worker_mark_clear(cursor))
+        (void)notes_sync(&topic->log->notes, NULL); /* the next sync tries again */
     if (code == WALRUS_OK && existed)
         janitor_note_all(&topic->log->janitor); /* it may have held other partitions back */
     if (code == WALRUS_OK && !existed)

@@ -32,4 +32,5 @@ store_sources += files(
   'schedule.c',
   'unsaved.c',
   'unsaved_retry.c',
+  'worker_mark.c',
 )

@@ -144,6 +144,12 @@ for reader in readers:
     reader.wait()
 PY
 
+# A read with O_NONBLOCK takes no job from the worker of another node.
+seq 2 >>m1/guarded
+on 2 consume -n 1 guarded -- true
+refused "busy" dd if=m3/guarded iflag=nonblock status=none
+expect "jobs after a look" 2 "$(cat m1/.peek/guarded)"
+
 # A stopped node's directory refuses writes. A node without a majority reads its own copy, and its writes time out.
 node_stop 3
 refused "cluster" on 3 topic create offline

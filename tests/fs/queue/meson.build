@@ -23,6 +23,7 @@ mount_tests += {
   'steering': [files('steering.sh'), ['programs', 'threads']],
   'steering slips': [files('steering_slips.sh'), 'programs'],
   'reserve': [files('reserve.sh'), ['programs', 'threads'], ['programs', 'threads']],
+  'looking': [files('looking.sh'), 'programs'],
   'restart consumers': [files('restart.sh'), ['programs', 'threads']],
   'results': [files('results.sh'), 'programs'],
   'shared syncs': [files('shared_syncs.sh'), ['programs', 'threads']],

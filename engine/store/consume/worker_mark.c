@@ -1,0 +1,35 @@
+#include "store/consume/worker_mark.h"
+
+#include "store/state/log_state.h"
+
+static struct note_key key_of(const struct group_cursor *cursor)
+{
+    return (struct note_key){NOTE_WORKERS, cursor->group->id, cursor->topic->id};
+}
+
+static bool is_of_default_group(const struct group_cursor *cursor)
+{
+    return cursor->group->id == 0;
+}
+
+/* A failure does not fail the take, because a full disk needs its consumers. The next take or sync tries again. */
+void worker_mark_set(const struct group_cursor *cursor, bool may_wait)
+{
+    struct walrus_log *log = cursor->topic->log;
+    if (!is_of_default_group(cursor) || !(may_wait || log->is_replica) || !log_has_level(log, 7) ||
+        worker_mark_is_set(cursor))
+        return;
+    if (notes_put(&log->notes, &(struct note){.key = key_of(cursor), .count = 1}, NULL) == WALRUS_OK)
+        (void)notes_sync(&log->notes, NULL);
+}
+
+bool worker_mark_is_set(const struct group_cursor *cursor)
+{
+    struct note note;
+    return is_of_default_group(cursor) && notes_get(&cursor->topic->log->notes, key_of(cursor), &note, NULL);
+}
+
+bool worker_mark_clear(const struct group_cursor *cursor)
+{
+    return is_of_default_group(cursor) && notes_remove(&cursor->topic->log->notes, key_of(cursor));
+}
