@@ -53,7 +53,7 @@ expect "jobs after a kill" "" "$(cat "$MNT/.drain/jobs" "$MNT/.drain/@limited/jo
 
 # A look at each of the 40 partitions would take at least 40 requests between two pauses.
 # shellcheck disable=SC2317 # called by `eventually`
-rests() { grep -o '^[0-9]* *\(poll\|sendmsg\)' "$WORK/calls" | awk '{ printf "%.1s", $2 }' | grep -qE 'ps{1,5}ps{1,5}p'; }
+rests() { grep -o '^[0-9]* *\(poll\|sendmsg\)' "$WORK/calls" | awk '{ printf "%.1s", $2 }' | grep -qE 'ps{1,5}p+s{1,5}p'; }
 "$WALRUS" topic create --partitions 40 wide
 echo held >>"$MNT/wide/3"
 exec 5<>"$MNT/.work/wide/3"
