@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
@@ -16,29 +17,46 @@
 #define PIPE_MOST_BYTES ((size_t)1 << 20) /* the kernel's default limit */
 #define ANCHOR_FD_MIN 10                  /* shells leave the lower numbers to scripts */
 
-/* Writes the bytes from *done on. Returns 0 or an errno. */
-static int write_rest(int fd, const struct buffer *bytes, size_t *done)
+struct feed {
+    const struct buffer *bytes;
+    size_t first_bytes;
+    size_t done;
+};
+
+/* Returns 0 or an errno. */
+static int write_until(int fd, struct feed *feed, size_t end)
 {
-    while (*done < bytes->length) {
-        ssize_t count = write(fd, bytes->bytes + *done, bytes->length - *done);
+    while (feed->done < end) {
+        ssize_t count = write(fd, feed->bytes->bytes + feed->done, end - feed->done);
 
         if (count < 0 && errno != EINTR)
             return errno;
-        *done += count > 0 ? (size_t)count : 0;
+        feed->done += count > 0 ? (size_t)count : 0;
     }
     return 0;
+}
+
+static void await_any(struct pollfd *events, nfds_t count)
+{
+    while (poll(events, count, -1) < 0 && errno == EINTR) {
+    }
+}
+
+/* The kernel rounds the size up, to at least a page. */
+static void resize_pipe(int fd, size_t bytes)
+{
+    (void)fcntl(fd, F_SETPIPE_SZ, (int)(bytes < PIPE_MOST_BYTES ? bytes : PIPE_MOST_BYTES));
 }
 
 static int open_file(struct job_input *input, const struct buffer *bytes)
 {
     struct rlimit limit;
-    size_t done = 0;
 
     /* The write would raise SIGXFSZ. */
     if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && bytes->length > limit.rlim_cur)
         return EFBIG;
     input->fd = memfd_create("walrus-entry", MFD_CLOEXEC);
-    int failure = input->fd < 0 ? errno : write_rest(input->fd, bytes, &done);
+    int failure = input->fd < 0 ? errno : write_until(input->fd, &(struct feed){.bytes = bytes}, bytes->length);
     if (failure != 0)
         return failure;
     /* The time of access then tells whether the job has read the file at all. */
@@ -63,19 +81,25 @@ static int send_descriptor(int socket, int fd)
 }
 
 /* The feeder keeps only these three descriptors, so that it holds neither the log nor the worker's output. */
-static _Noreturn void run_feeder(int pipe_end, int anchor, int lifeline, const struct buffer *bytes, size_t done)
+static _Noreturn void run_feeder(int pipe_end, int anchor, int lifeline, struct feed *feed)
 {
     char byte;
 
     if (dup2(anchor, 0) < 0 || dup2(pipe_end, 1) < 0 || dup2(lifeline, 2) < 0 || fcntl(1, F_SETFL, 0) != 0)
         _exit(1);
     job_processes_become_helper("job-feeder");
-    int failure = write_rest(1, bytes, &done);
+    int failure = write_until(1, feed, feed->first_bytes);
+    if (failure == 0 && feed->done < feed->bytes->length) {
+        /* The pipe has one page, so it counts as writable only when it is empty. */
+        await_any(&(struct pollfd){.fd = 1, .events = POLLOUT}, 1);
+        resize_pipe(1, feed->bytes->length);
+        failure = write_until(1, feed, feed->bytes->length);
+    }
     /* Receiving the byte without room for its descriptor closes that descriptor. */
     _exit((failure == 0 || failure == EPIPE) && recv(0, &byte, 1, MSG_DONTWAIT) == 1 ? 0 : 1);
 }
 
-static int start_feeder(struct job_input *input, int pipe_end, const struct buffer *bytes, size_t done)
+static int start_feeder(struct job_input *input, int pipe_end, struct feed *feed)
 {
     int ends[2];
 
@@ -87,7 +111,7 @@ static int start_feeder(struct job_input *input, int pipe_end, const struct buff
         pid_t feeder = fork();
 
         if (feeder == 0)
-            run_feeder(pipe_end, ends[0], ends[1], bytes, done);
+            run_feeder(pipe_end, ends[0], ends[1], feed);
         failure = feeder < 0 ? errno : 0;
     }
     close(ends[0]);
@@ -95,29 +119,29 @@ static int start_feeder(struct job_input *input, int pipe_end, const struct buff
     return failure;
 }
 
-static int open_pipe(struct job_input *input, const struct buffer *bytes)
+static int open_pipe(struct job_input *input, struct feed *feed)
 {
-    size_t done = 0;
+    const bool is_batch = feed->first_bytes < feed->bytes->length;
     int ends[2];
 
     if (pipe2(ends, O_CLOEXEC) != 0)
         return errno;
     input->fd = ends[0];
-    if (bytes->length > PIPE_DEFAULT_BYTES)
-        (void)fcntl(ends[1], F_SETPIPE_SZ, (int)(bytes->length < PIPE_MOST_BYTES ? bytes->length : PIPE_MOST_BYTES));
-    int failure = fcntl(ends[1], F_SETFL, O_NONBLOCK) != 0 ? errno : write_rest(ends[1], bytes, &done);
-    if (failure == EAGAIN)
-        failure = start_feeder(input, ends[1], bytes, done);
+    if (is_batch || feed->first_bytes > PIPE_DEFAULT_BYTES)
+        resize_pipe(ends[1], is_batch ? 1 : feed->first_bytes);
+    int failure = fcntl(ends[1], F_SETFL, O_NONBLOCK) != 0 ? errno : write_until(ends[1], feed, feed->first_bytes);
+    if (failure == EAGAIN || (failure == 0 && is_batch))
+        failure = start_feeder(input, ends[1], feed);
     close(ends[1]);
     return failure;
 }
 
-int job_input_open(struct job_input *input, enum job_input_kind kind, const struct buffer *bytes)
+int job_input_open(struct job_input *input, enum job_input_kind kind, const struct buffer *bytes, size_t first_bytes)
 {
     *input = (struct job_input){.fd = -1, .anchor = -1};
     if (bytes->failed)
         return ENOMEM;
-    return kind == JOB_INPUT_FILE ? open_file(input, bytes) : open_pipe(input, bytes);
+    return kind == JOB_INPUT_FILE ? open_file(input, bytes) : open_pipe(input, &(struct feed){bytes, first_bytes, 0});
 }
 
 bool job_input_complete(struct job_input *input)
@@ -136,6 +160,9 @@ bool job_input_has_rest(const struct job_input *input)
     int unread_bytes = 0;
     struct stat file;
 
+    /* A feeder that finds the pipe empty writes more, or ends. */
+    if (input->anchor >= 0)
+        await_any((struct pollfd[]){{.fd = input->fd, .events = POLLIN}, {.fd = input->anchor}}, 2);
     if (ioctl(input->fd, FIONREAD, &unread_bytes) != 0 || unread_bytes <= 1)
         return false;
     /* A file's offset stays 0 if the job maps it, or opens /dev/stdin. */

@@ -5,7 +5,10 @@
  * before the job starts. A larger one is written by a process of its own, the feeder, which outlives the worker.
  * The feeder may be killed too, so a copy of the pipe's write end waits in the queue of a socket, the anchor, until the
  * last byte is written. The worker and the job hold the anchor. A job whose feeder dies therefore blocks, and the
- * worker ends it. Not thread-safe.
+ * worker ends it.
+ *
+ * A program that handles only the first entry of a batch would take the others into its buffer, and they would count
+ * as read. So the feeder writes them into the pipe only once the first entry has left it. Not thread-safe.
  */
 #ifndef WALRUS_TOOLS_JOB_INPUT_H
 #define WALRUS_TOOLS_JOB_INPUT_H
@@ -21,8 +24,11 @@ struct job_input {
     int anchor; /* the job must inherit it; -1 if there is no feeder. poll() reports POLLHUP when the feeder exits */
 };
 
-/* Returns 0 or an errno. Call job_input_close() in both cases. The calling thread must reap the feeder. */
-int job_input_open(struct job_input *input, enum job_input_kind kind, const struct buffer *bytes);
+/*
+ * The first entry ends at `first_bytes`. Returns 0 or an errno. Call job_input_close() in both cases. The calling
+ * thread must reap the feeder.
+ */
+int job_input_open(struct job_input *input, enum job_input_kind kind, const struct buffer *bytes, size_t first_bytes);
 
 /* Call it once the feeder has exited. Returns false if it left the entry incomplete. */
 bool job_input_complete(struct job_input *input);

@@ -419,8 +419,10 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
         return ENOMEM;
     job->arguments = slot->arguments;
     job->variables = slot->environment.variables;
-    print_into(&bytes, slot->origin.printer, slot->entries.items, slot->entries.count);
-    failure = job_input_open(&job->input, worker->input_kind, &bytes);
+    print_into(&bytes, slot->origin.printer, slot->entries.items, 1);
+    const size_t first_bytes = bytes.length;
+    print_into(&bytes, slot->origin.printer, slot->entries.items + 1, slot->entries.count - 1);
+    failure = job_input_open(&job->input, worker->input_kind, &bytes, first_bytes);
     buffer_free(&bytes);
     if (failure == 0 && (failure = job_output_open(&job->output, worker->collects_output)) != 0)
         job_output_close(&job->output);

@@ -52,6 +52,14 @@ for kind in pipe file; do
         was_silent
     done
 done
+fresh buffered 9
+for command in 'head -n 1' "python3 -c 'print(input())'" "awk '{ print; exit }'"; do
+    stage 69 --batch 3 --exec "$command"
+    said "without reading all entries"
+    has_jobs 9
+done
+stage 0 --batch 3 --exec 'head -n "$WALRUS_ENTRY_COUNT"'
+same "$in" <(seq 9) "mnt/$out"
 in=large out=large-out
 head -c 3M /dev/zero | tr '\0' x | fold -w 4000 | w produce large
 stage 69 --batch 2000 --exec 'head -n 1'
