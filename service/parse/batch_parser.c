@@ -145,13 +145,10 @@ static bool stage_bytes(struct batch_parser *parser, const uint8_t *bytes, size_
 }
 
 /* A program writes the form with a length, so only the text form raises a doubt. */
-static void keep_first_doubt(struct batch_parser *parser, const char *noun, const char *doubt)
+static bool check_doubt(struct batch_parser *parser, const char *noun, const char *doubt)
 {
-    if (parser->doubt == NULL && parser->state == BATCH_IN_TEXT) {
-        parser->doubt = doubt;
-        parser->doubt_noun = noun;
-        parser->doubt_line = parser->line;
-    }
+    return doubt == NULL || parser->state != BATCH_IN_TEXT ||
+           fail(parser, EINVAL, "a %s has %s; if that is meant, use the form with =LENGTH", noun, doubt);
 }
 
 /* ---- metadata ---- */
@@ -217,7 +214,9 @@ static bool end_field(struct batch_parser *parser)
     }
     char due_time[DUE_HEADER_TEXT_MAX];
     due_header_correct(&field, due_time);
-    keep_first_doubt(parser, field_noun(field.kind), field_doubt(&field));
+    if (!check_doubt(parser, field_noun(field.kind), field_doubt(&field))) {
+        return false;
+    }
     enum walrus_code code = walrus_metadata_add(end, room, &length, &field, &error);
     if (code != WALRUS_OK) {
         return code == WALRUS_E_TOO_LARGE ? fail_for_metadata_size(parser) : fail(parser, EINVAL, "%s", error.message);
@@ -294,7 +293,6 @@ static bool find_topic(struct batch_parser *parser, const char *name, size_t *in
         budget_give_back(parser->share, size);
         return fail_for_memory(parser);
     }
-    keep_first_doubt(parser, "topic's name", field_doubt_of_topic(name));
     *index = parser->topic_count;
     parser->topics[parser->topic_count++] = copy;
     return true;
@@ -356,7 +354,11 @@ static bool stage_line(struct batch_parser *parser, size_t length)
             return true;
         }
     }
-    return stage_entry(parser, length);
+    /* A result may go to any topic that exists, which the caller checks. */
+    return stage_entry(parser, length) &&
+           (parser->takes_results ||
+            check_doubt(parser, "topic's name",
+                        field_doubt_of_topic(parser->topics[parser->entries[parser->entry_count - 1].topic])));
 }
 
 /* The command in the head, which a comment may follow. BATCH_MORE if there is none. */

@@ -10,7 +10,8 @@
  *   COMMIT NL                              the staged entries are to be appended as one batch
  *   ABORT NL                               drops them
  *
- * @key, @header and @time also have the form with a length, for any bytes, such as a CR at the end.
+ * @key, @header and @time also have the form with a length, for any bytes, such as a CR at the end. Only that form may
+ * have a key, a header or a topic that field_doubt.h doubts.
  *
  * Commands may have any letter case, and white space or a # comment around them. Blank lines, comment lines without a
  * TAB, and a byte order mark at the start of a line are skipped. A CR before NL belongs to the payload of a text
@@ -87,10 +88,6 @@ struct batch_parser {
     char reason[240]; /* with the number of the line */
     /* after BATCH_ABORT */
     size_t aborted_count;
-    /* the first key, header or topic in the text form for which field_doubt.h had a phrase; a reset keeps it */
-    const char *doubt;
-    const char *doubt_noun;
-    uint64_t doubt_line;
     /* the first @time that needs a note; a reset keeps it */
     struct typed_time doubtful_time;
     uint64_t doubtful_time_line; /* 0 if there is none */

@@ -194,13 +194,6 @@ static int commit(struct batch *batch)
 
     if (batch->parser.entry_count == 0)
         return CLI_OK;
-    if (batch->parser.doubt != NULL) {
-        char reason[160];
-
-        (void)snprintf(reason, sizeof(reason), "line %" PRIu64 ": a %s has %s; if that is meant, use the form with =LENGTH",
-                       batch->parser.doubt_line, batch->parser.doubt_noun, batch->parser.doubt);
-        return reject(batch, reason, EINVAL);
-    }
     if (batch->parser.doubtful_time_line != 0 && !batch->has_noted_time)
         time_option_note_line(batch->cli, batch->parser.doubtful_time_line, &batch->parser.doubtful_time);
     batch->has_noted_time = batch->parser.doubtful_time_line != 0;
@@ -230,7 +223,6 @@ static int feed(struct batch *batch, const void *data, size_t length)
         case BATCH_ABORT:
             cli_note(batch->cli, "ABORT: %zu %s discarded", batch->parser.aborted_count,
                      noun_for(batch->parser.aborted_count, "entry", "entries"));
-            batch->parser.doubt = NULL;
             break;
         case BATCH_FAILED:
             status = reject(batch, batch->parser.reason, batch->parser.failed_errno);

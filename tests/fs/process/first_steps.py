@@ -236,8 +236,16 @@ class Files(Tool):
         self.assertEqual(self.tool("cat", "t ").stdout, b"1\n")
         self.assertEqual(self.tool("batch", given=b'#general\t1\na b\t2\n"t" =1\n3\n').stderr, b"")
 
-    def test_an_aborted_line_raises_no_doubt(self):
-        self.tool("batch", given=b'"t"\t1\nABORT\nt\t2\n')
+    def test_the_mount_refuses_them_too(self):
+        self.mount()
+        for line, cause in ((b'@key\t"ann"\n', "a key has quotes"), (b"@header\ta =1\n", "a header has spaces"),
+                            (b"t \t1\n", "a topic's name has spaces")):
+            with open(self.work / "mnt/.batch", "r+b", buffering=0) as batch:
+                self.assertRaises(OSError, batch.write, b"t\t0\n" + line + b"t\t2\nCOMMIT\n")
+                self.assertIn(f"ERR 22 line 2: {cause}", batch.read(999).decode())
+            self.assertEqual(os.listdir(self.work / "mnt"), [])
+        (self.work / "mnt/.batch").write_bytes(b'@key =5\n"ann"\nt\t1\nCOMMIT\n')
+        self.assertEqual(self.keys(), b'"ann"=1;')
 
     def test_a_batch_of_joined_windows_files(self):
         saved = BOM + b"@key\tann\r\nt\t1\r\n"
