@@ -295,14 +295,6 @@ enum walrus_code mounted_append_topics(struct mounted *mounted, const struct mut
 {
     struct walrus_error *error = append->result.error;
     struct buffer text = {0};
-    /* A daemon that lacks this query would take the header from .batch, and ignore it. */
-    if (mutation_has_due_time(append)) {
-        uint64_t is_ordered = 0;
-        struct query probe = {QUERY_GROUP_ORDERED, .row = &is_ordered};
-        enum walrus_code known = service_query(append->batch[0].topic->service, &probe, READ_FRESH, error);
-        if (known != WALRUS_OK)
-            return known;
-    }
     for (size_t i = 0; i < append->count; i++) {
         if (!batch_can_name(append->batch[i].topic->name))
             return service_fail(error, WALRUS_E_INVALID, EINVAL, "a batch on the mount cannot name the topic '%s'",

@@ -300,15 +300,12 @@ void kafka_configs_compare(const struct kafka_topic_configs *first, struct kafka
         char value[KAFKA_CONFIG_VALUE_BYTES];
         bool is_set = changes->of[config].is_named && changes->of[config].operation == CONFIG_SET &&
                       kafka_config_check(config, changes->of[config].value, value, NULL) == WALRUS_OK;
-        /* A description saved from version 0.2.3 has the rule that frees consumed entries as 0. */
-        bool is_old_form = is_set && config == CONFIG_RETENTION_MS && first->frees_consumed && strcmp(value, "0") == 0;
-        changes->of[config].is_shown =
-            is_old_form || (is_set && strcmp(value, kafka_configs_shown(first, config)) == 0);
+        changes->of[config].is_shown = is_set && strcmp(value, kafka_configs_shown(first, config)) == 0;
         changes->of[config].is_from_client = first->of[config].origin == ORIGIN_CLIENT;
     }
 }
 
-/* Whether the request writes the whole description back. One saved from version 0.2.3 lacks retention.ms. */
+/* Whether the request writes the whole description back, with or without retention.ms. */
 static bool is_description(const struct kafka_config_changes *changes)
 {
     for (enum kafka_config config = CONFIG_NONE + 1; config < CONFIG_END; config++) {
@@ -405,7 +402,7 @@ static enum walrus_code change_one(struct kafka_topic_configs *configs, enum kaf
         return code;
     if (is_left_alone(configs, config, changes, value))
         return WALRUS_OK;
-    /* A tool may write back a description that it has saved from version 0.2.3. */
+    /* A description that a tool has stored can have 0 for the rule `consumed`. That must not free everything. */
     if (config == CONFIG_RETENTION_MS && changes->names_rule && strcmp(value, "0") == 0)
         (void)snprintf(value, sizeof value, "%d", UNLIMITED);
     memcpy(list, configs->of[config].value, sizeof list);

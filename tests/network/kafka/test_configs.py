@@ -178,7 +178,7 @@ class Single(Case):
         self.assertEqual((self.kafka.create("copy", **of_old_version).error, rule(self.server, "copy")), (0, "all"))
         self.assertEqual((self.admin.change("copy", retention_ms="0"), rule(self.server, "copy")), (0, "age:1ms"))
         walrus(self.server, "topic", "create", "t")
-        self.assertEqual((self.admin.change("t", retention_ms="0"), rule(self.server, "t")), (0, "log"))
+        self.assertEqual((self.admin.change("t", retention_ms="0"), rule(self.server, "t")), (0, "age:1ms"))
 
     def send_in_every_way(self, shown, prepare, check):
         """Sends all values, and then only the limits, through each call that alters a topic."""
