@@ -47,6 +47,7 @@ api_sources = files(
   'api/api_cursor.c',
   'api/api_deadlines.c',
   'api/api_groups.c',
+  'api/api_holders.c',
   'api/api_error.c',
   'api/api_files.c',
   'api/api_jobs.c',

@@ -92,7 +92,7 @@ static enum walrus_code move_jobs_of(struct group_cursor *cursor, struct reporte
     if (!overdue_find(cursor, dead_letter))
         return WALRUS_OK;
     /* Since the take, the topic may have been deleted, or renamed to its dead-letter topic. */
-    if (atomic_load(&topic->deleted) || strcmp(dead_letter, topic->name) == 0) {
+    if (topic_is_given_up(topic) || strcmp(dead_letter, topic->name) == 0) {
         overdue_give_up(cursor);
         return WALRUS_OK;
     }

@@ -55,6 +55,9 @@ enum {
     FIELD_NAMESPACE_NS = 45,
     FIELD_SUCCESSOR_ID = 46,
     FIELD_SUCCESSOR_NS = 47,
+    FIELD_ENTRY_COUNT = 48,
+    FIELD_GROUP_ID = 49,
+    FIELD_CLOSED = 50,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -149,6 +152,14 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u64(p, FIELD_GAP_NEXT_SEQUENCE, record->gap.next_sequence);
         p = put_u64(p, FIELD_GAP_NEXT_OFFSET, record->gap.next_offset);
     }
+    if (record->type == CATALOG_NAME_LEFT || record->type == CATALOG_ENTRIES_UNREAD) {
+        p = put(p, FIELD_NAME, record->name, strlen(record->name));
+        p = put_u64(p, FIELD_ENTRY_COUNT, record->entry_count);
+        if (record->group_id)
+            p = put_u64(p, FIELD_GROUP_ID, record->group_id);
+        if (record->is_closed)
+            p = put(p, FIELD_CLOSED, &record->is_closed, 1);
+    }
     if (record->compression != 0)
         p = put(p, FIELD_COMPRESSION, &record->compression, 1);
     if (record->has_undo) {
@@ -238,6 +249,9 @@ static const struct tagged_member members[] = {
     [FIELD_NAMESPACE_NS] = {NUMBER(namespace_ns)},
     [FIELD_SUCCESSOR_ID] = {NUMBER(successor_id)},
     [FIELD_SUCCESSOR_NS] = {NUMBER(successor_ns)},
+    [FIELD_ENTRY_COUNT] = {NUMBER(entry_count)},
+    [FIELD_GROUP_ID] = {NUMBER(group_id)},
+    [FIELD_CLOSED] = {NUMBER(is_closed)},
 };
 
 static void take_number(void *member, const uint8_t *value, size_t size)

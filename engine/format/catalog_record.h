@@ -34,6 +34,8 @@ enum catalog_record_type {
     CATALOG_ENTRIES_GONE = 17,    /* of a topic: `gap` */
     CATALOG_TOPIC_UNLINKED = 19,  /* it has no name but can be restored; mode, uid and gid are for its namespaces */
     CATALOG_TOPIC_RESTORED = 20,  /* or renamed, under `name` */
+    CATALOG_NAME_LEFT = 21,       /* the topic has had `name`, later than the topics of earlier such records */
+    CATALOG_ENTRIES_UNREAD = 22,  /* a group had not finished the topic, which had `name`, when it was deleted */
 };
 
 /* Entries that a repair has given up: those from first_sequence on, and before next_sequence. */
@@ -72,6 +74,9 @@ struct catalog_record {
     uint64_t named_ns;       /* topics: the last rename, or the split into partitions; 0: none is recorded */
     uint64_t successor_id;   /* deleted, unlinked: not 0 if the record also renames this topic to `name` */
     uint64_t successor_ns;   /* the named_ns of that topic */
+    uint64_t entry_count;    /* name left: the topic's end; unread: what the group had not finished */
+    uint64_t group_id;       /* unread */
+    uint8_t is_closed;       /* name left: 1 if a later topic was deleted under the name */
     uint8_t drops_unfinished; /* topics: 1 for unfinished=drop */
     uint8_t has_stood; /* groups: 1: on a topic that it may stand on no more, so that it is not a new one */
     uint8_t is_temporary; /* group created: 1 if a commit made it, so that it can expire */

@@ -185,8 +185,9 @@ static enum walrus_code operate_moving(struct request *request, struct operation
     return refusal.code;
 }
 
-static enum walrus_code check_results(struct request *request, const struct mutation *finish,
-                                      struct walrus_error *error)
+/* For what the access mode of the file cannot decide: the topics of results, and the way to a name. */
+static enum walrus_code check_user(struct request *request, struct operation_request *operation,
+                                   struct walrus_error *error)
 {
     const struct permission_scope scope = {request->fs->log, request->fs->log, READ_FRESH};
     struct caller caller;
@@ -194,7 +195,9 @@ static enum walrus_code check_results(struct request *request, const struct muta
         return request_fail_memory(error);
     }
     const struct user user = access_user(&caller);
-    enum walrus_code code = permission_check_results(scope, &user, finish, error);
+    enum walrus_code code = operation->number == MUTATION_FINISH
+                                ? permission_check_results(scope, &user, &operation->arguments, error)
+                                : permission_check(scope, &user, operation->number, &operation->arguments, error);
     caller_fini(&caller);
     return code;
 }
@@ -220,7 +223,9 @@ static enum walrus_code operate(struct request *request, struct operation_reques
     struct open_file *file = open_file_of(request);
     struct requests *requests = file->state;
     enum mutation_kind kind = operation->arguments.kind;
-    enum walrus_code code = check_access(request->fs, file, operation, error);
+    enum walrus_code code = operation->number == READ_OPERATION(QUERY_NAME_HOLDERS)
+                                ? check_user(request, operation, error)
+                                : check_access(request->fs, file, operation, error);
     if (code != WALRUS_OK) {
         return code;
     }
@@ -237,7 +242,7 @@ static enum walrus_code operate(struct request *request, struct operation_reques
         return operate_moving(request, operation, reply, error);
     }
     if (kind == MUTATION_FINISH) {
-        code = check_results(request, &operation->arguments, error);
+        code = check_user(request, operation, error);
     }
     return code == WALRUS_OK ? execute(request, operation, reply, error) : code;
 }

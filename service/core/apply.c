@@ -375,8 +375,17 @@ __attribute__((noinline)) static enum walrus_code delete_topic(struct service *s
         code = unlink_topic(service->log, mutation);
     else
         code = walrus_topic_delete(service->log, mutation->name, mutation->result.error);
-    if (code == WALRUS_OK && node.id != 0)
+    if (code == WALRUS_OK && node.id != 0 && !holders_may_stay(service->log, node.id))
         forget_deleted(service, node.id, NULL);
+    return code;
+}
+
+static enum walrus_code purge_topics(struct service *service, const struct mutation *mutation)
+{
+    enum walrus_code code =
+        walrus_topic_purge(service->log, mutation->name, mutation->id, mutation->result.number, mutation->result.error);
+    if (!service->backend->applies_inline)
+        holders_close_purged(service->holders, service->log);
     return code;
 }
 
@@ -469,7 +478,7 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_TOPIC_RESTORE:
         return walrus_topic_restore(log, mutation->name, mutation->id, mutation->other_name, error);
     case MUTATION_TOPIC_PURGE:
-        return walrus_topic_purge(log, mutation->name, mutation->id, mutation->result.number, error);
+        return purge_topics(service, mutation);
     case MUTATION_GROUP_CREATE:
         return walrus_group_create(log, mutation->name, consistency_of(mutation), error);
     case MUTATION_GROUP_CONFIGURE:

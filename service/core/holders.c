@@ -169,13 +169,23 @@ struct pattern {
     uint64_t session;
     uint64_t topic_id;
     const char *group;
+    struct walrus_log *purged_from;
 };
+
+bool holders_may_stay(struct walrus_log *log, uint64_t topic_id)
+{
+    struct walrus_topic *topic = NULL;
+    enum walrus_code code = walrus_topic_open_by_id(log, topic_id, &topic, NULL);
+    walrus_topic_close(topic);
+    return code != WALRUS_E_NOT_FOUND;
+}
 
 static bool matches(const struct cursor_handle *holder, struct pattern pattern)
 {
     return (pattern.session == 0 || holder->id.session == pattern.session) &&
            (pattern.topic_id == 0 || holder->topic_id == pattern.topic_id) &&
-           (pattern.group == NULL || strcmp(holder->group, pattern.group) == 0);
+           (pattern.group == NULL || strcmp(holder->group, pattern.group) == 0) &&
+           (pattern.purged_from == NULL || !holders_may_stay(pattern.purged_from, holder->topic_id));
 }
 
 static enum walrus_code close_matching(struct holder_table *table, struct pattern pattern, uint64_t *closed,
@@ -217,6 +227,11 @@ enum walrus_code holders_end_session(struct holder_table *table, uint64_t sessio
 void holders_close_deleted(struct holder_table *table, uint64_t topic_id, const char *group)
 {
     (void)close_matching(table, (struct pattern){.topic_id = topic_id, .group = group}, NULL, NULL);
+}
+
+void holders_close_purged(struct holder_table *table, struct walrus_log *log)
+{
+    (void)close_matching(table, (struct pattern){.purged_from = log}, NULL, NULL);
 }
 
 void holders_note_obstacles(struct holder_table *table, uint64_t topic_id, const char *group)

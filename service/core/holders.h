@@ -34,6 +34,12 @@ enum walrus_code holders_end_session(struct holder_table *table, uint64_t sessio
 /* Closes the handles on a topic, or of a group, that has just been deleted. The other one is 0 or NULL. */
 void holders_close_deleted(struct holder_table *table, uint64_t topic_id, const char *group);
 
+/* True for a topic that can be opened by its id, as an unlinked one can while it is read under a former name. */
+bool holders_may_stay(struct walrus_log *log, uint64_t topic_id);
+
+/* Closes the handles of all other topics. */
+void holders_close_purged(struct holder_table *table, struct walrus_log *log);
+
 /*
  * Notes that the handles on a topic, of a group, or with both are in the way of a change. 0 and NULL match any. The
  * note is this process's own, and no part of the log's state.

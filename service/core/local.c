@@ -32,11 +32,10 @@
 
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
-enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *engine, struct service_topic **topic,
-                                  struct walrus_error *error)
+static enum walrus_code wrap_topic(struct service *service, struct walrus_topic *engine, const char *name,
+                                   struct service_topic **topic, struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    const char *name = walrus_topic_name(engine);
     size_t name_bytes = strlen(name) + 1;
     struct service_topic *made = malloc(sizeof *made + name_bytes);
     if (made == NULL) {
@@ -53,6 +52,12 @@ enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *
         service->backend->topic_opened(made);
     *topic = made;
     return WALRUS_OK;
+}
+
+enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *engine, struct service_topic **topic,
+                                  struct walrus_error *error)
+{
+    return wrap_topic(service, engine, walrus_topic_name(engine), topic, error);
 }
 
 static enum walrus_code fail_deleted(const struct service_topic *topic, struct walrus_error *error)
@@ -108,7 +113,7 @@ static enum walrus_code open_topic(struct service *service, const struct query *
     struct walrus_topic *engine;
     assert((query->flags & WALRUS_CREATE) == 0); /* a topic that a read creates would exist on one replica only */
     enum walrus_code code = walrus_topic_open(service->log, query->name, query->flags, query->settings, &engine, error);
-    return code == WALRUS_OK ? local_wrap_topic(service, engine, query->opened, error) : code;
+    return code == WALRUS_OK ? wrap_topic(service, engine, query->name, query->opened, error) : code;
 }
 
 static void topic_linger(struct service_topic *topic, enum walrus_linger linger)
@@ -173,6 +178,8 @@ static enum walrus_code locate_topic(struct walrus_log *log, const struct query 
     enum walrus_code code = walrus_topic_open_by_id(log, query->start, &topic, error);
     if (code == WALRUS_OK)
         code = walrus_topic_info(topic, &info, error);
+    if (code == WALRUS_OK && info.deleted)
+        code = service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "no topic has this id");
     if (code == WALRUS_OK) {
         const struct walrus_node node = {.kind = WALRUS_NODE_TOPIC,
                                          .id = info.id,
@@ -209,6 +216,12 @@ static int pass_deleted(const struct walrus_deleted_topic *details, void *contex
 {
     const struct query *query = context;
     return query->visit(details, query->context);
+}
+
+static int pass_holder(const struct walrus_name_holder *holder, void *context)
+{
+    const struct query *query = context;
+    return query->visit(holder, query->context);
 }
 
 static int pass_group(const struct walrus_group_info *group, void *context)
@@ -576,6 +589,8 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
         return open_topic(service, query, error);
     case QUERY_TOPIC_LOCATE:
         return locate_topic(log, query, error);
+    case QUERY_NAME_HOLDERS:
+        return walrus_name_holders(log, query->name, query->other_name, query->start, pass_holder, query, error);
     case QUERY_GROUP_FIND:
         return walrus_group_find(log, query->name, query->row, NULL, error);
     case QUERY_GROUP_LIST:

@@ -51,9 +51,10 @@ enum query_kind {
     QUERY_TOPIC_LOCATE = 43, /* start: a topic's id; the one row has its whole name */
     QUERY_TOPIC_RULE = 44,   /* start: the tag of a row of topic_rules.h */
     QUERY_TOPIC_UNIQUE = 45,
-    QUERY_WORKERS = 46,  /* name: the group */
-    QUERY_FRAMES = 47,   /* see frames.h */
-    QUERY_EXCERPTS = 48, /* see excerpts.h */
+    QUERY_WORKERS = 46,      /* name: the group */
+    QUERY_FRAMES = 47,       /* see frames.h */
+    QUERY_EXCERPTS = 48,     /* see excerpts.h */
+    QUERY_NAME_HOLDERS = 49, /* other_name: the group; start: `since_ns` */
     QUERY_KIND_END
 };
 
@@ -73,6 +74,7 @@ struct query {
     struct service_topic *topic;
     struct service_cursor *cursor;
     const char *name;
+    const char *other_name;
     char *const *names; /* `count` of them */
     uint64_t start;     /* a sequence, an offset or a time */
     uint64_t count;

@@ -187,6 +187,15 @@ static const struct row_field node_fields[] = {
 TABLE(node, 56);
 #undef STRUCT
 
+#define STRUCT struct walrus_name_holder
+static const struct row_field holder_fields[] = {
+    POINTER(name),         NUMBER(id),           NUMBER(created_ns),   NUMBER(named_ns),
+    NUMBER(next_sequence), FLAG(is_current),     FLAG(is_partitioned), FLAG(is_deleted),
+    FLAG(comes_first),     FLAG(is_predecessor), FLAG(is_finished),
+};
+TABLE(holder, 48);
+#undef STRUCT
+
 #define STRUCT struct walrus_consistency
 static const struct row_field consistency_fields[] = {NUMBER(mode), NUMBER(interval_entries)};
 TABLE(consistency, 8);

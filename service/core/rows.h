@@ -22,7 +22,7 @@ struct row_type {
 extern const struct row_type row_blocks, row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group,
     row_job, row_limits, row_log_info, row_node, row_number, row_offset, row_packing, row_queue, row_receipt,
     row_report, row_run, row_settings, row_extras, row_space, row_topic_info, row_topic_report, row_undo, row_unique,
-    row_worker, row_excerpt;
+    row_worker, row_excerpt, row_holder;
 
 /* Room for the result of any query. */
 union any_row {
@@ -31,6 +31,7 @@ union any_row {
     struct walrus_topic_info topic;
     struct walrus_topic_extras extras;
     struct walrus_node node;
+    struct walrus_name_holder holder;
     struct walrus_run run;
     struct walrus_deleted_topic deleted;
     struct walrus_group_info group;

@@ -249,6 +249,9 @@ enum walrus_code service_undo_configure(struct service *service, const struct wa
 enum walrus_code service_undo_info(struct service *service, struct walrus_undo_info *info, struct walrus_error *error);
 enum walrus_code service_topic_unlink(struct service *service, const char *name, bool *restorable,
                                       struct walrus_error *error);
+enum walrus_code service_name_holders(struct service *service, const char *name, const char *group, uint64_t since_ns,
+                                      int (*visit)(const struct walrus_name_holder *holder, void *context),
+                                      void *context, struct walrus_error *error);
 enum walrus_code service_deleted_list(struct service *service, service_deleted_visitor *visit, void *context,
                                       struct walrus_error *error);
 

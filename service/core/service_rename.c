@@ -35,6 +35,27 @@ enum walrus_code service_topic_replace(struct service *service, const char *name
     return code;
 }
 
+struct holder_walk {
+    int (*visit)(const struct walrus_name_holder *holder, void *context);
+    void *context;
+};
+
+static int visit_holder(const void *row, void *context)
+{
+    const struct holder_walk *walk = context;
+    return walk->visit(row, walk->context);
+}
+
+enum walrus_code service_name_holders(struct service *service, const char *name, const char *group, uint64_t since_ns,
+                                      int (*visit)(const struct walrus_name_holder *holder, void *context),
+                                      void *context, struct walrus_error *error)
+{
+    struct holder_walk walk = {visit, context};
+    struct query query = {QUERY_NAME_HOLDERS, .name = name,          .other_name = group,
+                          .start = since_ns,  .visit = visit_holder, .context = &walk};
+    return service_query(service, &query, READ_FRESH, error);
+}
+
 struct search {
     query_asker *ask;
     void *context;

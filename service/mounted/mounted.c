@@ -77,6 +77,21 @@ static void close_topic(struct service_topic *topic)
     free(topic);
 }
 
+static int note_predecessor(const struct walrus_name_holder *holder, void *has_predecessor)
+{
+    *(bool *)has_predecessor = holder->is_predecessor;
+    return 0;
+}
+
+/* The defaults are left out, because they would replace what a topic has got from its predecessor. */
+static unsigned chosen_settings(const struct walrus_topic_settings *settings, const struct walrus_topic_extras *extras)
+{
+    return (settings->sync.mode != WALRUS_SYNC_INHERIT ? WALRUS_SET_SYNC : 0U) |
+           (settings->retention.mode != WALRUS_RETAIN_INHERIT ? WALRUS_SET_RETENTION : 0U) |
+           (settings->framing != WALRUS_FRAMING_LINE ? WALRUS_SET_FRAMING : 0U) |
+           (extras != NULL && extras->annotation[0] != '\0' ? WALRUS_SET_ANNOTATION : 0U);
+}
+
 /* The topic starts private, so that nobody appends before it has its framing. */
 static enum walrus_code create_topic(struct service *service, const char *name, unsigned flags,
                                      const struct walrus_topic_settings *settings,
@@ -84,14 +99,13 @@ static enum walrus_code create_topic(struct service *service, const char *name, 
                                      struct walrus_error *error)
 {
     struct mounted *mounted = service->own;
-    unsigned which = WALRUS_SET_SYNC | WALRUS_SET_RETENTION | WALRUS_SET_FRAMING;
-    if (extras != NULL)
-        which |= WALRUS_SET_ANNOTATION;
     enum walrus_code code = mounted_check_name(name, error);
     if (code == WALRUS_OK && (flags & WALRUS_CREATE_PARENTS) != 0)
         code = mounted_create_parents(mounted, name, error);
     if (code != WALRUS_OK)
         return code;
+    bool has_predecessor = false;
+    (void)service_name_holders(service, name, NULL, 0, note_predecessor, &has_predecessor, &(struct walrus_error){0});
     int fd = openat(mounted->root_fd, name, O_WRONLY | O_APPEND | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0 && (errno != EEXIST || (flags & WALRUS_EXCLUSIVE) != 0))
         return mounted_fail(mounted, errno, "create the topic", name, error);
@@ -100,8 +114,8 @@ static enum walrus_code create_topic(struct service *service, const char *name, 
     struct service_topic *made = NULL;
     code = open_topic(service, name, &made, error);
     if (code == WALRUS_OK && settings != NULL)
-        code = service_topic_configure_with_extras(made, settings, extras, which, error);
-    if (code == WALRUS_OK && fchmod(fd, settings != NULL ? settings->attributes.mode : 0644) != 0)
+        code = service_topic_configure_with_extras(made, settings, extras, chosen_settings(settings, extras), error);
+    if (code == WALRUS_OK && !has_predecessor && fchmod(fd, settings != NULL ? settings->attributes.mode : 0644) != 0)
         code = mounted_fail(mounted, errno, "set the mode of", name, error);
     close(fd);
     if (code == WALRUS_OK)

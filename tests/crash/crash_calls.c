@@ -3,6 +3,7 @@
  */
 #include <walrus/walrus_undo.h>
 
+#include "../support/predecessor.h"
 #include "crash_script.h"
 
 #include "sample_metadata.h"
@@ -100,6 +101,23 @@ static void pack_sometimes(struct script *script, bool appends_wait)
 }
 
 /* Opens the topic, or makes it when there is none of that name. NULL: over. */
+static void expect_inheritance(struct script *script, struct model_topic *topic, bool has_own_sync)
+{
+    struct walrus_topic *predecessor = open_predecessor(script->log, topic->name);
+    struct walrus_topic_info info;
+    if (predecessor && walrus_topic_info(predecessor, &info, NULL) == WALRUS_OK) {
+        topic->follows = true;
+        topic->modes[0] = info.settings.attributes.mode;
+        if (!has_own_sync)
+            topic->sync = info.settings.sync.mode;
+        for (size_t g = 0; g < MODEL_GROUPS; g++) {
+            if (walrus_cursor_find(predecessor, script->model.groups[g].name, NULL, NULL, NULL) == WALRUS_OK)
+                model_cursor_moved(&topic->cursors[g], 0);
+        }
+    }
+    walrus_topic_close(predecessor);
+}
+
 static struct model_topic *ready_topic(struct script *script, struct model_topic *topic)
 {
     struct random_source *random = &script->random;
@@ -121,12 +139,15 @@ static struct model_topic *ready_topic(struct script *script, struct model_topic
     script_note(script, "create topic", topic->name);
     model_topic_creating(&script->model, topic, mode == WALRUS_SYNC_INHERIT ? script->visits->options.sync.mode : mode,
                          bits);
+    expect_inheritance(script, topic, mode != WALRUS_SYNC_INHERIT);
     if (walrus_topic_open(script->log, topic->name, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, &topic->handle,
                           &error) != WALRUS_OK) {
         script_give_up(script, &error);
         return NULL;
     }
     model_topic_created(&script->model, topic);
+    if (topic->follows)
+        model_topic_is_durable(&script->model, topic);
     return topic;
 }
 

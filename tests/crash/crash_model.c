@@ -179,7 +179,7 @@ void model_topic_creating(struct model *model, struct model_topic *topic, enum w
     drop_entries(topic);
     model_leave_shared(model, topic, 0);
     topic->creating = true;
-    topic->durable = topic->deleting = false;
+    topic->durable = topic->deleting = topic->follows = false;
     topic->sync = sync;
     topic->first = topic->first_high = topic->doubtful_first = 0;
     for (size_t g = 0; g < MODEL_GROUPS; g++)

@@ -73,6 +73,7 @@ struct model_topic {
     bool exists;   /* to the live log */
     bool durable;  /* must survive */
     bool creating; /* in flight: may exist */
+    bool follows;  /* it is a successor, so it never appears without its mode and cursors */
     bool deleting; /* in flight: may be gone */
     enum walrus_sync_mode sync;
     struct model_entry *entries; /* acknowledged, then in flight */

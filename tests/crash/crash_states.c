@@ -2,6 +2,7 @@
 
 #include <walrus/walrus_undo.h>
 
+#include "../support/predecessor.h"
 #include "sample_metadata.h"
 #include "cut_break.h"
 
@@ -219,6 +220,7 @@ struct continuation {
     struct random_source *random;
     struct expected_log expected;
     struct model_entry *entries[MODEL_TOPICS]; /* seen ones, then the new ones */
+    uint32_t modes[MODEL_TOPICS];              /* of the topics that it makes */
     size_t old_count[MODEL_TOPICS];
     size_t count[MODEL_TOPICS];
     struct walrus_topic *handles[MODEL_TOPICS];
@@ -227,6 +229,27 @@ struct continuation {
 
 #define MORE_MAX 12u
 
+/* It has the default mode and no cursor, unless it follows a renamed topic. */
+static void expect_new_topic(struct continuation *more, size_t index)
+{
+    struct expected_topic *topic = &more->expected.topics[index];
+    struct walrus_topic *predecessor = open_predecessor(more->log, topic->name);
+    struct walrus_topic_info info = {.settings.attributes.mode = 0644};
+    if (predecessor)
+        (void)walrus_topic_info(predecessor, &info, NULL);
+    more->modes[index] = info.settings.attributes.mode;
+    topic->modes = &more->modes[index];
+    topic->mode_count = 1;
+    for (size_t g = 0; g < MODEL_GROUPS; g++) {
+        const bool exists =
+            predecessor && walrus_cursor_find(predecessor, more->expected.groups[g].name, NULL, NULL, NULL) == WALRUS_OK;
+        topic->cursors[g] = (struct expected_cursor){.may_exist = exists, .must_exist = exists, .set_to = UINT64_MAX};
+    }
+    topic->first_low = topic->first_high = 0;
+    topic->may_exist = topic->must_exist = true;
+    walrus_topic_close(predecessor);
+}
+
 /* Opens or makes the topic, and makes room for more entries. */
 static bool begin_more(struct continuation *more, size_t index)
 {
@@ -234,6 +257,8 @@ static bool begin_more(struct continuation *more, size_t index)
     struct walrus_error error = {0};
     if (more->entries[index])
         return true;
+    if (!topic->may_exist)
+        expect_new_topic(more, index);
     if (walrus_topic_open(more->log, topic->name, WALRUS_CREATE | WALRUS_CREATE_PARENTS, NULL, &more->handles[index],
                           &error) != WALRUS_OK) {
         finding_set(&more->visits->finding, "after recovery: open %s: %s", topic->name, error.message);
@@ -246,16 +271,6 @@ static bool begin_more(struct continuation *more, size_t index)
         memcpy(entries, topic->entries, topic->max_count * sizeof *entries);
     topic->entries = more->entries[index] = entries;
     more->old_count[index] = more->count[index] = topic->max_count;
-    if (!topic->may_exist) {
-        static const uint32_t default_mode = 0644;
-        topic->modes = &default_mode;
-        topic->mode_count = 1;
-        memset(topic->cursors, 0, sizeof topic->cursors);
-        for (size_t g = 0; g < MODEL_GROUPS; g++)
-            topic->cursors[g].set_to = UINT64_MAX;
-        topic->first_low = topic->first_high = 0;
-        topic->may_exist = topic->must_exist = true;
-    }
     for (size_t i = 0; i < MODEL_NAMESPACES; i++) {
         if (model_is_parent(more->expected.namespaces[i].name, topic->name))
             more->expected.namespaces[i].may_exist = more->expected.namespaces[i].must_exist = true;

@@ -46,7 +46,7 @@ void expect_from_model(struct expected_log *expected, const struct model *model)
         }
         out->modes = topic->modes;
         /* A name that was not durable may be found again by its blocks, which know nothing of modes. */
-        out->mode_count = topic->durable ? topic->mode_count : 0;
+        out->mode_count = topic->durable || topic->follows ? topic->mode_count : 0;
         out->deleting = topic->deleting;
     }
     for (size_t g = 0; g < MODEL_GROUPS; g++) {

@@ -32,7 +32,7 @@ STEPS = {
         "split": changes("TOPIC_SPLIT"),
         "trim": changes("TOPIC_TRIM") + reads("SEEK_OFFSET"),
         "cat": reads("TOPIC_CLOSE FRAMES EXCERPTS"),
-        "consume": changes("END_SESSION"),
+        "consume": changes("END_SESSION") + reads("NAME_HOLDERS"),
         "leave_job": changes("GIVE_BACK RELEASE"),
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),
         "describe": reads("CURSOR_REPORTS TOPIC_REPORTS TOPIC_SPACE GROUP_ORDERED TOPIC_RULE TOPIC_UNIQUE WORKERS"),

@@ -36,6 +36,7 @@ FRAME_HEADER, FRAME_MAX, RANGE_HEADER, BLOT = 32, 1 << 17, 16, b"\xff" * 32
 TOPIC_CREATED, TOPIC_DELETED, TOPIC_TRIMMED, GROUP_CREATED, GROUP_DELETED, GROUP_CHANGED = 1, 2, 16, 9, 10, 11
 ENTRIES_GONE, GONE_FIELDS = 17, (12, 13, 14, 15)
 LOG_CHANGED = 12
+NAME_LEFT, ENTRIES_UNREAD, FIELD_ENTRY_COUNT, FIELD_GROUP, FIELD_CLOSED = 21, 22, 48, 49, 50
 TOPIC_UNLINKED, TOPIC_RESTORED, UNDO_FIELDS = 19, 20, (19, 20)
 SEGMENT_MADE, SEGMENT_REMOVED, CURSORS_MADE, JOURNAL_MADE, NAMES_WRITTEN = 6, 7, 8, 13, 14
 FIELD_NAME, FIELD_RETENTION, FIELD_RETENTION_LIMIT, FIELD_CONSISTENCY, FIELD_INTERVAL = 1, 8, 9, 10, 11
@@ -744,6 +745,7 @@ class Log:
         self.retention = RETENTIONS[0]
         self.undo, self.unlinked = None, set()
         self.namespaces, self.notes, self.names = {}, {}, {}
+        self.turns, self.losses = {}, {}  # by name and topic id, the turns in their order; losses also by group id
         self.made = set()  # files on record: ids of segments, "cursors" and "journal"
         if os.path.exists(os.path.join(directory, ".rollback")):
             raise Refused("a rollback is unfinished; open the log first")
@@ -912,6 +914,8 @@ class Log:
                 self.namespaces[int.from_bytes(fields[FIELD_NAMESPACE], "little")] = {
                     "kind": "partitions", "name": name.rpartition("/")[0],
                     "count": int.from_bytes(fields.get(FIELD_PARTITIONS, b""), "little")}
+        elif kind in (NAME_LEFT, ENTRIES_UNREAD):
+            self.name_record(kind, node, fields)
         elif kind == NAMESPACE_CREATED:
             name = fields.get(FIELD_NAME, b"").decode(errors="surrogateescape")
             self.namespaces[node] = {"kind": "partitions", "name": name}
@@ -959,6 +963,17 @@ class Log:
                 self.groups[node].pop(switch, None)
                 if kind == GROUP_CHANGED and fields.get(field) == b"\1":
                     self.groups[node][switch] = True
+
+    def name_record(self, kind, node, fields):
+        name = fields[FIELD_NAME].decode(errors="surrogateescape")
+        count, group = (int.from_bytes(fields.get(field, b""), "little") for field in (FIELD_ENTRY_COUNT, FIELD_GROUP))
+        if kind == ENTRIES_UNREAD:
+            self.losses[name, node, group] = {"kind": "loss", "name": name, "id": node, "group_id": group, "entries": count}
+            return
+        self.turns.pop((name, node), None)
+        self.turns[name, node] = {"kind": "turn", "name": name, "id": node, "end_sequence": count, "closed": False}
+        for turn in self.turns.values():
+            turn["closed"] |= turn["name"] == name and fields.get(FIELD_CLOSED) == b"\1"
 
     def read_journal(self):
         """What belongs into segment files: ranges, by log and segment."""
@@ -1141,6 +1156,8 @@ class Log:
                     line["sha256"] = hashlib.sha256(entry.payload).hexdigest()
                 yield line
         yield {"kind": "log", "retention": self.retention, "undo": self.undo}
+        yield from (turn for turn in self.turns.values() if turn["id"] in self.topics)
+        yield from (loss for loss in self.losses.values() if loss["entries"] and loss["id"] not in self.topics)
         yield from self.groups.values()
         yield from (namespace for namespace in self.namespaces.values() if namespace["count"])
         yield from (note for note in self.notes.values() if note["numbers"])

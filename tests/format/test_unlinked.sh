@@ -33,6 +33,7 @@ echo other | walrus -D renamed produce b
 "$UNLINKED_LOG" renamed a:in/between b:a in/between:b
 compare renamed renamed a b
 clean renamed
+same "former names" <(printf '%s\n' a b) <(jq -r 'select(.kind == "turn") | .name' read.json)
 same "renamed topics" <(printf '%s\n' '["a",1]' '["b",300]') \
     <(jq -c 'select(.kind == "topic") | [.name, .entries]' read.json | sort)
 

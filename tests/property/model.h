@@ -86,6 +86,8 @@ struct model_cursor {
 struct model_topic {
     bool exists;
     bool name_durable;
+    bool was_renamed;
+    const char *free_name;       /* its first name, from its rename until another topic takes that */
     uint32_t partitions;         /* after a split; else 0 */
     struct walrus_topic *handle; /* NULL: not open */
     enum walrus_framing framing;
@@ -258,6 +260,8 @@ void add_dead_letter(struct run *run, struct model_topic *topic, struct model_to
 /* ---- renames and splits (model_rename.c, model_split.c) ---- */
 
 void rename_topic(struct run *run);
+/* Gives a topic that is about to be created what it gets from its predecessor, if it has one. */
+void inherit(struct run *run, struct model_topic *topic);
 /* Checks the open handles of a topic that was just deleted or replaced, and forgets it. Its name must be free. */
 void note_deleted(struct run *run, struct model_topic *topic);
 void split_topic(struct run *run);

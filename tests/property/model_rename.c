@@ -1,11 +1,14 @@
 /*
  * model_rename.c - a topic takes another name. In the model only its name changes, so all other calls compare its
- * entries, settings, cursors and open handles as before. A later topic may get the old name.
- * A topic that it replaces must behave as a deleted one.
+ * entries, settings, cursors and open handles as before. A later topic may get the old name,
+ * and then its settings and cursors too. A topic that it replaces must behave as a deleted one.
  */
 #include <walrus/walrus_daemon.h>
 #include <walrus/walrus_undo.h>
 
+#include <string.h>
+
+#include "../support/predecessor.h"
 #include "model.h"
 
 static enum walrus_code expected_code(const struct run *run, const struct model_topic *topic, size_t other,
@@ -31,6 +34,53 @@ static void check_id(struct run *run, const struct model_topic *topic)
     walrus_topic_close(found);
 }
 
+/* Returns the topic that had left the name, or NULL. */
+static struct model_topic *take_name(struct run *run, const char *name)
+{
+    for (struct model_topic *topic = run->topics; topic < run->topics + TOPICS; topic++) {
+        if (topic->exists && topic->free_name == name) {
+            topic->free_name = NULL;
+            return topic;
+        }
+    }
+    return NULL;
+}
+
+/* The model knows the predecessor after a topic's first rename. After later ones it takes the log's word. */
+static const struct model_topic *find_predecessor(struct run *run, const char *name)
+{
+    const struct model_topic *known = take_name(run, name), *found = NULL;
+    struct walrus_topic *handle = open_predecessor(run->log, name);
+    for (const struct model_topic *topic = run->topics; handle && topic < run->topics + TOPICS; topic++) {
+        if (topic->exists && topic->was_renamed && strcmp(name_of(run, topic), walrus_topic_name(handle)) == 0)
+            found = topic;
+    }
+    if ((handle && !found) || (known && known != found))
+        differ(run, "%s: the predecessor is %s", name, handle ? walrus_topic_name(handle) : "missing");
+    walrus_topic_close(handle);
+    return found;
+}
+
+void inherit(struct run *run, struct model_topic *topic)
+{
+    const struct model_topic *predecessor = find_predecessor(run, name_of(run, topic));
+    if (!predecessor)
+        return;
+    topic->name_durable = true;
+    if (topic->framing == WALRUS_FRAMING_LINE)
+        topic->framing = predecessor->framing;
+    if (topic->sync.mode == WALRUS_SYNC_INHERIT)
+        topic->sync = predecessor->sync;
+    if (topic->retention.mode == WALRUS_RETAIN_INHERIT) {
+        topic->retention = predecessor->retention;
+        topic->extras.retention_bytes = predecessor->extras.retention_bytes;
+    }
+    if (topic->extras.annotation[0] == '\0')
+        memcpy(topic->extras.annotation, predecessor->extras.annotation, sizeof topic->extras.annotation);
+    for (unsigned g = 0; g < GROUPS; g++)
+        topic->cursors[g].exists = predecessor->cursors[g].exists;
+}
+
 void rename_topic(struct run *run)
 {
     struct model_topic *topic = some_topic(run);
@@ -53,6 +103,10 @@ void rename_topic(struct run *run)
         *own = run->names[other];
         run->names[other] = former;
         topic->name_durable = true;
+        (void)take_name(run, new_name);
+        if (!topic->was_renamed)
+            topic->free_name = name;
+        topic->was_renamed = true;
         if (other < TOPICS && run->topics[other].exists)
             note_deleted(run, &run->topics[other]);
         if (walrus_lookup(run->log, name, &node, NULL) != WALRUS_E_NOT_FOUND)

@@ -74,7 +74,9 @@ static void make_topic(struct run *run, struct model_topic *topic)
     topic->sync = settings.sync;
     topic->retention = settings.retention;
     topic->extras = some_extras(run, settings.retention);
-    settings.extras = &topic->extras;
+    const struct walrus_topic_extras extras = topic->extras;
+    settings.extras = &extras;
+    inherit(run, topic);
     must(run,
          walrus_topic_open(run->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS, &settings,
                            &topic->handle, &error),

@@ -30,7 +30,7 @@
 #include "tools/cli/time_options.h"
 #include "tools/cli/pipe_input.h"
 #include "tools/cli/progress.h"
-#include "tools/report/rotation.h"
+#include "tools/report/name_reader.h"
 
 #define BUFFER_BYTES ((size_t)256 << 10)
 #define METADATA_BYTES ((size_t)1 << 20) /* a batch ends once it has this much metadata */
@@ -57,8 +57,8 @@ struct produce {
 
     struct service *log; /* NULL, as is the topic: let go of while nothing comes */
     struct topic_set set;
-    struct name_holder holder;
-    bool has_outlived_name; /* an append has succeeded after the name was gone, so the topic was renamed */
+    struct name_reader reader;
+    uint64_t topic_id; /* of the topic that was opened last; 0: none was, or it is partitioned */
     bool is_partitioned;
     struct produce_route route;
     uint64_t ends[PARTITIONS_MAX]; /* that each partition has had since the open; WALRUS_NOWHERE: not asked yet */
@@ -159,11 +159,15 @@ static void write_unappended(void *context, FILE *file)
 /* After a failure the holder is unknown until the next open, and the next append meets that failure too. */
 static void note_holder(struct produce *produce)
 {
-    const uint64_t former_id = produce->holder.id;
+    const uint64_t former_id = produce->topic_id;
+    struct walrus_topic_info info = {0};
 
-    produce->has_outlived_name = false;
-    (void)rotation_begin(&produce->holder, &produce->set, &(struct walrus_error){0});
-    if (former_id == 0 || produce->holder.id == 0 || produce->holder.id == former_id)
+    if (!produce->set.found.is_directory)
+        (void)service_topic_info(produce->set.topics[0], &info, &(struct walrus_error){0});
+    produce->reader.since_ns = info.created_ns;
+    produce->reader.polls_ns = monotonic_ns() + NAME_POLL_NS;
+    produce->topic_id = info.id;
+    if (former_id == 0 || info.id == 0 || info.id == former_id)
         return;
     progress_hide(&produce->progress);
     cli_note(produce->cli, "topic '%s' was renamed or deleted; appending to the new '%s'", produce->topic_name,
@@ -206,18 +210,31 @@ static int open_topic(struct produce *produce)
 static int close_topic(struct produce *produce, int status)
 {
     topic_set_close(&produce->set);
+    name_reader_free(&produce->reader);
     status = cli_close_log(produce->cli, produce->log, status);
     produce->log = NULL;
     return status;
 }
 
+/* By the last update: whether another topic has the name. With `counts_rename`, a rename is enough. */
+static bool has_lost_name(struct produce *produce, bool counts_rename)
+{
+    const struct name_holder *current = name_reader_current(&produce->reader);
+    bool has_lost = current != NULL && current->row.id != produce->topic_id;
+
+    for (struct name_holder *holder = produce->reader.holders; holder != NULL; holder = holder->next) {
+        holder->own = holder->row.id == produce->topic_id ? produce : NULL;
+        has_lost |= counts_rename && holder->own != NULL && holder->is_former;
+    }
+    return has_lost && produce->topic_id != 0 && !produce->set.found.is_directory;
+}
+
 static bool was_rotated_away(struct produce *produce, const struct walrus_error *error)
 {
-    struct name_holder *holder = &produce->holder;
-
-    if (error->code != WALRUS_E_DELETED || holder->id == 0)
+    if (error->code != WALRUS_E_DELETED)
         return false;
-    return produce->has_outlived_name || rotation_is_replaced(holder, produce->log, true) || rotation_was_renamed(holder, produce->log);
+    (void)name_reader_update(&produce->reader, produce->log, &(struct walrus_error){0});
+    return has_lost_name(produce, true);
 }
 
 /*
@@ -241,7 +258,7 @@ static int outlive_append(struct produce *produce, uint32_t partition, const str
 {
     const bool is_in_doubt =
         service_is_cut_off(produce->log) && !service_lost_request(produce->log, error) && !produce->set.is_unique;
-    const uint64_t topic_id = produce->holder.id;
+    const uint64_t topic_id = produce->topic_id;
     uint64_t sequence = produce->ends[partition];
     enum append_fate fate = APPEND_IS_UNKNOWN;
     int status = outlive_daemon(produce, error);
@@ -249,7 +266,7 @@ static int outlive_append(struct produce *produce, uint32_t partition, const str
     *is_stored = false;
     if (!is_in_doubt)
         return status;
-    if (status == CLI_OK && produce->holder.id == topic_id &&
+    if (status == CLI_OK && produce->topic_id == topic_id &&
         topic_set_write(&produce->set, partition, &(struct walrus_error){0}) == WALRUS_OK)
         fate = produce_doubt_resolve(produce->set.topics[partition], entries, count, &sequence);
     *is_stored = fate == APPEND_IS_STORED;
@@ -336,7 +353,6 @@ static int append_to(struct produce *produce, uint32_t partition, const struct w
         if (!produce->set.is_unique && produce->receipts[0].sequence != WALRUS_REPEATED &&
             produce->receipts[0].sequence != WALRUS_NOWHERE)
             produce->ends[partition] = produce->receipts[0].sequence + step;
-        produce->has_outlived_name = produce->holder.is_nameless;
         i += step;
         /* Partitions take a batch out of order, so input that is saved halfway through has all of it. */
         if (!produce->is_partitioned)
@@ -391,7 +407,9 @@ static int notice_changes(struct produce *produce)
 
     if (topic_set_refresh(&produce->set, &error) != WALRUS_OK)
         return outlive_daemon(produce, &error);
-    if (rotation_is_replaced(&produce->holder, produce->log, false)) {
+    if (!produce->set.found.is_directory)
+        name_reader_poll(&produce->reader, produce->log);
+    if (has_lost_name(produce, false)) {
         int status = close_topic(produce, make_durable(produce));
 
         return status == CLI_OK ? open_topic(produce) : status;
@@ -825,7 +843,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
     produce.slice_limit = WALRUS_BATCH_ENTRIES_MAX;
     cli_parse(cli, argc, argv, &produce);
     produce.topic_name = cli->arguments[0];
-    produce.holder = (struct name_holder){.cli = cli, .name = produce.topic_name};
+    produce.reader = (struct name_reader){.name = produce.topic_name};
     produce.standard_input = (struct pipe_input){
         .is_read = reads_standard_input(&produce), .write_unappended = write_unappended, .context = &produce};
     if (produce.standard_input.is_read)

@@ -8,6 +8,7 @@
 #include "service/base/outage.h"
 #include "service/base/wait_scope.h"
 #include "service/core/broker.h"
+#include "tools/consume/consume_names.h"
 
 #define INDEX_BYTES sizeof("/4294967295")
 #define POLL_MS 50 /* and a millisecond for each further partition */
@@ -31,13 +32,13 @@ int consume_poll_ms(const struct consume *consume)
 /* False if the worker must poll. No watch tells when a topic or a partition is created. */
 static bool watch_lanes(struct consume *consume)
 {
-    bool is_complete = consume->follow; /* no watch tells that other workers have taken the last jobs */
+    bool is_complete = consume->follow && !consume_names_wait(consume); /* no watch tells what other workers do */
 
     if ((!consume->follow && !consume->has_met_limit) || !look_is_served(&consume->look) ||
         count_lanes(consume) > TOPIC_SLEEP_WATCHES_MAX)
         return false;
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
-        is_complete &= topic->set.found.count > 0 && (topic->holder.is_former || !topic->holder.is_nameless);
+        is_complete &= name_reader_current(topic->holder->reader) != NULL;
         for (uint32_t i = 0; i < topic->set.found.count; i++)
             is_complete &= topic->set.topics[i] != NULL && topic->lanes[i].fills_until_ns == 0 &&
                            topic_sleep_watch(&consume->sleep, topic->set.topics[i]);
@@ -151,8 +152,6 @@ static enum walrus_code look_at_replica(const struct consume *consume, struct co
     lane->is_quiet = code == WALRUS_OK && !info.deleted &&
                      service_cursor_find(lane->topic, consume->group, &report, &own) == WALRUS_OK &&
                      shows_nothing_to_do(&report);
-    if (lane->is_quiet)
-        topic->finished_sequence = report.cursor.sequence;
     lane->quiet_ms = lane->is_quiet ? monotonic_ms() : 0;
     return WALRUS_OK;
 }

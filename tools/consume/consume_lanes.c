@@ -8,7 +8,7 @@
 #include "service/base/outage.h"
 #include "tools/consume/consume_jobs.h"
 
-/* A local log still delivers the entries of a deleted topic, but a cluster does not. True if that explains an error. */
+/* Some back ends reach a deleted topic only through a handle that was opened since. True if that explains an error. */
 static bool give_up_deleted(struct consume *consume)
 {
     bool is_explained = false;
@@ -16,12 +16,14 @@ static bool give_up_deleted(struct consume *consume)
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         struct walrus_topic_info info;
 
-        if (topic->holder.id == 0 || topic->set.found.count == 0)
+        if (topic->set.found.count == 0 || topic->set.found.is_directory)
             continue;
         enum walrus_code code = service_topic_info(topic->set.topics[0], &info, &(struct walrus_error){0});
-        if ((code == WALRUS_OK ? info.deleted : code == WALRUS_E_DELETED) &&
-            (topic->holder.is_former || rotation_is_replaced(&topic->holder, consume->look.log, true)))
-            is_explained = topic->holder.is_gone = true;
+        if (code == WALRUS_OK ? !info.deleted : code != WALRUS_E_DELETED)
+            continue;
+        (void)name_reader_update(topic->holder->reader, consume->look.log, &(struct walrus_error){0});
+        if (topic->holder->is_former && !(topic->has_reopened && topic->holder->is_listed))
+            is_explained = topic->must_reopen = true;
     }
     return is_explained;
 }
@@ -43,29 +45,17 @@ int consume_fail(struct consume *consume, const struct walrus_error *error)
     return consume_is_outage(consume, error) ? CONSUME_ALONE : cli_fail(consume->cli, error, hint_for(consume, error));
 }
 
-void consume_note_cursor(const struct consume *consume, struct consume_topic *topic)
-{
-    struct walrus_error error;
-    uint64_t sequence;
-
-    if (consume->peek)
-        topic->finished_sequence = topic->lanes[0].place.position.sequence;
-    else if (topic->holder.id != 0 && topic->lanes[0].consumer != NULL &&
-             service_cursor_get(consumer_cursor(topic->lanes[0].consumer), &sequence, &error) == WALRUS_OK)
-        topic->finished_sequence = MAX(topic->finished_sequence, sequence);
-}
-
 void consume_note_missed(struct consume *consume)
 {
     struct walrus_error error;
     uint64_t missed = 0;
 
     consume->lane->missed_checked_ns = monotonic_ns();
-    consume_note_cursor(consume, consume->topic);
     if (!consume->peek && consume->lane->consumer != NULL &&
         service_cursor_missed(consumer_cursor(consume->lane->consumer), &missed, &error) == WALRUS_OK && missed > 0)
         cli_note(consume->cli,
-                 "group '%s' missed %" PRIu64 " %s of '%s', which retention or a trim removed before %s consumed",
+                 "group '%s' missed %" PRIu64
+                 " %s of '%s', which retention, a trim or a deletion removed before %s consumed",
                  consume->group, missed, missed == 1 ? "entry" : "entries", service_topic_name(consume->lane->topic),
                  missed == 1 ? "it was" : "they were");
 }
@@ -179,27 +169,13 @@ int consume_close_lanes(struct consume *consume, struct consume_topic *topic, bo
         (void)select_lane(consume, topic, i);
         if (has_run)
             consume_note_missed(consume);
-        if (consumer_close(consume->lane->consumer, &error) != WALRUS_OK && !topic->holder.is_gone &&
-            !consume_is_outage(consume, &error) && (status == CLI_OK || !service_is_cut_off(consume->look.log)))
+        if (consumer_close(consume->lane->consumer, &error) != WALRUS_OK && !topic->must_reopen &&
+            (!topic->holder->is_former || error.code != WALRUS_E_DELETED) && !consume_is_outage(consume, &error) &&
+            (status == CLI_OK || !service_is_cut_off(consume->look.log)))
             status = cli_fail(consume->cli, &error, NULL);
         consume->lane->consumer = NULL;
     }
     return status;
-}
-
-int consume_open_topic(struct consume *consume, struct consume_topic *topic)
-{
-    struct walrus_error error = {0};
-    int status = cli_check_topic_name(consume->cli, topic->name);
-
-    if (status != CLI_OK || topic->holder.is_gone)
-        return status;
-    if ((consume_follows_name(consume, topic)
-             ? rotation_open(&topic->holder, &topic->set, consume->look.log, &error)
-             : topic_set_open(&topic->set, consume->look.log, topic->name, 0, NULL, &error)) != WALRUS_OK)
-        return error_is_outage(&error) ? consume_fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
-    job_source_begin(&topic->source, consume->look.log);
-    return CLI_OK;
 }
 
 /*
@@ -222,9 +198,9 @@ static void create_cursor(struct consume *consume)
 int consume_open_lanes(struct consume *consume, struct consume_topic *topic)
 {
     int status = CLI_OK;
-    const bool may_starve = topic != consume->topics && consume->follow && consume->takes;
+    const bool may_starve = topic->name != consume->names->name && consume->follow && consume->takes;
 
-    for (uint32_t i = 0; status == CLI_OK && i < topic->set.found.count; i++) {
+    for (uint32_t i = 0; status == CLI_OK && i < topic->set.found.count && !topic->must_reopen; i++) {
         status = consume_enter_lane(consume, topic, i);
         if (status == CLI_OK && may_starve && consume->lane->consumer != NULL)
             create_cursor(consume);

@@ -16,18 +16,6 @@ int consume_fail(struct consume *consume, const struct walrus_error *error);
 /* Reports the entries of the current lane that were removed before the group consumed them. */
 void consume_note_missed(struct consume *consume);
 
-/* Updates topic->finished_sequence. */
-void consume_note_cursor(const struct consume *consume, struct consume_topic *topic);
-
-/* Without --follow, only a pipe that has missed a rotation knows a holder of the name. */
-static inline bool consume_follows_name(const struct consume *consume, const struct consume_topic *topic)
-{
-    return consume->follow || topic->holder.id != 0;
-}
-
-/* The set stays closed if a follower's topic is gone. */
-int consume_open_topic(struct consume *consume, struct consume_topic *topic);
-
 /* With a cursor in each partition, retention keeps for the group what it has not reached yet. */
 int consume_open_lanes(struct consume *consume, struct consume_topic *topic);
 

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "service/base/invariant.h"
 #include "service/base/outage.h"
 #include "service/base/shell_word.h"
 #include "service/report/queue_condition.h"
@@ -90,14 +89,12 @@ static enum walrus_code begin_round(struct consume *consume, struct walrus_error
 {
     consume->round++;
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
-        if (rotation_rests(&topic->holder))
+        if (consume_names_rests(consume, topic) || !topic->holder->is_listed)
             continue;
         enum walrus_code code = consume_find_quiet_lanes(consume, topic, error);
 
         if (code != WALRUS_OK)
             return code;
-        if (topic->holder.is_former && topic->lanes[0].is_quiet)
-            rotation_note_look(&topic->holder, false);
         for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
             if (lane->is_quiet)
                 lane->empty_round = consume->round;
@@ -112,11 +109,11 @@ static int look_at_empty_lanes(struct consume *consume, struct consume_topic *to
     struct walrus_error error = {0};
 
     for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
-        if (lane->consumer == NULL || lane->is_quiet || (is_served && topic->holder.is_former))
+        if (lane->consumer == NULL || lane->is_quiet || (is_served && topic->holder->is_former))
             continue;
         if (service_topic_info(lane->topic, &info, &error) != WALRUS_OK)
             return consume_fail(consume, &error);
-        if (info.deleted && !topic->holder.is_former && !rotation_is_replaced(&topic->holder, consume->look.log, true))
+        if (info.deleted && name_holder_ends_name(topic->holder, consume->look.log))
             return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", topic->name);
         if (!is_served)
             note_due(consume, lane);
@@ -190,7 +187,7 @@ static bool find_lane(const struct consume *consume, const struct consume_topic 
     uint32_t count = topic->set.found.count;
     uint64_t now_ns = monotonic_ns();
 
-    if (rotation_rests(&topic->holder))
+    if (consume_names_rests(consume, topic))
         return false;
     for (uint32_t step = 1; step <= count; step++) {
         *index = (topic->last_lane + step) % count;
@@ -241,13 +238,15 @@ static enum walrus_code take_turn(struct consume *consume, struct walrus_error *
     if (code == WALRUS_OK && (!reads || consume->entries.count == 0)) {
         lane->empty_round = consume->round;
         lane->empty_ns = monotonic_ns();
-        consume_names_note_turn(consume, false);
+        (void)consume_names_note_turn(consume, false);
         return WALRUS_OK;
     }
-    if (code == WALRUS_OK) {
-        consume_names_note_turn(consume, true);
-        topic_sleep_note_look(&consume->sleep, true);
+    if (code == WALRUS_OK && !consume_names_note_turn(consume, true)) {
+        consume->round++;
+        return consume_put_back(consume, error);
     }
+    if (code == WALRUS_OK)
+        topic_sleep_note_look(&consume->sleep, true);
     if (code == WALRUS_E_DAMAGED && consume->printing.skip_damage)
         code = consume_skip_damage(consume, error);
     else if (code == WALRUS_E_RANGE && consume->peek)
@@ -264,7 +263,7 @@ static enum walrus_code take_turn(struct consume *consume, struct walrus_error *
 static enum walrus_code refresh_topics(struct consume *consume, struct walrus_error *error)
 {
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
-        enum walrus_code code = topic_set_refresh(&topic->set, error);
+        enum walrus_code code = topic->set.found.count > 0 ? topic_set_refresh(&topic->set, error) : WALRUS_OK;
 
         if (code != WALRUS_OK)
             return code;
@@ -295,13 +294,13 @@ static int take_or_wait(struct consume *consume, bool awaits_delayed)
     topic_sleep_note_look(&consume->sleep, false);
     if (has_room && refresh_topics(consume, &error) != WALRUS_OK)
         return consume_fail(consume, &error);
-    int status = has_room && consume_follows_name(consume, consume->topics) ? consume_names_follow(consume) : CLI_OK;
+    int status = has_room ? consume_names_follow(consume) : CLI_OK;
     if (status != CLI_OK)
         return status;
     struct consume_topic *topic = has_room ? choose_lane(consume, &index) : NULL;
     if (topic != NULL) {
         status = consume_enter_lane(consume, topic, index);
-        if (status != CLI_OK)
+        if (status != CLI_OK || topic->must_reopen)
             return status;
         return take_turn(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
     }
@@ -309,7 +308,7 @@ static int take_or_wait(struct consume *consume, bool awaits_delayed)
         return wait_for_jobs(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
     if (consume->follow || awaits_delayed)
         return wait_for_more(consume);
-    if (!awaits_limit(consume))
+    if (!awaits_limit(consume) && !consume_names_wait(consume))
         return DRAINED;
     consume->has_met_limit = true;
     return wait_for_more(consume);
@@ -382,18 +381,14 @@ static int consume_topics(struct consume *consume)
 {
     int status = CLI_OK;
 
-    INVARIANT(consume->topics != NULL);
     if (consume->pipe != NULL && pipe_awaits_input(consume))
         return CONSUME_ALONE;
-    if (consume->pipe != NULL)
-        pipe_find_former_input(consume);
     consume->has_retired = consume->must_reopen = false;
     consume->is_replicated = consume->follow && cli_log_is_replica(consume->cli, consume->look.log);
     consume->on_cluster = outlasts_outages(consume) && consume->is_replicated;
     consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
     /* All topics first, so that a mistyped name leaves no cursor on the others. */
-    for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
-        status = consume_open_topic(consume, topic);
+    status = consume_names_open(consume);
     if (status == CLI_OK && consume->output.name != NULL)
         status = open_output(consume);
     if (status == CLI_OK && consume->output.name != NULL && !consume->has_group)

@@ -1,25 +1,11 @@
 #include "tools/consume/consume_names.h"
 
 #include <stdlib.h>
-#include <sys/param.h>
 
+#include "service/base/outage.h"
 #include "tools/consume/consume_lanes.h"
 
-struct consume_topic *consume_names_add(struct consume *consume, struct consume_topic **link, const char *name)
-{
-    struct consume_topic *topic = calloc(1, sizeof(*topic));
-
-    if (topic == NULL)
-        return NULL;
-    topic->source = consume->source;
-    topic->source.name = topic->name = name;
-    topic->holder = (struct name_holder){.cli = consume->cli, .name = name};
-    topic->next = *link;
-    *link = topic;
-    return topic;
-}
-
-void consume_names_remove(struct consume *consume, struct consume_topic **link)
+static void free_topic(struct consume *consume, struct consume_topic **link)
 {
     struct consume_topic *topic = *link;
 
@@ -27,10 +13,84 @@ void consume_names_remove(struct consume *consume, struct consume_topic **link)
         if (topic->lanes[i].trail.steps.bytes != NULL)
             trail_free(&topic->lanes[i].trail);
     }
+    topic->holder->own = NULL;
     *link = topic->next;
     consume->topic = consume->topics;
     consume->lane = consume->topics != NULL ? consume->topics->lanes : NULL;
     free(topic);
+}
+
+void consume_names_free(struct consume *consume)
+{
+    while (consume->topics != NULL)
+        free_topic(consume, &consume->topics);
+    for (unsigned i = 0; consume->names != NULL && i < consume->topic_count; i++)
+        name_reader_free(&consume->names[i]);
+    free(consume->names);
+}
+
+/* Adds a closed topic for each new holder, and puts the list into the order of the holders. */
+static int arrange(struct consume *consume)
+{
+    struct consume_topic **link = &consume->topics;
+    bool lacks_memory = false;
+
+    for (struct name_reader *reader = consume->names; reader < consume->names + consume->topic_count; reader++) {
+        for (struct name_holder *holder = reader->holders; holder != NULL; holder = holder->next) {
+            struct consume_topic *topic = holder->own;
+
+            if (topic == NULL && holder->is_listed && (topic = holder->own = calloc(1, sizeof(*topic))) != NULL) {
+                topic->source = consume->source;
+                topic->source.name = topic->name = reader->name;
+                topic->holder = holder;
+            }
+            lacks_memory |= topic == NULL && holder->is_listed;
+            if (topic != NULL) {
+                *link = topic;
+                link = &topic->next;
+            }
+        }
+    }
+    *link = NULL;
+    return lacks_memory ? cli_error(consume->cli, CLI_UNAVAILABLE, "out of memory") : CLI_OK;
+}
+
+static int fail(struct consume *consume, const struct walrus_error *error)
+{
+    return error_is_outage(error) ? consume_fail(consume, error) : cli_fail(consume->cli, error, NULL);
+}
+
+static int open_topic(struct consume *consume, struct consume_topic *topic)
+{
+    struct walrus_error error = {0};
+
+    if (name_holder_open(topic->holder, &topic->set, consume->look.log, &error) != WALRUS_OK)
+        return fail(consume, &error);
+    if (topic->holder->is_gone && !topic->holder->is_former)
+        return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", topic->name);
+    job_source_begin(&topic->source, consume->look.log);
+    return CLI_OK;
+}
+
+int consume_names_open(struct consume *consume)
+{
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    for (struct name_reader *reader = consume->names; reader < consume->names + consume->topic_count; reader++) {
+        if ((status = cli_check_topic_name(consume->cli, reader->name)) != CLI_OK)
+            return status;
+        enum walrus_code code = name_reader_update(reader, consume->look.log, &error);
+        if (code != WALRUS_OK && (code != WALRUS_E_NOT_FOUND || reader->holders == NULL))
+            return fail(consume, &error);
+    }
+    status = arrange(consume);
+    for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next) {
+        topic->holder->is_gone |= topic->holder->is_tracked && !topic->holder->is_listed;
+        topic->must_reopen = topic->has_reopened = false;
+        status = open_topic(consume, topic);
+    }
+    return status;
 }
 
 static bool has_jobs(const struct worker *worker, const struct consume_topic *topic)
@@ -42,102 +102,84 @@ static bool has_jobs(const struct worker *worker, const struct consume_topic *to
     return false;
 }
 
-void consume_names_note_turn(struct consume *consume, bool has_entries)
+bool consume_names_rests(const struct consume *consume, const struct consume_topic *topic)
+{
+    const struct name_holder *holder = topic->holder;
+
+    if (topic->set.found.count == 0 || topic->must_reopen)
+        return true;
+    if (holder->is_listed && holder->is_former &&
+        (holder->row.is_finished ||
+         (consume->peek && topic->lanes[0].place.position.sequence >= holder->row.next_sequence)))
+        return true;
+    return !consume->peek && name_holder_is_behind(holder);
+}
+
+bool consume_names_wait(const struct consume *consume)
+{
+    for (const struct consume_topic *topic = consume->topics; topic != NULL && !consume->peek; topic = topic->next) {
+        if (name_holder_is_behind(topic->holder))
+            return true;
+    }
+    return false;
+}
+
+bool consume_names_note_turn(struct consume *consume, bool has_entries)
 {
     struct consume_topic *topic = consume->topic;
+    struct name_holder *holder = topic->holder;
     struct walrus_topic_info info;
 
     if (has_entries)
-        topic->finished_sequence =
-            MAX(topic->finished_sequence, consume->entries.items[consume->entries.count - 1].sequence + 1);
-    if (!topic->holder.is_former)
-        return;
-    rotation_note_look(&topic->holder, has_entries);
-    if (has_entries)
-        return;
-    /* An entry can arrive between the read and the deletion, so one more turn must find nothing. */
-    topic->holder.is_gone = topic->is_deleted && !has_jobs(&consume->worker, topic);
-    topic->is_deleted =
-        service_topic_info(consume->lane->topic, &info, &(struct walrus_error){0}) == WALRUS_OK && info.deleted;
+        return consume->peek || !name_holder_must_wait(holder, consume->look.log);
+    if (holder->is_listed && holder->row.comes_first && !consume->peek) {
+        holder->reader->polls_ns = 0; /* the next topic may be free now */
+    } else if (!holder->is_listed && holder->is_former) {
+        /* An entry can arrive between the read and the deletion, so one more turn must find nothing. */
+        topic->is_drained = holder->is_tracked || topic->is_deleted;
+        topic->is_deleted = !topic->is_drained && consume->lane->topic != NULL &&
+                            service_topic_info(consume->lane->topic, &info, NULL) == WALRUS_OK && info.deleted;
+    }
+    return true;
 }
 
-/* The holders of a name are neighbors, and the oldest comes first. */
-static bool is_one_too_many(const struct consume_topic *topic)
+static int close_topic(struct consume *consume, struct consume_topic *topic)
 {
-    unsigned count = 0;
+    int status = consume_close_lanes(consume, topic, !topic->must_reopen, CLI_OK);
 
-    for (const struct consume_topic *later = topic; later != NULL && later->name == topic->name; later = later->next)
-        count += later->holder.is_former;
-    return count > ROTATION_FORMER_MAX && topic->holder.rests_ns != 0;
-}
-
-static int close_former(struct consume *consume, struct consume_topic **link)
-{
-    struct consume_topic *topic = *link;
-
-    /* The cursor also knows of the jobs that were taken but have come back, such as for a backoff. */
-    if (topic->is_deleted && consume->takes)
-        topic->finished_sequence = 0;
-    consume_note_cursor(consume, topic);
-    if (topic->holder.is_gone)
-        rotation_report_unread(&topic->holder, consume->look.log, topic->set.topics[0], topic->finished_sequence);
-    int status = consume_close_lanes(consume, topic, false, CLI_OK);
     topic_set_close(&topic->set);
-    consume_names_remove(consume, link);
+    topic->has_reopened |= topic->must_reopen;
+    topic->must_reopen = false;
     return status;
 }
 
-static int add_next(struct consume *consume, struct consume_topic *topic, const struct name_holder *holder)
+static int follow_topic(struct consume *consume, struct consume_topic *topic)
 {
-    /* A rotation that was undone gives the name back to a topic that is still open. */
-    for (struct consume_topic *other = consume->topics; other != NULL; other = other->next) {
-        if (other->name == topic->name && other->holder.id == holder->id && holder->id != 0 && !other->holder.is_gone) {
-            other->holder = *holder;
-            return CLI_OK;
-        }
-    }
-    struct consume_topic *next = consume_names_add(consume, &topic->next, topic->name);
-    if (next == NULL)
-        return cli_error(consume->cli, CLI_UNAVAILABLE, "out of memory");
-    next->holder = *holder;
-    return CLI_OK;
-}
+    struct name_holder *holder = topic->holder;
+    int status = CLI_OK;
 
-static int follow_name(struct consume *consume, struct consume_topic *topic)
-{
-    struct name_holder *holder = &topic->holder;
-    struct name_holder next;
-
-    if (topic->set.found.count == 0 && !holder->is_gone) {
-        int status = consume_open_topic(consume, topic);
-
-        if (status != CLI_OK || (status = consume_open_lanes(consume, topic)) != CLI_OK)
-            return status;
-        consume->round++;
-    }
-    if (rotation_find_next(holder, consume->look.log, &next))
-        return add_next(consume, topic, &next);
-    if (holder->is_gone && !holder->is_former && holder->is_nameless)
-        return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", topic->name);
-    return CLI_OK;
+    topic->is_drained &= !holder->is_listed;
+    if (topic->set.found.count > 0 && (topic->is_drained || topic->must_reopen) && !has_jobs(&consume->worker, topic))
+        status = close_topic(consume, topic);
+    if (status != CLI_OK || topic->set.found.count > 0 || topic->is_drained || holder->is_gone)
+        return status;
+    consume->round++;
+    status = open_topic(consume, topic);
+    return status == CLI_OK ? consume_open_lanes(consume, topic) : status;
 }
 
 int consume_names_follow(struct consume *consume)
 {
-    static bool has_begun;
-    int status = CLI_OK;
+    for (unsigned i = 0; i < consume->topic_count; i++)
+        name_reader_poll(&consume->names[i], consume->look.log);
+    int status = arrange(consume);
 
-    has_begun |= consume->pipe != NULL; /* see pipe_find_former_input() */
-    for (const struct consume_topic *topic = consume->topics; !has_begun && topic != NULL; topic = topic->next)
-        rotation_report_left(&topic->holder, consume->look.log, consume->group);
-    has_begun = true;
-    for (struct consume_topic **link = &consume->topics; status == CLI_OK && *link != NULL;) {
-        struct consume_topic *topic = *link;
-
-        status = follow_name(consume, topic);
-        if (status == CLI_OK && topic->holder.is_former && (topic->holder.is_gone || is_one_too_many(topic)) &&
-            !has_jobs(&consume->worker, topic))
-            status = close_former(consume, link);
+    for (struct consume_topic **link = &consume->topics, *topic; status == CLI_OK && (topic = *link) != NULL;) {
+        status = follow_topic(consume, topic);
+        /* Each name keeps one topic, so that the list is never empty. */
+        if (topic->set.found.count == 0 && !topic->holder->is_listed && topic->next != NULL &&
+            topic->next->name == topic->name)
+            free_topic(consume, link);
         else
             link = &topic->next;
     }

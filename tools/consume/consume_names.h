@@ -1,19 +1,26 @@
-/* consume_names.h - keeps the list of topics of consume, which changes when a followed name is rotated (rotation.h). */
+/* consume_names.h - keeps a topic of consume for each holder of its names (name_reader.h). */
 #ifndef WALRUS_TOOLS_CONSUME_NAMES_H
 #define WALRUS_TOOLS_CONSUME_NAMES_H
 
 #include "tools/consume/consume_turn.h"
 
-/* Inserts a closed topic at `link`. NULL if memory runs out. */
-struct consume_topic *consume_names_add(struct consume *consume, struct consume_topic **link, const char *name);
+/* Opens the topics after the log was opened, but not their cursors. Returns as the calls of consume_lanes.h do. */
+int consume_names_open(struct consume *consume);
 
-/* Frees the closed topic at `link`. */
-void consume_names_remove(struct consume *consume, struct consume_topic **link);
-
-/* Opens the topics that have taken a name, and closes those that are finished. Returns as consume_open_topic() does. */
+/* Opens the topics that have got a name or entries, and closes those that are finished. Returns likewise. */
 int consume_names_follow(struct consume *consume);
 
-/* Call it after each read of the current lane that has succeeded. */
-void consume_names_note_turn(struct consume *consume, bool has_entries);
+/* True if the topic needs no turn: it is closed, the group has finished it, or an earlier one of its name comes first.
+ */
+bool consume_names_rests(const struct consume *consume, const struct consume_topic *topic);
+
+/* True if a topic waits for an earlier one of its name, which may be in the hands of another worker. */
+bool consume_names_wait(const struct consume *consume);
+
+/* Call it after each read of the current lane that has succeeded. False if the entries have come too early. */
+bool consume_names_note_turn(struct consume *consume, bool has_entries);
+
+/* Frees the closed topics, and the names. */
+void consume_names_free(struct consume *consume);
 
 #endif

@@ -196,6 +196,25 @@ static enum walrus_code give_back(struct consume *consume, size_t from, struct w
     return WALRUS_OK;
 }
 
+enum walrus_code consume_put_back(struct consume *consume, struct walrus_error *error)
+{
+    const struct walrus_entry *items = consume->entries.items;
+    enum walrus_code code = WALRUS_OK;
+
+    if (consume->takes)
+        return consumer_settle_run(consume->lane->consumer, job_run_of(&consume->entries), CONSUMER_RELEASE, NULL,
+                                   &(struct consumer_tally){0}, error);
+    if (!consume->acknowledges)
+        return give_back(consume, 0, error);
+    for (size_t first = 0, end = 1; code == WALRUS_OK && first < consume->entries.count; first = end++) {
+        while (end < consume->entries.count && items[end].sequence == items[end - 1].sequence + 1)
+            end++;
+        struct mutation back = {.kind = MUTATION_RELEASE, .sequence = items[first].sequence, .count = end - first};
+        code = consumer_submit(consume->lane->consumer, &back, error);
+    }
+    return code;
+}
+
 enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *error)
 {
     const struct walrus_entries *entries = &consume->entries;

@@ -8,7 +8,7 @@
 #include "tools/consume/ack_input.h"
 #include "tools/consume/output_topic.h"
 #include "tools/report/look.h"
-#include "tools/report/rotation.h"
+#include "tools/report/name_reader.h"
 #include "tools/report/topic_sleep.h"
 #include "tools/report/trail.h"
 #include "tools/worker/worker.h"
@@ -34,13 +34,15 @@ struct consume_lane {
     uint64_t quiet_ms; /* when a replica was last found quiet, plus the sleep since; otherwise 0 */
 };
 
-/* One topic of the command line. With --follow, each topic that has had its name is another one. */
+/* A topic that has or had a name of the command line. */
 struct consume_topic {
     struct consume_topic *next;
     const char *name;
-    struct name_holder holder;
-    bool is_deleted;            /* a former holder was so before its last turn */
-    uint64_t finished_sequence; /* as far as is known, the group has no work before it */
+    struct name_holder *holder;
+    bool is_deleted;   /* it was so before its last turn */
+    bool is_drained;   /* the log has stopped listing it, and a turn has found nothing since */
+    bool must_reopen;  /* its deletion has made the handles fail */
+    bool has_reopened; /* likewise, before */
     struct job_source source;
     struct topic_set set;
     struct consume_lane lanes[PARTITIONS_MAX];
@@ -76,6 +78,7 @@ struct consume {
     bool has_retired;             /* a cursor has failed while jobs ran, and the topics have stayed open */
     bool must_reopen;             /* one of them was deleted, so no job starts until they are opened again */
     bool lacks_reports;           /* the server does not report on topics, or not to this user */
+    struct name_reader *names;    /* one for each topic of the command line */
     struct consume_topic *topics; /* a list; an earlier one has priority */
     unsigned topic_count;         /* on the command line */
     struct consume_topic *topic;  /* whose turn it is */
@@ -108,6 +111,9 @@ const char *consume_subject(const struct consume *consume);
 
 /* Fills consume->entries from the lane. They may be none. */
 enum walrus_code consume_read(struct consume *consume, struct walrus_error *error);
+
+/* Returns the entries that consume_read() has just got, as if they had never been taken. */
+enum walrus_code consume_put_back(struct consume *consume, struct walrus_error *error);
 
 /* After a read that failed with `error`, which is WALRUS_E_DAMAGED. */
 enum walrus_code consume_skip_damage(struct consume *consume, struct walrus_error *error);

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "service/base/clock.h"
 #include "service/base/crc.h"
 #include "service/base/shell_word.h"
 #include "tools/consume/consume_lanes.h"
@@ -33,74 +32,14 @@ void pipe_name_group(char group[PIPE_GROUP_BYTES_MAX + 1], const char *from, con
 
 bool pipe_awaits_input(struct consume *consume)
 {
-    const struct consume_topic *topic = consume->topics;
-    struct partitions found;
-
     /* Once the topic has been open, its rotation or deletion is for the worker to handle. */
     if (!consume->follow || consume->pipe->has_started ||
-        partitions_find(consume->look.log, topic->name, &found, &(struct walrus_error){0}) != WALRUS_E_NOT_FOUND)
+        name_reader_update(consume->names, consume->look.log, &(struct walrus_error){0}) != WALRUS_E_NOT_FOUND)
         return false;
     if (!consume->pipe->awaits_input)
-        cli_note(consume->cli, "waiting for the topic '%s', which does not exist yet", topic->name);
+        cli_note(consume->cli, "waiting for the topic '%s', which does not exist yet", consume->names->name);
     consume->pipe->awaits_input = true;
     return true;
-}
-
-/* ---- rotations that the pipe has missed ---- */
-
-static int note_topic_name(const struct service_cursor_report *report, void *names)
-{
-    buffer_append(names, report->topic, strlen(report->topic) + 1);
-    return 0;
-}
-
-/* False if the group has no cursor on that topic. */
-static bool find_lag(const struct consume *consume, const char *name, struct walrus_topic_info *info, bool *has_lag)
-{
-    struct service_topic *topic = NULL;
-    struct service_cursor_report report;
-    bool is_found = service_topic_open(consume->look.log, name, 0, NULL, &topic, NULL) == WALRUS_OK &&
-                    service_topic_info(topic, info, NULL) == WALRUS_OK &&
-                    service_cursor_find(topic, consume->group, &report, NULL) == WALRUS_OK;
-
-    service_topic_close(topic);
-    *has_lag = is_found && report.cursor.lag_entries > 0;
-    return is_found;
-}
-
-void pipe_find_former_input(struct consume *consume)
-{
-    struct name_holder *holder = &consume->topics->holder;
-    struct service *log = consume->look.log;
-    struct walrus_topic_info unfinished = {0}, newest = {0}, info;
-    struct walrus_node node;
-    struct buffer names = {0};
-    bool has_lag;
-
-    if (consume->pipe->has_started || service_lookup(log, holder->name, &node, &(struct walrus_error){0}) != WALRUS_OK)
-        return;
-    const bool knows_input = find_lag(consume, holder->name, &info, &has_lag);
-    /* Another group may read other names too. And an ordinary start must not wait for every shard of a cluster. */
-    if (consume->group != consume->pipe->group || node.kind != WALRUS_NODE_TOPIC ||
-        (knows_input && cli_log_is_replica(consume->cli, log))) {
-        rotation_report_left(holder, log, consume->group);
-        return;
-    }
-    (void)service_cursor_reports(log, consume->group, note_topic_name, &names, &(struct walrus_error){0});
-    for (size_t at = 0; at < names.length; at += strlen(names.chars + at) + 1) {
-        if (strcmp(names.chars + at, holder->name) == 0 || !find_lag(consume, names.chars + at, &info, &has_lag))
-            continue;
-        if (has_lag && (unfinished.id == 0 || info.id < unfinished.id))
-            unfinished = info;
-        /* Further topics may have had the name between that one and the present one. */
-        if (!knows_input && info.id > newest.id)
-            newest = info;
-    }
-    buffer_free(&names);
-    info = unfinished.id != 0 ? unfinished : newest;
-    holder->id = info.id;
-    holder->created_ns = holder->since_ns = info.created_ns;
-    holder->seen_ns = monotonic_ns();
 }
 
 /* ---- opening ---- */

@@ -13,9 +13,6 @@ enum walrus_code pipe_find_or_create_group(const struct consume *consume, bool *
 /* True if the pipe follows a topic that does not exist yet. Tells the user once. */
 bool pipe_awaits_input(struct consume *consume);
 
-/* If the input was rotated while the pipe did not run, lets the pipe begin with the topic in which it has stopped. */
-void pipe_find_former_input(struct consume *consume);
-
 /* As consume_open_lanes(), but first creates the group if it is missing. */
 int pipe_open_lanes(struct consume *consume, struct consume_topic *topic);
 

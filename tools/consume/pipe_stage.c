@@ -16,7 +16,8 @@ bool pipe_lets_batch_fill(struct consume *consume)
     struct consume_lane *lane = consume->lane;
     struct service_cursor_report report = {0};
     /* The first take cannot wait: it creates the cursor, and a group without one holds back all topics. */
-    bool fills = stage->batch_wait_ns > 0 && consume->follow && !consume->topic->holder.is_former &&
+    bool fills = stage->batch_wait_ns > 0 && consume->follow &&
+                 (consume->topic->holder == NULL || !consume->topic->holder->is_former) &&
                  service_cursor_find(lane->topic, consume->group, &report, NULL) == WALRUS_OK &&
                  report.cursor.lag_entries < full_entries && report.cursor.lag_bytes < REQUEST_TAKE_BYTES_MAX;
 

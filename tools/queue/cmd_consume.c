@@ -216,25 +216,25 @@ static int resolve_paths(struct consume *consume)
     return consume->output.name != NULL ? cli_check_topic_name(consume->cli, consume->output.name) : CLI_OK;
 }
 
-/* Returns an exit code, having printed the reason. The caller frees consume->topics in any case. */
+/* Returns an exit code, having printed the reason. The caller frees consume->names in any case. */
 static int list_topics(struct consume *consume)
 {
     const struct queue_options *queue = &consume->source.options;
-    struct consume_topic **end = &consume->topics;
 
     consume->topic_count = consume->cli->argument_count;
+    consume->names = calloc(consume->topic_count, sizeof(*consume->names));
+    if (consume->names == NULL)
+        return cli_error(consume->cli, CLI_UNAVAILABLE, "out of memory");
     for (unsigned i = 0; i < consume->topic_count; i++) {
-        struct consume_topic *topic = consume_names_add(consume, end, consume->cli->arguments[i]);
+        const struct job_source source = {.name = consume->cli->arguments[i]};
 
-        if (topic == NULL)
-            return cli_error(consume->cli, CLI_UNAVAILABLE, "out of memory");
-        end = &topic->next;
-        if (queue_options_have(queue, GROUP_DEAD_LETTER) && job_source_is_own(&topic->source, queue->rules.queue.dead_letter))
+        consume->names[i] = (struct name_reader){.cli = consume->cli, .name = source.name, .group = consume->group};
+        if (queue_options_have(queue, GROUP_DEAD_LETTER) && job_source_is_own(&source, queue->rules.queue.dead_letter))
             return cli_error(consume->cli, CLI_USAGE, "--dead-letter cannot be '%s', the topic that is consumed",
                              queue->rules.queue.dead_letter);
         if (consume->output.name != NULL &&
-            (job_source_is_own(&topic->source, consume->output.name) ||
-             job_source_is_own(&(struct job_source){.name = consume->output.name}, topic->name)))
+            (job_source_is_own(&source, consume->output.name) ||
+             job_source_is_own(&(struct job_source){.name = consume->output.name}, source.name)))
             return cli_error(consume->cli, CLI_USAGE, "%s cannot be '%s', the topic that is consumed",
                              consume->pipe != NULL ? "the output" : "--output", consume->output.name);
     }
@@ -295,8 +295,7 @@ int consume_run(struct consume *consume)
     if (status == CLI_OK)
         status = consume_log(consume);
     worker_close(&consume->worker);
-    while (consume->topics != NULL)
-        consume_names_remove(consume, &consume->topics);
+    consume_names_free(consume);
     return status;
 }
 
@@ -390,7 +389,7 @@ const struct command cmd_consume = {
         "While the log is mounted, several workers of one group share the entries.\n"
         "A partitioned topic is consumed from all partitions in turn; order holds within each. A job then also finds "
         "WALRUS_ENTRY_PARTITION. To consume one partition, name it: TOPIC/3.\n"
-        "If a topic is renamed and a new one takes its name, --follow finishes the old topic and goes on with the new.\n"
+        "If a topic was renamed, as by a rotation, its name still delivers what the group has left there, and then the new topic.\n"
         "Without --follow, the command still waits for the entries that it has delayed. It does not wait for entries "
         "that were produced for later, or whose key another worker holds.\n"
         "A job finds WALRUS_ENTRY_TOPIC, WALRUS_ENTRY_SEQUENCE, WALRUS_ENTRY_DELIVERY (1, 2, ... across workers) and "

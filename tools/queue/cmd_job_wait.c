@@ -20,7 +20,7 @@
 #include "tools/cli/progress.h"
 #include "tools/cli/shared_options.h"
 #include "tools/report/look.h"
-#include "tools/report/rotation.h"
+#include "tools/report/name_reader.h"
 #include "tools/report/topic_sleep.h"
 
 #define REST_MS 10 /* between two looks, however fast the jobs finish */
@@ -29,12 +29,15 @@
 #define PROGRESS_MS 500U  /* a report takes time for each job that waits */
 #define EXIT_DEAD_LETTERS 1
 
-/* One partition, or the plain topic. */
+/* One partition, the plain topic, or a topic that had the name before. */
 struct awaited_part {
-    uint64_t from;         /* the awaited jobs before it are finished */
-    uint64_t end;          /* of the topic at the start */
-    uint64_t unfinished;   /* by the last report; too low if later jobs have overtaken the awaited ones */
-    uint64_t dead_letters; /* the group's total, by that report */
+    struct name_holder *holder;
+    uint32_t index;              /* in the holder's set */
+    struct service_topic *topic; /* NULL while it is closed, or not created */
+    uint64_t from;               /* the awaited jobs before it are finished */
+    uint64_t end;                /* of the topic at the start */
+    uint64_t unfinished;         /* by the last report; too low if later jobs have overtaken the awaited ones */
+    uint64_t dead_letters;       /* the group's total, by that report */
 };
 
 struct job_wait {
@@ -48,12 +51,11 @@ struct job_wait {
     size_t named_done;
 
     struct look look;
-    struct name_holder holder;
-    struct topic_set set;
+    struct name_reader reader; /* each holder that is awaited owns a struct topic_set */
     struct topic_sleep sleep;
     struct progress progress;
-    struct awaited_part parts[PARTITIONS_MAX];
-    uint32_t part_count; /* at the start */
+    struct awaited_part *parts; /* those of the newest holder come last */
+    uint32_t part_count;        /* at the start */
     uint32_t parts_done;
     uint64_t dead_letters; /* since the start */
     uint64_t reported_ms;
@@ -111,7 +113,19 @@ static int gives_up(struct wait_scope *scope, uint64_t silent_ms)
 
 static enum walrus_code fail_deleted(const struct job_wait *wait, struct walrus_error *error)
 {
-    return service_fail(error, WALRUS_E_DELETED, 0, "topic '%s' was deleted", wait->holder.name);
+    return service_fail(error, WALRUS_E_DELETED, 0, "topic '%s' was deleted", wait->reader.name);
+}
+
+static enum walrus_code open_part(const struct job_wait *wait, struct awaited_part *part, struct walrus_error *error)
+{
+    struct topic_set *set = part->holder->own;
+    enum walrus_code code =
+        set->found.count == 0 ? name_holder_open(part->holder, set, wait->look.log, error) : WALRUS_OK;
+
+    if (code == WALRUS_OK && !part->holder->is_gone)
+        code = topic_set_read(set, part->index, error);
+    part->topic = set->topics[part->index];
+    return code;
 }
 
 static void note_job(const struct service_job *job, void *sequence)
@@ -141,13 +155,16 @@ static enum walrus_code advance(struct job_wait *wait, uint32_t index, struct wa
 
     if (part->from == part->end)
         return WALRUS_OK;
-    enum walrus_code code = topic_set_read(&wait->set, index, error);
-    if (code == WALRUS_OK && wait->set.topics[index] != NULL)
-        code = service_topic_info(wait->set.topics[index], &info, error);
+    enum walrus_code code = open_part(wait, part, error);
+    if (code == WALRUS_OK && part->topic != NULL)
+        code = service_topic_info(part->topic, &info, error);
+    /* Workers go on with a renamed topic after its deletion, while undo has it. */
     if (code == WALRUS_OK && info.deleted)
+        (void)name_reader_update(&wait->reader, wait->look.log, &(struct walrus_error){0});
+    if (code == WALRUS_OK && info.deleted && (part->topic == NULL || !part->holder->is_listed))
         return fail_deleted(wait, error);
     while (code == WALRUS_OK && part->from < part->end && part->from != found &&
-           (code = find_job(wait, wait->set.topics[index], part->from, &found, error)) == WALRUS_OK) {
+           (code = find_job(wait, part->topic, part->from, &found, error)) == WALRUS_OK) {
         part->from = MIN(found, part->end);
         while (wait->named_done < wait->named_count && wait->named[wait->named_done] < part->from)
             wait->named_done++;
@@ -186,9 +203,9 @@ static enum walrus_code report_parts(struct job_wait *wait, struct walrus_error 
     enum walrus_code code = WALRUS_OK;
 
     for (uint32_t i = 0; code == WALRUS_OK && i < wait->part_count; i++) {
-        code = topic_set_read(&wait->set, i, error);
-        if (code == WALRUS_OK && wait->set.topics[i] != NULL)
-            code = report_part(wait, &wait->parts[i], wait->set.topics[i], error);
+        code = open_part(wait, &wait->parts[i], error);
+        if (code == WALRUS_OK && wait->parts[i].topic != NULL)
+            code = report_part(wait, &wait->parts[i], wait->parts[i].topic, error);
     }
     wait->reported_ms = monotonic_ms();
     return code;
@@ -203,26 +220,19 @@ static uint64_t count_unfinished(const struct job_wait *wait)
     return count;
 }
 
-/* Opens again what a missing daemon or an outage has closed. */
-static enum walrus_code reopen(struct job_wait *wait, struct walrus_error *error)
-{
-    enum walrus_code code = look_begin(&wait->look, false, error);
-
-    if (code == WALRUS_OK && wait->set.found.count == 0)
-        code = rotation_open(&wait->holder, &wait->set, wait->look.log, error);
-    return code == WALRUS_OK && wait->holder.is_gone ? fail_deleted(wait, error) : code;
-}
-
 static void close_topic(struct job_wait *wait)
 {
     topic_sleep_unwatch_all(&wait->sleep);
-    topic_set_close(&wait->set);
+    for (struct name_holder *holder = wait->reader.holders; holder != NULL; holder = holder->next) {
+        if (holder->own != NULL)
+            topic_set_close(holder->own);
+    }
 }
 
 /* The wait is over once parts_done has reached part_count. */
 static enum walrus_code look(struct job_wait *wait, struct walrus_error *error)
 {
-    enum walrus_code code = reopen(wait, error);
+    enum walrus_code code = look_begin(&wait->look, false, error);
     uint32_t index = wait->parts_done;
 
     for (; code == WALRUS_OK && index < wait->part_count; index++) {
@@ -253,34 +263,71 @@ static int check_group(const struct job_wait *wait)
     if (rules.is_paused)
         cli_note(wait->cli, "group '%s' is paused, so no job starts; `walrus group resume %s` ends that", wait->group,
                  SHELL_OPERAND(wait->group));
-    if (wait->has_group || wait->set.topics[0] == NULL)
+    struct service_topic *topic = wait->parts[wait->part_count - 1].topic;
+    if (wait->has_group || topic == NULL)
         return CLI_OK;
-    const struct topic_users users = topic_users_find(wait->set.topics[0], wait->group);
+    const struct topic_users users = topic_users_find(topic, wait->group);
     if (topic_users_are_others(&users))
         cli_note(wait->cli, "waiting for group 'default', which has not used this topic; did you mean -g %s?",
                  SHELL_WORD(users.other));
     return CLI_OK;
 }
 
+static enum walrus_code add_parts(struct job_wait *wait, struct name_holder *holder, struct walrus_error *error)
+{
+    struct topic_set *set = holder->own;
+    enum walrus_code code = name_holder_open(holder, set, wait->look.log, error);
+    struct awaited_part *parts = reallocarray(wait->parts, wait->part_count + set->found.count + 1, sizeof(*parts));
+
+    if (parts == NULL)
+        return service_fail_memory(error, "wait for jobs");
+    wait->parts = parts;
+    for (uint32_t i = 0; code == WALRUS_OK && i < set->found.count; i++) {
+        struct walrus_topic_info info = {0};
+
+        code = topic_set_read(set, i, error);
+        if (code == WALRUS_OK && set->topics[i] != NULL)
+            code = service_topic_info(set->topics[i], &info, error);
+        parts[wait->part_count++] =
+            (struct awaited_part){holder, i, set->topics[i], info.first_sequence, info.next_sequence};
+    }
+    return code;
+}
+
+/* Sequences mean the newest topic of the name. Without them, what the group has left in earlier ones counts too. */
+static enum walrus_code find_parts(struct job_wait *wait, struct walrus_error *error)
+{
+    enum walrus_code code = name_reader_update(&wait->reader, wait->look.log, error);
+    struct name_holder *holder;
+
+    for (holder = wait->reader.holders; code == WALRUS_OK && holder != NULL; holder = holder->next) {
+        const bool is_awaited = holder->next == NULL || (wait->named_count == 0 && !holder->row.is_finished);
+
+        if (is_awaited && (holder->own = calloc(1, sizeof(struct topic_set))) == NULL)
+            code = service_fail_memory(error, "wait for jobs");
+    }
+    /* An open can change the order of the list. */
+    for (holder = wait->reader.holders; code == WALRUS_OK && holder != NULL;) {
+        if (holder->own == NULL || holder->is_gone || ((struct topic_set *)holder->own)->found.count > 0) {
+            holder = holder->next;
+        } else {
+            code = add_parts(wait, holder, error);
+            holder = wait->reader.holders;
+        }
+    }
+    return code == WALRUS_OK && wait->part_count == 0 ? fail_deleted(wait, error) : code;
+}
+
 /* Finds out which jobs to wait for. Returns an exit code. */
 static int begin(struct job_wait *wait)
 {
-    const char *name = wait->holder.name;
+    const char *name = wait->reader.name;
     struct walrus_error error = {0};
-    enum walrus_code code = reopen(wait, &error);
+    enum walrus_code code = find_parts(wait, &error);
 
-    wait->part_count = wait->set.found.count;
-    for (uint32_t i = 0; code == WALRUS_OK && i < wait->part_count; i++) {
-        struct walrus_topic_info info = {0};
-
-        code = topic_set_read(&wait->set, i, &error);
-        if (code == WALRUS_OK && wait->set.topics[i] != NULL)
-            code = service_topic_info(wait->set.topics[i], &info, &error);
-        wait->parts[i] = (struct awaited_part){.from = info.first_sequence, .end = info.next_sequence};
-    }
     if (code != WALRUS_OK || report_parts(wait, &error) != WALRUS_OK)
         return topic_set_fail(wait->cli, &error);
-    if (wait->named_count > 0 && wait->set.found.is_directory)
+    if (wait->named_count > 0 && wait->parts[0].holder->row.is_partitioned)
         return cli_error(wait->cli, CLI_USAGE, "each partition of '%s' has its own sequences; name one, such as '%s/0'",
                          name, name);
     if (wait->named_count > 0 && wait->named[wait->named_count - 1] >= wait->parts[0].end)
@@ -306,7 +353,7 @@ static void rest(struct job_wait *wait, bool has_looked)
         }
         return;
     }
-    bool is_watched = topic_sleep_watch(&wait->sleep, wait->set.topics[wait->parts_done]);
+    bool is_watched = topic_sleep_watch(&wait->sleep, wait->parts[wait->parts_done].topic);
     int ms = is_watched ? topic_sleep_length_ms(&wait->sleep, POLL_MS) : POLL_MS;
     if (out_idle(&std_out, REST_MS))
         (void)topic_sleep_wait(&wait->sleep, limit_ms(wait, ms));
@@ -344,7 +391,7 @@ static int await_jobs(struct job_wait *wait)
 
 static int report(const struct job_wait *wait, int status)
 {
-    const char *name = wait->holder.name;
+    const char *name = wait->reader.name;
     const uint64_t unfinished = status == CLI_OK ? 0 : MAX(count_unfinished(wait), 1);
 
     if (wait->cli->json)
@@ -362,7 +409,7 @@ static int report(const struct job_wait *wait, int status)
 
 static int wait_on_log(struct job_wait *wait)
 {
-    int status = cli_check_topic_name(wait->cli, wait->holder.name);
+    int status = cli_check_topic_name(wait->cli, wait->reader.name);
 
     if (status != CLI_OK || (status = begin(wait)) != CLI_OK)
         return status;
@@ -383,7 +430,7 @@ static int run_job_wait(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &wait);
     cli->only_reads = true;
     wait.look.cli = cli;
-    wait.holder = (struct name_holder){.cli = cli, .name = cli->arguments[0]};
+    wait.reader = (struct name_reader){.name = cli->arguments[0], .group = wait.group};
     wait.sleep.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     wait.scope.began_ms = monotonic_ms();
     (void)wait_scope_enter(&wait.scope);
@@ -394,6 +441,10 @@ static int run_job_wait(struct cli *cli, int argc, char **argv)
     (void)look_end(&wait.look, &(struct walrus_error){0});
     if (wait.sleep.wake_fd >= 0)
         close(wait.sleep.wake_fd);
+    for (struct name_holder *holder = wait.reader.holders; holder != NULL; holder = holder->next)
+        free(holder->own);
+    name_reader_free(&wait.reader);
+    free(wait.parts);
     free(wait.named);
     return status;
 }

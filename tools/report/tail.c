@@ -1,5 +1,6 @@
 #include "tools/report/tail.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -11,7 +12,7 @@
 #include <uthash.h>
 
 #include "service/base/clock.h"
-#include "tools/report/rotation.h"
+#include "tools/report/name_reader.h"
 
 #define SERVED_POLL_MS 50 /* for what no watch reports, such as a rotation */
 #define OPEN_MAX 2048U    /* a daemon limits the handles of a client; further topics are opened for each look */
@@ -34,10 +35,11 @@ struct tail_place {
 
 struct tail_topic {
     UT_hash_handle hh;
-    struct topic_set *set;     /* NULL while it is closed */
-    uint32_t open_count;       /* its share of the tail's */
-    struct name_holder holder; /* its name is NULL unless -f follows the name, which is an argument */
-    bool has_looked;           /* a partition that appears later is printed from its start */
+    struct topic_set *set;      /* NULL while it is closed */
+    uint32_t open_count;        /* its share of the tail's */
+    struct name_reader *reader; /* NULL unless -f follows the name, which is an argument */
+    struct name_holder *holder; /* of that reader, once the topic has been open */
+    bool has_looked;            /* a partition that appears later is printed from its start */
     bool is_deleted;
     bool is_renamed;      /* it is followed under its new name */
     bool is_settled;      /* another look is needed only if the topic changes */
@@ -95,7 +97,7 @@ static void print_heading(struct tail *tail, const struct tail_topic *topic)
 }
 
 static int show(struct tail *tail, const struct topic_part *part, struct tail_place *place,
-                const struct walrus_topic_info *info)
+                const struct walrus_topic_info *info, uint64_t end)
 {
     tail->replay.position = (struct walrus_position){.sequence = place->sequence};
     tail->replay.trail = tail->follow ? &place->trail : NULL;
@@ -103,8 +105,7 @@ static int show(struct tail *tail, const struct topic_part *part, struct tail_pl
     tail->info = *info;
     tail->replay.follows = tail->follow ? tail->look.log : NULL;
     tail->replay.printer = topic_part_printer(part, tail->cli, tail->printing.format, info->settings.framing);
-    int status = tail->print != NULL ? tail->print(tail, part, info->next_sequence)
-                                     : replay_print(&tail->replay, info->next_sequence, UINT64_MAX);
+    int status = tail->print != NULL ? tail->print(tail, part, end) : replay_print(&tail->replay, end, UINT64_MAX);
     place->sequence = tail->replay.position.sequence;
     out_flush(&std_out);
     return status;
@@ -143,7 +144,8 @@ static uint64_t take_over(struct tail *tail, const struct tail_place *taker, con
         lose_place(tail, place);
         close_topic(tail, topic);
         topic->is_renamed = true;
-        topic->holder.is_gone = topic->holder.name != NULL;
+        if (topic->holder != NULL)
+            topic->holder->is_gone = true;
     }
     for (size_t i = 0; i < MIN(tail->lost_count, LOST_PLACES); i++) {
         struct lost_place *lost = &tail->lost[i];
@@ -211,6 +213,21 @@ static void confirm_trail(const struct tail *tail, struct tail_place *place, con
         trail_confirm(&place->trail, topic_history_mark(&place->history), place->sequence);
 }
 
+static bool is_former(const struct tail_topic *topic)
+{
+    return topic->holder != NULL && topic->holder->is_former;
+}
+
+/* Newer entries wait for the next look, because an earlier topic of the name may have got some before them. */
+static uint64_t end_of_look(const struct tail_topic *topic, const struct walrus_topic_info *info)
+{
+    const struct name_holder *holder = topic->holder;
+
+    if (holder == NULL || holder == topic->reader->holders || !holder->is_listed || topic->set->found.is_directory)
+        return info->next_sequence;
+    return MIN(MAX(holder->row.next_sequence, topic->places[0].sequence), info->next_sequence);
+}
+
 /* One look at the open topic or partition: what was appended since the last one. */
 static int look_at(struct tail *tail, struct tail_topic *topic, const struct topic_part *part)
 {
@@ -238,20 +255,33 @@ static int look_at(struct tail *tail, struct tail_topic *topic, const struct top
     place->created_ns = info.created_ns;
     tail->newest_ns = MAX(tail->newest_ns, info.created_ns);
     confirm_trail(tail, place, &info);
-    const bool has_entries = place->sequence < info.next_sequence;
+    const uint64_t end = end_of_look(topic, &info);
+    const bool has_entries = place->sequence < end;
     if (has_entries)
         print_heading(tail, topic);
-    status = show(tail, part, place, &info);
+    status = show(tail, part, place, &info, end);
     topic->is_deleted |= info.deleted;
-    topic->is_settled = is_new || !has_entries;
-    tail->has_found |= has_entries;
-    if (topic->holder.is_former)
-        rotation_note_look(&topic->holder, has_entries);
+    topic->is_settled = end == info.next_sequence && (is_new || !has_entries);
+    tail->has_found |= has_entries || end < info.next_sequence;
     /* Usually the next look confirms the entries. But the first ones can be old, and without a daemon it comes late. */
     if (status == CLI_OK && tail->follow && has_entries && (is_new || !look_is_served(&tail->look)) &&
         service_topic_info(part->topic, &info, NULL) == WALRUS_OK)
         confirm_trail(tail, place, &info);
     return status;
+}
+
+static enum walrus_code open_holder(const struct tail *tail, struct tail_topic *topic, struct walrus_error *error)
+{
+    if (topic->holder == NULL) {
+        name_reader_free(topic->reader);
+        enum walrus_code code = name_reader_update(topic->reader, tail->look.log, error);
+
+        if (code != WALRUS_OK)
+            return code;
+        topic->holder = topic->reader->holders;
+        topic->holder->own = topic;
+    }
+    return name_holder_open(topic->holder, topic->set, tail->look.log, error);
 }
 
 /* After a failure that a follower outlasts, the set is empty. */
@@ -265,10 +295,10 @@ static int open_topic(struct tail *tail, struct tail_topic *topic)
     if ((topic->set = calloc(1, sizeof(*topic->set))) == NULL)
         return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
     topic->set->is_one_of_several = tail->choice.is_several;
-    if ((topic->holder.name != NULL
-             ? rotation_open(&topic->holder, topic->set, tail->look.log, &error)
+    if ((topic->reader != NULL
+             ? open_holder(tail, topic, &error)
              : topic_set_open(topic->set, tail->look.log, topic->name, 0, NULL, &error)) == WALRUS_OK) {
-        topic->is_deleted = topic->holder.is_gone;
+        topic->is_deleted = topic->holder != NULL && topic->holder->is_gone;
         return CLI_OK;
     }
     close_topic(tail, topic);
@@ -276,11 +306,24 @@ static int open_topic(struct tail *tail, struct tail_topic *topic)
     return topic->is_deleted ? CLI_OK : fail(tail, &error);
 }
 
+/* The log tells when a former holder has new entries, so only the last one stays open. */
+static bool rests(struct tail *tail, struct tail_topic *topic)
+{
+    const struct name_holder *holder = topic->holder;
+
+    if (holder->is_gone || !holder->is_former || !holder->is_listed || !topic->places[0].begun ||
+        topic->places[0].sequence != holder->row.next_sequence)
+        return holder->is_gone;
+    if (holder->next != NULL && holder->next->is_former)
+        close_topic(tail, topic);
+    return true;
+}
+
 static int look_at_topic(struct tail *tail, struct tail_topic *topic)
 {
     struct walrus_error error = {0};
 
-    if (topic->holder.is_gone || (part_count(topic) > 0 && rotation_rests(&topic->holder)))
+    if (topic->holder != NULL && rests(tail, topic))
         return CLI_OK;
     int status = part_count(topic) == 0 ? open_topic(tail, topic) : CLI_OK;
 
@@ -309,6 +352,10 @@ static void drop_topic(struct tail *tail, struct tail_topic *topic)
 {
     if (tail->headed == topic)
         tail->headed = NULL;
+    if (topic->holder != NULL) {
+        topic->holder->own = NULL;
+        topic->holder->is_gone = true;
+    }
     lose_place(tail, &topic->places[0]);
     close_topic(tail, topic);
     for (uint32_t i = 0; i < topic->place_count; i++)
@@ -329,7 +376,8 @@ static void allow_all_files(void)
     }
 }
 
-static int add_topic(struct tail *tail, const char *name, const struct name_holder *holder, bool is_later)
+static int add_topic(struct tail *tail, const char *name, struct name_reader *reader, struct name_holder *holder,
+                     bool is_later)
 {
     struct tail_topic *topic = calloc(1, sizeof(*topic) + strlen(name) + 1);
 
@@ -338,21 +386,25 @@ static int add_topic(struct tail *tail, const char *name, const struct name_hold
         return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
     }
     memcpy(topic->name, name, strlen(name) + 1);
-    topic->holder = *holder;
+    topic->reader = reader;
+    topic->holder = holder;
     topic->has_looked = is_later;
     HASH_ADD_STR(tail->topics, name, topic);
-    if (topic->hh.tbl != NULL)
-        return CLI_OK;
-    free(topic->places);
-    free(topic);
-    return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+    if (topic->hh.tbl == NULL) {
+        free(topic->places);
+        free(topic);
+        return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+    }
+    if (holder != NULL)
+        holder->own = topic;
+    return CLI_OK;
 }
 
-static const char *find_argument(const struct cli *cli, const char *name)
+static struct name_reader *find_reader(const struct tail *tail, const char *name)
 {
-    for (unsigned i = 0; i < cli->argument_count; i++) {
-        if (strcmp(cli->arguments[i], name) == 0)
-            return cli->arguments[i];
+    for (unsigned i = 0; tail->names != NULL && i < tail->cli->argument_count; i++) {
+        if (strcmp(tail->names[i].name, name) == 0)
+            return &tail->names[i];
     }
     return NULL;
 }
@@ -379,45 +431,57 @@ static int find_topics(struct tail *tail)
         HASH_FIND_STR(tail->topics, name, topic);
         if (topic != NULL)
             continue;
-        const struct name_holder holder = {.cli = tail->cli,
-                                           .name = tail->follow ? find_argument(tail->cli, name) : NULL};
-        int status = add_topic(tail, name, &holder, is_later);
+        int status = add_topic(tail, name, find_reader(tail, name), NULL, is_later);
         if (status != CLI_OK)
             return status;
     }
     return CLI_OK;
 }
 
-/* Adds the topic that has had the name next, if there is one by now. */
-static int follow_name(struct tail *tail, struct tail_topic *topic)
+/* Adds the topics that have got a followed name. Without a daemon, no further look may come. */
+static int follow_names(struct tail *tail)
 {
-    struct name_holder next;
+    int status = CLI_OK;
 
-    if (!rotation_find_next(&topic->holder, tail->look.log, &next))
-        return CLI_OK;
-    if (cli_goes_through_mount())
-        allow_all_files();
-    return add_topic(tail, topic->name, &next, true);
+    for (unsigned i = 0; status == CLI_OK && tail->names != NULL && i < tail->cli->argument_count; i++) {
+        struct name_reader *reader = &tail->names[i];
+
+        if (reader->holders == NULL)
+            continue;
+        if (reader->holders->next != NULL || !look_is_served(&tail->look))
+            reader->polls_ns = 0;
+        name_reader_poll(reader, tail->look.log);
+        for (struct name_holder *holder = reader->holders; status == CLI_OK && holder != NULL; holder = holder->next) {
+            if (holder->own == NULL && holder->is_listed && !holder->is_gone)
+                status = add_topic(tail, reader->name, reader, holder, true);
+        }
+    }
+    return status;
 }
 
-/* The former holders of `name`. With NULL, the topics that are no former holders. */
-static unsigned count_topics(const struct tail *tail, const char *name)
+/* Those that are no former holders of a name. */
+static unsigned count_topics(const struct tail *tail)
 {
     unsigned count = 0;
 
     for (const struct tail_topic *topic = tail->topics; topic != NULL; topic = topic->hh.next)
-        count += name != NULL ? topic->holder.is_former && topic->holder.name == name : !topic->holder.is_former;
+        count += !is_former(topic);
     return count;
 }
 
 /* Call it after a look at a former holder. Tells the user if a deletion has come too early. */
 static bool is_finished(const struct tail *tail, const struct tail_topic *topic)
 {
-    if (topic->is_deleted && !topic->is_renamed)
-        rotation_report_unread(&topic->holder, tail->look.log, topic->set != NULL ? topic->set->topics[0] : NULL,
-                               topic->places[0].sequence);
-    return topic->is_deleted || topic->is_renamed ||
-           (topic->holder.rests_ns != 0 && count_topics(tail, topic->holder.name) > ROTATION_FORMER_MAX);
+    const struct name_holder *holder = topic->holder;
+    const uint64_t sequence = topic->places[0].sequence;
+
+    if (!holder->is_gone && (holder->is_listed || (!holder->is_tracked && !topic->is_deleted)))
+        return false;
+    cli_set_subject(NULL);
+    if (!topic->is_renamed && sequence < holder->row.next_sequence)
+        cli_note(tail->cli, "a former topic '%s' was deleted before its entries %" PRIu64 " to %" PRIu64 " were read",
+                 topic->name, sequence, holder->row.next_sequence - 1);
+    return true;
 }
 
 /* True if another topic has the name of the open one, which was moved out of the followed directories or deleted. */
@@ -427,8 +491,7 @@ static bool has_lost_name(const struct tail *tail, const struct tail_topic *topi
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if (topic->holder.name != NULL || part_count(topic) == 0 || topic->set->found.is_directory ||
-        !topic->places[0].begun)
+    if (topic->reader != NULL || part_count(topic) == 0 || topic->set->found.is_directory || !topic->places[0].begun)
         return false;
     /* A topic that was split keeps its id, as partition 0. */
     bool is_other = topic_set_open(&named, tail->look.log, topic->name, 0, NULL, &error) == WALRUS_OK &&
@@ -447,19 +510,6 @@ static int report_loss(const struct tail *tail, const struct tail_topic *topic)
                      tail->choice.directories.length > 0 ? " or renamed" : "");
 }
 
-/*
- * A rotation is looked for first, so that what the old topic has by then comes before the new one. An open makes that
- * due again, and without a daemon no further look may come.
- */
-static int look_and_follow(struct tail *tail, struct tail_topic *topic)
-{
-    int status = follow_name(tail, topic);
-
-    if (status == CLI_OK)
-        status = look_at_topic(tail, topic);
-    return status == CLI_OK ? follow_name(tail, topic) : status;
-}
-
 /* The next topics' excerpts come in one request. Returns true if the excerpt makes a look at the topic needless. */
 static bool use_excerpt(struct tail *tail, struct tail_topic *topic)
 {
@@ -473,7 +523,7 @@ static bool use_excerpt(struct tail *tail, struct tail_topic *topic)
     if (excerpt == NULL)
         return false;
     if (tail->follow)
-        return topic->is_settled && !topic->holder.is_former && place->begun && excerpt->id == place->topic_id &&
+        return topic->is_settled && !is_former(topic) && place->begun && excerpt->id == place->topic_id &&
                excerpt->next_sequence == place->sequence &&
                excerpt->appended_ns == topic_history_mark(&place->history).time_ns;
     if (!excerpt->has_text || tail->print != NULL)
@@ -509,7 +559,7 @@ static int look(struct tail *tail)
     int status = find_topics(tail);
     const bool checks_names = tail->listed_ns != listed_before_ns && tail->choice.directories.length > 0;
 
-    if (status != CLI_OK)
+    if (status != CLI_OK || (status = follow_names(tail)) != CLI_OK)
         return status;
     tail->known_ns = tail->newest_ns;
     tail->has_found = false;
@@ -522,15 +572,16 @@ static int look(struct tail *tail)
             continue;
         }
         const bool is_replaced = checks_names && has_lost_name(tail, topic);
-        int result = look_and_follow(tail, topic);
+        int result = look_at_topic(tail, topic);
 
         next = topic->hh.next;
-        if (result == CLI_OK && topic->holder.is_former) {
+        if (result == CLI_OK && is_former(topic)) {
             if (is_finished(tail, topic))
                 drop_topic(tail, topic);
             continue;
         }
-        if (result == CLI_OK && topic->is_deleted && rotation_is_replaced(&topic->holder, tail->look.log, true))
+        if (result == CLI_OK && topic->is_deleted && topic->holder != NULL &&
+            !name_holder_ends_name(topic->holder, tail->look.log))
             continue;
         if (is_replaced) { /* the next look opens the new topic */
             lose_place(tail, &topic->places[0]);
@@ -538,7 +589,7 @@ static int look(struct tail *tail)
         }
         if (result == CLI_OK && tail->follow && topic->is_deleted)
             result = report_loss(tail, topic);
-        bool may_go_on = topic->is_deleted && (count_topics(tail, NULL) > 1 || tail->choice.directories.length > 0);
+        bool may_go_on = topic->is_deleted && (count_topics(tail) > 1 || tail->choice.directories.length > 0);
         if (status == CLI_OK && !may_go_on)
             status = result;
         if (result != CLI_OK || !tail->follow)
@@ -631,6 +682,10 @@ int tail_begin(struct tail *tail)
         tail->cli->arguments = whole_log;
         tail->cli->argument_count = 1;
     }
+    if (tail->follow && (tail->names = calloc(tail->cli->argument_count, sizeof(*tail->names))) == NULL)
+        return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+    for (unsigned i = 0; tail->follow && i < tail->cli->argument_count; i++)
+        tail->names[i] = (struct name_reader){.cli = tail->cli, .name = tail->cli->arguments[i]};
     return status == CLI_OK ? look(tail) : status;
 }
 
@@ -639,6 +694,9 @@ int tail_end(struct tail *tail, int status)
     replay_free(&tail->replay);
     while (tail->topics != NULL)
         drop_topic(tail, tail->topics); // NOLINT(clang-analyzer-unix.Malloc): it assumes a predecessor of the first
+    for (unsigned i = 0; tail->names != NULL && i < tail->cli->argument_count; i++)
+        name_reader_free(&tail->names[i]);
+    free(tail->names);
     topic_choice_free(&tail->choice);
     buffer_free(&tail->excerpts.texts);
     if (tail->sleep.wake_fd >= 0)

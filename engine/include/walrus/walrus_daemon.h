@@ -81,7 +81,7 @@ void walrus_undo_set_notice(struct walrus_log *log, void (*notice)(void));
 
 /*
  * Opens the topic with this id, whatever its name is now. WALRUS_E_NOT_FOUND if no topic has the id, or if the topic
- * was deleted or unlinked. Never waits for I/O.
+ * was deleted or unlinked. An unlinked topic is still found if it has left a name by a rename. Never waits for I/O.
  */
 enum walrus_code walrus_topic_open_by_id(struct walrus_log *log, uint64_t id, struct walrus_topic **topic,
                                          struct walrus_error *error);
@@ -396,6 +396,44 @@ enum walrus_code walrus_point_restore(const char *directory, struct walrus_slice
  */
 enum walrus_code walrus_backup_plain(const struct walrus_backup *backup, struct walrus_backup_report *report,
                                      struct walrus_error *error);
+
+/* An unlinked topic that is still read under a former name opens as its last name, this text and its id. */
+#define WALRUS_DELETED_INFIX ".deleted-"
+
+/* The id in such a name, or 0 for any other name. */
+uint64_t walrus_deleted_name_id(const char *name);
+
+/* A topic that has a name, or that had it until a rename. */
+struct walrus_name_holder {
+    const char *name; /* opens the topic now; "": it is deleted and cannot be read. Valid during the call */
+    uint64_t id;      /* of a partitioned topic: that of partition 0, or 0 */
+    uint64_t created_ns;
+    uint64_t named_ns; /* when it was created or last renamed */
+    uint64_t next_sequence;
+    bool is_current;
+    bool is_predecessor; /* the name is free, and its next topic follows this one */
+    bool is_partitioned;
+    bool is_deleted;
+    bool is_finished; /* the group has no entries left here */
+    bool comes_first; /* the group must get or finish entries here before it goes on with a later holder */
+};
+
+/*
+ * Calls visit for the topics that a reader of `name` reads, oldest first. A non-zero return ends the walk.
+ * WALRUS_E_NOT_FOUND if there is none.
+ *
+ * The list has the topic of that name, and those that have left the name after `since_ns`. With a `group`, it also
+ * begins at the group's oldest cursor, or if there is none, at the creation of the group. It then leaves out the topics
+ * that the group has finished, except for the last one that has left the name.
+ *
+ * A topic that is created under a name that a rename has left free gets the settings, owner and mode of the renamed
+ * topic, and a cursor for each of its groups. Only a sync policy, retention or framing that is not the default stays as
+ * the caller gave it. Deleting a topic starts its name anew. If a renamed topic is deleted for good,
+ * walrus_cursor_missed() reports to each group what it had not finished.
+ */
+enum walrus_code walrus_name_holders(struct walrus_log *log, const char *name, const char *group, uint64_t since_ns,
+                                     int (*visit)(const struct walrus_name_holder *holder, void *context),
+                                     void *context, struct walrus_error *error);
 
 #pragma GCC visibility pop
 

@@ -63,6 +63,8 @@ static const char *record_kind_name(enum catalog_record_type type)
         [CATALOG_ENTRIES_GONE] = "entries gone",
         [CATALOG_TOPIC_UNLINKED] = "topic unlinked",
         [CATALOG_TOPIC_RESTORED] = "topic restored or renamed",
+        [CATALOG_NAME_LEFT] = "former name",
+        [CATALOG_ENTRIES_UNREAD] = "entries deleted unread",
     };
     return (size_t)type < sizeof(names) / sizeof(names[0]) && names[type] ? names[type] : NULL;
 }

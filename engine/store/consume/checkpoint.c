@@ -325,12 +325,12 @@ enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walru
     /* Also for a deleted topic, which undo can bring back. */
     if (cursor->reservation.is_stored && !atomic_load(&cursor->group->deleted))
         return checkpoint_write_back_locked(cursor, error);
-    if (cursor->checkpoint.put_back_due && !atomic_load(&cursor->topic->deleted) &&
+    if (cursor->checkpoint.put_back_due && !topic_is_given_up(cursor->topic) &&
         !atomic_load(&cursor->group->deleted))
         put_back_locked(cursor, atomic_load(&cursor->exists) || atomic_load(&cursor->lost),
                         atomic_load(&cursor->durable_sequence));
     if (!atomic_load(&cursor->exists) || low.sequence == atomic_load(&cursor->durable_sequence) ||
-        atomic_load(&cursor->topic->deleted) || atomic_load(&cursor->group->deleted))
+        topic_is_given_up(cursor->topic) || atomic_load(&cursor->group->deleted))
         return WALRUS_OK;
     return checkpoint_locked(cursor, low, error);
 }
@@ -535,7 +535,7 @@ static void catch_up(struct group_cursor *cursor);
 
 static bool lags_locked(const struct group_cursor *cursor)
 {
-    return atomic_load(&cursor->exists) && !atomic_load(&cursor->topic->deleted) &&
+    return atomic_load(&cursor->exists) && !topic_is_given_up(cursor->topic) &&
            !atomic_load(&cursor->group->deleted) &&
            cursor->checkpoint.due_place.sequence > atomic_load(&cursor->durable_sequence);
 }

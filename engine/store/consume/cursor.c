@@ -21,6 +21,7 @@
 #include "store/consume/queue_state.h"
 #include "store/consume/reserve.h"
 #include "store/consume/schedule.h"
+#include "store/consume/successor.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/read/seek.h"
@@ -550,7 +551,7 @@ enum walrus_code cursor_missed(struct walrus_cursor *handle, uint64_t *missed, s
     /* In this order: settling counts the missed entries before it stores settled_first. */
     if (atomic_load(&cursor->settled_first) == atomic_load(&cursor->topic->first.sequence) &&
         atomic_load(&cursor->queue.missed) == 0) {
-        *missed = 0;
+        *missed = successor_count_lost(cursor, true);
         return WALRUS_OK;
     }
     enum walrus_code code = cursor_lock(handle, 0, error);
@@ -559,6 +560,7 @@ enum walrus_code cursor_missed(struct walrus_cursor *handle, uint64_t *missed, s
     group_cursor_settle_locked(cursor);
     *missed = queue_state_take_missed_locked(cursor);
     group_cursor_unlock(cursor);
+    *missed += successor_count_lost(cursor, true);
     return WALRUS_OK;
 }
 
@@ -570,6 +572,7 @@ enum walrus_code cursor_count_missed(struct walrus_cursor *handle, uint64_t *mis
     group_cursor_settle_locked(handle->shared);
     *missed = atomic_load(&handle->shared->queue.missed);
     group_cursor_unlock(handle->shared);
+    *missed += successor_count_lost(handle->shared, false);
     return WALRUS_OK;
 }
 
@@ -594,6 +597,7 @@ enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error 
         code = queue_state_save_pending_locked(cursor, error);
     cursor->wake_due |= given_back;
     group_cursor_unlock(cursor);
+    successor_note_close(handle->shared);
     group_cursor_close(handle);
     return code;
 }

@@ -30,6 +30,7 @@ store_sources += files(
   'reserve.c',
   'results.c',
   'schedule.c',
+  'successor.c',
   'unsaved.c',
   'unsaved_retry.c',
   'worker_mark.c',

@@ -298,8 +298,7 @@ enum walrus_code queue_state_save_records_locked(struct group_cursor *cursor, st
 
 static bool is_live(const struct group_cursor *cursor)
 {
-    return atomic_load(&cursor->exists) && !atomic_load(&cursor->topic->deleted) &&
-           !atomic_load(&cursor->group->deleted);
+    return atomic_load(&cursor->exists) && !topic_is_given_up(cursor->topic) && !atomic_load(&cursor->group->deleted);
 }
 
 enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, struct walrus_error *error)

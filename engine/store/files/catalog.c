@@ -118,6 +118,8 @@ static enum ballast_use use_of(enum catalog_record_type type)
     case CATALOG_CURSORS_CREATED:
     case CATALOG_GROUP_DELETED:
     case CATALOG_TOPIC_TRIMMED:
+    case CATALOG_NAME_LEFT: /* these two can precede a deletion */
+    case CATALOG_ENTRIES_UNREAD:
         return BALLAST_FOR_REMOVAL;
     case CATALOG_SEGMENT_CREATED: /* the file may be for a pack */
     case CATALOG_CHANGED:

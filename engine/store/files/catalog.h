@@ -70,7 +70,7 @@ static inline bool catalog_record_changes(const struct catalog_record *record)
 {
     return record->type == CATALOG_CHANGED || record->type == CATALOG_GROUP_CHANGED ||
            record->type == CATALOG_LOG_CHANGED || record->type == CATALOG_TOPIC_UNLINKED ||
-           record->type == CATALOG_TOPIC_RESTORED;
+           record->type == CATALOG_TOPIC_RESTORED || record->type == CATALOG_ENTRIES_UNREAD;
 }
 
 /* Makes the catalogue of a new log under its final name, durably, with further `features` and a record or NULL. */

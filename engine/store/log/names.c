@@ -20,8 +20,10 @@
 #include "format/name.h"
 #include "store/consume/cursor_table.h"
 #include "store/log/names.h"
+#include "store/consume/successor.h"
 #include "store/retain/undo.h"
 #include "store/retain/unlinked.h"
+#include "store/topic/former_names.h"
 #include "store/write/shared_batch.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/table_node.h"
@@ -170,6 +172,60 @@ enum walrus_code names_create_parents_locked(struct walrus_log *log, const char 
     return code == WALRUS_OK ? parent_locked(log, name, true, attributes, parent, error) : code;
 }
 
+/* Settings that the caller has chosen stay. False when out of memory. */
+static bool inherit_locked(struct walrus_topic *topic, const struct walrus_topic *predecessor)
+{
+    topic->attributes = predecessor->attributes;
+    topic->drops_unfinished = predecessor->drops_unfinished;
+    atomic_store(&topic->unique.time_ms, atomic_load(&predecessor->unique.time_ms));
+    if (topic->framing == WALRUS_FRAMING_LINE)
+        topic_set_framing(topic, predecessor->framing);
+    if (topic_own_sync(topic).mode == WALRUS_SYNC_INHERIT)
+        topic_set_sync(topic, topic_own_sync(predecessor));
+    if (topic->retention.mode == WALRUS_RETAIN_INHERIT) {
+        topic->retention = predecessor->retention;
+        topic->retention_bytes = predecessor->retention_bytes;
+    }
+    return topic->annotation || topic_take_extras(topic, topic->retention_bytes, predecessor->annotation);
+}
+
+/*
+ * As create_locked(). The topic appears only when its record is durable, because one that recovery finds by its blocks
+ * has no settings. Gives up the lock meanwhile, and other changes of names wait as for a rename.
+ */
+static enum walrus_code create_successor_locked(struct table_node *node, struct table_node *parent,
+                                                struct walrus_topic *predecessor, uint64_t *ticket,
+                                                struct walrus_error *error)
+{
+    struct walrus_log *log = predecessor->log;
+    struct topic_table *table = &log->names;
+    struct walrus_topic *topic = node->topic;
+    struct catalog_record record;
+    enum walrus_code code = inherit_locked(topic, predecessor) ? WALRUS_OK : no_memory(error);
+    table_record(node, CATALOG_TOPIC_CREATED, &record);
+    table->next_id = node->id + 1;
+    table->is_renaming = true;
+    topic_acquire(predecessor);
+    pthread_mutex_unlock(&table->lock);
+    if (code == WALRUS_OK)
+        code = successor_give_cursors(topic, predecessor, error);
+    topic_release(predecessor);
+    if (code == WALRUS_OK)
+        code = catalog_append(&log->catalog, &record, ticket, error);
+    if (code == WALRUS_OK && !log->is_replica)
+        code = catalog_wait(&log->catalog, *ticket, error);
+    pthread_mutex_lock(&table->lock);
+    table->is_renaming = false;
+    pthread_cond_broadcast(&table->rename_ended);
+    if (code == WALRUS_OK && table_add(table, parent, node))
+        return WALRUS_OK;
+    if (log->is_replica) /* the next attempt must give the id that the other replicas have given */
+        table->next_id = node->id;
+    topic_set_deleted(topic, true); /* frees the slots */
+    free(node);
+    return error_prefix(error, code == WALRUS_OK ? no_memory(error) : code, "create '%s'", topic->name);
+}
+
 static enum walrus_code create_topic_locked(struct walrus_log *log, const char *name, unsigned flags,
                                             const struct walrus_topic_settings *settings,
                                             const struct walrus_topic_extras *extras, struct walrus_topic **topic,
@@ -203,7 +259,10 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
     made->attributes = settings ? settings->attributes : stamp_attributes(0644);
     made->created_ns = made->visible.time_ns = made->writer.append_ns = stamp_time_ns();
     uint64_t ticket = 0;
-    code = create_locked(log, node, parent, &ticket, error);
+    struct walrus_topic *predecessor =
+        parent->partitions == 0 ? former_names_predecessor_locked(&log->names, name, &made->attributes) : NULL;
+    code = predecessor ? create_successor_locked(node, parent, predecessor, &ticket, error)
+                       : create_locked(log, node, parent, &ticket, error);
     atomic_store(&made->catalog_ticket, ticket);
     if (code != WALRUS_OK)
         topic_release(made);
@@ -231,9 +290,9 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
         code = error_set(error, WALRUS_E_EXISTS, 0, "topic '%s' exists", name);
     else if (node)
         found = node->topic;
-    else if (!(flags & WALRUS_CREATE))
+    else if (!(flags & WALRUS_CREATE) && !(found = former_names_find_alias_locked(&log->names, name)))
         code = error_set(error, WALRUS_E_NOT_FOUND, 0, "no topic '%s'", name);
-    else if ((code = log_check_writable(log, error)) == WALRUS_OK)
+    else if (!found && (code = log_check_writable(log, error)) == WALRUS_OK)
         code = create_topic_locked(log, name, flags, settings, extras, &found, error);
     if (code == WALRUS_OK) {
         topic_acquire(found);
@@ -249,6 +308,8 @@ enum walrus_code names_open_topic_by_id(struct walrus_log *log, uint64_t id, str
     struct walrus_topic *found = NULL;
     pthread_mutex_lock(&log->names.lock);
     bool has_index = table_find_id(&log->names, id, &found);
+    if (!found)
+        found = former_names_find_id_locked(&log->names, id);
     if (found)
         topic_acquire(found);
     pthread_mutex_unlock(&log->names.lock);
@@ -317,6 +378,8 @@ enum walrus_code names_prepare_removal(struct walrus_topic *topic, bool *keep, s
     /* To recovery, the deletion says that the topic's batches with others need it no more: they are durable. */
     enum walrus_code code = *keep ? catalog_require(&topic->log->catalog, FORMAT_UNLINKED, error)
                                   : topic_settle_batches(topic, true, error);
+    if (code == WALRUS_OK && !*keep)
+        code = successor_record_losses(topic, error);
     if (code == WALRUS_OK)
         cursors_note_stood(topic);
     return code;
@@ -347,6 +410,8 @@ void names_drop_locked(struct walrus_log *log, struct table_node *node, bool kee
     struct walrus_topic *topic = node->topic;
     if (keep)
         topic_acquire(topic);
+    else if (topic)
+        former_names_forget_locked(topic);
     table_drop(&log->names, node);
     if (keep)
         unlinked_add_locked(topic, false);
@@ -360,7 +425,9 @@ static enum walrus_code record_removal(struct walrus_log *log, const struct tabl
     uint64_t ticket;
     pthread_mutex_lock(&log->names.lock);
     names_removal_record_locked(log, node, keep, namespace_ns, &record);
-    enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
+    enum walrus_code code = node->topic ? former_names_close_locked(node->topic, error) : WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = catalog_append(&log->catalog, &record, &ticket, error);
     pthread_mutex_unlock(&log->names.lock);
     *begun = code != WALRUS_E_NO_SPACE;
     return code == WALRUS_OK ? catalog_wait(&log->catalog, ticket, error) : code;
@@ -613,8 +680,9 @@ enum walrus_code names_lookup(struct walrus_log *log, const char *name, struct w
     enum walrus_code code = WALRUS_OK;
     pthread_mutex_lock(&log->names.lock);
     struct table_node *node = table_find(&log->names, name, strlen(name));
-    if (node) {
-        describe(node, false, out);
+    struct walrus_topic *deleted = node ? NULL : former_names_find_alias_locked(&log->names, name);
+    if (node || deleted) {
+        describe(node ? node : &(struct table_node){.topic = deleted, .id = deleted->id}, false, out);
         out->name = NULL;
     } else {
         code = error_set(error, WALRUS_E_NOT_FOUND, 0, "no topic or namespace '%s'", name);

@@ -177,6 +177,7 @@ struct found_node {
     struct gap_list gaps;     /* the topic's, once it is made */
     struct node_record record;
     struct found_unlink unlink;
+    struct name_turn *turns;    /* owned by the log's table of names */
     struct found_block *blocks; /* owned */
     size_t block_count;         /* superseded and trimmed ones apart, once they are known */
     size_t aside_count;         /* these stand behind the others */

@@ -10,6 +10,7 @@
 #include "format/name.h"
 #include "store/consume/group_table.h"
 #include "store/log/recovery.h"
+#include "store/topic/former_names.h"
 #include "store/topic/log_settings.h"
 
 /* Where the id stands among the expected ones, or would. */
@@ -207,6 +208,10 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
     struct found_node *node = recovery_node(recovery, record->node_id);
     if (!node || !take_successor(recovery, record))
         return error_system(error, -ENOMEM, "recovery");
+    if (record->type == CATALOG_NAME_LEFT || record->type == CATALOG_ENTRIES_UNREAD)
+        return former_names_take_record(&recovery->log->names, &node->turns, record)
+                   ? WALRUS_OK
+                   : error_system(error, -ENOMEM, "recovery");
     node->record.named_ns = max_u64(node->record.named_ns, record->named_ns);
     if (record->type == CATALOG_TOPIC_UNLINKED || record->type == CATALOG_TOPIC_RESTORED)
         return take_link(recovery, node, record) && take_split(recovery, record)

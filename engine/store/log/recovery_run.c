@@ -13,6 +13,7 @@
 #include "store/log/journal_replay.h"
 #include "store/retain/retention.h"
 #include "store/retain/unlinked.h"
+#include "store/topic/former_names.h"
 #include "store/topic/log_settings.h"
 #include "store/write/derived.h"
 
@@ -200,6 +201,8 @@ static enum walrus_code make_topics(struct recovery *recovery, struct walrus_err
             node->topic = NULL;
         }
     }
+    for (struct found_node *node = recovery->nodes.first; code == WALRUS_OK && node; node = node->next)
+        former_names_attach(&recovery->log->names, node->turns, node->topic);
     return code;
 }
 
@@ -283,6 +286,8 @@ static enum walrus_code emit_names(struct catalog *into, void *context, struct w
         code = catalog_append(into, &of_log, &ticket, error);
     if (code == WALRUS_OK)
         code = topic_table_emit(&recovery->log->names, into, highest_id, error);
+    if (code == WALRUS_OK)
+        code = former_names_emit(&recovery->log->names, into, error);
     if (code == WALRUS_OK)
         code = recovery_emit_deletions(recovery, into, error);
     /* Where nobody looked, since the clean mark vouches for it, parts of batches may name deleted topics, too. Those

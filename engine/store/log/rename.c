@@ -6,6 +6,8 @@
  *
  * To replace a topic, that one record is the removal of the replaced topic, which also names its successor.
  *
+ * The record of the name that the topic leaves comes before both (former_names.h).
+ *
  * The names lock is not held over the syncs. Lookups go on meanwhile, but other changes of names wait in
  * table_await_rename_locked(), so what was checked at the start stays true.
  */
@@ -18,6 +20,7 @@
 #include "base/stamp.h"
 #include "store/files/must.h"
 #include "store/log/names.h"
+#include "store/topic/former_names.h"
 #include "store/topic/topic_table.h"
 #include "store/topic/watch.h"
 #include "store/write/shared_batch.h"
@@ -139,7 +142,7 @@ static enum walrus_code prepare_locked(struct walrus_log *log, struct rename *re
     if (!rename->name || !rename->to)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
     fill_record_locked(log, rename);
-    return WALRUS_OK;
+    return former_names_leave_locked(rename->from->topic, rename->named_ns, error);
 }
 
 static enum walrus_code store(struct catalog *catalog, struct rename *rename, struct walrus_error *error)

@@ -7,7 +7,9 @@
 
 #include "base/bytes.h"
 #include "base/stamp.h"
+#include "store/consume/successor.h"
 #include "store/retain/undo.h"
+#include "store/topic/former_names.h"
 #include "store/topic/topic.h"
 #include "store/write/shared_batch.h"
 
@@ -107,6 +109,8 @@ static enum walrus_code record_purge(struct walrus_log *log, struct walrus_topic
         /* Recovery takes a deletion as proof that the topic's batches with other topics are durable. */
         code = topic_settle_batches(topics[written], true, error);
         if (code == WALRUS_OK)
+            code = successor_record_losses(topics[written], error);
+        if (code == WALRUS_OK)
             code = catalog_append(&log->catalog, &record, &ticket, error);
         written += code == WALRUS_OK;
     }
@@ -122,8 +126,10 @@ static void end_purge(struct walrus_topic *topic, bool deleted)
         topic_stays(topic);
     pthread_mutex_lock(&log->names.lock);
     topic->undo.purging = false;
-    if (deleted)
+    if (deleted) {
         unlinked_remove_locked(topic);
+        former_names_forget_locked(topic);
+    }
     pthread_mutex_unlock(&log->names.lock);
     if (deleted) {
         pthread_mutex_lock(&topic->lock);

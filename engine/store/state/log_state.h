@@ -67,9 +67,11 @@ struct topic_table {
     uint64_t namespace_count;      /* the root apart */
     struct walrus_topic *unlinked; /* restorable topics, oldest first (retain/unlinked.h) */
     uint64_t unlinked_count;
+    struct former_name *former_names; /* hash by name (topic/former_names.h) */
+    _Atomic uint64_t loss_count;      /* of all of those; may be read without the lock */
     uint64_t next_id;
     bool has_unrecorded; /* recovery met or made a name that the catalogue lacks */
-    bool is_renaming;    /* a rename is being made durable, and other changes of names wait */
+    bool is_renaming;    /* a rename or a successor is being made durable, and other changes of names wait */
 };
 
 struct clean_mark {

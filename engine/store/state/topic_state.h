@@ -208,6 +208,8 @@ struct walrus_topic {
     struct topic_name *names;   /* names lock */
     uint64_t created_ns;
     uint64_t named_ns;           /* names lock; as in its catalog record */
+    struct name_turn *turns;     /* names lock; its former names (topic/former_names.h) */
+    atomic_bool has_turns;       /* may be read without the lock */
     uint64_t recovered_sequence; /* next_sequence when the log was opened */
     struct gap_list gaps;        /* entries that are gone; as it was when the log was opened */
     /* Changed under names lock and append_lock while the topic is empty, which no reader of entries finds it. */
@@ -268,5 +270,11 @@ struct walrus_topic {
     struct topic_replay replay;
     struct topic_unique unique;
 };
+
+/* Deleted, and not even read under a former name. */
+static inline bool topic_is_given_up(const struct walrus_topic *topic)
+{
+    return atomic_load(&topic->deleted) && !atomic_load(&topic->has_turns);
+}
 
 #endif

@@ -14,6 +14,7 @@
 #include "format/catalog_record.h"
 #include "format/name.h"
 #include "store/state/log_state.h"
+#include "store/topic/former_names.h"
 #include "store/topic/table_node.h"
 #include "store/topic/topic_table.h"
 
@@ -45,6 +46,7 @@ void topic_table_keep_unlinked(struct topic_table *table)
 
 void topic_table_fini(struct topic_table *table)
 {
+    former_names_fini(table);
     HASH_CLEAR(by_id, table->ids);
     topic_table_keep_unlinked(table);
     while (table->unlinked) {

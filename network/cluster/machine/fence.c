@@ -36,11 +36,23 @@ static int match_deleted(const struct walrus_deleted_topic *topic, void *context
     return search->is_found;
 }
 
-/* WALRUS_OK if a topic of the unit can be restored, and otherwise WALRUS_E_NOT_FOUND or a failure. */
+static int note_holder(const struct walrus_name_holder *holder, void *context)
+{
+    (void)holder;
+    ((struct search *)context)->is_found = true;
+    return 1;
+}
+
+/*
+ * WALRUS_OK if a topic of the unit can be restored or has left its name, and otherwise WALRUS_E_NOT_FOUND or a failure.
+ * The next topic of a name must be created on the shard of the one before.
+ */
 static enum walrus_code find_deleted(struct walrus_log *log, const char *unit, struct walrus_error *error)
 {
     struct search search = {.unit = unit};
     enum walrus_code code = walrus_deleted_list(log, match_deleted, &search, error);
+    if (code == WALRUS_OK && !search.is_found && walrus_name_is_valid(unit))
+        code = walrus_name_holders(log, unit, NULL, 0, note_holder, &search, error);
     return code != WALRUS_OK || search.is_found ? code : WALRUS_E_NOT_FOUND;
 }
 

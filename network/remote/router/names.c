@@ -59,7 +59,7 @@ static uint64_t guess_shard(struct router *router, const char *name)
 
 static bool may_be_copy(const struct query *query)
 {
-    return query->kind != QUERY_TOPIC_OPEN && strchr(query->name, '/') == NULL &&
+    return query->kind != QUERY_TOPIC_OPEN && query->kind != QUERY_NAME_HOLDERS && strchr(query->name, '/') == NULL &&
            ((const struct walrus_node *)query->row)->partitions != 0;
 }
 
@@ -147,6 +147,13 @@ enum walrus_code names_ask(struct router *router, const struct query *query, enu
         uint64_t key = hint_key(query->name);
         *hint_place(router, key) = code == WALRUS_OK ? key | asked : 0;
     }
+    /* The name of a deleted topic has no assignment, but its id says where it is. */
+    const uint64_t deleted_id = code == WALRUS_E_NOT_FOUND ? walrus_deleted_name_id(query->name) : 0;
+    const uint64_t home = (deleted_id >> SHARD_ID_BITS) + FIRST_SHARD;
+    unsigned count = 0;
+    if (deleted_id != 0 && route_telling() == NULL &&
+        units_count_shards(router, false, &count, &(struct walrus_error){0}) == WALRUS_OK && home <= count)
+        code = shard_ask(router, asked = home, query, reason, error);
     if (shard != NULL)
         *shard = asked;
     return code;

@@ -55,7 +55,8 @@ static void everything_goes_with_the_topic(void **state)
         OK(walrus_cursor_find(topic, NULL, &cursor, NULL, &failure));
         assert_int_equal(cursor.sequence, 1);
         assert_keyed(successor, 0, 2);
-        FAILS(WALRUS_E_NOT_FOUND, walrus_cursor_find(successor, NULL, &cursor, NULL, &failure));
+        OK(walrus_cursor_find(successor, NULL, &cursor, NULL, &failure));
+        assert_int_equal(cursor.sequence, 0);
         walrus_topic_close(topic);
         walrus_topic_close(successor);
         temp_log_close(temp);
@@ -298,13 +299,17 @@ static void an_id_leads_to_its_topic_while_that_has_a_name(void **state)
     expect_id(temp, 2, NULL);
     walrus_topic_close(line_topic(temp, "dir/stays"));
     expect_id(temp, id_of(temp->log, "dir"), NULL);
+    walrus_topic_close(line_topic(temp, "plain"));
+    const uint64_t never_renamed = id_of(temp->log, "plain");
+    assert_true(unlink_topic(temp, "plain"));
+    expect_id(temp, never_renamed, NULL);
     walrus_topic_close(line_topic(temp, "a"));
     uint64_t id = id_of(temp->log, "a");
     expect_id(temp, id, "a");
     OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
     expect_id(temp, id, "b");
     assert_true(unlink_topic(temp, "b"));
-    expect_id(temp, id, NULL);
+    expect_id(temp, id, "b"); /* the readers of "a" need it */
     OK(walrus_topic_restore(temp->log, "b", 0, "c", &failure));
     expect_id(temp, id, "c");
     OK(walrus_topic_split(temp->log, "c", 2, &failure));

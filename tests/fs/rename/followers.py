@@ -3,6 +3,7 @@
 import collections
 import itertools
 import os
+import random
 import shutil
 import signal
 import subprocess
@@ -111,9 +112,6 @@ class Steps:
 
 
 class Cases(Steps):
-    unseen_seconds = 0  # for how long a reader must have been away to have doubts
-    note_of_loss = "meanwhile, and was deleted unread"
-
     def test_readers_finish_the_old_topic_and_outlive_it(self):
         self.start_readers()
         self.move("", ".1")
@@ -154,43 +152,43 @@ class Cases(Steps):
         self.expect("first a b c d e")
         self.assertEqual(self.readers[1].lines(), "first a b c d e".split())
 
-    def test_a_topic_that_may_have_had_the_name_is_reported(self):
+    def test_topics_in_between_can_have_any_names(self):
         self.start_readers()
         self.each(Follower.stop)
         self.move("", ".old")
-        self.append("unsure")
+        self.append("between")
         self.move("", ".older")
-        time.sleep(self.unseen_seconds)
         self.append("new")
         self.each(Follower.resume)
-        self.expect("first new")
-        self.each(Follower.await_note, f"'{self.name}.older' may have had the name")
+        self.expect("first between new")
 
-    def test_entries_of_a_deleted_topic_are_delivered_or_reported(self):
+    def test_entries_of_a_deleted_topic_are_delivered(self):
         self.start_readers()
         self.each(Follower.stop)
         self.append("unread")
         self.rotate(0, "new")
         self.remove(".1")
         self.each(Follower.resume)
-        self.each(Follower.await_lines, "new")
-        for reader in self.readers:
-            reader.await_that(lambda r=reader: "unread" in r.lines() or "entries 1 to 1 were" in r.err.read_text(),
-                              "accounts for the entry")
+        self.expect("first unread new")
 
-    def test_the_deletion_of_a_topic_in_between_is_reported(self):
+    def test_a_deleted_topic_in_between_is_read(self):
         self.start_readers()
         self.each(Follower.stop)
-        for text in "lost", "replaced", "new":
+        for text in "deleted", "replaced", "new":
             self.rotate(0, text)
         self.each(Follower.resume)
-        self.expect("first replaced new")
-        self.each(Follower.await_note, self.note_of_loss)
+        self.expect("first deleted replaced new")
 
-    def test_without_a_new_topic_a_deletion_ends_the_readers(self):
+    def test_readers_wait_for_a_new_topic_after_the_renamed_one_is_deleted(self):
         self.start_readers()
         self.move("", ".1")
         self.remove(".1")
+        self.append("new")
+        self.expect("first new")
+
+    def test_without_a_rename_a_deletion_ends_the_readers(self):
+        self.start_readers()
+        self.remove("")
         self.assertEqual([reader.process.wait(PATIENCE_SECONDS) for reader in self.readers], [66] * len(READERS))
 
     def test_a_rename_that_replaces_a_topic(self):
@@ -215,26 +213,16 @@ class Cases(Steps):
         self.append("last")
         self.expect("first new last")
 
-    def test_a_new_consumer_names_what_its_group_has_left_behind(self):
-        def notes_of(group):
-            self.append(word := f"word{next(NUMBERS)}")
-            reader = Follower(self, "consume", "--follow", "-g", group, self.name)
-            reader.await_lines(word)
-            reader.process.terminate()
-            reader.process.wait(PATIENCE_SECONDS)
-            return reader.notes()
-
+    def test_a_new_consumer_begins_where_its_group_has_stopped(self):
         self.append("before the group's time")
         self.rotate(0, "done\nleft")
         self.command("group", "create", group := f"group{next(NUMBERS)}", other := f"group{next(NUMBERS)}")
         self.command("consume", "-g", group, "-n", 1, self.name)
         self.rotate(1, "never\nseen")
         self.rotate(2, "new")
-        self.assertEqual(notes_of(other), [])
-        self.assertRegex("".join(notes_of(group)), f"has not finished 3 of .* up to '{self.name}.2'")
-        rest = self.command("consume", "-g", group, self.name + ".2", self.name + ".1")
-        self.assertEqual(rest.split(), ["left", "never", "seen"])
-        self.assertEqual(notes_of(group), [])
+        self.assertEqual(self.command("consume", "-g", group, self.name).split(), "left never seen new".split())
+        self.assertEqual(self.command("consume", "-g", other, self.name).split(), "done left never seen new".split())
+        self.assertEqual(self.command("consume", "-g", group, self.name, accepted=(1,)), "")
 
     def test_a_job_outlives_the_deletion_of_its_topic(self):
         self.append("slow")
@@ -403,6 +391,63 @@ class Socket(Cases, Remounts, MountTest):
         self.append("late", ".1")
         self.expect("old first new late")
 
+    def test_a_loss_outlasts_the_daemon_and_is_reported_once(self):
+        self.append("read\nlost\nlost")
+        self.command("consume", "-n", 1, self.name)
+        self.rotate(0, "new")
+        self.remove(".1")
+        self.command("topic", "purge", self.name + ".1")
+        run(WALRUS, "umount", self.mnt)
+        first, second = (subprocess.run([*self.client, "consume", self.name], capture_output=True, text=True, check=False)
+                         for _ in range(2))
+        self.assertEqual(first.stdout, "new\n")
+        self.assertRegex(first.stderr, r"\b2 entries")
+        self.assertEqual(second.stdout + second.stderr, "")
+
+    @unittest.skipUnless(shutil.which("logrotate"), "logrotate is missing")
+    def test_killed_readers_get_each_line_once_through_twenty_compressed_rotations(self):
+        def start(output):
+            if output != "cron":
+                return Follower(self, "pipe", self.name, output, "--", "cat")
+            return Follower(self, "consume", "-g", "cron", "--output", output, "--batch", "50", "--exec", "cat", self.name)
+
+        def stored(output):
+            return (self.mnt / output).read_text().split()
+
+        def has_all():
+            if readers["cron"].process.poll() is not None:
+                readers["cron"] = start("cron")
+            return all(len(stored(output)) >= len(lines) for output in readers)
+
+        print("seed", seed := random.randrange(1 << 32))
+        chance, lines, config = random.Random(seed), ["first"], self.work / "logrotate.conf"
+        config.write_text(f"{self.mnt / self.name} {{\nsu root root\nrotate 2\ncreate\ncompress\n}}\n")
+        config.chmod(0o644)
+        self.command("group", "create", "cron")
+        self.append("first")
+        for output in "one", "two", "cron":
+            (self.mnt / output).touch()
+        readers = {output: start(output) for output in ("one", "two", "cron")}
+        wait_until(has_all, "each reader has begun")
+        for _ in range(20):
+            for _ in range(3):
+                self.append("\n".join(new := [str(len(lines) + i) for i in range(chance.randrange(1, 80))]))
+                lines += new
+                output = chance.choice(list(readers))
+                time.sleep(chance.random() / 30)  # only varies the moment of the kill
+                if readers[output].process.poll() is None:
+                    readers[output].process.kill()
+                    readers[output].process.wait()
+                else:
+                    readers[output] = start(output)
+            run("logrotate", "--force", "--state", self.work / "state", config)
+        for output, reader in readers.items():
+            if reader.process.poll() is not None:
+                readers[output] = start(output)
+        wait_until(has_all, "each reader has stored each line")
+        for output in readers:
+            self.assertEqual(stored(output), lines, output)
+
     def test_a_filter_waits_for_the_new_output(self):
         (output := self.mnt / (self.name + "out")).touch()
         self.append("first")
@@ -418,8 +463,6 @@ class Socket(Cases, Remounts, MountTest):
 @unittest.skipUnless(os.geteuid() == 0, "acting as another user needs root")
 class MountOnly(Cases, Remounts, MountTest):
     options = {"user": USER, "group": USER, "extra_groups": [], "cwd": "/"}
-    unseen_seconds = 2
-    note_of_loss = "meanwhile, and been deleted too"  # the user may not list deleted topics
 
     def setUp(self):
         super().setUp()

@@ -224,7 +224,7 @@ done
 for copy in "${copies[@]}"; do wait "$copy" || fail "a copy has failed"; done
 has "$(seq 200 | xargs)"
 
-# The group's limit does not span the topics of a rotation. The first copy alone knows the former one.
+# The second copy waits until the first one has finished the former topic.
 fresh rotated 1
 "$WALRUS" pipe --follow --state rotated rotated-out "${held[@]}" 2>/dev/null &
 first=$!
@@ -266,7 +266,7 @@ echo 2 >>mnt/named
 mv mnt/named mnt/named.1
 echo 3 >>mnt/named
 piped 0 -g named named named-out cat
-said "has not finished 1 of the entries"
+has "1 2 3"
 
 # A new group reads the topic from its start, so the state of a removed one would count each line twice.
 fresh again 2

@@ -1,0 +1,82 @@
+/*
+ * former_names.h - which topics have had a name, and in which order. docs/internals/names.md has the rules.
+ *
+ * A rename leaves a *turn*: the note that this topic has had that name. The turns of a name are in the order of the
+ * renames, and the topic that has the name follows the last one. A turn lasts until its topic is deleted for good. What
+ * a group had not finished by then remains as a *loss*, until a consumer of that group has been told.
+ *
+ * The calls that end in _locked need the names lock, and the others run before or after all other threads.
+ */
+#ifndef WALRUS_STORE_FORMER_NAMES_H
+#define WALRUS_STORE_FORMER_NAMES_H
+
+#include "store/topic/table_node.h"
+
+struct name_turn {
+    struct former_name *name;
+    struct walrus_topic *topic; /* no reference; NULL during recovery */
+    uint64_t left_ns;
+    uint64_t end_sequence; /* of the topic when it left */
+    bool is_closed;        /* a later topic was deleted under the name, which starts the name anew */
+    struct name_turn *prev, *next;
+    struct name_turn *next_of_topic;
+};
+
+/* The oldest turn, or NULL. */
+struct name_turn *former_names_turns_locked(struct topic_table *table, const char *name);
+
+/* True if those who read the name also read the topic of this turn. `owner` is that of the name's present topic. */
+bool former_names_counts_locked(const struct name_turn *turn, const struct walrus_attributes *owner);
+
+/* The topic that a new one with this name and owner would follow, or NULL. */
+struct walrus_topic *former_names_predecessor_locked(struct topic_table *table, const char *name,
+                                                     const struct walrus_attributes *owner);
+
+/* Call it before the record of a rename. The turn does no harm if the rename then fails. */
+enum walrus_code former_names_leave_locked(struct walrus_topic *topic, uint64_t left_ns, struct walrus_error *error);
+
+/* Call it before the record that deletes a topic under its name. */
+enum walrus_code former_names_close_locked(struct walrus_topic *topic, struct walrus_error *error);
+
+/* Call it when the topic is deleted for good. */
+void former_names_forget_locked(struct walrus_topic *topic);
+
+/* ---- unlinked topics that have a turn ---- */
+
+/* Writes the name that opens the topic. False if there is none, because nobody reads it by a former name. */
+bool former_names_alias_locked(struct walrus_topic *topic, char alias[WALRUS_NAME_MAX + 1]);
+
+/* NULL if there is none. */
+struct walrus_topic *former_names_find_alias_locked(struct topic_table *table, const char *alias);
+struct walrus_topic *former_names_find_id_locked(const struct topic_table *table, uint64_t id);
+
+/* ---- losses ---- */
+
+struct unread {
+    uint64_t group_id;
+    uint64_t entry_count;
+    bool is_open; /* a consumer can still read them through its handle */
+};
+
+/* Call it before the record that deletes the topic for good. */
+enum walrus_code former_names_add_loss_locked(struct walrus_topic *topic, struct unread unread,
+                                              struct walrus_error *error);
+
+/* For a consumer that closes its handle on a deleted topic. */
+void former_names_correct_loss_locked(struct walrus_topic *topic, struct unread unread);
+
+/* The entries that the group has lost under the names of this topic. `takes` forgets them. */
+uint64_t former_names_count_lost_locked(struct walrus_topic *topic, uint64_t group_id, bool takes);
+
+/* ---- the catalog ---- */
+
+/* For records of both types. `turns` are those of the record's topic. False when out of memory. */
+bool former_names_take_record(struct topic_table *table, struct name_turn **turns, const struct catalog_record *record);
+
+/* Gives the turns to their topic, or drops them if that is NULL. */
+void former_names_attach(struct topic_table *table, struct name_turn *turns, struct walrus_topic *topic);
+
+enum walrus_code former_names_emit(struct topic_table *table, struct catalog *into, struct walrus_error *error);
+void former_names_fini(struct topic_table *table);
+
+#endif
