@@ -362,7 +362,8 @@ static void note_replaced(struct fs *fs, const char *name, uint64_t id, const st
     }
 }
 
-static int replace_topic(struct request *request, const char *name, const char *new_name)
+static int replace_topic(struct request *request, const struct walrus_node *node, const char *name,
+                         const char *new_name)
 {
     struct fs *fs = request->fs;
     struct walrus_node replaced = {0};
@@ -373,7 +374,7 @@ static int replace_topic(struct request *request, const char *name, const char *
     if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND) {
         return fs_errno(fs, &error);
     }
-    if (code == WALRUS_OK && intent_is_to_edit(request, &replaced)) {
+    if (code == WALRUS_OK && (intent_is_to_edit(request, &replaced) || intent_is_to_save(request, node, &replaced))) {
         return refusal(request, request->name, EPERM,
                        "refused to let an edited copy replace the topic '%.60s'; use mv if you mean to replace it",
                        request->new_name);
@@ -418,7 +419,7 @@ int view_rename_topic(struct request *request, const struct node *parent, const 
     }
     enum walrus_code code = service_topic_rename(fs->log, name, new_name, &error);
     if (code == WALRUS_E_EXISTS && (request->to_set & RENAME_NOREPLACE) == 0) {
-        return replace_topic(request, name, new_name);
+        return replace_topic(request, &node, name, new_name);
     }
     return code == WALRUS_OK ? 0 : explain_failed_rename(request, &error);
 }

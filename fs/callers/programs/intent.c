@@ -43,6 +43,13 @@ bool intent_is_to_edit(const struct request *request, const struct walrus_node *
            !has_used(request, node, TOPIC_MADE);
 }
 
+bool intent_is_to_save(const struct request *request, const struct walrus_node *copy,
+                       const struct walrus_node *original)
+{
+    return has_used(request, copy, TOPIC_MADE) && has_used(request, original, TOPIC_READ) &&
+           !has_used(request, original, TOPIC_MADE);
+}
+
 bool intent_is_to_copy(const struct request *request)
 {
     return is_of_kind(request, CALLER_COPIES);

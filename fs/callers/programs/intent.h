@@ -26,6 +26,10 @@ enum removal_intent intent_of_removal(const struct request *request, const struc
 /* The rename is how an editor saves a file: it moves this topic aside, or renames a new file onto it. */
 bool intent_is_to_edit(const struct request *request, const struct walrus_node *node);
 
+/* Whatever the program is called: it has read `original`, and renames a topic that it has made itself onto it. */
+bool intent_is_to_save(const struct request *request, const struct walrus_node *copy,
+                       const struct walrus_node *original);
+
 /* The caller writes what another program gives it, and reports a failed close. */
 bool intent_is_to_copy(const struct request *request);
 

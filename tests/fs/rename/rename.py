@@ -251,6 +251,12 @@ class Local(Cases, MountTest):
         run("sed", "-i.bak", "s/1/2/", self.mnt / "t", accepted=(4,))
         self.assertEqual((os.listdir(self.mnt), (self.mnt / "t").read_text()), (["t"], "1\n"))
 
+    def test_an_editor_of_any_name_cannot_replace_a_topic(self):
+        run(WALRUS, "-D", self.mnt, "produce", "t", input="1\n")
+        shutil.copy(shutil.which("sed"), self.work / "nameless")
+        run(self.work / "nameless", "-i", "s/1/2/", self.mnt / "t", accepted=(4,))
+        self.assertEqual((os.listdir(self.mnt), (self.mnt / "t").read_text()), (["t"], "1\n"))
+
     def test_a_descriptor_shows_its_new_name(self):
         """A log shipper finds a rotated file like this."""
         append(self.mnt / self.old, "1\n")
