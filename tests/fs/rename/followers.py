@@ -398,8 +398,8 @@ class Socket(Cases, Remounts, MountTest):
         self.remove(".1")
         self.command("topic", "purge", self.name + ".1")
         run(WALRUS, "umount", self.mnt)
-        first, second = (subprocess.run([*self.client, "consume", self.name], capture_output=True, text=True, check=False)
-                         for _ in range(2))
+        words = [*self.client, "consume", self.name]
+        first, second = (subprocess.run(words, capture_output=True, text=True, check=False) for _ in range(2))
         self.assertEqual(first.stdout, "new\n")
         self.assertRegex(first.stderr, r"\b2 entries")
         self.assertEqual(second.stdout + second.stderr, "")
@@ -409,7 +409,8 @@ class Socket(Cases, Remounts, MountTest):
         def start(output):
             if output != "cron":
                 return Follower(self, "pipe", self.name, output, "--", "cat")
-            return Follower(self, "consume", "-g", "cron", "--output", output, "--batch", "50", "--exec", "cat", self.name)
+            return Follower(self, "consume", "-g", "cron", "--output", output, "--batch", "50", "--exec", "cat",
+                            self.name)
 
         def stored(output):
             return (self.mnt / output).read_text().split()

@@ -191,7 +191,7 @@ GUARDED = [
     # What goes with each of the rights
     Guard("LOOKUP", ANY_RIGHT, REACH, name=TOPIC_NAME),
     Guard("LOOKUP_CURRENT", ANY_RIGHT, REACH, name=TOPIC_NAME),
-    Guard("NAME_HOLDERS", ANY_RIGHT, REACH, name=TOPIC_NAME, other_name=GROUP, start=0),
+    Guard("NAME_HOLDERS", ANY_RIGHT, REACH, name=TOPIC_NAME, other=GROUP, start=0),
     Guard("TOPIC_OPEN", ANY_RIGHT, REACH, name=TOPIC_NAME, flags=0),
     Guard("TOPIC_INFO", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_INFO_CURRENT", ANY_RIGHT, REACH, topic=TOPIC),
