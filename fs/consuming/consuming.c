@@ -77,7 +77,9 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
         .peek = {.position = {.sequence = handover_number(record, "peek_sequence")},
                  .run = {handover_number(record, "peek_run_first"), handover_number(record, "peek_run_end")}},
         .may_probe = handover_number(record, "may_probe") != 0,
-        .shows_metadata = handover_number(record, "shows_metadata") != 0,
+        .options = {.shows_metadata = handover_number(record, "shows_metadata") != 0,
+                    .acks_on_read = handover_number(record, "acks_on_read") != 0,
+                    .batch_jobs = (uint32_t)handover_number(record, "batch_jobs")},
         .piece_active = handover_number(record, "piece_active") != 0,
         .piece_done = handover_number(record, "piece_done")};
     cut_off_restore(&consuming->hooks.cut_off, record);
@@ -150,8 +152,14 @@ void consuming_save(struct open_file *file, struct handover *state)
     if (consuming->may_probe) {
         handover_put_number(state, "may_probe", true);
     }
-    if (consuming->shows_metadata) {
+    if (consuming->options.shows_metadata) {
         handover_put_number(state, "shows_metadata", true);
+    }
+    if (consuming->options.acks_on_read) {
+        handover_put_number(state, "acks_on_read", true);
+    }
+    if (consuming->options.batch_jobs > 1) {
+        handover_put_number(state, "batch_jobs", consuming->options.batch_jobs);
     }
     cut_off_save(&consuming->hooks.cut_off, state);
     consumer_save(consuming->consumer, state);

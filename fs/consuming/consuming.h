@@ -38,6 +38,13 @@ struct batch {
     size_t answer_start; /* where the last answer began in it */
 };
 
+/* What a worker on .work has asked for; see worker_options.h. */
+struct worker_options {
+    bool shows_metadata;
+    bool acks_on_read;
+    uint32_t batch_jobs; /* 0 is 1 */
+};
+
 struct consuming {
     struct consumer *consumer;     /* constant */
     struct walrus_entries entries; /* the last ones that were taken */
@@ -53,8 +60,8 @@ struct consuming {
     bool may_probe;                 /* the opener is CALLER_PROBES; constant */
     atomic_bool may_be_unseen_tail; /* callers_seek_end(); the mutex does not guard it */
 
+    struct worker_options options;
     bool take_waited;      /* the last job came after a commit or a sync */
-    bool shows_metadata;   /* .work: see job_metadata.h */
     uint32_t worker_pid;   /* the opener of a file that holds entries */
     uint64_t job_sequence; /* .work: of the last job that was taken; WALRUS_NO_JOB if a restart has dropped it */
 

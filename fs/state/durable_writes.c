@@ -35,8 +35,10 @@ static void serve(struct work *work)
             struct request *next = request->next;
             request_set_current(request);
             request->complete(request);
-            request_set_current(NULL);
-            request_release(request);
+            if (request_current() != NULL) {
+                request_set_current(NULL);
+                request_release(request);
+            }
             request = next;
             answered++;
         }

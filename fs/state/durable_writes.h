@@ -36,8 +36,8 @@ void durable_writes_init(struct durable_writes *writes, struct workers *workers)
 void durable_writes_fini(struct durable_writes *writes);
 
 /*
- * Takes the request that this thread is processing: a worker calls request->complete, which answers it, and gives its
- * memory back.
+ * Takes the request that this thread is processing: a worker calls request->complete, which answers, parks or defers it
+ * as a handler does.
  */
 void durable_writes_add(struct durable_writes *writes, uint64_t topic_id, struct request *request);
 

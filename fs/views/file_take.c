@@ -10,7 +10,8 @@
  *
  * .work is the same for one entry at a time: the next read waits for that `ack` or `nack`, also if the job has timed
  * out. So an answer never reaches another job than the one that it was meant for, however far a library reads ahead.
- * The file is a stream, and `read_end` stands in for the position.
+ * The file is a stream, and `read_end` stands in for the position. A worker can ask for several jobs at a time, and
+ * can let that next read be its `ack` (worker_options.h).
  *
  * When nothing is there, .drain ends; the others wait (waiting.h), or with O_NONBLOCK say EAGAIN. A topic that is
  * deleted ends all of them, once its entries are read.
@@ -25,7 +26,7 @@
 #include "fs/state/open_files.h"
 #include "fs/consuming/consuming.h"
 #include "fs/views/held_entries.h"
-#include "fs/views/job_metadata.h"
+#include "fs/views/worker_options.h"
 #include "fs/transport/request.h"
 #include "fs/transport/requester.h"
 #include "fs/state/refusal.h"
@@ -79,14 +80,14 @@ static bool awaits_answer(const struct open_file *file)
 static enum walrus_code take_one(struct fs *fs, struct open_file *file, struct take_read read,
                                  struct walrus_entries *entries, struct walrus_error *error)
 {
-    if (file->consuming->shows_metadata && !read.may_wait) {
+    if (!read.may_wait && (file->consuming->options.shows_metadata || worker_options_batch(file) > 1)) {
         return WALRUS_E_WOULD_BLOCK;
     }
     if (holds_entries(file) && !read.may_wait) {
         return held_entries_take_at_hand(file, entries) ? WALRUS_OK : WALRUS_E_WOULD_BLOCK;
     }
     if (holds_entries(file)) {
-        return held_entries_take(fs, file, entries, error);
+        return held_entries_take(fs, file, read.size, entries, error);
     }
     return cat_batch_take(fs, file, read, entries, error);
 }
@@ -122,7 +123,7 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
         if (!file->framing_is_final) {
             open_file_refresh_settings(file, read.mode); /* the entry is taken, so a failure would lose it */
         }
-        if (file->consuming->shows_metadata && job_metadata_prepend(file, next, &error) != WALRUS_OK) {
+        if (file->kind->is_stream && worker_options_join(file, next, read.size, &error) != WALRUS_OK) {
             return fs_errno(fs, &error);
         }
         /* An empty entry without a delimiter shows no byte, which a reader would take for the end. */
@@ -195,6 +196,11 @@ static bool serve(struct waiting_read *read)
     return status != NOTHING_THERE;
 }
 
+static bool may_block(const struct request *request, const struct open_file *file)
+{
+    return file->waiting != NULL && (request->file_info.flags & O_NONBLOCK) == 0;
+}
+
 /* False: not without waiting. */
 static bool read_now(struct request *request, struct open_file *file, bool may_wait)
 {
@@ -232,11 +238,59 @@ static enum take_place place_of(const struct open_file *file, uint64_t offset)
     return offset == file->consuming->last_end ? TAKE_NEXT : TAKE_ELSEWHERE;
 }
 
+static bool handle_read(struct request *request, bool may_wait);
+
+/*
+ * The second step of a read that acknowledges. The thread that has synced also takes the next jobs, so that no other
+ * thread has to wake. On a cluster a take waits for a commit, which the workers can share only if the reads are parked.
+ */
+static void complete_read(struct request *request)
+{
+    struct open_file *file = open_file_of(request);
+    const struct take_read take = {request->requester.thread_id, request->size, true, READ_FRESH};
+    struct part part;
+    open_file_lock(file, true);
+    int status = held_entries_complete_read(request, file);
+    if (status == 0) {
+        const bool takes_here = !service_lookups_wait(request->fs->log) && overtakes_nobody(file);
+        status = takes_here ? find_part(request->fs, file, 0, take, &part) : NOTHING_THERE;
+    }
+    if (status == 0) {
+        fuse_reply_iov(request->req, part.parts, part.count);
+    } else if (status != NOTHING_THERE) {
+        fuse_reply_err(request->req, status);
+    }
+    open_file_unlock(file);
+    if (status == NOTHING_THERE && may_block(request, file)) {
+        waiting_park_read(file->waiting, request, file);
+    } else if (status == NOTHING_THERE) {
+        request_defer(request, handle_read);
+    }
+}
+
+/* The first step. True: the read goes on. Otherwise the file is unlocked, and *is_done is the handler's result. */
+static bool acknowledge_first(struct request *request, struct open_file *file, bool may_wait, bool *is_done)
+{
+    const int status = held_entries_ack_by_read(request, file, may_wait, complete_read);
+    *is_done = status != 0 && status != HELD_ACK_WOULD_WAIT;
+    if (status > 0) {
+        fuse_reply_err(request->req, status);
+    }
+    if (status != 0 && status != HELD_ACK_IS_QUEUED) {
+        open_file_unlock(file);
+    }
+    return status == 0;
+}
+
 static bool handle_read(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
     if (!open_file_lock_or_answer(request, may_wait)) {
         return may_wait;
+    }
+    bool done = false;
+    if (awaits_answer(file) && held_entries_acks_on_read(file) && !acknowledge_first(request, file, may_wait, &done)) {
+        return done;
     }
     uint64_t offset = position_of(file, (uint64_t)request->offset);
     const enum take_place place = place_of(file, offset);
@@ -245,9 +299,7 @@ static bool handle_read(struct request *request, bool may_wait)
         open_file_unlock(file);
         return verdict == TAKE_IS_ANSWERED;
     }
-    const bool waits_for_entries =
-        file->waiting != NULL && (request->file_info.flags & O_NONBLOCK) == 0 && verdict != TAKE_NEVER_WAITS;
-    bool done = false;
+    const bool waits_for_entries = may_block(request, file) && verdict != TAKE_NEVER_WAITS;
     int status = awaits_answer(file) ? held_entries_check_early_read(request, file) : 0;
     if (status != 0) {
         fuse_reply_err(request->req, status);
@@ -336,7 +388,7 @@ static bool has_next(struct open_file *file)
 static bool ready(struct request *request, struct open_file *file)
 {
     if (awaits_answer(file)) {
-        return false;
+        return held_entries_acks_on_read(file); /* a worker that polls first would never acknowledge */
     }
     if (has_next(file) || status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE) {
         return true;

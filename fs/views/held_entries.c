@@ -11,7 +11,7 @@
 #include "fs/transport/request.h"
 #include "fs/consuming/consuming.h"
 #include "fs/views/held_results.h"
-#include "fs/views/job_metadata.h"
+#include "fs/views/worker_options.h"
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "service/base/say.h"
@@ -26,6 +26,7 @@
 struct holder {
     struct caller opener;
     struct result_parser *results; /* NULL until the first `emit` */
+    bool is_acking;                /* an acknowledgement is between its two steps, so nothing may use the consumer */
     bool has_swallowed_ack;        /* the last write was only `ack`, but it continued the payload of a result */
     bool is_known_worker;          /* needs_job_take() */
 };
@@ -229,8 +230,8 @@ static enum walrus_code read_rules_of_taker(void *context, struct consumer_rules
     return code;
 }
 
-enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct walrus_entries *entries,
-                                   struct walrus_error *error)
+enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, size_t room_bytes,
+                                   struct walrus_entries *entries, struct walrus_error *error)
 {
     struct consumer_rules rules = {0};
     struct consumer_tally tally = {0};
@@ -240,6 +241,8 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
         .context = &taker,
         .uid = file->uid,
         .is_far = fs->options->is_remote || service_topic_is_far(fs->log, file->topic_id),
+        .batch_entries = worker_options_batch(file),
+        .batch_bytes = room_bytes,
     };
     enum walrus_code code = consumer_take_by_rules(file->consuming->consumer, &source, &rules, entries, &tally, error);
     ((struct holder *)file->state)->is_known_worker |= code == WALRUS_OK;
@@ -440,7 +443,7 @@ static int take_word(struct request *request, struct open_file *file, bool *has_
 {
     struct job_answer answer;
     int status = 0;
-    if (job_metadata_take_word(request, file, &status)) {
+    if (worker_options_take(request, file, &status)) {
         return status;
     }
     const char *problem = job_answer_parse(request->data, request->size, &answer);
@@ -595,10 +598,7 @@ static enum ack_start start_results(const struct request *request, struct open_f
     return results != NULL ? held_results_start_write(request, file, opener_of(file), results) : ACK_NOT_STARTED;
 }
 
-/*
- * Nothing may use the consumer until complete_ack(). The kernel sends one write of a file at a time, and on .work no
- * read takes another job before the answer.
- */
+/* Nothing may use the consumer until complete_ack_locked(). On .work, no read takes another job before the answer. */
 static enum ack_start start_ack_locked(const struct request *request, struct open_file *file)
 {
     if (!file->kind->is_stream || file->consuming->owes_nack) {
@@ -627,12 +627,19 @@ static void end_ack_locked(struct request *request, struct open_file *file, cons
     reply_locked(request, file, status);
 }
 
-static void complete_ack(struct request *request)
+static void complete_ack_locked(struct open_file *file, struct outcome *outcome)
+{
+    outcome->tally = (struct consumer_tally){0};
+    outcome->code = consumer_ack_complete(file->consuming->consumer, &outcome->tally, &outcome->error);
+    ((struct holder *)file->state)->is_acking = false;
+}
+
+static void complete_write(struct request *request)
 {
     struct open_file *file = open_file_of(request);
-    struct outcome outcome = {WALRUS_OK};
+    struct outcome outcome;
     open_file_lock(file, true);
-    outcome.code = consumer_ack_complete(file->consuming->consumer, &outcome.tally, &outcome.error);
+    complete_ack_locked(file, &outcome);
     end_ack_locked(request, file, &outcome);
 }
 
@@ -649,11 +656,29 @@ static uint64_t ack_queue_of(struct fs *fs, const struct open_file *file)
     return queue;
 }
 
+/* Passes a request whose acknowledgement has started to the worker that syncs. Unlocks the file. */
+static void queue_ack_locked(struct request *request, struct open_file *file, bool may_wait,
+                             void (*complete)(struct request *request))
+{
+    ((struct holder *)file->state)->is_acking = true;
+    open_file_unlock(file);
+    request->complete = complete;
+    if (!may_wait) { /* this is the receiving thread */
+        request->source->has_pending_ack = request->source->acking_file == (uintptr_t)file;
+        request->source->acking_file = (uintptr_t)file;
+    }
+    durable_writes_add(&request->fs->durable_acks, ack_queue_of(request->fs, file), request);
+}
+
 bool held_entries_write(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
     if (!open_file_lock(file, may_wait)) {
         return false;
+    }
+    if (((struct holder *)file->state)->is_acking) {
+        reply_locked(request, file, refuse(request, ENODATA, "ack-on-read", "a read has acknowledged the job already"));
+        return true;
     }
     switch (start_ack_locked(request, file)) {
     case ACK_DONE:
@@ -661,13 +686,7 @@ bool held_entries_write(struct request *request, bool may_wait)
         return true;
     case ACK_PENDING:
         kept_file_note_write(&file->kept, request->requester.unique, EINPROGRESS);
-        open_file_unlock(file);
-        request->complete = complete_ack;
-        if (!may_wait) { /* this is the receiving thread */
-            request->source->has_pending_ack = request->source->acking_file == (uintptr_t)file;
-            request->source->acking_file = (uintptr_t)file;
-        }
-        durable_writes_add(&request->fs->durable_acks, ack_queue_of(request->fs, file), request);
+        queue_ack_locked(request, file, may_wait, complete_write);
         return true;
     case ACK_NOT_STARTED:
         break;
@@ -678,4 +697,78 @@ bool held_entries_write(struct request *request, bool may_wait)
         open_file_unlock(file);
     }
     return may_wait;
+}
+
+/* ---- ack-on-read ---- */
+
+bool held_entries_acks_on_read(const struct open_file *file)
+{
+    return file->consuming->options.acks_on_read && !((const struct holder *)file->state)->is_acking;
+}
+
+static int end_ack_by_read(struct request *request, struct open_file *file, const struct outcome *outcome)
+{
+    const bool had_results = results_of(file) != NULL;
+    if (!consumer_has_unsettled(file->consuming->consumer)) {
+        end_jobs(file);
+    }
+    if (outcome->tally.lost > 0) {
+        consuming_note(request->fs, file, ERANGE,
+                       "%s: ack-on-read: pid %" PRIu32 " had lost %" PRIu64
+                       " %s to the job timeout, a cancel, a move of the cursor or a crash",
+                       service_topic_name(file->topic), file->consuming->worker_pid, outcome->tally.lost,
+                       outcome->tally.lost == 1 ? "job" : "jobs");
+    }
+    /* If the topic or the group is gone, the take says so as it does to any other read. */
+    const bool is_over = outcome->code == WALRUS_E_DELETED && !had_results && !consumer_has_unsettled(file->consuming->consumer);
+    return outcome->code == WALRUS_OK || is_over ? 0 : fs_errno(request->fs, &outcome->error);
+}
+
+static enum ack_start start_ack_by_read(struct fs *fs, struct open_file *file)
+{
+    const struct result_parser *results = results_of(file);
+    if (file->consuming->owes_nack) {
+        return ACK_NOT_STARTED;
+    }
+    if (results == NULL) {
+        return consumer_ack_start(file->consuming->consumer, NULL, 0);
+    }
+    const bool may_start = !service_lookups_wait(fs->log) && result_parser_is_complete(results);
+    return may_start ? held_results_start(fs, file, opener_of(file), results) : ACK_NOT_STARTED;
+}
+
+int held_entries_ack_by_read(struct request *request, struct open_file *file, bool may_wait,
+                             void (*complete)(struct request *request))
+{
+    static const struct job_answer ack = {.verb = JOB_ACK};
+    struct outcome outcome = {WALRUS_OK};
+    const enum ack_start start = start_ack_by_read(request->fs, file);
+    if (start == ACK_PENDING) {
+        queue_ack_locked(request, file, may_wait, complete);
+        return HELD_ACK_IS_QUEUED;
+    }
+    if (start == ACK_NOT_STARTED && !may_wait) {
+        return HELD_ACK_WOULD_WAIT;
+    }
+    if (results_of(file) != NULL && results_of(file)->batch.failed_errno == ERANGE) {
+        drop_results(file); /* a crash has cut them, and has given the jobs back */
+    }
+    if (start == ACK_NOT_STARTED && results_of(file) != NULL && !result_parser_is_complete(results_of(file))) {
+        return refuse(request, EINVAL, "ack-on-read",
+                      "a result is unfinished or was refused; end each emit with a newline, or answer nack or fail");
+    }
+    if (start == ACK_NOT_STARTED) {
+        outcome.code = settle(request->fs, file, &ack, &outcome.tally, &outcome.error);
+    }
+    return end_ack_by_read(request, file, &outcome);
+}
+
+int held_entries_complete_read(struct request *request, struct open_file *file)
+{
+    struct outcome outcome;
+    complete_ack_locked(file, &outcome);
+    if (results_of(file) != NULL) {
+        note_failed_results(request->fs, file, outcome.code, &outcome.error);
+    }
+    return end_ack_by_read(request, file, &outcome);
 }

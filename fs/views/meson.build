@@ -19,10 +19,10 @@ fs_sources += files(
   'groups.c',
   'held_entries.c',
   'held_results.c',
-  'job_metadata.c',
   'last_line.c',
   'log_report.c',
   'staged_entries.c',
   'topic_names.c',
   'view.c',
+  'worker_options.c',
 )

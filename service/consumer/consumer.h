@@ -110,6 +110,7 @@ enum walrus_code consumer_join_waiters(struct consumer *consumer, const struct c
 struct consumer_rules {
     struct walrus_queue_settings settings;
     uint32_t batch_entries;   /* a take may get so many consecutive entries; 0 is 1 */
+    size_t batch_bytes;       /* and so many bytes with their delimiters, unless the first has more; 0: 4 MiB */
     bool stores_deliveries;   /* store delivery counts even if `settings` has no timeout and no limit */
     bool follows_group;       /* a take uses the group's present settings; `settings` are only the last known ones */
     uint32_t forbidden_limit; /* if not 0, the delivery limit of a user who may not write the dead-letter topic */
@@ -183,9 +184,9 @@ void consumer_note_results(struct consumer *consumer, bool has_results);
 enum walrus_code consumer_release_unseen(struct consumer *consumer, struct walrus_error *error);
 
 /*
- * Acknowledges the one unsettled job in two steps, with its results unless `results` is NULL. The first step never
- * waits. After ACK_PENDING the second must be the consumer's next call. It ends as consumer_settle() or
- * consumer_finish() would.
+ * Acknowledges the unsettled jobs in two steps if they are one run, with their results unless `results` is NULL. The
+ * first step never waits. After ACK_PENDING the second must be the consumer's next call. It ends as consumer_settle()
+ * or consumer_finish() would.
  */
 enum ack_start consumer_ack_start(struct consumer *consumer, const struct walrus_result *results, size_t result_count);
 enum walrus_code consumer_ack_complete(struct consumer *consumer, struct consumer_tally *tally,

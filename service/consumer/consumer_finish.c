@@ -1,5 +1,5 @@
 /*
- * consumer_finish.c - acknowledges held entries together with their results, and a single job in two steps.
+ * consumer_finish.c - acknowledges held entries together with their results, and one run of them in two steps.
  *
  * The results stand for all of the entries. So unlike a plain acknowledgement, this one is never halved: if one entry
  * is lost, the others go back too, and all come again.
@@ -92,11 +92,11 @@ enum ack_start consumer_ack_start(struct consumer *consumer, const struct walrus
 {
     struct sequence_runs *unsettled = &consumer->unsettled;
     assert(consumer->style == CONSUMER_HOLDS);
-    const bool has_one_job = unsettled->count == 1 && unsettled->items[0].count == 1 && consumer->lost_count == 0;
-    if (!has_one_job || (results != NULL && consumer->has_retaken) || !consumer_try_lock(consumer))
+    const bool has_one_run = unsettled->count == 1 && consumer->lost_count == 0;
+    if (!has_one_run || (results != NULL && consumer->has_retaken) || !consumer_try_lock(consumer))
         return ACK_NOT_STARTED;
-    const struct walrus_run job = {unsettled->items[0].first, unsettled->items[0].first + 1};
-    enum ack_start start = service_cursor_ack_start(consumer->cursor, job, results, result_count);
+    const struct walrus_run run = {unsettled->items[0].first, unsettled->items[0].first + unsettled->items[0].count};
+    enum ack_start start = service_cursor_ack_start(consumer->cursor, run, results, result_count);
     consumer_unlock(consumer);
     if (start != ACK_NOT_STARTED)
         consumer->has_results = results != NULL;
@@ -113,6 +113,8 @@ enum walrus_code consumer_ack_complete(struct consumer *consumer, struct consume
     consumer_unlock(consumer);
     if (code != WALRUS_OK && consumer->has_results)
         return end_finish(consumer, NULL, code, tally, error);
+    if (code == WALRUS_E_RANGE && consumer->unsettled.items[0].count > 1) /* it may still hold a part of the run */
+        return consumer_settle(consumer, CONSUMER_ACKNOWLEDGE, NULL, tally, error);
     if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DELETED)
         sequence_runs_drop(&consumer->unsettled, 1);
     if (code != WALRUS_E_RANGE)

@@ -97,8 +97,10 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
                                     struct walrus_error *error)
 {
     const bool is_batch = rules->batch_entries > 1 && rules->forbidden_limit == 0;
-    const struct walrus_read_limits limits = {.max_bytes = is_batch ? BATCH_BYTES_MAX : 0,
-                                              .max_entries = is_batch ? rules->batch_entries : 1};
+    const size_t batch_bytes = rules->batch_bytes > 0 ? rules->batch_bytes : BATCH_BYTES_MAX;
+    const struct walrus_read_limits limits = {.max_bytes = is_batch ? batch_bytes : 0,
+                                              .max_entries = is_batch ? rules->batch_entries : 1,
+                                              .count_delimiters = is_batch && rules->batch_bytes > 0};
     const struct walrus_queue_settings *settings = &rules->settings;
     uint64_t moved = 0;
     if (!rules->stores_deliveries && settings->job_timeout_ms == 0 && settings->max_deliveries == 0 &&

@@ -104,17 +104,24 @@ static enum walrus_code take_by_guess(struct consumer *consumer, struct consumer
     return consumer_release_unseen(consumer, error);
 }
 
+static struct consumer_rules *with_batch(struct consumer_rules *rules, const struct rule_source *source)
+{
+    rules->batch_entries = source->batch_entries;
+    rules->batch_bytes = source->batch_bytes;
+    return rules;
+}
+
 static enum walrus_code take(struct consumer *consumer, const struct rule_source *source, struct consumer_rules *rules,
                              struct walrus_entries *entries, struct consumer_tally *tally, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
     bool is_done = false;
     if (guess_rules(consumer, source, rules))
-        code = take_by_guess(consumer, rules, entries, tally, &is_done, error);
+        code = take_by_guess(consumer, with_batch(rules, source), entries, tally, &is_done, error);
     if (code != WALRUS_OK || is_done)
         return code;
     code = source->read(source->context, rules, error);
-    return code == WALRUS_OK ? consumer_take(consumer, rules, entries, tally, error) : code;
+    return code == WALRUS_OK ? consumer_take(consumer, with_batch(rules, source), entries, tally, error) : code;
 }
 
 enum walrus_code consumer_take_by_rules(struct consumer *consumer, const struct rule_source *source,

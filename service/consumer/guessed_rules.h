@@ -18,6 +18,9 @@ struct rule_source {
     void *context;
     uid_t uid;   /* the user for whom the consumer takes */
     bool is_far; /* another machine has the topic */
+    /* As in struct consumer_rules. */
+    uint32_t batch_entries;
+    size_t batch_bytes;
 };
 
 /* As consumer_take(). `rules` gets the rules that have applied to the take. */

@@ -66,6 +66,19 @@ class Workers(unittest.TestCase):
         self.assertEqual((self.nodes[2].mount / ".cursor" / topic).read_text(), f"{WORKERS}\n")
         self.nodes[2].walrus("cluster", "verify")
 
+    def test_reads_that_acknowledge_batches_share_entries(self):
+        node, jobs = self.nodes[1], numbered("job", 6 * WORKERS)
+        self.nodes[0].lead()
+        node.walrus("produce", "batches", input=jobs)
+        workers = [self.enterContext(open(node.mount / ".work/batches", "r+b", buffering=0)).fileno()
+                   for _ in range(WORKERS)]
+        for worker in workers:
+            os.write(worker, b"ack-on-read\nbatch 3\n")
+        batches = [os.read(worker, 4096) for worker in workers] + self.together(node, workers, os.read, 4096)
+        self.assertCountEqual(b"".join(batches).decode().splitlines(), jobs.splitlines())
+        self.assertEqual((self.nodes[2].mount / ".cursor/batches").read_text(), f"{3 * WORKERS}\n")
+        self.nodes[2].walrus("cluster", "verify")
+
     def test_on_the_leader(self):
         self.nodes[0].lead()
         self.check_sharing(self.nodes[0])

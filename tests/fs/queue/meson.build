@@ -31,6 +31,7 @@ mount_tests += {
   'tail of uutils': [[files('tail.sh'), 'coreutils tail'], ['programs', 'threads', 'extra'], 'plain'],
   'waiting': [files('waiting.sh'), ['programs', 'threads'], ['programs', 'threads']],
   'work': [files('work.sh'), ['programs', 'threads'], 'plain'],
+  'work batches': [files('work_batches.sh'), 'programs'],
   'work metadata': [files('work_metadata.sh'), 'programs'],
 }
 

@@ -33,6 +33,8 @@ if [ -w /dev/fuse ]; then
     json '[row["threads"] for row in o if row["side"] == "walrus .work"] == [2, 16, 128]'
     json 'all(row["entries_per_second"] > 0 and row["scenario"].endswith("with retries") for row in o)'
     [ $redis_rows = 0 ] || err_has "redis-server is Redis server v="
+    expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats --ack-on-read --batch=10 --workers=3 jobs-single
+    json 'all(row["entries_per_second"] > 0 and row["scenario"].endswith("10 at a time, ack-on-read") for row in o)'
     expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats --consistency=at-least-once:1000 --workers=3 jobs-single
     json 'all(row["threads"] == 3 and row["scenario"].endswith("at-least-once:1000") for row in o)'
     json 'all(row["side"].endswith("everysec") for row in o[1:])'
@@ -55,6 +57,7 @@ expect 64 "$WALRUS" bench cluster --delay=2s remote
 expect 64 "$WALRUS" bench cluster --csv="$tmp/both.csv" scale jobs-single
 expect 64 "$WALRUS" bench cluster --lines="$0" jobs-single
 expect 64 "$WALRUS" bench cluster --retries single
+expect 64 "$WALRUS" bench cluster --batch=10 live
 expect 64 "$WALRUS" bench cluster --workers=65 live
 expect 64 "$WALRUS" bench cluster nonsense
 expect 69 "$WALRUS" bench cluster "${few[@]}" --election-timeout=1ms --no-nats failover

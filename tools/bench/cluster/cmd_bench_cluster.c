@@ -6,6 +6,7 @@
 #include "tools/bench/cluster/spread.h"
 #include "tools/bench/cluster/workers.h"
 #include "tools/bench/common/bars.h"
+#include "tools/bench/compare/jobs.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cli/shared_options.h"
@@ -408,6 +409,8 @@ enum {
     KEY_SHARDS,
     KEY_RETRIES,
     KEY_REVIVE,
+    KEY_ACK_ON_READ,
+    KEY_BATCH,
     KEY_WORKERS,
 };
 
@@ -436,8 +439,12 @@ static void check_rows(const struct cluster_bench *cluster, struct argp_state *s
     if (single_rows == 0 && (cluster->worker_count != 0 || cluster->options.revives))
         argp_error(state, "--workers and --revive need one of the rows jobs-single, results and live");
     if (single_rows == 0 && !is_named(cli, "jobs") &&
-        (cluster->options.has_retries || cluster->options.consistency != NULL))
-        argp_error(state, "--retries and --consistency need one of the rows jobs, jobs-single, results and live");
+        (cluster->options.has_retries || cluster->options.consistency != NULL || cluster->options.acks_on_read))
+        argp_error(
+            state,
+            "--retries, --consistency and --ack-on-read need one of the rows jobs, jobs-single, results and live");
+    if (cluster->options.batch_jobs != 0 && (cli->argument_count != 1 || !is_named(cli, "jobs-single")))
+        argp_error(state, "--batch needs the row jobs-single, and no other");
     if (is_named(cli, "scale") + single_rows != 1 &&
         (cluster->options.shared.csv_path != NULL || cluster->options.shared.plot_path != NULL))
         argp_error(state, "--csv and --plot need exactly one of the rows scale, jobs-single, results and live");
@@ -480,6 +487,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         break;
     case KEY_RETRIES:
         cluster->options.has_retries = true;
+        break;
+    case KEY_ACK_ON_READ:
+        cluster->options.acks_on_read = true;
+        break;
+    case KEY_BATCH:
+        cluster->options.batch_jobs = (unsigned)bench_count_option(state, key, argument, 1, JOBS_BATCH_MAX);
         break;
     case KEY_REVIVE:
         cluster->options.revives = true;
@@ -550,6 +563,8 @@ static const struct argp_option bench_cluster_options[] = {
     {"nodes", KEY_NODES, "N", 0, "the largest cluster of the row scale, 3 to 15 (default 9)", 0},
     {"shards", KEY_SHARDS, "N", 0, "shards of the row scale, 1 to 96 (default 12)", 0},
     {"retries", KEY_RETRIES, NULL, 0, "give the workers' group " BENCH_RETRIES, 0},
+    {"ack-on-read", KEY_ACK_ON_READ, NULL, 0, "let each read of a worker acknowledge its last jobs", 0},
+    {"batch", KEY_BATCH, "N", 0, "the workers of jobs-single take N jobs at a time, 1 to 100; Redis gets COUNT N", 0},
     {"revive", KEY_REVIVE, NULL, 0, "mount the server of jobs-single, results and live with -o revive", 0},
     {"consistency", CLI_KEY_CONSISTENCY, "HOW", 0,
      "of the workers' group: strict (the default), or at-least-once:N, for which Redis gets appendfsync everysec", 0},

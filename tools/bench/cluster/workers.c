@@ -122,6 +122,11 @@ static void close_files(struct bench *bench)
     }
 }
 
+static bool set_options(const struct bench *bench, int fd)
+{
+    return dprintf(fd, "%sbatch %u\n", bench->options->acks_on_read ? "ack-on-read\n" : "", jobs_batch(bench)) > 0;
+}
+
 /* Gives each thread its own descriptor. `status` is that of starting the servers. */
 static int open_files(struct bench *bench, int status, bool are_workers)
 {
@@ -140,7 +145,7 @@ static int open_files(struct bench *bench, int status, bool are_workers)
 
         bench->files[i] = are_workers && !is_producer ? open_in_mount(bench, ".work/jobs", O_RDWR)
                                                       : open_in_mount(bench, "jobs", O_WRONLY | O_APPEND | durably);
-        if (bench->files[i] < 0)
+        if (bench->files[i] < 0 || (are_workers && !is_producer && !set_options(bench, bench->files[i])))
             status = fail_in_mount(bench, "open the queue");
     }
     if (status == CLI_OK)
@@ -175,13 +180,16 @@ static int take_and_acknowledge(struct bench_load *load, uint64_t *bytes)
     int fd = load->bench->files[load->index];
 
     errno = EBADMSG; /* for a job of another length */
-    ssize_t length = read(fd, job, options->max_bytes + 1);
-    if (length < (ssize_t)options->min_bytes || length > (ssize_t)options->max_bytes)
+    const size_t most = options->max_bytes * jobs_batch(load->bench);
+    ssize_t length = read(fd, job, most + 1);
+    if (length < (ssize_t)options->min_bytes || length > (ssize_t)most)
         return bench_system_error(load, "cannot take a job");
     *bytes += (uint64_t)length;
     const char *answer = options->has_results ? text : job + length;
-    ssize_t size = stpcpy(job + length, ACK) - answer;
-    return write(fd, answer, (size_t)size) == size ? CLI_OK : bench_system_error(load, "cannot acknowledge a job");
+    ssize_t size = stpcpy(job + length, options->acks_on_read ? "" : ACK) - answer;
+    if (size > 0 && write(fd, answer, (size_t)size) != size)
+        return bench_system_error(load, "cannot acknowledge a job");
+    return CLI_OK;
 }
 
 static int append_line(struct bench_load *load, uint64_t *bytes)
@@ -197,7 +205,13 @@ static int append_line(struct bench_load *load, uint64_t *bytes)
 
 static int run_worker(struct bench_load *load)
 {
-    return jobs_work(load, take_and_acknowledge, append_line);
+    const struct bench *bench = load->bench;
+    int status = jobs_work(load, take_and_acknowledge, append_line);
+    const bool holds_job = bench->options->acks_on_read && load->entries > 0;
+
+    if (status == CLI_OK && holds_job && write(bench->files[load->index], ACK, strlen(ACK)) < 0)
+        return bench_system_error(load, "cannot acknowledge the last job");
+    return status;
 }
 
 static int run_writer(struct bench_load *load)
@@ -291,13 +305,17 @@ static int compare(struct bench *bench, const char *name, unsigned node, int (*p
                    const struct bench_side *others, unsigned other_count, struct bars *bars)
 {
     static struct bench_scenario scenario;
-    static char title[128];
+    static char title[160];
+    char batch[32] = "";
     const struct bench_options *given = bench->options;
     struct bench_options options = *given;
     struct servers *servers = bench->context;
 
-    snprintf(title, sizeof(title), "%s%s%s%s", name, given->has_retries ? ", with retries" : "",
-             given->consistency != NULL ? ", " : "", given->consistency != NULL ? given->consistency : "");
+    if (given->batch_jobs > 1)
+        (void)snprintf(batch, sizeof(batch), ", %u at a time", given->batch_jobs);
+    snprintf(title, sizeof(title), "%s%s%s%s%s%s", name, batch, given->acks_on_read ? ", ack-on-read" : "",
+             given->has_retries ? ", with retries" : "", given->consistency != NULL ? ", " : "",
+             given->consistency != NULL ? given->consistency : "");
     scenario = (struct bench_scenario){.name = title, .latency_of = "job", .duration_ns = given->write_duration_ns};
     scenario.sides[scenario.side_count++] =
         (struct bench_side){.name = "walrus .work", .prepare = prepare, .work = run_worker, .finish = finish_workers};
@@ -332,7 +350,7 @@ int workers_against_peers(struct bench *bench, unsigned only_workers, bool with_
     } else {
         cli_note(bench->cli, "redis is not installed (apt-get install redis-server); skipping it");
     }
-    if (with_nats && !has_results && !is_live) {
+    if (with_nats && !has_results && !is_live && jobs_batch(bench) == 1) {
         peer_note_version(bench, PEER_NATS);
         peers[peer_count++] = jobs_nats_side();
     }

@@ -54,18 +54,20 @@ int jobs_work(struct bench_load *load, jobs_step *job, jobs_step *add)
     uint64_t share = pair != NULL ? UINT64_MAX : jobs_queued(load->bench) / load->bench->threads;
     uint64_t bytes = 0;
     uint64_t done = 0;
+    const unsigned batch = jobs_batch(load->bench);
     int status = CLI_OK;
 
     if (pair != NULL && jobs_is_producer(load->bench, load->index))
         return produce(load, pair, add);
-    while (done < share && !bench_stopped_with_result(load)) {
+    while (done + batch <= share && !bench_stopped_with_result(load)) {
         uint64_t begin_ns = monotonic_ns();
 
         status = job(load, &bytes);
         if (status != CLI_OK)
             break;
         histogram_add(&load->latency, monotonic_ns() - begin_ns);
-        bench_count(load, ++done, bytes);
+        done = batch > 1 ? bytes / JOB_BYTES : done + 1; /* a batch may be short */
+        bench_count(load, done, bytes);
         if (pair != NULL)
             sem_post(&pair->room);
     }

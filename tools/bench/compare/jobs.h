@@ -12,16 +12,24 @@
 #define JOB_BYTES 100U /* of a made-up job, with the newline */
 #define JOB_BYTES_MAX 32768U
 
-/* The jobs in the queue at the start: one for every 10 us of a run, and at least one for each worker. */
+#define JOBS_BATCH_MAX 100U
+
+static inline unsigned jobs_batch(const struct bench *bench)
+{
+    return bench->options->batch_jobs > 1 ? bench->options->batch_jobs : 1;
+}
+
+/* The jobs in the queue at the start: one batch for every 8 us of a run, and at least one for each worker. */
 static inline uint64_t jobs_queued(const struct bench *bench)
 {
     const uint64_t most = 5000000;
-    uint64_t count = bench->options->write_duration_ns / 10000;
+    uint64_t count = bench->options->write_duration_ns / 8000 * jobs_batch(bench);
 
-    return bench->options->has_producers ? 0 : (count < most ? count : most) + bench->threads;
+    return bench->options->has_producers ? 0
+                                         : (count < most ? count : most) + (uint64_t)bench->threads * jobs_batch(bench);
 }
 
-/* Does or adds one job. It adds the job's size to *bytes, returns an exit code, and fills load->error. */
+/* Does a job or a batch, or adds a job. It adds their size to *bytes, returns an exit code, and fills load->error. */
 typedef int jobs_step(struct bench_load *load, uint64_t *bytes);
 
 /* Repeats `job` for the thread's share of the queue. A producer of a live queue repeats `add` instead. */

@@ -219,64 +219,32 @@ static int prepare_jobs(struct bench *bench)
 static bool put_xreadgroup(struct bench_load *load)
 {
     bool waits = load->bench->options->has_producers;
+    char count[16];
+    const int count_length = snprintf(count, sizeof(count), "%u", jobs_batch(load->bench));
 
     return wire_queuef(load->wire,
                        "*%u\r\n$10\r\nXREADGROUP\r\n$5\r\nGROUP\r\n$7\r\nworkers\r\n$4\r\nw%03u\r\n%s"
-                       "$5\r\nCOUNT\r\n$1\r\n1\r\n$7\r\nSTREAMS\r\n$7\r\ntopic-0\r\n$1\r\n>\r\n",
-                       waits ? 11 : 9, load->index, waits ? "$5\r\nBLOCK\r\n$1\r\n0\r\n" : "");
+                       "$5\r\nCOUNT\r\n$%d\r\n%s\r\n$7\r\nSTREAMS\r\n$7\r\ntopic-0\r\n$1\r\n>\r\n",
+                       waits ? 11 : 9, load->index, waits ? "$5\r\nBLOCK\r\n$1\r\n0\r\n" : "", count_length, count);
 }
 
-static bool put_xack(struct wire *wire, const char *id)
+/* Begins an XACK, whose ids follow. */
+static bool put_xack(struct wire *wire, uint64_t count)
 {
-    return wire_queuef(wire, "*4\r\n$4\r\nXACK\r\n$7\r\ntopic-0\r\n$7\r\nworkers\r\n$%zu\r\n%s\r\n", strlen(id), id);
+    return wire_queuef(wire, "*%u\r\n$4\r\nXACK\r\n$7\r\ntopic-0\r\n$7\r\nworkers\r\n", 3 + (unsigned)count);
 }
 
-static bool put_answer(struct bench_load *load, const char *id, const char *job, size_t length)
+/* Takes one entry of XREADGROUP's reply, and queues its part of the answer. Returns an exit code. */
+static int take_entry(struct bench_load *load, uint64_t *bytes)
 {
+    enum { ID_LINE = 3, LENGTH_LINE = 7 }; /* an entry of one field is nested arrays in 7 lines, and its payload */
     struct wire *wire = load->wire;
-
-    if (!load->bench->options->has_results)
-        return put_xack(wire, id);
-    return wire_queuef(wire, "*1\r\n$5\r\nMULTI\r\n") && put_entry(wire, RESULTS_TOPIC, job, length) &&
-           put_xack(wire, id) && wire_queuef(wire, "*1\r\n$4\r\nEXEC\r\n");
-}
-
-/* Takes the reply to put_answer(), whose first line is `line`. Returns an exit code. */
-static int take_answer(struct bench_load *load, const char *line)
-{
-    /* How the lines before that of XACK begin: MULTI, its two commands, EXEC's array, and the result's id. */
-    static const char *const starts[] = {"+OK", "+QUEUED", "+QUEUED", "*2", "$", ""};
-
-    for (size_t i = 0; load->bench->options->has_results && i < sizeof(starts) / sizeof(starts[0]); i++) {
-        if (strncmp(line, starts[i], strlen(starts[i])) != 0)
-            return peer_error(load, "Redis", line);
-        if ((line = wire_line(load->wire)) == NULL)
-            return bench_system_error(load, "cannot acknowledge a job to Redis");
-    }
-    return strcmp(line, ":1") == 0 ? CLI_OK : peer_error(load, "Redis", line);
-}
-
-/*
- * A worker sends each answer together with its next XREADGROUP, so that a job costs Redis one round trip and one sync.
- * The reply with one entry of one field is nested arrays in 12 lines, and then the payload. The eighth line is the id.
- */
-static int take_and_acknowledge(struct bench_load *load, uint64_t *bytes)
-{
-    enum { ID_LINE = 8, LENGTH_LINE = 12 };
-    struct wire *wire = load->wire;
-    bool has_answer = wire->put.length > 0;
-    const char *line = ask(wire, put_xreadgroup(load));
+    const char *line = NULL;
     char id[48];
     char job[JOB_BYTES_MAX + 2];
     uint64_t length;
 
-    if (has_answer && take_answer(load, line) != CLI_OK)
-        return CLI_IO;
-    if (has_answer && (line = wire_line(wire)) == NULL)
-        return bench_system_error(load, "cannot take a job from Redis");
-    if (strcmp(line, "*1") != 0)
-        return peer_error(load, "Redis", line);
-    for (unsigned number = 2; number <= LENGTH_LINE; number++) {
+    for (unsigned number = 1; number <= LENGTH_LINE; number++) {
         if ((line = wire_line(wire)) == NULL)
             return bench_system_error(load, "cannot take a job from Redis");
         if (number == ID_LINE)
@@ -284,10 +252,60 @@ static int take_and_acknowledge(struct bench_load *load, uint64_t *bytes)
     }
     if (line[0] != '$' || !cli_parse_u64(line + 1, &length) || length > JOB_BYTES_MAX)
         return peer_error(load, "Redis", line);
-    if (!wire_read(wire, job, length + 2) || !put_answer(load, id, job, length))
-        return bench_system_error(load, "cannot take a job from Redis");
+    bool is_queued = wire_read(wire, job, length + 2) && wire_queuef(wire, "$%zu\r\n%s\r\n", strlen(id), id);
+    if (is_queued && load->bench->options->has_results)
+        is_queued = put_entry(wire, RESULTS_TOPIC, job, length) && wire_queuef(wire, "*1\r\n$4\r\nEXEC\r\n");
     *bytes += length + 1;
+    return is_queued ? CLI_OK : bench_system_error(load, "cannot take a job from Redis");
+}
+
+/* Takes the reply to an answer, whose first line is `line`. Returns an exit code. */
+static int take_answer(struct bench_load *load, const char *line)
+{
+    /* How the lines of a transaction begin: MULTI, its two commands, EXEC's array, XACK's count and the result's id. */
+    static const char *const starts[] = {"+OK", "+QUEUED", "+QUEUED", "*2", ":1", "$"};
+    uint64_t count = 0;
+
+    if (!load->bench->options->has_results) {
+        const bool is_right = line[0] == ':' && cli_parse_u64(line + 1, &count) && count == jobs_batch(load->bench);
+        return is_right ? CLI_OK : peer_error(load, "Redis", line);
+    }
+    for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++) {
+        if (strncmp(line, starts[i], strlen(starts[i])) != 0)
+            return peer_error(load, "Redis", line);
+        if ((line = wire_line(load->wire)) == NULL)
+            return bench_system_error(load, "cannot acknowledge a job to Redis");
+    }
     return CLI_OK;
+}
+
+/* A worker sends each answer together with its next XREADGROUP, so that a job costs Redis one round trip and one sync. */
+static int take_and_acknowledge(struct bench_load *load, uint64_t *bytes)
+{
+    enum { COUNT_LINE = 5 }; /* of the reply, after the stream's name */
+    struct wire *wire = load->wire;
+    bool has_answer = wire->put.length > 0;
+    const char *line = ask(wire, put_xreadgroup(load));
+    uint64_t count = 0;
+
+    if (has_answer && take_answer(load, line) != CLI_OK)
+        return CLI_IO;
+    if (has_answer && (line = wire_line(wire)) == NULL)
+        return bench_system_error(load, "cannot take a job from Redis");
+    if (strcmp(line, "*1") != 0)
+        return peer_error(load, "Redis", line);
+    for (unsigned number = 2; number <= COUNT_LINE; number++) {
+        if ((line = wire_line(wire)) == NULL)
+            return bench_system_error(load, "cannot take a job from Redis");
+    }
+    if (line[0] != '*' || !cli_parse_u64(line + 1, &count) || count != jobs_batch(load->bench))
+        return peer_error(load, "Redis", line);
+    if ((load->bench->options->has_results && !wire_queuef(wire, "*1\r\n$5\r\nMULTI\r\n")) || !put_xack(wire, count))
+        return bench_system_error(load, "cannot acknowledge a job to Redis");
+    int status = CLI_OK;
+    for (uint64_t i = 0; i < count && status == CLI_OK; i++)
+        status = take_entry(load, bytes);
+    return status;
 }
 
 static int add_job(struct bench_load *load, uint64_t *bytes)

@@ -1,0 +1,34 @@
+/*
+ * worker_options.h - the words `metadata`, `batch N` and `ack-on-read`, which a worker writes to .work once, and the
+ * text that it then gets for its jobs. held_entries.h has the acknowledgement by a read.
+ *
+ * The jobs of one take and their lines of JSON become one entry in the file's memory. So reading in pieces, a restart
+ * and a revival have no second case, and a library that reads ahead cannot separate a line from its job.
+ *
+ * A batch has only the jobs that fit into the read which takes it. An answer therefore covers no job that the worker
+ * has not seen, even if the worker reads byte by byte. The file is locked in all calls.
+ */
+#ifndef WALRUSFS_WORKER_OPTIONS_H
+#define WALRUSFS_WORKER_OPTIONS_H
+
+#include <stdbool.h>
+
+#include <walrus/walrus.h>
+
+struct open_file;
+struct request;
+
+/* True if the write begins with such a word. It may have several, one on each line. *status is then 0 or an errno. */
+bool worker_options_take(struct request *request, struct open_file *file, int *status);
+
+/* The number of jobs that the next take may get. */
+uint32_t worker_options_batch(const struct open_file *file);
+
+/*
+ * Joins the jobs that the file has just taken into the first item, and gives back those that do not fit into
+ * `room_bytes`. May wait. After a failure all are given back.
+ */
+enum walrus_code worker_options_join(struct open_file *file, struct walrus_entries *jobs, size_t room_bytes,
+                                     struct walrus_error *error);
+
+#endif
