@@ -204,9 +204,17 @@ static uint64_t shortfall_bytes(struct walrus_log *log)
     return missing - min_u64(missing, leaving);
 }
 
+/* A busy queue keeps a small disk tight. The janitor then frees as much of the consumed blocks as undo has gained. */
+static bool consumed_can_give_way(struct walrus_log *log, uint64_t bytes)
+{
+    uint64_t free_bytes = 0;
+    return bytes <= atomic_load(&log->undo.consumed_bytes) && log->io->ops->free_bytes(log->io, &free_bytes) == 0 &&
+           free_bytes >= log->options.block_bytes_max; /* keeping the topic may rewrite the catalog */
+}
+
 bool undo_has_room_for(struct walrus_log *log, uint64_t bytes)
 {
-    if (!log_undo_is_on(log) || undo_disk_is_tight(log))
+    if (!log_undo_is_on(log) || (undo_disk_is_tight(log) && !consumed_can_give_way(log, bytes)))
         return false;
     return log->is_replica || bytes <= atomic_load(&log->undo.bytes_max) ||
            shortfall_bytes(log) <= surplus_of(log, &log->undo.consumed_bytes);

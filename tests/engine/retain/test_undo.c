@@ -2,6 +2,7 @@
 #include <walrus/walrus_inspect.h>
 #include <walrus/walrus_repair.h>
 
+#include "store/retain/undo.h"
 #include "undoing.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -282,6 +283,31 @@ static void nothing_is_kept_while_room_is_made_on_a_full_disk(void **state)
     temp_log_close(temp);
 }
 
+/* A busy queue keeps a small disk full. */
+static void consumed_entries_make_room_for_a_deleted_topic(void **state)
+{
+    static const char data[ENTRY_BYTES];
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    memory_disk_knobs(temp->disk)->threads = false;
+    temp_limit_disk(temp, MIB);
+    (void)undo_log(state, 100 * MIB);
+    struct walrus_topic *queue = filled_topic(temp, "queue", 120);
+    walrus_topic_close(filled_topic(temp, "mistyped", 9));
+    consume_to(queue, 120);
+    look_after_hours(temp, 0);
+    while (!undo_disk_is_tight(temp->log))
+        OK(walrus_append(queue, data, sizeof(data), 0, NULL, &failure));
+    while (info_of(queue).first_sequence == 0)
+        OK(walrus_append(queue, data, sizeof(data), 0, NULL, &failure));
+    assert_true(undo_disk_is_tight(temp->log));
+    assert_true(unlink_topic(temp, "mistyped"));
+    look_after_hours(temp, 0);
+    assert_int_equal(undo_of(temp).deleted_topics, 1);
+    walrus_topic_close(queue);
+    temp_log_close(temp);
+}
+
 /* A refused append may be the first to find the blocks consumed, and takes only what it needs. */
 static void a_full_disk_frees_what_undo_has_gained_between_two_rounds(void **state)
 {
@@ -543,6 +569,7 @@ int main(void)
         LOG_TEST(a_full_disk_takes_what_undo_keeps),
         LOG_TEST(the_janitor_makes_room_for_an_append_that_cannot_wait),
         LOG_TEST(nothing_is_kept_while_room_is_made_on_a_full_disk),
+        LOG_TEST(consumed_entries_make_room_for_a_deleted_topic),
         LOG_TEST(a_full_disk_frees_what_undo_has_gained_between_two_rounds),
         LOG_TEST(a_name_restores_the_newest_topic_that_had_entries),
         LOG_TEST(a_quota_takes_only_from_its_own_topic),
