@@ -57,10 +57,5 @@ for log in plain plain-saved; do
     same "$log: features" <(echo 19) <(features $log)
     same "$log: partitions" <(echo '["p",3]') <(reader $log | jq -c 'select(.kind == "partitions") | [.name, .count]')
 done
-# Without partitions, version 0.2.1 can open the log again.
-walrus -D plain topic rm p
-walrus -D plain topic purge p
-walrus -D plain topic create t
-same "features after their removal" <(echo 3) <(features plain)
 
 report

@@ -310,15 +310,9 @@ static bool should_rewrite(const struct recovery *recovery)
     bool has_partitions_flag = catalog_has(&recovery->log->catalog, FORMAT_PARTITIONS);
     if (recovery->has_partitions && !has_partitions_flag && !recovery->log->catalog_damaged)
         return true;
-    /* The other reasons can wait. The first change would have to store the rewrite, and fail on a full disk. */
+    /* Dead records can wait. The first change would have to store the rewrite, and fail on a full disk. */
     if (recovery->log->options.access == WALRUS_READ_UNTIL_CHANGED)
         return false;
-    /* Without the feature, older versions can open the log again. */
-    if ((recovery->log->catalog.features & FORMAT_UNLINKED) && !recovery->log->names.unlinked &&
-        !recovery->log->catalog_damaged)
-        return true;
-    if (has_partitions_flag && !recovery->has_partitions && !recovery->log->catalog_damaged)
-        return true;
     return recovery->dead_records > REWRITE_DEAD_MIN && recovery->dead_records * 2 > recovery->record_count;
 }
 

@@ -135,6 +135,15 @@ static uint32_t catalog_features(const struct temp_log *temp)
     return features;
 }
 
+/* The next open for writing then rewrites the catalog, with only the features that it needs. */
+static void add_obsolete_records(struct temp_log *temp)
+{
+    for (int i = 0; i < 600; i++) {
+        OK(walrus_namespace_create(temp->log, "obsolete", NULL, &failure));
+        OK(walrus_namespace_remove(temp->log, "obsolete", &failure));
+    }
+}
+
 static void restore_as_and_purge(void **state)
 {
     struct temp_log *temp = undo_log(state, MIB);
@@ -156,6 +165,7 @@ static void restore_as_and_purge(void **state)
     FAILS(WALRUS_E_NOT_FOUND, walrus_topic_restore(temp->log, "t", 0, NULL, &failure));
     run_janitor(temp); /* it may still hold the purged topic */
     assert_int_equal(log_info_of(temp).block_count, 7);
+    add_obsolete_records(temp);
     reopen(temp);
     assert_int_equal(catalog_features(temp), FORMAT_INCOMPATIBLE);
     reopen(temp);
@@ -166,7 +176,7 @@ static void restore_as_and_purge(void **state)
     temp_log_close(temp);
 }
 
-/* An open for writing would rewrite the catalog to drop the flag. This log is too small to have a ballast. */
+/* An open for writing would rewrite the catalog. This log is too small to have a ballast. */
 static void a_reader_becomes_a_writer_on_a_full_disk_after_a_purge(void **state)
 {
     NEEDS_FAULTS((struct temp_log *)*state);
@@ -175,6 +185,7 @@ static void a_reader_becomes_a_writer_on_a_full_disk_after_a_purge(void **state)
     walrus_topic_close(filled_topic(temp, "gone", 1));
     assert_true(unlink_topic(temp, "gone"));
     OK(walrus_topic_purge(temp->log, "gone", 0, NULL, &failure));
+    add_obsolete_records(temp);
     temp_log_close(temp);
 
     temp->options.access = WALRUS_READ_UNTIL_CHANGED;
