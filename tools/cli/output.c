@@ -258,11 +258,6 @@ const char *noun_for(uint64_t count, const char *one, const char *many)
     return count == 1 ? one : many;
 }
 
-const char *report_noun(uint64_t count, const char *one, const char *many)
-{
-    return std_out.is_terminal ? noun_for(count, one, many) : many;
-}
-
 const char *duration_text(uint64_t duration_ns, char text[NUMBER_TEXT_MAX])
 {
     static const struct {

@@ -79,8 +79,6 @@ const char *size_text(uint64_t bytes, char text[SIZE_TEXT_MAX]);
 const char *size_phrase(uint64_t bytes, char text[SIZE_TEXT_MAX]);
 /* Chooses the words that follow `count` in a message. */
 const char *noun_for(uint64_t count, const char *one, const char *many);
-/* The same in a report on standard output. Only a terminal gets `one`, because scripts match the text. */
-const char *report_noun(uint64_t count, const char *one, const char *many);
 /* 850ns 12us 3.4ms 1.2s 4m10s 13h27m, or "-" for 0. */
 const char *duration_text(uint64_t duration_ns, char text[NUMBER_TEXT_MAX]);
 

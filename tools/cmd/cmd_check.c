@@ -123,11 +123,11 @@ static void print_summary(const struct check *check, const struct walrus_inspect
     char size[SIZE_TEXT_MAX];
     out_printf(&std_out,
                "%s: %" PRIu64 " %s, %" PRIu64 " %s, %" PRIu64 " %s, %" PRIu64 " %s, %s payload bytes, %" PRIu64 " %s\n",
-               clean ? "clean" : "damaged", summary->topics, report_noun(summary->topics, "topic", "topics"),
-               summary->segments, report_noun(summary->segments, "segment", "segments"), summary->blocks,
-               report_noun(summary->blocks, "block", "blocks"), summary->entries,
-               report_noun(summary->entries, "entry", "entries"), size_text(summary->payload_bytes, size),
-               summary->cursors, report_noun(summary->cursors, "cursor", "cursors"));
+               clean ? "clean" : "damaged", summary->topics, noun_for(summary->topics, "topic", "topics"),
+               summary->segments, noun_for(summary->segments, "segment", "segments"), summary->blocks,
+               noun_for(summary->blocks, "block", "blocks"), summary->entries,
+               noun_for(summary->entries, "entry", "entries"), size_text(summary->payload_bytes, size),
+               summary->cursors, noun_for(summary->cursors, "cursor", "cursors"));
     if (!clean)
         out_printf(&std_out, "damaged: %" PRIu64 " damaged, %" PRIu64 " missing, %" PRIu64 " unknown\n",
                    summary->damaged, summary->missing, summary->unknown);

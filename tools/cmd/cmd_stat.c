@@ -129,7 +129,7 @@ static void print_space(const struct service_space *space)
     if (undo->configured)
         out_printf(&std_out, "kept for undo  %s of consumed entries, %s of %" PRIu64 " deleted %s\n",
                    size_phrase(undo->consumed_bytes, sizes[0]), size_phrase(undo->deleted_bytes, sizes[1]),
-                   undo->deleted_topics, report_noun(undo->deleted_topics, "topic", "topics"));
+                   undo->deleted_topics, noun_for(undo->deleted_topics, "topic", "topics"));
     if (undo->settings.time_ms > 0 && undo->settings.bytes > 0)
         out_printf(&std_out, "undo           while the disk has room, %sdeleted topics stay for %s\n",
                    undo->default_retention ? "consumed entries stay, and " : "", duration_text(undo_ns, text));
@@ -145,7 +145,7 @@ static void print_log(const struct snapshot *snapshot)
     char sizes[2][SIZE_TEXT_MAX];
 
     out_printf(&std_out, "topics         %" PRIu64 " (in %" PRIu64 " %s)\n", info->topic_count, info->namespace_count,
-               report_noun(info->namespace_count, "namespace", "namespaces"));
+               noun_for(info->namespace_count, "namespace", "namespaces"));
     out_printf(&std_out, "segments       %" PRIu64 "\n", info->segment_count);
     out_printf(&std_out, "blocks         %" PRIu64 "\n", info->block_count);
     out_printf(&std_out, "bytes on disk  %s (and %s reserved while the log is open)\n",
@@ -156,7 +156,7 @@ static void print_log(const struct snapshot *snapshot)
     out_printf(&std_out, "consistency    %s\n", walrus_consistency_text(&info->consistency, text));
     out_printf(&std_out, "retention      %s; freed since open: %" PRIu64 " %s, %s\n",
                walrus_retention_text(&info->retention, text), info->freed_blocks,
-               report_noun(info->freed_blocks, "block", "blocks"), size_phrase(info->freed_bytes, sizes[0]));
+               noun_for(info->freed_blocks, "block", "blocks"), size_phrase(info->freed_bytes, sizes[0]));
     out_printf(&std_out, "backend        %s%s%s\n", figures_backend(info), info->backend_reason[0] != '\0' ? ": " : "",
                info->backend_reason);
     out_printf(&std_out, "io_uring       %s%s%s\n", io_uring_text(info), info->io_uring_reason[0] != '\0' ? ": " : "",
@@ -192,7 +192,7 @@ static void print_log_rates(const struct stat_command *stat)
     snapshot_log_rates(&stat->before, &stat->now, &rates);
     out_printf(&std_out, "%.19sZ  in %s/s, %sB/s; disk %s, %" PRIu64 " %s", time, number_text(rates.entries, texts[0]),
                bytes_text(rates.bytes, texts[1]), bytes_text((double)info->block_bytes, texts[2]), info->topic_count,
-               report_noun(info->topic_count, "topic", "topics"));
+               noun_for(info->topic_count, "topic", "topics"));
     if (stat->served) /* else the only syncs that are known are those of this look */
         out_printf(&std_out, "; %s syncs/s, p99 %s", number_text(rates.syncs, texts[3]),
                    duration_text(info->sync_p99_ns, texts[4]));

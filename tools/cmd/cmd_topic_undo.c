@@ -128,7 +128,7 @@ static int restore(struct service *log, void *args)
     } else if (status == CLI_OK) {
         uint64_t entries = report.info.next_sequence - report.info.first_sequence;
         out_printf(&std_out, "%s: restored with %" PRIu64 " %s\n", restored, entries,
-                   report_noun(entries, "entry", "entries"));
+                   noun_for(entries, "entry", "entries"));
     }
     topic_report_free(&report);
     return status;

@@ -62,7 +62,7 @@ static int trim(const struct topic_part *part, void *args)
     else
         out_printf(&std_out, "%s: %s %" PRIu64 " %s; the first remaining sequence %s %" PRIu64 "\n",
                    service_topic_name(topic), arguments->dry_run ? "would remove" : "removed", entries,
-                   report_noun(entries, "entry", "entries"), arguments->dry_run ? "would be" : "is",
+                   noun_for(entries, "entry", "entries"), arguments->dry_run ? "would be" : "is",
                    before.first_sequence + entries);
     return CLI_OK;
 }

@@ -84,8 +84,8 @@ static void print_summary(const struct repairing *repairing, const struct walrus
         out_text(out, "nothing to repair\n");
     else
         out_printf(out, "%s: %" PRIu64 " %s, %" PRIu64 " %s gone\n", repairing->dry_run ? "would repair" : "repaired",
-                   summary->steps, report_noun(summary->steps, "step", "steps"), summary->gone_entries,
-                   report_noun(summary->gone_entries, "entry", "entries"));
+                   summary->steps, noun_for(summary->steps, "step", "steps"), summary->gone_entries,
+                   noun_for(summary->gone_entries, "entry", "entries"));
     if (summary->report[0] != '\0')
         out_printf(out, "dropped %" PRIu64 " bytes; see %s in the data directory\n", summary->dropped_bytes,
                    summary->report);

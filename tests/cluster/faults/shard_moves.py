@@ -142,7 +142,7 @@ class CrashInConversion(unittest.TestCase):
             self.assertEqual({places(status)[name] for name in old}, {1})
             self.assertEqual([read_when_possible(nodes[2].mount / name).decode() for name in old],
                              [f"{name}\n" for name in old])
-            self.assertEqual(nodes[1].walrus("topic", "restore", "old199"), "old199: restored with 1 entries\n")
+            self.assertEqual(nodes[1].walrus("topic", "restore", "old199"), "old199: restored with 1 entry\n")
             nodes[2].walrus("produce", "new", input="job\n")
             self.assertEqual(places(await_balanced(cluster))["new"], 2)
             self.assertEqual(nodes[0].walrus("consume", "--group", GROUP, "new"), "job\n")

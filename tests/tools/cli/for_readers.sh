@@ -55,10 +55,8 @@ out_has retention=age:7d,bytes:1073741824
 
 # ---- one entry
 seq 2 | expect 0 "$WALRUS" produce pair
-on_terminal "trim --dry-run pair 1"
-out_has "remove 1 entry;"
 expect 0 "$WALRUS" trim --dry-run pair 1
-out_has "remove 1 entries;"
+out_has "remove 1 entry;"
 
 # ---- a time that people can read
 expect 0 "$WALRUS" tail -n 1 --format '%T' pair

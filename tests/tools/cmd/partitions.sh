@@ -309,7 +309,7 @@ producers_spare_a_killed_restore() {
     refused "Stale file handle" tee -a mnt/new/1 <<<early
     explained "not restored yet"
     refused "not restored yet" walrus produce new/1 <<<early
-    expect "the repeated restore" "new: restored with 1 entries" "$(walrus topic restore new-old --as new)"
+    expect "the repeated restore" "new: restored with 1 entry" "$(walrus topic restore new-old --as new)"
     echo late >>mnt/new/1
     expect "its entries" "kept late" "$(xargs <mnt/new/1)"
 }
