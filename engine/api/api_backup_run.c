@@ -5,8 +5,6 @@
  * and its bytes are fetched. Only the rollback to the point makes them count. If the source's hold ended meanwhile, the
  * same steps run again for a newer point, and reuse the fetched bytes that are still valid.
  *
- * A plain backup fetches with a merge, which builds a point of its own from the source's entries.
- *
  * A prepared backup stops before the rollback. It stores the point's manifest, so that any process can complete it.
  */
 #include <walrus/walrus_backup.h>
@@ -15,7 +13,6 @@
 
 #include "api/api_backup.h"
 #include "api/api_check.h"
-#include "store/backup/merge.h"
 #include "store/backup/succession.h"
 #include "store/backup/transfer.h"
 #include "store/backup/verification.h"
@@ -29,7 +26,6 @@ struct run {
     const struct walrus_backup *backup;
     struct walrus_copy copy; /* with the manifest of the newest point */
     bool verifies;
-    bool is_plain;
     uint64_t *prepared_id;         /* NULL: the run completes the backup itself */
     struct walrus_options options; /* with which the destination is read */
     struct io *io;
@@ -38,9 +34,6 @@ struct run {
     uint8_t *received_bytes;
     struct manifest wanted, staged, present, received; /* log_id is 0 in those that do not exist */
     bool has_decided;                                  /* an open would roll back to `present` */
-    struct manifest plain;                             /* what the merge has made of `wanted` */
-    void *plain_bytes;
-    size_t plain_size;
     struct transfer transfer;
     struct walrus_backup_report report;
     struct walrus_error warning;
@@ -147,66 +140,6 @@ static enum walrus_code verify_copy(struct run *run, struct walrus_error *error)
     return code;
 }
 
-/* ---- plain backups ---- */
-
-/* The merge's last report is held back, because the backup may still have to go on with a newer point. */
-static enum walrus_code note_merged(void *context, const struct walrus_copy_progress *progress,
-                                    struct walrus_error *error)
-{
-    const struct run *run = context;
-    if (!run->copy.progress || progress->complete)
-        return WALRUS_OK;
-    const struct walrus_copy_progress shown = {
-        .total_bytes = progress->total_bytes, .done_bytes = progress->done_bytes, .copied_bytes = progress->done_bytes};
-    return run->copy.progress(run->copy.context, &shown, error);
-}
-
-static bool distrusts_all(void *context, uint64_t segment)
-{
-    (void)context;
-    (void)segment;
-    return true;
-}
-
-/* A merge writes only new segment files. */
-static struct walrus_copy_progress count_merged(const struct manifest *plain, const struct manifest *present)
-{
-    struct walrus_copy_progress progress = {0};
-    for (size_t i = 0; i < plain->range_count; i++) {
-        progress.total_bytes += plain->ranges[i].length;
-        if (!manifest_find_segment(present, plain->ranges[i].segment))
-            progress.copied_bytes += plain->ranges[i].length;
-    }
-    progress.done_bytes = progress.total_bytes;
-    return progress;
-}
-
-static enum walrus_code fetch_plain(struct run *run, const struct manifest *present, struct walrus_error *error)
-{
-    /* Without an intact log in the destination, nothing has shown that its entries are the source's. */
-    const struct walrus_merge request = {
-        .state = run->copy.manifest,
-        .copy = {.manifest = run->copy.manifest, .source = run->copy.source, .progress = note_merged, .context = run},
-        .keeps_nothing = !run->log || run->log->findings.damages > 0,
-        .distrusts = run->verifies ? distrusts_all : NULL};
-    struct walrus_error own;
-    manifest_free(&run->plain);
-    free(run->plain_bytes);
-    run->plain_bytes = NULL;
-    enum walrus_code code = merge_plain_point(run->io, &request, present, &run->plain_bytes, &run->plain_size, &own);
-    if (code == WALRUS_E_RANGE || code == WALRUS_E_DAMAGED)
-        return error_set(
-            error, WALRUS_E_DAMAGED, 0,
-            "%s; the copy was not changed; keep an earlier copy, because a repair does not bring entries back; "
-            "repair the source first, and copy it to a new directory",
-            own.message);
-    if (code != WALRUS_OK)
-        return error_pass(error, code, &own);
-    code = rollback_decode((struct walrus_slice){run->plain_bytes, run->plain_size}, &run->plain, error);
-    run->transfer.progress = count_merged(&run->plain, present);
-    return code;
-}
-
 /* ---- the steps ---- */
 
 static enum walrus_code fetch(struct run *run, struct walrus_error *error)
@@ -224,7 +157,7 @@ static enum walrus_code fetch(struct run *run, struct walrus_error *error)
     if (rc < 0)
         return error_system(error, rc, "update a file in '%s'", run->copy.destination);
     /* A rollback to a damaged state may fail, so a copy that may be damaged gets new files instead. */
-    bool in_place = !run->is_plain && run->log && !run->verifies && run->log->findings.damages == 0;
+    bool in_place = run->log && !run->verifies && run->log->findings.damages == 0;
     if (code == WALRUS_OK && !run->has_decided)
         code = rollback_finish(run->io, error);
     /* Until the next decision, an open takes back whatever the transfer has written in place. */
@@ -236,10 +169,9 @@ static enum walrus_code fetch(struct run *run, struct walrus_error *error)
         return code;
     run->transfer.present = present;
     run->transfer.in_place = in_place;
-    code = run->is_plain ? fetch_plain(run, present, error) : transfer_fetch(&run->transfer, error);
-    const struct manifest *fetched = run->is_plain ? &run->plain : &run->wanted;
+    code = transfer_fetch(&run->transfer, error);
     /* The fetch has changed nothing that counts. What the copy is about to lose may be intact only there. */
-    bool is_suspect = (run->backup->flags & WALRUS_BACKUP_SUSPECT) && transfer_drops_blocks(fetched, present);
+    bool is_suspect = (run->backup->flags & WALRUS_BACKUP_SUSPECT) && transfer_drops_blocks(&run->wanted, present);
     if (code == WALRUS_OK && !run->verifies && (run->transfer.replaces || is_suspect))
         code = verify_source(run, error);
     return code;
@@ -288,10 +220,6 @@ static enum walrus_code replace(struct run *run, struct walrus_error *error)
             (void)rollback_finish(run->io, NULL);
         return code;
     }
-    if (run->is_plain) {
-        run->copy.manifest = (struct walrus_slice){run->plain_bytes, run->plain_size};
-        run->transfer.wanted = &run->plain;
-    }
     run->report.repaired_bytes = run->transfer.repaired_bytes;
     if (run->prepared_id)
         return prepare(run, error);
@@ -314,21 +242,16 @@ static void end_run(struct run *run)
     manifest_free(&run->staged);
     manifest_free(&run->present);
     manifest_free(&run->received);
-    manifest_free(&run->plain);
     free(run->received_bytes);
-    free(run->plain_bytes);
 }
 
-static enum walrus_code back_up(const struct walrus_backup *backup, bool is_plain, uint64_t *prepared_id,
+static enum walrus_code back_up(const struct walrus_backup *backup, uint64_t *prepared_id,
                                 struct walrus_backup_report *report, struct walrus_error *error)
 {
     enum walrus_code code = backup_check_copy(backup ? &backup->copy : NULL, error);
     if (!backup || code != WALRUS_OK)
         return code;
-    struct run run = {.backup = backup,
-                      .copy = backup->copy,
-                      .is_plain = is_plain,
-                      .verifies = (backup->flags & WALRUS_BACKUP_VERIFY) != 0};
+    struct run run = {.backup = backup, .copy = backup->copy, .verifies = (backup->flags & WALRUS_BACKUP_VERIFY) != 0};
     run.prepared_id = prepared_id;
     code = api_check_flags(backup->flags, KNOWN_FLAGS, error);
     if (code == WALRUS_OK)
@@ -353,21 +276,15 @@ static enum walrus_code back_up(const struct walrus_backup *backup, bool is_plai
 enum walrus_code walrus_backup_run(const struct walrus_backup *backup, struct walrus_backup_report *report,
                                    struct walrus_error *error)
 {
-    return back_up(backup, false, NULL, report, error);
+    return back_up(backup, NULL, report, error);
 }
 
-enum walrus_code walrus_backup_plain(const struct walrus_backup *backup, struct walrus_backup_report *report,
-                                     struct walrus_error *error)
-{
-    return back_up(backup, true, NULL, report, error);
-}
-
-enum walrus_code walrus_backup_prepare(const struct walrus_backup *backup, bool is_plain, uint64_t *point_id,
+enum walrus_code walrus_backup_prepare(const struct walrus_backup *backup, uint64_t *point_id,
                                        struct walrus_backup_report *report, struct walrus_error *error)
 {
     if (!point_id)
         return error_set(error, WALRUS_E_INVALID, 0, "a prepared backup needs a place for the id of its point");
-    return back_up(backup, is_plain, point_id, report, error);
+    return back_up(backup, point_id, report, error);
 }
 
 static enum walrus_code verify_completed(struct run *run, struct walrus_error *error)

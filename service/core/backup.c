@@ -250,7 +250,7 @@ enum walrus_code service_backup(struct service *service, const struct service_ba
         (void)service_offer_backup(service, NULL);
     enum walrus_code code = hold_point(&run, &request.copy.manifest, error);
     if (code == WALRUS_OK && backup->prepared_id != NULL)
-        code = walrus_backup_prepare(&request, false, backup->prepared_id, backup->report, error);
+        code = walrus_backup_prepare(&request, backup->prepared_id, backup->report, error);
     else if (code == WALRUS_OK)
         code = walrus_backup_run(&request, backup->report, error);
     walrus_point_source_close(&run.files);

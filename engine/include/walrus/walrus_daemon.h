@@ -356,11 +356,11 @@ enum walrus_code walrus_consumers_import(struct walrus_log *log, const void *byt
 void walrus_point_preserve(struct walrus_log *log);
 
 /*
- * The first half of walrus_backup_run(), or with `is_plain` of walrus_backup_plain(), for backups that must change
- * together. It stores all that the new state needs, durably, and sets *point_id. The destination still opens with its
- * earlier state. Opening it for writing, or another backup to it, discards the new state.
+ * The first half of walrus_backup_run(), for backups that must change together. It stores all that the new state
+ * needs, durably, and sets *point_id. The destination still opens with its earlier state. Opening it for writing, or
+ * another backup to it, discards the new state.
  */
-enum walrus_code walrus_backup_prepare(const struct walrus_backup *backup, bool is_plain, uint64_t *point_id,
+enum walrus_code walrus_backup_prepare(const struct walrus_backup *backup, uint64_t *point_id,
                                        struct walrus_backup_report *report, struct walrus_error *error);
 
 /*
@@ -387,15 +387,6 @@ enum walrus_code walrus_point_stage(const struct walrus_copy *copy, struct walru
  * Everything newer is discarded. If the call is interrupted, the next open completes it.
  */
 enum walrus_code walrus_point_restore(const char *directory, struct walrus_slice manifest, struct walrus_error *error);
-
-/*
- * Copies like walrus_backup_run(), but unpacks what is compressed. The copy has no compression setting, and version
- * 0.2.3 can open it. Plain blocks of an earlier copy are kept. Every entry that is copied is verified, so damage in
- * those is WALRUS_E_DAMAGED. The progress counts only the missing entries until its last call, and `repaired_bytes`
- * stays 0.
- */
-enum walrus_code walrus_backup_plain(const struct walrus_backup *backup, struct walrus_backup_report *report,
-                                     struct walrus_error *error);
 
 /* An unlinked topic that is still read under a former name opens as its last name, this text and its id. */
 #define WALRUS_DELETED_INFIX ".deleted-"

@@ -198,16 +198,6 @@ static int by_place(const void *a, const void *b)
     return (x->segment_offset > y->segment_offset) - (x->segment_offset < y->segment_offset);
 }
 
-/* Leaves an invalid header as it is. */
-static void clear_packs_feature(uint8_t bytes[FILE_HEADER_BYTES], enum file_kind kind)
-{
-    struct file_header header;
-    if (file_header_decode(bytes, kind, &header) != FILE_HEADER_OK)
-        return;
-    header.incompatible &= ~FORMAT_PACKS;
-    file_header_encode(&header, bytes);
-}
-
 /* `block` is a kept block of the segment. Packs and plain blocks never share a file. */
 static void read_segment_header(struct merge *merge, const struct merge_block *block, struct manifest_segment *segment)
 {
@@ -216,8 +206,6 @@ static void read_segment_header(struct merge *merge, const struct merge_block *b
         (void)io_read_padded(file, segment->header, FILE_HEADER_BYTES, 0);
     if (!manifest_header_is_valid(segment, merge->wanted.log_id))
         manifest_make_header(segment, merge->wanted.log_id, merge_block_is_pack(block), clock_realtime_ns());
-    if (merge->plain_base)
-        clear_packs_feature(segment->header, FILE_SEGMENT);
 }
 
 /* Reorders the directory's blocks, so this comes after the holes are filled. */
@@ -243,14 +231,10 @@ static enum walrus_code add_kept_segments(struct merge *merge)
 }
 
 /* Returns whether the result needs the record in another form, which is never longer. */
-static bool adapt_record(const struct merge *merge, struct catalog_record *record)
+static bool adapt_record(struct catalog_record *record)
 {
     if (record->type == CATALOG_SEGMENT_CREATED) {
         record->type = CATALOG_SEGMENT_REMOVED;
-        return true;
-    }
-    if (merge->plain_base && record->compression != 0) {
-        record->compression = 0;
         return true;
     }
     return false;
@@ -275,14 +259,12 @@ static uint8_t *adapt_catalog(const struct merge *merge, struct manifest_file *f
     if (!bytes)
         return NULL;
     memcpy(bytes, file->bytes, written);
-    if (merge->plain_base && written == FILE_HEADER_BYTES)
-        clear_packs_feature(bytes, FILE_CATALOG);
     for (uint64_t at = written; at < file->size;) {
         const uint8_t *piece = file->bytes + at;
         size_t valid_bytes = catalog_record_decode(piece, file->size - at, log_id, &record);
         size_t size = valid_bytes > 0 ? valid_bytes : min_u64(8, file->size - at);
         at += size;
-        if (valid_bytes > 0 && adapt_record(merge, &record)) {
+        if (valid_bytes > 0 && adapt_record(&record)) {
             size = min_u64(size, catalog_record_encode(&record, log_id, encoded));
             piece = encoded;
         }
@@ -361,11 +343,10 @@ static enum walrus_code run(struct merge *merge, void **manifest, size_t *size)
     return code == WALRUS_OK ? encode(merge, manifest, size) : code;
 }
 
-static enum walrus_code merge_into(struct io *io, const struct walrus_merge *request, const struct manifest *plain_base,
-                                   void **manifest, size_t *size, struct walrus_error *error)
+enum walrus_code merge_point(struct io *io, const struct walrus_merge *request, void **manifest, size_t *size,
+                             struct walrus_error *error)
 {
-    struct merge merge = {
-        .request = request, .error = error, .io = io, .plain_base = plain_base, .point_id = random_id()};
+    struct merge merge = {.request = request, .error = error, .io = io, .point_id = random_id()};
     (void)rollback_remove_incoming(io, 0);
     enum walrus_code code = run(&merge, manifest, size);
     if (code != WALRUS_OK)
@@ -387,16 +368,4 @@ static enum walrus_code merge_into(struct io *io, const struct walrus_merge *req
     manifest_free(&merge.donor);
     manifest_free(&merge.wanted);
     return code;
-}
-
-enum walrus_code merge_point(struct io *io, const struct walrus_merge *request, void **manifest, size_t *size,
-                             struct walrus_error *error)
-{
-    return merge_into(io, request, NULL, manifest, size, error);
-}
-
-enum walrus_code merge_plain_point(struct io *io, const struct walrus_merge *request, const struct manifest *present,
-                                   void **manifest, size_t *size, struct walrus_error *error)
-{
-    return merge_into(io, request, present, manifest, size, error);
 }

@@ -11,11 +11,4 @@
 enum walrus_code merge_point(struct io *io, const struct walrus_merge *request, void **manifest, size_t *size,
                              struct walrus_error *error);
 
-/*
- * The same for a plain backup: the result has no pack, no FORMAT_PACKS and no compression setting. It keeps only blocks
- * that `present` lists, because a log that is no replica may have entries on its disk that never counted.
- */
-enum walrus_code merge_plain_point(struct io *io, const struct walrus_merge *request, const struct manifest *present,
-                                   void **manifest, size_t *size, struct walrus_error *error);
-
 #endif

@@ -45,7 +45,7 @@ static bool read_catalog(struct merge *merge, const struct manifest_file *file)
 {
     struct catalog_record record;
     struct file_header header;
-    merge->may_pack = !merge->plain_base && file->size >= FILE_HEADER_BYTES &&
+    merge->may_pack = file->size >= FILE_HEADER_BYTES &&
                       file_header_decode(file->bytes, FILE_CATALOG, &header) == FILE_HEADER_OK &&
                       (header.incompatible & FORMAT_PACKS) != 0;
     for (uint64_t at = FILE_HEADER_BYTES; at < file->size;) {
@@ -152,19 +152,6 @@ struct merge_block *merge_next_block(struct merge_blocks blocks, const struct me
     return NULL;
 }
 
-/* A plain backup has no other source to ask, so it gets past a damaged header as an open does. */
-static bool recover_header(uint64_t log_id, struct io_file *file, const struct manifest_range *place,
-                           const uint8_t *damaged, struct block_header *header)
-{
-    uint8_t page[BLOCK_ALIGNMENT];
-    memcpy(page, damaged, BLOCK_HEADER_MAX);
-    if (block_header_mend(page, BLOCK_HEADER_MAX, log_id, header))
-        return true;
-    return place->length >= sizeof(page) &&
-           io_full_read(file, page, sizeof(page), place->offset + place->length - sizeof(page)) == 0 &&
-           pack_trailer_decode(page, header);
-}
-
 /* Adds the block that begins here, if its header is valid. `*bytes` is its size then. Returns 1, 0 or a negated errno.
  */
 static int take_block(struct merge *merge, struct array *blocks, struct io_file *file,
@@ -176,8 +163,6 @@ static int take_block(struct merge *merge, struct array *blocks, struct io_file 
     if (rc < 0)
         return rc;
     bool is_known = block_header_decode(seen, BLOCK_HEADER_MAX, &header);
-    if (!is_known && merge->plain_base && blocks == &merge->donated)
-        is_known = recover_header(merge->wanted.log_id, file, place, seen, &header);
     if (!is_known || header.log_id != merge->wanted.log_id || header.segment_id != place->segment ||
         header.segment_offset != place->offset)
         return rc;
@@ -252,19 +237,6 @@ static int search_blocks(struct merge *merge, struct io_file *file, uint64_t seg
     return 0;
 }
 
-/* Returns 0 or -ENOMEM. */
-static int take_listed_blocks(struct merge *merge, struct io_file *file, uint64_t segment, uint64_t size)
-{
-    size_t count = 0;
-    uint64_t bytes = 0;
-    const struct manifest_range *ranges = manifest_ranges_of(merge->plain_base, segment, &count);
-    for (size_t i = 0; i < count && ranges[i].offset + ranges[i].length <= size; i++) {
-        if (take_block(merge, &merge->own, file, &ranges[i], &bytes) == -ENOMEM)
-            return -ENOMEM;
-    }
-    return 0;
-}
-
 /* What cannot be synced or read is left out, and so comes from the donor. */
 static enum walrus_code find_in_segment(struct merge *merge, uint64_t segment)
 {
@@ -276,8 +248,7 @@ static enum walrus_code find_in_segment(struct merge *merge, uint64_t segment)
         return WALRUS_OK;
     if (request->distrusts && request->distrusts(request->copy.context, segment))
         (void)file->ops->drop_cache(file, 0, 0);
-    int rc =
-        merge->plain_base ? take_listed_blocks(merge, file, segment, size) : search_blocks(merge, file, segment, size);
+    int rc = search_blocks(merge, file, segment, size);
     if (rc < 0)
         return merge_no_memory(merge);
     /* An open log goes on packing, and may have written a header since the first sync. */

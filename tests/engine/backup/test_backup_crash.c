@@ -39,7 +39,7 @@ enum walrus_code simulated_open_log(const struct walrus_options *options, struct
 enum state { NO_LOG, EARLIER_BACKUP, LATER_BACKUP };
 
 /* With packs, the earlier point has plain blocks, and the later one has their packs. */
-enum variant { WITHOUT_PACKS, WITH_PACKS, UNPACKING, MERGING };
+enum variant { WITHOUT_PACKS, WITH_PACKS, MERGING };
 
 struct script {
     enum variant variant;
@@ -75,8 +75,6 @@ static enum walrus_code copy_point(struct script *script, enum state which)
 {
     struct walrus_copy copy = {
         .manifest = walrus_point_manifest(script->points[which]), .source = script->source, .destination = "copy"};
-    if (script->variant == UNPACKING && which == LATER_BACKUP)
-        return walrus_backup_plain(&(struct walrus_backup){.copy = copy}, NULL, NULL);
     if (script->variant == MERGING && which == LATER_BACKUP)
         return merge_and_restore(&copy);
     return walrus_point_copy(&copy, NULL);
@@ -208,7 +206,7 @@ static struct script prepare_later_backup(void **state, enum variant variant)
                                                  .source = script.source,
                                                  .destination = "copy"}};
     assert_int_equal(copy_point(&script, EARLIER_BACKUP), WALRUS_OK);
-    OK(walrus_backup_prepare(&later, variant == UNPACKING, &prepared_id, NULL, &failure));
+    OK(walrus_backup_prepare(&later, &prepared_id, NULL, &failure));
     return script;
 }
 
@@ -255,14 +253,6 @@ static void a_discarded_backup_completes_wholly_or_not_at_all(void **state)
     finish(&script);
 }
 
-static void an_open_for_writing_discards_a_prepared_plain_backup(void **state)
-{
-    struct script script = prepare_later_backup(state, UNPACKING);
-    assert_int_equal(state_of(&script, destination), EARLIER_BACKUP);
-    assert_int_equal(complete_prepared(), WALRUS_E_NOT_FOUND);
-    finish(&script);
-}
-
 static void a_power_cut_leaves_one_whole_backup(void **state)
 {
     cut_at_each_operation(state, WITHOUT_PACKS);
@@ -271,11 +261,6 @@ static void a_power_cut_leaves_one_whole_backup(void **state)
 static void a_power_cut_while_packs_replace_blocks(void **state)
 {
     cut_at_each_operation(state, WITH_PACKS);
-}
-
-static void a_power_cut_in_a_plain_backup(void **state)
-{
-    cut_at_each_operation(state, UNPACKING);
 }
 
 static void a_power_cut_in_a_merge_that_writes_packs(void **state)
@@ -299,25 +284,17 @@ static void an_error_while_packs_replace_blocks(void **state)
     fail_each_operation(state, WITH_PACKS);
 }
 
-static void an_error_in_a_plain_backup(void **state)
-{
-    fail_each_operation(state, UNPACKING);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_power_cut_leaves_one_whole_backup),
         LOG_TEST(a_power_cut_while_packs_replace_blocks),
-        LOG_TEST(a_power_cut_in_a_plain_backup),
         LOG_TEST(a_power_cut_in_a_merge_that_writes_packs),
         LOG_TEST(a_power_cut_while_a_rollback_hands_its_space_over),
         LOG_TEST(an_error_leaves_one_whole_backup_and_the_next_run_succeeds),
         LOG_TEST(an_error_while_packs_replace_blocks),
-        LOG_TEST(an_error_in_a_plain_backup),
         LOG_TEST(a_prepared_backup_completes_after_any_power_cut),
         LOG_TEST(a_discarded_backup_completes_wholly_or_not_at_all),
-        LOG_TEST(an_open_for_writing_discards_a_prepared_plain_backup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

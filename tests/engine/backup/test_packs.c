@@ -65,17 +65,14 @@ static enum walrus_code note_progress(void *context, const struct walrus_copy_pr
     return WALRUS_OK;
 }
 
-enum kind { ORDINARY, PLAIN };
-
-static enum walrus_code back_up(struct pair *pair, enum kind kind, unsigned flags)
+static enum walrus_code back_up(struct pair *pair, unsigned flags)
 {
     struct walrus_point *point = NULL;
     struct walrus_backup backup = {.copy = {.destination = pair->directory, .progress = note_progress, .context = pair},
                                    .flags = flags};
     OK(walrus_point_create_source(pair->source->log, &point, &backup.copy.source, &failure));
     backup.copy.manifest = walrus_point_manifest(point);
-    enum walrus_code code =
-        kind == PLAIN ? walrus_backup_plain(&backup, NULL, &failure) : walrus_backup_run(&backup, NULL, &failure);
+    enum walrus_code code = walrus_backup_run(&backup, NULL, &failure);
     walrus_point_release(point);
     return code;
 }
@@ -101,20 +98,6 @@ static bool has_packs_feature(const struct temp_log *temp, const char *name)
     ssize_t size = read(fd, bytes, sizeof(bytes));
     close(fd);
     return size == sizeof(bytes) && memcmp(bytes, "walrus", 6) == 0 && bytes[6] != 'P' && (bytes[16] & FORMAT_PACKS);
-}
-
-static void assert_plain_copy(struct pair *pair, uint64_t first, uint64_t end)
-{
-    char pattern[320];
-    glob_t found;
-    struct walrus_compression_info info = assert_copy(pair, first, end);
-    assert_int_equal(info.setting, WALRUS_COMPRESSION_UNSET);
-    assert_int_equal(info.space.packed_bytes, 0);
-    (void)snprintf(pattern, sizeof(pattern), "%s/*", pair->directory);
-    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
-    for (size_t i = 0; i < found.gl_pathc; i++)
-        assert_false(has_packs_feature(&pair->copy, strrchr(found.gl_pathv[i], '/') + 1));
-    globfree(&found);
 }
 
 /* Where the pack of a sequence of topic "t" is. */
@@ -160,18 +143,18 @@ static void a_block_is_copied_twice_at_most(void **state)
 {
     struct pair pair;
     begin(state, &pair);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     add_compressible(pair.source, "t", 10); /* the copy's last block is now the beginning of a pack */
     pack_all(pair.source->log);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     uint64_t packed_bytes = compression_of(pair.source->log).space.packed_bytes;
     assert_in_range(pair.last.copied_bytes, packed_bytes, packed_bytes + BLOCK_ALIGNMENT);
     assert_int_equal(assert_copy(&pair, 0, ENTRIES + 10).space.packed_bytes, packed_bytes);
 
     add_compressible(pair.source, "t", 1);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     assert_in_range(pair.last.copied_bytes, 1, BLOCK_ALIGNMENT);
-    OK(back_up(&pair, ORDINARY, WALRUS_BACKUP_VERIFY));
+    OK(back_up(&pair, WALRUS_BACKUP_VERIFY));
     assert_int_equal(pair.last.copied_bytes, 0);
     (void)assert_copy(&pair, 0, ENTRIES + 11);
     temp_log_close(pair.source);
@@ -184,7 +167,7 @@ static void interrupt_packing(void)
 {
     if (!interrupted)
         return;
-    OK(back_up(interrupted, ORDINARY, 0));
+    OK(back_up(interrupted, 0));
     (void)assert_copy(interrupted, 0, ENTRIES);
     interruptions++;
 }
@@ -225,7 +208,7 @@ static void a_copy_that_has_packed_itself_is_updated(void **state)
     struct pair pair;
     begin(state, &pair);
     for (unsigned round = 1; round <= 3; round++) {
-        OK(back_up(&pair, ORDINARY, 0));
+        OK(back_up(&pair, 0));
         (void)assert_copy(&pair, 0, (uint64_t)round * ENTRIES);
         temp_log_open(&pair.copy);
         pack_all(pair.copy.log);
@@ -241,7 +224,7 @@ static void a_fork_shows_in_packed_entries(void **state)
 {
     struct pair pair;
     begin(state, &pair);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     temp_log_open(&pair.copy);
     add_compressible(&pair.copy, "t", 5);
     pack_all(pair.copy.log);
@@ -250,8 +233,7 @@ static void a_fork_shows_in_packed_entries(void **state)
     file_remove(&pair.copy, ".history");
     add_compressible(pair.source, "t", 50);
     pack_all(pair.source->log);
-    FAILS(WALRUS_E_EXISTS, back_up(&pair, ORDINARY, 0));
-    FAILS(WALRUS_E_EXISTS, back_up(&pair, PLAIN, 0));
+    FAILS(WALRUS_E_EXISTS, back_up(&pair, 0));
     (void)assert_copy(&pair, 0, ENTRIES + 5);
     temp_log_close(pair.source);
 }
@@ -260,17 +242,17 @@ static void a_damaged_pack_does_not_replace_its_intact_block(void **state)
 {
     struct pair pair;
     begin(state, &pair);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     pack_all(pair.source->log);
     const struct spot spot = pack_at(pair.source, ENTRIES / 2);
     harm_pack(pair.source, &spot, FRAME_BYTES);
-    FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, 0));
+    FAILS(WALRUS_E_DAMAGED, back_up(&pair, 0));
     assert_int_equal(assert_copy(&pair, 0, ENTRIES).space.packed_bytes, 0);
     harm_pack(pair.source, &spot, FRAME_BYTES);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
 
     harm_pack(&pair.copy, &spot, FRAME_BYTES);
-    OK(back_up(&pair, ORDINARY, WALRUS_BACKUP_VERIFY));
+    OK(back_up(&pair, WALRUS_BACKUP_VERIFY));
     assert_int_equal(pair.last.copied_bytes, spot.bytes);
     (void)assert_copy(&pair, 0, ENTRIES);
     temp_log_close(pair.source);
@@ -281,53 +263,14 @@ static void damage_does_not_replace_other_blocks_with_its_entries(void **state)
     struct pair pair;
     char file[SEGMENT_NAME_BYTES];
     begin(state, &pair);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     temp_log_open(&pair.copy);
     pack_all(pair.copy.log);
     temp_log_close(&pair.copy);
     segment_name(1, file);
     file_flip(pair.source, file, BLOCK_BYTES + 2000, 2);
-    FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, 0));
-    file_flip(pair.source, file, BLOCK_BYTES + 2000, 2);
-    pack_all(pair.source->log);
-    OK(back_up(&pair, PLAIN, 0));
-    const struct spot spot = pack_at(pair.source, ENTRIES / 2);
-    harm_pack(pair.source, &spot, FRAME_BYTES);
-    FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, 0));
-    assert_plain_copy(&pair, 0, ENTRIES);
-    temp_log_close(pair.source);
-}
-
-static void damage_in_a_grown_block_does_not_replace_its_plain_continuation(void **state)
-{
-    struct pair pair;
-    struct walrus_point *point = NULL;
-    struct walrus_point_source unused;
-    struct manifest copied = {0};
-    char file[SEGMENT_NAME_BYTES];
-    begin(state, &pair);
-    OK(back_up(&pair, ORDINARY, 0));
-    OK(walrus_point_create_source(pair.source->log, &point, &unused, &failure));
-    OK(rollback_decode(walrus_point_manifest(point), &copied, &failure));
-    const struct manifest_range *tail = &copied.ranges[copied.range_count - 1];
-    uint64_t copied_end = tail->offset + tail->length;
-    segment_name(tail->segment, file);
-    manifest_free(&copied);
-    walrus_point_release(point);
-
-    add_compressible(pair.source, "t", 5);
-    OK(back_up(&pair, PLAIN, 0)); /* the copy gets the new entries in a block of their own */
-    static const uint8_t zeros[6 * PACKED_ENTRY_BYTES];
-    uint8_t intact[sizeof(zeros)];
-    file_read(pair.source, file, intact, sizeof(intact), copied_end);
-    file_flip(pair.source, file, copied_end + 100, 2);
-    FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, 0));
-    file_write(pair.source, file, zeros, sizeof(zeros), copied_end); /* a lost write makes both blocks equal */
-    FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, 0));
-    assert_plain_copy(&pair, 0, ENTRIES + 5);
-    file_write(pair.source, file, intact, sizeof(intact), copied_end);
-    OK(back_up(&pair, ORDINARY, 0));
-    (void)assert_copy(&pair, 0, ENTRIES + 5);
+    FAILS(WALRUS_E_DAMAGED, back_up(&pair, 0));
+    (void)assert_copy(&pair, 0, ENTRIES);
     temp_log_close(pair.source);
 }
 
@@ -344,23 +287,21 @@ static void a_copy_keeps_what_a_repair_of_the_source_gave_up(void **state)
 {
     struct pair pair;
     begin(state, &pair);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     pack_all(pair.source->log);
     const struct spot spot = pack_at(pair.source, ENTRIES / 2);
     harm_pack(pair.source, &spot, FRAME_BYTES);
     repair_source(&pair);
-    for (enum kind kind = ORDINARY; kind <= PLAIN; kind++) {
-        FAILS(WALRUS_E_EXISTS, back_up(&pair, kind, 0));
-        FAILS(WALRUS_E_EXISTS, back_up(&pair, kind, WALRUS_BACKUP_VERIFY));
-        assert_non_null(strstr(failure.message, "still has entries"));
-    }
+    FAILS(WALRUS_E_EXISTS, back_up(&pair, 0));
+    FAILS(WALRUS_E_EXISTS, back_up(&pair, WALRUS_BACKUP_VERIFY));
+    assert_non_null(strstr(failure.message, "still has entries"));
     (void)assert_copy(&pair, 0, ENTRIES);
 
     struct walrus_topic *topic = line_topic(pair.source, "t");
     uint64_t gap_end = topic->gaps.items[0].next_sequence;
     OK(walrus_topic_trim(topic, gap_end, &failure));
     walrus_topic_close(topic);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     (void)assert_copy(&pair, gap_end, ENTRIES);
     temp_log_close(pair.source);
 }
@@ -376,24 +317,22 @@ static void a_copy_that_does_not_open_is_kept_after_a_repair_of_the_source(void 
 {
     struct pair pair;
     begin(state, &pair);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     pack_all(pair.source->log);
     const struct spot spot = pack_at(pair.source, ENTRIES / 2);
     harm_pack(pair.source, &spot, FRAME_BYTES);
     repair_source(&pair);
     harm_catalog(&pair.copy);
-    for (enum kind kind = ORDINARY; kind <= PLAIN; kind++) {
-        FAILS(WALRUS_E_EXISTS, back_up(&pair, kind, WALRUS_BACKUP_VERIFY));
-        assert_non_null(strstr(failure.message, "does not open"));
-    }
+    FAILS(WALRUS_E_EXISTS, back_up(&pair, WALRUS_BACKUP_VERIFY));
+    assert_non_null(strstr(failure.message, "does not open"));
     harm_catalog(&pair.copy);
     (void)assert_copy(&pair, 0, ENTRIES);
 
     /* A copy that was made after the repair has nothing more than the source. */
     (void)snprintf(pair.directory, sizeof(pair.directory), "%s/later", pair.source->dir);
-    OK(back_up(&pair, ORDINARY, 0));
+    OK(back_up(&pair, 0));
     harm_catalog(&pair.copy);
-    OK(back_up(&pair, ORDINARY, WALRUS_BACKUP_VERIFY));
+    OK(back_up(&pair, WALRUS_BACKUP_VERIFY));
     temp_log_close(pair.source);
 }
 
@@ -402,13 +341,13 @@ static void a_copy_with_the_same_damage_is_updated_after_a_repair(void **state)
     struct pair pair;
     begin(state, &pair);
     pack_all(pair.source->log);
-    for (enum kind kind = ORDINARY; kind <= PLAIN; kind++) { /* the second round meets the gap of the first */
-        const struct spot spot = pack_at(pair.source, kind == PLAIN ? ENTRIES / 4 : ENTRIES / 2);
-        OK(back_up(&pair, ORDINARY, 0));
+    for (unsigned round = 0; round < 2; round++) { /* the second round meets the gap of the first */
+        const struct spot spot = pack_at(pair.source, round == 1 ? ENTRIES / 4 : ENTRIES / 2);
+        OK(back_up(&pair, 0));
         harm_pack(pair.source, &spot, FRAME_BYTES);
         harm_pack(&pair.copy, &spot, FRAME_BYTES);
         repair_source(&pair);
-        OK(back_up(&pair, kind, 0));
+        OK(back_up(&pair, 0));
     }
     temp_log_close(pair.source);
 }
@@ -421,24 +360,22 @@ static void damage_that_costs_no_entry_stops_no_backup(void **state)
     for (enum harm harm = 0; harm < HARM_END; harm++) {
         if (harm == FRAME_BYTES)
             continue;
-        OK(back_up(&pair, ORDINARY, WALRUS_BACKUP_VERIFY));
+        OK(back_up(&pair, WALRUS_BACKUP_VERIFY));
         pack_all(pair.source->log);
         const struct spot spot = pack_at(pair.source, end - 1);
         harm_pack(pair.source, &spot, harm);
         add_compressible(pair.source, "t", 50);
         end += 50;
-        FAILS(WALRUS_E_DAMAGED, back_up(&pair, ORDINARY, WALRUS_BACKUP_VERIFY));
+        FAILS(WALRUS_E_DAMAGED, back_up(&pair, WALRUS_BACKUP_VERIFY));
         assert_non_null(strstr(failure.message, "no entry is lost"));
         failure.message[0] = '\0';
-        assert_int_equal(back_up(&pair, ORDINARY, WALRUS_BACKUP_WARN), WALRUS_OK);
+        assert_int_equal(back_up(&pair, WALRUS_BACKUP_WARN), WALRUS_OK);
         assert_non_null(strstr(failure.message, "no entry is lost"));
         struct temp_log reader = pair.copy;
         reader.options.access = WALRUS_READ_ONLY;
         temp_log_open(&reader);
         assert_compressible(&reader, "t", 0, end);
         temp_log_close(&reader);
-        OK(back_up(&pair, PLAIN, 0));
-        assert_plain_copy(&pair, 0, end);
         harm_pack(pair.source, &spot, harm);
     }
     temp_log_close(pair.source);
@@ -453,65 +390,7 @@ static void packs_of_one_block_differ_by_their_size(void **state)
 
 /* ---- plain backups ---- */
 
-static void a_plain_copy_has_the_whole_state(void **state)
-{
-    const struct walrus_read_limits three = {.max_bytes = SIZE_MAX, .max_entries = 3};
-    struct walrus_entries entries = {0};
-    struct pair pair;
-    begin(state, &pair);
-    set_undo(pair.source, HOUR_MS, 1 << 20);
-    add_compressible(pair.source, "unlinked", 100);
-    add_compressible(pair.source, "empty", 0);
-    add_compressible(pair.source, "trimmed", 100);
-    pack_all(pair.source->log);
-    assert_true(unlink_topic(pair.source, "unlinked"));
-    struct walrus_topic *topic = line_topic(pair.source, "trimmed");
-    OK(walrus_topic_trim(topic, 100, &failure));
-    walrus_topic_close(topic);
-    topic = line_topic(pair.source, "t");
-    OK(walrus_topic_trim(topic, 100, &failure));
-    struct walrus_cursor *cursor = cursor_on(topic, NULL);
-    OK(walrus_cursor_take(cursor, &three, 0, 0, &entries, &failure));
-    OK(walrus_cursor_acknowledge(cursor, 101, 1, &failure));
-    OK(back_up(&pair, PLAIN, WALRUS_BACKUP_VERIFY));
-    OK(walrus_cursor_close(cursor, &failure));
-    walrus_topic_close(topic);
-    temp_log_close(pair.source);
-
-    assert_plain_copy(&pair, 100, ENTRIES);
-    temp_log_open(&pair.copy);
-    OK(walrus_topic_restore(pair.copy.log, "unlinked", 0, NULL, &failure));
-    assert_compressible(&pair.copy, "unlinked", 0, 100);
-    assert_compressible(&pair.copy, "empty", 0, 0);
-    add_compressible(&pair.copy, "trimmed", 1);
-    assert_compressible(&pair.copy, "trimmed", 100, 101);
-    topic = line_topic(&pair.copy, "t");
-    cursor = cursor_on(topic, NULL);
-    for (uint64_t sequence = 100; sequence <= 102; sequence += 2) {
-        OK(walrus_cursor_take(cursor, &(struct walrus_read_limits){0}, 0, 0, &entries, &failure));
-        assert_int_equal(entries.items[0].sequence, sequence);
-    }
-    OK(walrus_cursor_close(cursor, &failure));
-    walrus_topic_close(topic);
-    walrus_entries_free(&entries);
-    temp_log_close(&pair.copy);
-}
-
-static void a_later_plain_backup_copies_only_what_is_new(void **state)
-{
-    struct pair pair;
-    begin(state, &pair);
-    OK(back_up(&pair, PLAIN, 0));
-    assert_int_equal(pair.last.copied_bytes, pair.last.total_bytes);
-    add_compressible(pair.source, "t", 2);
-    pack_all(pair.source->log);
-    OK(back_up(&pair, PLAIN, 0));
-    assert_in_range(pair.last.copied_bytes, 1, BLOCK_ALIGNMENT);
-    assert_plain_copy(&pair, 0, ENTRIES + 2);
-    temp_log_close(pair.source);
-}
-
-static void plain_and_ordinary_backups_follow_each_other(void **state)
+static void backups_follow_packing_and_trims(void **state)
 {
     struct pair pair;
     uint64_t random = random_seed("mixed backups");
@@ -519,16 +398,11 @@ static void plain_and_ordinary_backups_follow_each_other(void **state)
     uint64_t end = ENTRIES;
     begin(state, &pair);
     for (unsigned round = 0; round < 30; round++) {
-        enum kind kind = random_next(&random) % 2 == 0 ? PLAIN : ORDINARY;
-        OK(back_up(&pair, kind, random_next(&random) % 4 == 0 ? WALRUS_BACKUP_VERIFY : 0));
-        if (kind == PLAIN)
-            assert_plain_copy(&pair, first, end);
-        else
-            assert_int_equal(assert_copy(&pair, first, end).setting, WALRUS_COMPRESSION_ON);
+        OK(back_up(&pair, random_next(&random) % 4 == 0 ? WALRUS_BACKUP_VERIFY : 0));
+        assert_int_equal(assert_copy(&pair, first, end).setting, WALRUS_COMPRESSION_ON);
         if (random_next(&random) % 3 == 0) {
             temp_log_open(&pair.copy);
-            if (kind == ORDINARY)
-                pack_all(pair.copy.log);
+            pack_all(pair.copy.log);
             temp_log_close(&pair.copy);
         }
         size_t count = random_next(&random) % 100;
@@ -541,24 +415,6 @@ static void plain_and_ordinary_backups_follow_each_other(void **state)
         OK(walrus_topic_trim(topic, first, &failure));
         walrus_topic_close(topic);
     }
-    temp_log_close(pair.source);
-}
-
-static void a_plain_backup_refuses_a_bad_frame(void **state)
-{
-    struct pair pair;
-    begin(state, &pair);
-    OK(back_up(&pair, PLAIN, 0));
-    add_compressible(pair.source, "t", ENTRIES);
-    pack_all(pair.source->log);
-    const struct spot spot = pack_at(pair.source, ENTRIES + ENTRIES / 2);
-    harm_pack(pair.source, &spot, FRAME_BYTES);
-    FAILS(WALRUS_E_DAMAGED, back_up(&pair, PLAIN, 0));
-    assert_plain_copy(&pair, 0, ENTRIES);
-    harm_pack(pair.source, &spot, FRAME_BYTES);
-    harm_pack(pair.source, &spot, FRAME_BIT);
-    OK(back_up(&pair, PLAIN, 0));
-    assert_plain_copy(&pair, 0, 2 * (uint64_t)ENTRIES);
     temp_log_close(pair.source);
 }
 
@@ -687,7 +543,7 @@ static void a_mended_header_says_that_its_file_has_packs(void **state)
 static struct walrus_point *hold_plain_copy(struct pair *pair)
 {
     OK(walrus_compression_set(pair->source->log, false, &failure)); /* so that no open begins to pack */
-    OK(back_up(pair, ORDINARY, 0));
+    OK(back_up(pair, 0));
     OK(walrus_open_replica(&pair->copy.options, &pair->copy.log, &failure));
     struct walrus_point *held = point_of(&pair->copy);
     turn_compression_on(pair->copy.log);
@@ -769,16 +625,12 @@ int main(void)
         LOG_TEST(a_fork_shows_in_packed_entries),
         LOG_TEST(a_damaged_pack_does_not_replace_its_intact_block),
         LOG_TEST(damage_does_not_replace_other_blocks_with_its_entries),
-        LOG_TEST(damage_in_a_grown_block_does_not_replace_its_plain_continuation),
         LOG_TEST(a_copy_keeps_what_a_repair_of_the_source_gave_up),
         LOG_TEST(a_copy_that_does_not_open_is_kept_after_a_repair_of_the_source),
         LOG_TEST(a_copy_with_the_same_damage_is_updated_after_a_repair),
         LOG_TEST(damage_that_costs_no_entry_stops_no_backup),
         cmocka_unit_test(packs_of_one_block_differ_by_their_size),
-        LOG_TEST(a_plain_copy_has_the_whole_state),
-        LOG_TEST(a_later_plain_backup_copies_only_what_is_new),
-        LOG_TEST(plain_and_ordinary_backups_follow_each_other),
-        LOG_TEST(a_plain_backup_refuses_a_bad_frame),
+        LOG_TEST(backups_follow_packing_and_trims),
         LOG_TEST(a_merge_needs_the_space_of_its_donor),
         LOG_TEST(a_merge_needs_the_space_of_its_donor_with_compression_off),
         LOG_TEST(a_scrub_finds_each_fault_of_a_pack_and_a_merge_heals_it),
