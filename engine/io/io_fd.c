@@ -660,7 +660,7 @@ static void fd_destroy(struct io *io)
 {
     struct io_fd *self = of(io);
     uring_pool_destroy(self->rings);
-    if (io->only_read && self->lock.fd >= 0 && !self->lock.shared && self->earlier_holder_bytes >= 0 &&
+    if (io->only_read && self->lock.fd >= 0 && self->earlier_holder_bytes >= 0 &&
         (ftruncate(self->lock.fd, self->earlier_holder_bytes) < 0 ||
          pwrite(self->lock.fd, self->earlier_holder, (size_t)self->earlier_holder_bytes, 0) < 0))
         errno = 0;
