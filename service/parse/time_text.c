@@ -639,7 +639,9 @@ const char *time_text_parse(const char *text, const struct time_context *context
     if (take_day_word(&scan, &days_ahead)) {
         return parse_after_day_word(&scan, days_ahead, context, time);
     }
-    if (take_clock(&scan)) {
+    /* 1:5 looks more like a range than like five past one. */
+    bool is_doubtful = strchr(scan.at, ':') != NULL && !time_text_starts_with_clock(scan.at);
+    if (!is_doubtful && take_clock(&scan)) {
         return parse_after_clock(&scan, context, time);
     }
     return parse_date(&scan, context, time);
