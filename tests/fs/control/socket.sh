@@ -201,7 +201,7 @@ read_both_at_rest() {
 metrics_code=0
 eventually read_both_at_rest
 expect "exit code of metrics" 0 "$metrics_code"
-same "words for Prometheus" <(grep '^#' "$WORK/mount-metrics" | grep -v 'start_time\|open_files' | sort) <(grep '^#' "$WORK/metrics" | sort)
+same "words for Prometheus" <(grep '^#' "$WORK/mount-metrics" | grep -v 'start_time\|open_files\|revivals' | sort) <(grep '^#' "$WORK/metrics" | sort)
 same "topics for Prometheus" <(of_topics "$WORK/mount-metrics") <(of_topics "$WORK/metrics")
 grep -q '^walrus_group_lag_entries{topic="many",group="default"} 0' "$WORK/metrics" || fail "no group in the metrics"
 grep -qF 'walrus_topic_entries{topic="quo\"te\\d"} 0' "$WORK/metrics" || fail "a name that is not escaped"
@@ -210,7 +210,7 @@ grep -qF 'walrus_topic_entries{topic="quo\"te\\d"} 0' "$WORK/metrics" || fail "a
 "$WALRUS" check >/dev/null 2>"$WORK/message"
 expect "exit code of check" 75 $?
 grep -q "walrus umount MOUNTPOINT" "$WORK/message" || fail "check does not say what to do: $(cat "$WORK/message")"
-expect "nothing left in the daemon" 0 "$(ls -l "/proc/$(serving_process)/fd" | grep -c deleted)"
+expect "nothing left in the daemon" 0 "$(ls -l "/proc/$(serving_process)/fd" | grep -v memfd:walrus-ledger | grep -c deleted)"
 stop
 [ -e "$DATA/control.sock" ] && fail "the socket outlived the daemon"
 

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../waits.sh"
 : "${WALRUS:?}"
 setup
-settings="retention=all,transport=${WALRUS_TEST_TRANSPORT:-plain}"
+settings="revive=no,retention=all,transport=${WALRUS_TEST_TRANSPORT:-plain}"
 start -o "$settings"
 seq 30000 >>"$MNT/t"
 

@@ -38,7 +38,7 @@ expect_free "a daemon without a mount"
 end_daemon
 
 # The process that guards the directory exits by itself, a moment after the mount.
-"$WALRUSFS" data mnt -o config=none
+"$WALRUSFS" data mnt -o config=none,revive=no
 daemon=$(daemon_pid)
 kill -KILL "$daemon"
 eventually process_has_exited "$daemon"

@@ -15,7 +15,7 @@ endif
 if have_cluster and not get_option('b_lto')
   race_wraps = []
   foreach name : ['layout_read', 'letters_forward', 'node_connect_same', 'node_neighbors', 'parallel_run',
-      'replicated_command', 'service_resume', 'service_undo_info', 'upkeep_trim_partitions']
+      'replicated_command', 'service_resume', 'partitions_name', 'upkeep_trim_partitions']
     race_wraps += '-Wl,--wrap=' + name
   endforeach
   test('router races', executable('test_races', 'test_races.c', 'lagging_cluster.c', 'races_backup_parts.c',

@@ -165,17 +165,16 @@ void test_a_restore_reports_a_taken_place_on_a_slow_shard(void **state)
 static uint64_t shard_to_hide;
 
 /* NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's name */
-__typeof__(service_undo_info) __real_service_undo_info;
+__typeof__(partitions_name) __real_partitions_name;
 
 /* An unlink makes this call after it has found the topic, and before the first partition. */
-STAND_IN(enum walrus_code, service_undo_info, struct service *asked, struct walrus_undo_info *info,
-         struct walrus_error *cause)
+STAND_IN(const char *, partitions_name, const struct partitions *partitions, uint32_t index,
+         char buffer[WALRUS_NAME_MAX + 1])
 {
-    enum walrus_code code = __real_service_undo_info(asked, info, cause);
     if (shard_to_hide != 0)
         lagging_hide_shard(far, shard_to_hide);
     shard_to_hide = 0;
-    return code;
+    return __real_partitions_name(partitions, index, buffer);
 }
 
 /* A copy of the directory would give the partition another time than the rest of its topic gets later. */

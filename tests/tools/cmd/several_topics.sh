@@ -87,7 +87,7 @@ for age in 1h -1h yesterday; do
 done
 prints "" tail --since now timed
 expect 64 "$WALRUS" tail --since stored timed
-err_has "expected an age"
+err_has "expected a time"
 
 # ---- job ls -n counts over all partitions
 for count in 0 1 2; do
