@@ -464,6 +464,7 @@ class WithShards(Served, unittest.TestCase):
     def test_a_name_that_another_shard_has_just_given_up_is_free(self):
         one, other = self.names_on_two_shards()
         self.command("topic", "rm", f"{other}/t", other)
+        self.command("topic", "purge", f"{other}/t")
         self.assertIsNone(rename(self.here / one / "t", self.here / other))
 
 

@@ -147,6 +147,8 @@ def is_offered_by_mount(guard):
     """The kernel has checked only the file's own topic. For a name, a command uses a system call such as unlink()."""
     if guard.kind in NOT_FOR_MOUNT or guard.needs & (Need.OWNER | Need.CREDENTIAL | Need.ROOT):
         return False
+    if guard.kind == "NAME_HOLDERS":  # the daemon checks the way to the name
+        return True
     return guard.needs == EVERY_USER or bool(guard.fields.keys() & {"topic", "cursor", "batch"})
 
 
