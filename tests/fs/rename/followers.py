@@ -391,6 +391,17 @@ class Socket(Cases, Remounts, MountTest):
         self.append("late", ".1")
         self.expect("old first new late")
 
+    def test_a_backup_knows_the_topics_of_a_name(self):
+        self.append("read\nleft")
+        self.command("consume", "-n", 1, self.name)
+        self.rotate(0, "between")
+        self.move("", "-other")
+        self.remove(".1")
+        run(*self.client, "backup", self.work / "backup")
+        run(WALRUS, "-D", self.work / "backup", "backup", restored := self.work / "restored")
+        run(WALRUS, "-D", restored, "produce", self.name, input="new\n")
+        self.assertEqual(run(WALRUS, "-D", restored, "consume", self.name).split(), ["left", "between", "new"])
+
     def test_a_loss_outlasts_the_daemon_and_is_reported_once(self):
         self.append("read\nlost\nlost")
         self.command("consume", "-n", 1, self.name)
