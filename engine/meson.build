@@ -56,6 +56,7 @@ api_sources = files(
   'api/api_metadata.c',
   'api/api_names.c',
   'api/api_once.c',
+  'api/api_calls.c',
   'api/api_options.c',
   'api/api_point.c',
   'api/api_point_source.c',

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "api/api_consume.h"
 #include "base/checksum.h"
 #include "store/state/log_state.h"
@@ -30,7 +32,8 @@ enum walrus_code api_open_transit(struct walrus_topic *source, const char *name,
     struct walrus_log *log = source->log;
     struct walrus_topic_info info = {0};
     struct walrus_topic *earlier = NULL;
-    if (!atomic_load(&log->replica_forwards_dead_letters))
+    if (!atomic_load(&log->replica_forwards_dead_letters) ||
+        (log_has_level(log, 7) && strcmp(name, walrus_answers_name(log)) == 0))
         return WALRUS_OK;
     if (strcspn(name, "/") == strlen(WALRUS_TRANSIT_NAMESPACE) &&
         strncmp(name, WALRUS_TRANSIT_NAMESPACE, strlen(WALRUS_TRANSIT_NAMESPACE)) == 0)

@@ -25,6 +25,7 @@ enum note_kind {
     NOTE_REVOCATION,   /* the name's checksum, its rank among the names with that checksum: 0; the name */
     NOTE_IDS,          /* topic, chunk: the base of its times, the topic's end; the ids */
     NOTE_WORKERS,      /* group, topic: 0 */
+    NOTE_FAILURES,     /* group, topic: 0; the runs of jobs that were no success */
 };
 
 struct note_key {

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "fs/consuming/consuming.h"
 #include "fs/state/access.h"
 #include "fs/state/fs_state.h"
@@ -37,6 +39,12 @@ void held_results_destroy(struct result_parser *results)
 
 /* ---- storing ---- */
 
+/* Whoever holds a job may answer it. */
+static bool is_answer(const struct batch_parser *batch, size_t index)
+{
+    return strcmp(batch->topics[index], WALRUS_ANSWER) == 0;
+}
+
 /* `topic` is the batch's topic with that index, or NULL if it does not exist. */
 static enum walrus_code check_ids(const struct batch_parser *batch, size_t index, struct service_topic *topic,
                                   struct walrus_error *error)
@@ -57,6 +65,9 @@ static enum walrus_code prepare_topics(struct fs *fs, const struct caller *opene
     bool lacks_some = false;
     for (int create = 0; create <= (int)lacks_some; create++) {
         for (size_t i = 0; i < batch->topic_count; i++) {
+            if (is_answer(batch, i)) {
+                continue;
+            }
             struct service_topic *topic = NULL;
             int status = staged_entries_open_topic(fs, opener, batch->topics[i], create != 0, &topic);
             if (status != 0) {
@@ -98,8 +109,9 @@ static bool may_append_to_all(struct fs *fs, const struct caller *opener, const 
     bool may_append = true;
     for (size_t i = 0; may_append && i < batch->topic_count; i++) {
         struct service_topic *topic = NULL;
-        may_append = staged_entries_open_topic(fs, opener, batch->topics[i], false, &topic) == 0 && topic != NULL &&
-                     check_ids(batch, i, topic, NULL) == WALRUS_OK;
+        may_append =
+            is_answer(batch, i) || (staged_entries_open_topic(fs, opener, batch->topics[i], false, &topic) == 0 &&
+                                    topic != NULL && check_ids(batch, i, topic, NULL) == WALRUS_OK);
         service_topic_close(topic);
     }
     return may_append;

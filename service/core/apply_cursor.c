@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "service/base/say.h"
 #include "service/core/holders.h"
 #include "service/core/operation.h"
@@ -128,6 +130,22 @@ static enum walrus_code steer_jobs(const struct mutation *mutation, struct walru
     return code;
 }
 
+static const char *topic_of_results(const struct walrus_log *log, const char *name)
+{
+    return strcmp(name, WALRUS_ANSWER) == 0 ? walrus_answers_name(log) : name;
+}
+
+/* The caller frees the list and the labels in any case. */
+static enum walrus_code get_results(const struct mutation *mutation, struct walrus_cursor *cursor,
+                                    struct result_list *list, void **labels)
+{
+    enum walrus_code code = result_list_get(mutation, list, mutation->result.error);
+    return code != WALRUS_OK
+               ? code
+               : walrus_answers_prepare(cursor, list->runs, list->run_count, list->results, &list->result_count,
+                                        mutation->pending == NULL, labels, mutation->result.error);
+}
+
 /* Where a topic ends. The id is 0 if this log lacks it. */
 struct topic_end {
     uint64_t id;
@@ -138,7 +156,7 @@ static struct topic_end end_of(struct walrus_log *log, const char *name)
 {
     struct walrus_topic *topic = NULL;
     struct walrus_topic_info info = {0};
-    if (walrus_topic_open(log, name, 0, NULL, &topic, NULL) == WALRUS_OK)
+    if (walrus_topic_open(log, topic_of_results(log, name), 0, NULL, &topic, NULL) == WALRUS_OK)
         (void)walrus_topic_info(topic, &info, NULL);
     walrus_topic_close(topic);
     return (struct topic_end){info.id, info.next_sequence};
@@ -170,11 +188,13 @@ static enum walrus_code finish(struct walrus_log *log, const struct mutation *mu
                                uint64_t *result_count)
 {
     struct result_list list;
-    enum walrus_code code = result_list_get(mutation, &list, mutation->result.error);
+    void *labels = NULL;
+    enum walrus_code code = get_results(mutation, cursor, &list, &labels);
     if (code == WALRUS_OK)
         code = finish_listed(log, mutation, cursor, &list);
     *result_count = code == WALRUS_OK ? list.result_count : 0;
     result_list_free(&list);
+    free(labels);
     return code;
 }
 
@@ -182,11 +202,13 @@ static enum walrus_code start_finishing(const struct mutation *mutation, struct 
 {
     struct walrus_error *error = mutation->result.error;
     struct result_list list;
-    enum walrus_code code = result_list_get(mutation, &list, error);
+    void *labels = NULL;
+    enum walrus_code code = get_results(mutation, cursor, &list, &labels);
     assert(code != WALRUS_OK || list.run_count == 1);
     if (code == WALRUS_OK)
         code = walrus_cursor_finish_start(cursor, list.runs[0], list.results, list.result_count, error);
     result_list_free(&list);
+    free(labels);
     mutation->pending->waits = code == WALRUS_OK;
     return code;
 }
@@ -313,7 +335,7 @@ static void tell_results(struct service *service, const struct mutation *finish)
     struct result_list list;
     if (result_list_get(finish, &list, NULL) == WALRUS_OK) {
         for (size_t i = 0; i < list.topic_count; i++)
-            tell_appended(service, finish, list.topics[i], 0);
+            tell_appended(service, finish, topic_of_results(service->log, list.topics[i]), 0);
     }
     result_list_free(&list);
 }

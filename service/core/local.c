@@ -18,6 +18,7 @@
 #include "service/base/disk_space.h"
 #include "service/core/compression.h"
 #include "service/core/excerpts.h"
+#include "service/core/outcomes.h"
 #include "service/core/frames.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
@@ -679,6 +680,8 @@ static enum walrus_code local_query(struct service *service, struct query *query
         return WALRUS_OK;
     case QUERY_JOBS:
         return list_jobs(topic, query, error);
+    case QUERY_OUTCOMES:
+        return outcomes_answer(topic, query, error);
     case QUERY_WORKERS:
         return walrus_workers_list(topic, query->name, pass_worker, query, error);
     case QUERY_CURSOR_LIST:

@@ -14,6 +14,7 @@ service_sources += files(
   'local.c',
   'mutation_codec.c',
   'operation.c',
+  'outcomes.c',
   'partition_guard.c',
   'points.c',
   'refusals.c',

@@ -42,6 +42,13 @@ static const struct row_field error_fields[] = {
 TABLE(error, 432);
 #undef STRUCT
 
+#define STRUCT struct outcome_row
+static const struct row_field outcome_fields[] = {
+    NUMBER(kind), NUMBER(outcome), NUMBER(first), NUMBER(end), SLICE(text), FLAG(has_more), FLAG(has_expired),
+};
+TABLE(outcome, 48);
+#undef STRUCT
+
 #define STRUCT struct topic_excerpt
 static const struct row_field excerpt_fields[] = {
     NUMBER(index),   NUMBER(id),      NUMBER(next_sequence), NUMBER(appended_ns),

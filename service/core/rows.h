@@ -10,6 +10,7 @@
 #include "service/base/wire.h"
 #include "service/core/broker.h"
 #include "service/core/excerpts.h"
+#include "service/core/outcomes.h"
 
 struct row_type {
     const struct row_field *fields;
@@ -22,7 +23,7 @@ struct row_type {
 extern const struct row_type row_blocks, row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group,
     row_job, row_limits, row_log_info, row_node, row_number, row_offset, row_packing, row_queue, row_receipt,
     row_report, row_run, row_settings, row_extras, row_space, row_topic_info, row_topic_report, row_undo, row_unique,
-    row_worker, row_excerpt, row_holder;
+    row_worker, row_outcome, row_excerpt, row_holder;
 
 /* Room for the result of any query. */
 union any_row {
@@ -45,6 +46,7 @@ union any_row {
     struct service_cursor_report report;
     struct service_job job;
     struct topic_excerpt excerpt;
+    struct outcome_row outcome;
 };
 
 void row_put(struct buffer *wire, const struct row_type *type, const void *row);

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "service/base/array.h"
 #include "service/base/clock.h"
 #include "service/parse/due_header.h"
@@ -307,7 +309,8 @@ static bool stage_entry(struct batch_parser *parser, size_t length)
     if (length > WALRUS_NAME_MAX) {
         return fail(parser, ENAMETOOLONG, "the topic name exceeds the limit of %u bytes", WALRUS_NAME_MAX);
     }
-    if (strlen(topic) != length || !walrus_name_is_valid(topic)) {
+    const bool is_answer = parser->takes_results && strcmp(topic, WALRUS_ANSWER) == 0;
+    if (strlen(topic) != length || !(is_answer || walrus_name_is_valid(topic))) {
         return fail(parser, EINVAL,
                     "invalid topic name '%.60s' (each part needs 1 to %u bytes, no control characters, and no leading "
                     "'.' or '@')",

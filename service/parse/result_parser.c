@@ -6,10 +6,14 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "service/parse/words.h"
 
 #define EMIT "emit "
 #define EMIT_LENGTH (sizeof EMIT - 1)
+#define ANSWER "answer"
+#define ANSWER_LENGTH (sizeof ANSWER - 1)
 #define ANSWER_BYTES_MAX (WALRUS_DETAIL_MAX + 64) /* a longer reason is cut in any case */
 
 void result_parser_init(struct result_parser *parser, const struct batch_limits *limits)
@@ -75,7 +79,8 @@ bool result_parser_begins(const void *data, size_t length)
 {
     const char *text = word_trim(data, &length);
     return length > 0 &&
-           (text[0] == '@' || is_start_of(EMIT, text, MIN(length, EMIT_LENGTH - 1)) || resembles_result(text, length));
+           (text[0] == '@' || is_start_of(EMIT, text, MIN(length, EMIT_LENGTH - 1)) ||
+            (length > 1 && is_start_of(ANSWER, text, MIN(length, ANSWER_LENGTH))) || resembles_result(text, length));
 }
 
 bool result_parser_is_in_payload(const struct result_parser *parser)
@@ -96,7 +101,7 @@ bool result_parser_ends_in_ack(const struct result_parser *parser)
 /* Whether more bytes could make a valid line of it, which it is not yet. */
 static bool is_unfinished(const char *text, size_t length)
 {
-    static const char *const starts[] = {EMIT, "ac", "nac", "extend ", "snooze ", "fai"};
+    static const char *const starts[] = {EMIT, ANSWER, "ac", "nac", "extend ", "snooze ", "fai"};
     for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
         if (is_start_of(starts[i], text, length))
             return true;
@@ -117,7 +122,26 @@ static enum result_event fail(struct result_parser *parser, const void **data, s
     return RESULTS_FAILED;
 }
 
-/* Takes the start of a line: the word `emit`, or a whole answer. */
+/* What the batch parser gets in place of the word `answer` and the byte after it. NULL if the line is no such result.
+ */
+static const char *head_of_answer(const char *line, size_t length)
+{
+    if (length <= ANSWER_LENGTH || !is_start_of(ANSWER, line, ANSWER_LENGTH))
+        return NULL;
+    switch (line[ANSWER_LENGTH]) {
+    case ' ':
+    case '\t':
+        return WALRUS_ANSWER "\t";
+    case '=':
+        return WALRUS_ANSWER " =";
+    case '\n':
+        return WALRUS_ANSWER "\t\n";
+    default:
+        return NULL;
+    }
+}
+
+/* Takes the start of a line: the word of a result, or a whole answer. */
 static enum result_event take_line_start(struct result_parser *parser, const void **data, size_t *length,
                                          struct job_answer *answer)
 {
@@ -134,6 +158,14 @@ static enum result_event take_line_start(struct result_parser *parser, const voi
         skip(data, length, line[0] == '@' ? 0 : EMIT_LENGTH - kept);
         parser->is_in_result = true;
         return RESULTS_MORE;
+    }
+    const void *head = head_of_answer(line, line_length);
+    if (head != NULL) {
+        size_t head_length = strlen(head);
+        const bool has_failed = batch_parser_feed(&parser->batch, &head, &head_length) == BATCH_FAILED;
+        skip(data, length, has_failed ? *length : ANSWER_LENGTH + 1 - kept);
+        parser->is_in_result = !has_failed && !batch_parser_is_between_lines(&parser->batch);
+        return has_failed ? RESULTS_FAILED : RESULTS_MORE;
     }
     skip(data, length, rest);
     if (is_unfinished(line, line_length)) {

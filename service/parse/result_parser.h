@@ -3,6 +3,7 @@
  *
  *   emit <topic> TAB <payload> NL
  *   emit <topic> SPACE = <length> NL <bytes> NL
+ *   answer SPACE <payload> NL, or answer = <length> NL <bytes> NL, for the result WALRUS_ANSWER (walrus_calls.h)
  *   @key, @header, @time and @null, for the next result, as in batch_parser.h
  *
  * A program's buffer can cut these anywhere, so the input is a stream from the first result on. An answer

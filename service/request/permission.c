@@ -5,6 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "service/base/outage.h"
 #include "service/core/holders.h"
 #include "service/core/points.h"
@@ -282,6 +284,8 @@ enum walrus_code permission_check_results(struct permission_scope scope, const s
     for (size_t i = 0; code == WALRUS_OK && i < list.topic_count; i++) {
         struct walrus_node node = {0};
         bool is_allowed = false;
+        if (strcmp(list.topics[i], WALRUS_ANSWER) == 0) /* whoever holds a job may answer it */
+            continue;
         code = permission_may_append(scope, user, list.topics[i], &is_allowed, error);
         if (code == WALRUS_OK && !is_allowed)
             code = service_fail(error, WALRUS_E_PERMISSION, EACCES,

@@ -37,7 +37,7 @@ STEPS = {
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),
         "describe": reads("CURSOR_REPORTS TOPIC_REPORTS TOPIC_SPACE GROUP_ORDERED TOPIC_RULE TOPIC_UNIQUE WORKERS"),
         "group_config": changes("GROUP_CONFIGURE GROUP_SET_QUEUE GROUP_SET_BACKOFF GROUP_SET_ORDERED"),
-        "job_list": reads("JOBS GROUP_RULE"),
+        "job_list": reads("JOBS GROUP_RULE OUTCOMES"),
         "job_cancel": changes("JOBS_CANCEL"),
         "job_run": changes("JOBS_RESCHEDULE"),
         "job_redrive": changes("REDRIVE"),

@@ -267,6 +267,7 @@ def remaining_jobs():
     yield command("job_run", "job run -g g shop/x 2", topic="shop/x", gives="shop/x: rescheduled 1 job\n")
     yield get(0, "e3\n")
     yield command("job_cancel", "job cancel -g g shop/x 4", topic="shop/x", gives="shop/x: cancelled 1 job\n")
+    yield command("job_list", "job wait -g g shop/x 0 --json", topic="shop/x")
     yield close(1, "guest")
     yield close(0)
     yield peek("shop/x", "e3\n")

@@ -48,7 +48,7 @@ def main():
     root = pathlib.Path(sys.argv[1])
     headers = "".join(path.read_text() for path in sorted((root / "engine/include/walrus").glob("*.h")))
     headers += (root / "service/core/service.h").read_text() + (root / "service/core/broker.h").read_text()
-    headers += (root / "service/core/excerpts.h").read_text()
+    headers += (root / "service/core/excerpts.h").read_text() + (root / "service/core/outcomes.h").read_text()
     source = (root / "service/core/rows.c").read_text()
     found = missing(headers, source)
     if "--self" in sys.argv[2:]:

@@ -14,6 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "service/base/clock.h"
 #include "service/base/cut_line.h"
 #include "service/base/escape.h"
@@ -26,6 +28,7 @@
 #include "tools/cli/produce_metadata.h"
 #include "tools/cmd/produce_doubt.h"
 #include "tools/cmd/produce_route.h"
+#include "tools/cmd/produce_wait.h"
 #include "tools/cli/output.h"
 #include "tools/cli/time_options.h"
 #include "tools/cli/pipe_input.h"
@@ -54,6 +57,9 @@ struct produce {
     bool whole_file;
     bool one_by_one;
     enum produce_sync sync;
+    bool waits;
+    struct produce_wait wait;
+    uint32_t wait_queue; /* of the append under way */
 
     struct service *log; /* NULL, as is the topic: let go of while nothing comes */
     struct topic_set set;
@@ -91,7 +97,29 @@ struct produce {
     uint64_t read_bytes; /* of all files */
 };
 
-enum { KEY_WHOLE_FILE = CLI_KEY_PRIVATE, KEY_SYNC, KEY_EACH };
+enum { KEY_WHOLE_FILE = CLI_KEY_PRIVATE, KEY_SYNC, KEY_EACH, KEY_WAIT, KEY_TIMEOUT };
+
+static void check_wait(struct produce *produce, struct argp_state *state)
+{
+    struct produce_metadata *metadata = &produce->metadata;
+    struct produce_wait *wait = &produce->wait;
+    const struct walrus_field header = {.kind = WALRUS_FIELD_HEADER,
+                                        .name = {WALRUS_CALL, strlen(WALRUS_CALL)},
+                                        .value = {wait->group, strlen(wait->group)}};
+    struct walrus_error error;
+
+    if (!produce->waits && (wait->group[0] != '\0' || wait->until_ns != UINT64_MAX))
+        argp_error(state, "-g and --timeout need --wait");
+    if (!produce->waits)
+        return;
+    if (produce->cli->json)
+        argp_error(state, "--wait cannot be combined with --json: it prints the answers as they are");
+    if (walrus_metadata_add(metadata->headers, sizeof(metadata->headers), &metadata->header_bytes, &header, &error) !=
+        WALRUS_OK)
+        argp_error(state, "invalid --header: %s", error.message);
+    metadata->is_used = true;
+    wait->delimiter = produce->whole_file ? -1 : (uint8_t)produce->delimiter;
+}
 
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
@@ -121,6 +149,21 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         produce->one_by_one = true;
         produce->slice_limit = EACH_ENTRIES;
         return 0;
+    case KEY_WAIT:
+        produce->waits = true;
+        return 0;
+    case 'g':
+        if (argument[0] == '\0' || strlen(argument) >= sizeof(produce->wait.group))
+            argp_error(state, "invalid value '%s' for -g: expected the name of a group", argument);
+        snprintf(produce->wait.group, sizeof(produce->wait.group), "%s", word_group(argument));
+        return 0;
+    case KEY_TIMEOUT:
+        produce->wait.until_ns =
+            monotonic_ns() + cli_duration_option(state, "--timeout", argument, 0, INT64_MAX, "a time such as 30s or 2h");
+        return 0;
+    case ARGP_KEY_END:
+        check_wait(produce, state);
+        return produce_metadata_parse(produce->cli, &produce->metadata, key, argument, state);
     default:
         return produce_metadata_parse(produce->cli, &produce->metadata, key, argument, state);
     }
@@ -288,6 +331,8 @@ static enum walrus_code prepare_append(struct produce *produce, uint32_t partiti
     struct walrus_topic_info info = {0};
     enum walrus_code code = topic_set_write(&produce->set, partition, error);
 
+    if (code == WALRUS_OK && produce->waits)
+        code = produce_wait_prepare(&produce->wait, produce->set.topics[partition], &produce->wait_queue, error);
     if (code != WALRUS_OK || produce->ends[partition] != WALRUS_NOWHERE || !service_is_remote(produce->log))
         return code;
     code = service_topic_info(produce->set.topics[partition], &info, error);
@@ -300,7 +345,9 @@ static enum walrus_code prepare_append(struct produce *produce, uint32_t partiti
 static enum walrus_code submit(struct produce *produce, struct service_topic *topic, const struct walrus_slice *entries,
                                const struct walrus_slice *metadata, size_t count, struct walrus_error *error)
 {
-    unsigned flags = produce->sync == PRODUCE_SYNC_EACH ? WALRUS_DURABLE : 0;
+    /* A caller on another machine outlives a power cut, after which another job could get its sequence. */
+    const bool is_far_call = produce->waits && service_lookups_wait(produce->log);
+    unsigned flags = produce->sync == PRODUCE_SYNC_EACH || is_far_call ? WALRUS_DURABLE : 0;
 
     if (!produce->set.is_unique)
         return service_append_with_metadata(topic, entries, metadata, count, flags, produce->receipts, error);
@@ -321,6 +368,8 @@ static void count_appended(struct produce *produce, uint32_t partition, const st
         if (sequence == WALRUS_REPEATED && step > 1)
             sequence = WALRUS_NOWHERE;
         produce_route_count(&produce->route, partition, sequence, step);
+        if (produce->waits)
+            produce_wait_add(&produce->wait, produce->wait_queue, sequence, step);
         produce->repeats += sequence == WALRUS_REPEATED;
         for (size_t i = first; sequence != WALRUS_REPEATED && i < first + step; i++) {
             produce->entries++;
@@ -464,6 +513,18 @@ static int notice_unique(struct produce *produce, const struct walrus_slice *met
     return status;
 }
 
+/* The answers are printed in the order of the appends, so these must have that of the input. */
+static int append_in_order(struct produce *produce, const struct walrus_slice *metadata, size_t count)
+{
+    int status = CLI_OK;
+
+    for (size_t i = 0; status == CLI_OK && i < count; i++) {
+        produce->slices[0] = produce->slices[i];
+        status = append_by_partition(produce, metadata + i, 1);
+    }
+    return status;
+}
+
 /* Appends the collected slices. */
 static int append(struct produce *produce)
 {
@@ -480,6 +541,8 @@ static int append(struct produce *produce)
         return status;
     if (metadata != NULL && !produce->has_checked_retention)
         check_retention(produce, metadata[0]);
+    if (produce->is_partitioned && produce->waits)
+        return append_in_order(produce, metadata, count);
     return produce->is_partitioned ? append_by_partition(produce, metadata, count)
                                    : append_to(produce, 0, produce->slices, metadata, count);
 }
@@ -833,12 +896,25 @@ static void report(const struct produce *produce)
     out_json(&std_out, object);
 }
 
+static int await_answers(struct produce *produce)
+{
+    struct look look = {.cli = produce->cli, .log = produce->log};
+
+    pipe_input_end_as_told();
+    cli_catch_signals();
+    topic_set_close(&produce->set);
+    int status = produce_wait_run(&produce->wait, &look);
+    produce->log = look.log;
+    return status;
+}
+
 static int run_produce(struct cli *cli, int argc, char **argv)
 {
     static struct produce produce;
     int status;
 
     produce.cli = cli;
+    produce.wait = (struct produce_wait){.cli = cli, .until_ns = UINT64_MAX};
     produce.delimiter = '\n';
     produce.slice_limit = WALRUS_BATCH_ENTRIES_MAX;
     cli_parse(cli, argc, argv, &produce);
@@ -855,6 +931,8 @@ static int run_produce(struct cli *cli, int argc, char **argv)
         status = open_topic(&produce); /* what can be wrong shows at once */
     if (status == CLI_OK)
         status = produce_all(&produce);
+    if (status == CLI_OK && produce.waits)
+        status = await_answers(&produce);
     status = close_topic(&produce, status);
     pipe_input_end_as_told();
     if (status == CLI_OK && cli->json)
@@ -862,6 +940,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
     else if (produce.repeats > 0)
         cli_note(cli, "left out %" PRIu64 " %s", produce.repeats, noun_for(produce.repeats, "repeat", "repeats"));
     free(produce.buffer);
+    produce_wait_free(&produce.wait);
     produce_metadata_free(&produce.metadata);
     return status == CLI_OK && produce.has_changed_input ? CLI_DATA : status;
 }
@@ -887,6 +966,9 @@ static const struct argp_option produce_options[] = {
     {"at", KEY_AT, "DATE", 0,
      "deliver the entries to consumers only from DATE on, such as +1h, 'tomorrow 09:00', 2026-01-31T12:00:00Z or "
      "@1769860800. Without a zone, DATE is local", 0},
+    {"wait", KEY_WAIT, NULL, 0, "wait until workers have finished these jobs, and print their answers in order", 1},
+    {"group", 'g', "GROUP", 0, "with --wait: the workers' group; needed only if several groups use the topic", 1},
+    {"timeout", KEY_TIMEOUT, "TIME", 0, "with --wait: give up after TIME, with exit code 124; the jobs stay", 1},
     {0},
 };
 
@@ -903,6 +985,10 @@ const struct command cmd_produce = {
            "has unfinished=drop. It is also dropped if the writer of a pipe seems to have died, which leaves a "
            "multiple of 4 KiB. After a dropped line, produce appends all other lines and exits with 65. It also exits with "
            "65 if it adds a newline to binary data, and it refuses formats such as gzip and UTF-16."
+           "\n\n--wait begins to wait at the end of the input. An answer is what the job's command has printed, or what "
+           "a worker on .work has written after the word `answer`. An answer that is text gets the delimiter if it lacks "
+           "it, except with --whole-file. If a job became a dead letter, or was cancelled or trimmed, produce prints the "
+           "reason and the other answers, and exits with 1."
            "\n\nproduce outlives a crash of the daemon. It looks whether the topic has the append that was under way, and "
            "repeats it if not."
            "\n\nIn a partitioned topic, the hash of an entry's key selects its partition, as in "

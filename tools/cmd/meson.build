@@ -21,5 +21,6 @@ tool_sources += files(
   'complete.c',
   'produce_doubt.c',
   'produce_route.c',
+  'produce_wait.c',
 )
 tool_sources += files(curses.found() ? 'cmd_top.c' : 'cmd_top_missing.c')

@@ -7,6 +7,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <walrus/walrus_calls.h>
+
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
@@ -49,7 +51,7 @@ static struct worker_slot *find_success(const struct worker *worker, const struc
 {
     for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
         if (slot->state == SLOT_DONE && slot->outcome == CONSUMER_ACKNOWLEDGE && slot->origin.consumer == consumer &&
-            sequence - slot->entries.items[0].sequence < slot->entries.count)
+            !slot->is_call && sequence - slot->entries.items[0].sequence < slot->entries.count)
             return slot;
     }
     return NULL;
@@ -95,7 +97,8 @@ static enum walrus_code store_results(struct consume *consume, struct job_source
             code =
                 job_source_finish(source, run, output->results, output->result_count + (state != NULL), is_lost, error);
     } while (consume_repeats(consume, code, error) || awaits_output(consume, code, &until_ms) ||
-             (code != WALRUS_OK && !error_is_outage(error) && follow_split(output, source->service)));
+             (code != WALRUS_OK && output->name != NULL && !error_is_outage(error) &&
+              follow_split(output, source->service)));
     return code;
 }
 
@@ -109,7 +112,7 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     struct walrus_error error;
     bool is_lost = false;
 
-    if (consume->worker.busy_count == 1)
+    if (consume->worker.busy_count == 1 || slot->is_call)
         return false;
     while (run.first > 0 && (other = find_success(&consume->worker, consumer, run.first - 1)) != NULL)
         run.first = job_run_of(&other->entries).first;
@@ -151,25 +154,34 @@ static bool collect_state(struct consume *consume, struct worker_slot *slot, str
     return false;
 }
 
+static bool has_answer(const struct worker_slot *slot)
+{
+    return slot->is_call && slot->runner.job.output.bytes.length > 0;
+}
+
 /* If the output cannot be stored as it is, it changes the slot's outcome instead. */
 static enum walrus_code finish_with_output(struct consume *consume, struct worker_slot *slot,
                                            struct walrus_error *error)
 {
     char why[JOB_WHY_MAX];
+    const struct buffer *output = &slot->runner.job.output.bytes;
     struct walrus_result state = {0};
 
+    if (has_answer(slot)) /* a pipe, which may have a state, gives no answers */
+        state = (struct walrus_result){WALRUS_ANSWER, {output->bytes, output->length}};
     if (consume->pipe != NULL)
         pipe_size_batches(consume, slot);
     if (!collect_state(consume, slot, &state))
         return WALRUS_OK;
     consume->output.result_count = 0;
-    enum output_verdict verdict = output_topic_add(&consume->output, &slot->runner.job.output.bytes);
+    enum output_verdict verdict =
+        output_topic_add(&consume->output, consume->output.name != NULL ? output : &(struct buffer){0});
     if (verdict == OUTPUT_ADDED) {
         bool is_lost = false;
         enum walrus_code code = store_results(consume, slot->origin.source, job_run_of(&slot->entries),
                                               state.topic != NULL ? &state : NULL, &is_lost, error);
 
-        if (code == WALRUS_OK && state.topic != NULL)
+        if (code == WALRUS_OK && state.topic != NULL && !slot->is_call)
             pipe_state_trim(&consume->pipe->state);
         slot->cut_off = is_lost && slot->entries.count > 1;
         if (code != WALRUS_E_TOO_LARGE && (code != WALRUS_E_TOO_MANY || error->system_errno == EDQUOT))
@@ -200,7 +212,7 @@ static enum walrus_code settle_alone(struct consume *consume, struct worker_slot
     struct job_source *source = slot->origin.source;
 
     source->has_delay = false;
-    if (slot->outcome == CONSUMER_ACKNOWLEDGE && consume->output.name != NULL) {
+    if (slot->outcome == CONSUMER_ACKNOWLEDGE && (consume->output.name != NULL || has_answer(slot))) {
         enum walrus_code code = finish_with_output(consume, slot, error);
 
         /* It is not the job's fault, so the delivery must not count. */

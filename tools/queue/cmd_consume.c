@@ -50,6 +50,22 @@ static uint32_t parse_batch(const char *argument, struct argp_state *state)
     return (uint32_t)count;
 }
 
+static void parse_fail_on(struct worker *worker, const char *argument, struct argp_state *state)
+{
+    for (const char *at = argument;; at++) {
+        char *end = NULL;
+        const long code = strtol(at, &end, 10);
+
+        at = end + strspn(end, " ");
+        if (code < 1 || code > UINT8_MAX || (*at != ',' && *at != '\0'))
+            argp_error(state, "invalid value '%s' for --fail-on (expected exit codes from 1 to 255, such as 65,66)",
+                       argument);
+        worker->fails_on[(uint8_t)code] = true;
+        if (*at != ',')
+            return;
+    }
+}
+
 /* argp moves `--` before all arguments, so only the line as it was typed shows which of them follow it. */
 static unsigned count_quoted(const struct consume *consume, const struct argp_state *state)
 {
@@ -84,7 +100,7 @@ static void check_options(struct consume *consume, struct argp_state *state)
     if (consume->printing.count == 0)
         argp_error(state, "-n must be 1 or more");
     if (!runs_jobs && consume->has_worker_option)
-        argp_error(state, "--jobs, --stdin, --retries, --backoff, --stop-timeout and --kill-after need --exec, or a command after --");
+        argp_error(state, "--jobs, --stdin, --retries, --fail-on, --backoff, --stop-timeout and --kill-after need --exec, or a command after --");
     if (!runs_jobs && (consume->output.name != NULL || consume->worker.batch_entries > 0))
         argp_error(state, "--output and --batch need --exec, or a command after --");
     if (consume->output.name != NULL && !consume->has_group && consume->cli->argument_count > 1)
@@ -157,6 +173,10 @@ error_t consume_parse_option(int key, char *argument, struct argp_state *state)
         consume->worker.input_kind = word_is(argument, strlen(argument), "file") ? JOB_INPUT_FILE : JOB_INPUT_PIPE;
         if (consume->worker.input_kind == JOB_INPUT_PIPE && !word_is(argument, strlen(argument), "pipe"))
             argp_error(state, "invalid value '%s' for --stdin (expected pipe or file)", argument);
+        consume->has_worker_option = true;
+        return 0;
+    case KEY_FAIL_ON:
+        parse_fail_on(&consume->worker, argument, state);
         consume->has_worker_option = true;
         return 0;
     case KEY_RETRIES:
@@ -358,6 +378,8 @@ static const struct argp_option consume_options[] = {
      1},
     {"job-timeout", KEY_JOB_TIMEOUT, "TIME", 0, "end a job that runs longer than TIME, and count it as failed", 1},
     {"dead-letter", KEY_DEAD_LETTER, "TOPIC", 0, "move the entry of a failed job to TOPIC, and go on", 1},
+    {"fail-on", KEY_FAIL_ON, "CODE[,CODE]", 0,
+     "make the job a dead letter at once, without retries, if its command exits with one of these codes", 1},
     {"max-deliveries", KEY_MAX_DELIVERIES, "N", 0,
      "deliver an entry up to N times before it moves to the dead-letter topic; deliveries to workers that died count "
      "too",
@@ -384,6 +406,8 @@ const struct command cmd_consume = {
         "A COMMAND after -- works as with --exec, but runs without a shell. Each {} in an ARGUMENT is replaced by the "
         "entry, without a byte order mark or the CR of a Windows line end, and blank lines are skipped. If a command cannot run at all, the entry is given back without counting the delivery, and the exit code "
         "is 69.\n"
+        "If `produce --wait` waits for a job, the command's standard output is its answer. Such a job is never part of a "
+        "larger batch.\n"
         "If writing the output fails, the entries that were not written are given back.\n"
         "With --exec or --ack=manual, an entry that is not acknowledged is delivered again, also after a kill. "
         "While the log is mounted, several workers of one group share the entries.\n"

@@ -19,6 +19,7 @@ enum {
     KEY_STDIN,
     KEY_OUTPUT,
     KEY_BATCH,
+    KEY_FAIL_ON,
     KEY_CONSUME_END,
 };
 

@@ -16,6 +16,7 @@
 #include "service/base/shell_word.h"
 #include "service/base/wait_scope.h"
 #include "service/consumer/topic_users.h"
+#include "service/core/outcomes.h"
 #include "service/parse/words.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/shared_options.h"
@@ -27,7 +28,7 @@
 #define POLL_MS 50
 #define ALONE_POLL_MS 200 /* on a log that no daemon serves */
 #define PROGRESS_MS 500U  /* a report takes time for each job that waits */
-#define EXIT_DEAD_LETTERS 1
+#define EXIT_JOB_FAILED 1
 
 /* One partition, the plain topic, or a topic that had the name before. */
 struct awaited_part {
@@ -49,6 +50,8 @@ struct job_wait {
     uint64_t *named;   /* the sequences of the command line, ascending; without any, all jobs are awaited */
     size_t named_count;
     size_t named_done;
+    size_t named_judged; /* of those that are done */
+    uint64_t failures;   /* of those that are judged */
 
     struct look look;
     struct name_reader reader; /* each holder that is awaited owns a struct topic_set */
@@ -57,7 +60,7 @@ struct job_wait {
     struct awaited_part *parts; /* those of the newest holder come last */
     uint32_t part_count;        /* at the start */
     uint32_t parts_done;
-    uint64_t dead_letters; /* since the start */
+    uint64_t dead_letters; /* since the start, or else among the named jobs */
     uint64_t reported_ms;
 };
 
@@ -146,6 +149,49 @@ static enum walrus_code find_job(const struct job_wait *wait, struct service_top
     return code;
 }
 
+static int judge_named(const void *any_row, void *context)
+{
+    const struct outcome_row *row = any_row;
+    struct job_wait *wait = context;
+
+    for (;
+         row->kind == ROW_ENDED && wait->named_judged < wait->named_done && wait->named[wait->named_judged] < row->end;
+         wait->named_judged++) {
+        const uint64_t *sequence = &wait->named[wait->named_judged];
+
+        if (row->outcome == WALRUS_SUCCEEDED || (sequence > wait->named && sequence[-1] == *sequence))
+            continue;
+        wait->failures++;
+        wait->dead_letters += row->outcome == WALRUS_BECAME_LETTER;
+        progress_hide(&wait->progress);
+        cli_note(wait->cli, "job %" PRIu64 " of '%s' %s%s%.*s", *sequence, wait->reader.name,
+                 outcome_text(row->outcome), row->text.length > 0 ? ": " : "", (int)row->text.length,
+                 row->text.length > 0 ? (const char *)row->text.data : "");
+    }
+    return 0;
+}
+
+/* A job that a move of the cursor has brought back is awaited again. */
+static enum walrus_code judge_done(struct job_wait *wait, struct awaited_part *part, struct walrus_error *error)
+{
+    while (wait->named_judged < wait->named_done) {
+        const size_t judged = wait->named_judged;
+        const struct outcome_request request = {wait->group,
+                                                {wait->named[judged], wait->named[wait->named_done - 1] + 1},
+                                                OUTCOMES_WITHOUT_ANSWERS,
+                                                judge_named,
+                                                wait};
+        enum walrus_code code = service_outcomes(part->topic, &request, error);
+
+        if (wait->named_judged == judged) {
+            wait->named_done = judged;
+            part->from = wait->named[judged];
+            return code;
+        }
+    }
+    return WALRUS_OK;
+}
+
 /* Moves part->from to the first awaited job that is unfinished, or to part->end. */
 static enum walrus_code advance(struct job_wait *wait, uint32_t index, struct walrus_error *error)
 {
@@ -153,7 +199,7 @@ static enum walrus_code advance(struct job_wait *wait, uint32_t index, struct wa
     struct walrus_topic_info info = {.deleted = true};
     uint64_t found = WALRUS_NO_JOB;
 
-    if (part->from == part->end)
+    if (part->from == part->end && wait->named_judged == wait->named_count)
         return WALRUS_OK;
     enum walrus_code code = open_part(wait, part, error);
     if (code == WALRUS_OK && part->topic != NULL)
@@ -171,7 +217,7 @@ static enum walrus_code advance(struct job_wait *wait, uint32_t index, struct wa
         if (wait->named_count > 0)
             part->from = wait->named_done < wait->named_count ? wait->named[wait->named_done] : part->end;
     }
-    return code;
+    return code == WALRUS_OK ? judge_done(wait, part, error) : code;
 }
 
 static enum walrus_code report_part(struct job_wait *wait, struct awaited_part *part, struct service_topic *topic,
@@ -183,7 +229,8 @@ static enum walrus_code report_part(struct job_wait *wait, struct awaited_part *
     part->unfinished = wait->named_count > 0 ? wait->named_count - wait->named_done : part->end - part->from;
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code; /* without a cursor, every entry is a job */
-    wait->dead_letters += report.queue.dead_letters - MIN(part->dead_letters, report.queue.dead_letters);
+    if (wait->named_count == 0)
+        wait->dead_letters += report.queue.dead_letters - MIN(part->dead_letters, report.queue.dead_letters);
     part->dead_letters = report.queue.dead_letters;
     uint64_t later = report.next_sequence - MIN(part->end, report.next_sequence);
     if (wait->named_count == 0)
@@ -333,6 +380,8 @@ static int begin(struct job_wait *wait)
     if (wait->named_count > 0 && wait->named[wait->named_count - 1] >= wait->parts[0].end)
         return cli_error(wait->cli, CLI_NO_INPUT, "'%s' has no entry %" PRIu64 " yet", name,
                          wait->named[wait->named_count - 1]);
+    if (wait->named_count > 0)
+        wait->parts[0].from = wait->named[0];
     wait->dead_letters = 0;
     return check_group(wait);
 }
@@ -397,14 +446,14 @@ static int report(const struct job_wait *wait, int status)
     if (wait->cli->json)
         out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o}", "topic", json_name(name), "group", json_name(wait->group),
                                      "unfinished", json_u64(unfinished), "dead_letters", json_u64(wait->dead_letters)));
-    if (wait->dead_letters > 0)
+    if (wait->dead_letters > 0 && wait->named_count == 0)
         cli_note(wait->cli, "%" PRIu64 " %s of '%s' became %s", wait->dead_letters,
                  noun_for(wait->dead_letters, "job", "jobs"), name,
                  noun_for(wait->dead_letters, "a dead letter", "dead letters"));
     if (status != CLI_OK)
         return cli_error(wait->cli, status, "timed out with %" PRIu64 " unfinished %s; `walrus job ls` lists them",
                          unfinished, noun_for(unfinished, "job", "jobs"));
-    return wait->dead_letters > 0 ? EXIT_DEAD_LETTERS : CLI_OK;
+    return wait->dead_letters + wait->failures > 0 ? EXIT_JOB_FAILED : CLI_OK;
 }
 
 static int wait_on_log(struct job_wait *wait)
@@ -461,8 +510,9 @@ const struct command cmd_job_wait = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Waits until a group has finished the jobs with these sequences, or else all jobs that TOPIC has now. A job "
            "is finished once it is acknowledged, cancelled, removed or a dead letter. A terminal shows the progress.\v"
-           "The exit code is 0 if the jobs are finished, 1 if they are but any job of TOPIC became a dead letter of "
-           "the group during the wait, and 124 after --timeout. In a partitioned topic, sequences need a partition "
+           "With sequences, the exit code is 0 if all of these jobs have succeeded, and otherwise 1, also if they "
+           "ended before the wait. Without sequences, it is 1 if any job of TOPIC became a dead letter of the group "
+           "during the wait. It is 124 after --timeout. In a partitioned topic, sequences need a partition "
            "such as TOPIC/0. Without a daemon, start the wait before the workers, which keep the log locked.\n"
            "--json: one object: topic, group, unfinished, dead_letters.",
     .options = options,

@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <walrus/walrus_metadata.h>
+#include <walrus/walrus_calls.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
@@ -123,6 +123,11 @@ static uint64_t sequence_of(const struct worker_slot *slot)
     return slot->entries.items[0].sequence;
 }
 
+static bool collects_output(const struct worker *worker, const struct worker_slot *slot)
+{
+    return worker->collects_output || slot->is_call;
+}
+
 /* ---- how a job ends ---- */
 
 static void finish(struct worker_slot *slot, enum consumer_outcome outcome)
@@ -213,6 +218,19 @@ static void retry_or_fail(const struct worker *worker, struct worker_slot *slot)
     slot->state = SLOT_PAUSED;
 }
 
+/* A batch is halved as for any failure, until the job at fault is alone. */
+static void fail_for_good(const struct worker *worker, struct worker_slot *slot)
+{
+    if (slot->entries.count == 1 && slot->origin.source->rules.dead_letter[0] != '\0') {
+        finish(slot, CONSUMER_DEAD_LETTER);
+        return;
+    }
+    if (slot->entries.count == 1)
+        cli_note(worker->cli, "%s: --fail-on needs --dead-letter, because group '%s' has no dead-letter topic",
+                 slot->name, slot->origin.source->group);
+    finish_as_failed(slot);
+}
+
 static bool has_success_code(const struct job *job)
 {
     return WIFEXITED(job->result.wait_status) && WEXITSTATUS(job->result.wait_status) <= job->last_success_code;
@@ -246,8 +264,11 @@ static void judge_failure(const struct worker *worker, struct worker_slot *slot,
         bool was_stopped = !result->timed_out && (result->was_ended || worker->limits.stop_ns == 0);
 
         finish(slot, was_stopped || slot->entries.count > 1 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK);
+    } else if (!result->was_ended && !result->timed_out && WIFEXITED(result->wait_status) &&
+               worker->fails_on[WEXITSTATUS(result->wait_status)]) {
+        fail_for_good(worker, slot);
     } else if (!result->was_ended && !result->timed_out &&
-               job_blame_worker(&worker->command, result->wait_status, !worker->collects_output, why)) {
+               job_blame_worker(&worker->command, result->wait_status, !collects_output(worker, slot), why)) {
         explain(slot, why);
         finish_by_own_fault(slot);
     } else {
@@ -299,7 +320,7 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
     const struct job_result *result = &job->result;
     /* A command that was ended may exit with 0, but its output is cut short. */
     bool was_ended = result->was_ended || (cli_stop_signal() != 0 && worker->limits.stop_ns == 0);
-    bool is_success = has_success_code(job) && !(worker->collects_output && was_ended);
+    bool is_success = has_success_code(job) && !(collects_output(worker, slot) && was_ended);
 
     if (result->start_failure == E2BIG && job_command_takes_argument(&worker->command)) {
         explain(slot, "the job is too long for the command's arguments");
@@ -424,7 +445,7 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
     print_into(&bytes, slot->origin.printer, slot->entries.items + 1, slot->entries.count - 1);
     failure = job_input_open(&job->input, worker->input_kind, &bytes, first_bytes);
     buffer_free(&bytes);
-    if (failure == 0 && (failure = job_output_open(&job->output, worker->collects_output)) != 0)
+    if (failure == 0 && (failure = job_output_open(&job->output, collects_output(worker, slot))) != 0)
         job_output_close(&job->output);
     if (failure != 0)
         job_input_close(&job->input);
@@ -537,6 +558,20 @@ static uint64_t drop_earlier_runs(struct worker *worker, const struct service_to
     return count;
 }
 
+/* Each call needs an output of its own, so a batch ends before one, or after it if it comes first. */
+static void separate_calls(const struct worker *worker, struct worker_slot *slot)
+{
+    const struct walrus_run taken = job_run_of(&slot->entries);
+    size_t count = worker->command.is_filter ? slot->entries.count : 0;
+
+    while (count < slot->entries.count &&
+           !walrus_entry_is_call(&slot->entries.items[count], slot->origin.source->group))
+        count++;
+    slot->is_call = count == 0;
+    slot->entries.count = MAX(count, 1);
+    release_others(slot, taken, job_run_of(&slot->entries));
+}
+
 uint64_t worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries)
 {
     struct worker_slot *slot = worker->slots;
@@ -551,6 +586,7 @@ uint64_t worker_start(struct worker *worker, const struct job_origin *origin, st
     worker->busy_count++;
     worker->limits.daemon_fd = service_connection_fd(origin->source->service);
     slot->origin = *origin;
+    separate_calls(worker, slot);
     slot->deliveries = job_source_deliveries(origin->source, sequence_of(slot));
     slot->timeout_ns = (uint64_t)origin->source->rules.job_timeout_ms * NS_PER_MS;
     slot->deadline_ns = origin->source->deadline_ns;

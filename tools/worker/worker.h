@@ -38,6 +38,7 @@ struct worker_slot {
     struct job_origin origin;
     struct walrus_entries entries; /* consecutive ones; one without --batch */
     char name[JOB_NAME_MAX];
+    bool is_call; /* the command's output is the answer that a caller waits for */
     uint32_t deliveries;
     uint64_t timeout_ns;
     uint64_t deadline_ns; /* the log lets us hold the job at least until then; 0: no limit */
@@ -67,6 +68,7 @@ struct worker {
     unsigned job_count;     /* that may run side by side */
     uint32_t batch_entries; /* of --batch, or 0; a pipe changes it between jobs */
     bool collects_output;
+    bool fails_on[256];  /* the exit codes of --fail-on */
     uint64_t retries;    /* after the first attempt */
     uint64_t backoff_ns; /* before the first retry; it doubles for each further one, up to a minute */
     enum job_input_kind input_kind;

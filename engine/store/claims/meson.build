@@ -1,6 +1,7 @@
 store_sources += files(
   'claims.c',
   'compaction.c',
+  'failures.c',
   'key_order.c',
   'lost_jobs.c',
   'outstanding.c',

@@ -228,11 +228,12 @@ enum walrus_code checkpoint_start_epoch_locked(struct group_cursor *cursor, stru
 static bool has_unsaved_missed_locked(const struct group_cursor *cursor)
 {
     return !log_of(cursor)->is_replica && atomic_load(&cursor->exists) &&
-           group_cursor_totals_locked(cursor).missed > cursor->queue.saved_missed;
+           (cursor->failures.is_unsynced || group_cursor_totals_locked(cursor).missed > cursor->queue.saved_missed);
 }
 
 enum walrus_code checkpoint_save_missed_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
+    failures_sync(&cursor->failures);
     if (!has_unsaved_missed_locked(cursor))
         return WALRUS_OK;
     struct queue_record record = {.kind = QUEUE_TOTALS, .totals = group_cursor_totals_locked(cursor)};

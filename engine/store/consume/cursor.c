@@ -500,6 +500,7 @@ static enum walrus_code skip_locked(struct group_cursor *cursor, uint64_t *skipp
     }
     if (code != WALRUS_OK || after.sequence == first)
         return code;
+    failures_mark(&cursor->failures, &cursor->claims, &(struct walrus_run){first, after.sequence}, 1, WALRUS_REMOVED);
     if (range) {
         /* Only of what waits to be handed out again; the rest is somebody's, or was handed out before. */
         uint64_t end = outstanding_available_end(&cursor->claims.outstanding, first, after.sequence);
@@ -531,6 +532,7 @@ enum walrus_code cursor_skip_damage(struct walrus_cursor *handle, uint64_t *skip
     group_cursor_expire_locked(handle->shared);
     handle->shared->queue.claims_changed = true;
     code = skip_locked(handle->shared, skipped_entries, error);
+    failures_drop_unfinished(&handle->shared->failures, &handle->shared->claims);
     group_cursor_unlock(handle->shared);
     return code;
 }

@@ -19,6 +19,7 @@ static void go_to_locked(struct group_cursor *cursor, const struct walrus_positi
         kept_end_locked(cursor->keepers);
     cursor_worker_note_leases(cursor);
     cursor->claims.position = *to;
+    failures_drop_unfinished(&cursor->failures, &cursor->claims);
     /* Until it was durable, retention did not know of it: it may be behind the first retained entry by now. */
     cursor->settled_first = 0;
     cursor->ahead_next = cursor->ahead.count = 0;
@@ -62,6 +63,7 @@ enum walrus_code cursor_begin_taking_away_locked(struct group_cursor *cursor, st
 void cursor_end_taking_away_locked(struct group_cursor *cursor)
 {
     lost_jobs_drop_held(&cursor->lost_jobs, &cursor->claims.outstanding);
+    failures_drop_unfinished(&cursor->failures, &cursor->claims); /* the change may have failed */
     cursor_worker_note_leases(cursor);
 }
 
@@ -94,6 +96,7 @@ enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, str
     if (code != WALRUS_OK)
         return code;
     code = cursor_begin_taking_away_locked(cursor, error);
+    failures_mark(&cursor->failures, &cursor->claims, &(struct walrus_run){0, to.sequence}, 1, WALRUS_SKIPPED);
     if (code == WALRUS_OK)
         code = queue_state_reset_locked(cursor, (struct cursor_place){to.sequence, to.offset}, error);
     if (code == WALRUS_OK)
@@ -113,6 +116,7 @@ static enum walrus_code move_locked(struct group_cursor *cursor, uint64_t from, 
     kept_end = min_u64(kept_end, to->sequence);
     if (!outstanding_cut(set, kept_end, UINT64_MAX))
         return group_cursor_no_memory(cursor->topic, error);
+    failures_mark(&cursor->failures, &cursor->claims, &(struct walrus_run){kept_end, to->sequence}, 1, WALRUS_SKIPPED);
     enum walrus_code code =
         queue_state_move_locked(cursor, kept_end, (struct cursor_place){to->sequence, to->offset}, error);
     if (code != WALRUS_OK)

@@ -68,8 +68,10 @@ void group_cursors_destroy(struct walrus_topic *topic)
     while (topic->cursors) {
         struct group_cursor *cursor = topic->cursors;
         unlink_locked(topic, cursor);
-        if (deleted)
+        if (deleted) {
             (void)worker_mark_clear(cursor);
+            failures_clear(&cursor->failures);
+        }
         if (deleted || (!atomic_load(&cursor->exists) && !atomic_load(&cursor->lost)))
             free_slot_locked(cursor); /* nobody else knows it */
         if (cursor->counted)

@@ -205,6 +205,32 @@ static enum walrus_code name_move(const struct group_cursor *cursor, uint64_t se
                         target->forward_to ? target->forward_to : target->topic->name);
 }
 
+static bool is_text(struct walrus_slice slice, const char *text)
+{
+    return slice.length == strlen(text) && memcmp(slice.data, text, slice.length) == 0;
+}
+
+bool dead_letter_has_caller(const struct walrus_entry *entry, const char *group)
+{
+    struct walrus_slice rest = entry->data ? metadata_before(entry->data) : NO_METADATA;
+    struct walrus_field field;
+    while (metadata_next(&rest, &field)) {
+        if (field.kind == WALRUS_FIELD_HEADER && is_text(field.name, WALRUS_CALL) &&
+            (field.value.length == 0 || is_text(field.value, group)))
+            return true;
+    }
+    return false;
+}
+
+static void mark_as_failed_locked(struct group_cursor *cursor, const struct walrus_entry *job, const char *detail)
+{
+    failures_mark(&cursor->failures, &cursor->claims, &(struct walrus_run){job->sequence, job->sequence + 1}, 1,
+                  WALRUS_BECAME_LETTER);
+    failures_sync(&cursor->failures);
+    if (dead_letter_has_caller(job, cursor->group->name))
+        failures_add_reason(&cursor->failures, job->sequence, detail ? detail : "its last delivery has failed");
+}
+
 /* Moves outstanding entries, which ascend. Gives up the lock for the append. On failure they pass to `fallback`. */
 static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const struct walrus_entries *entries,
                                             const struct letter_target *target, const char *reason,
@@ -235,6 +261,8 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
                                                   .keeps_old_detail = !log_steers_jobs(cursor->topic->log)};
         struct holder mover = {0};
         struct claim_terms moving = {&mover, NO_LEASE, .taken_ns = group_cursor_clock_ns(cursor->topic->log)};
+        if (!target->is_redrive)
+            mark_as_failed_locked(cursor, entries->items, target->detail);
         pass_entries(cursor, EVENT_BEGIN_LETTER, entries, &moving);
         cursor->checkpoint.moves++;
         group_cursor_unlock(cursor);
@@ -248,6 +276,7 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
             cursor->queue.totals_changed = true;
         } else {
             pass_entries(cursor, EVENT_SETTLE, entries, fallback);
+            failures_drop_unfinished(&cursor->failures, &cursor->claims);
         }
         cursor_worker_note_leases(cursor);
     }

@@ -47,6 +47,9 @@ enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t se
 enum walrus_code dead_letter_redrive(struct walrus_cursor *handle, const struct walrus_run *runs, size_t run_count,
                                      const struct letter_target *target, uint64_t *moved, struct walrus_error *error);
 
+/* As walrus_entry_is_call(). The reason of such a job's failure is kept for its caller. */
+bool dead_letter_has_caller(const struct walrus_entry *entry, const char *group);
+
 /* For recovery: whether the copy or the results that a move announced were stored. */
 enum walrus_code dead_letter_find_copy(struct walrus_log *log, const struct queue_move *move, bool *found,
                                        struct walrus_error *error);

@@ -31,6 +31,7 @@ struct group_cursor *group_cursor_create(struct walrus_topic *topic, struct grou
     cursor->link.key = (struct cursor_key){topic->id, group->id};
     cursor->topic = topic;
     cursor->group = group;
+    cursor->failures = (struct failures){&topic->log->notes, {NOTE_FAILURES, group->id, topic->id}};
     group_acquire(group);
     atomic_init(&cursor->references, 1);
     atomic_init(&cursor->kept_from, NOTHING_KEPT);
@@ -68,6 +69,7 @@ void group_cursor_release(struct group_cursor *cursor)
     entry_window_free(&cursor->schedule.of_old);
     queue_records_free(&cursor->queue.unsaved_runs);
     free(cursor->queue.letter_target);
+    failures_free(&cursor->failures);
     pthread_cond_destroy(&cursor->acks.round_ended);
     pthread_mutex_destroy(&cursor->acks.lock);
     pthread_cond_destroy(&cursor->checkpoint.ended);
@@ -82,6 +84,12 @@ void group_cursor_set_exists_locked(struct group_cursor *cursor, bool exists)
     bool counted = exists || atomic_load(&cursor->lost);
     if (counted != cursor->counted)
         group_count_cursor(cursor->topic->log, cursor->group, counted);
+    if (cursor->counted && !counted)
+        failures_clear(&cursor->failures);
+    if (exists && cursor->failures.unseen_end > 0)
+        failures_mark(&cursor->failures, &(struct claims){0}, &(struct walrus_run){0, cursor->failures.unseen_end}, 1,
+                      WALRUS_REMOVED);
+    cursor->failures.unseen_end = exists ? 0 : cursor->failures.unseen_end;
     cursor->counted = counted;
 }
 
@@ -180,6 +188,8 @@ void group_cursor_settle_locked(struct group_cursor *cursor)
 {
     uint64_t first = atomic_load_explicit(&cursor->topic->first.sequence, memory_order_acquire);
     bool exists = atomic_load_explicit(&cursor->exists, memory_order_relaxed);
+    if (cursor->failures.may_be_stale)
+        failures_drop_unfinished(&cursor->failures, &cursor->claims);
     if (exists && first == atomic_load_explicit(&cursor->settled_first, memory_order_relaxed)) {
         pass_gap_locked(cursor);
         if (!has_trimmed_jobs_locked(cursor, first))
@@ -187,6 +197,10 @@ void group_cursor_settle_locked(struct group_cursor *cursor)
     }
     struct cursor_place begin = beginning_locked(cursor, exists);
     struct cursor_place opened = {cursor->opened_first, cursor->opened_first == begin.sequence ? begin.offset : 0};
+    if (!exists)
+        cursor->failures.unseen_end = begin.sequence;
+    else if (claims_count_unfinished(&cursor->claims, &cursor->topic->gaps, 0, begin.sequence) > 0)
+        failures_mark(&cursor->failures, &cursor->claims, &(struct walrus_run){0, begin.sequence}, 1, WALRUS_REMOVED);
     uint64_t earlier = overtake_locked(cursor, opened);
     uint64_t overtaken = overtake_locked(cursor, begin);
     if (exists && earlier + overtaken > 0) {

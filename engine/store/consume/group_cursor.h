@@ -23,6 +23,7 @@
 #include "format/cursor_slot.h"
 #include "format/position_record.h"
 #include "store/claims/claims.h"
+#include "store/claims/failures.h"
 #include "store/claims/lost_jobs.h"
 #include "store/read/entry_window.h"
 #include "store/consume/group_table.h"
@@ -214,6 +215,7 @@ struct group_cursor {
     struct first_deliveries first_deliveries;
     struct cursor_schedule schedule;
     struct lost_jobs lost_jobs;
+    struct failures failures;
     struct cursor_activity activity;
     struct cursor_limits limits;
 

@@ -88,8 +88,7 @@ void notes_free_space(struct notes *notes);
 /* The bytes of a file for a backup or a snapshot, from malloc(). -ENOENT if there are no notes, or -ENOMEM. */
 int notes_copy(struct notes *notes, uint8_t **bytes, uint64_t *size);
 
-/* A checksum of the notes in any order. It leaves out ids and marks of workers, which each replica frees in its time.
- */
+/* A checksum of the notes in any order. It leaves out the kinds that each replica changes in its own time. */
 uint64_t notes_digest(struct notes *notes);
 
 #endif

@@ -13,6 +13,7 @@
 #include "store/topic/watch.h"
 
 #define READ_BYTES (16U << 10)
+#define OUTCOME_STEPS 16384U
 #define STEP_BYTES 1024U /* of a payload that count as a further step */
 
 struct walk {
@@ -226,5 +227,43 @@ enum walrus_code jobs_list(struct walrus_topic *topic, const char *group, const 
     if (walk.cursor)
         group_cursor_release(walk.cursor);
     group_release(walk.group);
+    return code;
+}
+
+/* ---- finished jobs ---- */
+
+static int note_first(const struct walrus_job *job, void *end)
+{
+    *(uint64_t *)end = job->sequence;
+    return 1;
+}
+
+enum walrus_code jobs_outcome(struct walrus_topic *topic, const char *group, uint64_t sequence,
+                              struct walrus_ended_jobs *ended, struct walrus_error *error)
+{
+    struct topic_view view;
+    uint64_t next = 0;
+    topic_view(topic, &view);
+    *ended = (struct walrus_ended_jobs){{sequence, view.end_sequence}, WALRUS_UNFINISHED};
+    const struct walrus_job_filter filter = {.from = sequence, .limit = OUTCOME_STEPS};
+    enum walrus_code code = jobs_list(topic, group, &filter, note_first, &ended->run.end, &next, error);
+    ended->run.end = min_u64(min_u64(ended->run.end, next), view.end_sequence);
+    if (code != WALRUS_OK || ended->run.end <= sequence)
+        return code;
+    struct group *found = group_table_find(log_groups(topic->log), group);
+    if (!found)
+        return group_not_found(group, error);
+    struct group_cursor *cursor = cursors_find(topic, found);
+    group_release(found);
+    /* Without a cursor, the group has done nothing. It is not the group's job if it was redriven for another. */
+    ended->outcome = sequence < atomic_load(&topic->first.sequence) ? WALRUS_REMOVED : WALRUS_SUCCEEDED;
+    if (!cursor)
+        return WALRUS_OK;
+    pthread_mutex_lock(&cursor->lock);
+    group_cursor_settle_locked(cursor); /* a trim may have come during the listing */
+    if (atomic_load(&cursor->exists) && failures_find(&cursor->failures, ended) != WALRUS_OK)
+        code = group_cursor_no_memory(topic, error);
+    group_cursor_unlock(cursor);
+    group_cursor_release(cursor);
     return code;
 }

@@ -135,6 +135,9 @@ static enum walrus_code cancel_locked(struct group_cursor *cursor, struct select
         code = cut_all(cursor, selection, error);
     if (code != WALRUS_OK)
         return code;
+    failures_mark(&cursor->failures,
+                  &(struct claims){.outstanding = cursor->claims.outstanding, .position.sequence = UINT64_MAX},
+                  selection.runs, selection.count, WALRUS_CANCELLED); /* all that are selected are outstanding */
     uint64_t low = low_after_cancel(cursor, selection);
     if (low > group_cursor_low_locked(cursor).sequence)
         code = checkpoint_locked(cursor, (struct cursor_place){.sequence = low}, error);

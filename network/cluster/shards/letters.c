@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <walrus/walrus_calls.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_replica.h>
 
@@ -371,6 +372,8 @@ enum walrus_code letters_forward(struct service_topic *transit, struct letter_so
 
 static int keep_name(const struct walrus_node *node, void *names)
 {
+    if (strcmp(node->name, WALRUS_ANSWERS_TOPIC) == 0) /* they stay on their shard */
+        return 0;
     buffer_append(names, WALRUS_TRANSIT_NAMESPACE "/", sizeof WALRUS_TRANSIT_NAMESPACE);
     buffer_append(names, node->name, strlen(node->name) + 1);
     return 0;

@@ -176,7 +176,7 @@ static enum walrus_code ask_for_jobs(const struct query *query, enum barrier_rea
 
 enum walrus_code routed_topic_ask(const struct query *query, enum barrier_reason reason, struct walrus_error *error)
 {
-    if (query->kind == QUERY_JOBS)
+    if (query->kind == QUERY_JOBS || query->kind == QUERY_OUTCOMES)
         return ask_for_jobs(query, reason, error);
     if (query->kind != QUERY_TOPIC_WAIT || routed(query->topic)->shard->router->config.is_remote)
         return ask_once(*query, reason, error);

@@ -70,10 +70,46 @@ work read
 "$WALRUS" topic rm deleted >/dev/null
 work elsewhere
 work parts/2
-for name in acked own named cancelled read moved renamed parts; do ends "$name" 0 0; done
+for name in acked own cancelled read moved renamed parts; do ends "$name" 0 0; done
+ends named 1 0
+grep -q "job 3 of 'named' was cancelled" named.said || fail "the message: $(cat named.said)"
 ends failing 1 1
 grep -q "1 job of 'failing' became a dead letter" failing.said || fail "the message: $(cat failing.said)"
 ends deleted 66
+
+# Sequences tell how those very jobs have ended, also long before the wait.
+ended() { # TOPIC SEQUENCE TEXT
+    exits 1 "$1" "$2"
+    grep -q "job $2 of '$1' $3" said || fail "job $2 of $1: $(cat said)"
+}
+exits 0 failing 1 2
+ended failing 0 "became a dead letter"
+ended failing 3 "became a dead letter"
+exits 0 named 1
+ended moved 2 "was skipped"
+"$WALRUS" cursor set failing 3 >/dev/null 2>&1
+work --exec true failing
+exits 0 failing 3
+ended failing 0 "became a dead letter"
+for topic in trimmed unread; do seq 4 | "$WALRUS" produce "$topic"; done
+work -n 1 --exec true trimmed
+for topic in trimmed unread; do "$WALRUS" trim "$topic" 3 >/dev/null 2>&1 || fail "trim"; done
+ended unread 1 "was trimmed"
+for topic in trimmed unread; do
+    work --exec true "$topic"
+    ended "$topic" 2 "was trimmed"
+    exits 0 "$topic" 3
+done
+exits 0 trimmed 0
+
+# Of very many failures the log forgets the first, and then claims no success there.
+seq 6000 | "$WALRUS" produce many
+# shellcheck disable=SC2046 # a word for each sequence
+"$WALRUS" job cancel -g default many $(seq 0 2 5999) >/dev/null 2>&1
+work many
+ended many 0 "may have failed"
+ended many 5998 "was cancelled"
+exits 0 many 5001 5999
 
 # The results are there when the wait ends.
 work -g default --exec cat --output out results &
@@ -121,4 +157,7 @@ eventually sleeps alone
 crash
 eventually work --exec 'read -r n; [ $n = 1 ]' --dead-letter failed alone
 ends alone 1 1
+ended named 3 "was cancelled"
+ended trimmed 2 "was trimmed"
+exits 0 failing 1 2 3
 finish

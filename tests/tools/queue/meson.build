@@ -25,7 +25,7 @@ if get_option('mount')
 
   deep_sleep = shared_library('deep_sleep', 'deep_sleep.c')
   foreach kind : ['daemon'] + (have_cluster ? ['server', 'cluster'] : [])
-    foreach name : ['idle_worker', 'job_wait']
+    foreach name : ['calls', 'idle_worker', 'job_wait']
       test('tools @0@, @1@'.format(name.replace('_', ' '), kind), bash, args: [files(name + '.sh'), kind],
         env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'DEEP_SLEEP': deep_sleep.full_path()},
         depends: [walrus_tool, walrusfs, deep_sleep], suite: kind == 'daemon' ? 'plain' : ['plain', 'extra'], timeout: 120)

@@ -1,0 +1,77 @@
+/*
+ * walrus_calls.h - how jobs have ended, and the answers of those that a caller waits for. Not installed.
+ *
+ * An answer is a result of its job (walrus_once.h). The answers of all topics share one private topic, which keeps them
+ * for an hour. Callers read them through a handle of the job's topic, so that topic's permissions decide.
+ * See docs/internals/exactly-once.md.
+ */
+#ifndef WALRUS_CALLS_H
+#define WALRUS_CALLS_H
+
+#include <walrus/walrus_daemon.h>
+#include <walrus/walrus_jobs.h>
+#include <walrus/walrus_metadata.h>
+#include <walrus/walrus_once.h>
+
+/* The header that makes a job a call. Its value is the group whose answer is awaited, or empty for any group. */
+#define WALRUS_CALL "walrus.call"
+
+/* In place of the topic of a result. No topic can have this name. */
+#define WALRUS_ANSWER ".answer"
+
+/* The topic of answers. A replica has it in WALRUS_TRANSIT_NAMESPACE, so that each shard has its own. */
+#define WALRUS_ANSWERS_TOPIC "walrus-answers"
+
+/* Stored, and sent to clients: add new values at the end. */
+enum walrus_outcome {
+    WALRUS_SUCCEEDED,
+    WALRUS_BECAME_LETTER,
+    WALRUS_CANCELLED,
+    WALRUS_SKIPPED,   /* by a move of the cursor */
+    WALRUS_REMOVED,   /* by retention or a trim */
+    WALRUS_FORGOTTEN, /* too many later jobs have failed since */
+    WALRUS_UNFINISHED
+};
+
+/* Neighbors with the same outcome. */
+struct walrus_ended_jobs {
+    struct walrus_run run;
+    enum walrus_outcome outcome;
+    char reason[WALRUS_DETAIL_MAX + 1]; /* of a call that has become a dead letter since the open; otherwise "" */
+};
+
+/*
+ * Tells how the job `sequence` has ended for a group, and how many of the next jobs have ended so. Like
+ * walrus_jobs_list(), it makes the next finished job wake the topic's watches.
+ */
+enum walrus_code walrus_job_outcome(struct walrus_topic *topic, const char *group, uint64_t sequence,
+                                    struct walrus_ended_jobs *ended, struct walrus_error *error);
+
+/* Whether a caller waits for the answer that `group` gives to this job. */
+bool walrus_entry_is_call(const struct walrus_entry *entry, const char *group);
+
+const char *walrus_answers_name(const struct walrus_log *log);
+
+/*
+ * Prepares the results for WALRUS_ANSWER for walrus_cursor_finish(). There must be none, or one for each job of `runs`
+ * in their order. Those of jobs that are no calls are taken out of the list. The others then point into `*labels`,
+ * which the caller frees in any case. Without `may_wait`, the call fails if it would have to create the topic.
+ */
+enum walrus_code walrus_answers_prepare(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
+                                        struct walrus_result *results, size_t *result_count, bool may_wait,
+                                        void **labels, struct walrus_error *error);
+
+/* One page of answers. */
+struct walrus_answer_page {
+    struct walrus_run jobs; /* whose answers are wanted */
+    uint64_t from;          /* in the topic of answers; the call moves it on. WALRUS_NO_JOB stands for the end */
+    bool has_more;          /* a result */
+    bool has_expired;       /* a result: answers from `from` on were freed, perhaps those of other jobs */
+    void (*visit)(uint64_t job, struct walrus_slice answer, void *context);
+    void *context;
+};
+
+enum walrus_code walrus_answers_read(struct walrus_topic *topic, const char *group, struct walrus_answer_page *page,
+                                     struct walrus_error *error);
+
+#endif

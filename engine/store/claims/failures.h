@@ -1,0 +1,42 @@
+/*
+ * failures.h - remembers which finished jobs of a cursor were no success, in a note (docs/internals/broker-state.md).
+ *
+ * A job is marked first, and the mark is synced before anything that finishes the job. So no crash turns a failure into
+ * a success. If the job then stays unfinished, its mark must be dropped before the job can succeed. A note has room for
+ * about 2,000 runs; beyond that the lowest become one run of WALRUS_FORGOTTEN. The cursor's lock guards all of this.
+ */
+#ifndef WALRUS_STORE_FAILURES_H
+#define WALRUS_STORE_FAILURES_H
+
+#include <walrus/walrus_calls.h>
+
+#include "store/claims/claims.h"
+#include "store/files/notes.h"
+
+struct failures {
+    struct notes *notes;
+    struct note_key key;
+    bool is_unsynced;
+    bool may_be_stale;      /* since the open, nobody has dropped the marks of unfinished jobs */
+    uint64_t unseen_end;    /* the entries before it were freed before the cursor existed */
+    struct reason *reasons; /* of the latest calls, newest first; only in memory */
+};
+
+/* Marks the unfinished jobs in `runs`. WALRUS_REMOVED leaves out the held ones, which can still succeed. */
+void failures_mark(struct failures *failures, const struct claims *claims, const struct walrus_run *runs,
+                   size_t run_count, enum walrus_outcome outcome);
+
+void failures_drop_unfinished(struct failures *failures, const struct claims *claims);
+void failures_add_reason(struct failures *failures, uint64_t sequence, const char *text);
+
+/* A failure to sync is left to the next sync of the notes, because a full disk needs its consumers. */
+void failures_sync(struct failures *failures);
+
+/* For finished jobs: sets the outcome and the reason of the first, and ends the run where the outcome changes. */
+enum walrus_code failures_find(const struct failures *failures, struct walrus_ended_jobs *ended);
+
+/* For a cursor that is deleted. */
+void failures_clear(struct failures *failures);
+void failures_free(struct failures *failures);
+
+#endif

@@ -1,0 +1,125 @@
+#!/bin/bash
+# `produce --wait` prints the answers of its own jobs, and says why one has failed. `--fail-on` fails a job for good.
+# shellcheck source=tests/tools/queue/sleepers.sh
+# shellcheck disable=SC2016,SC2317 # the job expands its own command; conditions are called by name
+. "$(dirname "$0")/sleepers.sh"
+DOUBLE='read -r n; echo "$n" >>runs; [ "$n" != x ] || { echo "not a number" >&2; exit 65; }; echo $((2 * n))'
+worker() { # NAME ARGUMENT...
+    "$WALRUS" consume --follow --served "${@:2}" >"$1.out" 2>"$1.said" &
+    sleepers+=($!)
+}
+# calls CODE ANSWERS JOBS ARGUMENT...
+calls() {
+    xargs -n 1 <<<"$3" | "$WALRUS" produce --wait "${@:4}" >answers 2>said
+    local code=$?
+    expect "exit code for '$3' with ${*:4} ($(cat said))" "$1" $code
+    expect "answers for '$3' with ${*:4}" "$2" "$(xargs <answers)"
+}
+said() { grep -q -e "$1" said || fail "expected '$1' in: $(cat said)"; }
+# caller TOPIC JOBS: a call in the background, which has appended its jobs on return.
+has_jobs() { [ -n "$("$WALRUS" job ls -g g --json "$1" 2>/dev/null)" ]; }
+caller() {
+    xargs -n 1 <<<"$2" >"$1.in"
+    "$WALRUS" produce --wait -g g "$1" "$1.in" >answers 2>said 5>&- &
+    sleepers+=($!) caller_pid=$!
+    eventually has_jobs "$1"
+}
+returns() { # CODE ANSWERS
+    eventually process_has_exited "$caller_pid" || return
+    wait "$caller_pid"
+    local code=$?
+    expect "exit code ($(cat said))" "$1" $code
+    expect "answers" "$2" "$(xargs <answers)"
+}
+"$WALRUS" group create g --max-deliveries 3 --dead-letter failed
+"$WALRUS" group create other
+for topic in calc batches both; do "$WALRUS" topic create "$topic"; done
+"$WALRUS" topic create --partitions 3 parts
+
+# Other jobs keep the worker's output, and store nothing.
+worker calc -g g -j 4 --retries 2 --backoff 1ms --fail-on 64,65 calc parts --exec "$DOUBLE"
+append calc 50
+eventually has calc 100
+expect "topics without a call" "" "$("$WALRUS" topic ls | grep answers)"
+
+calls 0 42 21 calc
+calls 0 "$(seq 2 2 80 | xargs)" "$(seq 40)" -g g calc
+calls 0 "$(seq 2 2 20 | xargs)" "$(seq 10)" -g g parts
+calls 1 "2 6" "1 x 3" calc
+said "job 43 of 'calc' became a dead letter: .*not a number"
+expect "runs of a job that fails for good" 1 "$(grep -cx x runs)"
+expect "the worker's own output" 100 "$(cat calc.out)"
+
+for n in 1 2 3 4 5 6; do
+    echo "$n" | "$WALRUS" produce --wait calc >"own$n" &
+    callers+=($!)
+done
+wait "${callers[@]}"
+expect "answers of callers side by side" "2 4 6 8 10 12" "$(cat own? | xargs)"
+
+# A call is alone in its batch, and its answer is exact.
+printf '%s\n' a b | "$WALRUS" produce batches
+caller batches "c d"
+append batches e
+worker batches -g g --batch 10 batches --exec 'tr -d "\n"'
+returns 0 "c d"
+eventually has batches abe
+head -c 300000 /dev/urandom | tr -d '\n' >binary
+"$WALRUS" produce --wait --whole-file batches binary | cmp - binary || fail "a binary answer"
+
+# The caller gets the answer of its own group. With --output, the answer is a result too.
+worker first -g g both --output copies --exec 'echo first'
+worker second -g other both --exec 'echo second'
+calls 0 first job -g g both
+calls 0 second job -g other both
+eventually has second second
+calls 64 "" job both
+said "choose one with -g"
+expect "results" first "$("$WALRUS" cat copies | head -n 1)"
+
+calls 124 "" 1 -g g --timeout 100ms idle
+calls 66 "" 1 -g nosuch idle
+expect "jobs after a timeout and a refusal" 1 "$("$WALRUS" cat idle)"
+caller cancelled "1 2"
+"$WALRUS" job cancel -g g cancelled 0 >/dev/null
+"$WALRUS" consume -g g cancelled --exec "$DOUBLE"
+returns 1 4
+said "job 0 of 'cancelled' was cancelled"
+for value in 0 256 65x 1,,2 ""; do
+    "$WALRUS" consume --fail-on "$value" idle --exec true 2>said
+    expect "--fail-on '$value'" 64 $?
+done
+
+[ "$kind" = daemon ] || finish
+
+# A worker on .work answers in text or by length. It need not know whether a caller waits.
+echo plain >>"$MNT/work"
+caller work "a b c d"
+exec 5<>"$MNT/.work/@g/work"
+stored=$("$WALRUS" cat --json walrus-answers | wc -l)
+read -r _ <&5 && printf 'answer unwanted\nack\n' >&5
+expect "answers that nobody waits for" "$stored" "$("$WALRUS" cat --json walrus-answers | wc -l)"
+read -r _ <&5 && echo 'answer one' >&5 && echo ack >&5
+read -r _ <&5 && printf 'answer=10\ntwo\nthree\n\nack\n' >&5
+read -r _ <&5 && printf 'answer 1\nanswer 2\n' >&5
+echo ack >&5 2>/dev/null && fail "two answers for one job"
+echo nack >&5
+read -r _ <&5 && printf ans >&5 && printf 'wer four\n' >&5
+"$WALRUS" restart "$MNT" >/dev/null 5>&- || fail "restart"
+echo ack >&5
+read -r _ <&5 && echo 'fail no such user' >&5
+exec 5>&-
+returns 1 "one two three four"
+said "no such user"
+
+# The answers are private, and expire.
+expect "the mode of the answers" 600 "$(stat -c %a "$MNT/walrus-answers")"
+grep -qx 'retention=age:1h' "$MNT/.config/walrus-answers" || fail "$(cat "$MNT/.config/walrus-answers")"
+
+# A caller outlasts its daemon, and lets a worker have the log.
+caller alone "4 x"
+kill "${sleepers[@]:0:${#sleepers[@]}-1}" 2>/dev/null
+crash
+eventually "$WALRUS" consume -g g --fail-on 65 alone --exec "$DOUBLE" 2>/dev/null
+returns 1 8
+finish

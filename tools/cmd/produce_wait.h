@@ -1,0 +1,34 @@
+/* produce_wait.h - produce --wait: remembers the jobs that were appended, waits for them, and prints their answers. */
+#ifndef WALRUS_TOOLS_PRODUCE_WAIT_H
+#define WALRUS_TOOLS_PRODUCE_WAIT_H
+
+#include "tools/report/look.h"
+
+/* Set the first group of members, and zero the rest. */
+struct produce_wait {
+    struct cli *cli;
+    uint64_t until_ns;                         /* on the monotonic clock */
+    int delimiter;                             /* ends each answer that is text; -1: none */
+    char group[WALRUS_NAME_COMPONENT_MAX + 1]; /* "" until one group has used the topic */
+
+    struct call_queue *queues; /* a partition, or a topic that has had the name */
+    size_t queue_count, queue_capacity;
+    uint32_t *order; /* the queue of each job */
+    size_t job_count, order_capacity;
+    size_t printed_count;
+    bool has_failure;
+};
+
+/* Call it before each append to this topic or partition, and then the next call with the same `*queue`. */
+enum walrus_code produce_wait_prepare(struct produce_wait *wait, struct service_topic *topic, uint32_t *queue,
+                                      struct walrus_error *error);
+
+/* `sequence` is that of a receipt. */
+void produce_wait_add(struct produce_wait *wait, uint32_t queue, uint64_t sequence, size_t count);
+
+/* Waits through look->log, which it may close and open again. Returns an exit code. */
+int produce_wait_run(struct produce_wait *wait, struct look *look);
+
+void produce_wait_free(struct produce_wait *wait);
+
+#endif
