@@ -13,8 +13,8 @@ walrus-bench - measure walrus against plain files and other logs
 _libexec/walrus/walrus-bench_, which *walrus* runs. Each works in a temporary directory and removes it afterwards.
 
 The daemons that a benchmark starts do not compress, so that results stay comparable between versions. Set
-*WALRUS_COMPRESS=on* to measure them with their default. *bench space* and the sustained rows of *bench mount* choose
-for themselves.
+*WALRUS_COMPRESS=on* to measure them with their default. *bench breadth*, *bench space* and the sustained rows of
+*bench mount* choose for themselves.
 
 @command bench writes@
 @command bench reads@
@@ -23,6 +23,7 @@ for themselves.
 @command bench reference@
 @command bench limits@
 @command bench mount@
+@command bench breadth@
 @command bench cluster@
 @command bench kafka@
 @command bench space@

@@ -2,6 +2,8 @@ bench_sources = files(
   'all/all_steps.c',
   'all/all_summary.c',
   'all/cmd_bench_all.c',
+  'breadth/cmd_bench_breadth.c',
+  'breadth/rows.c',
   'commands.c',
   'common/bars.c',
   'common/bench_common.c',
@@ -28,7 +30,6 @@ bench_sources = files(
   'limits/limits_disk.c',
   'limits/limits_memory.c',
   'limits/limits_read.c',
-  'mounts/cluster_mount.c',
   'mounts/cmd_bench_mount.c',
   'mounts/mount_rows.c',
   'mounts/writers.c',
@@ -49,10 +50,10 @@ bench_sources = files(
   'space/space_sizes.c',
 )
 # The benchmarks of mounts and of disk space start their daemons with these.
-bench_sources += files('cluster/clients.c', 'cluster/nodes.c', 'cluster/servers.c', 'kafka/librdkafka.c', 'kafka/server.c',
-  have_cluster ? 'cluster/bare_raft.c' : 'cluster/bare_raft_missing.c')
+bench_sources += files('cluster/clients.c', 'cluster/nodes.c', 'cluster/relay.c', 'cluster/servers.c', 'kafka/librdkafka.c',
+  'kafka/server.c', have_cluster ? 'cluster/bare_raft.c' : 'cluster/bare_raft_missing.c')
 if with_network
-  bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c', 'cluster/relay.c', 'cluster/remote.c',
+  bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c',
     'cluster/spread.c', 'cluster/workers.c', 'kafka/cmd_bench_kafka.c', 'kafka/rates.c',
     have_kafka ? 'kafka/memory.c' : 'kafka/memory_missing.c')
 else
@@ -64,9 +65,8 @@ endif
 walrus_bench = executable('walrus-bench', tool_main, bench_sources, c_args: program_places, dependencies: [tool_dep, uring, isal],
   link_args: '-Wl,--wrap=clock_gettime', install: true, install_dir: private_dir)
 
-# For `walrus bench mount`: what our transports cost by themselves, and the least that any FUSE server costs.
+# For `walrus bench mount`: what our transports cost by themselves.
 bench_mounts = []
 if get_option('mount')
   bench_mounts += executable('walrusfs-null', 'mounts/null_mount.c', dependencies: fs_dep, install: true, install_dir: private_dir)
-  bench_mounts += executable('walrusfs-bare', 'mounts/bare_mount.c', dependencies: fuse, install: true, install_dir: private_dir)
 endif

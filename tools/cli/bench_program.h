@@ -14,6 +14,7 @@
 #define BENCH_REFERENCE_SUMMARY "run the Rust crate's benchmarks on walrus"
 #define BENCH_LIMITS_SUMMARY "measure what this machine can do without walrus"
 #define BENCH_MOUNT_SUMMARY "measure the mount against plain files"
+#define BENCH_BREADTH_SUMMARY "measure daily commands through every interface"
 #define BENCH_CLUSTER_SUMMARY "measure three nodes against bare libraft and NATS"
 #define BENCH_KAFKA_SUMMARY "measure the Kafka port against librdkafka's mock broker"
 #define BENCH_SPACE_SUMMARY "measure compression against gzip, on a file of lines"

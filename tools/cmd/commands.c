@@ -74,6 +74,7 @@ const struct command *const commands[] = {
     &cmd_bench_reference,
     &cmd_bench_limits,
     &cmd_bench_mount,
+    &cmd_bench_breadth,
     &cmd_bench_cluster,
     &cmd_bench_kafka,
     &cmd_bench_space,

@@ -56,6 +56,7 @@ extern const struct command cmd_bench_peers;
 extern const struct command cmd_bench_reference;
 extern const struct command cmd_bench_limits;
 extern const struct command cmd_bench_mount;
+extern const struct command cmd_bench_breadth;
 extern const struct command cmd_bench_cluster;
 extern const struct command cmd_bench_kafka;
 extern const struct command cmd_bench_space;

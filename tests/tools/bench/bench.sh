@@ -158,13 +158,13 @@ rate=300
 echo "{\"side\": \"walrus\", \"entries_per_second\": $rate}"
 [[ $* != *peer=none* ]] || exit 0
 ratio=0.7
-for side in "populated mapping" "memcpy + pwrite" "a plain file" "the barest server"; do
+for side in "populated mapping" "memcpy + pwrite" "a plain file"; do
     echo "{\"side\": \"$side\", \"ratio\": $ratio, \"ratio_low\": 0.1, \"ratio_high\": 9}"
 done
 KNOWN
 chmod +x "$tmp/known"
 expect 0 bash "$bench_dir/targets" -w "$tmp/known"
-[ "$(grep -ow 'met\|missed' "$tmp/out" | xargs)" = "missed missed met met missed" ] || fail "targets: $(cat "$tmp/out")"
+[ "$(grep -ow 'met\|missed' "$tmp/out" | xargs)" = "missed missed met met" ] || fail "targets: $(cat "$tmp/out")"
 out_has "3.00 ( 3.00 ..  3.00)"
 expect 74 bash "$bench_dir/targets" -w /bin/false mmap
 

@@ -8,8 +8,7 @@ few=(--runs=1 --duration=100ms --bytes=2M --dir="$tmp/bench" --json)
 expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats
 json '[row.get("side") or row["what"] for row in o] == ["walrus batches", "bare libraft loop", "walrus PUT, pipelined",
     "bare libraft loop", "walrus PUT", "bare libraft loop", "failover", "peak memory, replicating",
-    "peak memory, catching up"] + ["ls -l on a follower", "remote mount, cat >>", "remote mount, cat",
-    "remote mount, echo >>", "remote mount, followers"] * __import__("os").access("/dev/fuse", 2)'
+    "peak memory, catching up"]'
 json 'all(row.get("entries_per_second", row.get("value")) > 0 for row in o)'
 if command -v nats-server >/dev/null; then
     expect 0 "$WALRUS" bench cluster "${few[@]}" pipelined
@@ -46,14 +45,9 @@ if [ -w /dev/fuse ]; then
     printf '%032768d\n' 0 >"$tmp/lines"
     expect 65 "$WALRUS" bench cluster "${few[@]}" --no-nats --lines="$tmp/lines" results
     err_has "a line of over 32768 bytes"
-    expect 0 "$WALRUS" bench cluster "${few[@]}" --delay=2ms remote
-    json '[row["what"][15:] for row in o[4:]] == ["ls -l", "sed", "cat", "one job", "eight workers"]'
-    json 'o[4]["value"] >= 100 and o[7]["value"] >= 2' # no run can be faster than its round trips
 else
     echo "skipped: the rows with a mount need /dev/fuse" >&2
 fi
-expect 64 "$WALRUS" bench cluster --delay=2ms single
-expect 64 "$WALRUS" bench cluster --delay=2s remote
 expect 64 "$WALRUS" bench cluster --csv="$tmp/both.csv" scale jobs-single
 expect 64 "$WALRUS" bench cluster --lines="$0" jobs-single
 expect 64 "$WALRUS" bench cluster --retries single

@@ -14,7 +14,7 @@ endif
 test('tools peers', find_program('bash'), args: [files('peers.sh')], env: peers_environment, depends: [walrus_tool, rocksdb_faults],
   suite: ['plain', 'extra'], timeout: 120)
 if get_option('mount')
-  test('mount bench', bash, args: [files('mount.sh'), have_cluster ? ['--cluster'] : []],
+  test('mount bench', bash, args: files('mount.sh'),
     env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path()],
     depends: [walrusfs, bench_mounts, walrus_tool], suite: ['programs', 'slow'], timeout: 120)
 endif
@@ -25,6 +25,8 @@ if have_kafka and get_option('mount')
     timeout: 180)
 endif
 if have_cluster and get_option('mount')
+  test('tools bench breadth', bash, args: files('breadth.sh'), env: tool_environment, depends: [walrus_tool, walrusfs],
+    suite: ['plain', 'slow'], timeout: 600)
   test('tools bench cluster', bash, args: files('cluster.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: ['plain', 'slow'],
     timeout: 180)
   test('tools bench cluster scale', bash, args: files('cluster_scale.sh'), env: tool_environment, depends: [walrus_tool, walrusfs],

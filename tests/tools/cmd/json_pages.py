@@ -257,6 +257,7 @@ def run_benchmarks(runner):
         run("bench " + what, "-t", "1", "--entries=500", "--runs=1", "--duration=1s", *small)
     run("bench reference", "scaling", "--threads=1", "--duration=50ms", "--output", runner.folder, *small)
     run("bench all", "--quick", "--output", os.path.join(runner.folder, "all"), "topics", *small)
+    run("bench breadth", "--runs=1", "--lines=2000", "--via=direct", *small, "cat-short")
     run("bench limits", "--runs=1", "--duration=2ms", *small)
     run("bench open", "--bytes=1M", "--since=1M", "--rounds=1", *small)
     run("bench topics", "--topics=10", "--rounds=1", *small)

@@ -56,7 +56,7 @@ const struct all_step all_steps[] = {
     {.name = "mount",
      .title = "Through the mount",
      .command = {"bench", "mount"},
-     .arguments = {{"--runs=1", "--duration=50ms", "--size=1M", "write", "cat-in", "cat-out"},
+     .arguments = {{"--runs=1", "--duration=50ms", "--size=1M", "write", "cat-drain"},
                    {"--runs=3", "--duration=300ms", "--size=64M"},
                    {"--runs=5", "--duration=2s", "--size=256M"}},
      .seconds = {2, 200, 800},

@@ -46,32 +46,38 @@ static bool is_mounted(struct bench *bench, void *mount)
     return access(path, F_OK) == 0;
 }
 
-/* In a build directory, `walrus mount` finds the daemon only through PATH. */
-static void put_daemon_on_path(void)
+static void put_on_path(char *program)
 {
     const char *old = getenv("PATH");
-    char daemon[PATH_MAX];
     char *path = NULL;
 
-    if (!program_find("walrusfs", "../../fs", BINDIR_FROM_PRIVATE_DIR, daemon) ||
-        asprintf(&path, "%s:%s", dirname(daemon), old != NULL ? old : "/usr/bin:/bin") < 0)
+    if (asprintf(&path, "%s:%s", dirname(program), old != NULL ? old : "/usr/bin:/bin") < 0)
         return;
     (void)setenv("PATH", path, 1);
     free(path);
+}
+
+void clients_find_programs(struct clients *clients)
+{
+    char program[PATH_MAX];
+
+    if (program_find("walrusfs", "../../fs", BINDIR_FROM_PRIVATE_DIR, program))
+        put_on_path(program);
+    if (program_find("walrus", "..", BINDIR_FROM_PRIVATE_DIR, clients->walrus))
+        put_on_path(memcpy(program, clients->walrus, PATH_MAX));
 }
 
 int clients_prepare(struct bench *bench, struct clients *clients)
 {
     struct servers *servers = bench->context;
 
-    put_daemon_on_path();
-    (void)program_find("walrus", "..", BINDIR_FROM_PRIVATE_DIR, clients->walrus);
+    clients_find_programs(clients);
     (void)snprintf(servers->key, sizeof(servers->key), "%s/key", servers->dir);
     (void)snprintf(clients->credential, PATH_MAX, "%s/credential", servers->dir);
     (void)snprintf(clients->input, PATH_MAX, "%s/input", servers->dir);
     return clients_run(bench,
                        "umask 077; \"$3\" cluster key \"$1\"; "
-                       "\"$3\" credential create bench --cluster-key \"$1\" --rights read,write >\"$2\"",
+                       "\"$3\" credential create bench --cluster-key \"$1\" --rights read,write,admin >\"$2\"",
                        (const char *[4]){servers->key, clients->credential, clients->walrus}, NULL);
 }
 

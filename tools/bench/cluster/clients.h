@@ -1,4 +1,4 @@
-/* clients.h - remote mounts and shell scripts for `walrus bench cluster`. Calls that return an exit code print why. */
+/* clients.h - remote mounts and shell scripts for the benchmarks. Calls that return an exit code print why. */
 #ifndef WALRUS_BENCH_CLIENTS_H
 #define WALRUS_BENCH_CLIENTS_H
 
@@ -9,6 +9,9 @@ struct clients {
     char credential[PATH_MAX];
     char input[PATH_MAX];
 };
+
+/* Also puts them first in PATH, through which scripts and, in a build directory, `walrus mount` find them. */
+void clients_find_programs(struct clients *clients);
 
 /* Creates the cluster key and a credential, after servers_begin() and before the nodes start. */
 int clients_prepare(struct bench *bench, struct clients *clients);

@@ -14,7 +14,6 @@
 #define THREADS 4u
 #define SCALE_SHARDS_MAX 96u
 #define DEFAULT_SYNC_MS 200u /* of the daemon */
-#define DELAY_NS_MAX 1000000000u
 #define MIB ((double)(1u << 20))
 
 struct cluster_bench {
@@ -22,7 +21,6 @@ struct cluster_bench {
     struct bench_options options;
     struct servers servers;
     uint64_t memory_bytes;
-    uint64_t delay_ns;      /* of a round trip, for the row remote */
     const char *lines_path; /* for the row results; NULL: made-up jobs */
     unsigned worker_count;  /* on a single server; 0: 1, 8 and 64 */
     bool with_nats;
@@ -92,26 +90,6 @@ static int run_failover(struct cluster_bench *cluster)
     return CLI_OK;
 }
 
-static int run_listing(struct cluster_bench *cluster)
-{
-    double on_follower[BENCH_RUNS_MAX], on_single[BENCH_RUNS_MAX];
-    unsigned runs = cluster->options.runs;
-    char detail[96];
-
-    if (access("/dev/fuse", W_OK) != 0) {
-        cli_note(cluster->bench.cli, "the row listing needs /dev/fuse; skipping it");
-        return CLI_OK;
-    }
-    int status = nodes_measure_listing(&cluster->bench, runs, on_follower, on_single);
-    if (status != CLI_OK)
-        return status;
-    double follower_s = bench_median(on_follower, runs, NULL, NULL);
-    double single_s = bench_median(on_single, runs, NULL, NULL);
-    snprintf(detail, sizeof(detail), "%u topics: %.3f s against %.3f s", LISTED_TOPICS, follower_s, single_s);
-    report(cluster, "ls -l on a follower", follower_s / single_s, "times one node's", detail);
-    return CLI_OK;
-}
-
 static int run_memory(struct cluster_bench *cluster)
 {
     uint64_t mean_bytes = (cluster->options.min_bytes + cluster->options.max_bytes) / 2;
@@ -126,62 +104,6 @@ static int run_memory(struct cluster_bench *cluster)
     report(cluster, "peak memory, replicating", (double)memory.replicating_bytes / MIB, "MiB", detail);
     snprintf(detail, sizeof(detail), "a new node caught up in %.1f s", memory.catch_up_s);
     report(cluster, "peak memory, catching up", (double)memory.joining_bytes / MIB, "MiB", detail);
-    return CLI_OK;
-}
-
-static void report_speed(const struct cluster_bench *cluster, const char *what, double seconds[2][BENCH_RUNS_MAX],
-                         uint64_t bytes)
-{
-    double own_s = bench_median(seconds[0], cluster->options.runs, NULL, NULL);
-    double remote_s = bench_median(seconds[1], cluster->options.runs, NULL, NULL);
-    char detail[96];
-
-    snprintf(detail, sizeof(detail), "%.0f MiB/s against %.0f MiB/s", (double)bytes / MIB / remote_s,
-             (double)bytes / MIB / own_s);
-    report(cluster, what, own_s / remote_s, "of a node's mount", detail);
-}
-
-static void report_delayed(const struct cluster_bench *cluster, struct remote_figures *figures)
-{
-    double seconds[DELAYED_COUNT];
-    double delay_s = (double)cluster->delay_ns / 1e9;
-    char detail[96];
-
-    for (enum delayed_work work = 0; work < DELAYED_COUNT; work++)
-        seconds[work] = bench_median(figures->delayed_s[work], cluster->options.runs, NULL, NULL);
-    snprintf(detail, sizeof(detail), "%u topics in %.2f s", DELAYED_TOPICS, seconds[DELAYED_LISTING]);
-    report(cluster, "delayed mount, ls -l", seconds[DELAYED_LISTING] / delay_s, "times the delay", detail);
-    snprintf(detail, sizeof(detail), "1 MB of lines in %.2f s", seconds[DELAYED_LINES]);
-    report(cluster, "delayed mount, sed", seconds[DELAYED_LINES] / delay_s, "times the delay", detail);
-    snprintf(detail, sizeof(detail), "%.0f MB in %.2f s", (double)figures->delayed_cat_bytes / 1e6,
-             seconds[DELAYED_CAT]);
-    report(cluster, "delayed mount, cat", seconds[DELAYED_CAT] / delay_s, "times the delay", detail);
-    snprintf(detail, sizeof(detail), "%u jobs in %.2f s, with the open", DELAYED_JOBS, seconds[DELAYED_WORKER]);
-    report(cluster, "delayed mount, one job", seconds[DELAYED_WORKER] / DELAYED_JOBS / delay_s, "times the delay",
-           detail);
-    snprintf(detail, sizeof(detail), "%u jobs in %.2f s", DELAYED_WORKERS * DELAYED_JOBS, seconds[DELAYED_ALL_WORKERS]);
-    report(cluster, "delayed mount, eight workers",
-           DELAYED_WORKERS * seconds[DELAYED_WORKER] / seconds[DELAYED_ALL_WORKERS], "times one worker", detail);
-}
-
-static int run_remote(struct cluster_bench *cluster)
-{
-    uint64_t bytes = cluster->memory_bytes / 2 / cluster->options.runs;
-    struct remote_figures figures;
-
-    if (access("/dev/fuse", W_OK) != 0) {
-        cli_note(cluster->bench.cli, "the row remote needs /dev/fuse; skipping it");
-        return CLI_OK;
-    }
-    int status = remote_measure(&cluster->bench, cluster->options.runs, bytes, cluster->delay_ns, &figures);
-    if (status != CLI_OK)
-        return status;
-    report_speed(cluster, "remote mount, cat >>", figures.append_s, bytes);
-    report_speed(cluster, "remote mount, cat", figures.read_s, bytes);
-    report(cluster, "remote mount, echo >>", figures.round_trips, "round trips", "open, write and close");
-    report(cluster, "remote mount, followers", figures.connections, "connections", "1,000 readers of .follow");
-    if (cluster->delay_ns != 0)
-        report_delayed(cluster, &figures);
     return CLI_OK;
 }
 
@@ -357,8 +279,6 @@ static const struct row {
     {"single", 1, run_single},
     {"failover", 1, run_failover},
     {"memory", THREADS, run_memory},
-    {"listing", 1, run_listing},
-    {"remote", 1, run_remote},
     {"scale", 1, run_scale},
     {"jobs", WORKERS_MAX, run_jobs},
     {"jobs-single", WORKERS_MAX, run_jobs_single},
@@ -401,7 +321,6 @@ enum {
     KEY_RUNS = CLI_KEY_PRIVATE,
     KEY_DURATION,
     KEY_BYTES,
-    KEY_DELAY,
     KEY_ELECTION,
     KEY_LINES,
     KEY_NO_NATS,
@@ -432,8 +351,6 @@ static void check_rows(const struct cluster_bench *cluster, struct argp_state *s
         if (find_row(cli->arguments[i]) == NULL)
             argp_error(state, "unknown row '%s'; --help lists the rows", cli->arguments[i]);
     }
-    if (cli->argument_count > 0 && !is_named(cli, "remote") && cluster->delay_ns != 0)
-        argp_error(state, "--delay needs the row remote");
     if (!is_named(cli, "results") && cluster->lines_path != NULL)
         argp_error(state, "--lines needs the row results");
     if (single_rows == 0 && (cluster->worker_count != 0 || cluster->options.revives))
@@ -464,10 +381,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         break;
     case KEY_BYTES:
         valid = cli_parse_bytes(argument, &cluster->memory_bytes);
-        break;
-    case KEY_DELAY:
-        cluster->delay_ns = bench_duration_option(state, key, argument);
-        valid = cluster->delay_ns <= DELAY_NS_MAX;
         break;
     case KEY_ELECTION:
         cluster->servers.election_ms = bench_duration_option(state, key, argument) / 1000000;
@@ -555,8 +468,7 @@ static const struct argp_option bench_cluster_options[] = {
     {"runs", KEY_RUNS, "N", 0, "runs of each side, 1 to 101 (default 3)", 0},
     {"duration", KEY_DURATION, "TIME", 0, "length of a run (default 2s)", 0},
     {"bytes", KEY_BYTES, "BYTES", 0,
-     "data for the rows memory, remote and scale; needs four times as much disk, and scale seven (default 1G)", 0},
-    {"delay", KEY_DELAY, "TIME", 0, "the row remote also times a mount with this round trip, at most 1s", 0},
+     "data for the rows memory and scale; needs four times as much disk, and scale seven (default 1G)", 0},
     {"election-timeout", KEY_ELECTION, "TIME", 0, "election timeout of the walrus nodes (default 1s)", 0},
     {"lines", KEY_LINES, "FILE", 0, "use the lines of FILE, each at most 32 KiB, as the jobs of the row results", 0},
     {"no-nats", KEY_NO_NATS, NULL, 0, "do not measure NATS, even if it is installed", 0},
@@ -590,10 +502,7 @@ const struct command cmd_bench_cluster = {
         "The rows that run by default: batches (four clients of the control socket, 256 entries each); pipelined (four "
         "TCP "
         "clients with 256 PUTs in flight each); single (one PUT at a time); failover (the time from killing the leader "
-        "until a write succeeds); memory (the peak of any node while replicating, and while a new node catches up); "
-        "listing (the time of ls -l with 2,000 topics on a follower's mount, against that on a single node); "
-        "remote (a remote mount against the leader's own: cat >>, cat, round trips and connections; with --delay "
-        "also ls -l, sed, cat and workers over a slow link).\n\n"
+        "until a write succeeds); memory (the peak of any node while replicating, and while a new node catches up).\n\n"
         "The row scale runs only when it is named. It writes a quarter of --bytes through three remote mounts to 3, 6 "
         "and 9 nodes with shards: to 36 topics, to 36 partitions, and to one topic. It compares the busiest node's "
         "stored bytes, written bytes and CPU time with the ideal, which is 3/N of the figure for three nodes. It also "

@@ -25,11 +25,6 @@ uint64_t nodes_peak_bytes(const struct bench *bench, unsigned node_count);
 /* Kills the leader, and measures how long a PUT on a follower then takes. Returns an exit code. */
 int nodes_measure_failover(struct bench *bench, double *seconds);
 
-#define LISTED_TOPICS 2000u
-
-/* Times `ls -l` on the mounts of a follower and of a single node, in turn and `runs` times. Returns an exit code. */
-int nodes_measure_listing(struct bench *bench, unsigned runs, double *on_follower, double *on_single);
-
 struct nodes_memory {
     uint64_t replicating_bytes; /* the highest peak of resident memory among the three nodes */
     uint64_t joining_bytes;     /* the same among all four, after a new node has caught up */
@@ -39,34 +34,6 @@ struct nodes_memory {
 
 /* Replicates bench->limit_per_thread entries for each thread, then lets a fourth node join. Returns an exit code. */
 int nodes_measure_memory(struct bench *bench, struct nodes_memory *memory);
-
-/* ---- remote.c: a remote mount ---- */
-
-#define REMOTE_FOLLOWERS 1000U
-
-#define DELAYED_TOPICS 100U
-#define DELAYED_WORKERS 8U
-#define DELAYED_JOBS 50U                      /* of each worker */
-#define DELAYED_CAT_BYTES UINT64_C(100000000) /* at most */
-
-/* What is timed on a mount behind a delay. */
-enum delayed_work { DELAYED_LISTING, DELAYED_LINES, DELAYED_CAT, DELAYED_WORKER, DELAYED_ALL_WORKERS, DELAYED_COUNT };
-
-struct remote_figures {
-    double append_s[2][BENCH_RUNS_MAX]; /* of `cat >>`, on the leader's own mount and on the remote one */
-    double read_s[2][BENCH_RUNS_MAX];
-    double round_trips; /* of one `echo >>` */
-    double connections; /* that the mount has made by the time it has served its followers */
-    double delayed_s[DELAYED_COUNT][BENCH_RUNS_MAX];
-    uint64_t delayed_cat_bytes;
-};
-
-/*
- * Appends and reads `bytes` on each mount, in turn and `runs` times. Unless `delay_ns` is 0, it then times a further
- * mount with that round trip. Returns an exit code.
- */
-int remote_measure(struct bench *bench, unsigned runs, uint64_t bytes, uint64_t delay_ns,
-                   struct remote_figures *figures);
 
 /* ---- bare_raft.c: libraft with a state machine that does nothing ---- */
 

@@ -1,12 +1,11 @@
 /*
  * walrus bench mount: the same work through the mount, through a mount that only counts (walrusfs-null) and through a
- * plain file, in turn, in one run; that of one caller also through the barest server that there can be (walrusfs-bare).
+ * plain file, in turn, in one run.
  * What counts is the ratio between sides of one run. Each side of each run has a mount and a data directory of its own.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +24,6 @@
 #include "tools/bench/common/bars.h"
 #include "tools/bench/compare/bench.h"
 #include "tools/bench/compare/wire.h"
-#include "tools/bench/mounts/cluster_mount.h"
 #include "tools/bench/mounts/mount_rows.h"
 #include "tools/bench/mounts/writers.h"
 
@@ -47,16 +45,13 @@ struct mount_bench {
     char walrus[PATH_BYTES];
     char walrusfs[PATH_BYTES];
     char null[PATH_BYTES];
-    char bare[PATH_BYTES];
     char dir[BENCH_PATH_BYTES];
     char input[PATH_BYTES];
     char target[PATH_BYTES]; /* the directory that the side writes into */
     const char *lines_path;  /* --lines; NULL: none */
     uint64_t line_count;     /* of that file */
     uint64_t lines_bytes;
-    struct cluster_mount cluster;
     pid_t server;
-    int cpu; /* that the server and its caller are pinned to; -1: none */
     struct progress progress;
     uint64_t done; /* sides of runs */
     struct bars bars;
@@ -66,21 +61,7 @@ struct mount_bench {
 
 static const char *program_of(const struct mount_bench *bench, const struct mount_side *side)
 {
-    if (side->server == SERVER_WALRUS)
-        return bench->walrusfs;
-    return side->server == SERVER_BARE ? bench->bare : bench->null;
-}
-
-/* In a child. */
-static void pin(const struct mount_bench *bench)
-{
-    cpu_set_t cpus;
-    if (bench->cpu < 0)
-        return;
-    CPU_ZERO(&cpus);
-    CPU_SET(bench->cpu, &cpus);
-    if (sched_setaffinity(0, sizeof(cpus), &cpus) != 0)
-        _exit(127);
+    return side->server == SERVER_WALRUS ? bench->walrusfs : bench->null;
 }
 
 static void exec_server(const struct mount_bench *bench, const struct mount_side *side, const char *data)
@@ -93,14 +74,11 @@ static void exec_server(const struct mount_bench *bench, const struct mount_side
     /* As a daemon has: the scheduler treats another session as another group, which changes where callers are woken. */
     setsid();
     prctl(PR_SET_PDEATHSIG, SIGTERM);
-    pin(bench);
     if (side->server == SERVER_WALRUS) {
         char options[128];
         snprintf(options, sizeof(options), "%s,transport=%s%s", side->options, bench->transport,
                  side->revival != NULL ? side->revival : "");
         execl(bench->walrusfs, "walrusfs", data, bench->target, "-f", "-o", options, (char *)NULL);
-    } else if (side->server == SERVER_BARE) {
-        execl(bench->bare, "walrusfs-bare", bench->target, bench->input, (char *)NULL);
     } else {
         const char *loop = loops[side->server] != NULL ? loops[side->server] : bench->transport;
         execl(bench->null, "walrusfs-null", loop, bench->target, (char *)NULL);
@@ -108,18 +86,12 @@ static void exec_server(const struct mount_bench *bench, const struct mount_side
     _exit(127);
 }
 
-static int start(struct mount_bench *bench, enum place place, const struct mount_side *side)
+static int start(struct mount_bench *bench, const struct mount_side *side)
 {
     char data[PATH_BYTES];
     struct stat before;
     struct stat now;
     bench->server = 0;
-    bench->cpu = side->server == SERVER_BARE ? sched_getcpu() : -1;
-    if (place != PLACE_LOCAL) {
-        int status = cluster_mount_start(&bench->cluster, bench->cli, bench->dir, place == PLACE_REMOTE);
-        snprintf(bench->target, sizeof(bench->target), "%s", status == CLI_OK ? bench->cluster.path : "");
-        return status;
-    }
     snprintf(bench->target, sizeof(bench->target), "%s/target", bench->dir);
     snprintf(data, sizeof(data), "%s/data", bench->dir);
     if (mkdir(bench->target, 0700) != 0 || stat(bench->target, &before) != 0)
@@ -146,9 +118,7 @@ static int start(struct mount_bench *bench, enum place place, const struct mount
 static void stop(struct mount_bench *bench)
 {
     char data[PATH_BYTES];
-    if (bench->cluster.path != NULL) {
-        cluster_mount_stop(&bench->cluster);
-    } else if (bench->server > 0) {
+    if (bench->server > 0) {
         signal_process(bench->server, SIGTERM);
         (void)wire_wait(bench->server);
         rmdir(bench->target);
@@ -179,7 +149,6 @@ static int run_script(struct mount_bench *bench, const char *script, const char 
         setenv("IN", input, 1);
         setenv("COUNT", number, 1);
         setenv("WALRUS", bench->walrus, 1);
-        pin(bench);
         execlp("bash", "bash", "-c", script, (char *)NULL);
         _exit(127);
     }
@@ -257,7 +226,7 @@ static int run_side(struct mount_bench *bench, const struct mount_row *row, stru
     int status;
 
     do {
-        status = start(bench, row->place, side);
+        status = start(bench, side);
         if (status == CLI_OK && row->before == NULL)
             status = bench_touch_memory(bench->cli, bench->shared.touch_bytes);
         if (status == CLI_OK && script == NULL)
@@ -273,18 +242,6 @@ static int run_side(struct mount_bench *bench, const struct mount_row *row, stru
 
 /* ---- the report ---- */
 
-/* The plain file is the second side wherever there is a barest server. */
-static void report_limit(const struct mount_bench *bench, const struct mount_row *row, const struct mount_side *bare)
-{
-    double ratios[BENCH_RUNS_MAX];
-    double low;
-    double high;
-    for (unsigned run = 0; run < bench->runs; run++)
-        ratios[run] = bare->rates[run] / row->sides[1].rates[run];
-    double ratio = bench_median(ratios, bench->runs, &low, &high);
-    out_printf(&std_out, "  %-55s   which is  %.2f (%.2f .. %.2f) times the plain file\n", "", ratio, low, high);
-}
-
 /* The picture leaves out the mounts that only count: they are of interest for work on the transports alone. */
 static const char *picture_label(const struct mount_side *side)
 {
@@ -292,7 +249,7 @@ static const char *picture_label(const struct mount_side *side)
         return side->label != NULL ? side->label : side->name;
     if (side->server == SERVER_NONE)
         return side->label != NULL ? side->label : "a plain file";
-    return side->server == SERVER_BARE ? "a minimal FUSE server" : "";
+    return "";
 }
 
 static void report_row(struct mount_bench *bench, const struct mount_row *row)
@@ -324,17 +281,13 @@ static void report_row(struct mount_bench *bench, const struct mount_row *row)
         else
             out_printf(&std_out, "  %-42s %12.0f   walrus is %.2f (%.2f .. %.2f) times that\n", side->name, rate, ratio,
                        low, high);
-        if (!bench->cli->json && side->server == SERVER_BARE)
-            report_limit(bench, row, side);
     }
     out_flush(&std_out);
 }
 
 static bool is_wanted(const struct mount_bench *bench, const struct mount_row *row)
 {
-    /* Only the local mounts get -o revive. */
-    bool can_run = row->place == PLACE_LOCAL || (cluster_mount_is_possible() && !bench->compares_revive);
-    bool wanted = bench->cli->argument_count == 0 && can_run && !row->is_sustained;
+    bool wanted = bench->cli->argument_count == 0 && !row->is_sustained;
     for (unsigned i = 0; i < bench->cli->argument_count; i++)
         wanted = wanted || strcmp(bench->cli->arguments[i], row->name) == 0;
     return wanted;
@@ -436,11 +389,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case ARGP_KEY_END:
         for (unsigned i = 0; i < bench->cli->argument_count; i++) {
-            const struct mount_row *row = find_row(bench->cli->arguments[i]);
-            if (row == NULL)
+            if (find_row(bench->cli->arguments[i]) == NULL)
                 argp_error(state, "unknown row '%s'; --help lists the rows", bench->cli->arguments[i]);
-            else if (row->place != PLACE_LOCAL && bench->compares_revive)
-                argp_error(state, "--peer=revive needs a local mount, so it cannot run the row '%s'", row->name);
         }
         return 0;
     case KEY_PEER:
@@ -471,7 +421,6 @@ static void find_server(const struct mount_bench *bench, const char *name, char 
 static void find_programs(struct mount_bench *bench)
 {
     find_server(bench, "walrusfs-null", bench->null);
-    find_server(bench, "walrusfs-bare", bench->bare);
     program_find("walrus", "..", BINDIR_FROM_PRIVATE_DIR, bench->walrus);
     if (bench->walrusfs[0] == '\0')
         program_find("walrusfs", "../../fs", BINDIR_FROM_PRIVATE_DIR, bench->walrusfs);
@@ -524,20 +473,16 @@ const struct command cmd_bench_mount = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc =
         "Does the same work through a walrus mount, a mount that only counts requests, and plain files. It prints the "
-        "rates and their ratios. Rows with one caller also use a minimal FUSE server on the caller's CPU.\v"
+        "rates and their ratios.\v"
         "The rows, all by default: write, write10 and write10x1 (64-byte writes by one thread, by ten to ten topics, "
-        "by ten to one topic); cat-in and cat-out (cat to and from a topic); read-4k (dd); echo (echo >> in a loop); "
-        "descriptor (echo to an open file); colocation (one writer with other mount options); drain and drain-strict "
-        "(cat .drain with at-least-once:1000 and with the default, strict); consume (walrus consume); each10x1 (ten "
+        "by ten to one topic); echo (echo >> in a loop); colocation (one writer with other mount options); "
+        "each10x1 (ten "
         "writers with sync=each). These use sync=none unless they name another setting.\n\n"
-        "Seven more rows use the default settings, except for compression: cat-drain, cat-drain-follower and "
-        "cat-drain-remote (cat .drain "
-        "against walrus consume, on a local mount, on a follower of three nodes and on a remote mount); "
+        "Five more rows use the default settings, except for compression: cat-drain (cat .drain against walrus consume); "
         "cat-drain-pipe (both into a pipe); commands (walrus "
         "consume -j 4 against xargs -P 4 -n 1, which run true for up to 5,000 lines); commands-retries (the same with a timeout, a backoff, "
         "a delivery limit and a dead-letter topic); and sed-drain "
-        "(sed on .drain, strict against at-least-once:1000, up to 100,000 lines). --walrusfs and --transport apply "
-        "only to local mounts.\n\n"
+        "(sed on .drain, strict against at-least-once:1000, up to 100,000 lines).\n\n"
         "Four rows with the same settings measure the cost of exactly-once, and then compare the stored lines with the "
         "expected ones. filter-cheap (sed, up to 500,000 lines) and filter-costly (jq if it is installed, else awk; up "
         "to 50,000 lines) run a filter with walrus consume --batch 1000 --output, which starts it for each batch and "

@@ -14,57 +14,18 @@
 
 #define FILL "cat \"$IN\" >>\"$F\""
 
-#define LINES "cat \"$DIR/lines\" >/dev/null"
-
-#define BAREST "the barest server, on the caller's CPU"
-
-#define COUNTS                                                                                                         \
-    {                                                                                                                  \
-        .name = "a mount that counts, same transport", .server = SERVER_NULL                                           \
-    }
-
-#define SHELL(row, words, counted, first, text, number)                                                                \
-    {                                                                                                                  \
-        .name = (row), .title = (words), .what = (counted), .before = (first), .script = (text), .count = (number),    \
-        .side_count = 4,                                                                                               \
-        .sides = {{.name = "walrus", .server = SERVER_WALRUS, .options = "sync=none", .label = UNSYNCED},              \
-                  {.name = "a plain file", .server = SERVER_NONE},                                                     \
-                  COUNTS,                                                                                              \
-                  {.name = BAREST, .server = SERVER_BARE}},                                                            \
-    }
-
-/* cat in a group with this read consistency, against sides that return one line for each read(2). */
-#define DRAIN(row, consistency, number)                                                                                \
-    {                                                                                                                  \
-        .name = (row), .title = "cat .drain/topic, against one line per read()", .what = "lines",                      \
-        .before = "head -n \"$COUNT\" \"$IN\" >>\"$F\" && if [ -d \"$DATA\" ]; then "                                  \
-                  "\"$WALRUS\" -D \"$DATA\" group create g --consistency " consistency "; fi",                         \
-        .count = (number), .side_count = 4,                                                                            \
-        .sides = {{.name = "walrus, cat .drain",                                                                       \
-                   .server = SERVER_WALRUS,                                                                            \
-                   .options = "sync=none",                                                                             \
-                   .script = "cat \"$DIR/.drain/@g/t0\" >/dev/null",                                                   \
-                   .label = "walrus, sync=none, " consistency},                                                        \
-                  {.name = "a plain file, a line a read (dd)",                                                         \
-                   .server = SERVER_NONE,                                                                              \
-                   .script = "dd if=\"$F\" of=/dev/null bs=100 status=none"},                                          \
-                  {.name = "a mount that counts: a line a read", .server = SERVER_NULL, .script = LINES},              \
-                  {.name = BAREST, .server = SERVER_BARE, .script = LINES}},                                           \
-    }
-
 #define DEFAULTS "config=none"
 
-/* In large writes, because each one waits for a commit on a cluster. */
 #define FILL_DURABLY "head -n \"$COUNT\" \"$IN\" | dd bs=1M iflag=fullblock status=none >>\"$F\" && sync \"$F\""
 
 #define NOTHING_IS_LEFT "left=$(head -c 1 \"$DIR/.peek/t0\" | wc -c) && [ \"$left\" = 0 ]"
 
 #define SED(group) "[ \"$(sed -n '$=' \"$DIR/.drain/@" group "/t0\")\" = \"$COUNT\" ]"
 
-#define CAT_DRAIN(row, words, where, output)                                                                           \
+#define CAT_DRAIN(row, words, output)                                                                                  \
     {                                                                                                                  \
-        .name = (row), .title = (words), .what = "lines", .place = (where), .takes_lines = true,                       \
-        .before = FILL_DURABLY, .after = NOTHING_IS_LEFT, .side_count = 2,                                             \
+        .name = (row), .title = (words), .what = "lines", .takes_lines = true, .before = FILL_DURABLY,                 \
+        .after = NOTHING_IS_LEFT, .side_count = 2,                                                                     \
         .sides = {                                                                                                     \
             {.name = "walrus, cat .drain", .options = DEFAULTS, .script = "cat \"$DIR/.drain/t0\"" output},            \
             {.name = "walrus consume", .options = DEFAULTS, .script = "\"$WALRUS\" -D \"$DIR\" consume t0" output}},   \
@@ -168,13 +129,14 @@ struct mount_row all_rows[] = {
     WRITES("write", "One program calls write() for each line", 1, true),
     WRITES("write10", "Ten threads write to ten topics", 10, false),
     WRITES("write10x1", "Ten threads write to one topic", 10, true),
-    SHELL("cat-in", "Append a large file: cat file >>topic", "lines", NULL, FILL, 0),
-    SHELL("cat-out", "Read a topic: cat topic", "lines", FILL, "cat \"$F\" >/dev/null", 0),
-    /* As awk reads; sed and others that use stdio take twice as much. */
-    SHELL("read-4k", "Read a topic 4 KiB at a time", "lines", FILL,
-          "dd if=\"$F\" of=/dev/null bs=4K count=$((COUNT * 100 / 4096 + 1)) status=none", 200000),
-    SHELL("echo", "Open the topic for each line: echo line >>topic", "lines", NULL, ECHO_EACH, 10000),
-    SHELL("descriptor", "A shell loop echoes lines to an open topic", "lines", NULL, ECHO_ALL, 50000),
+    {.name = "echo",
+     .title = "Open the topic for each line: echo line >>topic",
+     .what = "lines",
+     .script = ECHO_EACH,
+     .count = 10000,
+     .side_count = 2,
+     .sides = {{.name = "walrus", .options = "sync=none", .label = UNSYNCED},
+               {.name = "a plain file", .server = SERVER_NONE}}},
     {.name = "colocation",
      .title = "One writer, with and without the options that shorten its wait",
      .what = "writes",
@@ -182,12 +144,8 @@ struct mount_row all_rows[] = {
      .sides = {{"walrus, 1 writer", SERVER_WALRUS, "sync=none", 1, true, .label = UNSYNCED},
                {"the same with -o no_colocation", SERVER_WALRUS, "sync=none,no_colocation", 1, true},
                {"and with -o no_busy_poll", SERVER_WALRUS, "sync=none,no_colocation,no_busy_poll", 1, true}}},
-    DRAIN("drain", "at-least-once:1000", 100000),
-    DRAIN("drain-strict", "strict", 10000),
-    CAT_DRAIN("cat-drain", "Consume a topic: cat .drain/topic", PLACE_LOCAL, " >/dev/null"),
-    CAT_DRAIN("cat-drain-pipe", "Consume a topic into a pipe", PLACE_LOCAL, " | cat >/dev/null"),
-    CAT_DRAIN("cat-drain-follower", "Consume a topic on a follower of three nodes", PLACE_FOLLOWER, " >/dev/null"),
-    CAT_DRAIN("cat-drain-remote", "Consume a topic on a remote mount", PLACE_REMOTE, " >/dev/null"),
+    CAT_DRAIN("cat-drain", "Consume a topic: cat .drain/topic", " >/dev/null"),
+    CAT_DRAIN("cat-drain-pipe", "Consume a topic into a pipe", " | cat >/dev/null"),
     {.name = "sed-drain",
      .title = "Consume one entry per read(): sed on .drain/topic",
      .what = "lines",
@@ -198,18 +156,6 @@ struct mount_row all_rows[] = {
      .side_count = 2,
      .sides = {{.name = "walrus, sed, strict", .options = DEFAULTS, .script = SED("strict")},
                {.name = "walrus, sed, at-least-once:1000", .options = DEFAULTS, .script = SED("lax")}}},
-    {.name = "consume",
-     .title = "Consume with the walrus command",
-     .what = "lines",
-     .before = "head -n 1000000 \"$IN\" >>\"$F\"",
-     .count = 1000000,
-     .side_count = 2,
-     .sides = {{.name = "walrus consume, beside the mount",
-                .server = SERVER_WALRUS,
-                .options = "sync=none",
-                .script = "\"$WALRUS\" -D \"$DATA\" consume t0 >/dev/null",
-                .label = UNSYNCED},
-               {.name = "a plain file, cat", .server = SERVER_NONE, .script = "cat \"$F\" >/dev/null"}}},
     COMMANDS("commands", "default settings", ""),
     COMMANDS("commands-retries", "with retries",
              " && if [ -d \"$DATA\" ]; then \"$WALRUS\" -D \"$DATA\" group config default " BENCH_RETRIES

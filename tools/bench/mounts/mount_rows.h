@@ -4,10 +4,7 @@
 
 #include "tools/bench/common/bench_common.h"
 
-enum mount_server { SERVER_WALRUS, SERVER_BARE, SERVER_NULL, SERVER_LIBFUSE, SERVER_LIBFUSE_THREADS, SERVER_NONE };
-
-/* Where the log of a row's mounts is. */
-enum place { PLACE_LOCAL, PLACE_FOLLOWER, PLACE_REMOTE };
+enum mount_server { SERVER_WALRUS, SERVER_NULL, SERVER_LIBFUSE, SERVER_LIBFUSE_THREADS, SERVER_NONE };
 
 struct mount_side {
     const char *name;
@@ -32,7 +29,6 @@ struct mount_row {
     bool takes_lines;   /* its input is the file of --lines, if there is one */
     bool is_sustained;  /* the script is repeated for --duration, and the row runs only when it is named */
     bool appends_input; /* a sustained script that fills the disk */
-    enum place place;
     struct mount_side sides[5];
     unsigned side_count;
 };
