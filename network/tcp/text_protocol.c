@@ -3,6 +3,7 @@
  *
  * Normal path: a request is a length of four bytes and a line of UTF-8. Each gets one reply, in order. Consecutive PUTs
  * to one topic are appended as one batch, before any other request runs. GET consumes one entry as the default group.
+ * Equal GETs in a row share one read, and so one sync.
  *
  * A failed batch gives each of its PUTs the same error. A GET has consumed its entry before the reply is sent, so a
  * client that disconnects loses it. A length beyond the limit ends the connection, because the next request cannot be
@@ -13,6 +14,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "service/consumer/consumer.h"
 #include "network/remote/gateway/access.h"
@@ -48,6 +50,8 @@ struct text_session {
     struct kept_topic kept[KEPT_TOPICS];
     unsigned next_kept;
     struct gathered puts;
+    size_t equal_count;    /* the running request, and the equal GETs that follow it */
+    size_t answered_count; /* of those */
     struct walrus_entries entries;
     struct buffer *replies;
 };
@@ -214,7 +218,9 @@ static void flush_puts(struct text_session *session)
 static enum walrus_code get(struct text_session *session, struct kept_topic *kept, struct walrus_error *error)
 {
     const struct consumer_config config = {.service = session->service, .topic = kept->topic, .style = CONSUMER_HOLDS};
-    const struct walrus_read_limits one = {0};
+    const size_t room = REPLY_BYTES_ENOUGH - MIN(session->replies->length, REPLY_BYTES_ENOUGH);
+    const struct walrus_read_limits limits = {.max_bytes = session->equal_count > 1 ? room : 0,
+                                              .max_entries = session->equal_count};
     struct walrus_entries *entries = &session->entries;
     struct walrus_topic_info info;
     enum walrus_code code = service_topic_info(kept->topic, &info, error);
@@ -225,11 +231,16 @@ static enum walrus_code get(struct text_session *session, struct kept_topic *kep
     if (code == WALRUS_OK && kept->consumer == NULL)
         code = consumer_open(&config, &kept->consumer, error);
     if (code == WALRUS_OK)
-        code = consumer_read(kept->consumer, &one, 0, entries, error);
-    if (code == WALRUS_OK && entries->count == 0)
-        reply_plain(session->replies, "EMPTY");
-    else if (code == WALRUS_OK)
-        reply(session->replies, "OK ", (struct walrus_slice){entries->items[0].data, entries->items[0].length});
+        code = consumer_read(kept->consumer, &limits, 0, entries, error);
+    if (code != WALRUS_OK)
+        return code;
+    session->answered_count = entries->count > 0 ? entries->count : session->equal_count;
+    for (size_t i = 0; i < session->answered_count; i++) {
+        if (entries->count == 0)
+            reply_plain(session->replies, "EMPTY");
+        else
+            reply(session->replies, "OK ", (struct walrus_slice){entries->items[i].data, entries->items[i].length});
+    }
     return code;
 }
 
@@ -329,6 +340,16 @@ static void execute(struct text_session *session, const uint8_t *text, size_t si
     }
 }
 
+/* The frame is the start of the `size` bytes that have arrived. It counts too, and alone if it is no GET. */
+static size_t count_equal_gets(const uint8_t *frame, size_t frame_bytes, size_t size)
+{
+    const size_t most = frame_bytes > 8 && memcmp(frame + 4, "GET ", 4) == 0 ? size / frame_bytes : 1;
+    size_t count = 1;
+    while (count < MIN(most, WALRUS_BATCH_ENTRIES_MAX) && memcmp(frame, frame + count * frame_bytes, frame_bytes) == 0)
+        count++;
+    return count;
+}
+
 size_t text_session_run(struct text_session *session, const uint8_t *bytes, size_t size, struct buffer *replies,
                         bool *broken)
 {
@@ -345,8 +366,10 @@ size_t text_session_run(struct text_session *session, const uint8_t *bytes, size
         }
         if (size - used - 4 < length)
             break;
+        session->equal_count = count_equal_gets(bytes + used, 4 + length, size - used);
+        session->answered_count = 1;
         execute(session, bytes + used + 4, length);
-        used += 4 + length;
+        used += session->answered_count * (4 + length);
     }
     flush_puts(session);
     return used;

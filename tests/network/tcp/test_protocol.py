@@ -135,6 +135,19 @@ class Protocol(ServerCase):
                          [b"ERR unknown topic f"] + [b"OK"] * 2501 + [b"ERR unknown topic none", b"OK 0"])
         self.assertEqual(self.walrus("cat", "f").split(), numbers)
 
+    def test_pipelined_gets_consume_one_entry_each(self):
+        """They are more than one read takes, and some of the entries are larger than the replies of one send."""
+        entries = [b"%d" % i + b"x" * (300000 if i % 1000 in (7, 8) else i % 5) for i in range(4500)]
+        self.walrus("produce", "joined", stdin=b"\n".join(entries))
+        client = self.connect()
+        client.socket.sendall(frame(b"GET joined") * 4400 + frame(b"GET nosuch") * 2)
+        self.assertEqual([client.reply() for _ in range(4402)],
+                         [b"OK " + entry for entry in entries[:4400]] + [b"ERR unknown topic nosuch"] * 2)
+        self.assertEqual(self.walrus("consume", "-n", "1", "joined").strip(), entries[4400])
+        client.socket.sendall(frame(b"GET joined") * 102 + frame(b"PUT joined late") + frame(b"GET joined") * 2)
+        self.assertEqual([client.reply() for _ in range(105)],
+                         [b"OK " + entry for entry in entries[4401:]] + [b"EMPTY"] * 3 + [b"OK", b"OK late", b"EMPTY"])
+
     def test_pipelined_requests_reach_their_own_topics(self):
         """The names have equal lengths, are prefixes of each other, and are more than a session keeps open."""
         names = [b"pa", b"pb", b"qa", b"pA", b"p", b"paa", b"pab"] + [b"many/%02d" % i for i in range(20)]
