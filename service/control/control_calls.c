@@ -117,11 +117,26 @@ static uint32_t pid_of_client(const struct control_session *session)
     return getsockopt(session->fd, SOL_SOCKET, SO_PEERCRED, &peer, &length) == 0 ? (uint32_t)peer.pid : 0;
 }
 
+/* Workers stay for long, so they must leave room for an operator's commands. */
+static bool admit_consumer(struct control_session *session)
+{
+    if (session->is_consumer || session->fd < 0)
+        return true;
+    session->is_consumer = session->server->consumers++ < session->server->consumers_max;
+    if (!session->is_consumer)
+        session->server->consumers--;
+    return session->is_consumer;
+}
+
 static enum walrus_code operate(struct control_session *session, const struct operation_request *request,
                                 struct walrus_error *error)
 {
     struct request_caller caller = caller_of(session);
     struct reply reply = {&session->reply, &session->entries, &session->payload, send_long_list, session};
+    if (request->number == MUTATION_CURSOR_OPEN && !admit_consumer(session))
+        return service_fail(error, WALRUS_E_NO_MEMORY, EMFILE,
+                            "the daemon has reached its limit of %u consumers; stop some, or raise its limit of open files",
+                            session->server->consumers_max);
     if (request->arguments.worker_pid != 0)
         caller.pid = pid_of_client(session);
     if (request->number != READ_OPERATION(QUERY_TOPIC_WAIT) && request->number != READ_OPERATION(QUERY_TOPIC_WATCH))

@@ -11,6 +11,7 @@ void control_session_save(struct control_session *session, struct handover *stat
     handover_begin(state, CONTROL_SESSION_RECORD);
     handover_put_fd(state, "socket", session->fd);
     handover_put_number(state, "greeted", session->greeted);
+    handover_put_number(state, "is_consumer", session->is_consumer);
     handover_put_number(state, "call", session->unanswered);
     if (session->unanswered != 0)
         handover_put_bytes(state, "body", session->body.bytes, session->body.length);
@@ -22,6 +23,8 @@ bool control_session_restore(struct control_session *session, const struct hando
     size_t length = 0;
     const void *body = handover_bytes(record, "body", &length);
     session->greeted = handover_number(record, "greeted") != 0;
+    session->is_consumer = handover_number(record, "is_consumer") != 0;
+    session->server->consumers += session->is_consumer;
     if (body != NULL && length > 0) {
         buffer_append(&session->body, body, length);
         session->unanswered = (uint32_t)handover_number(record, "call");

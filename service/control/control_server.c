@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -29,7 +30,9 @@
 #define BALLAST_STEP_BYTES 65536
 #define BALLAST_REFILL_BYTES 32768
 #define BIND_TRIES_MAX 8
-#define LISTEN_BACKLOG 64
+#define LISTEN_BACKLOG SOMAXCONN
+#define DESCRIPTORS_PER_CLIENT 5
+#define RESERVED_PART 8 /* of the clients; it is for commands such as stat and backup, which open no cursor */
 #define STACK_BYTES ((size_t)512 << 10)
 #define FINISH_MS 1000
 #define LAST_REPLY_MS 2000 /* for a client to take the reply to its last request */
@@ -273,7 +276,7 @@ static unsigned most_clients(void)
 {
     struct rlimit limit = {.rlim_cur = RLIM_INFINITY};
     (void)getrlimit(RLIMIT_NOFILE, &limit);
-    return limit.rlim_cur / 4 < CONTROL_CLIENTS_MAX ? (unsigned)(limit.rlim_cur / 4) : CONTROL_CLIENTS_MAX;
+    return (unsigned)MIN(limit.rlim_cur / DESCRIPTORS_PER_CLIENT, CONTROL_CLIENTS_MAX);
 }
 
 static int start_listener(struct control_server *server, const struct handover *state)
@@ -310,7 +313,8 @@ int control_server_take_over(struct control_server *server, struct service *serv
     *server = (struct control_server){.service = service,
                                       .read_only = read_only,
                                       .finish_ms = FINISH_MS,
-                                      .watches_max = most_clients() / 2,
+                                      .watches_max = most_clients(),
+                                      .consumers_max = most_clients() - most_clients() / RESERVED_PART,
                                       .listen_fd = -1,
                                       .stop_fd = -1};
     server->directory_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);

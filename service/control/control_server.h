@@ -10,8 +10,11 @@
 
 #include "service/control/control_state.h"
 
-/* At once; fewer where the process may have few descriptors, of which the log needs its share. */
-#define CONTROL_CLIENTS_MAX 256u
+/*
+ * At once. A client and its watch need three descriptors and the log needs its share, so it is at most a fifth of the
+ * process's limit.
+ */
+#define CONTROL_CLIENTS_MAX 8192u
 
 struct handover;
 

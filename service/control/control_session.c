@@ -160,6 +160,8 @@ struct control_session *control_session_create(struct control_server *server, in
 
 void control_session_end(struct control_session *session)
 {
+    if (session->is_consumer)
+        session->server->consumers--;
     service_caller_end(&session->caller);
     handles_end(&session->handles);
     (void)reserve(session, 0);

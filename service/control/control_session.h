@@ -12,6 +12,7 @@ struct control_session {
     int fd;                       /* -1: the client has no socket, so it cannot wait and gets no reply in parts */
     struct control_session *next; /* in a list of sessions that no thread serves */
     bool greeted;
+    bool is_consumer;    /* it has asked for a cursor */
     bool leaves;         /* a restart has cut the current wait short */
     uint32_t unanswered; /* the call of that wait, whose fields are in `body`; otherwise 0 */
     struct handle_table handles;

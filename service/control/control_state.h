@@ -20,10 +20,12 @@ struct control_server {
     int stop_fd;          /* an eventfd that ends the waits of the sessions */
     uint64_t finish_ms;   /* a stop lets each client work for this long after its HELLO */
     unsigned watches_max; /* so many watches do not count as clients, because idle workers would use up the limit */
+    unsigned consumers_max; /* so many clients may open cursors */
 
     atomic_bool stopping; /* HELLO gets no reply */
     _Atomic uint64_t last_hello_ms;
     atomic_uint watches;                     /* of those */
+    atomic_uint consumers;                   /* the sessions with `is_consumer` */
     atomic_bool read_only;                   /* clients have only the right to read */
     atomic_bool handing_over;                /* set before stop_fd is signalled */
     atomic_size_t large_bytes;               /* memory of the large requests of all clients */

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -427,13 +428,49 @@ static void a_new_client_finishes_before_the_daemon_stops(void **state)
     buffer_free(&request);
 }
 
+/* main() lowers the limit of descriptors. Both ends of a connection are in this process, so a test raises it again. */
+#define CLIENTS 200U
+#define FILES (5 * CLIENTS)
+
+static void limit_files(rlim_t count)
+{
+    struct rlimit limit;
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){count, limit.rlim_max}), 0);
+}
+
+static void consumers_leave_room_for_other_clients(void **state)
+{
+    (void)state;
+    enum { CONSUMERS = CLIENTS - CLIENTS / 8 };
+    const struct walrus_options options = rig_log_options();
+    struct service *services[CONSUMERS + 1];
+    struct service_topic *topics[CONSUMERS + 1];
+    struct service_cursor *cursors[CONSUMERS + 1];
+    for (unsigned i = 0; i <= CONSUMERS; i++) {
+        assert_int_equal(service_open_served(&options, &services[i], NULL), WALRUS_OK);
+        assert_int_equal(service_topic_open(services[i], "t", WALRUS_CREATE, NULL, &topics[i], NULL), WALRUS_OK);
+        assert_int_equal(service_cursor_open(topics[i], NULL, NULL, &cursors[i], NULL),
+                         i < CONSUMERS ? WALRUS_OK : WALRUS_E_NO_MEMORY);
+    }
+    close(client_greet());
+    for (unsigned i = 0; i <= CONSUMERS; i++) {
+        if (i < CONSUMERS)
+            assert_int_equal(service_cursor_close(cursors[i], NULL), WALRUS_OK);
+        service_topic_close(topics[i]);
+        (void)service_close(services[i], NULL);
+    }
+    rig_wait_until_alone();
+    assert_int_equal(rig_server.consumers, 0);
+}
+
 static void there_is_an_end_to_clients(void **state)
 {
     (void)state;
-    int fds[CONTROL_CLIENTS_MAX];
+    int fds[CLIENTS];
     struct wire_reader reply;
     uint8_t *body;
-    for (unsigned i = 0; i < CONTROL_CLIENTS_MAX; i++) {
+    for (unsigned i = 0; i < CLIENTS; i++) {
         fds[i] = client_greet();
     }
     int fd = client_connect();
@@ -454,7 +491,7 @@ static void there_is_an_end_to_clients(void **state)
         }
         buffer_free(&request);
     }
-    for (unsigned i = 0; i < CONTROL_CLIENTS_MAX; i++) {
+    for (unsigned i = 0; i < CLIENTS; i++) {
         close(fds[i]);
     }
 }
@@ -468,19 +505,20 @@ static void watches_take_no_place_of_a_client(void **state)
 {
     (void)state;
     const struct walrus_options options = rig_log_options();
-    struct service_watch *watches[CONTROL_CLIENTS_MAX / 2 + 1];
+    struct service_watch *watches[CLIENTS + 1];
     struct service *service = NULL;
     struct service_topic *topic = NULL;
-    int fds[CONTROL_CLIENTS_MAX - 2]; /* the refused watch may not have left yet */
+    int fds[CLIENTS - 2]; /* the refused watch may not have left yet */
     unsigned count = 0;
+    limit_files((rlim_t)2 * FILES);
     assert_int_equal(service_open_served(&options, &service, NULL), WALRUS_OK);
     assert_int_equal(service_topic_open(service, "t", WALRUS_CREATE, NULL, &topic, NULL), WALRUS_OK);
-    for (; count < CONTROL_CLIENTS_MAX / 2; count++)
+    for (; count < CLIENTS; count++)
         assert_int_equal(service_watch_create(topic, ignore_change, NULL, &watches[count], NULL), WALRUS_OK);
     assert_int_equal(service_watch_create(topic, ignore_change, NULL, &watches[count], NULL), WALRUS_E_TOO_MANY);
-    for (unsigned i = 0; i < CONTROL_CLIENTS_MAX - 2; i++)
+    for (unsigned i = 0; i < CLIENTS - 2; i++)
         fds[i] = client_greet();
-    for (unsigned i = 0; i < CONTROL_CLIENTS_MAX - 2; i++)
+    for (unsigned i = 0; i < CLIENTS - 2; i++)
         close(fds[i]);
     while (count > 0)
         service_watch_destroy(watches[--count]);
@@ -488,6 +526,7 @@ static void watches_take_no_place_of_a_client(void **state)
     (void)service_close(service, NULL);
     rig_wait_until_alone();
     assert_int_equal(rig_server.watches, 0);
+    limit_files(FILES);
 }
 
 static void there_is_an_end_to_handles(void **state)
@@ -627,11 +666,13 @@ int main(void)
         SERVED(the_last_request_is_answered),
         SERVED(a_new_client_finishes_before_the_daemon_stops),
         SERVED(there_is_an_end_to_clients),
+        SERVED(consumers_leave_room_for_other_clients),
         SERVED(watches_take_no_place_of_a_client),
         SERVED(there_is_an_end_to_handles),
         SERVED(a_stale_socket_is_replaced_and_nothing_else),
         SERVED(no_log_has_the_sockets_name),
         SERVED(what_is_served_read_only_stays_as_it_is),
     };
+    limit_files(FILES);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
