@@ -134,9 +134,10 @@ static enum walrus_code operate(struct control_session *session, const struct op
     struct request_caller caller = caller_of(session);
     struct reply reply = {&session->reply, &session->entries, &session->payload, send_long_list, session};
     if (request->number == MUTATION_CURSOR_OPEN && !admit_consumer(session))
-        return service_fail(error, WALRUS_E_NO_MEMORY, EMFILE,
-                            "the daemon has reached its limit of %u consumers; stop some, or raise its limit of open files",
-                            session->server->consumers_max);
+        return service_fail(
+            error, WALRUS_E_NO_MEMORY, EMFILE,
+            "the daemon has reached its limit of %u consumers; stop some, or raise its limit of open files",
+            session->server->consumers_max);
     if (request->arguments.worker_pid != 0)
         caller.pid = pid_of_client(session);
     if (request->number != READ_OPERATION(QUERY_TOPIC_WAIT) && request->number != READ_OPERATION(QUERY_TOPIC_WATCH))

@@ -17,9 +17,9 @@ struct control_server {
     uid_t owner;               /* of that directory */
     gid_t owners_group;
     int listen_fd;
-    int stop_fd;          /* an eventfd that ends the waits of the sessions */
-    uint64_t finish_ms;   /* a stop lets each client work for this long after its HELLO */
-    unsigned watches_max; /* so many watches do not count as clients, because idle workers would use up the limit */
+    int stop_fd;            /* an eventfd that ends the waits of the sessions */
+    uint64_t finish_ms;     /* a stop lets each client work for this long after its HELLO */
+    unsigned watches_max;   /* so many watches do not count as clients, because idle workers would use up the limit */
     unsigned consumers_max; /* so many clients may open cursors */
 
     atomic_bool stopping; /* HELLO gets no reply */

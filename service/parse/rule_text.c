@@ -190,7 +190,8 @@ static enum walrus_code parse_rate(const struct input *input)
         (void)snprintf(period_text, sizeof period_text, "%s%s", isalpha((unsigned char)*period) ? "1" : "", period);
         if (walrus_count_parse(count_text, &count, NULL) == WALRUS_OK && count > 0 && count <= UINT32_MAX &&
             walrus_duration_parse(period_text, SECOND_NS, &ns, NULL) == WALRUS_OK && ns > 0 && ns <= UINT32_MAX * MS_NS)
-            return store(input, rule_rate((uint32_t)count, (uint32_t)((ns + MS_NS - 1) / MS_NS)));
+            return ns % MS_NS == 0 ? store(input, rule_rate((uint32_t)count, (uint32_t)(ns / MS_NS)))
+                                   : refuse(input, "a time in whole milliseconds, such as 1000/ms in place of 1/1us");
     }
     return refuse(input, "a whole number above 0 and a time of at most 49d, such as 10/s or 1/2s, or none");
 }

@@ -98,7 +98,7 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             MEMBER(max_running),
             .hides_default = true,
             .level = LEVEL_6,
-            .help = "run at most N jobs or batches of each topic at a time, across all workers; none turns this off",
+            .help = "run at most N jobs or batches at a time, across all workers and topics; none turns this off",
             IN_ENGINE(limits.max_running, WALRUS_SET_MAX_RUNNING),
         },
     [GROUP_RATE] =
@@ -109,7 +109,7 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             MEMBER(rate),
             .hides_default = true,
             .level = LEVEL_6,
-            .help = "deliver N entries of each topic per TIME, as in 10/s or 500/15m, across all workers; up to N "
+            .help = "deliver N entries per TIME, as in 10/s or 500/15m, across all workers and topics; up to N "
                     "can come at once; none turns this off",
             IN_ENGINE(limits, WALRUS_SET_RATE),
         },

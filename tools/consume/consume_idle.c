@@ -46,9 +46,21 @@ static bool watch_lanes(struct consume *consume)
     return is_complete;
 }
 
+/* No watch tells of a new partition, a lost majority or a hung job, or of what other workers do on a former topic. */
+static bool watches_miss_nothing(const struct consume *consume)
+{
+    bool is_plain = !consume->is_replicated && !consume->acknowledges && consume->worker.busy_count == 0;
+
+    for (const struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
+        is_plain &= !topic->set.found.is_directory && (!topic->holder->is_former || topic->holder->row.is_finished);
+    return is_plain;
+}
+
 int consume_prepare_sleep(struct consume *consume)
 {
     const int poll_ms = consume_poll_ms(consume);
+
+    consume->sleep.misses_nothing = watches_miss_nothing(consume);
     int ms = watch_lanes(consume) ? topic_sleep_length_ms(&consume->sleep, poll_ms) : poll_ms;
 
     if (consume->has_timeout && consume->worker.busy_count == 0) {

@@ -1,5 +1,6 @@
 #include "tools/consume/consume_lanes.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -80,6 +81,12 @@ static int fail_open(struct consume *consume, const struct walrus_error *error)
         return consume_fail(consume, error);
     if (error_is_outage(error) && consume_is_outage(consume, error))
         return CONSUME_ALONE;
+    if (error->code == WALRUS_E_NO_MEMORY && error->system_errno == EMFILE && consume->served && consume->follow) {
+        if (!consume->is_turned_away)
+            cli_note(consume->cli, "%s; waiting", error->message);
+        consume->is_turned_away = true;
+        return CONSUME_ALONE;
+    }
     return cli_fail_group(consume->cli, error);
 }
 
@@ -108,6 +115,7 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
                          consume->topic->name);
     if (consumer_open(&config, &consume->lane->consumer, &error) != WALRUS_OK)
         return fail_open(consume, &error);
+    consume->is_turned_away = false;
     if (consume->lane->topic_id != info.id)
         consume->lane->has_position = false;
     consume->lane->topic_id = info.id;

@@ -7,17 +7,18 @@
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "service/base/shell_word.h"
-#include "service/report/queue_condition.h"
 #include "tools/cli/remote_log.h"
 #include "tools/consume/consume_idle.h"
 #include "tools/consume/consume_jobs.h"
 #include "tools/consume/consume_lanes.h"
 #include "tools/consume/consume_names.h"
+#include "tools/consume/consume_priority.h"
 #include "tools/consume/output_group.h"
 #include "tools/consume/pipe_group.h"
 #include "tools/report/replay.h"
 
 #define JOB_WAIT_MS 1000
+#define CROWDED_WAIT_MS 5000        /* before a daemon without room is asked again; thousands of workers may do that */
 #define MISSED_CHECK_NS 1000000000U /* between two checks for entries that the group has missed */
 
 #define DRAINED (-2) /* in place of an exit code: nothing is left to take or to wait for */
@@ -42,22 +43,6 @@ static bool awaits_delayed_jobs(const struct consume *consume)
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         if (now_ns < topic->source.delayed_until_ns)
             return true;
-    }
-    return false;
-}
-
-/* True if jobs are ready, and only a limit of the group keeps them from this worker. */
-static bool awaits_limit(const struct consume *consume)
-{
-    for (struct consume_topic *topic = consume->topics; topic != NULL && !consume->peek; topic = topic->next) {
-        for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
-            struct service_cursor_report report;
-
-            if (lane->consumer != NULL &&
-                service_cursor_find(lane->topic, consume->group, &report, NULL) == WALRUS_OK &&
-                report.limits.is_limited && !report.is_paused && queue_ready_jobs(&report) > 0)
-                return true;
-        }
     }
     return false;
 }
@@ -137,6 +122,7 @@ static int wait_for_more(struct consume *consume)
                 topic->source.delayed_until_ns = 0;
         }
     }
+    consume_note_rate(consume);
     consume->due_ns = 0;
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         int status = look_at_empty_lanes(consume, topic, is_served);
@@ -200,20 +186,30 @@ static bool find_lane(const struct consume *consume, const struct consume_topic 
 /*
  * An earlier topic comes first. A partition that was empty a moment ago is passed over while other lanes have entries,
  * so that a single busy one does not pay for all the others. NULL if all were found empty since the last batch or wait.
+ * Only the topics before `end` count.
  */
-static struct consume_topic *choose_lane(const struct consume *consume, uint32_t *index)
+static struct consume_topic *choose_before(const struct consume *consume, const struct consume_topic *end,
+                                           uint32_t *index)
 {
     uint64_t rest_ns = (uint64_t)consume_poll_ms(consume) * 1000000U;
 
-    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+    for (struct consume_topic *topic = consume->topics; topic != end; topic = topic->next) {
         if (find_lane(consume, topic, topic->set.found.count > 1 ? rest_ns : 0, index))
             return topic;
     }
-    for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
+    for (struct consume_topic *topic = consume->topics; topic != end; topic = topic->next) {
         if (find_lane(consume, topic, 0, index))
             return topic;
     }
     return NULL;
+}
+
+static struct consume_topic *choose_lane(struct consume *consume, uint32_t *index)
+{
+    struct consume_topic *topic = choose_before(consume, NULL, index);
+    const struct consume_topic *urgent = topic != NULL ? consume_find_more_urgent(consume, topic) : NULL;
+
+    return urgent != NULL ? choose_before(consume, urgent->next, index) : topic;
 }
 
 static enum walrus_code hand_on(struct consume *consume, struct walrus_error *error)
@@ -308,7 +304,7 @@ static int take_or_wait(struct consume *consume, bool awaits_delayed)
         return wait_for_jobs(consume, &error) == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
     if (consume->follow || awaits_delayed)
         return wait_for_more(consume);
-    if (!awaits_limit(consume) && !consume_names_wait(consume))
+    if (consume_find_limited(consume, NULL) == NULL && !consume_names_wait(consume))
         return DRAINED;
     consume->has_met_limit = true;
     return wait_for_more(consume);
@@ -423,6 +419,11 @@ static bool may_come(enum walrus_code code)
     return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_IO || code == WALRUS_E_NO_MEMORY;
 }
 
+static bool wait_alone(const struct consume *consume)
+{
+    return out_idle(&std_out, consume->is_turned_away ? CROWDED_WAIT_MS : CONSUME_ALONE_POLL_MS);
+}
+
 /* Waits until a daemon serves the log or, unless that is asked for, until anybody has written to it. Open when it is
  * CLI_OK and consume->look has a log. */
 static int look_again(struct consume *consume)
@@ -449,7 +450,8 @@ static int look_again(struct consume *consume)
         if (consume->served && !told)
             cli_note(consume->cli, "%s; waiting for a daemon", error.message);
         told = true;
-    } while (out_idle(&std_out, CONSUME_ALONE_POLL_MS));
+        consume->is_turned_away = code == WALRUS_E_NO_MEMORY;
+    } while (wait_alone(consume));
     return ended(consume);
 }
 
@@ -469,7 +471,7 @@ int consume_log(struct consume *consume)
         if (look_end(&consume->look, &error) != WALRUS_OK && (status == CLI_OK || status == CONSUME_ALONE))
             status = cli_fail(consume->cli, &error, NULL);
         if (status == CONSUME_ALONE)
-            status = out_idle(&std_out, CONSUME_ALONE_POLL_MS) ? look_again(consume) : ended(consume);
+            status = wait_alone(consume) ? look_again(consume) : ended(consume);
     }
     if (!has_runners && consume->sleep.wake_fd >= 0)
         close(consume->sleep.wake_fd);

@@ -49,6 +49,14 @@ struct consume_topic {
     uint32_t last_lane; /* that had a turn */
 };
 
+/* What the worker knows of its group's --rate and --max-running; see consume_priority.h. */
+struct consume_limits {
+    uint64_t asks_ns; /* when to read them again, on the monotonic clock */
+    bool has_rate;
+    bool has_any;
+    bool has_told; /* the user knows that jobs wait for the rate */
+};
+
 struct consume {
     struct cli *cli;
     char **typed; /* while the options are parsed: the words of the command line, in their order */
@@ -92,7 +100,9 @@ struct consume {
     struct walrus_entries entries;
     struct ack_input input;
     struct topic_sleep sleep;
-    bool has_met_limit; /* without --follow, it has had to wait for a limit of its group */
+    struct consume_limits limits;
+    bool is_turned_away; /* the daemon has had no room for another consumer */
+    bool has_met_limit;  /* without --follow, it has had to wait for a limit of its group */
     uint64_t due_ns; /* on a log without a daemon: when a delayed entry may be due, on the monotonic clock; 0: never */
     uint64_t asks_for_delayed_ns; /* when to look again whether the delayed jobs are still there; likewise */
     uint64_t taken;

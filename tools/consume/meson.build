@@ -5,6 +5,7 @@ tool_sources += files(
   'consume_lanes.c',
   'consume_loop.c',
   'consume_names.c',
+  'consume_priority.c',
   'consume_turn.c',
   'output_group.c',
   'output_topic.c',

@@ -8,6 +8,7 @@
 #include "tools/cli/output.h"
 
 #define SLEEP_MS_MAX 2000U
+#define LONG_SLEEP_MS_MAX 60000U
 #define PERIOD_MS 1000U
 #define VAIN_WAKES_MAX 40       /* in a period; polling looks half as often */
 #define WAKES_PER_JOB 4         /* its append, its sync and its answer can each wake the watch */
@@ -76,7 +77,7 @@ int topic_sleep_length_ms(const struct topic_sleep *sleep, int poll_ms)
     uint64_t changed_ms = sleep->changed_ms;
     uint64_t quiet_ms = monotonic_ms() - changed_ms;
 
-    return MAX(poll_ms, (int)MIN(2 * quiet_ms, SLEEP_MS_MAX));
+    return MAX(poll_ms, (int)MIN(2 * quiet_ms, sleep->misses_nothing ? LONG_SLEEP_MS_MAX : SLEEP_MS_MAX));
 }
 
 bool topic_sleep_wait(struct topic_sleep *sleep, int ms)

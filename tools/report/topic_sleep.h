@@ -16,7 +16,8 @@
 
 /* Set `wake_fd`, and zero the rest. */
 struct topic_sleep {
-    int wake_fd; /* an eventfd of the caller's, which each change writes to; -1: always poll */
+    bool misses_nothing; /* the caller knows of no change that the watches miss, so it looks only once a minute */
+    int wake_fd;         /* an eventfd of the caller's, which each change writes to; -1: always poll */
     struct service_topic *topics[TOPIC_SLEEP_WATCHES_MAX];
     struct service_watch *watches[TOPIC_SLEEP_WATCHES_MAX];
     unsigned count;

@@ -254,6 +254,8 @@ enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *
     cursor->claims.position.offset = sequence == record->sequence ? record->offset : 0;
     atomic_store(&cursor->durable_sequence, sequence);
     group_cursor_set_exists_locked(cursor, true);
+    if (group_has_limits(group))
+        limits_note_restored(cursor);
     return WALRUS_OK;
 }
 

@@ -28,17 +28,33 @@ struct allowance {
 
 /* ---- the queue ---- */
 
+static bool spans_topics(const struct group_cursor *cursor)
+{
+    return log_has_level(cursor->topic->log, 7);
+}
+
+static bool is_alone(const struct group_cursor *cursor)
+{
+    return !spans_topics(cursor) && atomic_load(&cursor->topic->partition_of) == 0;
+}
+
+static bool has_same_queue(const struct group_cursor *cursor, const struct group_cursor *other)
+{
+    return spans_topics(cursor) ||
+           atomic_load(&other->topic->partition_of) == atomic_load(&cursor->topic->partition_of);
+}
+
 /* Replicas free deleted topics and cursors at different times, so those must not count. */
 static bool shares_queue(const struct group_cursor *cursor, const struct group_cursor *other)
 {
-    return other == cursor || (atomic_load(&other->topic->partition_of) == atomic_load(&cursor->topic->partition_of) &&
-                               atomic_load(&other->exists) && !atomic_load(&other->topic->deleted));
+    return other == cursor ||
+           (has_same_queue(cursor, other) && atomic_load(&other->exists) && !atomic_load(&other->topic->deleted));
 }
 
 /* The next cursor of the queue after `previous`, or the first after NULL. Needs limits_lock. */
 static struct group_cursor *next_of_queue(struct group_cursor *cursor, const struct group_cursor *previous)
 {
-    if (atomic_load(&cursor->topic->partition_of) == 0)
+    if (is_alone(cursor))
         return previous ? NULL : cursor;
     struct group_cursor *other = previous ? previous->limits.next : cursor->group->limited_cursors;
     while (other && !shares_queue(cursor, other))
@@ -148,13 +164,13 @@ static void recount_locked(struct group_cursor *cursor)
     lock_limits(cursor);
     const bool was_full = running < cursor->limits.running && !allowance_of(cursor).has_place;
     cursor->limits.running = running;
-    /* The other partitions have stopped counting a deleted one, but nobody has woken them for that. */
+    /* The other topics have stopped counting a deleted one, but nobody has woken them for that. */
     cursor->limits.has_freed_place |=
         was_full && (allowance_of(cursor).has_place || atomic_load(&cursor->topic->deleted));
     unlock_limits(cursor);
 }
 
-/* Without memory, the waiters of some partitions wait for the next entry or the next free place. */
+/* Without memory, the waiters of some topics wait for the next entry or the next free place. */
 static void wake_queue(struct group_cursor *cursor)
 {
     struct walrus_topic **topics = NULL;
@@ -162,11 +178,10 @@ static void wake_queue(struct group_cursor *cursor)
     topic_wake(cursor->topic);
     pthread_mutex_lock(&cursor->group->limits_lock);
     /* A cursor that does not exist yet can have waiters too. */
-    const uint64_t partition_of = atomic_load(&cursor->topic->partition_of);
-    for (struct group_cursor *other = cursor->group->limited_cursors; partition_of != 0 && other;
+    for (struct group_cursor *other = cursor->group->limited_cursors; other && !is_alone(cursor);
          other = other->limits.next) {
-        if (other != cursor && atomic_load(&other->topic->partition_of) == partition_of &&
-            ARRAY_RESERVE(&topics, &capacity, count + 1) && topic_try_acquire(other->topic))
+        if (other != cursor && has_same_queue(cursor, other) && ARRAY_RESERVE(&topics, &capacity, count + 1) &&
+            topic_try_acquire(other->topic))
             topics[count++] = other->topic;
     }
     unlock_limits(cursor);
@@ -259,6 +274,12 @@ void limits_charge_locked(struct group_cursor *cursor, uint64_t entry_count)
 }
 
 /* ---- snapshots, reports and settings ---- */
+
+void limits_note_restored(struct group_cursor *cursor)
+{
+    lock_limits(cursor);
+    unlock_limits(cursor);
+}
 
 int64_t limits_empty_ns_locked(const struct group_cursor *cursor)
 {

@@ -1,8 +1,8 @@
 /*
  * group_limits.h - a group's limits on its running deliveries and on its rate (struct walrus_limits).
  *
- * They apply to a *queue*: the group's cursor on a topic, or its cursors on all partitions of a topic in this log. Each
- * cursor publishes what it uses, and a read or take adds that up for its queue.
+ * They apply to a *queue*: all cursors of the group in this log. Below cluster level 7, each topic is a queue of its
+ * own, together with its other partitions. Each cursor publishes what it uses, and a read or take adds that up.
  *
  * The running deliveries are counted from the ranges that are held, so no path that ends a job can leak a place. For
  * the rate, a cursor keeps the time at which the queue's token bucket was empty, as of its last delivery.
@@ -23,7 +23,7 @@
  */
 bool limits_allow_locked(struct group_cursor *cursor, bool is_peek, struct walrus_read_limits *limits);
 
-/* Takes a place and the tokens for a delivery. False if another partition has used them since limits_allow_locked(). */
+/* Takes a place and the tokens for a delivery. False if another topic has used them since limits_allow_locked(). */
 bool limits_admit_locked(struct group_cursor *cursor, uint64_t entry_count);
 /* Returns the tokens of a delivery that has failed. The lock must have been held since it was admitted. */
 void limits_refund_locked(struct group_cursor *cursor);
@@ -37,6 +37,9 @@ uint64_t limits_distinct_time_locked(const struct group_cursor *cursor, uint64_t
 /* For group_cursor_unlock(): counts the running deliveries, ends the lock, and wakes the queue if it has a place again.
  */
 void limits_unlock(struct group_cursor *cursor, bool wakes_topic);
+
+/* For a cursor that an open has restored. What it used before counts for its queue, also if nobody opens it again. */
+void limits_note_restored(struct group_cursor *cursor);
 
 /* For the snapshot of a replica. The getter needs no limits. */
 int64_t limits_empty_ns_locked(const struct group_cursor *cursor);

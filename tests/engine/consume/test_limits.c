@@ -101,7 +101,7 @@ static void a_batch_has_one_place_until_all_of_it_has_ended(void **state)
     close_jobs(temp, jobs);
 }
 
-static void partitions_share_the_limits_and_other_topics_do_not(void **state)
+static void all_topics_share_the_limits(void **state)
 {
     struct temp_log *temp = *state;
     _Atomic unsigned wakes = 0;
@@ -111,29 +111,54 @@ static void partitions_share_the_limits_and_other_topics_do_not(void **state)
     OK(group_set_max_running(temp->log, NULL, 1, &failure));
     OK(walrus_topic_split(temp->log, "split", 2, &failure));
     struct jobs second = open_queue(temp->log, "split/1", 9);
-    struct jobs years[] = {open_queue(temp->log, "years/0", 9), open_queue(temp->log, "years/1", 9)};
-    struct walrus_watch *watcher = watch(second.topic, count_wake, &wakes);
+    struct jobs other = open_queue(temp->log, "other", 9);
+    struct walrus_watch *watcher = watch(other.topic, count_wake, &wakes);
     take_none(second.cursor);
-    take_expect(years[0].cursor, 1, 0, 0, 1);
-    take_expect(years[1].cursor, 1, 0, 0, 1);
+    take_none(other.cursor);
     OK(walrus_cursor_set(first.cursor, 5, &failure));
     assert_int_equal(wakes, 1);
-    take_expect(second.cursor, 1, 0, 0, 1);
+    take_expect(other.cursor, 1, 0, 0, 1);
     take_none(first.cursor);
     walrus_watch_destroy(watcher);
 
-    OK(walrus_partitions_grow(temp->log, "years", 2, &failure));
-    acknowledge(years[0].cursor, 0, 1);
-    take_none(years[0].cursor);
     OK(group_set_max_running(temp->log, NULL, 0, &failure));
     OK(group_set_rate(temp->log, NULL, 3, HOUR_MS, &failure));
     take_expect(first.cursor, 2, 0, 5, 2);
-    take_expect(second.cursor, 2, 0, 1, 1);
-    take_none(first.cursor);
-    close_queue(years[0]);
-    close_queue(years[1]);
+    take_expect(second.cursor, 2, 0, 0, 1);
+    take_none(other.cursor);
+    close_queue(other);
     close_queue(second);
     close_jobs(temp, first);
+
+    temp_log_open(temp);
+    struct jobs fresh = open_queue(temp->log, "fresh", 9);
+    take_none(fresh.cursor);
+    close_jobs(temp, fresh);
+}
+
+static void below_level_7_only_partitions_share_the_limits(void **state)
+{
+    struct temp_log *temp = *state;
+    struct memory_disk *disk = memory_disk_create();
+    struct walrus_stamp stamp = {.time_ns = HOUR_NS};
+    struct walrus_log *log = NULL;
+    walrus_stamp_use(&stamp);
+    OK(log_open_replica_on(memory_disk_open(disk), &temp->options, &log, &failure));
+    walrus_replica_set_level(log, 6);
+    OK(walrus_partitions_create(log, "p", NULL, 2, &failure));
+    OK(group_set_max_running(log, NULL, 1, &failure));
+    struct jobs queues[] = {open_queue(log, "p/0", 9), open_queue(log, "p/1", 9), open_queue(log, "other", 9)};
+    take_expect(queues[0].cursor, 1, 0, 0, 1);
+    take_none(queues[1].cursor);
+    take_expect(queues[2].cursor, 1, 0, 0, 1);
+    walrus_replica_set_level(log, 7);
+    acknowledge(queues[2].cursor, 0, 1);
+    take_none(queues[2].cursor);
+    for (size_t i = 0; i < 3; i++)
+        close_queue(queues[i]);
+    OK(walrus_close(log, &failure));
+    memory_disk_destroy(disk);
+    walrus_stamp_use(NULL);
 }
 
 static void the_rate_follows_the_clock_of_a_replica(void **state)
@@ -282,7 +307,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {LOG_TEST(the_limits_are_stored_beside_the_other_settings),
                                        LOG_TEST(a_batch_has_one_place_until_all_of_it_has_ended),
-                                       LOG_TEST(partitions_share_the_limits_and_other_topics_do_not),
+                                       LOG_TEST(all_topics_share_the_limits),
+                                       LOG_TEST(below_level_7_only_partitions_share_the_limits),
                                        LOG_TEST(the_rate_follows_the_clock_of_a_replica),
                                        LOG_TEST(an_open_gives_no_new_burst_and_a_failed_take_uses_no_token),
                                        LOG_TEST(workers_of_all_partitions_take_turns_and_miss_no_wake_up)};

@@ -16,7 +16,8 @@ settings() { "$WALRUS" group ls | sed -n "s/^$1 .*(log) *//p"; }
 "$WALRUS" group create daily --rate 2/d
 seq 4 | "$WALRUS" produce alone
 expect "a worker without --follow waits for the rate" "1 2 3 4" "$("$WALRUS" consume -g quick --exec cat alone | xargs)"
-expect "one burst" "1 2" "$("$WALRUS" consume -g daily --timeout 1s alone | xargs)"
+expect "one burst" "1 2" "$("$WALRUS" consume -g daily --timeout 1s alone 2>"$WORK/note" | xargs)"
+grep -q "wait for the --rate of group 'daily'; the next one can start in" "$WORK/note" || fail "no note: $(cat "$WORK/note")"
 
 start -o retention=all
 cd "$MNT" || exit 99
@@ -25,6 +26,7 @@ cd "$MNT" || exit 99
 for rate in 10 0/s 1.5/s /s 10/ 10/0s 10/50d 10/parsec 5000000000/s; do
     refused "such as 10/s" "$WALRUS" group create g --rate "$rate"
 done
+refused "whole milliseconds" "$WALRUS" group create g --rate 1/1us
 "$WALRUS" group create g
 for pair in 10/s=10/s 10/1s=10/s 5/min=5/m 500/15m=500/15m 1/0.5s=1/500ms 3/10s=3/10s; do
     "$WALRUS" group config g --rate "${pair%=*}"
@@ -83,6 +85,13 @@ expect "nothing ran" "" "$(cat "$WORK/done")"
 wait "$worker"
 expect "after the raise" "1 2 3" "$job $(xargs <"$WORK/done")"
 exec 5>&-
+
+# ---- The topics share the limits, and a token that comes between two takes still goes to the most urgent job.
+"$WALRUS" group create ranked --rate 1/2ms
+for topic in urgent normal bulk; do yes $topic | head -n 150 >>$topic; done
+expect "priorities" "urgent normal bulk" "$("$WALRUS" consume -g ranked urgent normal bulk | uniq | xargs)"
+expect "the rate is used up on another topic" "" "$("$WALRUS" consume -g daily --timeout 100ms bulk 2>"$WORK/note")"
+grep -q "wait for the --rate" "$WORK/note" || fail "no note after the log was opened again"
 
 cd / && stop
 finish
