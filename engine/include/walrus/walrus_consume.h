@@ -39,7 +39,7 @@ enum walrus_code walrus_group_create(struct walrus_log *log, const char *group,
                                      const struct walrus_consistency *consistency, struct walrus_error *error);
 
 /*
- * How much a group may do on each topic. The partitions of a topic that are in this log share one allowance.
+ * How much a group may do. All its topics in this log share one allowance.
  *
  * A delivery is one take, whatever its number of entries. It runs until they are acknowledged, given back or lost. A
  * plain read needs a free place too, but keeps none. The rate counts the entries of takes and reads, also repeated

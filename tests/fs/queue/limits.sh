@@ -88,7 +88,7 @@ exec 5>&-
 
 # ---- The topics share the limits, and a token that comes between two takes still goes to the most urgent job.
 "$WALRUS" group create ranked --rate 1/2ms
-for topic in urgent normal bulk; do yes $topic | head -n 150 >>$topic; done
+for topic in urgent normal bulk; do seq 150 | sed "s/.*/$topic/" | "$WALRUS" produce $topic; done
 expect "priorities" "urgent normal bulk" "$("$WALRUS" consume -g ranked urgent normal bulk | uniq | xargs)"
 expect "the rate is used up on another topic" "" "$("$WALRUS" consume -g daily --timeout 100ms bulk 2>"$WORK/note")"
 grep -q "wait for the --rate" "$WORK/note" || fail "no note after the log was opened again"
