@@ -76,6 +76,7 @@ FOLDERS = {
     "tools/cmd": "tools/cmd",
     "tools/completion": "tools/cmd",
     "tools/consume": "tools/queue",
+    "tools/copy": "tools/copy",
     "tools/grep": "tools/grep",
     "tools/import": "tools/import",
     "tools/packaging": "packaging",

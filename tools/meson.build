@@ -20,6 +20,7 @@ subdir('queue')
 subdir('pipe')
 subdir('server')
 subdir('cmd')
+subdir('copy')
 subdir('import')
 subdir('grep')
 

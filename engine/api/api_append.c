@@ -12,6 +12,7 @@
 #include "base/stamp.h"
 #include "store/write/append.h"
 #include "store/write/batch.h"
+#include "store/write/copy_place.h"
 #include "store/log/log.h"
 #include "store/write/shared_batch.h"
 #include "store/topic/sync.h"
@@ -384,4 +385,99 @@ enum walrus_code walrus_append_batch_topics(struct walrus_log *log, const struct
         append_to_topics(log, entries, metadata, entry_count, flags & ~(unsigned)WALRUS_WITH_METADATA, receipts, error);
     free(metadata);
     return code;
+}
+
+/* ---- copies ---- */
+
+void walrus_copy_find(struct walrus_topic *topic, struct walrus_copy_place *place)
+{
+    copy_place_find(topic, place);
+}
+
+enum walrus_code walrus_copy_move(struct walrus_topic *topic, uint64_t version, uint64_t copied, const char *text,
+                                  struct walrus_error *error)
+{
+    if (strlen(text) > WALRUS_COPY_TEXT_MAX)
+        return error_set(error, WALRUS_E_TOO_LARGE, 0, "the place of a copy is too long");
+    return copy_place_move(topic, version, copied, text, error);
+}
+
+/* Another copier, or any other writer, may have come between two appends of one call. */
+static enum walrus_code check_copy_turn(struct walrus_topic *topic, uint64_t sequence, uint64_t time_ns, void *context,
+                                        struct walrus_error *error)
+{
+    const struct walrus_copies *copies = context;
+    (void)time_ns;
+    return sequence == copies->stored.end && topic->writer.copy_version == copies->version
+               ? WALRUS_OK
+               : copy_place_refuse(topic, error);
+}
+
+static enum walrus_code check_copies(const struct walrus_log *log, const struct walrus_copies *copies,
+                                     struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    uint64_t bytes = 0;
+    for (size_t i = 0; code == WALRUS_OK && i < copies->count; i++) {
+        if (copies->times_ns[i] > INT64_MAX || metadata_has_mark(copies->metadata[i]))
+            return error_set(error, WALRUS_E_INVALID, 0, "a copied entry has an invalid time or invalid metadata");
+        code = copies->metadata[i].length > 0
+                   ? check_metadata(log, copies->metadata[i], copies->entries[i].length, &bytes, error)
+                   : check_entry(copies->entries[i].data, copies->entries[i].length, error);
+    }
+    return code;
+}
+
+/* Appends `count` entries from `first` on, as one batch with this time. */
+static enum walrus_code append_copies(struct walrus_topic *topic, struct walrus_copies *copies, size_t first,
+                                      size_t count, uint64_t time_ns, struct walrus_pending *pending,
+                                      struct walrus_error *error)
+{
+    const struct append_witness witness = {check_copy_turn, .context = copies, .keeps_repeats = true};
+    const struct walrus_stamp stamp = {.time_ns = time_ns};
+    struct room_wanted wanted = {0};
+    enum walrus_code code;
+    for (size_t i = first; i < first + count; i++)
+        wanted.bytes += copies->entries[i].length + copies->metadata[i].length;
+    do {
+        const struct walrus_stamp *before = walrus_stamp_use(&stamp);
+        code = topic_append_some(topic, copies->entries + first, copies->metadata + first, count,
+                                 (struct append_terms){.witness = &witness}, APPEND_COPIES | APPEND_DEFERRED, pending,
+                                 NULL, error);
+        (void)walrus_stamp_use(before);
+    } while (api_retry(topic->log, &wanted, &code, error));
+    copies->stored.end += code == WALRUS_OK ? count : 0;
+    return code;
+}
+
+enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_copies *copies,
+                                    struct walrus_error *error)
+{
+    struct copy_progress at = {0};
+    struct walrus_error own;
+    enum walrus_code code = check_copies(topic->log, copies, error);
+    if (code == WALRUS_OK)
+        code = copy_place_progress(topic, copies->version, copies->copied, &at, error);
+    copies->stored = (struct walrus_run){at.sequence, at.sequence};
+    if (code != WALRUS_OK)
+        return code;
+    /* With sync=each, all appends of the call share one sync. */
+    struct walrus_pending *waiting = malloc((copies->count + 1) * sizeof(*waiting));
+    size_t waiting_count = 0;
+    if (!waiting)
+        return error_system(error, -ENOMEM, "copy to '%s'", topic->name);
+    uint64_t time_ns = max_u64(at.floor_ns, 1);
+    for (uint64_t first = at.copied - copies->copied, end; code == WALRUS_OK && first < copies->count; first = end) {
+        time_ns = max_u64(time_ns, copies->times_ns[first]);
+        for (end = first + 1; end < copies->count && copies->times_ns[end] <= time_ns;)
+            end++;
+        code = append_copies(topic, copies, first, end - first, time_ns, &waiting[waiting_count], &own);
+        waiting_count += code == WALRUS_OK && waiting[waiting_count].waits;
+    }
+    for (size_t i = 0; i < waiting_count; i++) {
+        enum walrus_code completed = append_complete(topic, &waiting[i], code == WALRUS_OK ? &own : NULL);
+        code = code == WALRUS_OK ? completed : code;
+    }
+    free(waiting);
+    return topic_note_fault(topic, code, &own, error);
 }

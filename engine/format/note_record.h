@@ -26,6 +26,7 @@ enum note_kind {
     NOTE_IDS,          /* topic, chunk: the base of its times, the topic's end; the ids */
     NOTE_WORKERS,      /* group, topic: 0 */
     NOTE_FAILURES,     /* group, topic: 0; the runs of jobs that were no success */
+    NOTE_COPY = 14,    /* topic: its creation time, the version, the start, the end, the floor; the place */
 };
 
 struct note_key {

@@ -19,6 +19,7 @@
 
 #include "service/base/gate.h"
 #include "service/core/apply_cursor.h"
+#include "service/core/copy.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
 #include "service/core/refusals.h"
@@ -142,6 +143,8 @@ static enum walrus_code change_topic(struct service *service, struct mutation *m
         if (mutation->result.dead_letters != NULL && mutation->count > 1 && is_unique(topic))
             return append_and_locate(mutation, topic);
         return append(mutation, topic);
+    case MUTATION_COPY:
+        return copy_apply(service, mutation, topic);
     case MUTATION_TOPIC_SET_RULE:
         return topic_rule_set(topic, mutation->id, mutation->sequence, error);
     case MUTATION_TOPIC_CONFIGURE:

@@ -657,6 +657,9 @@ static enum walrus_code local_query(struct service *service, struct query *query
         return walrus_topic_info(topic, query->row, error);
     case QUERY_TOPIC_EXTRAS:
         return walrus_topic_get_extras(topic, query->row, error);
+    case QUERY_COPY_PLACE:
+        walrus_copy_find(topic, query->row);
+        return WALRUS_OK;
     case QUERY_TOPIC_RULE:
         return topic_rule_get(topic, query->start, query->row, error);
     case QUERY_TOPIC_UNIQUE:

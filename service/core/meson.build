@@ -3,6 +3,7 @@ service_sources += files(
   'apply_cursor.c',
   'backup.c',
   'compression.c',
+  'copy.c',
   'empty_id.c',
   'entry_ids.c',
   'file_check.c',

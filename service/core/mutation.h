@@ -80,6 +80,7 @@ enum mutation_kind {
     MUTATION_TOPIC_SET_RULE = 257, /* id: the tag of a row of topic_rules.h; sequence: its value */
     MUTATION_FINISH = 258,         /* slices: one, see result_list.h */
     MUTATION_TOPIC_REPLACE = 259,  /* a rename that unlinks other_name; number: 1 if that topic can be restored */
+    MUTATION_COPY = 260,           /* id: the version of the place; sequence: entries since; see copy.h */
     MUTATION_KIND_END
 };
 

@@ -152,6 +152,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                       RULES(CONSUME, HANDLE, 5, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(TOPIC_REPLACE) = {"replace a topic", RIGHT_ADMIN, FIELD_NAME | FIELD_OTHER_NAME | FIELD_TICKET,
                              RESULT_NUMBER, FIELD_TICKET, RULES(RENAME, NEW_NAME, 6, MAY_KEEP_MORE, MOVE)},
+    CHANGE(COPY) = {"copy entries", RIGHT_WRITE, FIELD_TOPIC | FIELD_ID | FIELD_FLAGS | FIELD_START | FIELD_ENTRIES,
+                    RULES(WRITE, HANDLE, LEVEL_7, KEEPS_NO_MORE, ROUTINE)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},
@@ -248,6 +250,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                     READ_RULES(READ, HANDLE)},
     READ(EXCERPTS) = {"read many topics", RIGHT_READ, FIELD_START | FIELD_LIMITS | FIELD_NAMES, RESULT_ROWS,
                       .barrier = BARRIER_NAMES, &row_excerpt, READ_RULES(ROOT, AVAILABLE)},
+    READ(COPY_PLACE) = {"find the place of a copy", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .barrier = BARRIER_NAMES,
+                        &row_copy_place, READ_RULES(REACH, HANDLE)},
 };
 
 /* Static, so that the compiler may inline it in position-independent code. Each append looks up its row often. */

@@ -137,7 +137,7 @@ void refusals_note(const struct mutation *mutation, enum walrus_code code, const
 {
     if (code == WALRUS_OK ? !table.has_refusals : table.clock_ms == NULL || error == NULL || !is_refusal(code, error))
         return;
-    if (mutation->kind == MUTATION_APPEND && mutation->count > 0)
+    if ((mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_COPY) && mutation->count > 0)
         note_topic(mutation->topic, code != WALRUS_OK ? error : NULL);
     for (size_t i = 0; mutation->kind == MUTATION_APPEND_TOPICS && i < mutation->count; i++) {
         if (i == 0 || mutation->batch[i].topic != mutation->batch[i - 1].topic)

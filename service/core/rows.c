@@ -57,6 +57,13 @@ static const struct row_field excerpt_fields[] = {
 TABLE(excerpt, 64);
 #undef STRUCT
 
+#define STRUCT struct walrus_copy_place
+static const struct row_field copy_place_fields[] = {
+    NUMBER(log_id), NUMBER(version), NUMBER(copied), NUMBER(last_ns), NUMBER(floor_ns), FLAG(is_open), CHARACTERS(text),
+};
+TABLE(copy_place, 944);
+#undef STRUCT
+
 #define STRUCT struct walrus_log_info
 static const struct row_field log_info_fields[] = {
     NUMBER(topic_count),

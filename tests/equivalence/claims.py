@@ -64,5 +64,6 @@ WITHOUT_STEP = {name: reason for reason, names in {
     "only a client of the control socket waits like this; the step wait uses the mount":
     reads("TOPIC_WAIT TOPIC_WATCH"),
     "only the next use of a file that was open during a rename causes it, on some set-ups": reads("TOPIC_LOCATE"),
+    "needs a second log; tests/tools/copy covers each set-up": changes("COPY") + reads("COPY_PLACE"),
     "no front end asks a daemon for it": changes("SYNC CURSOR_SET") + reads("CURSOR_LIST"),
 }.items() for name in names}

@@ -7,6 +7,7 @@ tool_tests = {}
 subdir('cli')
 subdir('queue')
 subdir('cmd')
+subdir('copy')
 subdir('grep')
 subdir('import')
 subdir('bench')

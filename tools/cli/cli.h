@@ -148,6 +148,10 @@ int cli_options_or_url(const struct cli *cli, struct walrus_options *options);
 enum walrus_code cli_connect(const struct walrus_options *options, bool only_served, struct service **log,
                              struct walrus_error *error);
 
+/* The same for a second log, which `location` has found. */
+enum walrus_code cli_connect_at(const struct location *location, const struct walrus_options *options, bool only_served,
+                                struct service **log, struct walrus_error *error);
+
 /* True if the log is reached through the files of a mount. It can then be opened only while it is mounted. */
 bool cli_goes_through_mount(void);
 

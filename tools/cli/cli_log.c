@@ -103,18 +103,24 @@ static enum walrus_code open_here_or_served(const struct walrus_options *options
     return WALRUS_OK;
 }
 
-enum walrus_code cli_connect(const struct walrus_options *options, bool only_served, struct service **log,
-                             struct walrus_error *error)
+enum walrus_code cli_connect_at(const struct location *location, const struct walrus_options *options, bool only_served,
+                                struct service **log, struct walrus_error *error)
 {
     /* The control socket would bypass the bind mount. */
-    if (cli_location()->is_read_only_view && options->access == WALRUS_READ_WRITE)
+    if (location->is_read_only_view && options->access == WALRUS_READ_WRITE)
         return service_fail(error, WALRUS_E_READ_ONLY, EROFS,
-                            "cannot change the log through %s, which is a read-only bind mount", cli_location()->root);
-    if (cli_location()->through_mount)
-        return service_open_mounted(cli_location()->root, log, error);
+                            "cannot change the log through %s, which is a read-only bind mount", location->root);
+    if (location->through_mount)
+        return service_open_mounted(location->root, log, error);
     if (client_is_url(options->data_dir))
         return remote_log_open(options, cli_stop_signal, log, error);
     return only_served ? service_open_served(options, log, error) : open_here_or_served(options, log, error);
+}
+
+enum walrus_code cli_connect(const struct walrus_options *options, bool only_served, struct service **log,
+                             struct walrus_error *error)
+{
+    return cli_connect_at(cli_location(), options, only_served, log, error);
 }
 
 bool cli_goes_through_mount(void)

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "service/net/credential.h"
 #include "network/remote/client/client.h"
@@ -13,7 +14,11 @@
 static const char *credential_path;
 static const char *timeout_text;
 static int (*pending_stop)(void);
-static struct link_key *key; /* lasts as long as the process */
+/* They last as long as the process, which uses two logs at most. */
+static struct {
+    const char *path;
+    struct link_key *key;
+} loaded[2];
 
 void remote_log_set_credential(const char *path)
 {
@@ -71,11 +76,14 @@ enum walrus_code remote_log_open(const struct walrus_options *options, int (*sto
                             "a remote log needs --credential FILE; create one with 'walrus credential create'");
     if (timeout != NULL && walrus_duration_parse(timeout, 1000000000, &timeout_ns, &own) != WALRUS_OK)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "--remote-timeout: %s", own.message);
-    if (key == NULL && (code = credential_load(remote_log_credential(), NULL, &key, error)) != WALRUS_OK)
+    const size_t slot = loaded[0].key != NULL && strcmp(loaded[0].path, remote_log_credential()) != 0;
+    loaded[slot].path = remote_log_credential();
+    if (loaded[slot].key == NULL &&
+        (code = credential_load(loaded[slot].path, NULL, &loaded[slot].key, error)) != WALRUS_OK)
         return code;
     pending_stop = stop_signal;
     const struct client_config config = {.url = options->data_dir,
-                                         .key = key,
+                                         .key = loaded[slot].key,
                                          .timeout_ms = timeout_ns / 1000000 + (timeout_ns % 1000000 != 0),
                                          .gives_up = gives_up};
     return service_open_client(&config, log, error);

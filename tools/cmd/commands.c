@@ -20,6 +20,7 @@ const struct command *const commands[] = {
     &cmd_consume,
     &cmd_peek,
     &cmd_pipe,
+    &cmd_copy,
     &cmd_job_ls,
     &cmd_job_cancel,
     &cmd_job_run,

@@ -20,6 +20,7 @@ extern const struct command cmd_grep;
 extern const struct command cmd_consume;
 extern const struct command cmd_peek;
 extern const struct command cmd_pipe;
+extern const struct command cmd_copy;
 extern const struct command cmd_group_ls;
 extern const struct command cmd_group_create;
 extern const struct command cmd_group_config;

@@ -200,7 +200,8 @@ uint64_t notes_digest(struct notes *notes)
     uint64_t sum = 0;
     pthread_mutex_lock(&notes->lock);
     for (const struct stored_note *stored = notes->table; stored; stored = stored->hh.next) {
-        if (stored->key.kind != NOTE_IDS && stored->key.kind != NOTE_WORKERS && stored->key.kind != NOTE_FAILURES)
+        if (stored->key.kind != NOTE_IDS && stored->key.kind != NOTE_COPY && stored->key.kind != NOTE_WORKERS &&
+            stored->key.kind != NOTE_FAILURES)
             sum += crc32c(0, stored->record, note_record_length(stored->record));
     }
     pthread_mutex_unlock(&notes->lock);

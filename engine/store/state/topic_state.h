@@ -115,6 +115,9 @@ struct topic_writer {
     uint64_t last_shared; /* number of the newest one that waited for its sync (batch_order.h), or 0 */
     uint64_t shared_end;  /* the sequence after the newest one */
     bool appended;        /* since open: a durable mark at close is worth its write */
+    /* copy_place.h */
+    uint64_t copy_version; /* of the place, while it is open; otherwise 0 */
+    bool has_unsaved_place;
     /* remains.h */
     bool may_have_remains; /* of an unfinished write, after the end; the tail is then NULL or empty */
     struct block *dropped; /* owned: the blocks that recovery found after the end, linked by next_gone */

@@ -14,6 +14,7 @@
 #include "format/record_header.h"
 #include "store/state/log_state.h"
 #include "store/write/announce.h"
+#include "store/write/copy_place.h"
 #include "store/write/derived.h"
 #include "store/block/prewrite.h"
 #include "store/topic/remains.h"
@@ -133,6 +134,8 @@ enum walrus_code append_begin(struct walrus_topic *topic, unsigned flags, bool i
     topic->writer.must_not_wait = (flags & WALRUS_NONBLOCK) != 0;
     topic->writer.may_draw = (flags & APPEND_MAY_DRAW) != 0;
     enum walrus_code code = check_topic(topic, error);
+    if (code == WALRUS_OK && copy_place_is_at_stake(topic))
+        code = copy_place_admit(topic, (flags & APPEND_COPIES) != 0, error);
     turn->behind = topic->writer.last_shared;
     if (code == WALRUS_OK && turn->behind != 0) {
         if (batch_order_is_settled(&topic->log->batch_order, turn->behind))

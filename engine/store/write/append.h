@@ -68,6 +68,8 @@ struct append_turn {
 #define APPEND_DEFERRED (1u << 16)
 /* The entries are results of jobs that free space, so a new block may draw on the ballast. */
 #define APPEND_MAY_DRAW (1u << 17)
+/* The entries count for the place of copy_place.h, which any other append closes. */
+#define APPEND_COPIES (1u << 18)
 
 /*
  * Takes append_lock and checks that the topic takes appends; holds the lock on success only. Says WOULD_BLOCK with

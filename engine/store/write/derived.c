@@ -10,6 +10,7 @@
 #include "store/state/log_state.h"
 #include "store/topic/sync.h"
 #include "store/topic/topic_table.h"
+#include "store/write/copy_place.h"
 #include "store/write/producers.h"
 #include "store/write/unique.h"
 
@@ -261,6 +262,8 @@ struct loading {
     struct walrus_topic **topics; /* by id; the table keeps them alive during recovery */
     size_t topic_count;
     struct walrus_topic **incomplete;
+    struct note_key *places; /* of copy_place.h */
+    size_t place_count;
 };
 
 static void note_missing_entries(const struct loading *loading, struct walrus_topic *topic)
@@ -366,6 +369,8 @@ static enum walrus_code replay_topics(struct walrus_log *log, struct loading *lo
     enum walrus_code code = topic_table_each(&log->names, collect, loading, error);
     qsort((void *)loading->topics, loading->topic_count, sizeof(struct walrus_topic *), by_id);
     producers_forget_lost(log, end_of_topic, loading);
+    for (size_t i = 0; code == WALRUS_OK && i < loading->place_count; i++)
+        copy_place_load(log, loading->places[i].first, topic_with(loading, loading->places[i].first));
     for (size_t i = 0; code == WALRUS_OK && i < count; i++) {
         struct walrus_topic *topic = topic_with(loading, keys[i].first);
         if (topic)
@@ -383,13 +388,16 @@ enum walrus_code derived_load(struct walrus_log *log, bool has_damage, struct wa
     struct loading loading = {.incomplete = incomplete};
     size_t count = 0;
     struct note_key *keys = notes_keys(&log->notes, NOTE_REPLAY, &count);
-    if (!keys || !producers_load(log, has_damage)) {
+    loading.places = notes_keys(&log->notes, NOTE_COPY, &loading.place_count);
+    if (!keys || !loading.places || !producers_load(log, has_damage)) {
         free(keys);
+        free(loading.places);
         return error_system(error, -ENOMEM, "load the producers and ids");
     }
     enum walrus_code code = unique_load(log, error);
-    if (code == WALRUS_OK && (count > 0 || log->producers->by_use))
+    if (code == WALRUS_OK && (count > 0 || log->producers->by_use || loading.place_count > 0))
         code = replay_topics(log, &loading, keys, count, error);
     free(keys);
+    free(loading.places);
     return code;
 }

@@ -3,6 +3,7 @@ store_sources += files(
   'append.c',
   'batch.c',
   'batch_plan.c',
+  'copy_place.c',
   'derived.c',
   'id_table.c',
   'producers.c',

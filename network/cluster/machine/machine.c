@@ -324,7 +324,8 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
     }
     /* Only now, because a leader that reads the new version must also find the change in the log. */
     machine->policy_version += cancels_trims;
-    if (code == WALRUS_OK && (mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_FINISH))
+    if (code == WALRUS_OK &&
+        (mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_FINISH || mutation->kind == MUTATION_COPY))
         write_back_early(machine, size);
     machine->mutation_count += !is_expiry && mutation->kind != MUTATION_EXPIRE;
     decoded_mutation_free(&decoded);

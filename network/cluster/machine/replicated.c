@@ -10,6 +10,7 @@
 #include "service/base/wait_scope.h"
 #include "network/cluster/machine/replica_handles.h"
 #include "service/core/retention_change.h"
+#include "service/core/copy.h"
 #include "service/core/empty_id.h"
 #include "service/core/holders.h"
 #include "service/core/local.h"
@@ -183,6 +184,10 @@ static enum walrus_code check_quotas(struct service *service, const struct mutat
             first = i + 1;
             bytes = 0;
         }
+    } else if (mutation->kind == MUTATION_COPY) {
+        uint64_t count;
+        copy_measure(mutation, &count, &bytes);
+        code = count > 0 ? check_room(mutation->topic, count, bytes, error) : WALRUS_OK;
     } else if (mutation->kind == MUTATION_FINISH) {
         code = check_room_for_results(service, mutation);
     } else if (service->log != NULL &&
@@ -197,13 +202,16 @@ static enum walrus_code check_quotas(struct service *service, const struct mutat
 static enum walrus_code check_space(struct service *service, const struct mutation *mutation, size_t encoded_bytes)
 {
     const struct replicated_config *config = config_of(service);
-    const uint64_t count = mutation->kind == MUTATION_FINISH ? count_results(mutation) : mutation->count;
+    uint64_t count = mutation->kind == MUTATION_FINISH ? count_results(mutation) : mutation->count;
+    uint64_t stored_bytes = encoded_bytes;
+    if (mutation->kind == MUTATION_COPY)
+        copy_measure(mutation, &count, &stored_bytes);
     bool appends = mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_APPEND_TOPICS ||
-                   (mutation->kind == MUTATION_FINISH && count > 0);
+                   ((mutation->kind == MUTATION_FINISH || mutation->kind == MUTATION_COPY) && count > 0);
     bool creates = mutation->kind == MUTATION_TOPIC_CREATE || mutation->kind == MUTATION_NAMESPACE_CREATE;
     if (config->check_space == NULL || (!appends && !creates))
         return WALRUS_OK;
-    uint64_t bytes = appends ? encoded_bytes + ENTRY_OVERHEAD_BYTES * count : NAME_BYTES;
+    uint64_t bytes = appends ? stored_bytes + ENTRY_OVERHEAD_BYTES * count : NAME_BYTES;
     return config->check_space(config->context, bytes, mutation->result.error);
 }
 

@@ -8,6 +8,7 @@ on_backends += {
   'unique': [files('test_unique.c'), ['unit', 'threads']],
 }
 on_memory += {
+  'copy': files('test_copy.c'),
   'flags': files('test_flags.c'),
   'flusher': files('test_flusher.c'),
   'metadata': files('test_metadata.c'),

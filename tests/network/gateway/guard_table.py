@@ -95,6 +95,7 @@ def results(scene):
 GUARDED = [
     # Appending and consuming
     Guard("APPEND", "write", WRITE, topic=TOPIC, flags=0, entries=[b"x"]),
+    Guard("COPY", "write", WRITE, topic=TOPIC, id=0, flags=1, start=0, entries=[b"a place"]),
     Guard("APPEND_TOPICS", "write", WRITE, flags=0, batch=batch(b"x")),
     Guard("CURSOR_READ", "write", CONSUME, cursor=CURSOR, flags=0, limits=ONE_ENTRY),
     Guard("CURSOR_TAKE", "write", CONSUME, cursor=CURSOR, flags=0, ms=0, limits=ONE_ENTRY),
@@ -198,6 +199,7 @@ GUARDED = [
     Guard("TOPIC_INFO_CURRENT", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_EXTRAS", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_RULE", ANY_RIGHT, REACH, topic=TOPIC, start=UNIQUE),
+    Guard("COPY_PLACE", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_UNIQUE", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_SPACE", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_WAIT", ANY_RIGHT, REACH, topic=TOPIC, start=0, ms=0),

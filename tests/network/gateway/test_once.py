@@ -23,6 +23,7 @@ def every_change(client):
     topic, other = client.create("t"), client.create("u")
     yield "APPEND", dict(topic=topic, flags=0, entries=[b"%d" % i for i in range(20)])
     yield "APPEND_TOPICS", dict(flags=0, batch=[(topic, b"a"), (other, b"b"), (other, b"c"), (topic, b"d")])
+    yield "COPY", dict(topic=other, id=0, flags=1, start=0, entries=[b"a place"])
     yield "SYNC", {}
     yield "TOPIC_SYNC", dict(topic=topic)
     yield "LOG_CONFIGURE", dict(flags=0, defaults=SETTINGS)

@@ -13,6 +13,7 @@
 #include "service/control/socket_backend.h"
 #include "service/request/connection_calls.h"
 #include "service/core/compression.h"
+#include "service/core/copy.h"
 #include "service/core/mutation_codec.h"
 #include "tests/service/sample_settings.h"
 
@@ -70,7 +71,7 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     if (mutation->kind == MUTATION_OFFSETS_COMMIT)
         buffer_append(&bytes, mutation->batch->data, mutation->batch->length);
     if (mutation->kind == MUTATION_JOBS_CANCEL || mutation->kind == MUTATION_JOBS_RESCHEDULE ||
-        mutation->kind == MUTATION_FINISH)
+        mutation->kind == MUTATION_FINISH || mutation->kind == MUTATION_COPY)
         buffer_append(&bytes, mutation->slices->data, mutation->slices->length);
     expect_same_mutation(mutation, &bytes);
     buffer_free(&bytes);
@@ -99,6 +100,7 @@ static void change_cursors(struct service *service)
     (void)set_group_number(service, "g", GROUP_ORDERED, true, NULL);
     (void)service_submit(
         service, &(struct mutation){MUTATION_GROUP_SET_RULE, .name = "g", .id = GROUP_BACKOFF, .sequence = 19}, NULL);
+    (void)service_copy_move(&topic, 16, 17, "place", NULL);
     (void)service_cursor_claim(&cursor, 16, 17, 18, NULL);
     (void)service_cursor_dead_letter(&cursor, 16, "dead", NULL);
     (void)service_cursor_set(&cursor, 16, NULL);

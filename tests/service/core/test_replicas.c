@@ -17,6 +17,7 @@
 
 #include "replica.h"
 #include "service/core/mutation_codec.h"
+#include "service/core/copy.h"
 #include "service/core/result_list.h"
 #include "support/random.h"
 
@@ -179,6 +180,33 @@ static void choose_results(struct mutation *mutation)
     result_list_put(&list, &run, 1, results, mutation->count);
     slice = (struct walrus_slice){list.bytes, list.length};
     *mutation = (struct mutation){MUTATION_FINISH, .holder = mutation->holder, .slices = &slice, .count = 1};
+}
+
+/* The columns of copy.h, for entries without metadata whose times fall and rise. One in ten is cut short. */
+static void choose_copy(struct mutation *mutation)
+{
+    static struct buffer request;
+    static struct walrus_slice slice;
+    const uint8_t lengths[] = {2, 0, 4};
+    struct buffer times = {0};
+    wire_put_varint(&times, sender.time_ns - below(5000000000));
+    wire_put_varint(&times, below(2) * 1000);
+    wire_put_varint(&times, below(3) * 1000 - 1000);
+    buffer_clear(&request);
+    wire_put_varint(&request, sizeof lengths);
+    wire_put_varint(&request, 2 * sizeof(uint64_t) + times.length + sizeof lengths + 3);
+    wire_put_block(&request, times.bytes, times.length);
+    wire_put_block(&request, lengths, sizeof lengths);
+    buffer_append(&request, "abc", 3);
+    buffer_free(&times);
+    slice = (struct walrus_slice){request.bytes, request.length - (below(10) == 0)};
+    (void)choose_topic(sender.topics);
+    mutation->topic = sender.topics;
+    mutation->flags = below(3) == 0 ? COPY_MOVES : 0;
+    mutation->id = below(2) + (mutation->flags == 0);
+    mutation->sequence = below(2) * below(4);
+    mutation->slices = &slice;
+    mutation->count = 1;
 }
 
 static void choose_for_cursor(struct mutation *mutation)
@@ -358,6 +386,7 @@ static const struct {
     {MUTATION_TOPIC_DELETE, 2, choose_for_name},
     {MUTATION_TOPIC_CONFIGURE, 4, choose_for_topic},
     {MUTATION_TOPIC_SET_RULE, 6, choose_for_topic},
+    {MUTATION_COPY, 25, choose_copy},
     {MUTATION_TOPIC_SYNC, 1, choose_for_topic},
     {MUTATION_TOPIC_TRIM, 5, choose_for_topic},
     {MUTATION_GROUP_CREATE, 6, choose_for_group},
@@ -540,7 +569,7 @@ static void test_replicas_agree(void **state)
         kinds += successes[kind] > 0;
     assert_true(kinds >= 30 && successes[MUTATION_ACKNOWLEDGE] > 0 && successes[MUTATION_OFFSETS_COMMIT] > 0);
     assert_true(successes[MUTATION_TOPIC_SET_RULE] > 0 && successes[MUTATION_FINISH] > 0);
-    assert_true(successes[MUTATION_TOPIC_REPLACE] > 0);
+    assert_true(successes[MUTATION_TOPIC_REPLACE] > 0 && successes[MUTATION_COPY] > 0);
 }
 
 static bool has_changed_names(void)

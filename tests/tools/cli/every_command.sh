@@ -33,6 +33,7 @@ tail|0|@
 grep|0|-e retention=all -e 1 @/t @/later
 peek|0|@/t
 pipe|0|@/t @/piped cat
+copy|0|@/t --to elsewhere
 consume|0|@/t -g default -n 1 --exec false --dead-letter @/failed --output @/results
 job ls|0|@/t
 job cancel|0|@/t 2

@@ -1,0 +1,196 @@
+#include "service/core/copy.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+#include <zstd.h>
+
+#include <walrus/walrus_metadata.h>
+
+#include "service/base/wire.h"
+#include "service/core/backend.h"
+
+#define PACKED_BYTES_MIN 512U               /* less gains nothing */
+#define PACKED_BYTES_MAX ((size_t)16 << 20) /* so that a small request cannot make a server allocate much */
+#define PACK_LEVEL 1
+
+/* ---- the sender ---- */
+
+void copy_load_clear(struct copy_load *load)
+{
+    load->count = load->last_ns = 0;
+    buffer_clear(&load->times);
+    buffer_clear(&load->lengths);
+    buffer_clear(&load->bytes);
+}
+
+void copy_load_add(struct copy_load *load, const struct walrus_entry *entry)
+{
+    const struct walrus_slice metadata = walrus_entry_metadata(entry);
+    wire_put_varint(&load->times, entry->time_ns - load->last_ns);
+    wire_put_varint(&load->lengths, 2 * (uint64_t)entry->length + (metadata.length > 0));
+    if (metadata.length > 0) {
+        wire_put_varint(&load->lengths, metadata.length);
+        buffer_append(&load->bytes, metadata.data, metadata.length);
+    }
+    buffer_append(&load->bytes, entry->data, entry->length);
+    load->last_ns = entry->time_ns;
+    load->count++;
+}
+
+void copy_load_free(struct copy_load *load)
+{
+    struct buffer *buffers[] = {&load->times, &load->lengths, &load->bytes, &load->columns, &load->slice};
+    for (size_t i = 0; i < sizeof buffers / sizeof buffers[0]; i++)
+        buffer_free(buffers[i]);
+    ZSTD_freeCCtx(load->packer);
+}
+
+static enum walrus_code submit(struct service_topic *topic, uint64_t version, uint64_t copied, unsigned flags,
+                               struct walrus_slice slice, struct walrus_error *error)
+{
+    struct mutation copy = {MUTATION_COPY,  .topic = topic,   .id = version, .sequence = copied,
+                            .flags = flags, .slices = &slice, .count = 1};
+    return service_submit(topic->service, &copy, error);
+}
+
+enum walrus_code service_copy_find(struct service_topic *topic, struct walrus_copy_place *place,
+                                   struct walrus_error *error)
+{
+    struct query find = {QUERY_COPY_PLACE, .topic = topic, .row = place};
+    return service_query(topic->service, &find, READ_FRESH, error);
+}
+
+enum walrus_code service_copy_move(struct service_topic *topic, uint64_t version, uint64_t copied, const char *text,
+                                   struct walrus_error *error)
+{
+    return submit(topic, version, copied, COPY_MOVES, (struct walrus_slice){text, strlen(text)}, error);
+}
+
+/* Appends the columns to the slice. False without memory. */
+static bool pack(struct copy_load *load)
+{
+    const size_t room = ZSTD_compressBound(load->columns.length);
+    void *to = buffer_reserve(&load->slice, room);
+    if (to == NULL || load->columns.failed || (load->packer == NULL && (load->packer = ZSTD_createCCtx()) == NULL))
+        return false;
+    const size_t size =
+        ZSTD_compressCCtx(load->packer, to, room, load->columns.bytes, load->columns.length, PACK_LEVEL);
+    load->slice.length += ZSTD_isError(size) ? 0 : size;
+    return !ZSTD_isError(size);
+}
+
+enum walrus_code service_copy_append(struct service_topic *topic, uint64_t version, uint64_t copied,
+                                     struct copy_load *load, bool packs, struct walrus_error *error)
+{
+    const size_t size = 2 * sizeof(uint64_t) + load->times.length + load->lengths.length + load->bytes.length;
+    packs = packs && size >= PACKED_BYTES_MIN && size <= PACKED_BYTES_MAX;
+    struct buffer *columns = packs ? &load->columns : &load->slice;
+    buffer_clear(&load->columns);
+    buffer_clear(&load->slice);
+    wire_put_varint(&load->slice, load->count);
+    wire_put_varint(&load->slice, size);
+    wire_put_block(columns, load->times.bytes, load->times.length);
+    wire_put_block(columns, load->lengths.bytes, load->lengths.length);
+    buffer_append(columns, load->bytes.bytes, load->bytes.length);
+    if (load->times.failed || load->lengths.failed || load->bytes.failed || load->slice.failed ||
+        (packs && !pack(load)))
+        return service_fail_memory(error, "copy entries");
+    return submit(topic, version, copied, packs ? COPY_IS_PACKED : 0,
+                  (struct walrus_slice){load->slice.bytes, load->slice.length}, error);
+}
+
+/* ---- the log ---- */
+
+static enum walrus_code refuse(const struct mutation *copy)
+{
+    return service_fail(copy->result.error, WALRUS_E_INVALID, EINVAL, "cannot copy entries: the request is malformed");
+}
+
+static struct wire_reader reader_of(struct walrus_slice slice)
+{
+    return (struct wire_reader){.at = slice.data, .left = slice.length};
+}
+
+/* Leaves the reader at the columns, or fails it. */
+static struct wire_reader read_head(const struct mutation *copy, uint64_t *entry_count, uint64_t *bytes)
+{
+    struct wire_reader rest = reader_of(copy->count == 1 ? copy->slices[0] : (struct walrus_slice){0});
+    *entry_count = wire_varint(&rest);
+    *bytes = wire_varint(&rest);
+    rest.failed |=
+        *entry_count == 0 || *entry_count > COPY_ENTRIES_MAX ||
+        (copy->flags == COPY_IS_PACKED ? *bytes > PACKED_BYTES_MAX : copy->flags != 0 || *bytes != rest.left);
+    return rest;
+}
+
+void copy_measure(const struct mutation *copy, uint64_t *entry_count, uint64_t *bytes)
+{
+    if (read_head(copy, entry_count, bytes).failed)
+        *entry_count = *bytes = 0;
+}
+
+/* `slices` has room for the payloads and then the metadata. False if the columns are malformed. */
+static bool read_columns(struct wire_reader bytes, size_t count, struct walrus_slice *slices, uint64_t *times_ns)
+{
+    struct wire_reader times = reader_of(wire_block(&bytes));
+    struct wire_reader lengths = reader_of(wire_block(&bytes));
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t twice = wire_varint(&lengths);
+        const uint64_t metadata_bytes = twice % 2 != 0 ? wire_varint(&lengths) : 0;
+        times_ns[i] = (i > 0 ? times_ns[i - 1] : 0) + wire_varint(&times);
+        slices[count + i] = (struct walrus_slice){wire_take(&bytes, metadata_bytes), metadata_bytes};
+        slices[i] = (struct walrus_slice){wire_take(&bytes, twice / 2), twice / 2};
+    }
+    return !times.failed && !lengths.failed && !bytes.failed && times.left + lengths.left + bytes.left == 0;
+}
+
+static enum walrus_code append(const struct mutation *copy, struct walrus_topic *topic, struct walrus_run *stored)
+{
+    uint64_t count;
+    uint64_t size;
+    struct wire_reader columns = read_head(copy, &count, &size);
+    if (columns.failed)
+        return refuse(copy);
+    const bool is_packed = copy->flags == COPY_IS_PACKED;
+    struct walrus_slice *slices = malloc(count * (2 * sizeof *slices + sizeof(uint64_t)) + (is_packed ? size : 0));
+    ZSTD_DCtx *unpacker = is_packed ? ZSTD_createDCtx() : NULL;
+    enum walrus_code code;
+    if (slices == NULL || (is_packed && unpacker == NULL)) {
+        code = service_fail_memory(copy->result.error, "copy entries");
+    } else {
+        uint64_t *times_ns = (uint64_t *)(slices + 2 * count);
+        uint8_t *plain = (uint8_t *)(times_ns + count);
+        struct walrus_copies copies = {copy->id, copy->sequence, slices, slices + count, times_ns, count};
+        if (is_packed)
+            columns = (struct wire_reader){
+                plain, size, ZSTD_decompressDCtx(unpacker, plain, size, columns.at, columns.left) != size};
+        code = read_columns(columns, count, slices, times_ns) ? walrus_copy_append(topic, &copies, copy->result.error)
+                                                              : refuse(copy);
+        *stored = copies.stored;
+    }
+    ZSTD_freeDCtx(unpacker);
+    free(slices);
+    return code;
+}
+
+static enum walrus_code move(const struct mutation *copy, struct walrus_topic *topic)
+{
+    char text[WALRUS_COPY_TEXT_MAX + 1] = "";
+    if (copy->count != 1 || copy->slices->length == 0 || copy->slices->length >= sizeof text)
+        return refuse(copy);
+    memcpy(text, copy->slices->data, copy->slices->length);
+    return walrus_copy_move(topic, copy->id, copy->sequence, text, copy->result.error);
+}
+
+enum walrus_code copy_apply(struct service *service, const struct mutation *copy, struct walrus_topic *topic)
+{
+    const struct dead_letters *notes = copy->result.dead_letters;
+    struct walrus_run stored = {0};
+    enum walrus_code code = copy->flags == COPY_MOVES ? move(copy, topic) : append(copy, topic, &stored);
+    if (stored.end == stored.first)
+        return code;
+    if (notes != NULL)
+        notes->note(notes->context, copy->topic->id, stored.first, stored.end - stored.first);
+    service_tell_applied(service, &(struct mutation){.kind = MUTATION_APPEND, .topic = copy->topic});
+    return code;
+}

@@ -1,0 +1,52 @@
+/*
+ * copy.h - the calls of walrus_copy.h for every back end. A change needs cluster level 7.
+ *
+ * A MUTATION_COPY has one slice. With COPY_MOVES it is the text of a place. Otherwise it has two varints, the number of
+ * entries and the size of their *columns*, and then the columns, which are one zstd frame with COPY_IS_PACKED. The
+ * first two columns are blocks (wire.h) of varints, and the third takes the rest:
+ *
+ *  1. each entry's time less that of the one before, modulo 2^64;
+ *  2. twice its payload's length, plus 1 if the length of its metadata follows;
+ *  3. its metadata and its payload.
+ */
+#ifndef WALRUS_SERVICE_COPY_H
+#define WALRUS_SERVICE_COPY_H
+
+#include <walrus/walrus_copy.h>
+
+#include "service/base/buffer.h"
+#include "service/core/mutation.h"
+
+#define COPY_ENTRIES_MAX 65536U /* of one request */
+
+enum copy_flags { COPY_MOVES = 1 << 0, COPY_IS_PACKED = 1 << 1 };
+
+/* Collects the entries of one request. Zero-initialize it, and end it with copy_load_free(). */
+struct copy_load {
+    size_t count;
+    uint64_t last_ns;
+    struct buffer times, lengths, bytes;
+    struct buffer columns, slice;
+    struct ZSTD_CCtx_s *packer;
+};
+
+void copy_load_clear(struct copy_load *load);
+void copy_load_add(struct copy_load *load, const struct walrus_entry *entry);
+void copy_load_free(struct copy_load *load);
+
+enum walrus_code service_copy_find(struct service_topic *topic, struct walrus_copy_place *place,
+                                   struct walrus_error *error);
+enum walrus_code service_copy_move(struct service_topic *topic, uint64_t version, uint64_t copied, const char *text,
+                                   struct walrus_error *error);
+
+/* `packs` is for a log on another machine. */
+enum walrus_code service_copy_append(struct service_topic *topic, uint64_t version, uint64_t copied,
+                                     struct copy_load *load, bool packs, struct walrus_error *error);
+
+/* How many entries and bytes the mutation would store, at most. */
+void copy_measure(const struct mutation *copy, uint64_t *entry_count, uint64_t *bytes);
+
+/* For mutation_apply(). Listeners hear of the entries as a MUTATION_APPEND. */
+enum walrus_code copy_apply(struct service *service, const struct mutation *copy, struct walrus_topic *topic);
+
+#endif

@@ -1,0 +1,368 @@
+#include "tools/copy/copy_route.h"
+
+#include <inttypes.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+
+#include "service/base/clock.h"
+#include "tools/copy/copy_target.h"
+
+#define LOAD_BYTES ((size_t)1 << 20)
+#define LOADS_PER_VISIT 16U /* so that one backlog does not hold up the other topics */
+#define ATTEMPTS_MAX 8U     /* of a visit, while the logs change under it */
+
+/* ---- handles ---- */
+
+static void wake(void *context)
+{
+    struct route *route = context;
+
+    route->is_due = true;
+    (void)eventfd_write(route->copier->wake_fd, 1);
+}
+
+bool route_watch(struct route *route)
+{
+    if (route->watch == NULL && route->from != NULL &&
+        service_watch_create(route->from, wake, route, &route->watch, &(struct walrus_error){0}) == WALRUS_OK)
+        wake(route); /* the topic may have grown since the visit */
+    return route->watch != NULL;
+}
+
+static void close_source(struct route *route)
+{
+    if (route->watch != NULL)
+        service_watch_destroy(route->watch);
+    service_topic_close(route->from);
+    free(route->info);
+    route->watch = NULL;
+    route->from = NULL;
+    route->info = NULL;
+}
+
+void route_close(struct route *route)
+{
+    close_source(route);
+    service_topic_close(route->to);
+    route->to = NULL;
+}
+
+/* What has changed under a visit makes it start again, with this code. */
+static enum walrus_code fail_changed(struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_RANGE, EAGAIN, "the topic keeps changing in one of the logs");
+}
+
+enum walrus_code route_settle(struct route *route, struct walrus_error *error)
+{
+    struct copier *copier = route->copier;
+    struct walrus_copy_place stored;
+    struct walrus_error own;
+    enum walrus_code code;
+
+    if (!route->is_unsettled || route->to == NULL || route->from == NULL)
+        return WALRUS_OK;
+    if ((code = service_topic_sync(route->to, error)) != WALRUS_OK ||
+        (code = service_copy_find(route->to, &stored, error)) != WALRUS_OK)
+        return code;
+    /* A power cut may have taken entries before the sync. */
+    if (stored.version != route->version || stored.copied != route->copied)
+        return fail_changed(error);
+    route->is_unsettled = false;
+    const struct walrus_name_holder open = {.id = route->info->id, .created_ns = route->info->created_ns};
+    const struct copy_mark *mark = copy_place_mark_of(&route->place, &open);
+    struct service_commit commit = {route->from, mark != NULL ? (int64_t)mark->next_sequence : 0};
+    if (!copier->follows || !service_is_remote(copier->source) || route->info->deleted)
+        return WALRUS_OK;
+    code = service_offsets_commit(copier->source, copier->group, 0, &commit, 1, &own);
+    if ((code == WALRUS_E_PERMISSION || code == WALRUS_E_READ_ONLY) && !copier->has_told_of_group) {
+        cli_note(copier->cli, "%s: the source will not show the lag: %s", route->name, own.message);
+        copier->has_told_of_group = true;
+    }
+    return WALRUS_OK;
+}
+
+/* Makes route->from this topic, and route->info what it is now. */
+static enum walrus_code use_holder(struct route *route, const struct walrus_name_holder *holder,
+                                   struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+
+    if (route->from == NULL || route->info->id != holder->id) {
+        if ((code = route_settle(route, error)) != WALRUS_OK)
+            return code;
+        close_source(route);
+        route->is_unsettled = true;
+        route->info = calloc(1, sizeof *route->info);
+        if (route->info == NULL)
+            return service_fail_memory(error, "open a topic");
+        code = service_topic_open(route->copier->source, holder->name, 0, NULL, &route->from, error);
+    }
+    if (code == WALRUS_OK)
+        code = service_topic_info(route->from, route->info, error);
+    if (code == WALRUS_E_NOT_FOUND ||
+        (code == WALRUS_OK && (route->info->id != holder->id || route->info->created_ns != holder->created_ns)))
+        return fail_changed(error);
+    return code;
+}
+
+/* ---- one topic of the name ---- */
+
+static enum walrus_code fail_restored(struct route *route, struct walrus_error *error)
+{
+    char name[WALRUS_NAME_MAX + 2];
+
+    return service_fail(error, WALRUS_E_EXISTS, ESTALE,
+                        "the source was restored or cloned, and lacks entries that '%s' in the target has; rename that "
+                        "topic to start a new copy",
+                        copy_target_name(route->copier, route->name, name));
+}
+
+/* Finds the mark's position, after comparing the entry before it with what was copied. */
+static enum walrus_code resume(struct route *route, struct copy_mark *mark, struct walrus_position *position,
+                               struct walrus_error *error)
+{
+    const uint64_t next = MAX(mark != NULL ? mark->next_sequence : 0, route->info->first_sequence);
+    struct walrus_entries *entries = &route->copier->entries;
+
+    if (mark != NULL && mark->last_ns != 0 && next > route->info->first_sequence &&
+        service_seek_sequence(route->from, next - 1, position, error) == WALRUS_OK &&
+        service_read_entries(route->from, position, &(struct walrus_read_limits){0}, entries, error) == WALRUS_OK &&
+        entries->count == 1 && entries->items->sequence == next - 1) {
+        const uint64_t time_ns = entries->items->time_ns;
+
+        if (time_ns > mark->last_ns || (time_ns < mark->last_ns && !mark->may_be_raised))
+            return fail_restored(route, error);
+        mark->last_ns = time_ns;
+        mark->may_be_raised = false;
+        return WALRUS_OK;
+    }
+    return service_seek_sequence(route->from, next, position, error);
+}
+
+/* Stores a place unless the target's next entry is `sequence` of this topic anyway. Tells of what that leaves out. */
+static enum walrus_code turn_to(struct route *route, size_t index, uint64_t sequence, bool is_damage,
+                                struct walrus_error *error)
+{
+    struct copier *copier = route->copier;
+    struct copy_place *place = &route->place;
+    const struct copy_mark *mark = copy_place_mark_of(place, &copier->holders.items[index]);
+    /* A new copy begins with what the source has. */
+    const uint64_t missed = sequence - (mark != NULL ? mark->next_sequence : place->count > 0 ? 0 : sequence);
+    char text[WALRUS_COPY_TEXT_MAX + 1];
+
+    if (route->is_open && mark == &place->marks[place->active] && missed == 0)
+        return WALRUS_OK;
+    copy_place_turn_to(place, copier->holders.items, copier->holders.count, index, sequence);
+    copy_place_write(place, text);
+    enum walrus_code code = service_copy_move(route->to, route->version, route->copied, text, error);
+    if (code != WALRUS_OK)
+        return code;
+    route->version++;
+    route->copied = 0;
+    route->is_open = route->is_unsettled = true;
+    route->is_inherited = false;
+    *(is_damage ? &copier->damaged_entries : &copier->missed_entries) += missed;
+    if (missed > 0)
+        cli_note(copier->cli, "%s: missed %" PRIu64 " %s that %s", route->name, missed,
+                 missed == 1 ? "entry" : "entries",
+                 is_damage ? "the source cannot read; run `walrus check`" : "the source has freed");
+    return WALRUS_OK;
+}
+
+/* Collects consecutive entries before `end`. `*first` is the sequence of the first, or with none, where to go on. */
+static enum walrus_code fill_load(struct route *route, struct walrus_position *position, uint64_t end, uint64_t *first,
+                                  struct walrus_error *error)
+{
+    struct copy_load *load = &route->copier->load;
+    struct walrus_entries *entries = &route->copier->entries;
+
+    copy_load_clear(load);
+    while (position->sequence < end && load->bytes.length < LOAD_BYTES &&
+           load->count + WALRUS_BATCH_ENTRIES_MAX <= COPY_ENTRIES_MAX) {
+        const struct walrus_read_limits limits = {LOAD_BYTES, MIN(end - position->sequence, WALRUS_BATCH_ENTRIES_MAX)};
+        struct walrus_position after = *position;
+        enum walrus_code code = service_read_entries(route->from, &after, &limits, entries, error);
+
+        /* What follows a gap needs a place of its own. So does a huge entry, which must fit a request. */
+        if (load->count > 0 && (code != WALRUS_OK || entries->count == 0 || entries->items->length > LOAD_BYTES ||
+                                entries->items->sequence != position->sequence))
+            return WALRUS_OK;
+        if (code == WALRUS_E_DAMAGED) {
+            entries->count = 0;
+            code = service_skip_damage(route->from, &after, &(uint64_t){0}, error);
+        }
+        if (code != WALRUS_OK || after.sequence == position->sequence)
+            return code != WALRUS_OK ? code : fail_changed(error);
+        if (load->count == 0)
+            *first = entries->count > 0 ? entries->items->sequence : after.sequence;
+        *position = after;
+        if (entries->count == 0)
+            return WALRUS_OK;
+        walrus_entries_hide_redrive(entries);
+        for (size_t i = 0; i < entries->count; i++)
+            copy_load_add(load, &entries->items[i]);
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code send_load(struct route *route, uint64_t end, struct walrus_error *error)
+{
+    struct copier *copier = route->copier;
+    struct copy_mark *mark = &route->place.marks[route->place.active];
+    enum walrus_code code = WALRUS_OK;
+
+    /* After a power cut, the source would give the sequences of lost entries out again. */
+    if (route->info->durable_sequence < mark->next_sequence + copier->load.count && !route->info->deleted) {
+        code = service_topic_sync(route->from, error);
+        route->info->durable_sequence = end;
+    }
+    if (code == WALRUS_OK || code == WALRUS_E_READ_ONLY)
+        code = service_copy_append(route->to, route->version, route->copied, &copier->load, copier->packs, error);
+    if (code != WALRUS_OK)
+        return code;
+    route->copied += copier->load.count;
+    route->is_unsettled = true;
+    route->used_ms = monotonic_ms();
+    copier->copied_entries += copier->load.count;
+    *mark =
+        (struct copy_mark){mark->id, mark->created_ns, mark->next_sequence + copier->load.count, copier->load.last_ns};
+    return WALRUS_OK;
+}
+
+/* Copies up to the end that the list of holders shows, which keeps the order across a rotation. */
+static enum walrus_code copy_holder(struct route *route, size_t index, unsigned *loads_left, struct walrus_error *error)
+{
+    const struct walrus_name_holder *holder = &route->copier->holders.items[index];
+    struct copy_mark *mark = copy_place_mark_of(&route->place, holder);
+    const uint64_t end = holder->next_sequence;
+    struct walrus_position position = {.sequence = end};
+    enum walrus_code code = WALRUS_OK;
+
+    if (mark != NULL && mark->next_sequence > end)
+        return fail_restored(route, error);
+    if (holder->name[0] != '\0' && (code = use_holder(route, holder, error)) == WALRUS_OK)
+        code = resume(route, mark, &position, error);
+    if (code == WALRUS_OK && (mark == NULL || mark->next_sequence < end || !route->is_open))
+        code = turn_to(route, index, position.sequence, false, error);
+    for (; code == WALRUS_OK && position.sequence<end && * loads_left> 0; --*loads_left) {
+        uint64_t first = 0;
+
+        if ((code = fill_load(route, &position, end, &first, error)) == WALRUS_OK)
+            code = turn_to(route, index, first, true, error);
+        if (code == WALRUS_OK && route->copier->load.count > 0)
+            code = send_load(route, end, error);
+    }
+    return code;
+}
+
+/* ---- the name ---- */
+
+/* The first holder that can have entries to copy. */
+static size_t first_to_copy(struct route *route)
+{
+    const struct holder_list *holders = &route->copier->holders;
+
+    for (size_t i = 0; route->place.has_dropped && i < holders->count; i++) {
+        if (copy_place_mark_of(&route->place, &holders->items[i]) != NULL)
+            return i;
+    }
+    return 0;
+}
+
+static bool has_news(struct route *route, size_t index)
+{
+    const struct holder_list *holders = &route->copier->holders;
+    const struct copy_mark *mark = copy_place_mark_of(&route->place, &holders->items[index]);
+
+    return mark != NULL ? mark->next_sequence != holders->items[index].next_sequence
+                        : holders->items[index].next_sequence > 0 || index + 1 == holders->count;
+}
+
+/* Looks at a source that no longer has the topic which was copied last. */
+static enum walrus_code check_succession(struct route *route, struct walrus_error *error)
+{
+    const struct holder_list *holders = &route->copier->holders;
+    const struct copy_mark *active = &route->place.marks[route->place.active];
+
+    for (size_t i = 0; i < holders->count; i++) {
+        if (copy_place_mark_of(&route->place, &holders->items[i]) == active)
+            return WALRUS_OK;
+    }
+    if (route->place.count == 0)
+        return WALRUS_OK;
+    if (route->place.active + 1 == route->place.count &&
+        holders->items[holders->count - 1].named_ns < active->created_ns)
+        return fail_restored(route, error);
+    cli_note(route->copier->cli, "%s: the source has deleted the topic; missed any entries after its first %" PRIu64,
+             route->name, active->next_sequence);
+    route->is_open = false;
+    return WALRUS_OK;
+}
+
+static enum walrus_code copy_holders(struct route *route, bool is_first, struct walrus_error *error)
+{
+    const struct holder_list *holders = &route->copier->holders;
+    unsigned loads_left = LOADS_PER_VISIT;
+    enum walrus_code code = check_succession(route, error);
+
+    for (size_t i = first_to_copy(route); code == WALRUS_OK && i < holders->count && loads_left > 0; i++) {
+        if (has_news(route, i) || ((is_first || !route->is_open) && i + 1 == holders->count))
+            code = copy_holder(route, i, &loads_left, error);
+    }
+    route->is_behind = loads_left == 0;
+    if (route->is_behind)
+        route->is_due = true;
+    return code;
+}
+
+static enum walrus_code try_visit(struct route *route, struct walrus_error *error)
+{
+    struct holder_list *holders = &route->copier->holders;
+    const bool is_first = !route->has_place;
+    bool has_work = is_first;
+    enum walrus_code code = holder_list_read(holders, route->copier->source, route->name, error);
+
+    route->seen_id = 0;
+    route->is_behind = false;
+    /* A topic that cannot be read counts as missed once another one follows it. */
+    size_t count = holders->count;
+    while (count > 0 && holders->items[count - 1].name[0] == '\0')
+        count--;
+    if (code != WALRUS_OK || count == 0)
+        return code;
+    const struct walrus_name_holder *newest = &holders->items[count - 1];
+    for (size_t i = first_to_copy(route); i < holders->count; i++)
+        has_work |= has_news(route, i);
+    if (has_work) {
+        if ((route->from == NULL && (code = use_holder(route, newest, error)) != WALRUS_OK) ||
+            (code = copy_target_open(route, error)) != WALRUS_OK ||
+            (code = copy_target_protect(route, error)) != WALRUS_OK)
+            return code;
+        code = copy_holders(route, is_first, error);
+        /* A restored source mixes with nothing in a target that was rotated since. */
+        if (code == WALRUS_E_EXISTS && route->is_inherited) {
+            route->place = (struct copy_place){route->place.origin, route->place.mode};
+            code = copy_holders(route, is_first, error);
+        }
+    }
+    if (code == WALRUS_OK && !route->is_behind && route->from != NULL && route->info->id != newest->id)
+        code = use_holder(route, newest, error);
+    if (code == WALRUS_OK && holders->count == 1) {
+        route->seen_id = newest->id;
+        route->seen_sequence = newest->next_sequence;
+    }
+    return code;
+}
+
+enum walrus_code route_visit(struct route *route, struct walrus_error *error)
+{
+    enum walrus_code code = try_visit(route, error);
+
+    for (unsigned i = 1; i < ATTEMPTS_MAX && (code == WALRUS_E_RANGE || code == WALRUS_E_DELETED); i++) {
+        route_close(route);
+        route->has_place = false;
+        code = try_visit(route, error);
+    }
+    return code;
+}

@@ -1,0 +1,177 @@
+#include "tools/copy/copy_target.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "service/base/clock.h"
+#include "service/base/crc.h"
+
+#define LOOK_MS 100U /* between two looks for a rotation of the target */
+
+const char *copy_target_name(const struct copier *copier, const char *source_name, char name[WALRUS_NAME_MAX + 2])
+{
+    (void)snprintf(name, WALRUS_NAME_MAX + 2, "%s%s%s", copier->into, copier->into[0] != '\0' ? "/" : "", source_name);
+    return name;
+}
+
+/*
+ * Another machine has other users with the same numbers. There the copy belongs to the credential's user or to root,
+ * and its group gets no more than everybody.
+ */
+static struct walrus_attributes attributes_for(const struct copier *copier, struct walrus_attributes source,
+                                               uint32_t owner_bits)
+{
+    const uint32_t everybody = source.mode & source.mode >> 3 & S_IRWXO;
+
+    if (copier->keeps_owner)
+        return source;
+    return (struct walrus_attributes){owner_bits | everybody << 3 | everybody, copier->packs ? 0 : geteuid(),
+                                      copier->packs ? 0 : getegid()};
+}
+
+/* Makes the directory that ends at `slash` of the target's name like the source's. */
+static enum walrus_code make_directory(const struct copier *copier, const char *name, const char *slash,
+                                       struct walrus_error *error)
+{
+    char path[WALRUS_NAME_MAX + 2];
+    const size_t into_bytes = strlen(copier->into);
+    struct walrus_node like = {0};
+    struct walrus_node node;
+    struct walrus_attributes attributes = attributes_for(copier, (struct walrus_attributes){0755}, S_IRWXU);
+    enum walrus_code code = WALRUS_OK;
+
+    (void)snprintf(path, sizeof path, "%.*s", (int)(slash - name), name);
+    if (strlen(path) > into_bytes) {
+        if ((code = service_lookup(copier->source, path + into_bytes + (into_bytes > 0), &like, error)) != WALRUS_OK)
+            return code;
+        attributes = attributes_for(copier, like.attributes, S_IRWXU);
+    }
+    code = service_lookup(copier->target, path, &node, error);
+    if (code == WALRUS_OK && node.kind == WALRUS_NODE_NAMESPACE && node.partitions < like.partitions)
+        return service_partitions_grow(copier->target, path, like.partitions, error);
+    if (code != WALRUS_E_NOT_FOUND)
+        return code;
+    code = like.partitions > 0 ? service_partitions_create(copier->target, path, &attributes, like.partitions, error)
+                               : service_namespace_create(copier->target, path, &attributes, error);
+    return code == WALRUS_E_EXISTS ? WALRUS_OK : code;
+}
+
+static enum walrus_code open_or_create(struct route *route, const char *name, struct walrus_error *error)
+{
+    const struct copier *copier = route->copier;
+    struct walrus_topic_settings settings;
+    enum walrus_code code = service_topic_open(copier->target, name, 0, NULL, &route->to, error);
+
+    if (code != WALRUS_E_NOT_FOUND)
+        return code;
+    code = WALRUS_OK;
+    for (const char *slash = strchr(name, '/'); code == WALRUS_OK && slash != NULL; slash = strchr(slash + 1, '/'))
+        code = make_directory(copier, name, slash, error);
+    walrus_topic_settings_init(&settings);
+    settings.attributes = attributes_for(copier, route->attributes, S_IRUSR | S_IWUSR);
+    settings.framing = route->info->settings.framing;
+    return code == WALRUS_OK ? service_topic_open(copier->target, name, WALRUS_CREATE, &settings, &route->to, error)
+                             : code;
+}
+
+/* After a rotation of the target, the copy goes on from the last place under that name. */
+static enum walrus_code inherit_place(struct route *route, const char *name, struct walrus_copy_place *stored,
+                                      struct walrus_error *error)
+{
+    struct holder_list former = {0};
+    enum walrus_code code = holder_list_read(&former, route->copier->target, name, error);
+
+    for (size_t i = former.count; code == WALRUS_OK && stored->version == 0 && i-- > 0;) {
+        struct service_topic *topic = NULL;
+
+        if (former.items[i].is_current || former.items[i].name[0] == '\0')
+            continue;
+        code = service_topic_open(route->copier->target, former.items[i].name, 0, NULL, &topic, error);
+        if (code == WALRUS_OK)
+            code = service_copy_find(topic, stored, error);
+        service_topic_close(topic);
+    }
+    holder_list_free(&former);
+    return code;
+}
+
+static enum walrus_code read_place(struct route *route, const char *name, struct walrus_error *error)
+{
+    struct walrus_copy_place source;
+    struct walrus_copy_place stored;
+    struct walrus_topic_info info;
+    enum walrus_code code;
+
+    if ((code = service_copy_find(route->from, &source, error)) != WALRUS_OK ||
+        (code = service_topic_info(route->to, &info, error)) != WALRUS_OK ||
+        (code = service_copy_find(route->to, &stored, error)) != WALRUS_OK)
+        return code;
+    route->to_id = info.id;
+    route->version = stored.version;
+    route->copied = stored.copied;
+    route->is_open = stored.is_open;
+    if (route->version == 0 && (code = inherit_place(route, name, &stored, error)) != WALRUS_OK)
+        return code;
+
+    const uint64_t origin = crc64_sum(source.log_id, route->name, strlen(route->name));
+    const bool is_ours = copy_place_read(&route->place, &stored) && route->place.origin == origin;
+    route->is_inherited = is_ours && route->version == 0;
+    route->has_place = is_ours || (route->version == 0 && info.next_sequence == 0);
+    if (!is_ours)
+        route->place = (struct copy_place){.origin = origin, .mode = ACCESSPERMS};
+    if (!route->has_place)
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST, "'%s' in the target %s; choose another --into", name,
+                            route->version != 0 ? "is the copy of another source" : "has entries of its own");
+    if (info.settings.framing != route->info->settings.framing && !is_ours)
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST, "'%s' in the target has another framing", name);
+    if (route->version != 0 && !route->is_open)
+        cli_note(route->copier->cli, "%s: another writer has appended to '%s' in the target; the copy goes on after it",
+                 route->name, name);
+    return WALRUS_OK;
+}
+
+enum walrus_code copy_target_open(struct route *route, struct walrus_error *error)
+{
+    char name[WALRUS_NAME_MAX + 2];
+    struct walrus_node node = {0};
+
+    if (route->to != NULL && monotonic_ms() - route->looked_ms < LOOK_MS)
+        return WALRUS_OK;
+    copy_target_name(route->copier, route->name, name);
+    route->looked_ms = monotonic_ms();
+    if (route->to != NULL) {
+        enum walrus_code code = service_lookup(route->copier->target, name, &node, error);
+
+        if (code == WALRUS_OK ? node.id == route->to_id : code != WALRUS_E_NOT_FOUND)
+            return code;
+        service_topic_close(route->to);
+        route->to = NULL;
+    }
+    enum walrus_code code = open_or_create(route, name, error);
+    return code == WALRUS_OK ? read_place(route, name, error) : code;
+}
+
+/* Permissions that somebody has added in the target stay, unless the source loses them later. */
+enum walrus_code copy_target_protect(struct route *route, struct walrus_error *error)
+{
+    const uint32_t mode = attributes_for(route->copier, route->attributes, S_IRWXU).mode;
+    const uint32_t lost = (uint32_t)route->place.mode & ~mode & (S_IRWXG | S_IRWXO);
+    char name[WALRUS_NAME_MAX + 2];
+    struct walrus_topic_info info;
+    enum walrus_code code = lost != 0 ? service_topic_info(route->to, &info, error) : WALRUS_OK;
+
+    if (code == WALRUS_OK && lost != 0 && (info.settings.attributes.mode & lost) != 0) {
+        info.settings.attributes.mode &= ~lost;
+        code = service_change_attributes(route->copier->target, copy_target_name(route->copier, route->name, name),
+                                         info.id, &info.settings.attributes, WALRUS_SET_MODE, error);
+        if (code == WALRUS_E_PERMISSION)
+            return service_fail(error, code, EACCES, "'%s' in the target is less private; give it the mode %03o", name,
+                                (unsigned)info.settings.attributes.mode);
+    }
+    if (code == WALRUS_OK && route->place.mode != mode) {
+        route->place.mode = mode;
+        route->is_open = false; /* so that the next entries store the place again */
+    }
+    return code;
+}
