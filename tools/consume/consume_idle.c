@@ -68,6 +68,9 @@ int consume_prepare_sleep(struct consume *consume)
 
         ms = (int)MIN((uint64_t)ms, (consume->timeout_ns - waited_ns) / 1000000U + 1);
     }
+    const uint64_t now_ns = monotonic_ns();
+    if (consume->wakes_ns > now_ns)
+        ms = (int)MIN((uint64_t)ms, (consume->wakes_ns - now_ns) / 1000000U + 1);
     /* A sleep is no wait for the majority (look_at_replica()). */
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         if (topic->lanes[0].quiet_ms != 0)

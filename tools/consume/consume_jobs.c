@@ -15,7 +15,6 @@
 #include "service/base/shell_word.h"
 #include "service/consumer/late_take.h"
 #include "service/core/result_list.h"
-#include "tools/consume/pipe_stage.h"
 #include "tools/worker/state_file.h"
 
 #define PREDECESSOR_WAIT_MS 60000U /* longer than a server keeps the jobs of a silent client */
@@ -80,25 +79,36 @@ static bool awaits_output(const struct consume *consume, enum walrus_code code, 
     return monotonic_ms() < *until_ms && out_idle(&std_out, OUTPUT_POLL_MS);
 }
 
-/* `state` is one more result, for another topic, or NULL. */
+/* Without a daemon the log is closed instead, so that other commands can free space. */
+static bool outlasts_full_disk(struct consume *consume, enum walrus_code code, const struct walrus_error *error)
+{
+    return code != WALRUS_OK && look_is_served(&consume->look) && consume_awaits_space(consume, error) &&
+           out_idle(&std_out, CONSUME_SPACE_POLL_MS);
+}
+
+/* Stores the results and the extras. *is_certain becomes false if an earlier attempt may have stored them, or lost
+ * them. */
 static enum walrus_code store_results(struct consume *consume, struct job_source *source, struct walrus_run run,
-                                      const struct walrus_result *state, bool *is_lost, struct walrus_error *error)
+                                      bool *is_lost, bool *is_certain, struct walrus_error *error)
 {
     struct output_topic *output = &consume->output;
     enum walrus_code code;
     uint64_t until_ms = 0;
 
-    INVARIANT(output->result_count < output->result_capacity);
-    if (state != NULL)
-        output->results[output->result_count] = *state;
+    INVARIANT(output->result_count + output->extra_count <= output->result_capacity);
+    memcpy(output->results + output->result_count, output->extras, output->extra_count * sizeof(*output->extras));
     do {
+        *is_certain = !source->is_repeat;
         code = output_topic_route(output, error);
         if (code == WALRUS_OK)
-            code =
-                job_source_finish(source, run, output->results, output->result_count + (state != NULL), is_lost, error);
+            code = job_source_finish(source, run, output->results, output->result_count + output->extra_count, is_lost,
+                                     error);
     } while (consume_repeats(consume, code, error) || awaits_output(consume, code, &until_ms) ||
+             outlasts_full_disk(consume, code, error) ||
              (code != WALRUS_OK && output->name != NULL && !error_is_outage(error) &&
               follow_split(output, source->service)));
+    output->extra_count = 0;
+    consume->lacks_space &= code != WALRUS_OK;
     return code;
 }
 
@@ -112,7 +122,7 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     struct walrus_error error;
     bool is_lost = false;
 
-    if (consume->worker.busy_count == 1 || slot->is_call)
+    if (consume->pipe != NULL || consume->worker.busy_count == 1 || slot->is_call)
         return false;
     while (run.first > 0 && (other = find_success(&consume->worker, consumer, run.first - 1)) != NULL)
         run.first = job_run_of(&other->entries).first;
@@ -125,7 +135,7 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     if (run.end - run.first == slot->entries.count)
         return false;
     if (consume->output.name != NULL
-            ? store_results(consume, slot->origin.source, run, NULL, &is_lost, &error) != WALRUS_OK
+            ? store_results(consume, slot->origin.source, run, &is_lost, &(bool){false}, &error) != WALRUS_OK
             : !job_source_acknowledge_run(slot->origin.source, run.first, run.end - run.first))
         return false;
     while (run.first < run.end) {
@@ -136,22 +146,6 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
         count_job(consume, done);
     }
     return true;
-}
-
-/* Every later batch would fail in the same way, so a state that cannot be read stops the pipe. */
-static bool collect_state(struct consume *consume, struct worker_slot *slot, struct walrus_result *result)
-{
-    char why[JOB_WHY_MAX];
-    int failure = consume->worker.state != NULL ? pipe_state_collect(&consume->pipe->state, result) : 0;
-
-    if (failure == 0)
-        return true;
-    if (failure == EFBIG)
-        (void)snprintf(why, sizeof(why), "the state is over the limit of %zu MiB", STATE_BYTES_MAX >> 20);
-    else
-        (void)snprintf(why, sizeof(why), "cannot read the file in WALRUS_STATE: %s", strerror(failure));
-    worker_refuse_output(slot, why, true);
-    return false;
 }
 
 static bool has_answer(const struct worker_slot *slot)
@@ -165,24 +159,21 @@ static enum walrus_code finish_with_output(struct consume *consume, struct worke
 {
     char why[JOB_WHY_MAX];
     const struct buffer *output = &slot->runner.job.output.bytes;
-    struct walrus_result state = {0};
 
-    if (has_answer(slot)) /* a pipe, which may have a state, gives no answers */
-        state = (struct walrus_result){WALRUS_ANSWER, {output->bytes, output->length}};
-    if (consume->pipe != NULL)
-        pipe_size_batches(consume, slot);
-    if (!collect_state(consume, slot, &state))
-        return WALRUS_OK;
     consume->output.result_count = 0;
     enum output_verdict verdict =
         output_topic_add(&consume->output, consume->output.name != NULL ? output : &(struct buffer){0});
     if (verdict == OUTPUT_ADDED) {
         bool is_lost = false;
-        enum walrus_code code = store_results(consume, slot->origin.source, job_run_of(&slot->entries),
-                                              state.topic != NULL ? &state : NULL, &is_lost, error);
 
-        if (code == WALRUS_OK && state.topic != NULL && !slot->is_call)
-            pipe_state_trim(&consume->pipe->state);
+        if (has_answer(slot))
+            consume->output.extras[consume->output.extra_count++] =
+                (struct walrus_result){WALRUS_ANSWER, {output->bytes, output->length}};
+        if (consume->pipe != NULL && !consume->pipe->approve(consume, slot))
+            return WALRUS_OK;
+        enum walrus_code code =
+            store_results(consume, slot->origin.source, job_run_of(&slot->entries), &is_lost, &slot->is_stored, error);
+        slot->is_stored &= code == WALRUS_OK && !is_lost;
         slot->cut_off = is_lost && slot->entries.count > 1;
         if (code != WALRUS_E_TOO_LARGE && (code != WALRUS_E_TOO_MANY || error->system_errno == EDQUOT))
             return code;
@@ -223,6 +214,8 @@ static enum walrus_code settle_alone(struct consume *consume, struct worker_slot
         if (slot->outcome == CONSUMER_ACKNOWLEDGE)
             return code;
     }
+    if (consume->pipe != NULL)
+        consume->pipe->judge_failure(consume, slot);
     job_errors_describe(&slot->runner.job.errors, slot->why, source->detail);
     return consume_settle(consume, source, &slot->entries, slot->outcome, slot->why, error);
 }
@@ -233,7 +226,14 @@ static enum walrus_code settle(struct consume *consume, struct worker_slot *slot
     if (slot->outcome == CONSUMER_ACKNOWLEDGE && acknowledge_with_neighbors(consume, slot))
         return WALRUS_OK;
     enum walrus_code code = settle_alone(consume, slot, error);
-    state_file_remove();
+    if (consume->pipe != NULL) {
+        enum walrus_code settled =
+            consume->pipe->settled(consume, slot, code == WALRUS_OK ? error : &(struct walrus_error){0});
+
+        code = code == WALRUS_OK ? settled : code;
+    }
+    if (consume->worker.busy_count == 1) /* otherwise the file is that of the next batch */
+        state_file_remove();
     count_job(consume, slot);
     return code;
 }
@@ -283,7 +283,7 @@ void consume_jobs_retire_cursor(struct consume *consume)
 /* ---- starting and waiting ---- */
 
 /* Of another machine's worker, nothing is known. This process itself has no job, so it can only have lost a cursor. */
-static bool has_ended(const struct service_worker *worker)
+bool consume_worker_has_ended(const struct service_worker *worker)
 {
     const struct service_worker self = service_worker_here((uint32_t)getpid());
 
@@ -314,7 +314,8 @@ void consume_jobs_await_predecessor(struct consume *consume)
             continue;
         }
         /* A live worker in another PID namespace can look ended, but it moves on to its next job. */
-        if (!has_ended(&report.held_worker) || (awaited != WALRUS_NO_JOB && report.held_sequence != awaited))
+        if (!consume_worker_has_ended(&report.held_worker) ||
+            (awaited != WALRUS_NO_JOB && report.held_sequence != awaited))
             return;
         awaited = report.held_sequence;
     } while (monotonic_ms() < until_ms && out_idle(&std_out, PREDECESSOR_POLL_MS));
@@ -341,34 +342,17 @@ static enum walrus_code settle_done(struct consume *consume, bool with_successes
     return first_failure;
 }
 
-/* Reads the state for the entries that were just taken. If another copy of the stage is at work, gives them back. */
-static enum walrus_code load_state(struct consume *consume, bool *is_loaded, struct walrus_error *error)
-{
-    struct pipe_state *state = &consume->pipe->state;
-    struct walrus_error own;
-
-    INVARIANT(consume->worker.busy_count == 0);
-    enum walrus_code code = pipe_state_begin(state, consume->lane->topic, consume->entries.count, is_loaded, error);
-    if (*is_loaded)
-        return code;
-    enum walrus_code released =
-        consumer_settle_run(consume->lane->consumer, job_run_of(&consume->entries), CONSUMER_RELEASE, NULL,
-                            &(struct consumer_tally){0}, code == WALRUS_OK ? error : &own);
-    if (code != WALRUS_OK || released != WALRUS_OK)
-        return code != WALRUS_OK ? code : released;
-    return pipe_state_await_turn(state, error);
-}
-
 enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error *error)
 {
-    const struct job_origin origin = {.source = &consume->topic->source,
-                                      .topic = consume->lane->topic,
-                                      .consumer = consume->lane->consumer,
-                                      .printer = &consume->lane->printer,
-                                      .subject = consume_subject(consume),
-                                      .search = &consume->lane->search};
+    struct job_origin origin = {.source = &consume->topic->source,
+                                .topic = consume->lane->topic,
+                                .consumer = consume->lane->consumer,
+                                .printer = &consume->lane->printer,
+                                .subject = consume_subject(consume),
+                                .search = &consume->lane->search};
     bool is_ready = true;
-    enum walrus_code code = consume->worker.state != NULL ? load_state(consume, &is_ready, error) : WALRUS_OK;
+    enum walrus_code code =
+        consume->pipe != NULL ? consume->pipe->prepare(consume, &origin, &is_ready, error) : WALRUS_OK;
 
     if (!is_ready)
         return code;
@@ -386,6 +370,8 @@ enum walrus_code consume_jobs_wait(struct consume *consume, int ms, struct walru
      */
     bool takes_first = consume->topic_count == 1 && !worker_has_room(&consume->worker);
 
+    if (consume->pipe != NULL)
+        consume->pipe->while_running(consume);
     worker_wait(&consume->worker, ms);
     return settle_done(consume, !takes_first, error);
 }

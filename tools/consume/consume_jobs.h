@@ -14,6 +14,9 @@ bool consume_jobs_have_room(const struct consume *consume);
  */
 void consume_jobs_await_predecessor(struct consume *consume);
 
+/* False unless the worker is known to be gone, or is this process. */
+bool consume_worker_has_ended(const struct service_worker *worker);
+
 /* Starts the job for the entries that the lane has just taken. */
 enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error *error);
 

@@ -43,6 +43,8 @@ int consume_fail(struct consume *consume, const struct walrus_error *error)
         return CLI_OK;
     if (error->code == WALRUS_E_DELETED && consume->has_retired && consume->lane->consumer == NULL)
         consume->must_reopen = true;
+    if (consume_awaits_space(consume, error))
+        return CONSUME_ALONE;
     return consume_is_outage(consume, error) ? CONSUME_ALONE : cli_fail(consume->cli, error, hint_for(consume, error));
 }
 

@@ -14,7 +14,6 @@
 #include "tools/consume/consume_names.h"
 #include "tools/consume/consume_priority.h"
 #include "tools/consume/output_group.h"
-#include "tools/consume/pipe_group.h"
 #include "tools/report/replay.h"
 
 #define JOB_WAIT_MS 1000
@@ -112,6 +111,8 @@ static int wait_for_more(struct consume *consume)
     struct walrus_error error = {0};
     bool is_served = look_is_served(&consume->look);
 
+    if (consume->pipe != NULL && consume->pipe->idle(consume, &error) != WALRUS_OK)
+        return consume_fail(consume, &error);
     if (consume_has_timed_out(consume))
         return CLI_TIMEOUT;
     /* Without a daemon, this look may be the last one before the delay ends. */
@@ -123,7 +124,7 @@ static int wait_for_more(struct consume *consume)
         }
     }
     consume_note_rate(consume);
-    consume->due_ns = 0;
+    consume->due_ns = consume->wakes_ns > monotonic_ns() ? consume->wakes_ns : 0;
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         int status = look_at_empty_lanes(consume, topic, is_served);
 
@@ -222,7 +223,7 @@ static enum walrus_code hand_on(struct consume *consume, struct walrus_error *er
 static enum walrus_code take_turn(struct consume *consume, struct walrus_error *error)
 {
     struct consume_lane *lane = consume->lane;
-    const bool reads = lane->consumer != NULL && (consume->pipe == NULL || !pipe_lets_batch_fill(consume));
+    const bool reads = lane->consumer != NULL && (consume->pipe == NULL || !consume->pipe->rests(consume));
     enum walrus_code code = reads ? consume_read(consume, error) : WALRUS_OK;
 
     if (code == WALRUS_OK)
@@ -353,6 +354,18 @@ static bool outlasts_outages(const struct consume *consume)
     return consume->follow && (consume->served || ((consume->takes || consume->peek) && !has_time_limit));
 }
 
+static enum walrus_code limit_rights(struct consume *consume, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+
+    for (struct consume_topic *topic = consume->topics; code == WALRUS_OK && topic != NULL; topic = topic->next) {
+        if (topic->set.found.count > 0 && (code = topic_set_read(&topic->set, 0, error)) == WALRUS_OK &&
+            topic->set.topics[0] != NULL)
+            code = output_topic_limit_rights(&consume->output, consume->look.log, topic->set.topics[0], error);
+    }
+    return code;
+}
+
 /* A new one gets NUL framing from an input that has it, because the command will then print that too. */
 static int open_output(struct consume *consume)
 {
@@ -365,24 +378,37 @@ static int open_output(struct consume *consume)
         code = service_topic_info(input->topics[0], &info, &error);
     bool is_nul =
         info.settings.framing == WALRUS_FRAMING_NUL && consume->printing.format == NULL && !consume->cli->json;
+    consume->output.attributes = cli_new_attributes();
+    if (code == WALRUS_OK)
+        code = limit_rights(consume, &error);
     if (code == WALRUS_OK)
         code = output_topic_open(&consume->output, consume->look.log, is_nul ? WALRUS_FRAMING_NUL : WALRUS_FRAMING_LINE,
                                  &error);
     if (code == WALRUS_OK)
         return CLI_OK;
-    return error_is_outage(&error) ? consume_fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
+    return error_is_outage(&error) || consume_awaits_space(consume, &error) ? consume_fail(consume, &error)
+                                                                            : cli_fail(consume->cli, &error, NULL);
+}
+
+static int open_all_lanes(struct consume *consume)
+{
+    int status = CLI_OK;
+
+    for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
+        status = consume_open_lanes(consume, topic);
+    return status;
 }
 
 static int consume_topics(struct consume *consume)
 {
     int status = CLI_OK;
 
-    if (consume->pipe != NULL && pipe_awaits_input(consume))
-        return CONSUME_ALONE;
     consume->has_retired = consume->must_reopen = false;
     consume->is_replicated = consume->follow && cli_log_is_replica(consume->cli, consume->look.log);
     consume->on_cluster = outlasts_outages(consume) && consume->is_replicated;
     consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
+    if (consume->pipe != NULL && (status = consume->pipe->begin(consume)) != CLI_OK)
+        return status;
     /* All topics first, so that a mistyped name leaves no cursor on the others. */
     status = consume_names_open(consume);
     if (status == CLI_OK && consume->output.name != NULL)
@@ -390,8 +416,8 @@ static int consume_topics(struct consume *consume)
     if (status == CLI_OK && consume->output.name != NULL && !consume->has_group)
         status = output_group_prepare(consume);
     consume->has_group |= status == CLI_OK; /* a follower may open the log again and again */
-    for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
-        status = consume->pipe != NULL ? pipe_open_lanes(consume, topic) : consume_open_lanes(consume, topic);
+    if (status == CLI_OK)
+        status = consume->pipe != NULL ? consume->pipe->open_lanes(consume) : open_all_lanes(consume);
     bool runs = status == CLI_OK;
     consume->round++;
     if (runs)

@@ -334,6 +334,17 @@ static bool is_disk_full(const struct walrus_error *error)
     return error->system_errno == ENOSPC || (error->system_errno == EDQUOT && !is_limit_of_log);
 }
 
+bool consume_awaits_space(struct consume *consume, const struct walrus_error *error)
+{
+    if (consume->pipe == NULL || !consume->follow || error->code != WALRUS_E_NO_SPACE || !is_disk_full(error))
+        return false;
+    if (!consume->lacks_space)
+        cli_note(consume->cli, "%s; waiting for space", error->message);
+    consume->lacks_space = true;
+    consume->due_ns = monotonic_ns() + CONSUME_SPACE_POLL_MS * UINT64_C(1000000);
+    return true;
+}
+
 enum walrus_code consume_settle(struct consume *consume, struct job_source *source,
                                 const struct walrus_entries *entries, enum consumer_outcome outcome, const char *why,
                                 struct walrus_error *error)

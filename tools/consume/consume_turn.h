@@ -13,7 +13,8 @@
 #include "tools/report/trail.h"
 #include "tools/worker/worker.h"
 
-#define CONSUME_ALONE_POLL_MS 200 /* between two looks at a log that no daemon serves */
+#define CONSUME_ALONE_POLL_MS 200  /* between two looks at a log that no daemon serves */
+#define CONSUME_SPACE_POLL_MS 1000 /* between two attempts on a full disk */
 
 /* One partition, or the plain topic. What follows `consumer` outlives the handles. */
 struct consume_lane {
@@ -27,6 +28,7 @@ struct consume_lane {
     struct trail trail;
     struct batch_search search;
     uint64_t fills_until_ns; /* --batch-wait: when its entries are taken at the latest; 0: none is waiting */
+    uint64_t failed_end;     /* a pipe whose command has never succeeded waits until the topic reaches beyond this */
     uint64_t missed_checked_ns;
     uint64_t empty_round; /* consume.round when the lane was last found empty */
     uint64_t empty_ns;
@@ -57,6 +59,24 @@ struct consume_limits {
     bool has_told; /* the user knows that jobs wait for the rate */
 };
 
+struct consume;
+
+/* What `walrus pipe` adds (tools/pipe), in the order of the calls. An int is an exit code, or CONSUME_ALONE. */
+struct consume_hooks {
+    int (*begin)(struct consume *consume);      /* the log has been opened */
+    int (*open_lanes)(struct consume *consume); /* the topics and the output have been opened */
+    bool (*rests)(struct consume *consume);     /* whether the lane's entries stay in the topic for now */
+    enum walrus_code (*idle)(struct consume *consume, struct walrus_error *error); /* before a wait for entries */
+    /* The lane has taken entries. Unless it sets *is_ready, it has given them back. */
+    enum walrus_code (*prepare)(struct consume *consume, struct job_origin *origin, bool *is_ready,
+                                struct walrus_error *error);
+    void (*while_running)(struct consume *consume); /* before each wait for the command */
+    /* Before the results are stored. It may add extras, or change the slot's outcome and return false. */
+    bool (*approve)(struct consume *consume, struct worker_slot *slot);
+    void (*judge_failure)(struct consume *consume, struct worker_slot *slot); /* it may change the outcome */
+    enum walrus_code (*settled)(struct consume *consume, const struct worker_slot *slot, struct walrus_error *error);
+};
+
 struct consume {
     struct cli *cli;
     char **typed; /* while the options are parsed: the words of the command line, in their order */
@@ -72,7 +92,7 @@ struct consume {
     struct worker worker;     /* if it has a command */
     struct job_source source; /* the options; each topic has a copy */
     struct output_topic output;
-    struct pipe_stage *pipe; /* NULL unless the command is `walrus pipe` */
+    const struct consume_hooks *pipe; /* NULL unless the command is `walrus pipe` */
     bool has_worker_option;
     bool has_timeout;
     uint64_t timeout_ns;
@@ -105,6 +125,8 @@ struct consume {
     bool has_met_limit;  /* without --follow, it has had to wait for a limit of its group */
     uint64_t due_ns; /* on a log without a daemon: when a delayed entry may be due, on the monotonic clock; 0: never */
     uint64_t asks_for_delayed_ns; /* when to look again whether the delayed jobs are still there; likewise */
+    uint64_t wakes_ns;            /* a wait for entries ends by then, unless that is in the past; likewise */
+    bool lacks_space;             /* the user knows that the disk is full */
     uint64_t taken;
     uint64_t last_ns;                        /* when the last entry came */
     uint64_t ends[WALRUS_BATCH_ENTRIES_MAX]; /* std_out.queued after each entry of the batch at hand */
@@ -115,6 +137,9 @@ bool consume_has_timed_out(const struct consume *consume);
 
 /* True if the error means that the cluster has no majority and the command outlasts that. Tells the user once. */
 bool consume_is_outage(struct consume *consume, const struct walrus_error *error);
+
+/* True if the error means that the disk is full and the command waits for space. Tells the user once. */
+bool consume_awaits_space(struct consume *consume, const struct walrus_error *error);
 
 /* What notes about the lane begin with, or NULL. */
 const char *consume_subject(const struct consume *consume);

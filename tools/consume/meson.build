@@ -9,7 +9,4 @@ tool_sources += files(
   'consume_turn.c',
   'output_group.c',
   'output_topic.c',
-  'pipe_group.c',
-  'pipe_stage.c',
-  'pipe_state.c',
 )

@@ -1,8 +1,47 @@
 #include "tools/consume/output_group.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "service/base/crc.h"
 #include "service/base/shell_word.h"
 #include "tools/consume/consume_lanes.h"
-#include "tools/consume/pipe_group.h"
+
+#define CREATION_POLL_MS 5
+
+/* A group's name cannot have a slash, and a colon separates the two topics. */
+static char *put_escaped(char *at, const char *topic)
+{
+    *at++ = ':';
+    for (; *topic != '\0'; topic++)
+        at += strchr("/:%", *topic) != NULL ? sprintf(at, "%%%02X", (unsigned)*topic) : sprintf(at, "%c", *topic);
+    return at;
+}
+
+void pipe_name_group(char group[PIPE_GROUP_BYTES_MAX + 1], const char *from, const char *to)
+{
+    char whole[sizeof("pipe::") + 2 * sizeof("%2F") * WALRUS_NAME_MAX] = "pipe";
+    size_t length = (size_t)(put_escaped(put_escaped(whole + strlen(whole), from), to) - whole);
+
+    if (length <= PIPE_GROUP_BYTES_MAX)
+        memcpy(group, whole, length + 1);
+    else
+        (void)snprintf(group, PIPE_GROUP_BYTES_MAX + 1, "pipe:%016" PRIx64, crc64_sum(0, whole, length));
+}
+
+enum walrus_code pipe_find_or_create_group(const struct consume *consume, bool *is_new, struct walrus_error *error)
+{
+    enum walrus_code code;
+
+    /* While another copy is creating the group, it can be neither found nor created. */
+    do {
+        code = service_group_find(consume->look.log, consume->group, &(struct walrus_group_info){0}, error);
+        if (code == WALRUS_E_NOT_FOUND)
+            *is_new = (code = service_group_create(consume->look.log, consume->group, NULL, error)) == WALRUS_OK;
+    } while (code == WALRUS_E_EXISTS && out_idle(&std_out, CREATION_POLL_MS));
+    return code;
+}
 
 /* Where the group `default` is on the input. */
 struct start {

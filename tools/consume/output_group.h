@@ -1,13 +1,21 @@
 /*
- * output_group.h - the group of `consume --output` without -g.
+ * output_group.h - the group of `consume --output` and of a pipe without -g.
  *
  * The consumers of a group divide its entries, so two filters in one group would each miss some. A filter therefore
- * uses the group of its pair of topics, as a pipe does.
+ * uses the group of its pair of topics.
  */
 #ifndef WALRUS_TOOLS_OUTPUT_GROUP_H
 #define WALRUS_TOOLS_OUTPUT_GROUP_H
 
 #include "tools/consume/consume_turn.h"
+
+#define PIPE_GROUP_BYTES_MAX 200 /* this leaves room for the names of a pipe's own topics */
+
+/* Different pairs get different names. */
+void pipe_name_group(char group[PIPE_GROUP_BYTES_MAX + 1], const char *from, const char *to);
+
+/* Sets *is_new if this call has created consume->group. */
+enum walrus_code pipe_find_or_create_group(const struct consume *consume, bool *is_new, struct walrus_error *error);
 
 /*
  * Creates the group if it is missing. If the output already has entries, the filter may have run in the group

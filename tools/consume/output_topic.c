@@ -1,5 +1,6 @@
 #include "tools/consume/output_topic.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,10 +9,40 @@
 #include "service/parse/binary.h"
 #include "tools/cli/cli.h"
 
+/* `right` is what others need of the node. Members of a group get only the group's rights, even if those are fewer. */
+static void limit_by(struct walrus_attributes *limited, const struct walrus_attributes *node, uint32_t right)
+{
+    const bool admits_group = (node->mode & (right << 3)) != 0;
+
+    if (!admits_group || (node->mode & right) == 0)
+        limited->mode &= admits_group && node->gid == limited->gid ? 0770 : 0700;
+}
+
+enum walrus_code output_topic_limit_rights(struct output_topic *output, struct service *log,
+                                           struct service_topic *input, struct walrus_error *error)
+{
+    char path[WALRUS_NAME_MAX + 1];
+    struct walrus_topic_info info;
+    struct walrus_node directory;
+    enum walrus_code code = service_topic_info(input, &info, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    limit_by(&output->attributes, &info.settings.attributes, 04);
+    (void)snprintf(path, sizeof(path), "%s", service_topic_name(input));
+    for (char *slash; (slash = strrchr(path, '/')) != NULL;) {
+        *slash = '\0';
+        /* A credential may lack the right to look at a directory. */
+        if (service_lookup(log, path, &directory, NULL) == WALRUS_OK)
+            limit_by(&output->attributes, &directory.attributes, 01);
+    }
+    return WALRUS_OK;
+}
+
 enum walrus_code output_topic_open(struct output_topic *output, struct service *log, enum walrus_framing framing,
                                    struct walrus_error *error)
 {
-    const struct walrus_topic_settings settings = {.attributes = cli_new_attributes(), .framing = framing};
+    const struct walrus_topic_settings settings = {.attributes = output->attributes, .framing = framing};
     struct topic_set *set = &output->set;
     enum walrus_code code =
         topic_set_open(set, log, output->name, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, error);
@@ -74,7 +105,7 @@ enum output_verdict output_topic_add(struct output_topic *output, const struct b
         if (output->metadata != NULL && !add_fields(output, &output->results[count - 1]))
             return OUTPUT_INVALID_KEY;
     }
-    if (output->fields.failed || !ARRAY_RESERVE(&output->results, &output->result_capacity, count + 1))
+    if (output->fields.failed || !ARRAY_RESERVE(&output->results, &output->result_capacity, count + OUTPUT_EXTRAS_MAX))
         return OUTPUT_NO_MEMORY;
     output->result_count = count;
     return OUTPUT_ADDED;

@@ -6,10 +6,13 @@
 #include "tools/cli/produce_metadata.h"
 #include "tools/cli/topic_set.h"
 
+#define OUTPUT_EXTRAS_MAX 2
+
 /* Zero-initialize it, and set `name` and `metadata`. */
 struct output_topic {
-    const char *name;                  /* NULL without --output */
-    struct produce_metadata *metadata; /* gives the results keys and headers; or NULL */
+    const char *name;                    /* NULL without --output */
+    struct produce_metadata *metadata;   /* gives the results keys and headers; or NULL */
+    struct walrus_attributes attributes; /* of a new output */
     struct topic_set set;
     char delimiter;
     uint32_t turn; /* the partition that has had the last results */
@@ -17,9 +20,15 @@ struct output_topic {
     /* They point into the output of their jobs. */
     struct walrus_result *results;
     size_t result_count, result_capacity;
+    struct walrus_result extras[OUTPUT_EXTRAS_MAX]; /* for other topics, such as a pipe's state */
+    size_t extra_count;
     struct buffer fields;        /* their metadata */
     struct walrus_error refusal; /* of OUTPUT_INVALID_KEY */
 };
+
+/* Narrows output->attributes, so that nobody may read the output who may not read `input`. */
+enum walrus_code output_topic_limit_rights(struct output_topic *output, struct service *log,
+                                           struct service_topic *input, struct walrus_error *error);
 
 /* Creates the topic if it is missing, with `framing`. */
 enum walrus_code output_topic_open(struct output_topic *output, struct service *log, enum walrus_framing framing,
@@ -36,7 +45,7 @@ enum output_verdict {
 };
 
 /*
- * Adds a result for each line, or none at all, and leaves room for one more. With framing=write, binary data is one
+ * Adds a result for each line, or none at all, and leaves room for the extras. With framing=write, binary data is one
  * result.
  */
 enum output_verdict output_topic_add(struct output_topic *output, const struct buffer *lines);

@@ -1,14 +1,20 @@
-/* walrus pipe - its options. The worker of `walrus consume` does the work, with pipe_stage.h and pipe_state.h. */
+/* walrus pipe - its options. The worker of `walrus consume` does the work, with pipe_hooks.h. */
 #include <string.h>
 
+#include "service/base/clock.h"
 #include "service/core/request.h"
+#include "tools/pipe/pipe_ahead.h"
+#include "tools/pipe/pipe_group.h"
+#include "tools/pipe/pipe_hooks.h"
+#include "tools/pipe/pipe_record.h"
+#include "tools/pipe/pipe_trial.h"
 #include "tools/queue/cmd_consume.h"
-#include "tools/consume/pipe_group.h"
 #include "tools/worker/state_file.h"
 
 #define BATCH_WAIT_LIMIT_NS (UINT64_C(24) * 3600 * 1000000000)
+#define TICK_MIN_NS UINT64_C(10000000)
 
-enum { KEY_BATCH_WAIT = KEY_CONSUME_END, KEY_STATE, KEY_SHOW_STATE, KEY_RESET_STATE };
+enum { KEY_BATCH_WAIT = KEY_CONSUME_END, KEY_STATE, KEY_SHOW_STATE, KEY_RESET_STATE, KEY_TICK, KEY_CHANGED, KEY_REDO };
 
 static struct pipe_stage stage;
 static struct produce_metadata metadata;
@@ -29,6 +35,10 @@ static void take_arguments(struct consume *consume, struct argp_state *state)
         argp_error(state, "--show-state and --reset-state take only the two topics");
     if (consume->has_group && strlen(consume->group) > PIPE_GROUP_BYTES_MAX)
         argp_error(state, "the group of a pipe can have at most %d bytes", PIPE_GROUP_BYTES_MAX);
+    if (stage.tick_ns > 0 && !consume->follow)
+        argp_error(state, "--tick needs --follow or --timeout, because the pipe otherwise exits when it is idle");
+    if (stage.redoes + stage.is_changed + (state_action != 0) > 1)
+        argp_error(state, "give only one of --changed, --redo, --show-state and --reset-state");
     consume->output.name = cli->arguments[1];
     consume->output.metadata = metadata.is_used ? &metadata : NULL;
     cli->argument_count = 1;
@@ -48,6 +58,16 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_BATCH_WAIT:
         stage.batch_wait_ns = cli_duration_option(state, "--batch-wait", argument, 0, BATCH_WAIT_LIMIT_NS,
                                                   "a time such as 500ms or 30s; the limit is 24h");
+        return 0;
+    case KEY_TICK:
+        stage.tick_ns = cli_duration_option(state, "--tick", argument, TICK_MIN_NS, BATCH_WAIT_LIMIT_NS,
+                                            "a time from 10ms to 24h, such as 30s");
+        return 0;
+    case KEY_CHANGED:
+        stage.is_changed = true;
+        return 0;
+    case KEY_REDO:
+        stage.redoes = true;
         return 0;
     case KEY_STATE:
         stage.has_state = true;
@@ -75,45 +95,70 @@ static int act_on_state(struct service *log, void *context)
     const struct consume *consume = context;
     struct walrus_error error = {0};
 
-    stage.state.log = log;
-    stage.state.is_replicated = cli_log_is_replica(consume->cli, log);
+    pipe_name_topics(&stage, log);
+    pipe_value_begin(&stage.state, log, cli_log_is_replica(consume->cli, log), cli_new_attributes());
     /* Otherwise a mistyped topic would look like an empty state. */
     if (service_group_find(log, consume->group, &(struct walrus_group_info){0}, &error) == WALRUS_E_NOT_FOUND &&
         state_action == KEY_SHOW_STATE)
         return cli_error(consume->cli, CLI_NO_INPUT, "no such pipe has run: there is no group '%s'", consume->group);
     enum walrus_code code;
     do
-        code = state_action == KEY_SHOW_STATE ? pipe_state_read(&stage.state, &error)
-                                              : pipe_state_reset(&stage.state, &error);
+        code = state_action == KEY_SHOW_STATE ? pipe_value_read(&stage.state, &error)
+                                              : pipe_value_reset(&stage.state, &error);
     while (code == WALRUS_E_RANGE); /* a running pipe has replaced the state */
     if (code != WALRUS_OK)
         return cli_fail(consume->cli, &error, NULL);
     if (stage.state.stored.length > 0)
-        out_write(&std_out, stage.state.stored.data, stage.state.stored.length);
+        out_write(&std_out, stage.state.stored.bytes, stage.state.stored.length);
     return CLI_OK;
+}
+
+static int run_stage(struct consume *consume)
+{
+    struct cli *cli = consume->cli;
+
+    stage.command = pipe_hash_command(&consume->worker.command);
+    stage.needs_trial = !stage.has_state && stage.batch_entries == 0;
+    const char *option = stage.needs_trial ? pipe_judge_grep(&consume->worker.command, &stage.needs_trial) : NULL;
+    if (option != NULL)
+        return pipe_refuse_filter(&stage, option);
+    if (stage.tick_ns > 0)
+        cli->arguments[cli->argument_count++] = stage.tick_name;
+    stage.input_ns = monotonic_ns();
+    if (stage.has_state)
+        state_file_sweep();
+    const int status = consume_run(consume);
+    state_file_remove();
+    if (stage.has_state)
+        state_file_sweep(); /* the guard of a killed predecessor may have had its lock at our start */
+    if (stage.refusal != CLI_OK)
+        return stage.refusal;
+    if (status != CLI_OK && status != CLI_NOTHING)
+        return status;
+    return stage.has_held_back && !stage.is_proven && !consume->follow ? CLI_UNAVAILABLE : CLI_OK;
 }
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    static struct consume consume = {.pipe = &stage, .takes = true, .source.runs_jobs = true};
-    int status = consume_parse_command(&consume, cli, argc, argv);
+    struct consume *consume = &stage.consume;
 
+    consume->pipe = &pipe_hooks;
+    consume->takes = consume->source.runs_jobs = true;
+    int status = consume_parse_command(consume, cli, argc, argv);
     if (status != CLI_OK || (status = cli_check_topic_name(cli, cli->arguments[0])) != CLI_OK)
         return status;
-    pipe_name_group(stage.group, cli->arguments[0], consume.output.name);
-    consume.group = stage.state.group = consume.has_group ? consume.group : stage.group;
-    consume.has_group = consume.worker.collects_output = true;
-    consume.worker.input_kind = JOB_INPUT_FILE; /* a pipe would need another process for a large batch */
-    consume.worker.state = stage.has_state ? &stage.state.stored : NULL;
+    pipe_name_group(stage.group, cli->arguments[0], consume->output.name);
+    consume->group = consume->has_group ? consume->group : stage.group;
+    consume->has_group = consume->worker.collects_output = true;
+    consume->worker.input_kind = JOB_INPUT_FILE; /* a pipe would need another process for a large batch */
+    consume->worker.state = stage.has_state ? &stage.given_state : NULL;
     cli->only_reads = state_action == KEY_SHOW_STATE;
-    if (stage.has_state)
-        state_file_sweep();
-    status = state_action != 0 ? cli_on_log(cli, false, act_on_state, &consume) : consume_run(&consume);
-    if (stage.has_state)
-        state_file_sweep(); /* the guard of a killed predecessor may have had its lock at our start */
-    pipe_state_free(&stage.state);
+    status = state_action != 0 ? cli_on_log(cli, false, act_on_state, consume) : run_stage(consume);
+    pipe_value_free(&stage.state);
+    pipe_value_free(&stage.record_value);
+    pipe_ahead_free(&stage.ahead);
     produce_metadata_free(&metadata);
-    return status == CLI_NOTHING ? CLI_OK : status;
+    return status;
 }
 
 static const struct argp_option options[] = {
@@ -122,8 +167,14 @@ static const struct argp_option options[] = {
     {"served", KEY_SERVED, NULL, 0,
      "use the log only through its daemon; with --follow, wait whenever the daemon is down", 0},
     {"group", 'g', "GROUP", 0, "use this group, and create it if it is missing (default: pipe:FROM:TO)", 0},
+    {"changed", KEY_CHANGED, NULL, 0, "go on with this command, although the pipe has run another one", 0},
+    {"redo", KEY_REDO, NULL, 0,
+     "start again: move TO and the state into undo, and begin with the first entry of FROM; stop the pipe first", 0},
     {"batch", KEY_BATCH, "N", 0,
-     "give the command at most N entries at a time (default: what it handles in about a second, up to 4 MiB)", 1},
+     "give the command at most N entries at a time, and skip its trial (default: what it handles in about a second)",
+     1},
+    {"tick", KEY_TICK, "TIME", 0, "with --follow, run the command with an empty batch after each TIME without entries",
+     1},
     {"batch-wait", KEY_BATCH_WAIT, "TIME", 0, "with --follow, let an entry wait up to TIME for its batch to fill", 1},
     {"format", 'f', "FMT", 0, "give the command each entry in this format: " FORMAT_HELP, 1},
     {"key-separator", KEY_KEY_SEPARATOR, "BYTE", 0, "take the text before a result's first BYTE as its key", 1},
@@ -159,6 +210,9 @@ const struct command cmd_pipe = {
            "Example: walrus pipe --follow web errors grep ERROR\n"
            "Options come before FROM. COMMAND runs without a shell, and reads the batch from its standard input. Each "
            "pair of topics has its own group, so every pipe gets every entry.\n"
+           "Without --state or --batch, a new command first gets some lines several times, together and apart. If its "
+           "output depends on other lines, as that of sort or `sed 1d` does, the pipe refuses it with exit code 64. It "
+           "also refuses another command than its last one, unless that has failed.\n"
            "If COMMAND is grep, it gets the option -a, and a batch without a match is no failure.\n"
            "If the command fails, the pipe stores nothing, and halves the batch until the entry at fault is alone. "
            "Without a dead-letter topic it then exits with code 69, and the next run begins with that entry. The exit "

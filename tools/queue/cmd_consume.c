@@ -10,7 +10,7 @@
 #include "service/parse/words.h"
 #include "tools/consume/consume_loop.h"
 #include "tools/consume/consume_names.h"
-#include "tools/consume/pipe_group.h"
+#include "tools/consume/output_group.h"
 
 #define GRACE_NS 2000000000U /* for the reader to take what was begun, when a signal ends the program */
 #define SPARE_FILES 64U

@@ -308,6 +308,7 @@ void job_run(struct job *job)
     supervise(&run, timeout_at_ns);
     job->result.start_failure = record->start_failure;
     job->result.left_input = job_input_has_rest(&job->input);
+    job->result.left_all = job->result.left_input && lseek(job->input.fd, 0, SEEK_CUR) == 0;
     record->leader = 0;
     (void)waitpid(leader, &job->result.wait_status, 0);
     if (run.pidfd >= 0)

@@ -29,6 +29,7 @@ struct job_result {
     bool cut_off;    /* the daemon was lost, so another worker may get the entry */
     bool starved;    /* the feeder died before the job had the whole entry */
     bool left_input; /* see job_input_has_rest() */
+    bool left_all;   /* and it is a file of which the job has read nothing */
 };
 
 /* While job_run() runs, other threads may only set `is_lost` and write to `wake_fd`. */

@@ -67,7 +67,7 @@ void job_command_set_filter(struct job_command *command, char *const *words, uns
            (is_one_of(words[first], starters) || (first > 0 && strchr(words[first], '=') != NULL)))
         first++;
     *command = (struct job_command){.words = words, .word_count = word_count, .is_filter = true};
-    command->is_counter = first < word_count && is_one_of(words[first], (const char *const[]){"wc", NULL});
+    command->seeks = first < word_count && is_one_of(words[first], (const char *const[]){"wc", "tac", "tail", NULL});
     command->grep_end = first < word_count && is_one_of(words[first], greps) ? first + 1 : 0;
 }
 

@@ -12,7 +12,7 @@ struct job_command {
     char *const *words; /* that follow `--`; each {} in them stands for the job */
     unsigned word_count;
     bool is_filter;    /* of `walrus pipe`, where {} is an ordinary word */
-    bool is_counter;   /* the filter is wc, which can count the bytes of a file without reading them */
+    bool seeks;        /* the filter, such as wc or tac, can handle a whole file without reading it to its end */
     unsigned grep_end; /* if the filter is grep: the number of words up to that one. Exit code 1 is then a success */
 };
 

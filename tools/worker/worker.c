@@ -1,6 +1,7 @@
 #include "tools/worker/worker.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
@@ -30,7 +31,7 @@
 int worker_open(struct worker *worker)
 {
     /* A single job is settled before the next is taken, so that a kill repeats no other. */
-    unsigned spare_count = worker->job_count > 1 ? MIN(worker->job_count, SPARE_SLOTS_MAX) : 0;
+    unsigned spare_count = worker->job_count > 1 ? MIN(worker->job_count, SPARE_SLOTS_MAX) : worker->command.is_filter;
 
     worker->slot_count = MIN(worker->job_count + spare_count, WORKER_JOBS_MAX);
     worker->ended_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
@@ -99,8 +100,8 @@ bool worker_has_room(const struct worker *worker)
 {
     if (worker->busy_count == 0)
         return true;
-    /* A guard that was killed can be replaced only between jobs. */
-    if (worker->busy_count == worker->slot_count || worker->guard.pid <= 0)
+    /* A guard that was killed can be replaced only between jobs. A pipe fills its second slot itself. */
+    if (worker->busy_count == worker->slot_count || worker->guard.pid <= 0 || worker->command.is_filter)
         return false;
     return worker->busy_count - worker_count_successes(worker) < worker->job_count;
 }
@@ -192,6 +193,12 @@ static void finish_as_failed(struct worker_slot *slot)
         slot->stops_worker = true;
         finish(slot, CONSUMER_GIVE_BACK);
     }
+}
+
+void worker_release(struct worker_slot *slot, const char *why)
+{
+    explain(slot, why);
+    finish(slot, CONSUMER_RELEASE);
 }
 
 void worker_refuse_output(struct worker_slot *slot, const char *why, bool is_own_fault)
@@ -289,10 +296,15 @@ static void widen_batches(const struct worker *worker, const struct worker_slot 
 /* Halving the batch would run its first entries again and again, so the worker stops instead. */
 static void finish_as_unread(const struct worker *worker, struct worker_slot *slot)
 {
-    (void)snprintf(slot->why, sizeof(slot->why),
-                   "the command exited without reading all entries; if it handles one job, %s; if it ignores the rest "
-                   "on purpose, let a shell run `COMMAND && cat >/dev/null`",
-                   worker->command.is_filter ? "add --batch 1" : "leave out --batch");
+    if (worker->command.is_filter && slot->runner.job.result.left_all)
+        explain(slot, "the command has not read its standard input; if it does not need the lines, let a shell run "
+                      "`COMMAND && cat >/dev/null`");
+    else
+        (void)snprintf(
+            slot->why, sizeof(slot->why),
+            "the command exited without reading all entries; if it handles one job, %s; if it ignores the rest "
+            "on purpose, let a shell run `COMMAND && cat >/dev/null`",
+            worker->command.is_filter ? "add --batch 1" : "leave out --batch");
     finish_by_own_fault(slot);
 }
 
@@ -341,8 +353,8 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
         finish_without_state(slot, ENOSPC);
     } else if (job->output.lost_errno != 0) {
         finish_without_output(slot, job->output.lost_errno);
-    } else if (!result->timed_out && is_success && result->left_input && slot->entries.count > 1 &&
-               !worker->command.is_counter) {
+    } else if (!result->timed_out && is_success && result->left_input && !worker->command.seeks &&
+               (slot->entries.count > 1 || (worker->must_read && result->left_all))) {
         finish_as_unread(worker, slot);
     } else if (!result->timed_out && is_success) {
         widen_batches(worker, slot);
@@ -354,8 +366,8 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
 
 /* ---- starting ---- */
 
-static void print_into(struct buffer *bytes, const struct entry_printer *printer, const struct walrus_entry *entries,
-                       size_t count)
+void worker_print(struct buffer *bytes, const struct entry_printer *printer, const struct walrus_entry *entries,
+                  size_t count)
 {
     static struct out printed;
 
@@ -394,7 +406,7 @@ static const char *fill_argument(struct worker_slot *slot)
 
         buffer_append(text, payload.data, MIN(payload.length, ARGUMENT_BYTES_MAX + 1));
     } else {
-        print_into(text, &printer, entry, 1);
+        worker_print(text, &printer, entry, 1);
         text->length -= text->length > 0 && text->chars[text->length - 1] == '\n';
     }
     const size_t text_bytes = text->length;
@@ -410,11 +422,32 @@ static const char *fill_argument(struct worker_slot *slot)
                : NULL;
 }
 
+static int open_input(const struct worker *worker, struct worker_slot *slot)
+{
+    struct job_input *input = &slot->runner.job.input;
+    struct buffer bytes = {0};
+    size_t first_bytes = 0;
+
+    if (slot->origin.input != NULL) {
+        *input = *slot->origin.input;
+        *slot->origin.input = (struct job_input){.fd = -1, .anchor = -1};
+        slot->origin.input = NULL;
+        return 0;
+    }
+    if (!slot->origin.is_empty) {
+        worker_print(&bytes, slot->origin.printer, slot->entries.items, 1);
+        first_bytes = bytes.length;
+        worker_print(&bytes, slot->origin.printer, slot->entries.items + 1, slot->entries.count - 1);
+    }
+    int failure = job_input_open(input, worker->input_kind, &bytes, first_bytes);
+    buffer_free(&bytes);
+    return failure;
+}
+
 /* Fills the runner's job. Returns 0 or an errno. */
-static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
+static int prepare_attempt(struct worker *worker, struct worker_slot *slot, bool is_trial)
 {
     struct job *job = &slot->runner.job;
-    struct buffer bytes = {0};
     /* First, so that the guard inherits nothing of the input. */
     int failure = worker->busy_count == 1 ? job_guard_start(&worker->guard, worker->slot_count) : 0;
 
@@ -430,7 +463,8 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
     job_identify(job);
     const struct job_facts facts = {.printer = slot->origin.printer,
                                     .entry = &slot->entries.items[0],
-                                    .batch_entries = worker->batch_entries > 0 ? slot->entries.count : 0,
+                                    .batch_entries =
+                                        worker->batch_entries > 0 && !slot->origin.is_empty ? slot->entries.count : 0,
                                     .deliveries = slot->deliveries,
                                     .attempt = slot->attempt,
                                     .mark = job->record->identity.mark};
@@ -440,16 +474,12 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
         return ENOMEM;
     job->arguments = slot->arguments;
     job->variables = slot->environment.variables;
-    print_into(&bytes, slot->origin.printer, slot->entries.items, 1);
-    const size_t first_bytes = bytes.length;
-    print_into(&bytes, slot->origin.printer, slot->entries.items + 1, slot->entries.count - 1);
-    failure = job_input_open(&job->input, worker->input_kind, &bytes, first_bytes);
-    buffer_free(&bytes);
+    failure = open_input(worker, slot);
     if (failure == 0 && (failure = job_output_open(&job->output, collects_output(worker, slot))) != 0)
         job_output_close(&job->output);
     if (failure != 0)
         job_input_close(&job->input);
-    job_errors_open(&job->errors, failure == 0 && slot->origin.source->rules.dead_letter[0] != '\0');
+    job_errors_open(&job->errors, failure == 0 && !is_trial && slot->origin.source->rules.dead_letter[0] != '\0');
     return failure;
 }
 
@@ -483,8 +513,7 @@ static void start_attempt(struct worker *worker, struct worker_slot *slot)
 
     slot->attempt++;
     if (cli_stop_signal() != 0) {
-        explain(slot, "the worker was stopped");
-        finish(slot, CONSUMER_RELEASE);
+        worker_release(slot, "the worker was stopped");
         return;
     }
     if (job_daemon_is_lost(&worker->limits)) {
@@ -507,7 +536,7 @@ static void start_attempt(struct worker *worker, struct worker_slot *slot)
         finish_without_state(slot, failure);
         return;
     }
-    if ((failure = prepare_attempt(worker, slot)) != 0) {
+    if ((failure = prepare_attempt(worker, slot, false)) != 0) {
         finish_without_start(worker, slot, failure);
         return;
     }
@@ -520,6 +549,58 @@ static void end_command(struct worker_slot *slot)
 {
     slot->runner.job.is_lost = true;
     job_runner_wake(&slot->runner);
+}
+
+static void await_runner(struct worker *worker, const struct worker_slot *slot)
+{
+    while (job_runner_is_busy(&slot->runner)) {
+        if (poll(&(struct pollfd){.fd = worker->ended_fd, .events = POLLIN}, 1, -1) > 0)
+            (void)eventfd_read(worker->ended_fd, &(eventfd_t){0});
+    }
+}
+
+void worker_abandon(struct worker *worker, struct worker_slot *slot)
+{
+    if (slot->state == SLOT_RUNNING)
+        end_command(slot);
+    await_runner(worker, slot);
+    finish_as_lost(slot);
+    worker_free_slot(worker, slot);
+}
+
+bool worker_try(struct worker *worker, struct worker_slot *slot, const struct buffer *input,
+                const struct buffer **output)
+{
+    struct worker_slot *spare = worker->slots + (slot == worker->slots);
+    const struct walrus_entries own = spare->entries;
+    struct job *job = &spare->runner.job;
+    struct job_input file;
+
+    INVARIANT(worker->command.is_filter && worker->busy_count == 1 && spare->state == SLOT_FREE);
+    *output = NULL;
+    if (cli_stop_signal() != 0 || secure_time(worker, slot, &(struct walrus_error){0}) != WALRUS_OK ||
+        (worker->state != NULL && state_file_create(*worker->state) != 0))
+        return false;
+    spare->origin = slot->origin;
+    spare->origin.input = &file;
+    spare->entries = slot->entries;
+    spare->deliveries = slot->deliveries;
+    spare->attempt = slot->attempt;
+    spare->timeout_ns = slot->timeout_ns;
+    spare->deadline_ns = slot->deadline_ns;
+    bool is_ready = job_input_open(&file, JOB_INPUT_FILE, input, 0) == 0 && prepare_attempt(worker, spare, true) == 0;
+    spare->entries = own;
+    job_input_close(&file);
+    if (!is_ready)
+        return false;
+    job->errors.job_fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
+    job_runner_start(&spare->runner);
+    await_runner(worker, spare);
+    if (job->result.start_failure != 0 || job->result.was_ended || job->output.lost_errno != 0 ||
+        cli_stop_signal() != 0)
+        return false;
+    *output = &job->output.bytes;
+    return has_success_code(job) && (!job->result.left_all || worker->command.seeks);
 }
 
 /* Gives back the entries of `run` that lie outside `kept`. A failure leaves them to the close of the cursor. */
@@ -545,15 +626,10 @@ static uint64_t drop_earlier_runs(struct worker *worker, const struct service_to
         const struct walrus_run run = job_run_of(&slot->entries);
         if (run.end <= taken.first || run.first >= taken.end)
             continue;
-        if (slot->state == SLOT_RUNNING)
-            end_command(slot);
-        while (job_runner_is_busy(&slot->runner))
-            sleep_ms(1);
+        worker_abandon(worker, slot);
         cli_note(worker->cli, "%s was delivered again, so its earlier run was ended", slot->name);
         release_others(slot, run, taken);
         count += MIN(run.end, taken.end) - MAX(run.first, taken.first);
-        finish_as_lost(slot);
-        worker_free_slot(worker, slot);
     }
     return count;
 }
@@ -593,7 +669,7 @@ uint64_t worker_start(struct worker *worker, const struct job_origin *origin, st
     slot->pause_ns = worker->backoff_ns;
     slot->attempt = 0;
     job_errors_open(&slot->runner.job.errors, false);
-    slot->cut_off = slot->was_taken_away = slot->is_split = slot->stops_worker = false;
+    slot->is_stored = slot->cut_off = slot->was_taken_away = slot->is_split = slot->stops_worker = false;
     (void)job_name(job_run_of(&slot->entries), slot->name);
     const bool is_argument = job_command_takes_argument(&worker->command);
     const char *problem = is_argument ? fill_argument(slot) : NULL;
@@ -653,6 +729,8 @@ static int time_to_sleep_ms(const struct worker *worker, int most_ms)
     for (const struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
         if (is_active(slot))
             until_ns = MIN(until_ns, next_hold_check_ns(worker, slot));
+        if (slot->state == SLOT_RUNNING && !job_runner_is_busy(&slot->runner))
+            until_ns = now_ns; /* await_runner() may have used up its event */
         if (slot->state == SLOT_PAUSED)
             until_ns = cli_stop_signal() != 0 ? now_ns : MIN(until_ns, slot->retry_at_ns);
     }

@@ -29,6 +29,8 @@ struct job_origin {
     const struct entry_printer *printer;
     const char *subject; /* for cli_set_subject() */
     struct batch_search *search;
+    bool is_empty;           /* the command gets none of the entries */
+    struct job_input *input; /* if not NULL, the first attempt takes this over, and only the first entry is needed */
 };
 
 enum slot_state { SLOT_FREE, SLOT_RUNNING, SLOT_PAUSED, SLOT_DONE };
@@ -58,6 +60,7 @@ struct worker_slot {
     bool cut_off;          /* it did not finish because the daemon was lost, or the job was taken away */
     bool was_taken_away;   /* while its command ran */
     bool is_split;         /* it is a batch that has failed, and comes again in smaller ones */
+    bool is_stored;        /* its results are known to be stored */
     bool stops_worker;     /* with an error */
 };
 
@@ -68,6 +71,7 @@ struct worker {
     unsigned job_count;     /* that may run side by side */
     uint32_t batch_entries; /* of --batch, or 0; a pipe changes it between jobs */
     bool collects_output;
+    bool must_read;      /* even a single entry stays unfinished if the command has read none of it */
     bool fails_on[256];  /* the exit codes of --fail-on */
     uint64_t retries;    /* after the first attempt */
     uint64_t backoff_ns; /* before the first retry; it doubles for each further one, up to a minute */
@@ -106,6 +110,23 @@ void worker_wait(struct worker *worker, int ms);
 
 /* Turns a success into a failure, because the job's output cannot be stored. The worker's own fault stops it. */
 void worker_refuse_output(struct worker_slot *slot, const char *why, bool is_own_fault);
+
+/* Lets the entries of a job that is done go back, without counting the delivery. */
+void worker_release(struct worker_slot *slot, const char *why);
+
+/* Ends the command if it runs, and frees the slot. The caller releases the entries. */
+void worker_abandon(struct worker *worker, struct worker_slot *slot);
+
+/*
+ * For a filter's only job, once that is done: runs the command with `input` instead, waits for it, and drops its
+ * messages. Returns whether it has succeeded. *output is valid until the next run, and NULL if this one was cut short.
+ */
+bool worker_try(struct worker *worker, struct worker_slot *slot, const struct buffer *input,
+                const struct buffer **output);
+
+/* Adds the entries to `bytes` as a command gets them. */
+void worker_print(struct buffer *bytes, const struct entry_printer *printer, const struct walrus_entry *entries,
+                  size_t count);
 
 /* Points the job's source, and the subject of notes, to the slot's topic. */
 void worker_select(const struct worker_slot *slot);

@@ -45,8 +45,8 @@ piped 66 missing out cat
 piped 66 --show-state usage out
 expect "groups after mistakes" default "$(w group ls --json | jq -r .group | xargs)"
 piped 69 usage usage-out no-such-program
-piped 0 ./mnt/usage ./mnt/usage-out -- echo {} --follow job-timeout=1 -h
-has "{} --follow job-timeout=1 -h"
+piped 0 ./mnt/usage ./mnt/usage-out -- xargs -L 1 echo {} --follow job-timeout=1 -h
+has "{} --follow job-timeout=1 -h 1"
 
 # ---- each pair of topics has a group, which has a cursor from the start ----
 fresh own 3
@@ -62,7 +62,7 @@ for out in a/b a%2Fb a:b "$long/1" "$long/2"; do
     has "1 2 3"
 done
 out=own-out
-piped 0 -g second own own-out sed -n 2p
+piped 0 -g second own own-out sed -n /2/p
 has "1 2 3 2"
 w topic create --retention all kept
 piped 0 kept kept-out cat
@@ -82,10 +82,10 @@ fresh grep 3
 printf 'cut\0\0\n2 again\n' >>mnt/grep
 piped 0 grep grep-out grep 2
 echo none >>mnt/grep
-piped 0 grep grep-out env LC_ALL=C grep -c 2
+piped 0 --changed --batch 9 grep grep-out env LC_ALL=C grep -c 2
 has "2 2 again 0"
 echo none >>mnt/grep
-piped 69 grep grep-out grep '\('
+piped 69 --changed grep grep-out grep '\('
 piped 69 grep grep-out false
 piped 69 grep grep-out sh -c 'grep 2'
 said "sh -c 'grep -a PATTERN"
@@ -109,7 +109,7 @@ expect "keys, in order" "$(seq 40 | awk '{ print ($0 % 4 ? $0 % 4 : "other"), $0
     "$(w cat -f '%k %s\n' keys-out | sort -s -k1,1)"
 expect "one partition for each key" 4 "$(w cat -f '%k %p\n' keys-out | sort -u | wc -l)"
 fresh long-key 1
-piped 69 --key-separator : long-key long-key-out sh -c 'printf "%070000d:x\n" 1'
+piped 69 --key-separator : long-key long-key-out sh -c 'cat >/dev/null; printf "%070000d:x\n" 1'
 said "cannot have its key"
 in=raw out=raw-out
 w topic create --framing write raw
@@ -120,15 +120,15 @@ has "2 3"
 
 # ---- batches ----
 fresh backlog 400000
-piped 0 backlog backlog-out wc -l
+piped 0 --state backlog backlog-out wc -l
 expect "all lines, in batches beyond 2,000 and within the limit" "400000 1" \
     "$(w cat backlog-out | awk '{ sum += $1; if ($1 > most) most = $1 } END { print sum, (most > 2000 && most <= 131072) }')"
 # A slow run limits the size of the next batch.
 fresh slow 1000
-piped 0 slow slow-out sh -c 'wc -l; [ "$WALRUS_ENTRY_SEQUENCE" != 0 ] || sleep 1'
+piped 0 --state slow slow-out sh -c 'wc -l; [ "$WALRUS_ENTRY_SEQUENCE" != 0 ] || sleep 1'
 expect "batches after a slow one" "100 1" "$(w cat slow-out | awk 'NR == 1 { first = $1 } NR == 2 { print first, ($1 <= 401) }')"
 fresh timed 1000
-piped 0 --job-timeout 5s timed timed-out sh -c 'wc -l; [ "$WALRUS_ENTRY_SEQUENCE" != 0 ] || sleep 1'
+piped 0 --state --job-timeout 5s timed timed-out sh -c 'wc -l; [ "$WALRUS_ENTRY_SEQUENCE" != 0 ] || sleep 1'
 expect "a batch that is to take half of its timeout" 1 "$(w cat timed-out | awk 'NR == 2 { print ($1 <= 251) }')"
 seq -f %0999g 10000 >>mnt/wide
 piped 0 --batch 10000 wide wide-out wc -c
@@ -143,13 +143,13 @@ for line in 2 3 4 5; do echo $line >>mnt/fill; done
 eventually is "1 2 3 4"
 stopped $!
 expect "a batch that has filled" "2 3 4" "$(w tail -n 1 fill-out)"
-"$WALRUS" pipe --follow --batch-wait 300ms fill fill-out xargs &
+"$WALRUS" pipe --follow --batch 9 --batch-wait 300ms fill fill-out xargs &
 eventually is "1 2 3 4 5"
 echo 6 >>mnt/fill
 eventually is "1 2 3 4 5 6"
 stopped $!
 echo 7 >>mnt/fill
-piped 124 --timeout 1s --batch-wait 2s fill fill-out xargs
+piped 124 --timeout 1s --batch 9 --batch-wait 2s fill fill-out xargs
 has "1 2 3 4 5 6 7"
 
 # ---- state ----
@@ -162,16 +162,16 @@ piped 0 --state --batch 3 --retries 1 --backoff 1ms --dead-letter bad-lines coun
 has "1 2 3 4 5 6 7"
 expect "the state, also as a file" "7 7" "$(state) $(cat "mnt/$group.state")"
 echo 1 >>mnt/count
-piped 69 --state count count-out sh -c 'rm "$WALRUS_STATE"'
-piped 69 --state --dead-letter bad-lines count count-out sh -c 'truncate -s 65M "$WALRUS_STATE"'
+piped 69 --changed --state count count-out sh -c 'cat; rm "$WALRUS_STATE"'
+piped 69 --state --dead-letter bad-lines count count-out sh -c 'cat; truncate -s 65M "$WALRUS_STATE"'
 said "limit of 64 MiB"
-piped 0 --state count count-out sh -c 'echo 70 >"$WALRUS_STATE.new" && mv "$WALRUS_STATE.new" "$WALRUS_STATE"'
+piped 0 --state count count-out sh -c 'cat >/dev/null; echo 70 >"$WALRUS_STATE.new" && mv "$WALRUS_STATE.new" "$WALRUS_STATE"'
 expect "a file that was replaced" 70 "$(state)"
 echo 1 >>mnt/count
-piped 0 --state count count-out sh -c ': >"$WALRUS_STATE"'
+piped 0 --changed --state count count-out sh -c 'cat >/dev/null; : >"$WALRUS_STATE"'
 expect "a state that was emptied" "" "$(state)"
 seq 2 >>mnt/count
-piped 0 --state count count-out awk -f count.awk
+piped 0 --changed --state count count-out awk -f count.awk
 piped 0 --reset-state count count-out
 echo 1 >>mnt/count
 piped 0 --state count count-out awk -f count.awk
@@ -183,7 +183,7 @@ has "1 2"
 
 fresh large 8
 piped 0 --state --batch 1 large large-out sh -c \
-    'cksum <"$WALRUS_STATE"; head -c 5M /dev/urandom >"$WALRUS_STATE"; cksum <"$WALRUS_STATE"'
+    'cat >/dev/null; cksum <"$WALRUS_STATE"; head -c 5M /dev/urandom >"$WALRUS_STATE"; cksum <"$WALRUS_STATE"'
 expect "each batch gets the bytes of the one before" 9 "$(w cat large-out | uniq | wc -l)"
 expect "only the latest state is kept" "$(w tail -n 1 large-out)" "$(cksum <"mnt/$group.state")"
 
@@ -195,7 +195,7 @@ frozen=$!
 eventually test -e began
 kill -STOP $frozen
 touch go
-"$WALRUS" pipe --follow --state frozen frozen-out awk -f count.awk &
+"$WALRUS" pipe --follow --state frozen frozen-out "${held[@]}" &
 eventually is "1 2 3 4"
 stopped $!
 kill -CONT $frozen
@@ -231,7 +231,7 @@ first=$!
 eventually test -e began
 mv mnt/rotated mnt/rotated.1
 echo 2 >>mnt/rotated
-"$WALRUS" pipe --state rotated rotated-out awk -f count.awk 2>/dev/null &
+"$WALRUS" pipe --state rotated rotated-out "${held[@]}" 2>/dev/null &
 eventually has_cursors 2
 touch go
 wait $!

@@ -1,0 +1,180 @@
+#include "tools/pipe/pipe_group.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "service/base/crc.h"
+#include "service/base/shell_word.h"
+#include "tools/consume/consume_lanes.h"
+#include "tools/pipe/pipe_record.h"
+#include "tools/pipe/pipe_tick.h"
+
+/* ---- the pipe's own topics ---- */
+
+static bool may_create_in_root(struct service *log)
+{
+    struct walrus_node root;
+
+    if (!cli_goes_through_mount() || service_lookup(log, "", &root, NULL) != WALRUS_OK)
+        return true;
+    const struct walrus_attributes *rights = &root.attributes;
+    return (rights->mode & (rights->uid == geteuid() ? 0200 : group_member(rights->gid) ? 0020 : 0002)) != 0;
+}
+
+/* It is in the root, unless a user who may not write there creates it. It is then beside the output. */
+static void name_topic(const struct pipe_stage *stage, struct service *log, const char *suffix, char *name, size_t size)
+{
+    const char *output = stage->consume.output.name;
+    const char *slash = strrchr(output, '/');
+    const size_t directory_bytes = slash != NULL ? (size_t)(slash + 1 - output) : 0;
+    struct walrus_node node;
+    const int length = snprintf(name, size, "%.*s%s%s", (int)directory_bytes, output, stage->consume.group, suffix);
+
+    if (slash == NULL)
+        return;
+    if ((size_t)length >= size ||
+        (service_lookup(log, name, &node, NULL) != WALRUS_OK &&
+         (may_create_in_root(log) || service_lookup(log, name + directory_bytes, &node, NULL) == WALRUS_OK)))
+        (void)snprintf(name, size, "%s%s", stage->consume.group, suffix);
+}
+
+/* Pipes between other topics may have the same -g. They share the state, but nothing else. */
+void pipe_name_topics(struct pipe_stage *stage, struct service *log)
+{
+    char pair[sizeof(".01234567")] = "";
+    char suffix[sizeof(pair) + sizeof(".record")];
+
+    if (strcmp(stage->consume.group, stage->group) != 0)
+        (void)snprintf(pair, sizeof(pair), ".%08" PRIx32, crc32_sum(0, stage->group, strlen(stage->group)));
+    name_topic(stage, log, ".state", stage->state.name, sizeof(stage->state.name));
+    (void)snprintf(suffix, sizeof(suffix), "%s.record", pair);
+    name_topic(stage, log, suffix, stage->record_value.name, sizeof(stage->record_value.name));
+    (void)snprintf(suffix, sizeof(suffix), "%s.tick", pair);
+    name_topic(stage, log, suffix, stage->tick_name, sizeof(stage->tick_name));
+}
+
+int pipe_begin(struct consume *consume)
+{
+    struct pipe_stage *stage = pipe_of(consume);
+    struct walrus_error error = {0};
+
+    /* Once the topic has been open, its rotation or deletion is for the worker to handle. */
+    if (stage->has_started)
+        return CLI_OK;
+    if (consume->follow && name_reader_update(consume->names, consume->look.log, &error) == WALRUS_E_NOT_FOUND) {
+        if (!stage->awaits_input)
+            cli_note(consume->cli, "waiting for the topic '%s', which does not exist yet", consume->names->name);
+        stage->awaits_input = true;
+        return CONSUME_ALONE;
+    }
+    pipe_name_topics(stage, consume->look.log);
+    return stage->tick_ns == 0 || pipe_tick_create_topic(stage, &error) == WALRUS_OK ? CLI_OK
+                                                                                     : consume_fail(consume, &error);
+}
+
+/* ---- opening ---- */
+
+/* The groups that have a cursor on the input. */
+struct readers {
+    const char *own_group;
+    bool has_own;
+};
+
+static int note_reader(const struct walrus_cursor_info *cursor, void *context)
+{
+    struct readers *readers = context;
+
+    readers->has_own |= strcmp(cursor->group, readers->own_group) == 0;
+    return 0;
+}
+
+static enum walrus_code find_readers(struct topic_set *input, struct readers *readers, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+
+    for (uint32_t i = 0; code == WALRUS_OK && i < input->found.count && !readers->has_own; i++) {
+        if ((code = topic_set_read(input, i, error)) == WALRUS_OK && input->topics[i] != NULL)
+            code = service_cursor_list(input->topics[i], note_reader, readers, error);
+    }
+    return code;
+}
+
+/* Only then do several copies keep the order. */
+static enum walrus_code run_one_at_a_time(const struct consume *consume, struct walrus_error *error)
+{
+    enum walrus_code code = service_group_set_rules(
+        consume->look.log, consume->group, &(struct group_rules){.max_running = 1}, RULE_BIT(GROUP_MAX_RUNNING), error);
+
+    if (code == WALRUS_E_PERMISSION)
+        cli_note(consume->cli,
+                 "several copies of this pipe keep the order only after the log's owner has run `walrus group config "
+                 "%s --max-running 1`",
+                 SHELL_WORD(consume->group));
+    return code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
+}
+
+/* Nothing would separate the entries of such a topic in a batch. */
+static bool lacks_delimiter(const struct consume *consume, struct topic_set *input)
+{
+    return consume->printing.format == NULL && !consume->cli->json && input->found.count > 0 &&
+           topic_set_learn(input, 0, &(struct walrus_error){0}) == WALRUS_OK && input->framing == WALRUS_FRAMING_WRITE;
+}
+
+static int open_topic(struct pipe_stage *stage, struct consume_topic *topic, bool *is_group_new)
+{
+    struct consume *consume = &stage->consume;
+    struct walrus_error error = {0};
+    struct readers readers = {.own_group = consume->group};
+    bool is_new = false;
+    enum walrus_code code = find_readers(&topic->set, &readers, &error);
+
+    /* Before the group exists, because another copy can then store a state at once. */
+    const bool had_state = stage->has_state && !stage->redoes && !stage->has_started && !readers.has_own &&
+                           pipe_value_read(&stage->state, &(struct walrus_error){0}) == WALRUS_OK &&
+                           stage->state.version > 0;
+    if (code == WALRUS_OK)
+        code = pipe_find_or_create_group(consume, &is_new, &error);
+    /* The copy that has created the group may not have come so far. Later, the setting is the user's to change. */
+    if (code == WALRUS_OK && (is_new || (consume->group == stage->group && !readers.has_own && !stage->has_started)))
+        code = run_one_at_a_time(consume, &error);
+    if (stage->batch_entries == 0 && lacks_delimiter(consume, &topic->set)) {
+        stage->batch_entries = 1;
+        stage->needs_trial = false;
+    }
+    consume->worker.batch_entries = stage->batch_entries > 0 ? stage->batch_entries : PIPE_FIRST_BATCH_ENTRIES;
+    topic->source.takes_batches = consume->source.takes_batches = consume->worker.batch_entries > 1;
+    int status = code == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
+    if (code == WALRUS_OK && is_new && had_state)
+        status = cli_error(consume->cli, CLI_DATA,
+                           "the group '%s' was removed, but its state is left, so entries would count twice; delete "
+                           "the state with --reset-state, or start again with --redo",
+                           consume->group);
+    else if (code == WALRUS_OK)
+        status = consume_open_lanes(consume, topic);
+
+    /* A group without a cursor would delay the freeing of every queue. */
+    if (is_new && status != CLI_OK && status != CONSUME_ALONE)
+        (void)service_group_delete(consume->look.log, consume->group, &error);
+    cli_set_subject(NULL);
+    stage->has_started |= status == CLI_OK;
+    *is_group_new |= is_new;
+    return status;
+}
+
+int pipe_open_lanes(struct consume *consume)
+{
+    struct pipe_stage *stage = pipe_of(consume);
+    struct service *log = consume->look.log;
+    const bool is_replicated = cli_log_is_replica(consume->cli, log);
+    bool is_group_new = false;
+    int status = CLI_OK;
+
+    pipe_value_begin(&stage->state, log, is_replicated, consume->output.attributes);
+    pipe_value_begin(&stage->record_value, log, is_replicated, consume->output.attributes);
+    stage->overlaps = !is_replicated && !cli_log_is_on_network(consume->cli);
+    for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
+        status = open_topic(stage, topic, &is_group_new);
+    return status == CLI_OK ? pipe_record_open(stage, is_group_new) : status;
+}
