@@ -40,15 +40,24 @@ static enum walrus_code check(const char *group, const struct walrus_consistency
 enum walrus_code walrus_group_create(struct walrus_log *log, const char *group,
                                      const struct walrus_consistency *consistency, struct walrus_error *error)
 {
+    return walrus_group_create_owned(log, group, consistency, 0, error);
+}
+
+enum walrus_code walrus_group_create_owned(struct walrus_log *log, const char *group,
+                                           const struct walrus_consistency *consistency, uint32_t owner,
+                                           struct walrus_error *error)
+{
     enum walrus_code code = check(group, consistency, error);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
-    return code == WALRUS_OK ? groups_create(log, group, consistency, false, error) : code;
+    if (code == WALRUS_OK && owner != 0)
+        code = catalog_require(&log->catalog, FORMAT_DIRECTORIES, error);
+    return code == WALRUS_OK ? groups_create(log, group, consistency, false, owner, error) : code;
 }
 
 #define ALL_GROUP_SETTINGS                                                                                             \
     ((unsigned)(WALRUS_SET_CONSISTENCY | WALRUS_SET_BACKOFF | WALRUS_SET_ORDERED | WALRUS_SET_PAUSED |                 \
-                WALRUS_SET_MAX_RUNNING | WALRUS_SET_RATE))
+                WALRUS_SET_MAX_RUNNING | WALRUS_SET_RATE | WALRUS_SET_OWNER))
 
 static enum walrus_code check_settings(const struct walrus_group_settings *settings, unsigned which,
                                        struct walrus_error *error)
@@ -88,6 +97,10 @@ enum walrus_code walrus_group_configure(struct walrus_log *log, const char *grou
         code = log_check_writable(log, error);
     if (code == WALRUS_OK && (which & WALRUS_SET_ORDERED) && settings->is_ordered && !log_schedules_jobs(log))
         code = error_set(error, WALRUS_E_VERSION, 0, "this replica cannot order a group yet; upgrade the cluster");
+    if (code == WALRUS_OK && (which & WALRUS_SET_OWNER) && settings->owner != 0)
+        code = strcmp(name, DEFAULT_GROUP_NAME) == 0
+                   ? error_set(error, WALRUS_E_INVALID, 0, "the group '%s' serves all users, so it has no owner", name)
+                   : catalog_require(&log->catalog, FORMAT_DIRECTORIES, error);
     if (code != WALRUS_OK)
         return code;
     struct group *found = group_table_find(log_groups(log), name);

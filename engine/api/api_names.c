@@ -15,7 +15,9 @@
 #include "store/consume/kafka_brokers.h"
 #include "store/retain/head.h"
 #include "store/log/log.h"
+#include "store/topic/directory_settings.h"
 #include "store/topic/linger.h"
+#include "store/topic/retention_notes.h"
 #include "store/topic/sync.h"
 #include "store/topic/topic_faults.h"
 
@@ -227,6 +229,33 @@ static enum walrus_code check_extras(const struct walrus_topic_settings *setting
     return WALRUS_OK;
 }
 
+enum walrus_code walrus_directory_configure(struct walrus_log *log, const char *name,
+                                            const struct walrus_directory_settings *settings, unsigned which,
+                                            struct walrus_error *error)
+{
+    const struct walrus_topic_settings policies = {.sync = settings->sync, .retention = settings->retention};
+    const struct walrus_topic_extras extras = {.retention_bytes = settings->retention_bytes};
+    enum walrus_code code = api_check_flags(which, WALRUS_SET_SYNC | WALRUS_SET_RETENTION, error);
+    if (code == WALRUS_OK)
+        code = api_check_name(name, error);
+    if (code == WALRUS_OK)
+        code = check_settings(&policies, which, error);
+    if (code == WALRUS_OK)
+        code = check_extras(&policies, &extras, which, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
+    return code == WALRUS_OK ? directory_configure(log, name, settings, which, error) : code;
+}
+
+enum walrus_code walrus_directory_find(struct walrus_log *log, const char *name,
+                                       struct walrus_directory_settings *settings, struct walrus_error *error)
+{
+    enum walrus_code code = api_check_name(name, error);
+    if (code == WALRUS_OK)
+        *settings = directory_in_force(log, name);
+    return code;
+}
+
 void walrus_topic_settings_init(struct walrus_topic_settings *settings)
 {
     *settings = (struct walrus_topic_settings){.attributes = stamp_attributes(0644)};
@@ -421,15 +450,15 @@ enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_top
     info->is_unique = info->unique_ms != 0;
     info->unique.ids = atomic_load(&topic->unique.id_count);
     info->unique.repeats = atomic_load(&topic->unique.repeat_count);
-    info->retention_bytes = topic->retention_bytes;
-    info->has_size_limit = topic->retention_bytes != 0;
+    info->retention_bytes = retention_second_limit_locked(topic);
+    info->has_size_limit = info->retention_bytes != 0;
     info->has_annotation = topic->annotation != NULL;
     info->settings.attributes = topic->attributes;
-    info->settings.retention = topic->retention;
+    info->settings.retention = retention_in_force_locked(topic);
+    info->retention_inherited = topic->retention.mode == WALRUS_RETAIN_INHERIT;
+    info->retention_directory = info->retention_inherited ? topic->inherited.retention_directory : 0;
+    info->sync_directory = info->sync_inherited ? topic->inherited.sync_directory : 0;
     pthread_mutex_unlock(&topic->log->names.lock);
-    info->retention_inherited = info->settings.retention.mode == WALRUS_RETAIN_INHERIT;
-    if (info->retention_inherited)
-        info->settings.retention = log_retention(topic->log);
     pthread_mutex_lock(&topic->lock);
     info->first_sequence = topic->first.sequence;
     info->first_offset = topic->first.offset;

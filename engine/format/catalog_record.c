@@ -47,6 +47,8 @@ enum {
     FIELD_UNIQUE_MS = 28,
     FIELD_MAX_RUNNING = 29,
     FIELD_RATE = 30,
+    FIELD_OWNER = 31,
+    FIELD_RETENTION_DIRECTORY = 32,
     FIELD_RETENTION_BYTES = 40,
     FIELD_ANNOTATION = 41,
     FIELD_NAMESPACE_ID = 42,
@@ -145,6 +147,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
             p = put_u32(p, FIELD_MAX_RUNNING, record->max_running);
         if (record->rate)
             p = put_u64(p, FIELD_RATE, record->rate);
+        if (record->owner)
+            p = put_u32(p, FIELD_OWNER, record->owner);
     }
     if (record->type == CATALOG_ENTRIES_GONE) {
         p = put_u64(p, FIELD_GAP_FIRST_SEQUENCE, record->gap.first_sequence);
@@ -171,6 +175,10 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u32(p, FIELD_UID, record->uid);
         p = put_u32(p, FIELD_GID, record->gid);
         p = put(p, FIELD_HELD, &record->held, 1);
+        if (record->retention_directory) {
+            p = put_u32(p, FIELD_RETENTION_DIRECTORY, record->retention_directory);
+            p = put_u64(p, FIELD_RETENTION_BYTES, record->retention_bytes);
+        }
         if (record->partitions) {
             p = put_u32(p, FIELD_PARTITIONS, record->partitions);
             p = put_u64(p, FIELD_NAMESPACE_NS, record->namespace_ns);
@@ -241,6 +249,8 @@ static const struct tagged_member members[] = {
     [FIELD_UNIQUE_MS] = {NUMBER(unique_ms)},
     [FIELD_MAX_RUNNING] = {NUMBER(max_running)},
     [FIELD_RATE] = {NUMBER(rate)},
+    [FIELD_OWNER] = {NUMBER(owner)},
+    [FIELD_RETENTION_DIRECTORY] = {NUMBER(retention_directory)},
     [FIELD_RETENTION_BYTES] = {NUMBER(retention_bytes)},
     [FIELD_ANNOTATION] = {TEXT(annotation)},
     [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},

@@ -67,6 +67,8 @@ struct catalog_record {
     uint32_t backoff_ms;     /* groups; 0: none */
     uint32_t max_running;    /* groups; 0: no limit */
     uint64_t rate;           /* groups: entries in the high half, and their period in ms in the low one; 0: no limit */
+    uint32_t owner;          /* groups; 0: none */
+    uint32_t retention_directory; /* unlinked: the bytes of the name of the namespace whose retention it followed */
     uint32_t unique_ms;      /* topics; 0: off */
     uint32_t partitions;     /* namespaces, and that of an unlinked partition; 0: none */
     uint64_t namespace_ns;   /* unlinked partitions: when their namespace was created */

@@ -39,10 +39,10 @@ struct user access_user(const struct caller *caller);
 /* True when all of `rights` (of enum access_right) are granted. */
 bool access_allowed(const struct caller *caller, const struct walrus_attributes *attributes, unsigned rights);
 
-/* Whether `caller` may append to the topic `name` or, if it is missing, create it. May wait. */
+/* permission_may_move() for `caller`. May wait. */
 struct service;
-enum walrus_code access_may_append(struct service *log, const struct caller *caller, const char *name, bool *allowed,
-                                   struct walrus_error *error);
+enum walrus_code access_may_move(struct service *log, const struct caller *caller, const char *group,
+                                 const char *target, bool *allowed, struct walrus_error *error);
 
 /* As access_allowed() for the caller of a request. */
 bool access_allowed_request(fuse_req_t req, const struct walrus_attributes *attributes, unsigned rights);

@@ -4,6 +4,7 @@
  * .walrus/errors, and so is a note if a new retention frees entries at once.
  */
 #include <errno.h>
+#include <stdio.h>
 
 #include "fs/views/file_text.h"
 #include "fs/views/file_topic.h"
@@ -15,6 +16,16 @@
 #include "service/core/retention_change.h"
 #include "service/parse/topic_config.h"
 
+/* The topic may have been renamed since its handle was opened. */
+static const char *present_name(struct fs *fs, const struct open_file *file, char name[WALRUS_NAME_MAX + 1])
+{
+    const struct topic_identity wanted = {file->topic_id, .name = service_topic_name(file->topic)};
+    if (service_topic_locate(fs->log, &wanted, name, READ_FRESH, &(struct walrus_error){0}) != WALRUS_OK) {
+        (void)snprintf(name, WALRUS_NAME_MAX + 1, "%s", wanted.name);
+    }
+    return name;
+}
+
 static int fill_config(struct request *request, const struct open_file *file, struct buffer *text)
 {
     struct walrus_topic_info info;
@@ -24,7 +35,13 @@ static int fill_config(struct request *request, const struct open_file *file, st
         service_topic_get_rules(file->topic, &info, &rules, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
-    topic_config_write(&rules, text);
+    char name[WALRUS_NAME_MAX + 1] = "";
+    if (info.sync_directory > 0 || info.retention_directory > 0) {
+        (void)present_name(request->fs, file, name);
+    }
+    for (unsigned row = 0; row < TOPIC_RULE_COUNT; row++) {
+        topic_config_write_row(name, &rules, row, false, text);
+    }
     return 0;
 }
 
@@ -45,7 +62,8 @@ static int change(struct request *request, const struct open_file *file)
     if (which == 0) {
         return 0;
     }
-    if (topic_config_resolve(fs->log, &rules, &error) != WALRUS_OK) {
+    char name[WALRUS_NAME_MAX + 1];
+    if (topic_config_resolve(fs->log, present_name(fs, file, name), &rules, &error) != WALRUS_OK) {
         fs_note_refusal(request, error.system_errno, error.message);
         return error.system_errno;
     }

@@ -50,6 +50,13 @@ static bool suits_file(unsigned number)
            number != READ_OPERATION(QUERY_TOPIC_WATCH) && number != MUTATION_CLAIM && number != MUTATION_OFFSETS_COMMIT;
 }
 
+/* These have no handle and no system call, so the user who sends the request decides. */
+static bool goes_by_user(unsigned number)
+{
+    return number == READ_OPERATION(QUERY_NAME_HOLDERS) || number == READ_OPERATION(QUERY_DIRECTORY_SETTINGS) ||
+           number == MUTATION_DIRECTORY_CONFIGURE || operation_of(number)->permission == PERMIT_GROUP;
+}
+
 static unsigned access_needed(const struct operation_request *request)
 {
     const struct operation_type *operation = operation_of(request->number);
@@ -97,11 +104,11 @@ static enum walrus_code execute(struct request *request, const struct operation_
 /* ---- dead letters ---- */
 
 /*
- * The daemon appends a dead letter on behalf of the caller, who must be allowed to append there. A missing topic would
- * get the owner of its source, so the daemon creates only the one that the log's owner has set for the group.
+ * The daemon appends a dead letter on behalf of the caller, who must be allowed to move it there. A missing topic would
+ * get the owner of its source, so the daemon creates only the one that is set for the group.
  */
-static enum walrus_code check_dead_letter(struct request *request, const char *name, const char *groups_name,
-                                          struct walrus_error *error)
+static enum walrus_code check_dead_letter(struct request *request, const char *name, const char *group,
+                                          const char *groups_name, struct walrus_error *error)
 {
     struct service *log = request->fs->log;
     struct walrus_node node;
@@ -113,7 +120,7 @@ static enum walrus_code check_dead_letter(struct request *request, const char *n
     if (caller_init(&caller, request->req) != 0) {
         return request_fail_memory(error);
     }
-    enum walrus_code code = access_may_append(log, &caller, name, &allowed, error);
+    enum walrus_code code = access_may_move(log, &caller, group, name, &allowed, error);
     if (code == WALRUS_OK && !allowed) {
         code = service_fail(error, WALRUS_E_PERMISSION, EPERM,
                             "uid %u may not write the dead-letter topic '%s'; create that topic and grant write access",
@@ -165,8 +172,9 @@ static enum walrus_code operate_moving(struct request *request, struct operation
                    : code;
     }
     const char *target = letter_target(file, arguments, &groups);
-    const char *creatable = arguments->kind == MUTATION_REDRIVE ? "" : groups.dead_letter;
-    if (target == NULL || check_dead_letter(request, target, creatable, &refusal) == WALRUS_OK) {
+    const char *group = arguments->kind == MUTATION_REDRIVE ? NULL : consumer_group(consumer);
+    const char *creatable = group != NULL ? groups.dead_letter : "";
+    if (target == NULL || check_dead_letter(request, target, group, creatable, &refusal) == WALRUS_OK) {
         return execute(request, operation, reply, error);
     }
     if (arguments->kind == MUTATION_REDRIVE && refusal.code == WALRUS_E_PERMISSION) {
@@ -223,9 +231,8 @@ static enum walrus_code operate(struct request *request, struct operation_reques
     struct open_file *file = open_file_of(request);
     struct requests *requests = file->state;
     enum mutation_kind kind = operation->arguments.kind;
-    enum walrus_code code = operation->number == READ_OPERATION(QUERY_NAME_HOLDERS)
-                                ? check_user(request, operation, error)
-                                : check_access(request->fs, file, operation, error);
+    enum walrus_code code = goes_by_user(operation->number) ? check_user(request, operation, error)
+                                                            : check_access(request->fs, file, operation, error);
     if (code != WALRUS_OK) {
         return code;
     }

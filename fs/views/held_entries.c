@@ -110,7 +110,7 @@ void held_entries_close(struct fs *fs, struct open_file *file)
 
 /* ---- the group's rules, as they apply to one user ---- */
 
-/* The daemon moves entries to the dead-letter topic on behalf of the opener, so only if this user may write it. */
+/* The daemon moves entries to the dead-letter topic on behalf of the opener, so only if this user may do that. */
 static enum walrus_code job_rules_read(struct service *service, const char *group, struct service_topic *topic,
                                        const struct caller *caller, struct consumer_rules *rules,
                                        struct walrus_error *error)
@@ -125,7 +125,7 @@ static enum walrus_code job_rules_read(struct service *service, const char *grou
     }
     if (code == WALRUS_OK && settings->max_deliveries > 0 &&
         (strcmp(settings->dead_letter, service_topic_name(topic)) != 0 || service_topic_has_lost_name(topic))) {
-        code = access_may_append(service, caller, settings->dead_letter, &allowed, error);
+        code = access_may_move(service, caller, group, settings->dead_letter, &allowed, error);
         rules->is_target_down = code == WALRUS_E_IO && error_is_outage(error);
         code = rules->is_target_down ? WALRUS_OK : code;
     }
@@ -285,7 +285,7 @@ static enum walrus_code fail_jobs(struct fs *fs, struct open_file *file, const c
                             "group '%s' has no dead-letter topic; set one with `walrus group config`", group);
     }
     if (code == WALRUS_OK) {
-        code = access_may_append(fs->log, opener_of(file), target, &allowed, error);
+        code = access_may_move(fs->log, opener_of(file), group, target, &allowed, error);
     }
     if (code == WALRUS_OK && !allowed) {
         return service_fail(error, WALRUS_E_INVALID, EACCES,

@@ -21,6 +21,7 @@
 #include "fs/state/partition_names.h"
 #include "fs/views/view.h"
 #include "service/core/partition_guard.h"
+#include "service/core/retention_change.h"
 
 static int check_append_only(const struct request *request, const struct walrus_topic_info *info, const char *name)
 {
@@ -417,11 +418,20 @@ int view_rename_topic(struct request *request, const struct node *parent, const 
                        "refused to move the topic aside so that another file can replace it; use mv, and a name "
                        "that does not end with '~'");
     }
+    struct retention_change freed = {0};
+    char text[RETENTION_CHANGE_TEXT_BYTES];
+    retention_change_of_rename(&freed, fs->log, name, new_name);
     enum walrus_code code = service_topic_rename(fs->log, name, new_name, &error);
     if (code == WALRUS_E_EXISTS && (request->to_set & RENAME_NOREPLACE) == 0) {
-        return replace_topic(request, &node, name, new_name);
+        status = replace_topic(request, &node, name, new_name);
+    } else if (code != WALRUS_OK) {
+        status = explain_failed_rename(request, &error);
     }
-    return code == WALRUS_OK ? 0 : explain_failed_rename(request, &error);
+    if (status == 0 && retention_change_text(&freed, text)) {
+        (void)refusal(request, request->new_name, ENODATA, "%s", text); /* so that .stat does not show an error */
+        retention_change_report(&freed, new_name);
+    }
+    return status;
 }
 
 const struct view_names view_names_topics = {

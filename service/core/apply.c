@@ -64,10 +64,28 @@ static void release_topic(const struct service_topic *topic, struct walrus_topic
         walrus_topic_close(engine);
 }
 
+/* The owner of a group can pause it and choose where its dead letters go, so it must serve no other user's topic. */
+static enum walrus_code check_group_serves(struct walrus_log *log, const struct mutation *mutation,
+                                           struct walrus_topic *topic)
+{
+    struct walrus_group_settings group = {0};
+    struct walrus_topic_info info;
+    (void)walrus_group_find(log, mutation->name, NULL, &group, NULL);
+    if (group.owner == 0 || group.owner == GROUP_OWNER_CLIENTS ||
+        (walrus_topic_info(topic, &info, NULL) == WALRUS_OK && info.settings.attributes.uid == group.owner))
+        return WALRUS_OK;
+    /* To a replica, WALRUS_E_PERMISSION would mean that it cannot write its own files. */
+    return service_fail(mutation->result.error, WALRUS_E_INVALID, EACCES,
+                        "group '%.100s' belongs to user %u, who does not own the topic '%.160s'; use another group",
+                        mutation->name, (unsigned)group.owner, walrus_topic_name(topic));
+}
+
 static enum walrus_code open_cursor(struct service *service, struct mutation *mutation, struct walrus_topic *topic)
 {
-    struct walrus_cursor *cursor;
-    enum walrus_code code = holders_open(service->holders, mutation, topic, &cursor, mutation->result.error);
+    struct walrus_cursor *cursor = NULL;
+    enum walrus_code code = check_group_serves(service->log, mutation, topic);
+    if (code == WALRUS_OK)
+        code = holders_open(service->holders, mutation, topic, &cursor, mutation->result.error);
     if (code == WALRUS_OK && mutation->cursor != NULL && service->backend->applies_inline)
         mutation->cursor->engine = cursor;
     return code;
@@ -224,7 +242,8 @@ static enum walrus_code find_commit(struct service *service, const struct mutati
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot commit offsets: an entry has no offset");
     commit->offset = (int64_t)wire_load64(bytes);
     commit->text = (struct walrus_slice){bytes + COMMIT_OFFSET_BYTES, entry->length - COMMIT_OFFSET_BYTES};
-    return find_topic(service, mutation, entry->topic, &commit->topic);
+    enum walrus_code code = find_topic(service, mutation, entry->topic, &commit->topic);
+    return code == WALRUS_OK ? check_group_serves(service->log, mutation, commit->topic) : code;
 }
 
 static enum walrus_code commit_offsets(struct service *service, const struct mutation *mutation)
@@ -328,6 +347,21 @@ static enum walrus_code configure_log(struct walrus_log *log, const struct mutat
     return walrus_log_configure(log, (mutation->flags & WALRUS_SET_SYNC) != 0 ? &settings->sync : NULL,
                                 (mutation->flags & WALRUS_SET_RETENTION) != 0 ? &settings->retention : NULL,
                                 mutation->result.error);
+}
+
+static enum walrus_code configure_directory(struct walrus_log *log, const struct mutation *mutation)
+{
+    const struct walrus_directory_settings settings = {.sync = mutation->settings.sync,
+                                                       .retention = mutation->settings.retention,
+                                                       .retention_bytes = mutation->sequence};
+    return walrus_directory_configure(log, mutation->name, &settings, mutation->flags, mutation->result.error);
+}
+
+static enum walrus_code create_group(struct walrus_log *log, const struct mutation *mutation)
+{
+    const bool has_owner = mutation->has_settings && !is_below_level(mutation, LEVEL_7);
+    return walrus_group_create_owned(log, mutation->name, consistency_of(mutation),
+                                     has_owner ? mutation->settings.attributes.uid : 0, mutation->result.error);
 }
 
 static enum walrus_code set_consistency(struct walrus_log *log, const struct mutation *mutation)
@@ -453,6 +487,8 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
         return walrus_sync(log, error);
     case MUTATION_LOG_CONFIGURE:
         return configure_log(log, mutation);
+    case MUTATION_DIRECTORY_CONFIGURE:
+        return configure_directory(log, mutation);
     case MUTATION_NAMESPACE_CREATE:
         return mutation->partitions == 0 ? walrus_namespace_create(log, mutation->name, attributes_of(mutation), error)
                                          : create_partitioned(log, mutation);
@@ -483,7 +519,7 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_TOPIC_PURGE:
         return purge_topics(service, mutation);
     case MUTATION_GROUP_CREATE:
-        return walrus_group_create(log, mutation->name, consistency_of(mutation), error);
+        return create_group(log, mutation);
     case MUTATION_GROUP_CONFIGURE:
         return set_consistency(log, mutation);
     case MUTATION_GROUP_DELETE:

@@ -592,6 +592,8 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
         return locate_topic(log, query, error);
     case QUERY_NAME_HOLDERS:
         return walrus_name_holders(log, query->name, query->other_name, query->start, pass_holder, query, error);
+    case QUERY_DIRECTORY_SETTINGS:
+        return walrus_directory_find(log, query->name, query->row, error);
     case QUERY_GROUP_FIND:
         return walrus_group_find(log, query->name, query->row, NULL, error);
     case QUERY_GROUP_LIST:

@@ -29,7 +29,7 @@ enum mutation_kind {
     MUTATION_TOPIC_CONFIGURE = 10, /* flags: enum walrus_topic_setting */
     MUTATION_TOPIC_SYNC = 11,
     MUTATION_TOPIC_TRIM = 12,
-    MUTATION_GROUP_CREATE = 13,
+    MUTATION_GROUP_CREATE = 13, /* settings.attributes.uid: the owner */
     MUTATION_GROUP_CONFIGURE = 14,
     MUTATION_GROUP_DELETE = 15,
     MUTATION_CURSOR_OPEN = 16, /* name: the group; holder: the new handle */
@@ -72,15 +72,16 @@ enum mutation_kind {
     MUTATION_GROUP_SET_RULE = 53, /* id: the tag of a row of group_rules.h; sequence: its value */
     MUTATION_CURSOR_MOVE = 54,    /* drops the run, and goes to its end; number: unfinished entries dropped */
     MUTATION_SNOOZE = 55,
-    MUTATION_JOBS_CANCEL = 56,     /* slices: one, see JOB_RUN_BYTES; number: jobs cancelled */
-    MUTATION_JOBS_RESCHEDULE = 57, /* likewise; sequence: the due time */
-    MUTATION_REDRIVE = 58,         /* other_name: the target; number: dead letters moved */
-    MUTATION_COMPRESSION_SET = 59, /* flags: 1 turns it on, and 0 off */
-    MUTATION_TOPIC_RENAME = 256,   /* other_name: the new name */
-    MUTATION_TOPIC_SET_RULE = 257, /* id: the tag of a row of topic_rules.h; sequence: its value */
-    MUTATION_FINISH = 258,         /* slices: one, see result_list.h */
-    MUTATION_TOPIC_REPLACE = 259,  /* a rename that unlinks other_name; number: 1 if that topic can be restored */
-    MUTATION_COPY = 260,           /* id: the version of the place; sequence: entries since; see copy.h */
+    MUTATION_JOBS_CANCEL = 56,          /* slices: one, see JOB_RUN_BYTES; number: jobs cancelled */
+    MUTATION_JOBS_RESCHEDULE = 57,      /* likewise; sequence: the due time */
+    MUTATION_REDRIVE = 58,              /* other_name: the target; number: dead letters moved */
+    MUTATION_COMPRESSION_SET = 59,      /* flags: 1 turns it on, and 0 off */
+    MUTATION_TOPIC_RENAME = 256,        /* other_name: the new name */
+    MUTATION_TOPIC_SET_RULE = 257,      /* id: the tag of a row of topic_rules.h; sequence: its value */
+    MUTATION_FINISH = 258,              /* slices: one, see result_list.h */
+    MUTATION_TOPIC_REPLACE = 259,       /* a rename that unlinks other_name; number: 1 if that topic can be restored */
+    MUTATION_COPY = 260,                /* id: the version of the place; sequence: entries since; see copy.h */
+    MUTATION_DIRECTORY_CONFIGURE = 261, /* flags: enum walrus_topic_setting; sequence: the size beside an age limit */
     MUTATION_KIND_END
 };
 

@@ -16,6 +16,7 @@ _Static_assert(READ_OPERATION(QUERY_KIND_END) <= READ_OPERATIONS_END && MUTATION
 #define RUN (FIELD_CURSOR | FIELD_START | FIELD_COUNT)
 #define TAKE (FIELD_CURSOR | FIELD_FLAGS | FIELD_LIMITS)
 #define OPEN_OPTIONS (FIELD_CONSISTENCY | FIELD_WORKER | FIELD_KEEPS_KEYS)
+#define GROUP_RIGHTS (RIGHT_WRITE | RIGHT_ADMIN) /* the first is enough only for a group with an owner */
 #define METADATA (FIELD_METADATA | FIELD_DUE_TIME)
 #define RULES(needs, way, first_level, effect, class)                                                                  \
     .permission = PERMIT_##needs, .route = ROUTE_##way, .level = (first_level), .retention = RETENTION_##effect,       \
@@ -53,12 +54,14 @@ static const struct operation_type operations[OPERATIONS_END] = {
     CHANGE(TOPIC_SYNC) = {"sync a topic", RIGHT_ANY, FIELD_TOPIC, RULES(REACH, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(TOPIC_TRIM) = {"trim a topic", RIGHT_ADMIN, FIELD_TOPIC | FIELD_START,
                           RULES(WRITE, HANDLE, 1, KEEPS_NO_MORE, OTHER)},
-    CHANGE(GROUP_CREATE) = {"create a group", RIGHT_ADMIN, FIELD_NAME | FIELD_CONSISTENCY | FIELD_TICKET, 0,
-                            FIELD_CONSISTENCY | FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
-    CHANGE(GROUP_CONFIGURE) = {"configure a group", RIGHT_ADMIN, FIELD_NAME | FIELD_CONSISTENCY | FIELD_TICKET, 0,
-                               FIELD_CONSISTENCY | FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
-    CHANGE(GROUP_DELETE) = {"delete a group", RIGHT_ADMIN, FIELD_NAME | FIELD_TICKET, 0, FIELD_TICKET,
-                            RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
+    CHANGE(GROUP_CREATE) = {"create a group", GROUP_RIGHTS,
+                            FIELD_NAME | FIELD_CONSISTENCY | FIELD_SETTINGS | FIELD_TICKET, 0,
+                            FIELD_CONSISTENCY | FIELD_SETTINGS | FIELD_TICKET,
+                            RULES(GROUP, SETTING, 1, MAY_KEEP_MORE, OTHER)},
+    CHANGE(GROUP_CONFIGURE) = {"configure a group", GROUP_RIGHTS, FIELD_NAME | FIELD_CONSISTENCY | FIELD_TICKET, 0,
+                               FIELD_CONSISTENCY | FIELD_TICKET, RULES(GROUP, SETTING, 1, MAY_KEEP_MORE, OTHER)},
+    CHANGE(GROUP_DELETE) = {"delete a group", GROUP_RIGHTS, FIELD_NAME | FIELD_TICKET, 0, FIELD_TICKET,
+                            RULES(GROUP, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(CURSOR_OPEN) = {"open a cursor", RIGHT_ANY, FIELD_TOPIC | FIELD_NAME | OPEN_OPTIONS, RESULT_CURSOR,
                            OPEN_OPTIONS, RULES(READ, HANDLE, 1, MAY_KEEP_MORE, ROUTINE)},
     CHANGE(CURSOR_CLOSE) = {"close a cursor", RIGHT_ANY, FIELD_CURSOR,
@@ -89,8 +92,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                              RULES(ROOT, NEW_NAME, 1, MAY_KEEP_MORE, MOVE)},
     CHANGE(TOPIC_PURGE) = {"purge deleted topics", RIGHT_ADMIN, FIELD_NAME | FIELD_ID, RESULT_NUMBER, FIELD_NAME,
                            RULES(ROOT, ALL, 1, MAY_KEEP_MORE, OTHER)},
-    CHANGE(GROUP_SET_QUEUE) = {"configure a work queue", RIGHT_ADMIN, FIELD_NAME | FIELD_QUEUE | FIELD_TICKET, 0,
-                               FIELD_TICKET, RULES(ROOT, SETTING, 1, MAY_KEEP_MORE, OTHER)},
+    CHANGE(GROUP_SET_QUEUE) = {"configure a work queue", GROUP_RIGHTS, FIELD_NAME | FIELD_QUEUE | FIELD_TICKET, 0,
+                               FIELD_TICKET, RULES(GROUP, SETTING, 1, MAY_KEEP_MORE, OTHER)},
     CHANGE(TAKE_JOBS) = {"take jobs", RIGHT_WRITE, TAKE | FIELD_QUEUE, RESULT_NUMBER | RESULT_ENTRIES, FIELD_QUEUE,
                          .haste = WALRUS_NONBLOCK, RULES(CONSUME, HANDLE, 1, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(REJECT) = {"reject jobs", RIGHT_WRITE, RUN | FIELD_QUEUE | FIELD_DETAIL, RESULT_NUMBER,
@@ -108,8 +111,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                      FIELD_QUEUE | FIELD_DETAIL, RULES(CONSUME, HANDLE, 2, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(EXTEND) = {"extend a job timeout", RIGHT_WRITE, RUN | FIELD_MILLISECONDS,
                       RULES(CONSUME, HANDLE, 2, KEEPS_NO_MORE, ROUTINE)},
-    CHANGE(GROUP_SET_BACKOFF) = {"set a group's backoff", RIGHT_ADMIN, FIELD_NAME | FIELD_DELAY | FIELD_TICKET, 0,
-                                 FIELD_TICKET, RULES(ROOT, SETTING, 2, MAY_KEEP_MORE, OTHER)},
+    CHANGE(GROUP_SET_BACKOFF) = {"set a group's backoff", GROUP_RIGHTS, FIELD_NAME | FIELD_DELAY | FIELD_TICKET, 0,
+                                 FIELD_TICKET, RULES(GROUP, SETTING, 2, MAY_KEEP_MORE, OTHER)},
     CHANGE(PARTITIONS_GROW) = {"add partitions", RIGHT_ADMIN, FIELD_NAME | FIELD_PARTITIONS,
                                RULES(OWNER, NAME, 2, MAY_KEEP_MORE, OTHER)},
     CHANGE(OFFSETS_COMMIT) = {"commit offsets", RIGHT_WRITE, FIELD_NAME | FIELD_START | FIELD_BATCH,
@@ -124,15 +127,15 @@ static const struct operation_type operations[OPERATIONS_END] = {
                                RESULT_NUMBER, RULES(ROOT, DIRECTORY, 2, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(RETIRE) = {"end an assignment", RIGHT_ADMIN, FIELD_NAME | FIELD_TICKET, RESULT_NUMBER,
                       RULES(ROOT, NONE, 2, MAY_KEEP_MORE, OTHER)},
-    CHANGE(GROUP_SET_ORDERED) = {"order a group's jobs", RIGHT_ADMIN, FIELD_NAME | FIELD_FLAGS | FIELD_TICKET, 0,
-                                 FIELD_TICKET, RULES(ROOT, SETTING, 3, KEEPS_NO_MORE, OTHER)},
+    CHANGE(GROUP_SET_ORDERED) = {"order a group's jobs", GROUP_RIGHTS, FIELD_NAME | FIELD_FLAGS | FIELD_TICKET, 0,
+                                 FIELD_TICKET, RULES(GROUP, SETTING, 3, KEEPS_NO_MORE, OTHER)},
     CHANGE(MEMBERS_STORE) = {"store the members of Kafka groups", 0, FIELD_START | FIELD_ENTRIES,
                              RULES(ROOT, DIRECTORY, 3, KEEPS_NO_MORE, ROUTINE)},
     CHANGE(TOPIC_SPLIT) = {"add partitions to a plain topic", RIGHT_ADMIN, FIELD_NAME | FIELD_PARTITIONS,
                            RULES(OWNER, NAME, 3, MAY_KEEP_MORE, NAME)},
-    CHANGE(GROUP_SET_RULE) = {"change this setting of a group", RIGHT_ADMIN,
+    CHANGE(GROUP_SET_RULE) = {"change this setting of a group", GROUP_RIGHTS,
                               FIELD_NAME | FIELD_ID | FIELD_START | FIELD_TICKET, 0, FIELD_TICKET,
-                              RULES(ROOT, SETTING, 4, MAY_KEEP_MORE, OTHER)},
+                              RULES(GROUP, SETTING, 4, MAY_KEEP_MORE, OTHER)},
     CHANGE(CURSOR_MOVE) = {"move a cursor", RIGHT_WRITE, RUN, RESULT_NUMBER,
                            RULES(CONSUME, HANDLE, 4, MAY_KEEP_MORE, ROUTINE)},
     CHANGE(JOBS_CANCEL) = {"cancel jobs", RIGHT_WRITE, FIELD_CURSOR | FIELD_ENTRIES, RESULT_NUMBER,
@@ -154,6 +157,9 @@ static const struct operation_type operations[OPERATIONS_END] = {
                              RESULT_NUMBER, FIELD_TICKET, RULES(RENAME, NEW_NAME, 6, MAY_KEEP_MORE, MOVE)},
     CHANGE(COPY) = {"copy entries", RIGHT_WRITE, FIELD_TOPIC | FIELD_ID | FIELD_FLAGS | FIELD_START | FIELD_ENTRIES,
                     RULES(WRITE, HANDLE, LEVEL_7, KEEPS_NO_MORE, ROUTINE)},
+    CHANGE(DIRECTORY_CONFIGURE) = {"configure a directory", RIGHT_ADMIN,
+                                   FIELD_NAME | FIELD_FLAGS | FIELD_START | FIELD_DEFAULTS,
+                                   RULES(OWNER, NAME, LEVEL_7, MAY_KEEP_MORE, OTHER)},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node,
                     READ_RULES(REACH, NAME)},
@@ -246,6 +252,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
     READ(NAME_HOLDERS) = {"list the topics of a name", RIGHT_ANY, FIELD_NAME | FIELD_OTHER_NAME | FIELD_START,
                           RESULT_ROWS, FIELD_OTHER_NAME, .barrier = BARRIER_NAMES, &row_holder,
                           READ_RULES(REACH, NAME)},
+    READ(DIRECTORY_SETTINGS) = {"get a directory's settings", RIGHT_ANY, FIELD_NAME, RESULT_ROW,
+                                .barrier = BARRIER_NAMES, &row_directory, READ_RULES(REACH, NAME)},
     READ(FRAMES) = {"read frames", RIGHT_READ, FIELD_TOPIC | FIELD_START | FIELD_COUNT, RESULT_BYTES,
                     READ_RULES(READ, HANDLE)},
     READ(EXCERPTS) = {"read many topics", RIGHT_READ, FIELD_START | FIELD_LIMITS | FIELD_NAMES, RESULT_ROWS,
@@ -491,6 +499,8 @@ static struct level_need need_of_settings(const struct mutation *mutation)
     } else if (mutation->kind == MUTATION_TOPIC_SET_RULE) {
         const struct rule *rule = topic_rule_of_tag(mutation->id);
         need = (struct level_need){rule->level, rule->action};
+    } else if (mutation->kind == MUTATION_GROUP_CREATE && mutation->has_settings) {
+        need = (struct level_need){LEVEL_7, "create a group as an ordinary user"};
     }
     if (need.action == NULL)
         need.action = mutation_name(mutation->kind);

@@ -162,6 +162,7 @@ enum operation_permission {
     PERMIT_CREATE,     /* writing its namespace, unless it exists */
     PERMIT_DELETE,     /* writing its namespace, with the rule of the sticky bit */
     PERMIT_RENAME,     /* deleting the name, and creating the other name */
+    PERMIT_GROUP,      /* owning the group; for a new one, having a topic or a directory to use it in */
     PERMIT_ROOT
 };
 

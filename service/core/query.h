@@ -57,6 +57,7 @@ enum query_kind {
     QUERY_NAME_HOLDERS = 49, /* other_name: the group; start: `since_ns` */
     QUERY_OUTCOMES = 50,     /* see outcomes.h; flags: the number of jobs; count: the place in the answers */
     QUERY_COPY_PLACE = 51,   /* see copy.h */
+    QUERY_DIRECTORY_SETTINGS = 52,
     QUERY_KIND_END
 };
 

@@ -144,25 +144,61 @@ static void add_topic(struct retention_change *change, struct service_topic *top
     change->is_upper_bound = change->is_upper_bound || start.is_upper_bound;
 }
 
-void retention_change_of_topic(struct retention_change *change, struct service *log, struct service_topic *topic,
-                               const struct own_retention *wanted)
+static size_t parent_bytes(const char *name)
+{
+    const char *slash = strrchr(name, '/');
+    return slash != NULL ? (size_t)(slash - name) : 0;
+}
+
+/* What is passed on by the directory that the first `bytes` of `name` are. That is the log if there are none. */
+static bool get_rule_of_directory(struct service *log, const char *name, size_t bytes, struct own_retention *rule)
+{
+    char directory[WALRUS_NAME_MAX + 1];
+    struct topic_rules rules;
+    (void)snprintf(directory, sizeof directory, "%.*s", (int)bytes, name);
+    if (service_directory_get_rules(log, directory, &rules, &(struct walrus_error){0}) != WALRUS_OK)
+        return false;
+    *rule = rules.retention;
+    return rule->directory_bytes > 0 || get_rule_of_log(log, rule, &(struct walrus_undo_info){0});
+}
+
+/* `name` is the one that the topic will have. Without `wanted`, it keeps a retention of its own. */
+static void measure_topic(struct retention_change *change, struct service *log, struct service_topic *topic,
+                          const char *name, const struct own_retention *wanted)
 {
     struct walrus_topic_info info;
-    struct walrus_undo_info undo = {0};
     struct topic_rules present;
     if (service_topic_info(topic, &info, NULL) != WALRUS_OK ||
         service_topic_get_rules(topic, &info, &present, NULL) != WALRUS_OK)
         return;
     struct own_retention before = present.retention;
-    struct own_retention after = *wanted;
-    if (!before.is_own) /* a caller who may not ask the log still has the rule that the topic has reported */
-        (void)get_rule_of_log(log, &before, &undo);
-    if (!after.is_own && !get_rule_of_log(log, &after, &undo))
+    struct own_retention after = wanted != NULL ? *wanted : before;
+    /* A caller who may not ask the log still has the rule that the topic has reported. */
+    if (!before.is_own && before.directory_bytes == 0)
+        (void)get_rule_of_log(log, &before, &(struct walrus_undo_info){0});
+    if (!after.is_own && !get_rule_of_directory(log, name, parent_bytes(name), &after))
         return;
     if (!may_free_more(&before, &after))
         return;
     change->rule = after;
     add_topic(change, topic, &info);
+}
+
+void retention_change_of_topic(struct retention_change *change, struct service *log, struct service_topic *topic,
+                               const struct own_retention *wanted)
+{
+    measure_topic(change, log, topic, service_topic_name(topic), wanted);
+}
+
+void retention_change_of_rename(struct retention_change *change, struct service *log, const char *name,
+                                const char *new_name)
+{
+    struct service_topic *topic = NULL;
+    const size_t bytes = parent_bytes(name);
+    const bool stays = bytes == parent_bytes(new_name) && strncmp(name, new_name, bytes) == 0;
+    if (!stays && service_topic_open(log, name, 0, NULL, &topic, NULL) == WALRUS_OK)
+        measure_topic(change, log, topic, new_name, NULL);
+    service_topic_close(topic);
 }
 
 static int collect_name(const struct walrus_node *node, void *names)
@@ -171,15 +207,25 @@ static int collect_name(const struct walrus_node *node, void *names)
     return 0;
 }
 
-static void add_if_following(struct retention_change *change, struct service *log, const char *name)
+/* Measures the topics below `directory` ("": the log) that get their retention from there or from above. */
+static void add_following(struct retention_change *change, struct service *log, const char *directory)
 {
-    struct service_topic *topic = NULL;
-    struct walrus_topic_info info;
-    if (service_topic_open(log, name, 0, NULL, &topic, NULL) != WALRUS_OK)
-        return;
-    if (service_topic_info(topic, &info, NULL) == WALRUS_OK && info.retention_inherited)
-        add_topic(change, topic, &info);
-    service_topic_close(topic);
+    struct buffer names = {0};
+    const size_t bytes = strlen(directory);
+    (void)service_list_topics(log, collect_name, &names, NULL);
+    for (size_t at = 0; at < names.length; at += strlen(names.chars + at) + 1) {
+        const char *name = names.chars + at;
+        struct service_topic *topic = NULL;
+        struct walrus_topic_info info;
+        if (bytes > 0 && (strncmp(name, directory, bytes) != 0 || name[bytes] != '/'))
+            continue;
+        if (service_topic_open(log, name, 0, NULL, &topic, NULL) == WALRUS_OK &&
+            service_topic_info(topic, &info, NULL) == WALRUS_OK && info.retention_inherited &&
+            info.retention_directory <= bytes)
+            add_topic(change, topic, &info);
+        service_topic_close(topic);
+    }
+    buffer_free(&names);
 }
 
 void retention_change_of_log(struct retention_change *change, struct service *log,
@@ -187,16 +233,24 @@ void retention_change_of_log(struct retention_change *change, struct service *lo
 {
     struct own_retention before;
     struct walrus_undo_info undo;
-    struct buffer names = {0};
     if (!get_rule_of_log(log, &before, &undo))
         return;
     change->rule = settle_default(*wanted, &undo);
-    if (!may_free_more(&before, &change->rule))
+    if (may_free_more(&before, &change->rule))
+        add_following(change, log, "");
+}
+
+void retention_change_of_directory(struct retention_change *change, struct service *log, const char *directory,
+                                   const struct own_retention *wanted)
+{
+    struct own_retention before;
+    struct own_retention after = *wanted;
+    if (!get_rule_of_directory(log, directory, strlen(directory), &before) ||
+        (!after.is_own && !get_rule_of_directory(log, directory, parent_bytes(directory), &after)) ||
+        !may_free_more(&before, &after))
         return;
-    (void)service_list_topics(log, collect_name, &names, NULL);
-    for (size_t at = 0; at < names.length; at += strlen(names.chars + at) + 1)
-        add_if_following(change, log, names.chars + at);
-    buffer_free(&names);
+    change->rule = after;
+    add_following(change, log, directory);
 }
 
 void retention_change_of_open(struct retention_change *change, struct service *log,

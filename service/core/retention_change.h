@@ -28,6 +28,14 @@ void retention_change_of_topic(struct retention_change *change, struct service *
 void retention_change_of_log(struct retention_change *change, struct service *log,
                              const struct walrus_retention *wanted);
 
+/* Likewise those that follow a directory's. */
+void retention_change_of_directory(struct retention_change *change, struct service *log, const char *directory,
+                                   const struct own_retention *wanted);
+
+/* Measures a topic that is about to be renamed, and may then follow another directory. */
+void retention_change_of_rename(struct retention_change *change, struct service *log, const char *name,
+                                const char *new_name);
+
 /* The change that the options of a local log have made when it was opened. */
 void retention_change_of_open(struct retention_change *change, struct service *log,
                               const struct walrus_retention *named);

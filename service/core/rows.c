@@ -144,23 +144,25 @@ static const struct row_field topic_info_fields[] = {
     FLAG(has_size_limit),
     FLAG(has_annotation),
     FLAG(is_unique),
+    NUMBER(sync_directory),
+    NUMBER(retention_directory),
 };
-TABLE(topic_info, 440);
+TABLE(topic_info, 448);
 #undef STRUCT
 
 /* In a report, the last fields of the info follow the space. */
-#define INFO_FIELDS_AFTER_SPACE 1
+#define INFO_FIELDS_AFTER_SPACE 3
 static const struct row_type row_topic_info_of_report = {
     topic_info_fields, sizeof topic_info_fields / sizeof topic_info_fields[0] - INFO_FIELDS_AFTER_SPACE,
     sizeof(struct walrus_topic_info)};
 
 #define STRUCT struct service_topic_report
 static const struct row_field topic_report_fields[] = {
-    NUMBER(space.disk_bytes), NUMBER(space.packed_bytes), NUMBER(space.plain_bytes), NUMBER(space.waiting_bytes),
-    FLAG(info.is_unique),     NUMBER(unique.ids),         NUMBER(unique.repeats),    NUMBER(waiting_letters),
-    NUMBER(refusal_errno),    FLAG(ids_have_expired),
+    NUMBER(space.disk_bytes), NUMBER(space.packed_bytes), NUMBER(space.plain_bytes),   NUMBER(space.waiting_bytes),
+    FLAG(info.is_unique),     NUMBER(unique.ids),         NUMBER(unique.repeats),      NUMBER(waiting_letters),
+    NUMBER(refusal_errno),    FLAG(ids_have_expired),     NUMBER(info.sync_directory), NUMBER(info.retention_directory),
 };
-TABLE(topic_report, 504, .base = &row_topic_info_of_report);
+TABLE(topic_report, 512, .base = &row_topic_info_of_report);
 #undef STRUCT
 
 #define STRUCT struct walrus_unique_info
@@ -186,6 +188,14 @@ static const struct row_field settings_fields[] = {
     NUMBER(sync.interval_ms), NUMBER(framing),        NUMBER(retention.mode), NUMBER(retention.limit),
 };
 TABLE(settings, 48);
+#undef STRUCT
+
+#define STRUCT struct walrus_directory_settings
+static const struct row_field directory_fields[] = {
+    NUMBER(sync.mode),       NUMBER(sync.interval_ms), NUMBER(retention.mode),      NUMBER(retention.limit),
+    NUMBER(retention_bytes), NUMBER(sync_directory),   NUMBER(retention_directory),
+};
+TABLE(directory, 40);
 #undef STRUCT
 
 #define STRUCT struct walrus_topic_extras

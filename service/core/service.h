@@ -167,6 +167,15 @@ enum walrus_code service_topic_get_rules(struct service_topic *topic, const stru
 enum walrus_code service_topic_set_rules(struct service_topic *topic, const struct topic_rules *rules, unsigned which,
                                          struct walrus_error *error);
 
+/*
+ * The rows TOPIC_RULES_OF_DIRECTORY, as the directory `name` passes them on, or as a topic of that name would inherit
+ * them. A row that follows the log has no value here.
+ */
+enum walrus_code service_directory_get_rules(struct service *service, const char *name, struct topic_rules *rules,
+                                             struct walrus_error *error);
+enum walrus_code service_directory_set_rules(struct service *service, const char *name, const struct topic_rules *rules,
+                                             unsigned which, struct walrus_error *error);
+
 /* Completes the settings that `info` and the extras do not have. service_topic_get_rules() includes it. */
 enum walrus_code service_topic_get_tagged_rules(struct service_topic *topic, const struct walrus_topic_info *info,
                                                 struct topic_rules *rules, struct walrus_error *error);

@@ -91,6 +91,37 @@ enum walrus_code service_topic_create(struct service *service, const char *name,
     return code;
 }
 
+/* ---- directories ------------------------------------------------------------------------------------------------- */
+
+enum walrus_code service_directory_get_rules(struct service *service, const char *name, struct topic_rules *rules,
+                                             struct walrus_error *error)
+{
+    struct walrus_directory_settings found = {0};
+    struct query query = {QUERY_DIRECTORY_SETTINGS, .name = name, .row = &found};
+    enum walrus_code code = name[0] != '\0' ? service_query(service, &query, READ_FRESH, error) : WALRUS_OK;
+    const size_t length = strlen(name);
+    *rules =
+        (struct topic_rules){.sync = {length > 0 && found.sync_directory == length, found.sync, found.sync_directory},
+                             .retention = {length > 0 && found.retention_directory == length, found.retention,
+                                           found.retention_bytes, found.retention_directory}};
+    /* No shard has the name, or the daemon is older. */
+    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_VERSION ? WALRUS_OK : code;
+}
+
+enum walrus_code service_directory_set_rules(struct service *service, const char *name, const struct topic_rules *rules,
+                                             unsigned which, struct walrus_error *error)
+{
+    struct topic_change change;
+    INVARIANT((which & ~TOPIC_RULES_OF_DIRECTORY) == 0);
+    topic_rules_to_change(rules, which, &change);
+    struct mutation configure = {.kind = MUTATION_DIRECTORY_CONFIGURE,
+                                 .name = name,
+                                 .flags = change.flags,
+                                 .settings = change.settings,
+                                 .sequence = change.extras.retention_bytes};
+    return service_submit(service, &configure, error);
+}
+
 /* ---- reading the settings of a group ----------------------------------------------------------------------------- */
 
 static enum walrus_code get_consistency(struct service *service, const char *group, struct group_rules *rules,

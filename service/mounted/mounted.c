@@ -180,8 +180,6 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
     char path[CONTROL_PATH_MAX];
     if (mounted_check_name(mutation->name, mutation->result.error) != WALRUS_OK)
         return WALRUS_E_INVALID;
-    if (mutation->has_consistency)
-        return refuse("choose a group's consistency", mutation->result.error);
     (void)snprintf(path, sizeof path, "%s%s", is_group ? ".consume/@" : "", mutation->name);
     if (kind == MUTATION_TOPIC_DELETE)
         mounted_begin_removal(mounted, mutation->name);
@@ -194,6 +192,13 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
         result = unlinkat(mounted->root_fd, path, kind == MUTATION_TOPIC_DELETE ? 0 : AT_REMOVEDIR);
     }
     return result == 0 ? WALRUS_OK : mounted_fail(mounted, errno, action, mutation->name, mutation->result.error);
+}
+
+/* A user who may write the mount's root manages the groups of the log as directories. Any other has only its own. */
+static enum walrus_code change_group(struct service *service, struct mutation *mutation)
+{
+    enum walrus_code code = mutation->has_consistency ? WALRUS_E_PERMISSION : change_name(service->own, mutation);
+    return code == WALRUS_E_PERMISSION ? send(service, mutation) : code;
 }
 
 static enum walrus_code rename_topic(struct mounted *mounted, const struct mutation *mutation)
@@ -237,9 +242,10 @@ static enum walrus_code route(struct service *service, struct mutation *mutation
                             mutation->result.topic, mutation->result.error);
     case MUTATION_TOPIC_DELETE:
     case MUTATION_NAMESPACE_REMOVE:
+        return change_name(service->own, mutation);
     case MUTATION_GROUP_CREATE:
     case MUTATION_GROUP_DELETE:
-        return change_name(service->own, mutation);
+        return change_group(service, mutation);
     case MUTATION_TOPIC_RENAME:
     case MUTATION_TOPIC_REPLACE:
         return rename_topic(service->own, mutation);

@@ -21,6 +21,13 @@ bool rule_is_listed(const struct rule *rule, const void *rules)
     return !rule->hides_default || !rule_is_default(rule, rules);
 }
 
+uint32_t rule_directory_bytes(const struct rule *rule, const void *rules)
+{
+    if (rule->type == RULE_SYNC)
+        return ((const struct own_sync *)rule_value(rule, rules))->directory_bytes;
+    return rule->type == RULE_RETENTION ? ((const struct own_retention *)rule_value(rule, rules))->directory_bytes : 0;
+}
+
 const char *rule_inherited_key(const struct rule *rule, char key[RULE_KEY_MAX])
 {
     (void)snprintf(key, RULE_KEY_MAX, "%s_inherited", rule->json_key);
@@ -71,6 +78,8 @@ const char *rule_text(const struct rule *rule, const void *rules, char room[RULE
     case RULE_SWITCH:
         return rule_load_number(rule, rules) != 0 ? "yes" : "no";
     case RULE_COUNT:
+        if (rule->words != NULL && rule_load_number(rule, rules) == UINT32_MAX)
+            return rule->words[0];
         (void)snprintf(room, RULE_TEXT_MAX, "%" PRIu64, rule_load_number(rule, rules));
         return room;
     case RULE_TIME_MS:
@@ -141,6 +150,8 @@ static enum walrus_code parse_count(const struct input *input)
     char expected[RULE_TEXT_MAX];
     if (says_none(input->text))
         return store(input, 0);
+    if (input->rule->words != NULL && says(input->text, input->rule->words[0]))
+        return store(input, UINT32_MAX);
     if (walrus_count_parse(input->text, &count, NULL) == WALRUS_OK && count <= rule_most(input->rule))
         return store(input, count);
     (void)snprintf(expected, sizeof expected, "a number up to %" PRIu32 ", or none", rule_most(input->rule));
@@ -235,7 +246,7 @@ static bool says_inherited(const char *text)
 {
     const char *remark = strchr(text, '(');
     if (remark != NULL)
-        return says(remark, "(log)");
+        return says(remark, "(log)") || strncasecmp(remark, "(directory", strlen("(directory")) == 0;
     return says(text, "log") || says(text, "inherit");
 }
 

@@ -9,6 +9,10 @@
 
 /* What reports put after an inherited value. The parser reads such a text as "log". */
 #define RULE_INHERITED_REMARK " (log)"
+#define RULE_DIRECTORY_REMARK " (directory)"
+
+/* The length of the name of the directory that has the value. 0 if no directory has. */
+uint32_t rule_directory_bytes(const struct rule *rule, const void *rules);
 
 /*
  * Sets the member from `text`. WALRUS_E_INVALID leaves it undefined. The message calls the setting `label`, which is

@@ -20,13 +20,17 @@ bool topic_config_log_is_default(struct service *log)
 
 void topic_config_name_default(struct walrus_topic_info *info, bool log_is_default)
 {
-    if (log_is_default && info->retention_inherited && info->settings.retention.mode == WALRUS_RETAIN_CONSUMED) {
+    if (log_is_default && info->retention_inherited && info->retention_directory == 0 &&
+        info->settings.retention.mode == WALRUS_RETAIN_CONSUMED) {
         info->settings.retention.mode = WALRUS_RETAIN_DEFAULT;
     }
 }
 
-enum walrus_code topic_config_resolve(struct service *log, struct topic_rules *rules, struct walrus_error *error)
+enum walrus_code topic_config_resolve(struct service *log, const char *name, struct topic_rules *rules,
+                                      struct walrus_error *error)
 {
+    char parent[WALRUS_NAME_MAX + 1];
+    struct topic_rules above;
     struct walrus_undo_info undo;
     if (!rules->retention.is_own || rules->retention.rule.mode != WALRUS_RETAIN_DEFAULT) {
         return WALRUS_OK;
@@ -37,19 +41,35 @@ enum walrus_code topic_config_resolve(struct service *log, struct topic_rules *r
                             "a topic can have the retention 'default' only while its log has it; use retention=log to "
                             "follow the log, or start the daemon with -o retention=default");
     }
+    const char *slash = strrchr(name, '/');
+    (void)snprintf(parent, sizeof parent, "%.*s", slash != NULL ? (int)(slash - name) : 0, name);
+    if (code == WALRUS_OK && (code = service_directory_get_rules(log, parent, &above, error)) == WALRUS_OK &&
+        above.retention.directory_bytes > 0) {
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "nothing below '%.*s' can have the retention 'default', because that directory has "
+                            "another; use retention=inherit to follow it",
+                            (int)above.retention.directory_bytes, name);
+    }
     rules->retention.is_own = false;
     return code;
 }
 
-void topic_config_write(const struct topic_rules *rules, struct buffer *text)
+void topic_config_write_row(const char *name, const struct topic_rules *rules, unsigned row, bool shows_log,
+                            struct buffer *text)
 {
     char room[RULE_TEXT_MAX];
-    for (unsigned row = 0; row < TOPIC_RULE_COUNT; row++) {
-        const struct rule *rule = &topic_rule_table.rows[row];
-        if (rule_is_listed(rule, rules)) {
-            buffer_printf(text, "%s=%s\n", rule->name,
-                          rule_is_inherited(rule, rules) ? AS_LOG : rule_text(rule, rules, room));
-        }
+    const struct rule *rule = &topic_rule_table.rows[row];
+    const char *value = rule_text(rule, rules, room);
+    const int directory_bytes = (int)rule_directory_bytes(rule, rules);
+    if (!rule_is_listed(rule, rules)) {
+        return;
+    }
+    if (!rule_is_inherited(rule, rules)) {
+        buffer_printf(text, "%s=%s\n", rule->name, value);
+    } else if (directory_bytes > 0) {
+        buffer_printf(text, "%s=%s (directory %.*s)\n", rule->name, value, directory_bytes, name);
+    } else {
+        buffer_printf(text, "%s=%s%s\n", rule->name, shows_log ? value : AS_LOG, shows_log ? RULE_INHERITED_REMARK : "");
     }
 }
 

@@ -6,7 +6,8 @@
  *   framing=line|write|nul
  *   unfinished=append|drop            shown only if it is drop
  *
- * Reports show an inherited value as "VALUE (log)". That text, and "inherit", mean the same as "log".
+ * An inherited value is shown as "VALUE (log)" or "VALUE (directory NAME)". Those texts, "inherit" and "log" all mean
+ * that the topic has no value of its own.
  *
  * Spaces, empty lines and comments are as in the configuration file (config_file.h).
  */
@@ -25,12 +26,14 @@ void topic_config_name_default(struct walrus_topic_info *info, bool log_is_defau
 
 /*
  * Only a log stores the default retention, so a topic gets it by inheriting. This turns "default" into that, or fails
- * if the log has another rule. Call it before a topic is created or configured.
+ * if the log or a directory above `name` has another rule. Call it before a topic is created or configured.
  */
-enum walrus_code topic_config_resolve(struct service *log, struct topic_rules *rules, struct walrus_error *error);
+enum walrus_code topic_config_resolve(struct service *log, const char *name, struct topic_rules *rules,
+                                      struct walrus_error *error);
 
-/* Adds a line for each setting: what is the topic's own, or "log". */
-void topic_config_write(const struct topic_rules *rules, struct buffer *text);
+/* Adds the line of one row of the topic `name`. A value that follows the log is "log", unless `shows_log`. */
+void topic_config_write_row(const char *name, const struct topic_rules *rules, unsigned row, bool shows_log,
+                            struct buffer *text);
 
 /*
  * Reads lines, the last of which may lack its newline. `which` (topic_rules.h) says which settings they

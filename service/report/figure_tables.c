@@ -126,9 +126,9 @@ static void add_topic_rules(struct figures *figures, const struct topic_rules *r
         bool is_inherited = rule_is_inherited(rule, rules);
         bool is_number = rule->type == RULE_TIME_MS || rule->type == RULE_COUNT; /* its words are only for people */
         const char *words = rule_text(rule, rules, figures->rules[row].words);
-        figures->items[figures->count++] =
-            (struct figure)WORDS(rule->json_key, is_number ? 0 : BOTH, words, .label = rule->name,
-                                 .remark = is_inherited ? RULE_INHERITED_REMARK : NULL);
+        const char *source = rule_directory_bytes(rule, rules) > 0 ? RULE_DIRECTORY_REMARK : RULE_INHERITED_REMARK;
+        figures->items[figures->count++] = (struct figure)WORDS(
+            rule->json_key, is_number ? 0 : BOTH, words, .label = rule->name, .remark = is_inherited ? source : NULL);
         if (is_number)
             figures->items[figures->count++] =
                 (struct figure)NUMBER(rule->json_key, BOTH, rule_load_number(rule, rules));

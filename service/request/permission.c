@@ -7,6 +7,7 @@
 
 #include <walrus/walrus_calls.h>
 
+#include "service/base/buffer.h"
 #include "service/base/outage.h"
 #include "service/core/holders.h"
 #include "service/core/points.h"
@@ -100,11 +101,72 @@ enum walrus_code permission_may_append(struct permission_scope scope, const stru
     return code;
 }
 
+enum walrus_code permission_may_move(struct permission_scope scope, const struct user *user, const char *group,
+                                     const char *target, bool *is_allowed, struct walrus_error *error)
+{
+    struct group_rules rules;
+    struct found_name found;
+    enum walrus_code code = permission_may_append(scope, user, target, is_allowed, error);
+    if (code != WALRUS_OK || *is_allowed || group == NULL)
+        return code;
+    code = service_group_get_rules(scope.shard, group, GROUP_RULES_QUEUE | RULE_BIT(GROUP_OWNER), &rules, scope.mode,
+                                   error);
+    if (code != WALRUS_OK || strcmp(rules.queue.dead_letter, target) != 0)
+        return code;
+    *is_allowed = rules.owner == 0 || rules.owner == GROUP_OWNER_CLIENTS;
+    /* Where the user may create topics, it may have chosen the name before another user took it. */
+    if (!*is_allowed && (code = permission_find(scope, user, target, &found, error)) == WALRUS_OK)
+        *is_allowed = !found.is_reachable || !permission_grants(user, &found.parent, W_OK);
+    return code;
+}
+
+/* A search of all names below a directory, which ends at the first match. */
+struct search {
+    const struct user *user;
+    bool (*matches)(const struct user *user, const struct walrus_node *node);
+    bool is_found;
+    char directory[WALRUS_NAME_MAX + 1];
+    struct buffer waiting; /* directories; each ends with a NUL */
+};
+
+static int search_node(const struct walrus_node *node, void *context)
+{
+    struct search *search = context;
+    search->is_found = search->matches(search->user, node);
+    if (node->kind == WALRUS_NODE_NAMESPACE && node->partitions == 0) {
+        buffer_printf(&search->waiting, "%s%s%s", search->directory, search->directory[0] != '\0' ? "/" : "",
+                      node->name);
+        buffer_append(&search->waiting, "", 1);
+    }
+    return search->is_found;
+}
+
+static enum walrus_code search_below(struct service *log, const char *top, struct search *search,
+                                     struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    buffer_append(&search->waiting, top, strlen(top) + 1);
+    for (size_t at = 0; code == WALRUS_OK && !search->is_found && at < search->waiting.length;) {
+        (void)snprintf(search->directory, sizeof search->directory, "%s", search->waiting.chars + at);
+        at += strlen(search->waiting.chars + at) + 1;
+        code = service_list(log, search->directory, search_node, search, error);
+        if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE)
+            code = WALRUS_OK;
+        if (search->waiting.failed)
+            break;
+    }
+    if (search->waiting.failed)
+        code = service_fail_memory(error, "check the permissions");
+    buffer_free(&search->waiting);
+    return code;
+}
+
 /* ---- one operation ---- */
 
 struct check {
     struct permission_scope scope;
     const struct user *user;
+    unsigned number;
     const struct operation_type *operation;
     struct mutation *arguments;
     struct walrus_error *error;
@@ -222,6 +284,95 @@ static enum walrus_code check_batch(const struct check *check)
     return code;
 }
 
+/* ---- directories and groups ---- */
+
+static bool is_foreign_directory(const struct user *user, const struct walrus_node *node)
+{
+    return node->kind == WALRUS_NODE_NAMESPACE && node->attributes.uid != user->uid;
+}
+
+/* A retention removes entries. The owner of a directory may remove its topics anyway, but not those further down. */
+static enum walrus_code check_directory(const struct check *check)
+{
+    struct search search = {check->user, is_foreign_directory};
+    enum walrus_code code = check_name(check, false);
+    if (code == WALRUS_OK && check->arguments->name != NULL)
+        code = search_below(check->scope.log, check->arguments->name, &search, check->error);
+    if (code != WALRUS_OK || !search.is_found)
+        return code;
+    return service_fail(check->error, WALRUS_E_PERMISSION, EACCES,
+                        "cannot configure '%.160s', which holds a directory of another user: permission denied for "
+                        "user %u",
+                        check->arguments->name, (unsigned)check->user->uid);
+}
+
+static bool is_place_of(const struct user *user, const struct walrus_node *node)
+{
+    return node->attributes.uid == user->uid ||
+           (node->kind == WALRUS_NODE_NAMESPACE && permission_grants(user, &node->attributes, W_OK | X_OK));
+}
+
+/* All users share the names of groups, so only a user who can have topics may take one. */
+static enum walrus_code check_new_group(const struct check *check)
+{
+    struct search search = {check->user, is_place_of};
+    struct walrus_node root;
+    enum walrus_code code = service_lookup_with(check->scope.log, "", &root, check->scope.mode, check->error);
+    search.is_found = code == WALRUS_OK && is_place_of(check->user, &root);
+    if (code == WALRUS_OK && !search.is_found)
+        code = search_below(check->scope.log, "", &search, check->error);
+    return code == WALRUS_OK ? decide(check, search.is_found) : code;
+}
+
+/* Any worker of the group may then append there, even with the rights of root. */
+static enum walrus_code check_new_target(const struct check *check, const char *target)
+{
+    struct found_name found;
+    enum walrus_code code = permission_find(check->scope, check->user, target, &found, check->error);
+    const bool is_own = found.exists ? found.node.attributes.uid == check->user->uid
+                                     : permission_grants(check->user, &found.parent, W_OK);
+    if (code != WALRUS_OK || (found.is_reachable && is_own))
+        return code;
+    return service_fail(check->error, WALRUS_E_PERMISSION, EACCES,
+                        "the dead-letter topic '%.160s' must belong to the group's owner, or be in a directory that it "
+                        "may write: permission denied for user %u",
+                        target, (unsigned)check->user->uid);
+}
+
+/* That a group with an owner serves only its owner's topics is checked when a cursor is opened. */
+static enum walrus_code check_group(const struct check *check)
+{
+    struct mutation *change = check->arguments;
+    const uid_t uid = check->user->uid;
+    const bool is_client = uid == GROUP_OWNER_CLIENTS;
+    struct group_rules rules;
+    if (change->name == NULL)
+        return decide(check, false);
+    enum walrus_code code = service_group_get_rules(
+        check->scope.log, change->name, GROUP_RULES_QUEUE | RULE_BIT(GROUP_OWNER), &rules, READ_FRESH, check->error);
+    const bool is_own = code == WALRUS_OK && (is_client ? rules.owner != 0 : rules.owner == uid);
+    if (check->number == MUTATION_GROUP_CREATE) {
+        /* A client's machine is trusted for its users' ids. */
+        if (!is_client || !change->has_settings || change->settings.attributes.uid == 0)
+            change->settings = (struct walrus_topic_settings){.attributes.uid = uid};
+        change->has_settings = true;
+        if (code == WALRUS_E_NOT_FOUND)
+            return is_client ? WALRUS_OK : check_new_group(check);
+        /* A router sends the creation to the directory and then to each shard. */
+        if (code == WALRUS_OK && !is_own)
+            return service_fail(check->error, WALRUS_E_EXISTS, EEXIST, "group '%s' already exists", change->name);
+        return code;
+    }
+    if (code != WALRUS_OK)
+        return code;
+    if (!is_own || (check->number == MUTATION_GROUP_SET_RULE && change->id == GROUP_OWNER))
+        return decide(check, is_own && change->sequence == rules.owner);
+    const char *target = check->number == MUTATION_GROUP_SET_QUEUE ? change->other_name : NULL;
+    if (is_client || target == NULL || target[0] == '\0' || strcmp(target, rules.queue.dead_letter) == 0)
+        return WALRUS_OK;
+    return check_new_target(check, target);
+}
+
 /* ---- cursors and dead letters ---- */
 
 const char *permission_letter_target(const struct mutation *change, const struct walrus_queue_settings *groups,
@@ -258,7 +409,8 @@ static enum walrus_code check_letters(const struct check *check, const char *sou
         code = service_group_get_queue_with(check->scope.shard, group, &groups, check->scope.mode, check->error);
     const char *target = code == WALRUS_OK ? permission_letter_target(change, &groups, source) : NULL;
     if (target != NULL)
-        code = permission_may_append(check->scope, check->user, target, &is_allowed, check->error);
+        code = permission_may_move(check->scope, check->user, change->kind == MUTATION_REDRIVE ? NULL : group, target,
+                                   &is_allowed, check->error);
     /* The right to create a topic is not enough, because the copy could wait in transit for another user's topic. */
     if (code == WALRUS_OK && is_allowed && change->kind == MUTATION_REDRIVE)
         return look_up(check->scope, target, &(struct walrus_node){0}, check->error);
@@ -327,11 +479,15 @@ enum walrus_code permission_check(struct permission_scope scope, const struct us
                                   struct mutation *arguments, struct walrus_error *error)
 {
     const struct operation_type *operation = operation_of(number);
-    const struct check check = {scope, user, operation, arguments, error};
+    const struct check check = {scope, user, number, operation, arguments, error};
     if (user->uid == 0 || operation->permission == PERMIT_ANYONE)
         return WALRUS_OK;
     if (operation->permission == PERMIT_ROOT || operation->permission == PERMIT_UNSET)
         return decide(&check, false);
+    if (operation->permission == PERMIT_GROUP)
+        return check_group(&check);
+    if (number == MUTATION_DIRECTORY_CONFIGURE)
+        return check_directory(&check);
     if (arguments->topic != NULL)
         return check_topic(&check, arguments->topic);
     if (operation->permission == PERMIT_SURVEY)

@@ -49,6 +49,13 @@ enum walrus_code permission_find(struct permission_scope scope, const struct use
 enum walrus_code permission_may_append(struct permission_scope scope, const struct user *user, const char *name,
                                        bool *is_allowed, struct walrus_error *error);
 
+/*
+ * Whether a worker of `group` may move a job to `target`. It needs no permission on the dead-letter topic that the
+ * log's owner has set for the group. Without a group, this is permission_may_append().
+ */
+enum walrus_code permission_may_move(struct permission_scope scope, const struct user *user, const char *group,
+                                     const char *target, bool *is_allowed, struct walrus_error *error);
+
 /* Fails unless each topic that the results of a MUTATION_FINISH name exists, and the user may append to it. */
 enum walrus_code permission_check_results(struct permission_scope scope, const struct user *user,
                                           const struct mutation *finish, struct walrus_error *error);
@@ -66,7 +73,7 @@ uint32_t permission_stop_letters(struct mutation *change, const struct walrus_qu
 /*
  * Checks an operation by the names and topics as they are now. A name that does not exist passes, so that the operation
  * itself reports it. A job that the user gives back stays in the queue unless the user is known to be allowed to move
- * it.
+ * it. A new group gets the user as its owner. The uid GROUP_OWNER_CLIENTS may manage every group that has an owner.
  */
 enum walrus_code permission_check(struct permission_scope scope, const struct user *user, unsigned number,
                                   struct mutation *arguments, struct walrus_error *error);

@@ -10,6 +10,8 @@
 #define MEMBER(member) RULE_MEMBER(struct group_rules, member)
 #define IN_ENGINE(member, flag) .engine_offset = offsetof(struct walrus_group_settings, member), .engine_flags = (flag)
 
+static const char *const owner_words[] = {"clients", NULL};
+
 static const struct rule rows[GROUP_RULE_COUNT] = {
     [GROUP_CONSISTENCY] =
         {
@@ -112,6 +114,20 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
             .help = "deliver N entries per TIME, as in 10/s or 500/15m, across all workers and topics; up to N "
                     "can come at once; none turns this off",
             IN_ENGINE(limits, WALRUS_SET_RATE),
+        },
+    [GROUP_OWNER] =
+        {
+            .name = "owner",
+            .json_key = "owner",
+            .type = RULE_COUNT,
+            MEMBER(owner),
+            .words = owner_words,
+            .hides_default = true,
+            .level = LEVEL_7,
+            .action = "give a group an owner",
+            .help = "let the user with the uid N manage the group, which then serves only that user's topics; none "
+                    "turns this off",
+            IN_ENGINE(owner, WALRUS_SET_OWNER),
         },
 };
 

@@ -12,7 +12,11 @@ struct group_rules {
     bool is_paused;
     uint32_t max_running;
     uint64_t rate;
+    uint32_t owner; /* a uid, GROUP_OWNER_CLIENTS, or 0 for a group of the log */
 };
+
+/* The owner of a group that a credential without a uid has created with the right to write. It serves every topic. */
+#define GROUP_OWNER_CLIENTS UINT32_MAX
 
 /* The rows of the table. A row's number is its tag in requests and in the Raft log: add new ones only at the end. */
 enum group_rule {
@@ -25,6 +29,7 @@ enum group_rule {
     GROUP_PAUSED,
     GROUP_MAX_RUNNING,
     GROUP_RATE,
+    GROUP_OWNER,
     GROUP_RULE_COUNT
 };
 

@@ -18,16 +18,21 @@
 
 #include "service/base/level.h"
 
-/* A topic or group inherits each of these three from the log, unless it has its own. A read gives the one in force. */
+/*
+ * A topic or group inherits each of these three, unless it has its own. A read gives the one in force. If that comes
+ * from a directory and not from the log, `directory_bytes` is the length of the directory's name.
+ */
 struct own_sync {
     bool is_own;
     struct walrus_sync_policy policy;
+    uint32_t directory_bytes;
 };
 
 struct own_retention {
     bool is_own;
     struct walrus_retention rule;
     uint64_t size_limit; /* in bytes, beside an age limit; or 0 */
+    uint32_t directory_bytes;
 };
 
 struct own_consistency {
@@ -56,7 +61,7 @@ struct rule {
     size_t offset; /* of the member; RULE_MEMBER() sets this and the next */
     size_t bytes;
     uint32_t most;            /* the limit of a count or a time; 0: what the member can hold */
-    const char *const *words; /* of RULE_CHOICE, with NULL at the end */
+    const char *const *words; /* of RULE_CHOICE, with NULL at the end; of RULE_COUNT, one for UINT32_MAX */
     bool hides_default;       /* a list of NAME=VALUE leaves it out while it has its default */
 
     enum cluster_level level; /* the first that can store it */

@@ -22,8 +22,8 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             MEMBER(sync),
             .level = LEVEL_1,
             .help = "when appends are synced to disk: each, every:TIME (such as every:200ms) or none",
-            .help_to_create = " (default: the log's setting)",
-            .help_to_change = "; log means the log's setting",
+            .help_to_create = " (default: the setting of its directory, or else of the log)",
+            .help_to_change = "; inherit or log means the setting of the directory, or else of the log",
             .engine_flags = WALRUS_SET_SYNC,
         },
     [TOPIC_RULE_RETENTION] =
@@ -35,8 +35,8 @@ static const struct rule rows[TOPIC_RULE_COUNT] = {
             .level = LEVEL_1,
             .help = "which entries to keep: consumed (until every group has consumed them), all, bytes:SIZE (such as "
                     "10G) or age:TIME (such as 7d); age:TIME,bytes:SIZE sets both limits. 7d or 10G alone also works",
-            .help_to_create = " (default: the log's setting)",
-            .help_to_change = "; log means the log's setting",
+            .help_to_create = " (default: the setting of its directory, or else of the log)",
+            .help_to_change = "; inherit or log means the setting of the directory, or else of the log",
             .engine_flags = WALRUS_SET_RETENTION,
         },
     [TOPIC_RULE_FRAMING] =
@@ -158,6 +158,8 @@ void topic_rules_from_info(struct topic_rules *rules, const struct walrus_topic_
     *rules = rules_of(&info->settings, extras);
     rules->sync.is_own = !info->sync_inherited;
     rules->retention.is_own = !info->retention_inherited;
+    rules->sync.directory_bytes = info->sync_directory;
+    rules->retention.directory_bytes = info->retention_directory;
     rules->unfinished = info->drops_unfinished ? UNFINISHED_DROP : UNFINISHED_APPEND;
 }
 

@@ -34,6 +34,9 @@ enum topic_rule {
 #define TOPIC_RULES_AT_CREATION                                                                                        \
     (RULE_BIT(TOPIC_RULE_SYNC) | RULE_BIT(TOPIC_RULE_RETENTION) | RULE_BIT(TOPIC_RULE_FRAMING))
 
+/* The rows that a directory can pass on. */
+#define TOPIC_RULES_OF_DIRECTORY (RULE_BIT(TOPIC_RULE_SYNC) | RULE_BIT(TOPIC_RULE_RETENTION))
+
 extern const struct rule_table topic_rule_table;
 
 /* True if a setting has a value that is not in `info`, but in the topic's extras. */

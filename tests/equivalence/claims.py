@@ -44,6 +44,7 @@ STEPS = {
         "pause": changes("GROUP_SET_RULE"),
         "cursor_command": changes("CURSOR_DELETE FORGET_DAMAGED"),
         "rename": changes("TOPIC_RENAME TOPIC_REPLACE"),
+        "directory_config": changes("DIRECTORY_CONFIGURE") + reads("DIRECTORY_SETTINGS"),
         "topic_rm": changes("TOPIC_DELETE"),
         "undo": changes("TOPIC_RESTORE TOPIC_PURGE") + reads("DELETED"),
         "log_setting": changes("LOG_CONFIGURE UNDO_CONFIGURE COMPRESSION_SET"),

@@ -17,12 +17,14 @@
 #include <stdint.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_directories.h>
 
 #include "../support/comes_true.h"
 #include "../support/memory_disk.h"
 #include "../support/random.h"
 
 #define TOPICS 5u
+#define DIRECTORIES 3U
 #define NAMES 7U /* for topics */
 #define GROUPS 4u
 #define HANDLES 3u
@@ -139,6 +141,7 @@ struct run {
     enum ending ended; /* of the session before */
     struct tally tally;
     struct model_group groups[GROUPS];
+    struct walrus_directory_settings directories[DIRECTORIES]; /* their own */
     size_t shared_count;
     struct model_shared shared[SHARED_MAX];
     size_t names[NAMES]; /* indexes into topic_names: one for each topic, and then the spare ones */
@@ -209,6 +212,9 @@ void append_batch(struct run *run);
 void append_shared(struct run *run);
 void delete_topic(struct run *run);
 void configure_topic(struct run *run);
+void configure_directory(struct run *run);
+/* A topic's own settings, or else those of the nearest directory, or else the log's. */
+struct walrus_directory_settings settings_in_force(const struct run *run, const struct model_topic *topic);
 void trim_topic(struct run *run);
 void sync_something(struct run *run);
 

@@ -237,15 +237,17 @@ static void check_settings(struct run *run, const struct model_topic *topic, con
 {
     bool inherits_sync = topic->sync.mode == WALRUS_SYNC_INHERIT;
     bool inherits_retention = topic->retention.mode == WALRUS_RETAIN_INHERIT;
-    const struct walrus_retention *retention = inherits_retention ? &run->options.retention : &topic->retention;
+    const struct walrus_directory_settings wanted = settings_in_force(run, topic);
+    const struct walrus_retention *retention = &wanted.retention;
     if (info->sync_inherited != inherits_sync || info->retention_inherited != inherits_retention ||
-        !same_sync(info->settings.sync, inherits_sync ? run->options.sync : topic->sync) ||
+        !same_sync(info->settings.sync, wanted.sync) || info->sync_directory != wanted.sync_directory ||
+        info->retention_directory != wanted.retention_directory ||
         info->settings.retention.mode != retention->mode || info->settings.retention.limit != retention->limit ||
         info->settings.framing != topic->framing)
         differ(run, "%s: its settings are not those that were given", name_of(run, topic));
     struct walrus_topic_extras extras;
     if (walrus_topic_get_extras(topic->handle, &extras, NULL) != WALRUS_OK ||
-        extras.retention_bytes != topic->extras.retention_bytes ||
+        extras.retention_bytes != wanted.retention_bytes ||
         strcmp(extras.annotation, topic->extras.annotation) != 0)
         differ(run, "%s: its extras are not those that were given", name_of(run, topic));
 }

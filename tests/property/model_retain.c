@@ -24,7 +24,7 @@ uint64_t now_ns(void)
 
 static struct walrus_retention in_force(const struct run *run, const struct model_topic *topic)
 {
-    return topic->retention.mode == WALRUS_RETAIN_INHERIT ? run->options.retention : topic->retention;
+    return settings_in_force(run, topic).retention;
 }
 
 /* Whether a group was made and never stood on a topic: for it everything is held. */
@@ -98,10 +98,11 @@ static uint64_t before_age(const struct model_topic *topic, uint64_t age_ms, uin
     return low;
 }
 
-static uint64_t before_both_limits(const struct model_topic *topic, uint64_t age_ms, uint64_t now, bool surely)
+static uint64_t before_both_limits(const struct run *run, const struct model_topic *topic, uint64_t age_ms,
+                                   uint64_t now, bool surely)
 {
     uint64_t by_age = before_age(topic, age_ms, now, surely);
-    uint64_t size_limit = topic->extras.retention_bytes;
+    uint64_t size_limit = settings_in_force(run, topic).retention_bytes;
     uint64_t by_size = size_limit != 0 ? before_newest_bytes(topic, size_limit) : 0;
     return by_size > by_age ? by_size : by_age;
 }
@@ -116,7 +117,7 @@ static uint64_t policy_limit(const struct run *run, const struct model_topic *to
     case WALRUS_RETAIN_BYTES:
         return before_newest_bytes(topic, retention.limit);
     case WALRUS_RETAIN_AGE:
-        return before_both_limits(topic, retention.limit, now, surely);
+        return before_both_limits(run, topic, retention.limit, now, surely);
     default:
         return 0;
     }

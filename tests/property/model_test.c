@@ -57,6 +57,7 @@ static void one_call(struct run *run)
                  {12, close_a_handle, "close_a_handle"},
                  {10, change_group, "change_group"},
                  {6, configure_topic, "configure_topic"},
+                 {3, configure_directory, "configure_directory"},
                  {8, trim_topic, "trim_topic"},
                  {6, sync_something, "sync_something"},
                  {2, split_topic, "split_topic"},

@@ -193,6 +193,55 @@ void configure_topic(struct run *run)
         topic->framing = settings.framing;
 }
 
+/* An outer one comes before those inside it. */
+static const char *const directory_names[DIRECTORIES] = {"space", "space/deep", "new"};
+
+void configure_directory(struct run *run)
+{
+    const size_t index = random_below(&run->random, DIRECTORIES);
+    const unsigned which = (random_percent(&run->random, 60) ? WALRUS_SET_SYNC : 0) |
+                           (random_percent(&run->random, 60) ? WALRUS_SET_RETENTION : 0);
+    struct walrus_directory_settings *own = &run->directories[index];
+    struct walrus_directory_settings wanted = {.sync = some_sync(&run->random), .retention = some_retention(run)};
+    struct walrus_error error = {0};
+    struct walrus_node node;
+    wanted.retention_bytes = some_extras(run, wanted.retention).retention_bytes;
+    const bool exists = walrus_lookup(run->log, directory_names[index], &node, NULL) == WALRUS_OK;
+    enum walrus_code code = walrus_directory_configure(run->log, directory_names[index], &wanted, which, &error);
+    if (!exists && code == WALRUS_E_NOT_FOUND)
+        return;
+    must(run, code, &error, "configure a directory");
+    if (which & WALRUS_SET_SYNC)
+        own->sync = wanted.sync;
+    if (which & WALRUS_SET_RETENTION) {
+        own->retention = wanted.retention;
+        own->retention_bytes = wanted.retention_bytes;
+    }
+}
+
+struct walrus_directory_settings settings_in_force(const struct run *run, const struct model_topic *topic)
+{
+    const char *name = topic_names[run->names[topic - run->topics]];
+    const struct walrus_directory_settings own = {topic->sync, topic->retention, topic->extras.retention_bytes};
+    struct walrus_directory_settings found = {run->options.sync, run->options.retention};
+    for (size_t i = 0; i <= DIRECTORIES; i++) {
+        const struct walrus_directory_settings *next = i < DIRECTORIES ? &run->directories[i] : &own;
+        const uint32_t bytes = i < DIRECTORIES ? (uint32_t)strlen(directory_names[i]) : 0;
+        if (bytes > 0 && (strncmp(name, directory_names[i], bytes) != 0 || name[bytes] != '/'))
+            continue;
+        if (next->sync.mode != WALRUS_SYNC_INHERIT) {
+            found.sync = next->sync;
+            found.sync_directory = bytes;
+        }
+        if (next->retention.mode != WALRUS_RETAIN_INHERIT) {
+            found.retention = next->retention;
+            found.retention_bytes = next->retention_bytes;
+            found.retention_directory = bytes;
+        }
+    }
+    return found;
+}
+
 void trim_topic(struct run *run)
 {
     struct model_topic *topic = some_topic(run);
@@ -236,7 +285,7 @@ static unsigned some_flags(struct random_source *random)
 
 static bool syncs_each(const struct run *run, const struct model_topic *topic)
 {
-    return (topic->sync.mode == WALRUS_SYNC_INHERIT ? run->options.sync.mode : topic->sync.mode) == WALRUS_SYNC_EACH;
+    return settings_in_force(run, topic).sync.mode == WALRUS_SYNC_EACH;
 }
 
 static void is_durable(struct model_topic *topic, uint64_t count)

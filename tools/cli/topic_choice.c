@@ -71,7 +71,7 @@ enum walrus_code topic_choice_find(struct topic_choice *choice, const struct cli
             add_name(&choice->names, name);
         } else if (code == WALRUS_E_NOT_TOPIC) {
             add_name(&choice->directories, name);
-            code = add_directory(choice, log, name, error);
+            code = choice->leaves_directories ? WALRUS_OK : add_directory(choice, log, name, error);
         }
     }
     buffer_free(&excerpts.texts);
@@ -105,11 +105,11 @@ void topic_choice_free(struct topic_choice *choice)
     buffer_free(&choice->directories);
 }
 
-static int visit_topics(const struct cli *cli, bool takes_directories, bool prints_streams,
+static int visit_topics(const struct cli *cli, const struct directory_work *directories, bool prints_streams,
                         int (*work)(const struct topic_part *part, void *args), void *args)
 {
     struct service *log = NULL;
-    struct topic_choice choice = {0};
+    struct topic_choice choice = {.leaves_directories = directories != NULL && !directories->takes_topics};
     struct walrus_error error = {0};
     int status = cli_open_log(cli, false, &log);
 
@@ -117,12 +117,11 @@ static int visit_topics(const struct cli *cli, bool takes_directories, bool prin
         status = topic_choice_check_names(cli);
     if (status == CLI_OK && topic_choice_find(&choice, cli, log, &error) != WALRUS_OK)
         status = topic_set_fail(cli, &error);
-    const char *directory = next_name(&choice.directories, NULL);
-    if (status == CLI_OK && directory != NULL && !takes_directories)
-        status = cli_error(cli, CLI_NO_INPUT, "'%s' is a directory; add --recursive to change all topics below it",
-                           directory[0] != '\0' ? directory : ".");
+    for (const char *directory = NULL;
+         status == CLI_OK && directories != NULL && (directory = next_name(&choice.directories, directory)) != NULL;)
+        status = directories->run(log, directory, args);
     const char *name = status == CLI_OK ? topic_choice_next(&choice, NULL) : NULL;
-    if (status == CLI_OK && name == NULL)
+    if (status == CLI_OK && name == NULL && (directories == NULL || !directories->is_done))
         status = topic_choice_fail_empty(cli);
     struct excerpts excerpts = {{.bytes_max = EXCERPT_BYTES_MAX}, .is_refused = !prints_streams || !choice.is_several};
     for (; name != NULL && std_out.error == 0 && cli_stop_signal() == 0; name = topic_choice_next(&choice, name)) {
@@ -145,13 +144,18 @@ static int visit_topics(const struct cli *cli, bool takes_directories, bool prin
     return cli_close_log(cli, log, status);
 }
 
-int cli_on_topics(const struct cli *cli, bool takes_directories, int (*work)(const struct topic_part *part, void *args),
-                  void *args)
+int cli_on_topics(const struct cli *cli, int (*work)(const struct topic_part *part, void *args), void *args)
 {
-    return visit_topics(cli, takes_directories, false, work, args);
+    return visit_topics(cli, NULL, false, work, args);
+}
+
+int cli_on_directories_and_topics(const struct cli *cli, const struct directory_work *directories,
+                                  int (*work)(const struct topic_part *part, void *args), void *args)
+{
+    return visit_topics(cli, directories, false, work, args);
 }
 
 int cli_on_streams(const struct cli *cli, int (*work)(const struct topic_part *part, void *args), void *args)
 {
-    return visit_topics(cli, true, true, work, args);
+    return visit_topics(cli, NULL, true, work, args);
 }

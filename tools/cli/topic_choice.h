@@ -10,6 +10,7 @@
 struct topic_choice {
     struct buffer names;       /* each ends with a NUL */
     struct buffer directories; /* likewise; "" is the whole log */
+    bool leaves_directories;   /* set by the caller: a directory does not stand for its topics */
     bool is_several;           /* there are several arguments or a directory, so the output must name the topics */
 };
 
@@ -33,13 +34,21 @@ void topic_choice_free(struct topic_choice *choice);
 
 /*
  * cli_on_topic() for each topic of the arguments. Nothing is done if an argument does not exist. After any other
- * failure the other topics still get their turn, and the first exit code is returned. Without
- * `takes_directories`, a directory is refused with the advice to add --recursive.
+ * failure the other topics still get their turn, and the first exit code is returned.
  */
-int cli_on_topics(const struct cli *cli, bool takes_directories, int (*work)(const struct topic_part *part, void *args),
-                  void *args);
+int cli_on_topics(const struct cli *cli, int (*work)(const struct topic_part *part, void *args), void *args);
 
-/* The same with directories, for a command that only prints whole streams. It prints those of small topics itself. */
+/* What a command does with the directories among its arguments, before any topic. A failure ends the command. */
+struct directory_work {
+    int (*run)(struct service *log, const char *directory, void *args);
+    bool takes_topics; /* the topics below it get their turn too */
+    bool is_done;      /* set by `run`, so that a directory without topics is no failure */
+};
+
+int cli_on_directories_and_topics(const struct cli *cli, const struct directory_work *directories,
+                                  int (*work)(const struct topic_part *part, void *args), void *args);
+
+/* As cli_on_topics(), for a command that only prints whole streams. It prints those of small topics itself. */
 int cli_on_streams(const struct cli *cli, int (*work)(const struct topic_part *part, void *args), void *args);
 
 #endif

@@ -129,7 +129,7 @@ static int run_cat(struct cli *cli, int argc, char **argv)
     cli->only_reads = true;
     if (!cat.has_range && !cli->json && cat.printing.format == NULL && cat.printing.count == UINT64_MAX)
         return cli_on_streams(cli, cat_topic, &cat);
-    return cli_on_topics(cli, true, cat_topic, &cat);
+    return cli_on_topics(cli, cat_topic, &cat);
 }
 
 static const struct argp_option cat_options[] = {

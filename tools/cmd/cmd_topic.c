@@ -239,8 +239,13 @@ static int create_topics(struct service *log, void *args)
     struct walrus_error error = {0};
     int status = CLI_OK;
 
-    if (topic_config_resolve(log, &create->template.rules, &error) != WALRUS_OK)
-        return cli_fail(create->cli, &error, NULL);
+    const struct topic_rules given = create->template.rules;
+
+    for (unsigned i = 0; i < create->cli->argument_count; i++) {
+        create->template.rules = given;
+        if (topic_config_resolve(log, create->cli->arguments[i], &create->template.rules, &error) != WALRUS_OK)
+            return cli_fail(create->cli, &error, NULL);
+    }
     for (unsigned i = 0; status == CLI_OK && i < create->cli->argument_count; i++)
         status = create_topic(create, log, create->cli->arguments[i]);
     return status;

@@ -1,4 +1,4 @@
-/* walrus topic config - the settings of a topic: shows them, or changes those that are named. */
+/* walrus topic config - the settings of a topic or directory: shows them, or changes those that are named. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -17,6 +17,7 @@ enum { KEY_RECURSIVE = CLI_KEY_PRIVATE };
 struct config {
     struct cli *cli;
     bool recursive;
+    struct directory_work directories;
     struct topic_rules rules;
     unsigned which;
     const char *shown_name;   /* of the last topic that was shown, or NULL */
@@ -89,17 +90,40 @@ static bool has_same_settings(const struct topic_rules *a, const struct topic_ru
     return true;
 }
 
-static void print_settings(const struct topic_rules *rules)
+static void print_settings(const char *name, const struct topic_rules *rules, unsigned which)
 {
-    char room[RULE_TEXT_MAX];
+    struct buffer text = {0};
 
-    for (unsigned row = 0; row < TOPIC_RULE_COUNT; row++) {
-        const struct rule *rule = &topic_rule_table.rows[row];
+    for (unsigned row = 0; row < TOPIC_RULE_COUNT; row++)
+        if ((which & RULE_BIT(row)) != 0)
+            topic_config_write_row(name, rules, row, true, &text);
+    out_write(&std_out, text.bytes, text.length);
+    buffer_free(&text);
+}
 
-        if (rule_is_listed(rule, rules))
-            out_printf(&std_out, "%s=%s%s\n", rule->name, rule_text(rule, rules, room),
-                       rule_is_inherited(rule, rules) ? RULE_INHERITED_REMARK : "");
+/* Only its own settings. Each topic shows what it inherits. */
+static int show_directory(struct service *log, const char *directory, void *args)
+{
+    struct config *config = args;
+    struct topic_rules rules;
+    struct walrus_error error = {0};
+
+    if (service_directory_get_rules(log, directory, &rules, &error) != WALRUS_OK)
+        return cli_fail(config->cli, &error, NULL);
+    const unsigned own = rules_not_default(&topic_rule_table, &rules);
+
+    if (own == 0)
+        return CLI_OK;
+    if (config->cli->json) {
+        out_json(&std_out,
+                 json_with_rules(json_pack("{s:o}", "directory", json_name(directory)), &topic_rule_table, &rules, own));
+    } else {
+        out_printf(&std_out, "%sdirectory=%s\n", config->shown_name != NULL ? "\n" : "", directory);
+        print_settings(directory, &rules, own);
     }
+    config->shown_name = directory;
+    config->directories.is_done = true;
+    return CLI_OK;
 }
 
 static int show(struct config *config, const struct topic_part *part)
@@ -126,7 +150,7 @@ static int show(struct config *config, const struct topic_part *part)
         out_json(&std_out, json_with_rules(json_pack("{s:o}", "topic", json_name(part->name)), &topic_rule_table,
                                            &rules, TOPIC_RULES_ALL));
     else
-        print_settings(&rules);
+        print_settings(part->name, &rules, TOPIC_RULES_ALL);
     return CLI_OK;
 }
 
@@ -156,13 +180,15 @@ static int configure(const struct topic_part *part, void *args)
         if (status != CLI_OK)
             return status;
     }
-    if (topic_config_resolve(part->log, &config->rules, &error) != WALRUS_OK)
+    struct topic_rules rules = config->rules;
+
+    if (topic_config_resolve(part->log, part->name, &rules, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
     struct retention_change freed = config->freed;
 
     if ((config->which & RULE_BIT(TOPIC_RULE_RETENTION)) != 0)
-        retention_change_of_topic(&freed, part->log, topic, &config->rules.retention);
-    if (service_topic_set_rules(topic, &config->rules, config->which, &error) != WALRUS_OK)
+        retention_change_of_topic(&freed, part->log, topic, &rules.retention);
+    if (service_topic_set_rules(topic, &rules, config->which, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
     if (config->freed_name == part->name) /* partitions are one topic */
         freed.topic_count = config->freed.topic_count;
@@ -172,6 +198,33 @@ static int configure(const struct topic_part *part, void *args)
     return service_topic_sync(topic, &error) == WALRUS_OK ? CLI_OK : cli_fail(config->cli, &error, NULL);
 }
 
+static int configure_directory(struct service *log, const char *directory, void *args)
+{
+    struct config *config = args;
+    struct topic_rules rules = config->rules;
+    struct retention_change freed = config->freed;
+    struct walrus_error error = {0};
+
+    if (directory[0] == '\0')
+        return cli_error(config->cli, CLI_NO_INPUT,
+                         "'.' is a directory, and its settings are the options of the log; add --recursive to change "
+                         "all topics below it");
+    if ((config->which & ~TOPIC_RULES_OF_DIRECTORY) != 0)
+        return cli_error(config->cli, CLI_NO_INPUT,
+                         "'%s' is a directory, which has only sync and retention; add --recursive to change all topics "
+                         "below it",
+                         directory);
+    if (topic_config_resolve(log, directory, &rules, &error) != WALRUS_OK)
+        return cli_fail(config->cli, &error, NULL);
+    if ((config->which & RULE_BIT(TOPIC_RULE_RETENTION)) != 0)
+        retention_change_of_directory(&freed, log, directory, &rules.retention);
+    if (service_directory_set_rules(log, directory, &rules, config->which, &error) != WALRUS_OK)
+        return cli_fail(config->cli, &error, NULL);
+    config->freed = freed;
+    config->directories.is_done = true;
+    return CLI_OK;
+}
+
 static int run_topic_config(struct cli *cli, int argc, char **argv)
 {
     struct config config = {.cli = cli};
@@ -179,8 +232,10 @@ static int run_topic_config(struct cli *cli, int argc, char **argv)
 
     cli_parse(cli, argc, argv, &config);
     cli->only_reads = config.which == 0;
-    /* A new retention can free entries for good, so a mistyped path must not reach a whole directory. */
-    int status = cli_on_topics(cli, config.recursive || cli->only_reads, configure, &config);
+    config.directories = (struct directory_work){cli->only_reads ? show_directory : configure_directory,
+                                                 .takes_topics = cli->only_reads};
+    int status = cli_on_directories_and_topics(cli, config.recursive && !cli->only_reads ? NULL : &config.directories,
+                                               configure, &config);
 
     if (retention_change_text(&config.freed, text) ||
         (isatty(STDERR_FILENO) && retention_change_warning(&config.freed, text)))
@@ -189,7 +244,7 @@ static int run_topic_config(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option options[] = {
-    {"recursive", KEY_RECURSIVE, NULL, 0, "allow a change to all topics below a directory", 0},
+    {"recursive", KEY_RECURSIVE, NULL, 0, "change each topic that is below a directory now, and not the directory", 0},
     {0},
 };
 
@@ -201,14 +256,15 @@ const struct command cmd_topic_config = {
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Prints the settings of each TOPIC, or changes the given ones. A change reaches all its partitions. "
-           "A directory stands for the topics that are below it now. To change those, add --recursive."
-           "\vWith several topics or a directory, a line topic=NAME comes before the settings of each.\n"
+           "A directory has sync and retention, which the topics below it follow unless they have their own."
+           "\vWith several topics or a directory, a line topic=NAME comes before the settings of each. "
+           "A directory's own settings come first, after a line directory=NAME.\n"
            "`sync=each` is the same as "
            "`--sync=each`.\n`unfinished=drop` drops a last line that has no newline, such as that of a killed writer. "
            "`unfinished=append`, the default, makes it an entry.\n"
            "If a new retention frees entries at once, a note on standard error says how many.\n"
            "--json prints one object per topic if nothing is changed: topic, sync, sync_inherited, retention, "
-           "retention_inherited, framing, unfinished.",
+           "retention_inherited, framing, unfinished. A directory with settings has an object with the key directory.",
     .options = options,
     .rules = &topic_rule_table,
     .parses_settings = true,

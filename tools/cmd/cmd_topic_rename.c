@@ -1,4 +1,5 @@
 /* walrus topic rename - gives a topic another name. */
+#include "service/core/retention_change.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/topics.h"
 
@@ -41,6 +42,9 @@ static int rename_topic(struct service *log, void *args)
     const char *name = cli->arguments[0];
     const char *new_name = cli->arguments[1];
     struct walrus_error error = {0};
+    struct retention_change freed = {0};
+    char text[RETENTION_CHANGE_TEXT_BYTES];
+    retention_change_of_rename(&freed, log, name, new_name);
     /* A free name needs no replacement, which older daemons and clusters would refuse. */
     enum walrus_code code = service_topic_rename(log, name, new_name, &error);
     if (code == WALRUS_E_EXISTS && renaming->replaces) {
@@ -48,6 +52,9 @@ static int rename_topic(struct service *log, void *args)
     }
     if (code != WALRUS_OK) {
         return cli_fail(cli, &error, hint_for(renaming, &error));
+    }
+    if (retention_change_text(&freed, text)) {
+        cli_note(cli, "%s", text);
     }
     if (cli->json) {
         out_json(&std_out, json_pack("{s:o, s:o}", "topic", json_name(new_name), "renamed_from", json_name(name)));

@@ -162,7 +162,7 @@ const struct command cmd_group_ls = {
     .arguments_max = 1,
     .doc = "Lists the consumer groups of a log with their settings.\v" CLI_LOG_HELP "\n"
            "--json: one object per group: group, id, consistency, consistency_inherited, created_ns, job_timeout_ms, "
-           "max_deliveries, dead_letter, backoff_ms, ordered, paused, max_running, rate.",
+           "max_deliveries, dead_letter, backoff_ms, ordered, paused, max_running, rate, owner.",
     .run = run_group_ls,
 };
 

@@ -53,7 +53,7 @@ struct walrus_topic;
 struct walrus_cursor;
 
 enum walrus_sync_mode {
-    WALRUS_SYNC_INHERIT = 0, /* topics only: use the log's policy */
+    WALRUS_SYNC_INHERIT = 0, /* topics only: use the policy of a namespace above, or else the log's */
     WALRUS_SYNC_EACH,        /* an append is durable when it returns; concurrent appends share one sync */
     WALRUS_SYNC_EVERY,       /* an append is in the kernel when it returns, and durable interval_ms later */
     WALRUS_SYNC_NONE /* an append is in the kernel when it returns; nothing is synced but on request and at close */
@@ -85,7 +85,7 @@ enum walrus_backend {
 
 /* Which blocks of a topic may be freed. Only retention by age frees the last block. */
 enum walrus_retention_mode {
-    WALRUS_RETAIN_INHERIT = 0, /* for a topic: the log's retention; for an open: the stored one */
+    WALRUS_RETAIN_INHERIT = 0, /* for a topic: a namespace's or the log's; for an open: the stored one */
     /* a block is freed once every group with a cursor on the topic has durably passed it. Nothing is freed if the
      * topic has no cursor, or while a group exists that has never been used */
     WALRUS_RETAIN_CONSUMED,
@@ -520,6 +520,9 @@ struct walrus_topic_info {
     uint32_t unique_ms;       /* the time of walrus_topic_set_unique(), or 0 */
     struct walrus_unique_info unique;
     struct walrus_space space;
+    /* If a setting is inherited from a namespace, so many bytes of the topic's name are its name. Otherwise 0. */
+    uint32_t sync_directory;
+    uint32_t retention_directory;
 };
 
 /* Returns the topic's settings and statistics. Never waits for I/O. */

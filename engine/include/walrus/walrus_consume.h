@@ -76,6 +76,8 @@ struct walrus_group_settings {
      */
     bool is_paused;
     struct walrus_limits limits; /* deliveries that are running go on after a change */
+    /* The user who may manage the group through a daemon, which then lets it serve only that user's topics. 0: none. */
+    uint32_t owner;
 };
 
 /* Selects settings for walrus_group_configure(). */
@@ -85,7 +87,8 @@ enum walrus_group_setting {
     WALRUS_SET_ORDERED = 1 << 2,
     WALRUS_SET_PAUSED = 1 << 3,
     WALRUS_SET_MAX_RUNNING = 1 << 4,
-    WALRUS_SET_RATE = 1 << 5
+    WALRUS_SET_RATE = 1 << 5,
+    WALRUS_SET_OWNER = 1 << 6
 };
 
 /*

@@ -28,7 +28,7 @@ static void plan_retention(struct repair *repair)
     repair_add_record(repair, &(struct catalog_record){.type = CATALOG_LOG_CHANGED,
                                                        .retention_mode = WALRUS_RETAIN_ALL,
                                                        .time_ns = clock_realtime_ns()});
-    /* A topic's own may be what it had before. */
+    /* That of a topic or namespace may be what it had before. */
     for (const struct found_node *node = repair->inspection->recovery.nodes.first; node; node = node->next) {
         const struct node_record *record = &node->record;
         /* A lost record may have restored it, so it must not expire. */
@@ -42,7 +42,7 @@ static void plan_retention(struct repair *repair)
                                                                .partitions = node->unlink.partitions,
                                                                .namespace_ns = node->unlink.namespace_ns,
                                                                .held = 1});
-        if (!node->is_topic || node->deleted || record->retention_mode == WALRUS_RETAIN_INHERIT ||
+        if (node->deleted || record->retention_mode == WALRUS_RETAIN_INHERIT ||
             record->retention_mode == WALRUS_RETAIN_ALL)
             continue;
         struct catalog_record keeps_all = {.type = CATALOG_CHANGED,

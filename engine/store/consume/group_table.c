@@ -1,3 +1,4 @@
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -67,6 +68,7 @@ static void record_of_group(const struct group *group, enum catalog_record_type 
         record->consistency_interval = own.interval_entries;
     }
     record->has_stood = group->has_stood;
+    record->owner = atomic_load(&group->owner);
     record->is_temporary = group->is_temporary && type == CATALOG_GROUP_CREATED;
     if (type == CATALOG_GROUP_CREATED)
         memcpy(record->name, group->name, strlen(group->name) + 1);
@@ -110,6 +112,7 @@ static bool has_queue_rules(const struct group *group)
 
 static void take_job_rules(struct group *group, const struct catalog_record *record)
 {
+    atomic_store(&group->owner, record->owner);
     atomic_store(&group->backoff_ms, record->backoff_ms);
     atomic_store(&group->is_ordered, record->is_ordered != 0);
     atomic_store(&group->is_paused, record->is_paused != 0);
@@ -352,6 +355,7 @@ static enum walrus_code take_created(struct group_table *table, const struct cat
         return no_memory(error);
     group->created_ns = record->time_ns;
     group->is_temporary = record->is_temporary != 0;
+    atomic_store(&group->owner, record->owner);
     atomic_store(&group->consistency, consistency_of_record(record));
     set_has_stood_locked(table, group, record->has_stood);
     return WALRUS_OK;
@@ -428,8 +432,16 @@ static uint64_t new_id(struct walrus_log *log)
     return id;
 }
 
+static size_t count_owned_locked(const struct group_table *table, uint32_t owner)
+{
+    size_t count = 0;
+    for (const struct group *group = table->names; group; group = group->by_name.next)
+        count += atomic_load(&group->owner) == owner;
+    return count;
+}
+
 enum walrus_code groups_create(struct walrus_log *log, const char *name, const struct walrus_consistency *consistency,
-                               bool is_temporary, struct walrus_error *error)
+                               bool is_temporary, uint32_t owner, struct walrus_error *error)
 {
     struct group_table *table = log_groups(log);
     struct catalog_record record;
@@ -439,12 +451,17 @@ enum walrus_code groups_create(struct walrus_log *log, const char *name, const s
     struct group *group = NULL;
     if (find_locked(table, name))
         code = error_set(error, WALRUS_E_EXISTS, 0, "it already exists");
+    else if (owner != 0 && count_owned_locked(table, owner) >= WALRUS_GROUPS_OF_OWNER_MAX)
+        code = error_set(error, WALRUS_E_INVALID, EDQUOT, "a user can have at most %u groups; remove some",
+                         WALRUS_GROUPS_OF_OWNER_MAX);
     else if (!(group = add_locked(table, name, new_id(log))))
         code = no_memory(error);
     if (code == WALRUS_OK) {
         group->pending = true;
         group->is_temporary = is_temporary;
-        set_has_stood_locked(table, group, is_temporary); /* it waits for no topic that it has not committed on */
+        atomic_store(&group->owner, owner);
+        /* Neither kind may hold back a topic on which it has no cursor. */
+        set_has_stood_locked(table, group, is_temporary || owner != 0);
         atomic_store(&group->consistency, pack(consistency));
         record_of_group(group, CATALOG_GROUP_CREATED, &record);
         code = catalog_append(&log->catalog, &record, &ticket, error);
@@ -510,6 +527,8 @@ static void settings_to_record(const struct walrus_group_settings *settings, uns
         record->consistency_mode = settings->consistency_inherited ? 0 : (uint8_t)(settings->consistency.mode + 1);
         record->consistency_interval = settings->consistency_inherited ? 0 : settings->consistency.interval_entries;
     }
+    if (which & WALRUS_SET_OWNER)
+        record->owner = settings->owner;
     if (which & WALRUS_SET_BACKOFF)
         record->backoff_ms = settings->backoff_ms;
     if (which & WALRUS_SET_ORDERED)
@@ -646,7 +665,8 @@ enum walrus_code groups_find(struct walrus_log *log, const char *name, struct wa
                                                    .backoff_ms = atomic_load(&group->backoff_ms),
                                                    .is_ordered = group_is_ordered(group),
                                                    .is_paused = group_is_paused(group),
-                                                   .limits = group_limits(group)};
+                                                   .limits = group_limits(group),
+                                                   .owner = atomic_load(&group->owner)};
     group_release(group);
     return WALRUS_OK;
 }

@@ -37,6 +37,7 @@ struct group {
     _Atomic bool is_paused;       /* likewise */
     _Atomic uint32_t max_running; /* likewise; 0: no limit */
     _Atomic uint64_t rate;        /* likewise; as in a catalog record */
+    _Atomic uint32_t owner;       /* likewise; 0: none */
     _Atomic bool deleted;
     bool is_temporary;             /* constant: a commit made it */
     _Atomic uint32_t handle_count; /* on all topics, with those that are being opened; a commit's do not count */
@@ -151,7 +152,7 @@ void group_queue_settings(struct group_table *table, const struct group *group, 
 
 /* The calls of walrus_consume.h, arguments checked. */
 enum walrus_code groups_create(struct walrus_log *log, const char *name, const struct walrus_consistency *consistency,
-                               bool is_temporary, struct walrus_error *error);
+                               bool is_temporary, uint32_t owner, struct walrus_error *error);
 enum walrus_code groups_configure(struct walrus_log *log, const char *name,
                                   const struct walrus_group_settings *settings, unsigned which,
                                   struct walrus_error *error);

@@ -302,7 +302,7 @@ static enum walrus_code find_or_create(struct committing *committing, const char
     if (committing->group)
         return WALRUS_OK;
     pthread_mutex_lock(&groups->create_lock);
-    enum walrus_code code = groups_create(committing->log, name, NULL, true, &own);
+    enum walrus_code code = groups_create(committing->log, name, NULL, true, 0, &own);
     pthread_mutex_unlock(&groups->create_lock);
     if (code != WALRUS_OK && code != WALRUS_E_EXISTS)
         return error_pass(error, code, &own);

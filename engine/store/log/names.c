@@ -25,6 +25,7 @@
 #include "store/retain/unlinked.h"
 #include "store/topic/former_names.h"
 #include "store/write/shared_batch.h"
+#include "store/topic/directory_settings.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/table_node.h"
 #include "store/topic/topic_table.h"
@@ -494,9 +495,13 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
     struct walrus_topic *topic = node->topic;
     struct walrus_log *log = topic->log;
     struct table_node *parent = NULL;
+    const struct walrus_directory_settings inherited = topic->inherited;
+    const size_t lost_bytes = directory_lost_locked(topic, node->name);
     enum walrus_code code = names_check_room_locked(log, names_needed_locked(log, node->name), error);
     if (code == WALRUS_OK)
         code = parent_locked(log, node->name, true, &topic->undo.parent, &parent, error);
+    if (code == WALRUS_OK && lost_bytes > 0)
+        code = directory_regain_locked(topic, lost_bytes, error);
     if (code == WALRUS_OK)
         code = check_place(node, parent, error);
     if (code == WALRUS_OK && !table_add(&log->names, parent, node))
@@ -513,6 +518,7 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
     if (code != WALRUS_OK) {
         topic_acquire(topic); /* the list keeps its reference */
         table_drop(&log->names, node);
+        topic_inherit(topic, inherited);
         return code;
     }
     parent->changed_ns = max_u64(parent->changed_ns, record.time_ns);
@@ -598,6 +604,10 @@ static enum walrus_code grow_locked(struct walrus_log *log, const char *name, ui
         return error_set(error, WALRUS_E_NOT_FOUND, 0, "no such namespace");
     if (node->topic)
         return error_set(error, WALRUS_E_NOT_NAMESPACE, 0, "it is a topic without partitions");
+    if (node->settings.sync.mode != WALRUS_SYNC_INHERIT || node->settings.retention.mode != WALRUS_RETAIN_INHERIT)
+        return error_set(error, WALRUS_E_INVALID, 0,
+                         "it is a directory with settings, which partitions on other shards would not follow; first "
+                         "set them to 'inherit'");
     if (partitions < node->partitions)
         return error_set(error, WALRUS_E_INVALID, 0, "it has %" PRIu32 " partitions, and cannot lose any",
                          node->partitions);

@@ -160,6 +160,7 @@ struct found_unlink {
     bool held;
     uint32_t partitions; /* as in struct topic_undo */
     uint64_t namespace_ns;
+    struct walrus_directory_settings inherited; /* only the retention */
 };
 
 /* A topic or namespace, from the catalogue or from the blocks that name it. */

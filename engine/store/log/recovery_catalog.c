@@ -113,6 +113,11 @@ static bool take_link(struct recovery *recovery, struct found_node *node, const 
                                              .held = record->held != 0,
                                              .partitions = record->partitions,
                                              .namespace_ns = record->namespace_ns};
+        if (record->retention_mode <= WALRUS_RETAIN_AGE)
+            node->unlink.inherited =
+                (struct walrus_directory_settings){.retention = {record->retention_mode, record->retention_limit},
+                                                   .retention_bytes = record->retention_bytes,
+                                                   .retention_directory = record->retention_directory};
         return true;
     }
     node->unlink = (struct found_unlink){0};

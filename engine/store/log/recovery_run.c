@@ -14,6 +14,7 @@
 #include "store/retain/retention.h"
 #include "store/retain/unlinked.h"
 #include "store/topic/former_names.h"
+#include "store/topic/directory_settings.h"
 #include "store/topic/log_settings.h"
 #include "store/write/derived.h"
 
@@ -63,6 +64,13 @@ static enum walrus_code make_namespaces(struct recovery *recovery, struct walrus
                                                              node->record.time_ns, &added, error);
         if (code != WALRUS_OK)
             return code;
+        const struct node_record *record = &node->record;
+        const struct walrus_directory_settings settings = {
+            .sync = {record->sync_mode, record->sync_interval_ms},
+            .retention = {record->retention_mode, record->retention_limit},
+            .retention_bytes = record->retention_bytes};
+        if (added)
+            directory_take_settings(&recovery->log->names, record->name, settings);
         recovery->has_partitions |= node->record.partitions > 0;
     }
     return WALRUS_OK;
@@ -103,6 +111,7 @@ static void keep_unlinked(struct walrus_topic *topic, const struct found_unlink 
     topic->undo.deleted_ns = unlink->time_ns;
     topic->undo.record_number = unlink->record_number;
     topic->undo.parent = unlink->parent;
+    topic_inherit(topic, unlink->inherited);
     topic->undo.partitions = unlink->partitions;
     topic->undo.namespace_ns = unlink->namespace_ns;
     unlinked_add_locked(topic, unlink->held || topic->log->catalog_damaged);
@@ -277,6 +286,7 @@ static enum walrus_code emit_names(struct catalog *into, void *context, struct w
     uint64_t ticket;
     if (recovery->log->catalog_damaged) {
         of_log.retention_mode = WALRUS_RETAIN_ALL;
+        directories_keep_all(&recovery->log->names);
         (void)topic_table_each(&recovery->log->names, keep_all, NULL, error);
     }
     if (recovery->log->undo.configured)
@@ -466,7 +476,7 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     if (rewrite) {
         uint32_t features = FORMAT_INCOMPATIBLE | (log->names.unlinked ? FORMAT_UNLINKED : 0) |
                             (recovery.has_partitions ? FORMAT_PARTITIONS : 0) |
-                            (log->catalog.features & (FORMAT_METADATA | FORMAT_PACKS));
+                            (log->catalog.features & (FORMAT_DIRECTORIES | FORMAT_METADATA | FORMAT_PACKS));
         code = catalog_rewrite(&log->catalog, features, emit_names, &recovery, error);
         /* Who wants to free space on a full disk has to open the log. What is not on record is found by its blocks. */
         rewrite = code != WALRUS_E_NO_SPACE;

@@ -145,7 +145,8 @@ static uint64_t size_limit_locked(const struct walrus_topic *topic, struct walru
 {
     if (retention.mode == WALRUS_RETAIN_BYTES)
         return retention.limit;
-    return topic->retention_bytes != 0 ? topic->retention_bytes : UINT64_MAX;
+    const uint64_t bytes = retention_second_limit_locked(topic);
+    return bytes != 0 ? bytes : UINT64_MAX;
 }
 
 /* ---- the look ---- */
@@ -441,7 +442,7 @@ uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint6
 static enum walrus_code measure_topic(struct walrus_topic *topic, void *now_ns, struct walrus_error *error)
 {
     (void)error;
-    if (topic->retention.mode != WALRUS_RETAIN_INHERIT || atomic_load(&topic->deleted))
+    if (!retention_follows_log_locked(topic) || atomic_load(&topic->deleted))
         return WALRUS_OK;
     uint64_t sequence = retention_first_kept(topic, *(const uint64_t *)now_ns, 0);
     if (sequence <= topic->first.sequence)

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_directories.h>
 
 #include "store/block/block.h"
 #include "store/block/gaps.h"
@@ -228,6 +229,7 @@ struct walrus_topic {
     _Atomic bool refuses;                 /* after a failed sync: no appends until the log is opened anew */
     _Atomic(struct watch_list *) watches; /* NULL until somebody watches; set under the lock (watch.h) */
     _Atomic uint64_t sync;                /* topic_own_sync(); changed under the names lock */
+    _Atomic uint64_t inherited_sync;      /* likewise: that of `inherited` */
     _Atomic uint64_t partition_of;        /* the id of its partitioned namespace, or 0; changed under the names lock */
 
     _Atomic uint64_t block_span_ns; /* under an age limit, a block takes entries for only so long; else 0 */
@@ -237,7 +239,8 @@ struct walrus_topic {
     struct walrus_attributes attributes;
     struct walrus_retention retention; /* may be INHERIT; changed under `lock` too, so that either will do to look */
     uint64_t retention_bytes;          /* likewise; a size limit beside the topic's own age limit, or 0 */
-    char *annotation;                  /* owned; NULL if it is empty */
+    struct walrus_directory_settings inherited; /* likewise; of the namespaces above it (directory_settings.h) */
+    char *annotation;                           /* owned; NULL if it is empty */
 
     pthread_mutex_t trim_lock;
     /* trim_lock */

@@ -13,7 +13,19 @@ uint64_t retention_grace_ns(uint64_t limit_ms)
 
 struct walrus_retention retention_in_force_locked(const struct walrus_topic *topic)
 {
-    return topic->retention.mode == WALRUS_RETAIN_INHERIT ? log_retention(topic->log) : topic->retention;
+    if (retention_follows_log_locked(topic))
+        return log_retention(topic->log);
+    return topic->retention.mode == WALRUS_RETAIN_INHERIT ? topic->inherited.retention : topic->retention;
+}
+
+uint64_t retention_second_limit_locked(const struct walrus_topic *topic)
+{
+    return topic->retention.mode == WALRUS_RETAIN_INHERIT ? topic->inherited.retention_bytes : topic->retention_bytes;
+}
+
+bool retention_follows_log_locked(const struct walrus_topic *topic)
+{
+    return topic->retention.mode == WALRUS_RETAIN_INHERIT && topic->inherited.retention.mode == WALRUS_RETAIN_INHERIT;
 }
 
 bool retention_has_filled_tail_locked(const struct walrus_topic *topic)

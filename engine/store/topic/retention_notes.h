@@ -14,6 +14,12 @@ uint64_t retention_grace_ns(uint64_t limit_ms);
 /* The topic's retention, or else the log's. Needs the topic's lock. */
 struct walrus_retention retention_in_force_locked(const struct walrus_topic *topic);
 
+/* The size limit beside the age limit in force, or 0. */
+uint64_t retention_second_limit_locked(const struct walrus_topic *topic);
+
+/* True if neither the topic nor a namespace above it has a retention. */
+bool retention_follows_log_locked(const struct walrus_topic *topic);
+
 /* Whether the last block has entries that readers see, or saw before they were trimmed. Needs the topic's lock. */
 bool retention_has_filled_tail_locked(const struct walrus_topic *topic);
 

@@ -16,6 +16,7 @@ struct table_node {
     uint64_t id;
     struct walrus_attributes attributes; /* namespaces; a topic has its own */
     uint32_t partitions;                 /* namespaces */
+    struct walrus_directory_settings settings; /* namespaces: their own */
     uint64_t created_ns;
     uint64_t changed_ns; /* namespaces: when a child last came or went, if that is known */
     struct table_node *children;
@@ -32,6 +33,8 @@ struct table_node *table_find(struct topic_table *table, const char *name, size_
 struct table_node *table_parent(struct topic_table *table, const struct table_node *node);
 /* The nearest node above `name`. That is the root at the latest. */
 struct table_node *table_above(struct topic_table *table, const char *name);
+/* What a topic inherits from `node` and the namespaces above it. */
+struct walrus_directory_settings table_settings_at(struct topic_table *table, const struct table_node *node);
 /* False when out of memory. */
 bool table_add(struct topic_table *table, struct table_node *parent, struct table_node *node);
 /* Takes the node out and frees it; a topic counts as deleted. */
@@ -50,7 +53,7 @@ struct table_node *table_reserve(struct topic_table *table, const char *name);
 void table_unreserve(struct topic_table *table, struct table_node *node);
 /* Moves the topic of `from` to the reserved node `to` in `parent`, and frees `from`. */
 void table_move(struct topic_table *table, struct table_node *from, struct table_node *to, struct table_node *parent);
-/* Exchanges the topics of two nodes. */
+/* Exchanges the topics of two nodes. The caller then drops `a`. */
 void table_exchange(struct topic_table *table, struct table_node *a, struct table_node *b);
 
 void table_record(const struct table_node *node, enum catalog_record_type type, struct catalog_record *record);

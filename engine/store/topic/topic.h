@@ -42,6 +42,9 @@ struct walrus_sync_policy topic_sync_policy(const struct walrus_topic *topic);
 
 /* What the topic has of its own, perhaps INHERIT. */
 struct walrus_sync_policy topic_own_sync(const struct walrus_topic *topic);
+
+/* Sets what the topic inherits from the namespaces above it. Needs the names lock. */
+void topic_inherit(struct walrus_topic *topic, struct walrus_directory_settings settings);
 void topic_set_sync(struct walrus_topic *topic, struct walrus_sync_policy policy);
 void topic_set_framing(struct walrus_topic *topic, enum walrus_framing framing);
 

@@ -25,16 +25,33 @@ void topic_set_sync(struct walrus_topic *topic, struct walrus_sync_policy policy
         flusher_note_interval(&topic->log->flusher, policy.interval_ms);
 }
 
+void topic_inherit(struct walrus_topic *topic, struct walrus_directory_settings settings)
+{
+    atomic_store(&topic->inherited_sync, (uint64_t)settings.sync.mode << 32 | settings.sync.interval_ms);
+    if (settings.sync.mode == WALRUS_SYNC_EVERY)
+        flusher_note_interval(&topic->log->flusher, settings.sync.interval_ms);
+    pthread_mutex_lock(&topic->lock);
+    topic->inherited = settings;
+    pthread_mutex_unlock(&topic->lock);
+}
+
+static struct walrus_sync_policy load_sync(const _Atomic uint64_t *place)
+{
+    uint64_t word = atomic_load_explicit(place, memory_order_relaxed);
+    return (struct walrus_sync_policy){.mode = (enum walrus_sync_mode)(word >> 32), .interval_ms = (uint32_t)word};
+}
+
 struct walrus_sync_policy topic_own_sync(const struct walrus_topic *topic)
 {
-    uint64_t word = atomic_load_explicit(&topic->sync, memory_order_relaxed);
-    return (struct walrus_sync_policy){.mode = (enum walrus_sync_mode)(word >> 32), .interval_ms = (uint32_t)word};
+    return load_sync(&topic->sync);
 }
 
 struct walrus_sync_policy topic_sync_policy(const struct walrus_topic *topic)
 {
-    struct walrus_sync_policy own = topic_own_sync(topic);
-    return own.mode == WALRUS_SYNC_INHERIT ? log_sync_policy(topic->log) : own;
+    struct walrus_sync_policy policy = load_sync(&topic->sync);
+    if (policy.mode == WALRUS_SYNC_INHERIT)
+        policy = load_sync(&topic->inherited_sync);
+    return policy.mode == WALRUS_SYNC_INHERIT ? log_sync_policy(topic->log) : policy;
 }
 
 void topic_set_framing(struct walrus_topic *topic, enum walrus_framing framing)
@@ -101,7 +118,8 @@ static uint64_t version_locked(const struct walrus_topic *topic)
 void topic_get_extras(struct walrus_topic *topic, struct walrus_topic_extras *extras)
 {
     pthread_mutex_lock(&topic->log->names.lock);
-    *extras = (struct walrus_topic_extras){.retention_bytes = topic->retention_bytes, .version = version_locked(topic)};
+    *extras = (struct walrus_topic_extras){.retention_bytes = retention_second_limit_locked(topic),
+                                           .version = version_locked(topic)};
     strcpy(extras->annotation, topic->annotation ? topic->annotation : "");
     pthread_mutex_unlock(&topic->log->names.lock);
 }

@@ -15,6 +15,7 @@
 #include "format/name.h"
 #include "store/state/log_state.h"
 #include "store/topic/former_names.h"
+#include "store/topic/retention_notes.h"
 #include "store/topic/table_node.h"
 #include "store/topic/topic_table.h"
 
@@ -132,6 +133,24 @@ struct table_node *table_above(struct topic_table *table, const char *name)
     return found;
 }
 
+struct walrus_directory_settings table_settings_at(struct topic_table *table, const struct table_node *node)
+{
+    struct walrus_directory_settings found = {0};
+    for (; node->name[0] != '\0'; node = table_parent(table, node)) {
+        const struct walrus_directory_settings *own = &node->settings;
+        if (found.sync_directory == 0 && own->sync.mode != WALRUS_SYNC_INHERIT) {
+            found.sync = own->sync;
+            found.sync_directory = (uint32_t)strlen(node->name);
+        }
+        if (found.retention_directory == 0 && own->retention.mode != WALRUS_RETAIN_INHERIT) {
+            found.retention = own->retention;
+            found.retention_bytes = own->retention_bytes;
+            found.retention_directory = (uint32_t)strlen(node->name);
+        }
+    }
+    return found;
+}
+
 /* Never goes back, so that whoever looks for changes since a moment misses none when the clock is set. */
 static void note_change(struct table_node *parent, uint64_t time_ns)
 {
@@ -148,12 +167,13 @@ bool table_add(struct topic_table *table, struct table_node *parent, struct tabl
         (void)index_node(table, node);
     DL_APPEND(parent->children, node);
     note_change(parent, node->topic ? node->topic->created_ns : node->created_ns);
-    if (node->topic)
+    if (node->topic) {
         atomic_store(&node->topic->partition_of, parent->partitions != 0 ? parent->id : 0);
-    if (node->topic)
+        topic_inherit(node->topic, table_settings_at(table, parent));
         table->topic_count++;
-    else
+    } else {
         table->namespace_count++;
+    }
     return true;
 }
 
@@ -201,6 +221,12 @@ void table_unreserve(struct topic_table *table, struct table_node *node)
     free(node);
 }
 
+static void follow_new_place(struct topic_table *table, struct table_node *node)
+{
+    topic_inherit(node->topic, table_settings_at(table, table_parent(table, node)));
+    retention_note_settings(node->topic);
+}
+
 void table_move(struct topic_table *table, struct table_node *from, struct table_node *to, struct table_node *parent)
 {
     struct table_node *former_parent = table_parent(table, from);
@@ -217,6 +243,7 @@ void table_move(struct topic_table *table, struct table_node *from, struct table
     table_unindex(table, from);
     HASH_DEL(table->nodes, from);
     free(from);
+    follow_new_place(table, to);
 }
 
 static void put_topic(struct topic_table *table, struct table_node *node, struct walrus_topic *topic)
@@ -235,6 +262,7 @@ void table_exchange(struct topic_table *table, struct table_node *a, struct tabl
     struct walrus_topic *of_a = a->topic;
     put_topic(table, a, b->topic);
     put_topic(table, b, of_a);
+    follow_new_place(table, b);
 }
 
 /* Makes the namespaces above `name` that are missing. NULL when out of memory. */
@@ -301,6 +329,7 @@ struct walrus_topic *topic_table_settle_name(struct topic_table *table, struct w
         return other ? topic : NULL;
     node->topic = topic;
     node->id = topic->id;
+    topic_inherit(topic, other->inherited);
     return other;
 }
 
@@ -340,6 +369,11 @@ void table_record(const struct table_node *node, enum catalog_record_type type, 
         .uid = attributes->uid,
         .gid = attributes->gid,
         .partitions = node->partitions,
+        .sync_mode = (uint8_t)node->settings.sync.mode,
+        .sync_interval_ms = node->settings.sync.interval_ms,
+        .retention_mode = (uint8_t)node->settings.retention.mode,
+        .retention_limit = node->settings.retention.limit,
+        .retention_bytes = node->settings.retention_bytes,
         .named_ns = node->topic && type == CATALOG_TOPIC_CREATED ? node->topic->named_ns : 0,
     };
     if (node->topic)
@@ -358,6 +392,10 @@ struct catalog_record table_unlink_record(const struct walrus_topic *topic)
                                    .gid = topic->undo.parent.gid,
                                    .partitions = topic->undo.partitions,
                                    .namespace_ns = topic->undo.namespace_ns,
+                                   .retention_mode = (uint8_t)topic->inherited.retention.mode,
+                                   .retention_limit = topic->inherited.retention.limit,
+                                   .retention_bytes = topic->inherited.retention_bytes,
+                                   .retention_directory = topic->inherited.retention_directory,
                                    .held = topic->undo.since_ns == UNDO_HELD_NS};
 }
 

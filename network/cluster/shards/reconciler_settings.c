@@ -106,9 +106,10 @@ static enum walrus_code copy_group(struct copy *copy, const char *name, bool wri
     if (!writes)
         return is_new || differing != 0 ? WALRUS_E_EXISTS : WALRUS_OK;
     if (is_new)
-        code = change(copy, (struct mutation){MUTATION_GROUP_CREATE, .name = name,
-                                              .has_consistency = wanted.consistency.is_own,
-                                              .consistency = wanted.consistency.policy});
+        code = change(
+            copy, (struct mutation){MUTATION_GROUP_CREATE, .name = name, .has_consistency = wanted.consistency.is_own,
+                                    .consistency = wanted.consistency.policy, .has_settings = wanted.owner != 0,
+                                    .settings.attributes.uid = wanted.owner});
     if (code == WALRUS_OK)
         code =
             service_group_set_rules_with_ticket(copy->to, name, &wanted, differing, TICKET_FOR_SETTINGS, copy->error);

@@ -130,15 +130,26 @@ static enum walrus_code check_rights(const struct credential *credential, unsign
 static bool changes_name(unsigned number)
 {
     enum operation_route route = operation_of(number)->route;
+    if (operation_of(number)->permission == PERMIT_GROUP)
+        return true;
     return !operation_is_read(number) && (route == ROUTE_NAME || route == ROUTE_NEW_NAME);
+}
+
+/* Without a uid, the right to write covers all topics, but not the groups that the log's owner has made. */
+static bool needs_user_check(const struct credential *credential, unsigned number)
+{
+    return is_limited(credential) ||
+           (operation_of(number)->permission == PERMIT_GROUP && (credential->rights & RIGHT_ADMIN) == 0);
 }
 
 static enum walrus_code check_user(struct permission_scope scope, const struct credential *credential, unsigned number,
                                    struct mutation *arguments, struct walrus_error *error)
 {
-    const struct user user = user_of(credential);
+    const struct user user = is_limited(credential) ? user_of(credential) : (struct user){GROUP_OWNER_CLIENTS};
     struct walrus_error own;
     enum walrus_code code = permission_check(scope, &user, number, arguments, &own);
+    if (code == WALRUS_E_PERMISSION && !is_limited(credential))
+        return lacks_right(credential, operation_of(number)->name, error);
     if (code == WALRUS_OK && operation_of(number)->permission == PERMIT_CREATE)
         code = set_owner(scope, credential, number, arguments, &own);
     if (code == WALRUS_E_PERMISSION && credential->name[0] != '\0')
@@ -152,7 +163,7 @@ enum walrus_code access_check(struct service *service, const struct credential *
                               struct mutation *arguments, struct walrus_error *error)
 {
     enum walrus_code code = check_rights(credential, number, arguments, error);
-    if (code != WALRUS_OK || !is_limited(credential))
+    if (code != WALRUS_OK || !needs_user_check(credential, number))
         return code;
     const struct permission_scope scope = {service, service, changes_name(number) ? READ_FRESH : READ_NO_WAIT};
     return check_user(scope, credential, number, arguments, error);
@@ -162,7 +173,7 @@ enum walrus_code access_check_on_shard(struct permission_scope scope, const stru
                                        unsigned number, struct mutation *arguments, struct walrus_error *error)
 {
     enum walrus_code code = check_rights(credential, number, arguments, error);
-    if (code != WALRUS_OK || !is_limited(credential))
+    if (code != WALRUS_OK || !needs_user_check(credential, number))
         return code;
     if (!changes_name(number)) {
         const struct permission_scope own_copy = {scope.shard, scope.log, READ_NO_WAIT};

@@ -59,7 +59,7 @@ static uint64_t guess_shard(struct router *router, const char *name)
 
 static bool may_be_copy(const struct query *query)
 {
-    return query->kind != QUERY_TOPIC_OPEN && query->kind != QUERY_NAME_HOLDERS && strchr(query->name, '/') == NULL &&
+    return (query->kind == QUERY_LOOKUP || query->kind == QUERY_LOOKUP_CURRENT) && strchr(query->name, '/') == NULL &&
            ((const struct walrus_node *)query->row)->partitions != 0;
 }
 

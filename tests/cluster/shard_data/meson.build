@@ -21,6 +21,7 @@ foreach each : [
   ['restores.py', 'names of a restored shard', ['Names'], 'plain'],
   ['restores.py', 'restores after losses', ['LostNodes', 'Removal'], 'plain'],
   ['restores.py', 'refused parts and abandoning', ['Parts', 'Abandoning'], 'plain'],
+  ['users.py', 'with users and directories', ['Shards'], 'plain'],
   ['undo.py', 'undo of partitions', ['Partitions'], 'plain'],
   ['setbacks.py', 'that are set back', ['Restore', 'Recovery'], 'plain'],
 ]

@@ -87,7 +87,7 @@ timer_has_the_rights_of_the_worker() {
     chmod 755 .
     walrus group create guests --max-deliveries 2 --job-timeout 1h --dead-letter open
     walrus topic create --mode 666 allowed counted refused open
-    walrus topic create --mode 644 closed
+    mkdir -m 1777 mnt/anyones && walrus topic create --mode 644 anyones/closed
     seq 2 | tee -a mnt/allowed mnt/counted >>mnt/refused
     as_other_user allowed 'read -r _ <&5; echo nack >&5; read -r _ <&5; echo extend 1ms >&5; eventually test -s mnt/open'
     expect "redeliveries" 1 "$(figure allowed guests redeliveries)"
@@ -99,15 +99,17 @@ timer_has_the_rights_of_the_worker() {
         echo 3 >>mnt/counted; read -r _ <&6; echo ack >&6'
     expect "redeliveries and letters" "1 1" "$(figure counted guests redeliveries) $(figure counted guests dead_letters)"
 
-    walrus group config guests --max-deliveries 1 --dead-letter closed
+    # The owner of a group could have chosen this name, so its workers need the right.
+    chown 4711 mnt/refused
+    walrus group config guests --max-deliveries 1 --dead-letter anyones/closed --owner 4711
     as_other_user refused 'read -r _ <&5; echo extend 1ms >&5; eventually grep -qx 1 mnt/.peek/@guests/refused'
     # The timer moves this later job of root, so it has passed the first.
-    echo later >>mnt/marker
+    echo later >>mnt/marker && chown 4711 mnt/marker
     exec 5<>mnt/.work/@guests/marker
     read -r _ <&5 && echo extend 1ms >&5
     eventually has_no_job -g guests marker
     exec 5>&-
-    expect "the letters of a topic that only root may write" later "$(<mnt/closed)"
+    expect "the letters of a topic that only root may write" later "$(<mnt/anyones/closed)"
 }
 
 due_time_is_exact() {

@@ -57,27 +57,29 @@ echo ack >&6 || fail "the ack of the new holder"
 exec 5>&- 6>&-
 expect "lag" 0 "$(field hasty hung 'c["lag"]')"
 
-# ---- The dead-letter topic gives nobody a right to write.
+# ---- A worker needs no right on the dead-letter topic that root has set, unless its user may have chosen the name.
 if has_root; then
     fail_job() {
         setpriv --reuid 4242 --regid 4242 --clear-groups bash -c 'exec 5<>.consume/@p/open; read -r job <&5 && echo nack >&5'
     }
-    echo forged >>open
-    touch private
-    chmod 666 open
+    echo first >>open
+    mkdir -m 1777 anyones && touch private anyones/taken && chown 4242 open
     "$WALRUS" group create p --max-deliveries 1 --dead-letter private
+    fail_job || fail "a job of root's group"
+    echo second >>open
+    "$WALRUS" group config p --owner 4242
+    fail_job || fail "a job of the user's group"
+    expect "moved" "first second" "$(xargs <private)"
+    echo forged >>open
+    "$WALRUS" group config p --dead-letter anyones/taken
     fail_job || fail "the first delivery"
     refused "Permission denied" fail_job
-    "$WALRUS" group config p --dead-letter missing/dead
-    refused "Permission denied" fail_job
-    [ -e missing ] && fail "a namespace was created for a user who may not create it"
-    expect "nothing moved" "; forged" "$(cat private); $(cat .peek/@p/open)"
-    grep -q "may not write the dead-letter topic 'private'" .walrus/errors || fail "not noted: $(cat .walrus/errors)"
-    chmod 622 private
-    "$WALRUS" group config p --dead-letter private
+    expect "nothing moved" "; forged" "$(cat anyones/taken); $(cat .peek/@p/open)"
+    grep -q "may not write the dead-letter topic 'anyones/taken'" .walrus/errors || fail "not noted: $(cat .walrus/errors)"
+    chmod 622 anyones/taken
     echo next >>open
     fail_job || fail "with the right to write"
-    expect "moved" "forged next" "$(xargs <private)"
+    expect "moved" "forged next" "$(xargs <anyones/taken)"
 fi
 
 # ---- An overtaken consumer is told once, however it consumes.

@@ -6,7 +6,7 @@ import os
 import socket
 import struct
 
-from guard_table import ALL_STATES, ONE_ENTRY, PAUSED, UNIQUE, Need
+from guard_table import ALL_STATES, GROUP_OWNER, ONE_ENTRY, PAUSED, UNIQUE, Need
 from remote_rig import CHANGES, FIELDS, OPERATE, READS, Message, encode_field, numbers, row, text
 from support.checks import PATIENCE_SECONDS
 
@@ -149,7 +149,7 @@ class Scene:
         self.owner = SocketCaller(server)
         self.caller = None
         self.open_cursor = None
-        self.lacks_job = False
+        self.lacks_job = self.guards_group = False
         self.directory = self.group = f"scene{next(self.counter)}"
         self.new_name = f"{self.directory}/new"
         self.new_group = f"{self.group}-new"
@@ -264,6 +264,7 @@ class Scene:
     def arguments(self, guard, caller):
         self.caller = caller
         self.lacks_job = False
+        self.guards_group = Need.OWN_GROUP in guard.needs
         return {name: value(self) if callable(value) else value for name, value in guard.fields.items()}
 
     def end_request(self):
@@ -276,6 +277,9 @@ class Scene:
         def mode(bits):
             return 0o111 * sum(bit for need, bit in bits.items() if need in needs)
 
+        if self.guards_group:
+            owner = USER if Need.OWN_GROUP in needs else STRANGER
+            self.owner.succeed("GROUP_SET_RULE", name=self.group, id=GROUP_OWNER, start=owner)
         is_sticky = Need.NOT_STICKY not in needs
         uid = USER if Need.OWNER in needs else STRANGER
         directory_mode = mode({Need.READ: 4, Need.WRITE_DIRECTORY: 2, Need.SEARCH: 1}) | (0o1000 if is_sticky else 0)
@@ -294,6 +298,8 @@ class Scene:
         reads = [(kind, {}) for kind in ("LOG_INFO", "SPACE", "DELETED", "GROUP_LIST", "BROKERS")]
         reads += [(kind, dict(name=self.group)) for kind in ("GROUP_QUEUE", "GROUP_BACKOFF", "GROUP_ORDERED")]
         reads += [("GROUP_RULE", dict(name=self.group, start=PAUSED)), ("LIST", dict(name=self.directory))]
+        reads += [("GROUP_RULE", dict(name=self.group, start=GROUP_OWNER)),
+                  ("DIRECTORY_SETTINGS", dict(name=f"{self.directory}/namespace"))]
         for name in self.topic_ids:
             topic = self.owner.topic(name)
             reads += [("TOPIC_INFO", dict(topic=topic)), ("CURSOR_LIST", dict(topic=topic)),
@@ -304,5 +310,5 @@ class Scene:
             shown = reply.body
             if reply.code == "OK" and kind in STEADY_FIGURES:
                 shown = [STEADY_FIGURES[kind](found) for found in rows_in(reply.body)]
-            state[kind, fields.get("topic")] = shown
+            state[kind, fields.get("topic"), fields.get("start")] = shown
         return state

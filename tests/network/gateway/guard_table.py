@@ -19,6 +19,7 @@ class Need(enum.Flag):
     WRITE_DIRECTORY = enum.auto()
     NOT_STICKY = enum.auto()  # the sticky bit of the directory does not protect the name from this user
     WRITE_TARGET = enum.auto()  # write permission on where entries or a topic move to
+    OWN_GROUP = enum.auto()  # the group belongs to this user
     CREDENTIAL = enum.auto()  # any uid will do, but a mount refuses its ordinary users
     ROOT = enum.auto()
 
@@ -34,6 +35,7 @@ OWNER = REACH | Need.OWNER
 CREATE = REACH | Need.WRITE_DIRECTORY
 DELETE = CREATE | Need.NOT_STICKY
 ROOT = Need.ROOT
+OWN_GROUP = Need.OWN_GROUP
 
 ANY_RIGHT = "read,write,admin"
 NO_CLIENT = ""
@@ -75,7 +77,8 @@ SET_MODE, SET_UID = 1, 2
 SET_SYNC = 1
 CREATE_EXCLUSIVE = 3
 ALL_STATES = 31
-PAUSED = 6  # the tag of this setting of a group
+PAUSED = 6  # the tags of these settings of a group
+GROUP_OWNER = 9
 UNIQUE = 4  # likewise of a topic
 ONE_ENTRY = row(0, 1)
 BEGINNING = numbers(0, 0)
@@ -133,6 +136,7 @@ GUARDED = [
     Guard("TOPIC_SET_RULE", "admin", WRITE, topic=TOPIC, id=UNIQUE, start=HOUR_MS),
     Guard("SET_ATTRIBUTES", "admin", OWNER, name=TOPIC_NAME, id=0, flags=SET_MODE, settings=SETTINGS),
     Guard("SET_ATTRIBUTES", "admin", ROOT, name=TOPIC_NAME, id=0, flags=SET_UID, settings=SETTINGS),
+    Guard("DIRECTORY_CONFIGURE", "admin", OWNER, name=NAMESPACE, flags=SET_SYNC, start=0, defaults=SETTINGS),
     Guard("TOPIC_SPLIT", "admin", OWNER, name=TOPIC_NAME, partitions=2),
     Guard("PARTITIONS_GROW", "admin", OWNER, name=NAMESPACE, partitions=2),
     Guard("CURSOR_DELETE", "admin", OWNER, topic=TOPIC, name=USED_GROUP),
@@ -140,13 +144,15 @@ GUARDED = [
     Guard("TOPIC_PURGE", "admin", ROOT, name=DELETED, id=0),
 
     # Groups and the log
-    Guard("GROUP_CREATE", "admin", ROOT, name=NEW_GROUP),
-    Guard("GROUP_DELETE", "admin", ROOT, name=GROUP),
-    Guard("GROUP_CONFIGURE", "admin", ROOT, name=GROUP, consistency=row(1, 50)),
-    Guard("GROUP_SET_QUEUE", "admin", ROOT, name=GROUP, queue=numbers(HOUR_MS, 0) + text("")),
-    Guard("GROUP_SET_BACKOFF", "admin", ROOT, name=GROUP, delay=1000),
-    Guard("GROUP_SET_ORDERED", "admin", ROOT, name=GROUP, flags=1),
-    Guard("GROUP_SET_RULE", "admin", ROOT, name=GROUP, id=PAUSED, start=1),
+    # test_own_groups.py has who may create a group, and what a credential without a uid may do.
+    Guard("GROUP_CREATE", "write,admin", CREDENTIAL, name=NEW_GROUP),
+    Guard("GROUP_DELETE", "write,admin", OWN_GROUP, name=GROUP),
+    Guard("GROUP_CONFIGURE", "write,admin", OWN_GROUP, name=GROUP, consistency=row(1, 50)),
+    Guard("GROUP_SET_QUEUE", "write,admin", OWN_GROUP, name=GROUP, queue=numbers(HOUR_MS, 0) + text("")),
+    Guard("GROUP_SET_BACKOFF", "write,admin", OWN_GROUP, name=GROUP, delay=1000),
+    Guard("GROUP_SET_ORDERED", "write,admin", OWN_GROUP, name=GROUP, flags=1),
+    Guard("GROUP_SET_RULE", "write,admin", OWN_GROUP, name=GROUP, id=PAUSED, start=1),
+    Guard("GROUP_SET_RULE", "admin", ROOT, name=GROUP, id=GROUP_OWNER, start=77),
     Guard("GROUP_RESERVE", "admin", ROOT, name=GROUP, start=0, ms=HOUR_MS),
     Guard("GROUPS_EXPIRE", "admin", ROOT, ms=HOUR_MS),
     Guard("LOG_CONFIGURE", "admin", ROOT, flags=SET_SYNC, defaults=SETTINGS),
@@ -194,6 +200,7 @@ GUARDED = [
     Guard("LOOKUP", ANY_RIGHT, REACH, name=TOPIC_NAME),
     Guard("LOOKUP_CURRENT", ANY_RIGHT, REACH, name=TOPIC_NAME),
     Guard("NAME_HOLDERS", ANY_RIGHT, REACH, name=TOPIC_NAME, other=GROUP, start=0),
+    Guard("DIRECTORY_SETTINGS", ANY_RIGHT, REACH, name=NAMESPACE),
     Guard("TOPIC_OPEN", ANY_RIGHT, REACH, name=TOPIC_NAME, flags=0),
     Guard("TOPIC_INFO", ANY_RIGHT, REACH, topic=TOPIC),
     Guard("TOPIC_INFO_CURRENT", ANY_RIGHT, REACH, topic=TOPIC),

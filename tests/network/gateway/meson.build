@@ -3,12 +3,14 @@ foreach name, arguments : {
   'addresses': [files('test_addresses.py')],
   'admission': [files('test_admission.py')],
   'guards': [files('test_guards.py')],
+  'own groups': [files('test_own_groups.py')],
+  'directory settings': [files('test_directory_settings.py')],
   'permissions': [files('test_permissions.py')],
   'once on one server': [files('test_once.py'), 'Single'],
   'once on a cluster': [files('test_once.py'), 'Cluster'],
 }
   test('gateway ' + name, python, args: ['-B', arguments], env: gateway_environment,
-    depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: name in ['addresses', 'guards', 'permissions'] ? 'programs' : ['programs', 'extra'], timeout: 300)
+    depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: name in ['addresses', 'directory settings', 'guards', 'own groups', 'permissions'] ? 'programs' : ['programs', 'extra'], timeout: 300)
 endforeach
 
 # The linker makes the session file's writes fail. That does not work across link-time optimization.

@@ -95,7 +95,7 @@ class Admission(Case):
                       user.attempt("TOPIC_CREATE", name="new", flags=1), user.attempt("TOPIC_DELETE", name="public"),
                       user.attempt("SET_ATTRIBUTES", name="public", id=0, flags=1, settings=owned(0o666, 0)),
                       user.attempt("SET_ATTRIBUTES", name="home/t", id=0, flags=2, settings=owned(0o600, 0)),
-                      user.attempt("GROUP_CREATE", name="g"), user.call(REQUEST, text("backup.begin"))):
+                      user.attempt("GROUP_DELETE", name="default"), user.call(REQUEST, text("backup.begin"))):
             self.assertEqual(reply.code, "PERMISSION", reply)
         self.assertIn("permission denied", self.cli(server, "user", "get", "private"))
         user.change("TOPIC_DELETE", name="home/t")

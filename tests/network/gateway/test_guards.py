@@ -9,7 +9,7 @@ import unittest
 
 from guard_rig import OPERATIONS, USER, MountCaller, RemoteCaller, Scene, SocketCaller
 from guard_table import ANY_RIGHT, EVERY_USER, GUARDED, INVISIBLE_CHANGES, ONE_ENTRY, UNGUARDED, Need
-from remote_rig import CHANGES, Case, result_list
+from remote_rig import CHANGES, Case, numbers, result_list, text
 from support.nodes import Cluster
 from support.programs import run_tests
 
@@ -21,6 +21,8 @@ ALL_BUT_ROOT = ~Need.ROOT
 NOT_FOR_GATEWAY = {"TOPIC_CLOSE", "TOPIC_WAIT", "TOPIC_WATCH"}
 # A file in .requests cannot wait or close its topic, and it changes no cursor but its own.
 NOT_FOR_MOUNT = NOT_FOR_GATEWAY | {"CLAIM", "OFFSETS_COMMIT"}
+# For these a mount looks at the sender, and not at the file. test_own_groups.py sends them as an ordinary user.
+GO_BY_USER = ("DIRECTORY_", "GROUP_CREATE", "GROUP_DELETE", "GROUP_CONFIGURE", "GROUP_SET_")
 
 
 class Table(unittest.TestCase):
@@ -93,10 +95,13 @@ class Credentials(Requests):
                 rest &= ~Need.OWNER  # the sticky bit does not stop an owner
             self.expect_refused(scene, guard, self.caller(ANY_RIGHT, USER), f"a user who lacks only {need.name}", rest)
         uid = 0 if Need.ROOT in guard.needs else USER
+        needs = guard.needs | (Need.OWNER if guard.kind == "GROUP_CREATE" else EVERY_USER)
         code = "INVALID" if guard.kind in NOT_FOR_GATEWAY else guard.answer
         for right in guard.rights:
-            self.expect_admitted(scene, guard, self.caller(right, uid), f"uid {uid} with the right {right}",
-                                 guard.needs, code)
+            if right != guard.rights[0] and guard.kind in CHANGES and guard.kind.startswith("GROUP_"):
+                scene = Scene(self.server)  # the same change would have no effect again
+                self.addCleanup(scene.owner.close)
+            self.expect_admitted(scene, guard, self.caller(right, uid), f"uid {uid} with {right}", needs, code)
 
     def test_rights_and_modes(self):
         self.check_each_guard(self.check)
@@ -162,6 +167,8 @@ class Mount(Requests):
         self.start()
 
     def check(self, scene, guard):
+        if guard.kind.startswith(GO_BY_USER):
+            return
         needed = guard.needs & (Need.READ | Need.WRITE)
         for granted, access in self.ACCESS.items():
             if "cursor" in guard.fields and Need.READ not in granted:
@@ -188,10 +195,9 @@ class RenamedOnMount(unittest.TestCase):
             caller.succeed("TAKE_JOBS", cursor=cursor, flags=0, limits=ONE_ENTRY)
             server.walrus("topic", "rename", "old", "new")
             server.walrus("produce", "old", input="of root\n")
-            server.walrus("group", "config", "g", "--dead-letter", "old", "--max-deliveries", 1)
             os.seteuid(USER)
             try:
-                caller.succeed("REJECT", cursor=cursor, start=0, count=1)
+                caller.succeed("REJECT", cursor=cursor, start=0, count=1, queue=numbers(0, 1) + text("old"))
             finally:
                 os.seteuid(0)
         self.assertEqual(server.walrus("cat", "old"), "of root\n")

@@ -31,6 +31,7 @@ def every_change(client):
     yield "COMPRESSION_SET", dict(flags=0)
     yield "NAMESPACE_CREATE", dict(name="n")
     yield "SET_ATTRIBUTES", dict(name="n", id=0, flags=1, settings=SETTINGS)
+    yield "DIRECTORY_CONFIGURE", dict(name="n", flags=0, start=0, defaults=SETTINGS)
     yield "PARTITIONS_GROW", dict(name="n", partitions=2)
     yield "NAMESPACE_REMOVE", dict(name="n")
     yield "TOPIC_CREATE", dict(name="v", flags=CREATE_EXCLUSIVE)

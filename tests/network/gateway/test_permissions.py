@@ -103,11 +103,8 @@ class Single(Commands):
         self.succeed(self.server.attempt("group", "config", "default", "--max-deliveries=1", "--dead-letter=f"))
         cursor = self.user.cursor(jobs)
         self.assertEqual(self.user.take(cursor), 0)
-        self.assertEqual(self.user.change("REJECT", cursor=cursor, start=0, count=1).number(), 0)
-        self.assertEqual(self.user.attempt("TAKE_JOBS", cursor=cursor, flags=0, limits=row(0, 1)).code, "PERMISSION")
-        self.assertEqual(self.root.stream(failed), b"")
-        self.chmod("f", 0o666)
-        self.user.change("TAKE_JOBS", cursor=cursor, flags=0, limits=row(0, 1))
+        self.assertEqual(self.user.change("REJECT", cursor=cursor, start=0, count=1).number(), 1)
+        self.assertEqual(self.user.attempt("APPEND", topic=failed, flags=0, entries=[b"y"]).code, "PERMISSION")
         self.assertEqual(self.root.stream(failed), b"x\n")
 
     def test_a_worker_goes_on_until_a_job_has_to_move(self):

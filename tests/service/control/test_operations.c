@@ -162,6 +162,9 @@ static void test_requests_keep_every_argument(void **state)
     (void)service_topic_configure_with_extras(&topic, &settings, &(struct walrus_topic_extras){5, 6, "note"},
                                               WALRUS_SET_ANNOTATION, NULL);
     (void)service_topic_set_rules(&topic, &(struct topic_rules){.unique_ms = 7}, RULE_BIT(TOPIC_RULE_UNIQUE), NULL);
+    (void)service_directory_set_rules(service, "n",
+                                      &(struct topic_rules){.retention = {true, {WALRUS_RETAIN_AGE, 5}, 6}},
+                                      TOPIC_RULES_OF_DIRECTORY, NULL);
     (void)service_topic_sync(&topic, NULL);
     (void)service_topic_trim(&topic, 10, NULL);
     (void)service_topic_delete(service, "u", NULL);

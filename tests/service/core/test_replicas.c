@@ -237,12 +237,14 @@ static void choose_for_cursor(struct mutation *mutation)
 static void choose_for_name(struct mutation *mutation)
 {
     mutation->name = PICK(names);
-    if (mutation->kind == MUTATION_SET_ATTRIBUTES || below(2) == 0)
+    if (mutation->kind == MUTATION_SET_ATTRIBUTES || mutation->kind == MUTATION_DIRECTORY_CONFIGURE || below(2) == 0)
         choose_settings(mutation);
     if (mutation->kind == MUTATION_TOPIC_CREATE)
         mutation->flags = WALRUS_CREATE | ((uint32_t)below(4) << 1);
     else if (mutation->kind == MUTATION_SET_ATTRIBUTES)
         mutation->flags = (uint32_t)below(8);
+    else if (mutation->kind == MUTATION_DIRECTORY_CONFIGURE)
+        mutation->flags = (uint32_t)below(4);
     else if (mutation_renames(mutation->kind) || (mutation->kind == MUTATION_TOPIC_RESTORE && below(2) == 0))
         mutation->other_name = PICK(names);
 }
@@ -305,6 +307,8 @@ static void choose_for_group(struct mutation *mutation)
     if (mutation->kind == MUTATION_GROUP_SET_RULE) {
         mutation->id = GROUP_BACKOFF + below(GROUP_RULE_COUNT - GROUP_BACKOFF);
         mutation->sequence = below(2);
+        if (mutation->id == GROUP_OWNER && mutation->sequence != 0 && below(8) != 0) /* others would stop the group */
+            mutation->sequence = GROUP_OWNER_CLIENTS;
         if (mutation->id == GROUP_RATE && mutation->sequence != 0)
             mutation->sequence = rule_rate(1 + (uint32_t)below(3), 1000);
         return;
@@ -414,6 +418,7 @@ static const struct {
     {MUTATION_TOPIC_RESTORE, 6, choose_for_name},
     {MUTATION_TOPIC_RENAME, 8, choose_for_name},
     {MUTATION_TOPIC_REPLACE, 4, choose_for_name},
+    {MUTATION_DIRECTORY_CONFIGURE, 4, choose_for_name},
     {MUTATION_TOPIC_PURGE, 2, choose_for_name},
     {MUTATION_GROUP_SET_QUEUE, 3, choose_for_group},
     {MUTATION_TAKE_JOBS, 25, choose_for_cursor},

@@ -39,7 +39,7 @@ expect 0 "$WALRUS" topic config --json logs logsother
 json '[(t["topic"], t["retention"] == "all", t["sync_inherited"]) for t in o] == [
     ("logs/a", True, True), ("logs/deep/b", False, True), ("logs/p", True, True), ("logsother", False, True)]'
 expect 64 "$WALRUS" topic config logs/a retention 1h
-expect 66 "$WALRUS" topic config logsother logs sync=each
+expect 66 "$WALRUS" topic config logsother logs sync=each unique=1h
 err_has "add --recursive"
 expect 0 "$WALRUS" topic config --recursive logs/deep sync=each
 expect 0 "$WALRUS" topic config logs
