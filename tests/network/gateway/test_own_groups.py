@@ -4,6 +4,7 @@ import shutil
 import subprocess
 import unittest
 
+from support.checks import wait_until
 from support.nodes import Cluster
 from support.programs import WALRUS, run_tests
 
@@ -57,7 +58,7 @@ class OwnGroups:
         self.server.walrus("group", "create", "packers", "--max-deliveries=1", "--dead-letter=shop-failed")
         worker = self.attempt(ANN, "consume", "-g", "packers", "shop/orders", "--exec", "grep good")
         self.assertEqual(worker.stdout, "good\n", worker.stderr)
-        self.assertEqual(self.server.walrus("consume", "-g", "default", "-n", "1", "--follow", "shop-failed"), "bad\n")
+        wait_until(lambda: self.server.attempt("cat", "shop-failed").stdout == "bad\n", "the letter arrives")
 
     def test_the_queues_of_others_are_out_of_reach(self):
         self.succeed(BOB, "group", "create", "billing")
