@@ -1,7 +1,10 @@
 /* api_groups.c - consumer groups by name. */
 #include <walrus/walrus.h>
 
+#include <stdlib.h>
 #include <string.h>
+
+#include <walrus/walrus_group_topics.h>
 
 #include "api/api_check.h"
 #include "api/api_consume.h"
@@ -11,6 +14,7 @@
 #include "store/consume/schedule.h"
 #include "store/jobs/job_steer.h"
 #include "store/state/log_state.h"
+#include "store/topic/topic_table.h"
 
 enum walrus_code api_check_group_name(const char *group, struct walrus_error *error)
 {
@@ -152,6 +156,46 @@ enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, 
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
     return code == WALRUS_OK ? cursors_delete_group(log, group, error) : code;
+}
+
+/* An array for free(), which ends with 0. NULL without memory. */
+static uint64_t *list_topic_ids(struct group_table *table, uint64_t group_id)
+{
+    size_t count = 0;
+    pthread_mutex_lock(&table->cursors_lock);
+    uint64_t *ids = malloc((HASH_COUNT(table->cursors) + 1) * sizeof(*ids));
+    for (const struct cursor_link *link = table->cursors; ids && link; link = link->hh.next) {
+        if (link->key.group_id == group_id)
+            ids[count++] = link->key.topic_id;
+    }
+    pthread_mutex_unlock(&table->cursors_lock);
+    if (ids)
+        ids[count] = 0;
+    return ids;
+}
+
+enum walrus_code walrus_group_topics(struct walrus_log *log, const char *group,
+                                     int (*visit)(struct walrus_topic *topic, void *context), void *context,
+                                     struct walrus_error *error)
+{
+    struct walrus_group_info info;
+    enum walrus_code code = walrus_group_find(log, group, &info, NULL, error);
+    if (code != WALRUS_OK)
+        return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    uint64_t *ids = list_topic_ids(log_groups(log), info.id);
+    if (!ids)
+        return error_system(error, -ENOMEM, "list the topics of group '%s'", group);
+    bool has_ended = false;
+    for (const uint64_t *id = ids; *id != 0 && code == WALRUS_OK && !has_ended; id++) {
+        struct walrus_topic *topic = NULL;
+        code = names_open_topic_by_id(log, *id, &topic, error);
+        if (code == WALRUS_OK && !atomic_load(&topic->deleted))
+            has_ended = visit(topic, context) != 0;
+        walrus_topic_close(topic);
+        code = code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    }
+    free(ids);
+    return code;
 }
 
 enum walrus_code walrus_group_find(struct walrus_log *log, const char *group, struct walrus_group_info *info,

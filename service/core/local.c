@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_group_topics.h>
 #include <walrus/walrus_metadata.h>
 
 #include "service/base/clock.h"
@@ -480,12 +481,23 @@ static int report_node(const struct walrus_node *node, void *context)
     return walk->ended || walk->code != WALRUS_OK;
 }
 
+static int report_topic_of_group(struct walrus_topic *topic, void *context)
+{
+    struct report_walk *walk = context;
+    if (!hides_transit(walk->service) || !name_is_transit(walrus_topic_name(topic)))
+        walk->code = report_cursors(walk, topic);
+    return walk->ended || walk->code != WALRUS_OK;
+}
+
 static enum walrus_code cursor_reports(struct service *service, const struct query *query, struct walrus_error *error)
 {
     struct report_walk walk = {.service = service, .query = query, .error = error};
     if (query->topic != NULL)
         return report_cursors(&walk, query->topic->engine);
-    enum walrus_code code = walrus_list_topics(service->log, report_node, &walk, error);
+    /* A pipe with state asks for its group's reports in each batch. */
+    enum walrus_code code = query->kind == QUERY_CURSOR_REPORTS && query->name != NULL
+                                ? walrus_group_topics(service->log, query->name, report_topic_of_group, &walk, error)
+                                : walrus_list_topics(service->log, report_node, &walk, error);
     return code != WALRUS_OK ? code : walk.code;
 }
 
