@@ -25,7 +25,7 @@ $ walrus job cancel reminders 0
 $ walrus job run reminders 1
 $ walrus job run --delay 2h --state later reminders
 $ walrus consume -n 1 --exec false --dead-letter failed reminders
-$ walrus job wait --timeout 1m reminders 0 1
+$ walrus job wait --timeout 1m reminders 0 1 || echo not all have succeeded
 $ walrus job ls failed
 $ walrus job redrive --all failed
 ```

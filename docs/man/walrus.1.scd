@@ -60,7 +60,7 @@ whole names in scripts. Command names cannot be shortened.
 @markdown man/walrus.1.md@
 # EXIT STATUS
 
-0 success; 1 nothing to consume, or dead letters during *job wait*;
+0 success; 1 nothing to consume, or a job that *job wait* or *produce --wait* has awaited has failed;
 64 usage error; 65 damaged or invalid data; 66 no such topic, group or log;
 69 unavailable; 74 I/O error; 75 locked by another process; 77 permission denied; 124 timeout.
 

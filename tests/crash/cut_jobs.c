@@ -9,13 +9,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <walrus/walrus_once.h>
+#include <walrus/walrus_calls.h>
 
 #include "support/random.h"
 
 #define JOB_TOPICS 2U
 #define RESULT_TOPICS 2U
 #define RESULTS_MAX 2U
+#define OTHER_WRITER UINT64_MAX /* in place of a queue, for an entry beside the results */
 #define WORKERS_MAX 9U
 #define LARGE_RESULT_BYTES (140U << 10) /* more than a frame of the journal holds */
 
@@ -33,10 +34,12 @@ struct life {
     uint64_t seed;
     _Atomic unsigned worker_count;
     struct walrus_log *log;
-    struct walrus_topic *jobs[JOB_TOPICS];
+    struct walrus_topic *jobs[JOB_TOPICS], *results[RESULT_TOPICS];
     /* what the verification has found */
     uint64_t ids[JOB_TOPICS][CUT_JOBS_MAX];
     uint8_t result_counts[CUT_QUEUES][CUT_JOBS_MAX];
+    uint8_t answer_counts[CUT_JOBS_MAX]; /* of the queue that is being verified */
+    unsigned verified_queue;
     bool is_unfinished[CUT_QUEUES][CUT_JOBS_MAX];
 };
 
@@ -72,6 +75,17 @@ static size_t count_results(uint64_t id)
     return counts[random_mix(id, 1) % (sizeof counts / sizeof *counts)];
 }
 
+static bool is_call(uint64_t id)
+{
+    return random_mix(id, 2) % 2 == 0;
+}
+
+/* Workers do not know whether a caller waits. */
+static bool gets_answer(uint64_t id)
+{
+    return random_mix(id, 3) % 2 == 0;
+}
+
 static struct walrus_cursor *open_cursor(struct life *life, unsigned queue)
 {
     struct walrus_error error;
@@ -94,6 +108,8 @@ static void note_result(struct life *life, unsigned topic, const struct walrus_e
     struct result_head head = {.queue = CUT_QUEUES};
     if (entry->length >= sizeof head)
         memcpy(&head, entry->data, sizeof head);
+    if (head.queue == OTHER_WRITER)
+        return;
     if (head.queue >= CUT_QUEUES || head.sequence >= CUT_JOBS_MAX)
         fail(life, "entry %" PRIu64 " of %s is not a result", entry->sequence, result_names[topic]);
     if (life->ids[head.queue % JOB_TOPICS][head.sequence] != head.id)
@@ -134,21 +150,56 @@ static void find_unfinished(struct life *life, unsigned queue)
     require(life, walrus_cursor_close(cursor, &error), &error);
 }
 
+static void note_answer(uint64_t job, struct walrus_slice answer, void *context)
+{
+    struct life *life = context;
+    const struct result_head head = {life->verified_queue, job, life->ids[life->verified_queue % JOB_TOPICS][job]};
+    if (answer.length != sizeof head || memcmp(answer.data, &head, sizeof head) != 0)
+        fail(life, "job %" PRIu64 " of queue %" PRIu64 " has the answer of another job", job, head.queue);
+    life->answer_counts[job]++;
+}
+
+static void find_answers(struct life *life, unsigned queue)
+{
+    struct walrus_answer_page page = {{0, CUT_JOBS_MAX}, .visit = note_answer, .context = life};
+    struct walrus_error error;
+    memset(life->answer_counts, 0, sizeof life->answer_counts);
+    life->verified_queue = queue;
+    do
+        require(life, walrus_answers_read(life->jobs[queue % JOB_TOPICS], groups[queue], &page, &error), &error);
+    while (page.has_more);
+}
+
+static void verify_outcome(struct life *life, unsigned queue, size_t sequence)
+{
+    struct walrus_ended_jobs ended;
+    struct walrus_error error;
+    require(life, walrus_job_outcome(life->jobs[queue % JOB_TOPICS], groups[queue], sequence, &ended, &error), &error);
+    if (ended.outcome != life->ledger->outcomes[queue][sequence])
+        fail(life, "job %zu of queue %u has the outcome %u instead of %u", sequence, queue, ended.outcome,
+             life->ledger->outcomes[queue][sequence]);
+}
+
 static void verify_job(struct life *life, unsigned queue, size_t sequence)
 {
     struct jobs_ledger *ledger = life->ledger;
     const uint64_t id = life->ids[queue % JOB_TOPICS][sequence];
     const uint64_t promised = ledger->promised[queue][sequence];
     const bool is_finished = id != 0 && !life->is_unfinished[queue][sequence];
+    const bool is_success = is_finished && ledger->outcomes[queue][sequence] == WALRUS_SUCCEEDED;
     const size_t result_count = life->result_counts[queue][sequence];
     if (promised != 0 && (promised != id || !is_finished))
         fail(life, "job %zu of queue %u was acknowledged, but %s", sequence, queue,
              promised != id ? "is lost" : "has come back");
     if (is_finished && ledger->begun[queue][sequence] != id)
         fail(life, "job %zu of queue %u is finished, but has never run", sequence, queue);
-    if (result_count != (is_finished ? count_results(id) : 0))
+    if (result_count != (is_success ? count_results(id) : 0))
         fail(life, "job %zu of queue %u is %s, but has %zu of its %zu results", sequence, queue,
              is_finished ? "finished" : "unfinished", result_count, count_results(id));
+    if (life->answer_counts[sequence] != (is_success && is_call(id) && gets_answer(id)))
+        fail(life, "job %zu of queue %u has %u answers", sequence, queue, life->answer_counts[sequence]);
+    if (is_finished)
+        verify_outcome(life, queue, sequence);
     if (is_finished && !ledger->is_cutting)
         ledger->promised[queue][sequence] = id;
 }
@@ -163,11 +214,12 @@ static void verify(struct life *life)
     for (unsigned topic = 0; topic < JOB_TOPICS; topic++)
         life->jobs[topic] = read_topic(life, job_names[topic], topic, note_job);
     for (unsigned topic = 0; topic < RESULT_TOPICS; topic++)
-        (void)read_topic(life, result_names[topic], topic, note_result);
+        life->results[topic] = read_topic(life, result_names[topic], topic, note_result);
     enum walrus_code code = walrus_group_create(life->log, groups[CUT_QUEUES - 1], NULL, &error);
     require(life, code == WALRUS_E_EXISTS ? WALRUS_OK : code, &error);
     for (unsigned queue = 0; queue < CUT_QUEUES; queue++) {
         find_unfinished(life, queue);
+        find_answers(life, queue);
         for (size_t sequence = 0; sequence < CUT_JOBS_MAX; sequence++)
             verify_job(life, queue, sequence);
     }
@@ -181,38 +233,71 @@ static void add_job(struct life *life, struct walrus_topic *topic, struct random
     struct walrus_receipt receipt;
     const uint64_t id = ++life->ledger->last_id;
     const unsigned flags = random_percent(random, 5) ? WALRUS_DURABLE : 0;
-    require(life, walrus_append(topic, &id, sizeof id, flags, &receipt, &error), &error);
+    const struct walrus_field header = {WALRUS_FIELD_HEADER, {WALRUS_CALL, strlen(WALRUS_CALL)}, {"", 0}};
+    uint8_t bytes[32];
+    struct walrus_slice metadata = {bytes, 0};
+    if (is_call(id))
+        require(life, walrus_metadata_add(bytes, sizeof bytes, &metadata.length, &header, &error), &error);
+    const struct walrus_slice job = {&id, sizeof id};
+    require(life, walrus_append_with_metadata(topic, &job, &metadata, 1, flags, NULL, &receipt, &error), &error);
     if (receipt.sequence + WORKERS_MAX >= CUT_JOBS_MAX / 2) {
         life->ledger->is_full = true;
         wait_for_the_end();
     }
 }
 
+/* It is not durable, so the round of the next results for this topic must cover it too. */
+static void write_beside_results(struct life *life, struct random_source *random)
+{
+    const struct result_head head = {.queue = OTHER_WRITER};
+    struct walrus_topic *topic = life->results[random_below(random, RESULT_TOPICS)];
+    struct walrus_error error;
+    require(life, walrus_append(topic, &head, sizeof head, 0, NULL, &error), &error);
+}
+
+/* A job that a crash gives back may have another outcome the next time. */
+static enum walrus_outcome draw_outcome(struct random_source *random)
+{
+    if (random_percent(random, 90))
+        return WALRUS_SUCCEEDED;
+    return random_percent(random, 50) ? WALRUS_CANCELLED : WALRUS_BECAME_LETTER;
+}
+
 static void finish_job(struct life *life, struct walrus_cursor *cursor, const struct result_head *head,
-                       uint8_t *payload)
+                       enum walrus_outcome outcome, uint8_t *payload)
 {
     struct jobs_ledger *ledger = life->ledger;
     struct random_source random = {head->id};
     struct walrus_error error;
-    struct walrus_result results[RESULTS_MAX];
+    struct walrus_result results[RESULTS_MAX + 1];
     const struct walrus_run run = {head->sequence, head->sequence + 1};
-    const size_t count = count_results(head->id);
+    size_t count = count_results(head->id);
+    void *labels = NULL;
     memcpy(payload, head, sizeof *head);
     for (size_t i = 0; i < count; i++) {
         const bool is_large = random_below(&random, 500) == 0;
         const size_t length = is_large ? LARGE_RESULT_BYTES : random_between(&random, sizeof *head, 600);
         results[i] = (struct walrus_result){result_names[random_below(&random, RESULT_TOPICS)], {payload, length}};
     }
+    if (gets_answer(head->id))
+        results[count++] = (struct walrus_result){WALRUS_ANSWER, {head, sizeof *head}};
+    require(life, walrus_answers_prepare(cursor, &run, 1, results, &count, true, &labels, &error), &error);
+    ledger->outcomes[head->queue][run.first] = outcome;
     ledger->begun[head->queue][run.first] = head->id;
-    if (count == 0)
+    if (outcome == WALRUS_CANCELLED)
+        require(life, walrus_cursor_cancel(cursor, &run, 1, NULL, &error), &error);
+    else if (outcome == WALRUS_BECAME_LETTER)
+        require(life, walrus_cursor_dead_letter(cursor, run.first, "dead", NULL, &error), &error);
+    else if (count == 0)
         require(life, walrus_cursor_acknowledge(cursor, run.first, 1, &error), &error);
     else
         require(life, walrus_cursor_finish(cursor, &run, 1, results, count, &error), &error);
+    free(labels);
     if (ledger->is_cutting)
         wait_for_the_end();
     ledger->promised[head->queue][run.first] = head->id;
     ledger->finished_count++;
-    ledger->result_count += count;
+    ledger->result_count += outcome == WALRUS_SUCCEEDED ? count : 0;
 }
 
 /* A worker that finds no job adds one, so most jobs are not durable when they are acknowledged. */
@@ -238,7 +323,9 @@ static void *work(void *context)
         }
         head.sequence = entries.items->sequence;
         memcpy(&head.id, entries.items->data, sizeof head.id);
-        finish_job(life, cursor, &head, payload);
+        if (random_percent(&random, 50))
+            write_beside_results(life, &random);
+        finish_job(life, cursor, &head, draw_outcome(&random), payload);
     }
     return NULL;
 }

@@ -2,7 +2,8 @@
  * cut_jobs.h - one life of a log whose workers finish jobs with results. power_cut_jobs.c ends it by a crash.
  *
  * A life first compares the log with the ledger. A job must be finished if its acknowledgement has returned, and may be
- * only if one has begun for that very job. A finished job has all its results once, and any other job has none.
+ * only if one has begun for that very job. A job that has succeeded has all its results once, and its answer if it is a
+ * call. Any other job has none. The log must know which of the finished jobs have failed.
  */
 #ifndef WALRUS_TESTS_CUT_JOBS_H
 #define WALRUS_TESTS_CUT_JOBS_H
@@ -19,6 +20,7 @@ struct jobs_ledger {
     _Atomic uint64_t last_id;
     _Atomic uint64_t begun[CUT_QUEUES][CUT_JOBS_MAX];    /* by sequence: the id of the job, once its ack has begun */
     _Atomic uint64_t promised[CUT_QUEUES][CUT_JOBS_MAX]; /* likewise, once that has returned */
+    _Atomic uint8_t outcomes[CUT_QUEUES][CUT_JOBS_MAX];  /* the enum walrus_outcome that `begun` is heading for */
     _Atomic uint64_t finished_count, result_count;
     _Atomic bool is_verified;
     _Atomic bool is_full;    /* the ledger has no room for more jobs */

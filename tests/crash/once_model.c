@@ -3,9 +3,10 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include <walrus/walrus_once.h>
+#include <walrus/walrus_calls.h>
 
 #include "base/bytes.h"
 #include "store/log/log.h"
@@ -17,6 +18,7 @@
 #define FEW_NUMBERS 24U /* most entries have one of these, so that they are often repeats */
 #define NUMBERS 600U    /* a bulk append has any, so that ids fill several chunks */
 #define RESULTS_MAX 4U
+#define FINISHED_RUNS_MAX 3U
 
 static const char *const names[ONCE_TOPICS] = {"jobs", "a", "b", "c"};
 static struct walrus_error failure;
@@ -88,6 +90,24 @@ static size_t some_target(struct once_model *model)
     return random_between(&model->random, 1, ONCE_TOPICS - 1);
 }
 
+static bool is_call(uint16_t number)
+{
+    return number % 3 == 0;
+}
+
+static enum walrus_code append_jobs(struct once_model *model, const struct walrus_slice *jobs, size_t count,
+                                    unsigned flags)
+{
+    const struct walrus_field header = {WALRUS_FIELD_HEADER, {WALRUS_CALL, strlen(WALRUS_CALL)}, {"", 0}};
+    struct walrus_slice metadata[NUMBERS];
+    uint8_t bytes[32];
+    size_t length = 0;
+    (void)succeeds(model, walrus_metadata_add(bytes, sizeof bytes, &length, &header, &failure));
+    for (size_t i = 0; i < count; i++)
+        metadata[i] = (struct walrus_slice){bytes, is_call(*(const uint16_t *)jobs[i].data) ? length : 0};
+    return walrus_append_with_metadata(model->topics->handle, jobs, metadata, count, flags, NULL, NULL, &failure);
+}
+
 static void append_numbers(struct once_model *model, struct once_topic *topic, const uint16_t *numbers, size_t count,
                            bool is_durable)
 {
@@ -97,8 +117,12 @@ static void append_numbers(struct once_model *model, struct once_topic *topic, c
         offer(model, topic, numbers[i]);
         slices[i] = (struct walrus_slice){&numbers[i], sizeof *numbers};
     }
-    (void)succeeds(model, count == 1 ? walrus_append(topic->handle, numbers, sizeof *numbers, flags, NULL, &failure)
-                                     : walrus_append_batch(topic->handle, slices, count, flags, NULL, &failure));
+    if (topic == model->topics)
+        (void)succeeds(model, append_jobs(model, slices, count, flags));
+    else if (count == 1)
+        (void)succeeds(model, walrus_append(topic->handle, numbers, sizeof *numbers, flags, NULL, &failure));
+    else
+        (void)succeeds(model, walrus_append_batch(topic->handle, slices, count, flags, NULL, &failure));
 }
 
 static bool append(struct once_model *model)
@@ -172,9 +196,9 @@ static bool take(struct once_model *model)
 
 static bool finish(struct once_model *model)
 {
-    struct walrus_run runs[3];
+    struct walrus_run runs[FINISHED_RUNS_MAX];
     size_t run_count = 0;
-    for (size_t job = 0; job < model->topics->count && run_count < 3; job++) {
+    for (size_t job = 0; job < model->topics->count && run_count < FINISHED_RUNS_MAX; job++) {
         if (model->jobs[job] != ONCE_HELD || random_percent(&model->random, 40))
             continue;
         runs[run_count++] = (struct walrus_run){job, job + 1};
@@ -185,13 +209,26 @@ static bool finish(struct once_model *model)
         return take(model);
     uint16_t numbers[RESULTS_MAX];
     size_t targets[RESULTS_MAX];
-    struct walrus_result results[RESULTS_MAX];
-    const size_t count = draw_entries(model, numbers, targets);
+    struct walrus_result results[RESULTS_MAX + FINISHED_RUNS_MAX];
+    void *labels = NULL;
+    size_t count = draw_entries(model, numbers, targets);
     for (size_t i = 0; i < count; i++)
         results[i] = (struct walrus_result){names[targets[i]], {&numbers[i], sizeof *numbers}};
-    const bool is_started = run_count == 1 && random_percent(&model->random, 50) &&
+    const bool cancels = count == 0 && model->results % 3 == 0;
+    const bool answers = !cancels && model->results % 2 == 0;
+    for (size_t i = 0; i < run_count; i++) {
+        model->ends[runs[i].first].is_cancelled = cancels;
+        model->ends[runs[i].first].has_answer = answers && is_call(model->topics->entries[runs[i].first].number);
+        if (answers)
+            results[count++] = (struct walrus_result){WALRUS_ANSWER, {&runs[i].first, sizeof runs[i].first}};
+    }
+    (void)succeeds(model,
+                   walrus_answers_prepare(model->cursor, runs, run_count, results, &count, true, &labels, &failure));
+    const bool is_started = !cancels && run_count == 1 && random_percent(&model->random, 50) &&
                             walrus_cursor_finish_start(model->cursor, runs[0], results, count, NULL) == WALRUS_OK;
-    if (is_started && runs[0].first % 2 == 0)
+    if (cancels)
+        (void)succeeds(model, walrus_cursor_cancel(model->cursor, runs, run_count, NULL, &failure));
+    else if (is_started && runs[0].first % 2 == 0)
         (void)succeeds(model, walrus_cursor_finish_complete(model->cursor, &failure));
     else if (!is_started && run_count == 1 && count == 0 && model->journal_bytes > 0)
         (void)succeeds(model, walrus_cursor_acknowledge(model->cursor, runs[0].first, 1, &failure));
@@ -199,6 +236,7 @@ static bool finish(struct once_model *model)
         (void)succeeds(model, walrus_cursor_finish(model->cursor, runs, run_count, results, count, &failure));
     for (size_t i = 0; i < run_count; i++)
         model->jobs[runs[i].first] = ONCE_FINISHED;
+    free(labels);
     model->results += count;
     return true;
 }
@@ -380,6 +418,29 @@ static void recover_jobs(struct once_model *model)
     compare_jobs(model, is_taken);
 }
 
+static void count_answer(uint64_t job, struct walrus_slice answer, void *counts)
+{
+    ((uint8_t *)counts)[job] += answer.length == sizeof job && memcmp(answer.data, &job, sizeof job) == 0 ? 1 : 2;
+}
+
+static void compare_ends(struct once_model *model)
+{
+    uint8_t counts[ONCE_ENTRIES_MAX] = {0};
+    struct walrus_answer_page page = {{0, ONCE_ENTRIES_MAX}, .visit = count_answer, .context = counts};
+    while (succeeds(model, walrus_answers_read(model->topics->handle, NULL, &page, &failure)) && page.has_more)
+        continue;
+    for (size_t job = 0; job < model->topics->count; job++) {
+        const bool is_finished = model->jobs[job] == ONCE_FINISHED;
+        const enum walrus_outcome end = model->ends[job].is_cancelled ? WALRUS_CANCELLED : WALRUS_SUCCEEDED;
+        struct walrus_ended_jobs ended;
+        if (counts[job] != (is_finished && model->ends[job].has_answer) && (counts[job] > 0 || !page.has_expired))
+            differ(model, "job %zu has %u ANSWERS", job, counts[job]);
+        if (is_finished && succeeds(model, walrus_job_outcome(model->topics->handle, NULL, job, &ended, &failure)) &&
+            ended.outcome != end)
+            differ(model, "job %zu has the OUTCOME %u instead of %u", job, ended.outcome, end);
+    }
+}
+
 /* A cut within a sector can leave a cursor slot that differs from a valid one in one bit. */
 static bool reports_damage(const struct walrus_log_info *info)
 {
@@ -398,6 +459,7 @@ void once_model_recover(struct once_model *model, struct memory_disk *disk)
     if (model->difference[0] != '\0')
         return;
     recover_jobs(model);
+    compare_ends(model);
     end_call(model, false);
 }
 

@@ -2,7 +2,8 @@
  * once_model.h - unique topics, and a queue whose jobs have results. Each entry is a number.
  *
  * The model test and the crash explorer make the same random calls with it, on a simulated disk. After any crash an id
- * is kept exactly if its entry is, and a job is finished exactly if its results are stored. Time passes in whole hours
+ * is kept exactly if its entry is, and a job is finished exactly if its results and its answer are stored.
+ * A cancelled job never counts as a success. Time passes in whole hours
  * by a stamp, and ids expire at half past.
  */
 #ifndef WALRUS_TESTS_ONCE_MODEL_H
@@ -47,6 +48,9 @@ struct once_model {
     char difference[200]; /* the first one; empty: none */
     struct once_topic topics[ONCE_TOPICS];
     uint8_t jobs[ONCE_ENTRIES_MAX]; /* enum once_job */
+    struct {
+        bool has_answer, is_cancelled;
+    } ends[ONCE_ENTRIES_MAX]; /* of each job, if it is finished */
 };
 
 /* Makes a log on an empty disk. */

@@ -3,7 +3,7 @@
  *
  * An answer is a result of its job (walrus_once.h). The answers of all topics share one private topic, which keeps them
  * for an hour. Callers read them through a handle of the job's topic, so that topic's permissions decide.
- * See docs/internals/exactly-once.md.
+ * See docs/internals/workers.md.
  */
 #ifndef WALRUS_CALLS_H
 #define WALRUS_CALLS_H

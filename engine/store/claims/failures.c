@@ -190,11 +190,11 @@ void failures_drop_unfinished(struct failures *failures, const struct claims *cl
         failures_mark(failures, claims, &(struct walrus_run){0, UINT64_MAX}, 1, WALRUS_SUCCEEDED);
 }
 
-void failures_sync(struct failures *failures)
+enum walrus_code failures_sync(struct failures *failures, struct walrus_error *error)
 {
-    if (failures->is_unsynced)
-        (void)notes_sync(failures->notes, NULL);
-    failures->is_unsynced = false;
+    const enum walrus_code code = failures->is_unsynced ? notes_sync(failures->notes, error) : WALRUS_OK;
+    failures->is_unsynced = code != WALRUS_OK && code != WALRUS_E_NO_SPACE;
+    return code;
 }
 
 void failures_clear(struct failures *failures)

@@ -162,6 +162,16 @@ static enum walrus_code claim_locked(struct group_cursor *cursor, uint64_t seque
     return code;
 }
 
+/* On a full disk the janitor stores the marks later. */
+static enum walrus_code save_failures_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    const enum walrus_code code = failures_sync(&cursor->failures, error);
+    if (code != WALRUS_E_NO_SPACE || atomic_load(&log_of(cursor)->syncs.any_failed))
+        return code;
+    unsaved_note_cursor_locked(cursor);
+    return WALRUS_OK;
+}
+
 enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_place place, struct walrus_error *error)
 {
     enum walrus_code code = checkpoint_save_missed_locked(cursor, error);
@@ -178,6 +188,8 @@ enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cu
     PROBE4(checkpoint_begin, cursor->topic->id, cursor->topic->name, cursor->group->id, place.sequence);
     /* The caller may have given the lock up since he looked. */
     enum walrus_code code = group_cursor_check_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = save_failures_locked(cursor, error);
     if (code == WALRUS_OK)
         code = claim_locked(cursor, place.sequence, error);
     if (code == WALRUS_OK)
@@ -233,13 +245,12 @@ static bool has_unsaved_missed_locked(const struct group_cursor *cursor)
 
 enum walrus_code checkpoint_save_missed_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
-    failures_sync(&cursor->failures);
-    if (!has_unsaved_missed_locked(cursor))
-        return WALRUS_OK;
+    enum walrus_code code = save_failures_locked(cursor, error);
+    if (code != WALRUS_OK || !has_unsaved_missed_locked(cursor))
+        return code;
     struct queue_record record = {.kind = QUEUE_TOTALS, .totals = group_cursor_totals_locked(cursor)};
     const struct queue_records records = {.items = &record, .count = 1};
     const struct cursor_place durable = {atomic_load(&cursor->durable_sequence), cursor->checkpoint.durable_offset};
-    enum walrus_code code;
     if (cursor->checkpoint.stream)
         code = queue_file_append(&log_groups(log_of(cursor))->queue, cursor->checkpoint.stream, &records, true, error);
     else

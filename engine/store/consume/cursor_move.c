@@ -64,6 +64,8 @@ void cursor_end_taking_away_locked(struct group_cursor *cursor)
 {
     lost_jobs_drop_held(&cursor->lost_jobs, &cursor->claims.outstanding);
     failures_drop_unfinished(&cursor->failures, &cursor->claims); /* the change may have failed */
+    (void)queue_state_unless_full(cursor,
+                                  failures_sync(&cursor->failures, NULL)); /* else the next checkpoint does it */
     cursor_worker_note_leases(cursor);
 }
 

@@ -222,13 +222,14 @@ bool dead_letter_has_caller(const struct walrus_entry *entry, const char *group)
     return false;
 }
 
-static void mark_as_failed_locked(struct group_cursor *cursor, const struct walrus_entry *job, const char *detail)
+static enum walrus_code mark_as_failed_locked(struct group_cursor *cursor, const struct walrus_entry *job,
+                                              const char *detail, struct walrus_error *error)
 {
     failures_mark(&cursor->failures, &cursor->claims, &(struct walrus_run){job->sequence, job->sequence + 1}, 1,
                   WALRUS_BECAME_LETTER);
-    failures_sync(&cursor->failures);
     if (dead_letter_has_caller(job, cursor->group->name))
         failures_add_reason(&cursor->failures, job->sequence, detail ? detail : "its last delivery has failed");
+    return queue_state_unless_full(cursor, failures_sync(&cursor->failures, error));
 }
 
 /* Moves outstanding entries, which ascend. Gives up the lock for the append. On failure they pass to `fallback`. */
@@ -249,6 +250,8 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
         code = queue_state_save_pending_locked(cursor, error);
     if (code == WALRUS_OK && !cut_entries(set, entries))
         code = group_cursor_no_memory(cursor->topic, error);
+    if (code == WALRUS_OK && !target->is_redrive)
+        code = mark_as_failed_locked(cursor, entries->items, target->detail, error);
     if (code == WALRUS_OK) {
         struct move move = {.file = &log_groups(cursor->topic->log)->queue,
                             .stream = cursor->checkpoint.stream,
@@ -261,8 +264,6 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
                                                   .keeps_old_detail = !log_steers_jobs(cursor->topic->log)};
         struct holder mover = {0};
         struct claim_terms moving = {&mover, NO_LEASE, .taken_ns = group_cursor_clock_ns(cursor->topic->log)};
-        if (!target->is_redrive)
-            mark_as_failed_locked(cursor, entries->items, target->detail);
         pass_entries(cursor, EVENT_BEGIN_LETTER, entries, &moving);
         cursor->checkpoint.moves++;
         group_cursor_unlock(cursor);
@@ -276,11 +277,12 @@ static enum walrus_code move_entries_locked(struct walrus_cursor *handle, const 
             cursor->queue.totals_changed = true;
         } else {
             pass_entries(cursor, EVENT_SETTLE, entries, fallback);
-            failures_drop_unfinished(&cursor->failures, &cursor->claims);
         }
         cursor_worker_note_leases(cursor);
     }
-    if (code == WALRUS_OK && !target->is_redrive)
+    if (code != WALRUS_OK)
+        failures_drop_unfinished(&cursor->failures, &cursor->claims);
+    else if (!target->is_redrive)
         cursor_advance_slot_locked(handle);
     return name_move(cursor, sequence, target, code, error);
 }

@@ -69,6 +69,8 @@ static void a_reader_stops_if_the_sync_of_the_missed_count_finds_no_room(void **
     take_job(jobs.cursor, &no_settings, 0, 1); /* this starts the queue file */
     acknowledge(jobs.cursor, 0, 1);
     OK(walrus_topic_trim(jobs.topic, 3, &failure));
+    OK(walrus_cursor_get(jobs.cursor, &(uint64_t){0}, &failure)); /* this marks the missed jobs */
+    OK(failures_sync(&jobs.cursor->shared->failures, &failure));
     memory_disk_fail(temp->disk, MEMORY_DISK_SYNC, 1, ENOSPC, MEMORY_FAULT_ONCE);
     FAILS(WALRUS_E_NO_SPACE, walrus_cursor_read(jobs.cursor, &one, 0, &entries, &failure));
     walrus_entries_free(&entries);

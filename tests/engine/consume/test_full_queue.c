@@ -554,7 +554,7 @@ static void a_failed_growth_leaves_the_free_space_and_is_seldom_repeated(void **
         OK(cancel(jobs, job));
     memory_disk_knobs(temp->disk)->on_operation = NULL;
     assert_int_equal(file_size(temp, QUEUE_FILE_NAME), 32768);
-    assert_in_range(writes, JOBS - 2, JOBS * 3 / 2);
+    assert_in_range(writes, 2 * (JOBS - 2), JOBS * 5 / 2); /* a cancel writes its mark and its record */
     close_jobs(temp, jobs);
 }
 

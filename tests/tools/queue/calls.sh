@@ -112,9 +112,38 @@ exec 5>&-
 returns 1 "one two three four"
 said "no such user"
 
+# The answers of a batch are in the order of its jobs. A read can acknowledge them.
+echo plain >>"$MNT/many"
+caller many "a b"
+python3 - "$MNT/.work/@g/many" <<'END' || fail "a batch with answers"
+import os, sys
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_NONBLOCK)
+os.write(fd, b"batch 10")
+os.write(fd, b"ack-on-read")
+os.write(fd, b"".join(b"answer %s\n" % job.upper() for job in os.read(fd, 4096).split()))
+try:
+    os.read(fd, 4096)
+except BlockingIOError:
+    pass
+END
+returns 0 "A B"
+
 # The answers are private, and expire.
 expect "the mode of the answers" 600 "$(stat -c %a "$MNT/walrus-answers")"
 grep -qx 'retention=age:1h' "$MNT/.config/walrus-answers" || fail "$(cat "$MNT/.config/walrus-answers")"
+
+# Users who have only the mount need the rights of the job's topic, and no others.
+if [ "$(id -u)" = 0 ]; then
+    cp "$WALRUS" program && chmod 755 . && mkdir shared && "$WALRUSFS" -o allow_other shared.data shared
+    as() { setpriv --reuid="$1" --regid="$2" --clear-groups ./program -D shared "${@:3}"; }
+    touch shared/calc && chown 1001:1000 shared/calc && chmod 662 shared/calc
+    as 1001 1000 consume -n 1 --follow calc --exec 'read -r n; echo $((2 * n))' &
+    expect "the answer for another user" 42 "$(echo 21 | as 1002 1000 produce --wait calc)"
+    wait $!
+    echo 22 | as 1003 1003 produce --wait calc 2>said
+    expect "a user who may only write" "77 21" "$? $(cat shared/calc)"
+    "$WALRUS" -D shared.data umount shared
+fi
 
 # A caller outlasts its daemon, and lets a worker have the log.
 caller alone "4 x"
