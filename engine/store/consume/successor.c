@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
+#include "store/consume/worker_mark.h"
 #include "store/topic/former_names.h"
 
 struct given_cursor {
@@ -39,6 +40,8 @@ enum walrus_code successor_give_cursors(struct walrus_topic *topic, struct walru
     for (size_t i = 0; i < count; i++) {
         if (code == WALRUS_OK)
             code = begin_cursor(topic, models[i]->group, &given[i], error);
+        if (given && given[i].handle && worker_mark_is_set(models[i]))
+            worker_mark_set(given[i].handle->shared, true);
         group_cursor_release(models[i]);
     }
     for (size_t i = 0; given && i < count; i++) {

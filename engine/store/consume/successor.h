@@ -8,7 +8,7 @@
 
 /*
  * Gives a topic that has no record yet a durable cursor for each group of its predecessor. Slots of a topic without a
- * record are free, so the record makes all of them count at once.
+ * record are free, so the record makes all of them count at once. The mark of workers passes on too.
  */
 enum walrus_code successor_give_cursors(struct walrus_topic *topic, struct walrus_topic *predecessor,
                                         struct walrus_error *error);

@@ -20,9 +20,13 @@ seq 2 3 >>"$MNT/idle"
 walrus consume -n 1 printed >/dev/null
 walrus group create others >/dev/null
 walrus consume -g others grouped -- true
+walrus topic create rotated >/dev/null
+walrus consume rotated -- true
+mv "$MNT/rotated" "$MNT/rotated.1"
+seq 2 3 >>"$MNT/rotated"
 
 are_kept() {
-    for topic in command file idle; do
+    for topic in command file idle rotated; do
         refused "Device or resource busy" look $topic
         expect "jobs of $topic $1" "2 3" "$(xargs <"$MNT/.peek/$topic")"
     done
