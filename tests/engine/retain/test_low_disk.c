@@ -1,4 +1,5 @@
 /* test_low_disk.c - what undo frees when less than 15 % of the disk is free. */
+#include "store/retain/undo.h"
 #include "undoing.h"
 
 #define BLOCK UINT64_C(4096)
@@ -79,6 +80,24 @@ static void a_low_disk_takes_only_what_it_lacks(void **state)
     temp_log_close(temp);
 }
 
+/* A reader or a backup can hold blocks that were given up. Each round would otherwise free as much again. */
+static void blocks_that_are_leaving_count_as_free(void **state)
+{
+    struct temp_log *temp = open_log(state, 1);
+    struct walrus_topic *topic = filled_topic(temp, "t", 6000);
+    consume_to(topic, 6000);
+    look_after_hours(temp, 0);
+    janitor_pause(&temp->log->janitor, true);
+    make_disk_low(temp);
+    assert_int_not_equal(undo_plan(temp->log, 0).consumed_ns, 0);
+    atomic_fetch_add(&temp->log->undo.leaving_bytes, 300 * BLOCK);
+    assert_int_equal(undo_plan(temp->log, 0).consumed_ns, 0);
+    atomic_fetch_sub(&temp->log->undo.leaving_bytes, 300 * BLOCK);
+    janitor_pause(&temp->log->janitor, false);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 static void a_large_topic_is_restorable_until_the_disk_is_low(void **state)
 {
     struct temp_log *temp = open_log(state, 8);
@@ -124,6 +143,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(consumed_entries_go_oldest_first_down_to_the_byte_limit),
         LOG_TEST(a_low_disk_takes_only_what_it_lacks),
+        LOG_TEST(blocks_that_are_leaving_count_as_free),
         LOG_TEST(a_large_topic_is_restorable_until_the_disk_is_low),
         LOG_TEST(a_queue_waits_for_a_new_group_while_there_is_room),
     };
