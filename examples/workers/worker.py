@@ -3,6 +3,8 @@
 import errno
 import io
 import json
+import os
+import select
 import signal
 import sys
 
@@ -18,22 +20,31 @@ def interrupt(_signal: int, _frame: object) -> None:
 def run(job: bytes) -> None:
     signal.setitimer(signal.ITIMER_REAL, DEADLINE_SECONDS)
     try:
-        print(int(job) * 2, flush=True)
+        os.write(1, b"%d\n" % (int(job) * 2))
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
 
 
 signal.signal(signal.SIGALRM, interrupt)
-with open(sys.argv[1], "r+b", buffering=0) as queue:
+# SIGTERM only makes `stop` readable. An exit in the middle of a job would count as a failed delivery.
+stop, stop_writer = os.pipe()
+signal.signal(signal.SIGTERM, lambda _signal, _frame: os.write(stop_writer, b"x"))
+
+with open(os.open(sys.argv[1], os.O_RDWR | os.O_NONBLOCK), "r+b", buffering=0) as queue:
     queue.write(b"metadata\n")  # from now on, a line of JSON comes before each job
     reader = io.BufferedReader(queue)
-    for line in reader:
-        job = json.loads(line)
+    while stop not in select.select([queue, stop], [], [])[0]:
+        start = queue.read(1)
+        if start is None:  # another worker was faster
+            continue
+        if not start:  # the topic was deleted
+            break
+        job = json.loads(start + reader.readline())
         payload = reader.read(job["bytes"])
         try:
             run(payload)
             answer = b"ack\n"
-        except (ValueError, TimeoutError) as error:
+        except Exception as error:
             print(f"job {job['sequence']} (key {job.get('key')}, headers {job.get('headers', [])}) has failed in "
                   f"delivery {job['deliveries']}: {error}", file=sys.stderr)
             answer = b"nack 30s\n"

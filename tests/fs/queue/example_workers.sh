@@ -1,6 +1,6 @@
 #!/bin/bash
 # example_workers.sh LANGUAGE...: the workers in examples/ run on .work. Each outlives the loss of a job, works off its
-# queue, delays the bad job, and exits when the topic is deleted.
+# queue, delays the bad job, and exits when the topic is deleted. On SIGTERM it finishes its job and takes no other.
 # shellcheck source=tests/fs/waits.sh
 . "$(dirname "$0")/../waits.sh"
 examples=$FS_TESTS/../../examples/workers
@@ -32,6 +32,50 @@ example() {
     rm "$name"
     wait "$worker" || fail "$name: the worker failed: $(cat "$WORK/$name.err")"
     expect "$name: results" "2 2 4 6 8" "$(xargs <"$WORK/$name.out")"
+    stopped "$@"
+}
+
+# shellcheck disable=SC2317 # `eventually` calls it
+has_taken_signal() { grep -qx 'ShdPnd:.0*' "/proc/$1/status"; }
+
+# The worker gets SIGTERM in the middle of a job, and then while it is idle.
+stopped() {
+    local worker
+    seq 2000 >>"$name"
+    exec 7<>"$WORK/$name.pipe"
+    dd if=/dev/zero of="$WORK/$name.pipe" oflag=nonblock bs=4096 2>/dev/null
+    "$@" ".work/$name" >"$WORK/$name.pipe" 7>&- &
+    worker=$!
+    eventually has "$name" "in_flight 1"
+    kill "$worker"
+    eventually has_taken_signal "$worker"
+    exec 8<"$WORK/$name.pipe" 7>&-
+    tr -d '\0' <&8 >"$WORK/$name.out"
+    exec 8<&-
+    wait "$worker"
+    [ -s "$WORK/$name.out" ] || fail "$name: SIGTERM has cut the job off"
+    has "$name" "lag $((2000 - $(wc -l <"$WORK/$name.out")))" || fail "$name: a job was not acknowledged"
+    has "$name" "lag 0" && fail "$name: the worker has not stopped"
+    ! grep -v '"deliveries": *0' ".jobs/$name" || fail "$name: SIGTERM has spent a delivery"
+    echo end >".cursor/$name" && echo 1 >>"$name"
+    "$@" ".work/$name" >/dev/null &
+    worker=$!
+    eventually has "$name" "lag 0"
+    kill "$worker"
+    eventually process_has_exited "$worker"
+}
+
+# shellcheck disable=SC2317 # `example` calls it
+one_at_once() { exec node "$examples/worker.js" "$1" 1; }
+
+# The jobs of this copy never end, so the worker holds as many as it runs at once.
+several_at_once() {
+    sed 's/^async function run(job) {/& await sleep(1e9);/' "$examples/worker.js" >"$WORK/slow.js"
+    seq 20 >>several
+    node "$WORK/slow.js" .work/several &
+    eventually has several "in_flight 8"
+    kill -KILL $!
+    wait $! 2>/dev/null
 }
 
 # The Python worker gives up a job that hangs, here on a full pipe.
@@ -55,7 +99,7 @@ for language; do
         grep -q '^job 1 .* delivery 1: ' "$WORK/python.err" || fail "python: the bad job is not named"
         hanging_job
         ;;
-    node) has_tool node && example node node "$examples/worker.js" ;;
+    node) has_tool node && example node one_at_once && several_at_once ;;
     java) has_tool javac && example java java -XX:TieredStopAtLevel=1 "$examples/Worker.java" ;;
     go)
         has_tool go || continue
