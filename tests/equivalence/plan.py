@@ -255,6 +255,8 @@ def open_file(plan):
 
 @kind(70)
 def put(plan):
+    if plan.chance(0.25) and (slot := plan.open_file("work")):
+        return slot[0], "put", [slot[1], plan.pick(["ack-on-read\n", "batch 3\n", "ack-on-read\nbatch 2\n"])]
     if slot := plan.open_file("append"):
         return slot[0], "put", [slot[1], plan.pick([plan.lines(), plan.lines(), "half"])]
 

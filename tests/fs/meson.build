@@ -58,6 +58,8 @@ foreach name, flags : have_cluster ? {'pipeline campaign': [], 'pipeline campaig
     env: {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1'}, suite: ['plain', flags == [] ? 'extra' : 'slow'])
 endforeach
 if have_cluster
+  test('power cuts of workers with batches', python, args: files('../soak/batch_workers.py'), depends: [walrusfs, walrus_tool],
+    env: {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1'}, suite: ['plain', 'extra'], timeout: 400)
   test('pipeline, control, broken ids', bash, args: ['-c', '"$@" 2>&1 | tee /dev/stderr | grep "topic0 differs: 0 lines are missing"', 'bash',
       python.full_path(), files('../soak/pipeline.py'), '--control', '--seed=1'], depends: [walrusfs, walrus_tool], timeout: 400,
     env: {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1'}, suite: ['plain', 'slow'])

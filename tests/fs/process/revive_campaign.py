@@ -111,6 +111,20 @@ def work(mnt, view):
             return outcomes
 
 
+def work_in_batches(mnt):
+    """Returns the jobs that it has seen. It has a group of its own, so it ends when that has nothing left."""
+    fd, seen = opened(mnt / ".work/@batches/jobs", os.O_RDWR | os.O_NONBLOCK), set()
+    while tried(os.write, fd, b"ack-on-read\nbatch 5\n") is None:
+        pass
+    while True:
+        try:
+            seen.update((tried(os.read, fd, 65536) or b"").splitlines(True))
+        except BlockingIOError:
+            if b"end\n" in seen:
+                return seen
+            select.select([fd], [], [])
+
+
 def consume(mnt):
     fd, got = opened(mnt / ".consume/@plain/jobs", os.O_RDONLY), []
     while got[-1:] != [b"end\n"]:
@@ -200,6 +214,7 @@ class Campaign(MountTest):
         for job in jobs:
             self.assertLessEqual(outcomes[job, "done"], 1, job)
             self.assertGreater(outcomes[job, "done"] + outcomes[job, "unknown"], 0, job)
+        self.assertEqual(self.result("batch worker"), {*jobs, b"end\n"}, "a read has acknowledged an unseen job")
         got = self.result("consumer")[:-1]
         taken = [job for job in got if job is not None]
         known = set(taken)
@@ -215,7 +230,7 @@ class Campaign(MountTest):
         wait_until(lambda: b"serving" in (self.work / "messages").read_bytes(), "the mount serves")
         for name in ["t", "a", "b", "jobs"]:
             (mnt / name).touch()
-        for name in ["directory", ".consume/@plain"]:
+        for name in ["directory", ".consume/@plain", ".consume/@batches"]:
             (mnt / name).mkdir()
         for name, flags in [("follower", 0), ("poller", os.O_NONBLOCK)]:
             fd = os.open(mnt / ".follow/t", os.O_RDONLY | flags)
@@ -228,7 +243,7 @@ class Campaign(MountTest):
             self.start(view, work, mnt, view)
         self.start("job", write_lines, mnt, "jobs", "job")
         others = {"batches": write_batches, "lock 1": lock, "lock 2": lock, "names": use_names}
-        for name, function in {"consumer": consume, **others}.items():
+        for name, function in {"consumer": consume, "batch worker": work_in_batches, **others}.items():
             self.start(name, function, mnt)
 
         self.kill_often(keeper.pid)
