@@ -15,7 +15,9 @@
 #include "format/name.h"
 #include "store/state/log_state.h"
 #include "store/topic/table_node.h"
+#include "store/topic/topic.h"
 #include "store/topic/topic_table.h"
+#include "store/topic/watch.h"
 
 struct split {
     struct table_node *node;  /* the topic's, which becomes the namespace's */
@@ -140,8 +142,12 @@ enum walrus_code names_split_topic(struct walrus_log *log, const char *name, uin
         code = catalog_wait(&log->catalog, split.ticket, error);
     if (code == WALRUS_OK) {
         pthread_mutex_lock(&log->names.lock);
+        struct walrus_topic *topic = split.node->topic;
+        topic_acquire(topic);
         code = finish_locked(log, &split, error);
         pthread_mutex_unlock(&log->names.lock);
+        topic_wake(topic); /* an idle worker must find the new partitions */
+        topic_release(topic);
     }
     if (code != WALRUS_OK) {
         free(split.first);

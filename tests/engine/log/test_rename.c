@@ -18,6 +18,18 @@ static void count_wake(void *context)
     atomic_fetch_add((_Atomic unsigned *)context, 1);
 }
 
+static void a_split_wakes_the_watches(void **state)
+{
+    _Atomic unsigned wakes = 0;
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 0);
+    struct walrus_watch *watching = watch(jobs.topic, count_wake, &wakes);
+    OK(walrus_topic_split(temp->log, "jobs", 2, &failure));
+    assert_true(wakes > 0);
+    walrus_watch_destroy(watching);
+    close_jobs(temp, jobs);
+}
+
 static void everything_goes_with_the_topic(void **state)
 {
     const struct walrus_topic_settings kept = {.retention = {WALRUS_RETAIN_AGE, HOUR_MS}};
@@ -492,6 +504,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(everything_goes_with_the_topic),
+        LOG_TEST(a_split_wakes_the_watches),
         LOG_TEST(new_namespaces_are_no_more_open_than_the_old_path),
         LOG_TEST(a_power_cut_that_keeps_the_new_name_keeps_its_namespace),
         LOG_TEST(both_namespaces_show_the_change),
