@@ -23,9 +23,9 @@ expect "their sides" $((2 * ${#rows[@]})) "$(wc -l <"$WORK/out")"
 "$WALRUS" --json bench mount --runs=1 --size=1K --lines="$WORK/log" --dir="$WORK" filter-cheap filter-costly unique-cat unique-write \
     >"$WORK/out" || fail "the rows of exactly-once"
 expect "their sides" 8 "$(wc -l <"$WORK/out")"
-"$WALRUS" --json bench mount --runs=1 --size=1K --lines="$WORK/log" --dir="$WORK" pipe pipe-state pipe-idle >"$WORK/out" ||
-    fail "the rows of walrus pipe"
-expect "their sides" 5 "$(wc -l <"$WORK/out")"
+"$WALRUS" --json bench mount --runs=1 --size=1K --lines="$WORK/log" --dir="$WORK" pipe pipe-state pipe-idle \
+    pipe-grep pipe-awk pipe-keys >"$WORK/out" || fail "the rows of walrus pipe"
+expect "their sides" 11 "$(wc -l <"$WORK/out")"
 # This filter's output depends on its process, so the check after the run must fail.
 mkdir "$WORK/bin"
 printf '#!/bin/sh\ncat >/dev/null; echo $$\n' >"$WORK/bin/sed"

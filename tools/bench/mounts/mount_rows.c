@@ -80,6 +80,24 @@
                    .script = ALONE(command) " >>\"$DIR/t1\" && sync \"$DIR/t1\""}},                                    \
     }
 
+/* A million short lines of 5,000 hosts, of which every tenth has an error. */
+#define SHORT_LINES                                                                                                    \
+    "awk -v n=\"$COUNT\" 'BEGIN { for (i = 0; i < n; i++) "                                                            \
+    "print \"host\" i * 7 % 5000, i % 10 ? \"INFO\" : \"ERROR\", \"request\", i, \"served\" }'"
+
+#define PIPE_OR_FILES(row, words, flags, command)                                                                      \
+    {                                                                                                                  \
+        .name = (row), .title = (words), .what = "lines", .count = 1000000,                                            \
+        .before = SHORT_LINES " | dd bs=1M iflag=fullblock status=none >>\"$F\" && sync \"$F\"",                       \
+        .after = SHORT_LINES " | WALRUS_STATE=/dev/null " command " | cmp - \"$DIR/t1\"", .side_count = 2,             \
+        .sides = {{.name = "walrus pipe" flags,                                                                        \
+                   .options = DEFAULTS,                                                                                \
+                   .script = "\"$WALRUS\" -D \"$DIR\" pipe" flags " t0 t1 " command},                                  \
+                  {.name = "the command between two plain files, and a sync",                                          \
+                   .server = SERVER_NONE,                                                                              \
+                   .script = ALONE(command) " >\"$DIR/t1\" && sync \"$DIR/t1\""}},                                     \
+    }
+
 #define ALONE(command) "WALRUS_STATE=/dev/null " command " \"$F\""
 
 #define COUNT_CLIENTS                                                                                                  \
@@ -164,6 +182,9 @@ struct mount_row all_rows[] = {
     FILTER("filter-costly", "Run jq, or else awk, between two topics", COSTLY_FILTER, 50000),
     PIPE("pipe", "Run sed between two topics, exactly once", "", "sed -n /GET/p"),
     PIPE("pipe-state", "Count the lines of each client, exactly once", " --state", COUNT_CLIENTS),
+    PIPE_OR_FILES("pipe-grep", "Run grep on short lines, exactly once", "", "grep ERROR"),
+    PIPE_OR_FILES("pipe-awk", "Print a field of short lines, exactly once", "", "awk '{ print $1 }'"),
+    PIPE_OR_FILES("pipe-keys", "Count the short lines of 5,000 hosts, exactly once", " --state", COUNT_CLIENTS),
     {.name = "pipe-idle",
      .title = "One line at a time through three waiting stages",
      .what = "lines",
