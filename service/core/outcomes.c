@@ -4,23 +4,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "service/core/backend.h"
+#include "service/core/query.h"
 
 #define ENDED_ROWS_MAX 16U
-
-enum walrus_code service_outcomes(struct service_topic *topic, const struct outcome_request *request,
-                                  struct walrus_error *error)
-{
-    struct query query = {.kind = QUERY_OUTCOMES,
-                          .topic = topic,
-                          .name = request->group,
-                          .flags = (uint32_t)MIN(request->jobs.end - request->jobs.first, UINT32_MAX),
-                          .start = request->jobs.first,
-                          .count = request->answers_from,
-                          .visit = request->visit,
-                          .context = request->context};
-    return service_query(topic->service, &query, READ_FRESH, error);
-}
 
 static void pass_answer(uint64_t job, struct walrus_slice answer, void *context)
 {

@@ -522,3 +522,18 @@ enum walrus_code service_read_excerpts(struct service *service, char *const *nam
     read.context = context;
     return service_query(service, &read, READ_FRESH, error);
 }
+
+enum walrus_code service_outcomes(struct service_topic *topic, const struct outcome_request *request,
+                                  struct walrus_error *error)
+{
+    const uint64_t job_count = request->jobs.end - request->jobs.first;
+    struct query query = {.kind = QUERY_OUTCOMES,
+                          .topic = topic,
+                          .name = request->group,
+                          .flags = job_count < UINT32_MAX ? (uint32_t)job_count : UINT32_MAX,
+                          .start = request->jobs.first,
+                          .count = request->answers_from,
+                          .visit = request->visit,
+                          .context = request->context};
+    return service_query(topic->service, &query, READ_FRESH, error);
+}
