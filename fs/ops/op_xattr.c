@@ -166,7 +166,7 @@ static int absence_of(const struct request *request)
 {
     bool is_label = strcmp(request->name, "security.selinux") == 0 ||
                     strncmp(request->name, "system.posix_acl_", sizeof "system.posix_acl_" - 1) == 0;
-    return is_label && request->fs->options->is_remote ? EOPNOTSUPP : ENODATA;
+    return is_label ? EOPNOTSUPP : ENODATA;
 }
 
 static bool handle_getxattr(struct request *request, bool may_wait)

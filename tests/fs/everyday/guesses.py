@@ -43,6 +43,12 @@ class Names(MountTest):
             self.assertEqual(self.open(self.topic, os.O_RDONLY | os.O_NONBLOCK).read(100), b"one\ntwo\n")
             self.assertEqual((self.mnt / ".cursor/t").read_text(), "2\n" if name == "unknown" else "0\n", name)
 
+    def test_ls_is_told_not_to_ask_for_labels_again(self):
+        for name, wanted in ("security.selinux", errno.EOPNOTSUPP), ("user.other", errno.ENODATA):
+            with self.assertRaises(OSError) as raised:
+                os.getxattr(self.mnt / "t", name)
+            self.assertEqual(raised.exception.errno, wanted, name)
+
     def test_a_multi_call_binary_counts_as_its_command(self):
         (self.work / "t").write_text("other\n")
         run("busybox", "mv", self.work / "t", self.topic, accepted=(1,))
@@ -156,12 +162,6 @@ class Remote(MountTest):
         self.server = cluster.prepare_single("--cluster-key", cluster.key()).start()
         self.mnt = RemoteMount(cluster, url_of(self.server.port)).mount
         (self.mnt / "t").touch()
-
-    def test_ls_is_told_not_to_ask_for_labels_again(self):
-        for name, wanted in ("security.selinux", errno.EOPNOTSUPP), ("user.other", errno.ENODATA):
-            with self.assertRaises(OSError) as raised:
-                os.getxattr(self.mnt / "t", name)
-            self.assertEqual(raised.exception.errno, wanted, name)
 
     def test_only_a_signal_that_ends_programs_ends_a_wait_for_a_node(self):
         def read_with_signal(fd, number):
