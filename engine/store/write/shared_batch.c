@@ -6,9 +6,11 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "format/record_header.h"
 #include "store/write/batch.h"
 #include "store/write/batch_plan.h"
 #include "store/state/log_state.h"
+#include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
@@ -54,9 +56,13 @@ static int by_topic(const void *a, const void *b, void *context)
 
 static void sort_entries(struct shared_batch *batch, const struct walrus_batch_entry *entries, size_t count)
 {
-    for (size_t i = 0; i < count; i++)
+    bool is_sorted = true;
+    for (size_t i = 0; i < count; i++) {
         batch->order[i] = i;
-    qsort_r(batch->order, count, sizeof(*batch->order), by_topic, (void *)(uintptr_t)entries);
+        is_sorted = is_sorted && (i == 0 || entries[i - 1].topic->id <= entries[i].topic->id);
+    }
+    if (!is_sorted)
+        qsort_r(batch->order, count, sizeof(*batch->order), by_topic, (void *)(uintptr_t)entries);
     for (size_t i = 0; i < count; i++) {
         const struct walrus_batch_entry *entry = &entries[batch->order[i]];
         struct batch_part *part = batch->part_count > 0 ? &batch->parts[batch->part_count - 1] : NULL;
@@ -245,6 +251,36 @@ static void take_tickets(struct shared_batch *batch)
     }
 }
 
+/* The journal takes no block's header, and a part in several pieces has payloads that are too large for it. */
+static bool fits_journal(const struct batch_plan *plan)
+{
+    bool fits = plan->run_count == plan->part_count && plan->staging_used <= JOURNAL_FRAME_MAX / 2;
+    for (size_t i = 0; fits && i < plan->run_count; i++)
+        fits = !plan->runs[i].made && plan->runs[i].iov_count == 1;
+    return fits;
+}
+
+/* As take_tickets(), but record by record, so that the journal can spare the sync a page for each topic. */
+static void take_journal_tickets(struct shared_batch *batch, const struct batch_plan *plan)
+{
+    for (const struct batch_part *part = batch->parts; part < batch->parts + batch->part_count; part++) {
+        const struct batch_run *run = &plan->runs[part->first_run];
+        const struct iovec *piece = &plan->iov[run->first_iov];
+        struct need *need = need_of(batch, run->block->segment);
+        size_t at = 0;
+        for (size_t i = 0; i <= part->entry_count; i++) {
+            size_t length = SHARED_COMMIT_BYTES;
+            if (i < part->entry_count)
+                length = part->entries[i].length + (part->metadata ? metadata_extension_bytes(part->metadata[i]) : 0);
+            const struct written_bytes record = {run->block->segment_offset + run->start_place + at,
+                                                 {{(uint8_t *)piece->iov_base + at, RECORD_HEADER_BYTES + length}}};
+            at += record_bytes(length);
+            MUST(at <= piece->iov_len && (at == piece->iov_len) == (i == part->entry_count));
+            need->ticket = sync_point_note_bytes(&need->segment->sync, &record);
+        }
+    }
+}
+
 static void depend_locked(struct shared_batch *batch)
 {
     for (size_t p = 0; p < batch->part_count && !SABOTAGED(shared_parts_alone); p++) {
@@ -272,11 +308,15 @@ static void note_part_locked(struct shared_batch *batch, const struct batch_plan
 /* The parts are written: they become their topics' newest entries, and if nobody waits for the sync, visible. */
 static void adopt(struct shared_batch *batch, struct batch_plan *plan, bool publish)
 {
+    const bool uses_journal = !publish && batch->part_count > 1 && fits_journal(plan);
     for (size_t p = 0; p < batch->part_count; p++) {
         batch_adopt(plan, &batch->parts[p]);
         batch->parts[p].topic->writer.shared_end = batch->parts[p].sequence;
     }
-    take_tickets(batch);
+    if (uses_journal)
+        take_journal_tickets(batch, plan);
+    else
+        take_tickets(batch);
     lock_all(batch);
     for (size_t p = 0; p < batch->part_count; p++)
         note_part_locked(batch, plan, &batch->parts[p]);

@@ -143,6 +143,35 @@ static void what_is_not_in_its_place_is_in_the_journal(void **state)
     assert_rounds(temp, ROUNDS);
 }
 
+static void append_batches(struct temp_log *temp, void *context)
+{
+    struct walrus_topic *topics[TOPICS];
+    struct walrus_batch_entry entries[2 * TOPICS];
+    uint8_t data[2 * TOPICS][LENGTH];
+    (void)context;
+    temp_log_close(temp);
+    open_topics(temp, topics);
+    for (unsigned round = 0; round < ROUNDS; round += 2) {
+        for (unsigned i = 0; i < 2 * TOPICS; i++) {
+            payload_fill(data[i], LENGTH, key_of(i % TOPICS, round + i / TOPICS));
+            entries[i] = (struct walrus_batch_entry){topics[i % TOPICS], data[i], LENGTH};
+        }
+        OK(walrus_append_batch_topics(temp->log, entries, 2 * TOPICS, 0, NULL, &failure));
+    }
+}
+
+/* The first batch makes the blocks. The others are lost with their marks, which follow each pair of entries. */
+static void a_batch_over_several_topics_is_in_the_journal(void **state)
+{
+    static const uint8_t zeros[2048];
+    struct temp_log *temp = *state;
+    set_options(temp, 60 << 10);
+    in_child(temp, append_batches, NULL);
+    for (unsigned i = 0; i < TOPICS; i++)
+        file_write(temp, SEGMENT, zeros, sizeof(zeros), place_of(temp, i, 2));
+    assert_rounds(temp, ROUNDS);
+}
+
 /* One page each here. What is torn is the last one only: the others were durable before it was written. */
 static void a_frame_that_is_torn_anywhere_takes_only_itself(void **state)
 {
@@ -684,6 +713,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(what_is_not_in_its_place_is_in_the_journal),
+        LOG_TEST(a_batch_over_several_topics_is_in_the_journal),
         LOG_TEST(a_frame_that_is_torn_anywhere_takes_only_itself),
         LOG_TEST(one_wrong_bit_costs_nothing),
         LOG_TEST(without_its_header_it_still_counts),
