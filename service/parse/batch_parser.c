@@ -444,6 +444,26 @@ static bool end_head(struct batch_parser *parser, enum batch_event *event)
 
 /* The input of each state: takes a part, returns false after fail(). */
 
+/* Most lines are for the topic of the line before, whose name has passed every check. False if this one is not. */
+static bool take_same_head(struct batch_parser *parser, const uint8_t **at, const uint8_t *end)
+{
+    const size_t count = parser->entry_count;
+    if (parser->head_length > 0 || parser->metadata_length > 0 || count == 0 || count == parser->entry_capacity ||
+        count == parser->limits.entry_count) {
+        return false;
+    }
+    const size_t topic = parser->entries[count - 1].topic;
+    const size_t length = strlen(parser->topics[topic]);
+    if ((size_t)(end - *at) <= length || (*at)[length] != '\t' || memcmp(*at, parser->topics[topic], length) != 0) {
+        return false;
+    }
+    *at += length + 1;
+    parser->entries[parser->entry_count++] = (struct batch_staged_entry){.topic = topic, .offset = parser->data_length};
+    parser->is_null = false;
+    parser->state = BATCH_IN_TEXT;
+    return true;
+}
+
 static bool take_head(struct batch_parser *parser, const uint8_t **at, const uint8_t *end, enum batch_event *event)
 {
     while (*at < end) {
@@ -571,7 +591,7 @@ enum batch_event batch_parser_feed(struct batch_parser *parser, const void **dat
         const uint8_t *start = at;
         switch (parser->state) {
         case BATCH_IN_HEAD:
-            taken = take_head(parser, &at, end, &event);
+            taken = take_same_head(parser, &at, end) || take_head(parser, &at, end, &event);
             break;
         case BATCH_IN_TEXT:
             taken = take_text(parser, &at, end);
