@@ -266,7 +266,8 @@ static enum walrus_code answer(struct request *request, const uint8_t *bytes, si
 {
     struct open_file *file = open_file_of(request);
     struct requests *requests = file->state;
-    struct operation_source source = {{.at = bytes, .left = length}, find_topic, find_cursor, &requests->handles};
+    struct operation_source source = {
+        {.at = bytes, .left = length}, find_topic, find_cursor, &requests->handles, REQUEST_SHORT_ENTRIES_MAX};
     struct operation_request operation = {0};
     struct walrus_entries entries = {0};
     struct buffer reply = {0};

@@ -205,7 +205,8 @@ enum walrus_code control_execute(struct control_session *session, uint32_t call,
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "this program is too old for the daemon, which is version %s; upgrade it",
                             walrus_version());
-    struct operation_source source = {body, handles_topic, handles_cursor, &session->handles};
+    struct operation_source source = {body, handles_topic, handles_cursor, &session->handles,
+                                      REQUEST_SHORT_ENTRIES_MAX};
     struct operation_request request = {0};
     enum walrus_code code = request_decode(&source, &request, error);
     if (code == WALRUS_OK)

@@ -1,9 +1,12 @@
 #include "service/control/control_message.h"
 
 #include <errno.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 
 #define PARTS_PER_SEND 64
+#define SHORT_PAYLOAD_BYTES 1024 /* up to this average, a copy costs less than the further calls */
 
 static int send_parts(int fd, struct iovec *parts, size_t count)
 {
@@ -20,6 +23,20 @@ static int send_parts(int fd, struct iovec *parts, size_t count)
     return 0;
 }
 
+static int send_joined(int fd, struct iovec *parts, const struct walrus_slice *payloads, size_t payload_count,
+                       uint8_t *joined)
+{
+    size_t length = 0;
+    for (size_t i = 0; i < payload_count; length += payloads[i++].length) {
+        if (payloads[i].length > 0)
+            memcpy(joined + length, payloads[i].data, payloads[i].length);
+    }
+    parts[2] = (struct iovec){joined, length};
+    int status = send_parts(fd, parts, 3);
+    free(joined);
+    return status;
+}
+
 int control_send(int fd, uint32_t kind, uint32_t flags, const struct buffer *fields,
                  const struct walrus_slice *payloads, size_t payload_count)
 {
@@ -34,6 +51,10 @@ int control_send(int fd, uint32_t kind, uint32_t flags, const struct buffer *fie
     wire_store32(head, (uint32_t)length);
     wire_store32(head + 4, kind);
     wire_store32(head + 8, flags);
+    const bool are_short = payload_count > PARTS_PER_SEND && length / payload_count <= SHORT_PAYLOAD_BYTES;
+    uint8_t *joined = are_short ? malloc((size_t)length) : NULL;
+    if (joined != NULL)
+        return send_joined(fd, parts, payloads, payload_count, joined);
     for (size_t i = 0; i < payload_count; i++) {
         int status = count == PARTS_PER_SEND ? send_parts(fd, parts, count) : 0;
         if (status != 0)

@@ -78,10 +78,12 @@ static unsigned request_fields(const struct operation_request *request)
 static void put_lengths(struct buffer *wire, const struct mutation *append, bool names_topics)
 {
     wire_put_number(wire, append->count);
-    for (size_t i = 0; i < append->count; i++) {
+    const size_t step = (names_topics ? 2 : 1) * sizeof(uint64_t);
+    uint8_t *to = append->count > 0 ? buffer_extend(wire, append->count * step) : NULL;
+    for (size_t i = 0; to != NULL && i < append->count; i++, to += step) {
         if (names_topics)
-            wire_put_number(wire, append->batch[i].topic->number);
-        wire_put_number(wire, names_topics ? append->batch[i].length : append->slices[i].length);
+            wire_store64(to, append->batch[i].topic->number);
+        wire_store64(to + step - sizeof(uint64_t), names_topics ? append->batch[i].length : append->slices[i].length);
     }
 }
 
@@ -185,6 +187,19 @@ static bool get_metadata(struct operation_request *request, struct walrus_slice 
     return !list->failed && list->left == 0 && request->arguments.count > 0;
 }
 
+/* Short lines make this loop count, so it calls nothing. `lengths` has `count` numbers. */
+static void get_slices(const uint8_t *lengths, struct wire_reader *payloads, struct walrus_slice *slices, size_t count)
+{
+    size_t used = 0;
+    for (size_t i = 0; i < count && !payloads->failed; i++) {
+        const uint64_t length = wire_load64(lengths + i * sizeof(uint64_t));
+        payloads->failed = length > payloads->left - used;
+        slices[i] = (struct walrus_slice){payloads->at + used, (size_t)length};
+        used += payloads->failed ? 0 : (size_t)length;
+    }
+    (void)wire_take(payloads, used);
+}
+
 /* Leaves `storage` NULL if there are too many entries or there is no memory. request_end() reports both. */
 static void get_entries(struct operation_source *source, struct operation_request *request, bool names_topics)
 {
@@ -194,8 +209,9 @@ static void get_entries(struct operation_source *source, struct operation_reques
     reader->failed |= count > reader->left / sizeof(uint64_t); /* each entry has at least its length */
     request->arguments.count = count;
     size_t metadata_bytes = request->arguments.has_metadata ? sizeof(struct walrus_slice) : 0;
+    size_t entry_bytes = names_topics ? sizeof(struct service_batch_entry) : sizeof(struct walrus_slice);
     if (!reader->failed && count <= entries_max(source))
-        request->storage = calloc(count + 1, sizeof(struct service_batch_entry) + metadata_bytes);
+        request->storage = calloc(count + 1, entry_bytes + metadata_bytes);
     if (request->storage == NULL) {
         (void)wire_take(reader, reader->left);
         return;
@@ -204,15 +220,15 @@ static void get_entries(struct operation_source *source, struct operation_reques
     struct walrus_slice *slices = request->storage;
     struct wire_reader payloads = *reader;
     (void)wire_take(&payloads, count * sizeof(uint64_t) * (names_topics ? 2 : 1));
-    for (size_t i = 0; i < count; i++) {
-        struct service_topic *topic = names_topics ? get_topic(source, &number) : NULL;
+    for (size_t i = 0; names_topics && i < count; i++) {
+        struct service_topic *topic = get_topic(source, &number);
         size_t length = (size_t)row_get_bounded(reader, SIZE_MAX);
-        if (names_topics)
-            batch[i] = (struct service_batch_entry){topic, wire_take(&payloads, length), length};
-        else
-            slices[i] = (struct walrus_slice){wire_take(&payloads, length), length};
+        batch[i] = (struct service_batch_entry){topic, wire_take(&payloads, length), length};
     }
-    if (request->arguments.has_metadata && !get_metadata(request, (struct walrus_slice *)(batch + count)))
+    if (!names_topics)
+        get_slices(reader->at, &payloads, slices, count);
+    void *after_entries = (char *)request->storage + count * entry_bytes;
+    if (request->arguments.has_metadata && !get_metadata(request, after_entries))
         payloads.failed = true;
     payloads.failed |= reader->failed;
     *reader = payloads;
@@ -286,7 +302,8 @@ static enum walrus_code request_end(struct operation_source *source, struct oper
     bool is_large = request->number == MUTATION_TAKE_JOBS && limits->max_entries > WALRUS_BATCH_ENTRIES_MAX &&
                     limits->max_entries <= REQUEST_TAKE_ENTRIES_MAX;
     limits->max_bytes = MIN(limits->max_bytes, is_large ? REQUEST_TAKE_BYTES_MAX : REQUEST_READ_BYTES_MAX);
-    limits->max_entries = MIN(limits->max_entries, is_large ? REQUEST_TAKE_ENTRIES_MAX : WALRUS_BATCH_ENTRIES_MAX);
+    size_t most = request->number == MUTATION_CURSOR_READ ? REQUEST_SHORT_ENTRIES_MAX : WALRUS_BATCH_ENTRIES_MAX;
+    limits->max_entries = MIN(limits->max_entries, is_large ? REQUEST_TAKE_ENTRIES_MAX : most);
     return WALRUS_OK;
 }
 

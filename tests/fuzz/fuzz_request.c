@@ -42,7 +42,7 @@ static void look_at_fields(struct operation_request *request, const uint8_t *bod
     MUST(arguments->session == 0 && arguments->stamp.time_ns == 0 && arguments->stamp.uid == 0);
     MUST((request->results & RESULT_BYTES) == 0 || arguments->count <= REQUEST_READ_BYTES_MAX);
     MUST(arguments->limits.max_bytes <= REQUEST_READ_BYTES_MAX);
-    MUST(arguments->limits.max_entries <= WALRUS_BATCH_ENTRIES_MAX);
+    MUST(arguments->limits.max_entries <= (request->number == MUTATION_CURSOR_READ ? REQUEST_SHORT_ENTRIES_MAX : WALRUS_BATCH_ENTRIES_MAX));
     if (arguments->name) {
         inside(body, length, arguments->name, strlen(arguments->name) + 1);
     }

@@ -2,12 +2,14 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <walrus/walrus_once.h>
 
 #include "service/base/clock.h"
 #include "service/base/failure.h"
+#include "service/core/request.h"
 #include "service/parse/due_header.h"
 #include "service/parse/field_doubt.h"
 #include "service/parse/words.h"
@@ -204,7 +206,9 @@ enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t 
         (void)time_text(realtime_ns() + metadata->delay_ns, metadata->due_time);
     uint8_t *room = buffer_reserve(&metadata->bytes, size);
 
-    if (room == NULL)
+    if (metadata->slices == NULL)
+        metadata->slices = calloc(REQUEST_SHORT_ENTRIES_MAX, sizeof *metadata->slices);
+    if (room == NULL || metadata->slices == NULL)
         return service_fail_memory(error, "add a key and headers");
     memcpy(room, metadata->headers, length);
     if (metadata->has_delay || metadata->has_due_time) {
@@ -239,4 +243,6 @@ const struct walrus_slice *produce_metadata_list(struct produce_metadata *metada
 void produce_metadata_free(struct produce_metadata *metadata)
 {
     buffer_free(&metadata->bytes);
+    free(metadata->slices);
+    metadata->slices = NULL;
 }

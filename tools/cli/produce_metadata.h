@@ -42,8 +42,8 @@ struct produce_metadata {
     uint8_t headers[WALRUS_METADATA_BUFFER_BYTES];
     size_t header_bytes;
 
-    struct buffer bytes; /* the metadata of the entries that wait for their append */
-    struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
+    struct buffer bytes;         /* the metadata of the entries that wait for their append */
+    struct walrus_slice *slices; /* REQUEST_SHORT_ENTRIES_MAX of them, from the first entry on */
 };
 
 /* Takes one of the options, or returns ARGP_ERR_UNKNOWN. */

@@ -2,7 +2,7 @@
  * walrus produce - appends what it reads, cut at a delimiter, as entries.
  *
  * What one read(2) gave is appended before the next one, so a slow writer's lines are never held back, and a fast
- * one's lines go out in batches of up to 2,000. Only an unfinished line waits in the buffer, which grows up to the
+ * one's lines go out in large batches. Only an unfinished line waits in the buffer, which grows up to the
  * largest entry.
  */
 #include <errno.h>
@@ -71,6 +71,7 @@ struct produce {
     int patience_ms; /* before that */
     uint64_t opened_ns;
     bool has_checked_retention;
+    bool has_old_daemon; /* it refuses large batches, and runs until its restart after an upgrade */
     bool was_served; /* by a daemon, which may be started anew */
     struct pipe_input standard_input;
     char *buffer;
@@ -82,7 +83,7 @@ struct produce {
     uint64_t fd_bytes; /* read from it so far */
     size_t last_read_bytes;
     bool began_binary; /* the first read */
-    struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
+    struct walrus_slice slices[REQUEST_SHORT_ENTRIES_MAX];
     size_t slice_count;
     size_t slice_limit;
     struct produce_metadata metadata;
@@ -382,7 +383,6 @@ static void count_appended(struct produce *produce, uint32_t partition, const st
 static int append_to(struct produce *produce, uint32_t partition, const struct walrus_slice *entries,
                      const struct walrus_slice *metadata, size_t count)
 {
-    size_t step = produce->one_by_one ? 1 : count;
     struct walrus_error error = {0};
     int status = CLI_OK;
 
@@ -393,8 +393,16 @@ static int append_to(struct produce *produce, uint32_t partition, const struct w
             status = outlive_daemon(produce, &error);
             continue;
         }
-        if (submit(produce, produce->set.topics[partition], entries + i, metadata != NULL ? metadata + i : NULL, step,
-                   &error) != WALRUS_OK)
+        const bool is_limited = produce->set.is_unique || produce->has_old_daemon;
+        const size_t step = produce->one_by_one ? 1 : MIN(count - i, is_limited ? WALRUS_BATCH_ENTRIES_MAX : count);
+        enum walrus_code code =
+            submit(produce, produce->set.topics[partition], entries + i, metadata != NULL ? metadata + i : NULL, step, &error);
+
+        if (code == WALRUS_E_TOO_MANY && error.system_errno == E2BIG && step > WALRUS_BATCH_ENTRIES_MAX) {
+            produce->has_old_daemon = true;
+            continue;
+        }
+        if (code != WALRUS_OK)
             status = outlive_append(produce, partition, entries + i, step, &error, &is_stored);
         if (!is_stored)
             continue;
@@ -916,7 +924,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
     produce.cli = cli;
     produce.wait = (struct produce_wait){.cli = cli, .until_ns = UINT64_MAX};
     produce.delimiter = '\n';
-    produce.slice_limit = WALRUS_BATCH_ENTRIES_MAX;
+    produce.slice_limit = REQUEST_SHORT_ENTRIES_MAX;
     cli_parse(cli, argc, argv, &produce);
     produce.topic_name = cli->arguments[0];
     produce.reader = (struct name_reader){.name = produce.topic_name};

@@ -22,7 +22,7 @@ static uint32_t choose(struct produce_route *route, const struct topic_set *set,
 void produce_route_sort(struct produce_route *route, const struct topic_set *set, const struct walrus_slice *entries,
                         const struct walrus_slice *metadata, size_t count)
 {
-    uint32_t chosen[WALRUS_BATCH_ENTRIES_MAX];
+    uint32_t chosen[REQUEST_SHORT_ENTRIES_MAX];
     uint32_t starts[PARTITIONS_MAX + 1] = {0};
     size_t run = MAX(count / MIN(set->found.count, SPREAD_MAX), 1);
     size_t keyless = 0;

@@ -2,6 +2,7 @@
 #ifndef WALRUS_TOOLS_PRODUCE_ROUTE_H
 #define WALRUS_TOOLS_PRODUCE_ROUTE_H
 
+#include "service/core/request.h"
 #include "tools/cli/topic_set.h"
 
 /* Zero-initialize it. It outlives the handles of the topic. */
@@ -16,9 +17,9 @@ struct produce_route {
     } tallies[PARTITIONS_MAX];
 
     /* The batch at hand, after produce_route_sort(). */
-    uint32_t partitions[WALRUS_BATCH_ENTRIES_MAX];
-    struct walrus_slice entries[WALRUS_BATCH_ENTRIES_MAX];
-    struct walrus_slice metadata[WALRUS_BATCH_ENTRIES_MAX];
+    uint32_t partitions[REQUEST_SHORT_ENTRIES_MAX];
+    struct walrus_slice entries[REQUEST_SHORT_ENTRIES_MAX];
+    struct walrus_slice metadata[REQUEST_SHORT_ENTRIES_MAX];
 };
 
 /*

@@ -28,6 +28,7 @@
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "service/core/mutation.h"
+#include "service/core/request.h"
 #include "tools/report/replay.h"
 
 #define READ_BYTES ((size_t)512 << 10)
@@ -159,6 +160,9 @@ enum walrus_code consume_read(struct consume *consume, struct walrus_error *erro
         return job_source_take(&consume->topic->source, entries_of_next_job(consume), &consume->entries, error);
     if (consume->acknowledges)
         return take_batch(consume, limits, error);
+    /* Each read waits for a sync, so short entries must fill it too. Its bytes are what a kill can lose. */
+    limits.max_entries = (size_t)MIN(share, REQUEST_SHORT_ENTRIES_MAX);
+    limits.count_delimiters = true;
     return consumer_read(consume->lane->consumer, &limits, WALRUS_KEEP, &consume->entries, error);
 }
 
@@ -218,18 +222,19 @@ enum walrus_code consume_put_back(struct consume *consume, struct walrus_error *
 enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *error)
 {
     const struct walrus_entries *entries = &consume->entries;
+    static uint64_t ends[REQUEST_SHORT_ENTRIES_MAX]; /* std_out.queued after each entry */
     uint64_t start = std_out.queued;
     size_t complete = 0;
     size_t begun = 0;
 
     for (size_t i = 0; i < entries->count; i++) {
         print_entry(&std_out, &consume->lane->printer, &entries->items[i]);
-        consume->ends[i] = std_out.queued;
+        ends[i] = std_out.queued;
     }
     out_flush(&std_out);
-    while (complete < entries->count && consume->ends[complete] <= std_out.written)
+    while (complete < entries->count && ends[complete] <= std_out.written)
         complete++;
-    while (begun < entries->count && (begun == 0 ? start : consume->ends[begun - 1]) < std_out.written)
+    while (begun < entries->count && (begun == 0 ? start : ends[begun - 1]) < std_out.written)
         begun++;
     if (std_out.error == 0)
         complete = begun = entries->count;

@@ -128,8 +128,7 @@ struct consume {
     uint64_t wakes_ns;            /* a wait for entries ends by then, unless that is in the past; likewise */
     bool lacks_space;             /* the user knows that the disk is full */
     uint64_t taken;
-    uint64_t last_ns;                        /* when the last entry came */
-    uint64_t ends[WALRUS_BATCH_ENTRIES_MAX]; /* std_out.queued after each entry of the batch at hand */
+    uint64_t last_ns; /* when the last entry came */
 };
 
 /* True once --timeout has passed without an entry. */
