@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <malloc.h>
 
+#include "fs/callers/tail_hold.h"
 #include "fs/state/fs_state.h"
 #include "service/base/clock.h"
 
@@ -76,6 +77,9 @@ static void *reclaim_main(void *argument)
             return NULL;
         }
         atomic_store(&reclaim->listens, true);
+        if (tail_hold_tick(reclaim->fs)) {
+            reclaim_note(reclaim);
+        }
         give_back(reclaim);
     }
 }

@@ -6,6 +6,7 @@
 #include "fs/cache/page_cache.h"
 #include "fs/cache/shared_node.h"
 #include "fs/callers/tail_file.h"
+#include "fs/callers/tail_hold.h"
 #include "fs/callers/tail_name.h"
 #include "fs/callers/tail_reader.h"
 #include "fs/consuming/consuming.h"
@@ -56,6 +57,9 @@ void callers_open(struct request *request, const struct node *node, struct open_
     }
     note_reader(request, file, caller_kinds);
     tail_reader_open(request, node, file, caller_kinds);
+    if ((caller_kinds & CALLER_MAY_FOLLOW) != 0 && file->only_reads && node->view == VIEW_TOPICS) {
+        tail_hold_open(request, file);
+    }
 }
 
 enum callers_stat callers_stat(struct request *request, const struct node *node, struct stat *st, bool may_wait)
@@ -63,7 +67,8 @@ enum callers_stat callers_stat(struct request *request, const struct node *node,
     if (tail_name_tell_replaced(request, node, st)) {
         return CALLERS_STAT_IS_FINAL;
     }
-    return tail_reader_tell_size(request, node, st, may_wait) ? CALLERS_STAT_GOES_ON : CALLERS_STAT_MUST_WAIT;
+    return tail_reader_tell_size(request, node, st, may_wait) ? tail_hold_stat(request, st, may_wait)
+                                                              : CALLERS_STAT_MUST_WAIT;
 }
 
 /*
@@ -151,17 +156,20 @@ void callers_close(struct open_file *file)
 
 void callers_forget(struct fs *fs, struct open_file *file)
 {
+    tail_hold_close(file);
     tail_end(&file->tail, &fs->tail_count);
 }
 
 void callers_save(const struct open_file *file, struct handover *state)
 {
     tail_save(&file->tail, state);
+    tail_hold_save(file, state);
 }
 
 void callers_restore(struct fs *fs, struct open_file *file, const struct handover_record *record)
 {
     tail_restore(&file->tail, &fs->tail_count, record);
+    tail_hold_restore(file, record);
     /* A revival may not know the position in a file that consumes nothing, so a tail must get the large size. */
     file->tail.has_begun = file->kind->has_next == NULL;
 }

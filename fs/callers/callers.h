@@ -13,6 +13,8 @@
 
 #include <walrus/walrus.h>
 
+#include "fs/callers/stat_verdict.h"
+
 struct fs;
 struct handover;
 struct handover_record;
@@ -30,12 +32,6 @@ bool callers_need_fresh_stat(const struct request *request);
 
 /* Call just before an open succeeds. `caller_kinds` are from caller_kinds_of_opener(), and 0 for a writer. */
 void callers_open(struct request *request, const struct node *node, struct open_file *file, unsigned caller_kinds);
-
-enum callers_stat {
-    CALLERS_STAT_GOES_ON,
-    CALLERS_STAT_IS_FINAL, /* answer with these attributes, and let the kernel cache nothing */
-    CALLERS_STAT_MUST_WAIT
-};
 
 /* Call before answering with a node's attributes. It may change them. */
 enum callers_stat callers_stat(struct request *request, const struct node *node, struct stat *st, bool may_wait);

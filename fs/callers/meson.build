@@ -7,6 +7,7 @@ fs_sources += files(
   'tail_arguments.c',
   'tail_events.c',
   'tail_file.c',
+  'tail_hold.c',
   'tail_name.c',
   'tail_reader.c',
 )

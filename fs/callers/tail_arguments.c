@@ -43,26 +43,61 @@ static enum tail_follows follows_by(const char *word)
     return is_count_with_follow(word) || has_short_option(word, 'f') ? TAIL_FOLLOWS_FILE : TAIL_FOLLOWS_NOTHING;
 }
 
-enum tail_follows tail_arguments_read(FILE *words)
+/* Whether the next word is the option's value. An abbreviation is not known, so its value counts as a file. */
+static bool awaits_value(const char *word)
+{
+    size_t before_value = strcspn(word, "cns");
+    return word[1] == '-' ? strcmp(word, "--lines") == 0 || strcmp(word, "--bytes") == 0
+                          : word[before_value] != '\0' && word[before_value + 1] == '\0';
+}
+
+static enum tail_follows read_words(FILE *words, bool needs_only_file)
 {
     char *word = NULL;
     size_t capacity = 0;
     enum tail_follows follows = TAIL_FOLLOWS_NOTHING;
+    unsigned watched_count = 0;
+    bool has_options = true;
+    bool is_value = false;
     bool has_name = getdelim(&word, &capacity, '\0', words) > 0; /* of the program */
-    while (has_name && getdelim(&word, &capacity, '\0', words) > 0 && strcmp(word, "--") != 0) {
-        enum tail_follows by_word = follows_by(word);
+    while (has_name && getdelim(&word, &capacity, '\0', words) > 0) {
+        bool is_option = has_options && word[0] == '-' && word[1] != '\0';
+        enum tail_follows by_word = has_options ? follows_by(word) : TAIL_FOLLOWS_NOTHING;
         follows = MAX(follows, by_word);
+        watched_count += is_option ? strncmp(word, "--p", 3) == 0 : !is_value; /* --pid, or a file */
+        is_value = is_option && awaits_value(word);
+        has_options = has_options && strcmp(word, "--") != 0;
     }
     free(word);
+    return needs_only_file && watched_count != 1 ? TAIL_FOLLOWS_NOTHING : follows;
+}
+
+enum tail_follows tail_arguments_read(FILE *words)
+{
+    return read_words(words, false);
+}
+
+enum tail_follows tail_arguments_read_only_file(FILE *words)
+{
+    return read_words(words, true);
+}
+
+static enum tail_follows read_command_line(pid_t thread_id, bool needs_only_file)
+{
+    FILE *words = proc_fopen(thread_id, "cmdline");
+    if (words == NULL)
+        return TAIL_FOLLOWS_NOTHING;
+    enum tail_follows follows = read_words(words, needs_only_file);
+    (void)fclose(words);
     return follows;
 }
 
 enum tail_follows tail_arguments_of(pid_t thread_id)
 {
-    FILE *words = proc_fopen(thread_id, "cmdline");
-    if (words == NULL)
-        return TAIL_FOLLOWS_NOTHING;
-    enum tail_follows follows = tail_arguments_read(words);
-    (void)fclose(words);
-    return follows;
+    return read_command_line(thread_id, false);
+}
+
+enum tail_follows tail_arguments_of_only_file(pid_t thread_id)
+{
+    return read_command_line(thread_id, true);
 }

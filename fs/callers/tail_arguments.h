@@ -14,4 +14,8 @@ enum tail_follows tail_arguments_read(FILE *words);
 /* The same for the command line of a thread. */
 enum tail_follows tail_arguments_of(pid_t thread_id);
 
+/* The same two, but TAIL_FOLLOWS_NOTHING unless that tail certainly has one file, and nothing else to watch. */
+enum tail_follows tail_arguments_read_only_file(FILE *words);
+enum tail_follows tail_arguments_of_only_file(pid_t thread_id);
+
 #endif

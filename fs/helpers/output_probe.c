@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <linux/major.h>
+
 #include "fs/helpers/helper.h"
 #include "fs/helpers/notify_sandbox.h"
 #include "fs/process/answer.h"
@@ -18,7 +20,7 @@
 
 #define ANSWER_MS 1000
 
-enum question { IS_FILE, EXIT_STATUS, COUNTS };
+enum question { IS_FILE, IS_TERMINAL, EXIT_STATUS, COUNTS };
 
 /* A question and its answer. The number tells an answer from one that came too late for an earlier question. */
 struct packet {
@@ -36,13 +38,15 @@ static struct {
 } child = {.fd = -1, .turn = PTHREAD_MUTEX_INITIALIZER};
 
 /* The output may be a topic, or on a network. So this must not ask its file system. */
-static bool writes_to_file(pid_t thread_id)
+static bool has_output(pid_t thread_id, enum question kind)
 {
     char path[48];
     struct statx st;
     (void)snprintf(path, sizeof path, "/proc/%ld/fd/%d", (long)thread_id, STDOUT_FILENO);
     if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_TYPE, &st) != 0)
         return false;
+    if (kind == IS_TERMINAL)
+        return S_ISCHR(st.stx_mode) && (st.stx_rdev_major == UNIX98_PTY_SLAVE_MAJOR || st.stx_rdev_major == TTY_MAJOR);
     return S_ISREG(st.stx_mode) || S_ISCHR(st.stx_mode) || S_ISBLK(st.stx_mode);
 }
 
@@ -57,8 +61,8 @@ static bool find_count(const char *text, const char *label, uint64_t *count)
 static int64_t look(struct packet *packet, int fd)
 {
     char text[2048] = "";
-    if (packet->question == IS_FILE)
-        return writes_to_file(packet->thread_id);
+    if (packet->question == IS_FILE || packet->question == IS_TERMINAL)
+        return has_output(packet->thread_id, packet->question);
     if (pread(fd, text, sizeof text - 1, 0) <= 0)
         return 0;
     if (packet->question == EXIT_STATUS)
@@ -121,6 +125,11 @@ static int64_t ask(struct packet *packet, int fd)
 bool output_probe_is_file(pid_t thread_id)
 {
     return ask(&(struct packet){.question = IS_FILE, .thread_id = thread_id}, -1) != 0;
+}
+
+bool output_probe_is_terminal(pid_t thread_id)
+{
+    return ask(&(struct packet){.question = IS_TERMINAL, .thread_id = thread_id}, -1) != 0;
 }
 
 int output_probe_exit_status(pid_t thread_id)

@@ -27,6 +27,9 @@ void output_probe_start(enum sandbox_choice sandbox);
  */
 bool output_probe_is_file(pid_t thread_id);
 
+/* Whether the standard output is a terminal. False also if the child cannot tell. */
+bool output_probe_is_terminal(pid_t thread_id);
+
 /* The status of an exiting thread, as wait(2) will give it. 0 also if the child cannot tell. */
 int output_probe_exit_status(pid_t thread_id);
 

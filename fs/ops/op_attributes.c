@@ -47,6 +47,9 @@ static bool reply_attributes(struct request *request, const struct node *node, b
     int status = attributes_of_request(request, node, &st);
     listing_walk_note(request, status == 0 ? &st : NULL);
     const enum callers_stat told = status == 0 ? callers_stat(request, node, &st, may_wait) : CALLERS_STAT_GOES_ON;
+    if (told == CALLERS_STAT_IS_PARKED) {
+        return true;
+    }
     if (told == CALLERS_STAT_IS_FINAL) {
         fuse_reply_attr(request->req, &st, 0);
         return true;

@@ -32,7 +32,8 @@ struct tail_state {
     /* Of a tail that waits for events (fs/callers/tail_name.h). */
     struct watched_name *_Atomic watched; /* the topic's name as the tail knows it; may be NULL */
     atomic_bool follows_name;
-    atomic_bool has_seen_other; /* it has called stat(2) on another topic with that name */
+    atomic_bool has_seen_other;     /* it has called stat(2) on another topic with that name */
+    struct tail_hold *_Atomic hold; /* of a tail that polls a topic (fs/callers/tail_hold.h); may be NULL */
     /* A round is the reads from one end of the file to the next. Guarded by the file's mutex. */
     uint64_t round_start;
     uint64_t round_start_ns;

@@ -241,6 +241,14 @@ struct fs *waiting_fs(const struct waiting *waiting)
     return waiting->fs;
 }
 
+static int reply(fuse_req_t req, const struct stat *st, int status, const struct iovec *parts, int part_count)
+{
+    if (st->st_mode != 0) {
+        return fuse_reply_attr(req, st, 0);
+    }
+    return status != 0 ? fuse_reply_err(req, status) : fuse_reply_iov(req, parts, part_count);
+}
+
 /* Runs under a mutex of the request's: see op_lock.c. */
 static void on_interrupt(fuse_req_t req, void *data)
 {
@@ -255,16 +263,21 @@ static void on_interrupt(fuse_req_t req, void *data)
     }
     pthread_mutex_unlock(&waiting->mutex);
     if (was_queued) {
-        fuse_reply_err(req, EINTR);
+        (void)reply(req, &read->stat, EINTR, NULL, 0);
         free(read);
     }
 }
 
 void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file)
 {
+    waiting_park_stat(waiting, request, file, &(struct stat){0});
+}
+
+void waiting_park_stat(struct waiting *waiting, struct request *request, struct open_file *file, const struct stat *st)
+{
     struct waiting_read *read = calloc(1, sizeof *read);
     if (read == NULL || !request_park()) {
-        fuse_reply_err(request->req, read == NULL ? ENOMEM : EINTR);
+        (void)reply(request->req, st, read == NULL ? ENOMEM : EINTR, NULL, 0);
         free(read);
         return;
     }
@@ -273,7 +286,8 @@ void waiting_park_read(struct waiting *waiting, struct request *request, struct 
                                   .requester = request->requester,
                                   .file = file,
                                   .offset = (uint64_t)request->offset,
-                                  .size = request->size};
+                                  .size = request->size,
+                                  .stat = *st};
     /* Before it waits: afterwards it may be answered and gone at any moment. */
     fuse_req_interrupt_func(read->req, on_interrupt, read);
     pthread_mutex_lock(&waiting->mutex);
@@ -339,7 +353,7 @@ bool waiting_answer(struct waiting_read *read, int status, const struct iovec *p
 {
     /* Waits for a call of on_interrupt() that is under way, and there will be no other. */
     fuse_req_interrupt_func(read->req, NULL, NULL);
-    int failed = status != 0 ? fuse_reply_err(read->req, status) : fuse_reply_iov(read->req, parts, part_count);
+    int failed = reply(read->req, &read->stat, status, parts, part_count);
     free(read);
     return failed == 0;
 }

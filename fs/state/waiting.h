@@ -26,6 +26,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 
 #include <fuse_lowlevel.h>
@@ -45,9 +46,10 @@ struct waiting_read {
     uint64_t offset;
     size_t size;
     struct requester requester;
+    fuse_req_t req;
+    struct stat stat; /* the answer, for waiting_park_stat(); else st_mode is 0 */
     /* private */
     struct waiting *waiting;
-    fuse_req_t req;
     atomic_bool interrupted;
     struct waiting_read **queue; /* that it is in, or NULL; guarded by the waiting's mutex, as the next */
     struct waiting_read *prev;
@@ -99,6 +101,9 @@ bool waiting_is_idle(struct waiting *waiting);
 
 /* The request, a read, will be answered by `serve`, now or later. */
 void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file);
+
+/* The same for a GETATTR. However it ends, it gets the attributes in `stat`, because programs do not repeat stat(2). */
+void waiting_park_stat(struct waiting *waiting, struct request *request, struct open_file *file, const struct stat *st);
 
 /*
  * For `serve`, which then returns true: the read waits outside the queue until waiting_resume(). The caller holds the

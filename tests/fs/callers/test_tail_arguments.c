@@ -9,7 +9,7 @@
 
 #include "fs/callers/tail_arguments.h"
 
-static void check(const char *command, enum tail_follows wanted)
+static void check_with(enum tail_follows (*read_words)(FILE *words), const char *command, enum tail_follows wanted)
 {
     char words[100];
     size_t length = strlen(command) + 1;
@@ -19,10 +19,31 @@ static void check(const char *command, enum tail_follows wanted)
     }
     FILE *file = fmemopen(words, length, "r");
     assert_non_null(file);
-    if (tail_arguments_read(file) != wanted) {
+    if (read_words(file) != wanted) {
         fail_msg("wrong answer for: %s", command);
     }
     assert_int_equal(fclose(file), 0);
+}
+
+static void check(const char *command, enum tail_follows wanted)
+{
+    check_with(tail_arguments_read, command, wanted);
+}
+
+static void test_one_file_and_nothing_else(void **state)
+{
+    static const char *const alone[] = {"tail -f t",   "tail -n 0 -f t",      "tail t -fn +1", "tail -n5 -f t",
+                                        "tail -20f t", "tail --lines 5 -f t", "tail -f -- -n"};
+    static const char *const others[] = {
+        "tail t",          "tail -f t u",       "tail -n5 t -f u", "tail -f --pid=1 t",
+        "tail -f -- -n t", "tail -f --pid 1 t", "tail -f - t",     "tail --lines=5 t u -f"};
+    (void)state;
+    for (size_t i = 0; i < sizeof alone / sizeof alone[0]; i++) {
+        check_with(tail_arguments_read_only_file, alone[i], TAIL_FOLLOWS_FILE);
+    }
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        check_with(tail_arguments_read_only_file, others[i], TAIL_FOLLOWS_NOTHING);
+    }
 }
 
 static void test_following(void **state)
@@ -62,6 +83,7 @@ static void test_not_following(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_following), cmocka_unit_test(test_following_a_name),
-                                       cmocka_unit_test(test_not_following)};
+                                       cmocka_unit_test(test_not_following),
+                                       cmocka_unit_test(test_one_file_and_nothing_else)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

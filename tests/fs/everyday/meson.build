@@ -4,6 +4,8 @@ mount_tests += {
 everyday_environment = {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path()}
 test('mount everyday programs, extra', bash, args: [files('everyday.sh'), 'extra'], env: everyday_environment,
   depends: [walrusfs, walrus_tool], suite: ['plain', 'extra'], timeout: 300)
+test('mount tail, held', python, args: ['-B', files('held_tail.py')], env: everyday_environment,
+  depends: [walrusfs, walrus_tool], suite: ['programs', 'extra'], timeout: 300)
 test('mount guesses', python, args: ['-B', files('guesses.py'), 'Names', 'ProbingCp'], env: everyday_environment,
   depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 120)
 
