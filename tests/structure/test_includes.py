@@ -31,7 +31,8 @@ FOLDERS = {
            "daemon", "main.c"],
     "tools": ["cli", "report", "worker", "consume", "queue", "pipe", "server", "cmd", "client", "copy", "import",
               "grep", "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",
-              "bench/cluster", "bench/mounts", "bench/breadth", "bench/kafka", "bench/space", "bench/all", "bench", "packaging", ""],
+              "bench/cluster", "bench/mounts", "bench/breadth", "bench/kafka", "bench/space", "bench/all",
+              "bench", "packaging", ""],
 }
 # What a block may include of the others.
 SEES = {
