@@ -13,6 +13,8 @@
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_once.h>
 
+#pragma GCC visibility push(hidden)
+
 /* The header that makes a job a call. Its value is the group whose answer is awaited, or empty for any group. */
 #define WALRUS_CALL "walrus.call"
 
@@ -73,5 +75,7 @@ struct walrus_answer_page {
 
 enum walrus_code walrus_answers_read(struct walrus_topic *topic, const char *group, struct walrus_answer_page *page,
                                      struct walrus_error *error);
+
+#pragma GCC visibility pop
 
 #endif

@@ -37,7 +37,7 @@ copy|0|@/t --to elsewhere
 consume|0|@/t -g default -n 1 --exec false --dead-letter @/failed --output @/results
 job ls|0|@/t
 job cancel|0|@/t 2
-job wait|0|@/t 2
+job wait|1|@/t 2
 job run|0|@/later --all
 job redrive|0|@/failed --from @/t --to @/back
 group create|0|@ g dead-letter=@/letters
