@@ -366,11 +366,30 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
 
 /* ---- starting ---- */
 
+/* The usual case, in which a call for each entry would cost more than the copy. */
+static void print_lines(struct buffer *bytes, const struct walrus_entry *entries, size_t count)
+{
+    size_t size = count;
+
+    for (size_t i = 0; i < count; i++)
+        size += entries[i].length;
+    char *at = buffer_extend(bytes, size);
+    for (size_t i = 0; at != NULL && i < count; i++) {
+        at = mempcpy(at, entries[i].data, entries[i].length);
+        *at++ = '\n';
+    }
+}
+
 void worker_print(struct buffer *bytes, const struct entry_printer *printer, const struct walrus_entry *entries,
                   size_t count)
 {
     static struct out printed;
 
+    if (count > 0 && printer->framing == WALRUS_FRAMING_LINE && printer->format == NULL && !printer->json &&
+        !printer->cleans_lines) {
+        print_lines(bytes, entries, count);
+        return;
+    }
     out_init(&printed, -1);
     printed.memory = bytes;
     for (size_t i = 0; i < count; i++)
