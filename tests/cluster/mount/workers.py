@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The workers of a group share Raft entries, on the leader and on a follower."""
 import concurrent.futures
+import json
 import os
 import pathlib
 import signal
@@ -76,7 +77,9 @@ class Workers(unittest.TestCase):
             os.write(worker, b"ack-on-read\nbatch 3\n")
         batches = [os.read(worker, 4096) for worker in workers] + self.together(node, workers, os.read, 4096)
         self.assertCountEqual(b"".join(batches).decode().splitlines(), jobs.splitlines())
-        self.assertEqual((self.nodes[2].mount / ".cursor/batches").read_text(), f"{3 * WORKERS}\n")
+        left = [json.loads(line) for line in (self.nodes[2].mount / ".jobs/batches").read_text().splitlines()]
+        self.assertEqual([(job["sequence"], job["state"]) for job in left],
+                         [(sequence, "held") for sequence in range(3 * WORKERS, 6 * WORKERS)])
         self.nodes[2].walrus("cluster", "verify")
 
     def test_on_the_leader(self):
