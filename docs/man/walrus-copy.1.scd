@@ -14,8 +14,8 @@ A server needs *--credential*, with the right to write for a target and the righ
 on their way to a server, so run the command on the source's machine. A cluster needs level 7.
 
 A new topic gets the source's framing and partitions, and the target's retention. Groups and other settings are not copied, and
-neither are deletions. Times never fall within a topic, so an entry that is older than the one before it in the target gets that
-one's time.
+neither are deletions. An entry that is up to a minute older than the one before it in the target gets that one's time, and so does
+an older one from before 2025.
 
 # FOLLOWING
 

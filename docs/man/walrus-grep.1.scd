@@ -18,6 +18,10 @@ lines, carriage returns at the ends of lines, and a byte order mark.
 reads each topic from its end. *-n* does not read the entries before the searched range of a topic of lines, and counts
 each of them as one line.
 
+A line has the time that the clock showed when it was logged, and *--since* and *--until* go by that. So a clock that was ahead or
+behind affects only the lines of that period. If the clock was set back by less than a minute, or to a year before 2025, the times
+go on slowly from the line before, until the clock has caught up.
+
 A topic whose name ends in _.gz_ is searched as by *zgrep*. Its lines all have the time of the compressed file's last
 change, so *--since* skips it only if it is older. *--follow* skips one that appears later, because it has seen those lines.
 With *--json* or *--format*, and for _.xz_, _.zst_, _.bz2_ and _.lz4_, the command says that it cannot search the topic,

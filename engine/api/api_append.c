@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/probes.h"
 #include "base/stamp.h"
+#include "store/topic/eras.h"
 #include "store/write/append.h"
 #include "store/write/batch.h"
 #include "store/write/copy_place.h"
@@ -450,6 +451,12 @@ static enum walrus_code append_copies(struct walrus_topic *topic, struct walrus_
     return code;
 }
 
+/* A slightly older entry gets the time of the one before it. A much older one begins an era. */
+static bool takes_time(uint64_t own_ns, uint64_t before_ns)
+{
+    return own_ns <= before_ns && (before_ns - own_ns <= ERA_STEP_NS || own_ns < ERA_PLAUSIBLE_NS);
+}
+
 enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_copies *copies,
                                     struct walrus_error *error)
 {
@@ -468,8 +475,8 @@ enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_co
         return error_system(error, -ENOMEM, "copy to '%s'", topic->name);
     uint64_t time_ns = max_u64(at.floor_ns, 1);
     for (uint64_t first = at.copied - copies->copied, end; code == WALRUS_OK && first < copies->count; first = end) {
-        time_ns = max_u64(time_ns, copies->times_ns[first]);
-        for (end = first + 1; end < copies->count && copies->times_ns[end] <= time_ns;)
+        time_ns = takes_time(copies->times_ns[first], time_ns) ? time_ns : copies->times_ns[first];
+        for (end = first + 1; end < copies->count && takes_time(copies->times_ns[end], time_ns);)
             end++;
         code = append_copies(topic, copies, first, end - first, time_ns, &waiting[waiting_count], &own);
         waiting_count += code == WALRUS_OK && waiting[waiting_count].waits;

@@ -16,6 +16,7 @@
 #include "store/retain/head.h"
 #include "store/log/log.h"
 #include "store/topic/directory_settings.h"
+#include "store/topic/eras.h"
 #include "store/topic/linger.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/sync.h"
@@ -465,7 +466,7 @@ enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_top
     info->next_sequence = topic->visible.sequence;
     info->next_offset = topic->visible.offset;
     info->durable_sequence = topic_durable_sequence_locked(topic);
-    info->appended_ns = topic->visible.time_ns;
+    info->appended_ns = eras_to_clock_locked(topic, topic->visible.time_ns);
     info->block_count = topic->blocks.count;
     info->block_bytes = topic->blocks.bytes;
     info->space =

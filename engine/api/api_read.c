@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_era.h>
+
 #include "base/error.h"
 #include "base/probes.h"
 #include "store/read/read.h"
@@ -37,7 +39,14 @@ enum walrus_code walrus_seek_time(struct walrus_topic *topic, uint64_t time_ns, 
                                   struct walrus_error *error)
 {
     struct walrus_error own;
-    return topic_note_fault(topic, topic_seek_time(topic, time_ns, position, &own), &own, error);
+    return topic_note_fault(topic, topic_seek_clock(topic, NULL, time_ns, position, &own), &own, error);
+}
+
+enum walrus_code walrus_seek_in_era(struct walrus_topic *topic, uint64_t sequence, uint64_t time_ns,
+                                    struct walrus_position *position, struct walrus_error *error)
+{
+    struct walrus_error own;
+    return topic_note_fault(topic, topic_seek_clock(topic, &sequence, time_ns, position, &own), &own, error);
 }
 
 enum walrus_code walrus_read_entries(struct walrus_topic *topic, struct walrus_position *position,

@@ -27,6 +27,7 @@ enum note_kind {
     NOTE_WORKERS,      /* group, topic: 0 */
     NOTE_FAILURES,     /* group, topic: 0; the runs of jobs that were no success */
     NOTE_COPY = 14,    /* topic: its creation time, the version, the start, the end, the floor; the place */
+    NOTE_ERA = 15,     /* topic, the stored time at which an era begins: the clock's time, the sequence */
 };
 
 struct note_key {

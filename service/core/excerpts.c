@@ -2,7 +2,19 @@
 
 #include <sys/param.h>
 
+#include <walrus/walrus_era.h>
+
 #include "service/base/buffer.h"
+
+/* Fails if the entries from that time on may not be all in one piece. */
+static bool seek_since(struct walrus_topic *topic, const struct walrus_topic_info *info, uint64_t time_ns,
+                       struct walrus_position *start)
+{
+    struct walrus_position end;
+    return walrus_seek_time(topic, time_ns, start, NULL) == WALRUS_OK &&
+           walrus_seek_in_era(topic, start->sequence, UINT64_MAX, &end, NULL) == WALRUS_OK &&
+           end.sequence >= info->next_sequence;
+}
 
 static bool read_text(struct walrus_topic *topic, const struct walrus_topic_info *info, const struct query *query,
                       size_t bytes_max, struct buffer *text, struct topic_excerpt *excerpt)
@@ -11,8 +23,7 @@ static bool read_text(struct walrus_topic *topic, const struct walrus_topic_info
     struct walrus_position start = {.sequence = info->first_sequence, .offset = info->first_offset};
     size_t got = 0;
     if (bytes_max == 0 || info->gone_entries > 0 ||
-        (query->start > 0 && walrus_seek_time(topic, query->start, &start, NULL) != WALRUS_OK) ||
-        start.sequence > info->next_sequence)
+        (query->start > 0 && !seek_since(topic, info, query->start, &start)) || start.sequence > info->next_sequence)
         return false;
     if (entries_max > 0 && info->next_sequence - start.sequence > entries_max &&
         walrus_seek_sequence(topic, info->next_sequence - entries_max, &start, NULL) != WALRUS_OK)

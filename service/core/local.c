@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_era.h>
 #include <walrus/walrus_group_topics.h>
 #include <walrus/walrus_metadata.h>
 
@@ -687,6 +688,8 @@ static enum walrus_code local_query(struct service *service, struct query *query
         return walrus_seek_offset(topic, query->start, query->position, error);
     case QUERY_SEEK_TIME:
         return walrus_seek_time(topic, query->start, query->position, error);
+    case QUERY_SEEK_IN_ERA:
+        return walrus_seek_in_era(topic, query->count, query->start, query->position, error);
     case QUERY_SKIP_DAMAGE:
         return walrus_skip_damage(topic, query->position, query->number, error);
     case QUERY_STREAM_AFTER:

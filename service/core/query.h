@@ -58,6 +58,7 @@ enum query_kind {
     QUERY_OUTCOMES = 50,     /* see outcomes.h; flags: the number of jobs; count: the place in the answers */
     QUERY_COPY_PLACE = 51,   /* see copy.h */
     QUERY_DIRECTORY_SETTINGS = 52,
+    QUERY_SEEK_IN_ERA = 53, /* start: the time; count: the sequence. See walrus_era.h */
     QUERY_KIND_END
 };
 

@@ -44,7 +44,7 @@ static bool is_same(struct topic_mark one, struct topic_mark other)
     return one.sequence == other.sequence && one.time_ns == other.time_ns;
 }
 
-/* Finds the first retained entry of this time or later, or the end. The times of a topic never go back. */
+/* Finds the first retained entry of this time or later, or the end. */
 static enum walrus_code seek(struct service_topic *topic, uint64_t time_ns, struct walrus_position *position,
                              enum read_mode mode, struct walrus_error *error)
 {
@@ -59,6 +59,18 @@ static enum walrus_code judge_by_first(struct service_topic *topic, const struct
     struct walrus_position first = {0};
     enum walrus_code code = seek(topic, 0, &first, mode, error);
     *verdict = first.sequence >= mark->sequence && first.offset >= mark->offset ? MARK_IS_KEPT : MARK_IS_LOST;
+    return code;
+}
+
+/* A later entry comes before the mark. But the clock may have been set back between the two. */
+static enum walrus_code judge_by_last(struct service_topic *topic, const struct topic_mark *mark, enum verdict *verdict,
+                                      struct walrus_entries *last, struct walrus_error *error)
+{
+    struct walrus_position position = {.sequence = mark->sequence - 1};
+    enum walrus_code code = service_read_entries_with(topic, &position, &(struct walrus_read_limits){.max_entries = 1},
+                                                      last, READ_NO_WAIT, error);
+    if (code == WALRUS_OK && last->count > 0 && last->items[0].time_ns == mark->time_ns)
+        *verdict = MARK_IS_KEPT;
     return code;
 }
 
@@ -78,6 +90,11 @@ static enum walrus_code judge_by_next(struct service_topic *topic, const struct 
         *verdict = next.items[0].sequence < mark->sequence ? MARK_IS_LOST : MARK_IS_KEPT;
     else if (code == WALRUS_E_DAMAGED) /* a seek stops before damage, which the reader meets by itself */
         *verdict = MARK_IS_KEPT;
+    if (*verdict == MARK_IS_LOST && next.count > 0 && info->next_sequence >= mark->sequence)
+        code = judge_by_last(topic, mark, verdict, &next, error);
+    else if (*verdict == MARK_IS_LOST && next.count > 0 && may_lag(topic->service) &&
+             info->appended_ns <= mark->time_ns)
+        *verdict = MARK_IS_UNDECIDED;
     walrus_entries_free(&next);
     return code == WALRUS_E_DAMAGED || code == WALRUS_E_RANGE ? WALRUS_OK : code;
 }

@@ -31,7 +31,7 @@ STEPS = {
         "grow": changes("PARTITIONS_GROW"),
         "split": changes("TOPIC_SPLIT"),
         "trim": changes("TOPIC_TRIM") + reads("SEEK_OFFSET"),
-        "cat": reads("TOPIC_CLOSE FRAMES EXCERPTS"),
+        "cat": reads("TOPIC_CLOSE FRAMES EXCERPTS SEEK_IN_ERA"),
         "consume": changes("END_SESSION") + reads("NAME_HOLDERS"),
         "leave_job": changes("GIVE_BACK RELEASE"),
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),

@@ -124,6 +124,7 @@ def streams():
     yield step("nonblock", "read_nonblocking", "a", topic="a")
     yield command("cat", "cat -o -2 a", user="reader", gives="e7\nhalf\n")
     yield command("cat", "grep -x e7 a", user="reader", gives="e7\n")
+    yield command("cat", "grep --until +1h -x e7 a", user="reader", gives="e7\n")
     yield command("cat", "tail -n 1 a a", gives="==> a <==\nhalf\n")
     yield command("cat", "cat -o 6 a", gives="e7\nhalf\n")
     yield command("consume", "consume -g g -n 2 a", user="app", topic="a", gives="e5\ne6\n")

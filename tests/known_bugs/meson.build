@@ -12,14 +12,6 @@ if get_option('mount') and get_option('tools') and have_cluster and have_kafka
   known_bug_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
 endif
 
-if known_bug_environment.has_key('WALRUS')
-  known_bugs += {'lines get future times after a clock was ahead': {
-    'command': [bash.full_path(), files('clock_ahead.sh')],
-    'shows': 'the later line has a time in the future',
-    'depends': [walrus_tool],
-  }}
-endif
-
 foreach name, bug : known_bugs
   test('known bug, ' + name, find_program('../support/known_bug'), args: [bug['shows'], bug['command']], should_fail: true,
     env: known_bug_environment + bug.get('env', {}), depends: bug.get('depends', []), timeout: bug.get('timeout', 120),

@@ -12,6 +12,7 @@ tool_sources += files(
   'log_notes.c',
   'mount_users.c',
   'offsets.c',
+  'period.c',
   'output.c',
   'overview.c',
   'pipe_input.c',

@@ -63,3 +63,15 @@ int offset_range_resolve(const struct cli *cli, const struct topic_part *part, c
         *to = *from;
     return CLI_OK;
 }
+
+struct period offset_range_period(const struct offset_range *range)
+{
+    const struct offset_origin origin = {.now_ns = realtime_ns()};
+    struct period period;
+
+    if (offset_resolve(&range->from, &origin, &period.since_ns) != OFFSET_SEEK_TIME)
+        period.since_ns = 0;
+    if (offset_resolve(&range->to, &origin, &period.until_ns) != OFFSET_SEEK_TIME)
+        period.until_ns = UINT64_MAX;
+    return period;
+}

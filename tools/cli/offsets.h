@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "service/parse/offset_text.h"
+#include "tools/cli/period.h"
 #include "tools/cli/topic_set.h"
 
 #define OFFSETS_HELP                                                                                                   \
@@ -29,5 +30,8 @@ struct offset_range {
  */
 int offset_range_resolve(const struct cli *cli, const struct topic_part *part, const struct offset_range *range,
                          uint64_t *from, uint64_t *to);
+
+/* The times among the range's words. An entry between its sequences can still be outside them. */
+struct period offset_range_period(const struct offset_range *range);
 
 #endif

@@ -110,8 +110,11 @@ static int cat_topic(const struct topic_part *part, void *args)
         status = offset_range_resolve(cat->cli, part, &cat->range, &replay.position.sequence, &to);
     if (status == CLI_OK)
         status = replay_check_empty(cat->cli, topic, &info);
+    const struct period period = offset_range_period(&cat->range);
+    if (period.until_ns < UINT64_MAX)
+        to = info.next_sequence;
     if (status == CLI_OK)
-        status = replay_print(&replay, to, printing->count);
+        status = replay_print_period(&replay, period, to, printing->count);
     if (status == CLI_OK)
         status = check_history(&replay, &history);
     if (printing->count != UINT64_MAX)

@@ -297,6 +297,7 @@ static int count_range(struct grep *grep, const struct source *source, uint64_t 
     const uint64_t selected_max = results->selected_max;
 
     *sums = (struct source){.printer = source->printer, .only_counts = true, .gzip_ns = source->gzip_ns};
+    sums->pieces = source->pieces;
     results->selected_max = UNSET;
     const int status = from < to ? search_range(&grep->search, sums, &replay, to, UINT64_MAX) : CLI_OK;
     results->selected_max = selected_max;
@@ -340,13 +341,19 @@ static int choose_range(struct grep *grep, struct named_source *named, uint64_t 
     const struct walrus_topic_info *info = &grep->tail.info;
     struct replay *replay = &grep->tail.replay;
     struct source *source = &named->source;
-    struct walrus_position until = {.sequence = *to};
+    const struct period period = {grep->tail.period.since_ns, grep->until_ns};
     struct walrus_error error = {0};
     struct source sums = {0};
+    size_t count;
 
-    if (grep->until_ns != UNSET && service_seek_time(replay->topic, grep->until_ns, &until, &error) != WALRUS_OK)
+    if (period_find(replay->topic, period, replay->position.sequence, *to, &source->pieces, &error) != WALRUS_OK)
         return cli_fail(replay->cli, &error, NULL);
-    *to = MIN(*to, until.sequence);
+    const struct period_piece *pieces = period_pieces(&source->pieces, &count);
+    *to = count > 0 ? pieces[count - 1].to : MIN(*to, replay->position.sequence);
+    if (count > 0 && pieces->from > replay->position.sequence)
+        replay->position = (struct walrus_position){.sequence = pieces->from};
+    if (count < 2)
+        buffer_free(&source->pieces);
     int status = has_compressed_name(named->name) ? check_compression(grep, source, to) : CLI_OK;
     if (status == CLI_OK && grep->last != UNSET && !grep->is_following && replay->position.sequence < *to)
         status = skip_to_last(grep, source, *to);
@@ -432,6 +439,7 @@ static bool free_sources(struct grep *grep)
 
         has_selected |= named->source.selected > 0;
         buffer_free(&named->source.context.bytes);
+        buffer_free(&named->source.pieces);
         free(named);
         named = next;
     }

@@ -35,6 +35,7 @@ struct source {
     uint64_t context_owed; /* records to print after the last selected one */
     bool is_in_group;      /* no record was left out since the last printed one */
     struct kept context;   /* the last records that were not printed */
+    struct buffer pieces;  /* of the period, if there are several; the entries between them are not searched */
     struct kept *merged;   /* if set, it gets each selected record with its context, instead of standard output */
 };
 

@@ -182,7 +182,8 @@ struct chunk *search_text(struct search *search, struct walrus_slice text)
     return chunk;
 }
 
-int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max)
+static int search_piece(struct search *search, struct source *source, struct replay *replay, uint64_t to,
+                        uint64_t reads_max)
 {
     struct pass pass = {.search = search, .source = source, .replay = replay};
     const bool can_use_stream =
@@ -198,4 +199,33 @@ int search_range(struct search *search, struct source *source, struct replay *re
     } while (add_entries(&pass, to) && --reads_max > 0);
     finish_chunks(&pass);
     return pass.status;
+}
+
+/* No context reaches across the entries between two pieces. Each of them counts as one line. */
+static void pass_over(struct source *source, struct replay *replay, uint64_t to)
+{
+    source->lines += to - replay->position.sequence;
+    source->context_owed = 0;
+    source->is_in_group = false;
+    buffer_free(&source->context.bytes);
+    source->context = (struct kept){0};
+    replay->position = (struct walrus_position){.sequence = to};
+}
+
+int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max)
+{
+    size_t count;
+    const struct period_piece *pieces = period_pieces(&source->pieces, &count);
+
+    for (size_t i = 1; i < count && source->gzip_ns == 0 && pieces[i - 1].to < to; i++) {
+        if (replay->position.sequence < pieces[i - 1].to) {
+            const int status = search_piece(search, source, replay, pieces[i - 1].to, reads_max);
+
+            if (status != CLI_OK || replay->position.sequence < pieces[i - 1].to)
+                return status;
+        }
+        if (replay->position.sequence < MIN(pieces[i].from, to))
+            pass_over(source, replay, MIN(pieces[i].from, to));
+    }
+    return search_piece(search, source, replay, to, reads_max);
 }

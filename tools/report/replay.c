@@ -228,6 +228,30 @@ bool replay_outlasts(struct replay *replay, const struct walrus_error *error)
     return true;
 }
 
+int replay_print_period(struct replay *replay, struct period period, uint64_t to, uint64_t count)
+{
+    struct walrus_error error = {0};
+    struct buffer found = {0};
+    const uint64_t printed = replay->printed;
+    uint64_t end = replay->position.sequence;
+    size_t piece_count;
+    int status = CLI_OK;
+
+    if (period_find(replay->topic, period, end, to, &found, &error) != WALRUS_OK)
+        status = cli_fail(replay->cli, &error, NULL);
+    const struct period_piece *pieces = period_pieces(&found, &piece_count);
+    for (size_t i = 0; status == CLI_OK && i < piece_count && replay->position.sequence >= end; i++) {
+        end = pieces[i].to;
+        if (replay->position.sequence < pieces[i].from)
+            replay->position = (struct walrus_position){.sequence = pieces[i].from};
+        status = replay_print(replay, end, count == UINT64_MAX ? count : count - (replay->printed - printed));
+    }
+    if (status == CLI_OK && replay->position.sequence >= end && replay->position.sequence < to)
+        replay->position = (struct walrus_position){.sequence = to};
+    buffer_free(&found);
+    return status;
+}
+
 void replay_free(struct replay *replay)
 {
     walrus_entries_free(&replay->entries);

@@ -4,6 +4,7 @@
 
 #include "service/core/topic_history.h"
 #include "tools/cli/format.h"
+#include "tools/cli/period.h"
 #include "tools/report/runs.h"
 #include "tools/report/trail.h"
 
@@ -29,7 +30,10 @@ struct replay {
  */
 int replay_print(struct replay *replay, uint64_t to, uint64_t count);
 
-/* One step of that, which leaves the entries in replay->entries instead. There are none if it has come to an end. */
+/* The same for the entries of a period. */
+int replay_print_period(struct replay *replay, struct period period, uint64_t to, uint64_t count);
+
+/* One step of replay_print(), which leaves the entries in replay->entries instead. There are none if it has come to an end. */
 int replay_read(struct replay *replay, uint64_t to, uint64_t count);
 
 /* The same, but it prints nothing, and passes over neither damage nor freed entries. */

@@ -97,7 +97,7 @@ static void print_heading(struct tail *tail, const struct tail_topic *topic)
 }
 
 static int show(struct tail *tail, const struct topic_part *part, struct tail_place *place,
-                const struct walrus_topic_info *info, uint64_t end)
+                const struct walrus_topic_info *info, uint64_t since_ns, uint64_t end)
 {
     tail->replay.position = (struct walrus_position){.sequence = place->sequence};
     tail->replay.trail = tail->follow ? &place->trail : NULL;
@@ -105,7 +105,10 @@ static int show(struct tail *tail, const struct topic_part *part, struct tail_pl
     tail->info = *info;
     tail->replay.follows = tail->follow ? tail->look.log : NULL;
     tail->replay.printer = topic_part_printer(part, tail->cli, tail->printing.format, info->settings.framing);
-    int status = tail->print != NULL ? tail->print(tail, part, end) : replay_print(&tail->replay, end, UINT64_MAX);
+    tail->period = (struct period){since_ns, UINT64_MAX};
+    int status = tail->print != NULL ? tail->print(tail, part, end)
+                 : since_ns > 0      ? replay_print_period(&tail->replay, tail->period, end, UINT64_MAX)
+                                     : replay_print(&tail->replay, end, UINT64_MAX);
     place->sequence = tail->replay.position.sequence;
     out_flush(&std_out);
     return status;
@@ -259,7 +262,7 @@ static int look_at(struct tail *tail, struct tail_topic *topic, const struct top
     const bool has_entries = place->sequence < end;
     if (has_entries)
         print_heading(tail, topic);
-    status = show(tail, part, place, &info, end);
+    status = show(tail, part, place, &info, seeks ? tail->since_ns : 0, end);
     topic->is_deleted |= info.deleted;
     topic->is_settled = end == info.next_sequence && (is_new || !has_entries);
     tail->has_found |= has_entries || end < info.next_sequence;

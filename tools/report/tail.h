@@ -37,6 +37,7 @@ struct tail {
     struct look look;
     struct replay replay;
     struct walrus_topic_info info; /* for print() */
+    struct period period;          /* likewise; it has no start once the first entry of that time was found */
     struct topic_choice choice;
     struct excerpts excerpts;
     struct topic_sleep sleep;

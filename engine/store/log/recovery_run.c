@@ -13,6 +13,7 @@
 #include "store/log/journal_replay.h"
 #include "store/retain/retention.h"
 #include "store/retain/unlinked.h"
+#include "store/topic/eras.h"
 #include "store/topic/former_names.h"
 #include "store/topic/directory_settings.h"
 #include "store/topic/log_settings.h"
@@ -419,6 +420,8 @@ static enum walrus_code load_notes(struct recovery *recovery, struct walrus_erro
                       " forgotten, and so may the ids of unique topics",
                       NOTES_NAME);
     struct walrus_topic *incomplete = NULL;
+    if (code == WALRUS_OK)
+        code = eras_load(log, error);
     if (code == WALRUS_OK)
         code = derived_load(log, has_damage, &incomplete, error);
     if (code == WALRUS_OK && incomplete)

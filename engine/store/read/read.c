@@ -13,6 +13,7 @@
 #include "store/read/block_walk.h"
 #include "store/state/log_state.h"
 #include "store/files/sabotage.h"
+#include "store/topic/eras.h"
 
 #define CHUNK_MIN 4096u
 #define CHUNK_MAX ((uint64_t)4 << 20)
@@ -454,6 +455,7 @@ static enum walrus_code read_entries(struct walrus_topic *topic, struct walrus_p
         /* What was read before the failure is good; the next call begins with the failure. */
         code = WALRUS_OK;
         entries_settle(entries);
+        eras_show(topic, entries);
         *position = (struct walrus_position){.sequence = reading.sequence, .offset = reading.offset};
         if (reading.at.block) {
             position->hint_block = reading.at.block->index;

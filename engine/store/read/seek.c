@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/read/block_walk.h"
+#include "store/topic/eras.h"
 
 /* An entry that a walk has found. */
 struct found_entry {
@@ -278,4 +279,33 @@ enum walrus_code topic_seek_time(struct walrus_topic *topic, uint64_t time_ns, s
     }
     *position = to;
     return WALRUS_OK;
+}
+
+enum walrus_code topic_seek_clock(struct walrus_topic *topic, const uint64_t *sequence, uint64_t clock_ns,
+                                  struct walrus_position *position, struct walrus_error *error)
+{
+    for (size_t era = 0;; era++) {
+        pthread_mutex_lock(&topic->lock);
+        const bool is_last = era == eras_last(topic);
+        const uint64_t stored_ns = eras_to_stored_locked(topic, era, clock_ns);
+        const uint64_t end_ns = is_last ? UINT64_MAX : eras_to_stored_locked(topic, era + 1, 0);
+        const uint64_t first = topic->first.sequence;
+        const struct topic_end_of_stream visible = topic->visible;
+        pthread_mutex_unlock(&topic->lock);
+        if (is_last && sequence && clock_ns == UINT64_MAX) { /* a search would stop before damage */
+            *position = (struct walrus_position){.sequence = visible.sequence, .offset = visible.offset};
+            return WALRUS_OK;
+        }
+        /* The era's own sequence may be outdated after a crash, but its time is not. */
+        struct walrus_position end = {0};
+        enum walrus_code code = is_last ? WALRUS_OK : topic_seek_time(topic, end_ns, &end, error);
+        if (code == WALRUS_OK && !is_last && end.sequence <= max_u64(first, sequence ? *sequence : 0))
+            continue;
+        if (code == WALRUS_OK)
+            code = topic_seek_time(topic, min_u64(stored_ns, end_ns), position, error);
+        if (code == WALRUS_OK && is_last && era != eras_last(topic))
+            era--; /* it has ended meanwhile */
+        else if (code != WALRUS_OK || is_last || sequence || position->sequence < end.sequence)
+            return code;
+    }
 }

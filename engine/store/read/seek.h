@@ -11,6 +11,10 @@ enum walrus_code topic_seek_offset(struct walrus_topic *topic, uint64_t offset, 
                                    struct walrus_position *position, struct walrus_error *error);
 enum walrus_code topic_seek_time(struct walrus_topic *topic, uint64_t time_ns, struct walrus_position *position,
                                  struct walrus_error *error);
+
+/* That takes a stored time, and this a clock time (topic/eras.h). With `sequence`, it is walrus_seek_in_era(). */
+enum walrus_code topic_seek_clock(struct walrus_topic *topic, const uint64_t *sequence, uint64_t clock_ns,
+                                  struct walrus_position *position, struct walrus_error *error);
 enum walrus_code topic_skip_damage(struct walrus_topic *topic, struct walrus_position *position,
                                    uint64_t *skipped_entries, struct walrus_error *error);
 

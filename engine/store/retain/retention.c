@@ -10,6 +10,7 @@
 #include "store/retain/letter_hold.h"
 #include "store/retain/partition_hold.h"
 #include "store/retain/undo.h"
+#include "store/topic/eras.h"
 #include "store/topic/topic_table.h"
 
 #define MS_NS UINT64_C(1000000)
@@ -151,11 +152,35 @@ static uint64_t size_limit_locked(const struct walrus_topic *topic, struct walru
 
 /* ---- the look ---- */
 
-/* When the system's clock will find the topic's to be there. */
-static uint64_t by_the_clock_locked(struct walrus_topic *topic, uint64_t topic_ns)
+/* The `now_ns` of this file for a time of the clock: an entry has expired if its stored time plus the limit is less. */
+static uint64_t now_at_locked(const struct walrus_topic *topic, uint64_t clock_ns)
 {
-    uint64_t clock_ns = clock_realtime_ns(), now_ns = topic_now_locked(topic, clock_ns);
+    struct walrus_retention retention = retention_in_force_locked(topic);
+    if (eras_last(topic) == 0 || retention.mode != WALRUS_RETAIN_AGE)
+        return clock_ns;
+    return end_of_life_ns(eras_expired_before_locked(topic, clock_ns, end_of_life_ns(0, retention.limit)), retention.limit);
+}
+
+/* That time is for one limit, which can change whenever the lock is given up. The change brings another look. */
+static bool is_outdated_locked(const struct walrus_topic *topic, uint64_t limit)
+{
+    return eras_last(topic) > 0 && retention_in_force_locked(topic).limit != limit;
+}
+
+/* As now_at_locked() for a single log, whose time goes on slowly while the clock is behind the newest entry. */
+static uint64_t own_now_locked(struct walrus_topic *topic, uint64_t clock_ns)
+{
+    return now_at_locked(topic, eras_to_clock_locked(topic, topic_now_locked(topic, clock_ns)));
+}
+
+/* When the system's clock will find the topic's to be there. */
+static uint64_t by_the_clock_locked(struct walrus_topic *topic, uint64_t topic_ns, uint64_t limit_ms)
+{
+    uint64_t clock_ns = clock_realtime_ns(), now_ns = own_now_locked(topic, clock_ns);
     uint64_t ahead_ns = topic_ns > now_ns ? topic_ns - now_ns : 0;
+    /* Between two eras the time can stand still, and then jump. */
+    if (eras_last(topic) > 0 && topic_ns >= now_ns)
+        return clock_ns + max_u64(min_u64(ahead_ns, retention_grace_ns(limit_ms)), 1000 * MS_NS);
     return ahead_ns < UINT64_MAX / 4 ? min_u64(topic_ns, clock_ns + 2 * ahead_ns) : topic_ns;
 }
 
@@ -384,12 +409,14 @@ bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t hori
 {
     *move = (struct head_move){.topic = topic};
     pthread_mutex_lock(&topic->lock);
-    now_ns = topic_now_locked(topic, now_ns);
+    now_ns = own_now_locked(topic, now_ns);
+    const uint64_t limit = retention_in_force_locked(topic).limit;
     pthread_mutex_unlock(&topic->lock);
     move->code = age_tail(topic, now_ns, &move->error);
     pthread_mutex_lock(&topic->lock);
     struct new_head head = topic->log->is_replica ? head_at_block_locked(topic, replica_keep_locked(topic, hold))
                                                   : find_head_locked(topic, now_ns, horizon_ns, hold);
+    head.moves &= !is_outdated_locked(topic, limit);
     if (head.moves) {
         MUST(head.sequence <= topic->visible.sequence && !topic->log->catalog_damaged);
         *move = (struct head_move){.topic = topic, .sequence = head.sequence, .offset = head.offset};
@@ -417,12 +444,12 @@ static uint64_t first_kept_by_sighting_locked(struct walrus_topic *topic, uint64
                                               uint64_t hold)
 {
     uint64_t monotonic_ns = clock_monotonic_ns();
-    if (topic->sighting.sequence <= topic->first.sequence && topic->visible.time_ns > now_ns)
+    if (topic->sighting.sequence <= topic->first.sequence && eras_to_clock_locked(topic, topic->visible.time_ns) > now_ns)
         topic->sighting = (struct topic_sighting){topic->visible.sequence, topic->visible.time_ns, monotonic_ns};
     const struct topic_sighting seen = topic->sighting;
     if (seen.sequence <= topic->first.sequence)
         return 0;
-    uint64_t topic_ns = seen.newest_ns + (monotonic_ns - seen.monotonic_ns);
+    uint64_t topic_ns = now_at_locked(topic, eras_to_clock_locked(topic, seen.newest_ns) + (monotonic_ns - seen.monotonic_ns));
     struct new_head head = head_at_block_locked(topic, find_keep_locked(topic, topic_ns, horizon_ns, hold));
     return first_kept_locked(topic, head, topic_ns, seen.sequence, seen.newest_ns);
 }
@@ -432,9 +459,12 @@ uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint6
     uint64_t hold = partition_hold(topic);
     pthread_mutex_lock(&topic->lock);
     uint64_t end = topic->visible.sequence, newest_ns = topic->visible.time_ns;
-    uint64_t sequence = first_kept_locked(topic, find_head_locked(topic, now_ns, horizon_ns, hold), now_ns, end, newest_ns);
+    const uint64_t topic_ns = now_at_locked(topic, now_ns), limit = retention_in_force_locked(topic).limit;
+    uint64_t sequence = first_kept_locked(topic, find_head_locked(topic, topic_ns, horizon_ns, hold), topic_ns, end, newest_ns);
     if (retention_in_force_locked(topic).mode == WALRUS_RETAIN_AGE)
         sequence = max_u64(sequence, first_kept_by_sighting_locked(topic, now_ns, horizon_ns, hold));
+    if (is_outdated_locked(topic, limit))
+        sequence = 0;
     pthread_mutex_unlock(&topic->lock);
     return sequence;
 }
@@ -486,7 +516,7 @@ void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
         uint64_t due_ns = due_by_age_locked(topic, retention.limit);
         if (!topic->log->is_replica)
             due_ns = min_u64(due_ns, overdue_ns_locked(topic, 0, retention.limit));
-        *look_ns = by_the_clock_locked(topic, due_ns);
+        *look_ns = by_the_clock_locked(topic, due_ns, retention.limit);
     }
     if (!topic->log->is_replica)
         *look_ns = min_u64(*look_ns, due_by_undo_locked(topic));

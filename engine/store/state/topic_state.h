@@ -183,6 +183,17 @@ struct topic_sighting {
     uint64_t monotonic_ns;
 };
 
+/* The eras after the first, in order. See topic/eras.h. Changed under append_lock and the lock. */
+struct topic_eras {
+    struct topic_era {
+        uint64_t stored_ns; /* where it begins */
+        uint64_t clock_ns;
+        uint64_t sequence; /* no entry from here on is of an earlier era */
+    } * items;
+    size_t capacity;
+    _Atomic size_t count;
+};
+
 /* The last search for expired entries within a block: those before `sequence` are older than `time_ns`. */
 struct topic_age_cut {
     uint64_t time_ns;
@@ -259,6 +270,7 @@ struct walrus_topic {
     uint64_t due_offset;            /* retention looks when the end of what readers see reaches it */
     uint64_t slow_from_ns;          /* the topic's time when it began to go slowly (topic_now_locked()), */
     _Atomic uint64_t slow_since_ns; /* and the monotonic clock's; 0: it does not. Read anywhere */
+    struct topic_eras eras;
     struct topic_sighting sighting;
     struct topic_age_cut age_cut;
     _Atomic uint64_t durable_sequence; /* changed under the lock, read anywhere; entries below survive power loss */

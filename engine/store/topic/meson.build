@@ -2,6 +2,7 @@ store_sources += files(
   'block_list.c',
   'block_size.c',
   'directory_settings.c',
+  'eras.c',
   'former_names.c',
   'linger.c',
   'log_settings.c',

@@ -131,6 +131,7 @@ void topic_release(struct walrus_topic *topic)
         topic->names = name->former;
         free(name);
     }
+    free(topic->eras.items);
     free(topic);
 }
 

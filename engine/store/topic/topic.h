@@ -69,8 +69,11 @@ enum walrus_code topic_configure_unique(struct walrus_topic *topic, uint32_t tim
 /* The time of the topic's newest entry, even if that was trimmed, or else of the topic's creation. */
 uint64_t topic_newest_ns_locked(const struct walrus_topic *topic);
 
-/* The time of an append that begins now. Needs append_lock, and not the lock. */
+/* The stored time (eras.h) of an append that begins now. Needs append_lock, and not the lock. */
 uint64_t topic_tick(struct walrus_topic *topic);
+
+/* Moves that append to the time of its batch, which another topic may have put far ahead. Needs the same. */
+void topic_share_tick(struct walrus_topic *topic, uint64_t time_ns);
 
 /*
  * What time it is for the topic when the system's clock says clock_ns: the same, unless its newest entry is younger

@@ -4,6 +4,7 @@
 
 #include <walrus/walrus_broker.h>
 
+#include "store/topic/eras.h"
 #include "store/topic/topic.h"
 
 /* NULL: none. Every append reads it, so the shared library must not call __tls_get_addr() for it. */
@@ -26,7 +27,8 @@ static inline enum walrus_code announce_place(const struct walrus_topic *topic, 
     const struct walrus_announcer *announcer = announcer_in_use;
     if (!announcer)
         return WALRUS_OK;
-    const struct walrus_append_place place = {topic->id, topic->writer.next_sequence, time_ns, is_last};
+    const struct walrus_append_place place = {topic->id, topic->writer.next_sequence,
+                                              eras_to_clock_locked(topic, time_ns), is_last};
     return announcer->announce(&place, announcer->context, error);
 }
 

@@ -1,4 +1,5 @@
 #include "store/queue/queue_file.h"
+#include "store/topic/eras.h"
 #include "store/write/append.h"
 
 #include <errno.h>
@@ -273,7 +274,8 @@ enum walrus_code append_announce(struct walrus_topic *topic, struct append_turn 
     if (!witness)
         return WALRUS_OK;
     turn->announced_sequence = topic->writer.next_sequence;
-    enum walrus_code code = witness->announce(topic, turn->announced_sequence, time_ns, witness->context, error);
+    enum walrus_code code = witness->announce(topic, turn->announced_sequence, eras_to_clock_locked(topic, time_ns),
+                                              witness->context, error);
     turn->witness = code == WALRUS_OK ? witness : NULL;
     return code;
 }

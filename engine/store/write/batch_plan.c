@@ -330,7 +330,7 @@ enum walrus_code batch_lay_out(struct batch_plan *plan, struct walrus_error *err
     for (size_t p = 0; p < plan->part_count; p++)
         plan->time_ns = max_u64(plan->time_ns, announce_tick(plan->parts[p].topic));
     for (size_t p = 0; p < plan->part_count; p++)
-        plan->parts[p].topic->writer.append_ns = plan->time_ns;
+        topic_share_tick(plan->parts[p].topic, plan->time_ns);
     plan->batch_id = plan->part_count > 1 ? random_id() : 0;
     enum walrus_code code = size_plan(plan, error);
     for (size_t p = 0; code == WALRUS_OK && p < plan->part_count; p++)

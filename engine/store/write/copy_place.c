@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/state/log_state.h"
+#include "store/topic/eras.h"
 #include "store/topic/sync.h"
 
 #define STILL_OPEN UINT64_MAX
@@ -93,11 +94,13 @@ void copy_place_find(struct walrus_topic *topic, struct walrus_copy_place *place
                                         .copied = count_copied(&note, topic->writer.next_sequence),
                                         .floor_ns = note.numbers[AT_FLOOR],
                                         .is_open = topic->writer.copy_version != 0};
+    if (eras_last(topic) > 0) /* an era rounds times up */
+        place->floor_ns = UINT64_MAX;
     pthread_mutex_lock(&topic->lock);
     /* An open that finds no entry falls back on the time of the creation. */
     if (place->is_open && topic->visible.sequence == topic->writer.next_sequence &&
         topic->visible.time_ns != topic->created_ns)
-        place->last_ns = topic->visible.time_ns;
+        place->last_ns = eras_to_clock_locked(topic, topic->visible.time_ns);
     pthread_mutex_unlock(&topic->lock);
     pthread_mutex_unlock(&topic->append_lock);
     memcpy(place->text, text, min_u64(note.text.length, WALRUS_COPY_TEXT_MAX));
@@ -142,7 +145,8 @@ enum walrus_code copy_place_progress(struct walrus_topic *topic, uint64_t versio
     pthread_mutex_lock(&topic->append_lock);
     const struct note note = get_note(topic, text);
     const uint64_t sequence = topic->writer.next_sequence;
-    *progress = (struct copy_progress){sequence, count_copied(&note, sequence), earliest_time_ns(topic)};
+    *progress = (struct copy_progress){sequence, count_copied(&note, sequence),
+                                       eras_to_clock_locked(topic, earliest_time_ns(topic))};
     const bool fits = version != 0 && topic->writer.copy_version == version && copied <= progress->copied;
     pthread_mutex_unlock(&topic->append_lock);
     return fits ? WALRUS_OK : copy_place_refuse(topic, error);

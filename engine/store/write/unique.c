@@ -14,6 +14,7 @@
 #include "format/metadata.h"
 #include "store/files/must.h"
 #include "store/state/log_state.h"
+#include "store/topic/eras.h"
 #include "store/topic/topic_table.h"
 #include "store/write/id_table.h"
 
@@ -206,7 +207,7 @@ static bool refuses_empty_id(const struct walrus_topic *topic, const struct uniq
 enum walrus_code unique_admit(struct walrus_topic *topic, struct unique_offer *offer, struct walrus_error *error)
 {
     struct topic_ids *ids = ids_of(topic);
-    const uint64_t time_ns = topic->log->is_replica ? stamp_time_ns() : offer->time_ns;
+    const uint64_t time_ns = topic->log->is_replica ? stamp_time_ns() : eras_to_clock_locked(topic, offer->time_ns);
     if (!ids)
         return error_system(error, -ENOMEM, "check the ids");
     MUST(ids->admitted_count == 0);

@@ -153,13 +153,19 @@ class AllClocks(unittest.TestCase):
         for node in (single, one):
             node.walrus("topic", "create", "aged", "--retention", "age:1s")
             node.walrus("topic", "create", "kept", "--retention", "age:1h")
-            for topic in ("aged", "kept", "deleted"):
+            for topic in ("aged", "kept", "deleted", "searched"):
                 node.walrus("produce", topic, input="before\n")
         for node in (single, *self.cluster.nodes):
             node.set_clock(-2 * DAY_SECONDS)
         for node in (single, one):
             node.walrus("produce", "kept", input="after\n")
         self.await_time_set_back(one, -2 * DAY_SECONDS)
+        yesterday = f"@{int(time.time()) - DAY_SECONDS}"
+        for node in (single, one):
+            node.walrus("produce", "searched", input="after\n")
+        for node in (single, one, two):
+            self.assertEqual(node.walrus("grep", "--until", yesterday, ".", "searched"), "after\n")
+            self.assertEqual(node.walrus("grep", "--since", yesterday, ".", "searched"), "before\n")
         for node in (single, one):
             (node.mount / "deleted").unlink()
         for _ in range(2):

@@ -6,6 +6,7 @@
 
 #include <pthread.h>
 
+#include "base/stamp.h"
 #include "store/topic/topic.h"
 #include "../../support/short_calls.h"
 
@@ -232,10 +233,12 @@ static void what_is_old_goes(void **state)
     /* Of a block that spans the limit, the newest entry decides: also after a restart, when nobody remembers it. */
     set_retention(topic, WALRUS_RETAIN_ALL, 0);
     append_keyed(topic, ENTRY_BYTES, 2); /* in a block with the next one */
-    topic->writer.append_ns += 10 * MINUTE_NS;
+    const struct walrus_stamp later = {.time_ns = topic->writer.append_ns + 10 * MINUTE_NS};
+    (void)walrus_stamp_use(&later);
     append_keyed(topic, ENTRY_BYTES, 1);
     uint64_t written_ns = info_of(topic).appended_ns;
     append_keyed(topic, ENTRY_BYTES, 1); /* the block behind it */
+    (void)walrus_stamp_use(NULL);
     topic = reopen(temp, topic);
     set_retention(topic, WALRUS_RETAIN_AGE, 3600000);
     run_janitor_at(temp, written_ns + 59 * MINUTE_NS);
@@ -246,7 +249,7 @@ static void what_is_old_goes(void **state)
     temp_log_close(temp);
 }
 
-/* As if the clock had stood an hour ahead, and was set right then. */
+/* As if the clock had stood 50 seconds ahead, and was set right then. */
 static void times_never_go_back(void **state)
 {
     struct temp_log *temp = *state;
@@ -254,7 +257,7 @@ static void times_never_go_back(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     struct walrus_slice slices[5] = {{"a", 1}, {"b", 1}, {"c", 1}, {"d", 1}, {"e", 1}};
     OK(walrus_append(topic, "z", 1, 0, NULL, &failure));
-    uint64_t ahead_ns = topic->writer.append_ns += UINT64_C(3600000000000);
+    uint64_t ahead_ns = topic->writer.append_ns += UINT64_C(50000000000);
     OK(walrus_append(topic, "z", 1, 0, NULL, &failure));
     OK(walrus_append_batch(topic, slices, 5, 0, NULL, &failure));
     topic = reopen(temp, topic);

@@ -5,6 +5,7 @@
  */
 #include "grouping.h"
 
+#include "base/stamp.h"
 #include "store/topic/topic.h"
 
 #define MINUTE_NS UINT64_C(60000000000)
@@ -158,6 +159,14 @@ static void a_group_is_told(void **state)
 
 /* ---- slow ---- */
 
+static void append_at(struct walrus_topic *topic, size_t bytes, uint64_t time_ns)
+{
+    const struct walrus_stamp stamp = {.time_ns = time_ns};
+    (void)walrus_stamp_use(&stamp);
+    append_keyed(topic, bytes, 1);
+    (void)walrus_stamp_use(NULL);
+}
+
 /* An entry every so many minutes, in blocks that never fill: none is there for longer than 1.25 lifetimes. */
 static void no_later_entry_keeps_an_old_one(void **state)
 {
@@ -165,11 +174,11 @@ static void no_later_entry_keeps_an_old_one(void **state)
     static const uint64_t steps[] = {1, 7, 25, 59, 61, 90, 150};
     open_aged(temp);
     struct walrus_topic *topic = line_topic(temp, "t");
-    uint64_t times[400] = {0};
+    uint64_t times[400] = {0}, clock_ns = appended_ns(topic);
     size_t count = 0;
     for (size_t s = 0; s < sizeof(steps) / sizeof(*steps); s++) {
         for (unsigned i = 0; i < 50; i++) {
-            append_keyed(topic, ENTRY_BYTES, 1);
+            append_at(topic, ENTRY_BYTES, clock_ns);
             times[count++] = appended_ns(topic);
             run_janitor_at(temp, appended_ns(topic));
             for (uint64_t minute = 1; minute <= steps[s]; minute++) {
@@ -181,11 +190,9 @@ static void no_later_entry_keeps_an_old_one(void **state)
                 assert_true(info_of(topic).block_count <= 8);
                 assert_true(info_of(topic).block_bytes <= 64 << 10);
             }
-            topic->writer.append_ns += steps[s] * MINUTE_NS;
+            clock_ns += steps[s] * MINUTE_NS;
         }
-        uint64_t clock_ns = topic->writer.append_ns;
         topic = reopen(temp, topic);
-        topic->writer.append_ns = clock_ns;
     }
     assert_keyed(topic, info_of(topic).first_sequence, count);
     walrus_topic_close(topic);
@@ -201,8 +208,7 @@ static void the_newest_entry_of_a_block_decides(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, 1000, 3); /* all that there is room for */
     uint64_t written_ns = appended_ns(topic);
-    topic->writer.append_ns += 50 * MINUTE_NS;
-    append_keyed(topic, 1000, 1);
+    append_at(topic, 1000, written_ns + 50 * MINUTE_NS);
     assert_int_equal(first_at(temp, topic, written_ns + 59 * MINUTE_NS), 0);
     assert_int_equal(first_at(temp, topic, written_ns + 61 * MINUTE_NS), 3);
     assert_int_equal(first_at(temp, topic, written_ns + 109 * MINUTE_NS), 3);

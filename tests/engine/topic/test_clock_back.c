@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 #include <sys/syscall.h>
 
+#include <walrus/walrus_era.h>
 #include <walrus/walrus_replica.h>
 
 #include "base/clock.h"
@@ -64,7 +65,7 @@ static uint64_t first_after(struct temp_log *temp, struct walrus_topic *topic, i
 /* An hour is two at the most while the clock catches up, and never less than one. */
 static void entries_grow_old(struct temp_log *temp, struct walrus_topic *topic)
 {
-    uint64_t end = info_of(topic).next_sequence, before_ns = info_of(topic).appended_ns;
+    uint64_t end = info_of(topic).next_sequence, before_ns = 0;
     assert_int_equal(first_after(temp, topic, 0), 0); /* from here on the clock is known to be behind */
     assert_int_equal(first_after(temp, topic, 59), 0);
     assert_int_equal(first_after(temp, topic, 62), end);
@@ -115,7 +116,7 @@ static void each_open_gives_a_new_time(void **state)
     append_keyed(topic, ENTRY_BYTES, 1);
     uint64_t steps_ns[4];
     for (int i = 0; i < 4; i++) {
-        topic = reopen(temp, topic, -DAY_NS);
+        topic = reopen(temp, topic, -MINUTE_NS / 5);
         uint64_t before_ns = info_of(topic).appended_ns;
         append_keyed(topic, ENTRY_BYTES, 1);
         steps_ns[i] = info_of(topic).appended_ns - before_ns;
@@ -183,6 +184,157 @@ static void on_a_replica(void **state)
     }
     walrus_topic_close(topic);
     temp_log_close(temp);
+}
+
+/* ---- eras ---- */
+
+/* Appends an entry, which must show the clock's time, and returns that. */
+static uint64_t append_on_time(struct walrus_topic *topic)
+{
+    const struct walrus_stamp stamp = {.time_ns = clock_realtime_ns()};
+    (void)walrus_stamp_use(topic->log->is_replica ? &stamp : NULL);
+    append_keyed(topic, ENTRY_BYTES, 1);
+    (void)walrus_stamp_use(NULL);
+    uint64_t time_ns = info_of(topic).appended_ns;
+    assert_in_range(time_ns, stamp.time_ns, clock_realtime_ns());
+    return time_ns;
+}
+
+static uint64_t found_in_era(struct walrus_topic *topic, uint64_t sequence, uint64_t time_ns)
+{
+    struct walrus_position position;
+    OK(walrus_seek_in_era(topic, sequence, time_ns, &position, &failure));
+    return position.sequence;
+}
+
+static void entries_have_the_clocks_time(void **state)
+{
+    /* Ahead and back, behind and forward, and twice back. */
+    static const int64_t minutes[] = {1, 120, -119, 1, -300, 1, 302, 600000, -500000, -99999, 1000000};
+    static const uint64_t era_ends[] = {2, 2, 4, 4, 8, 8, 8, 8, 9, 11, 11};
+    enum { COUNT = sizeof(minutes) / sizeof(minutes[0]) };
+    struct temp_log *temp = *state;
+    uint64_t times_ns[COUNT];
+    struct walrus_topic *topic = open_aged(temp, UINT64_C(1) << 40);
+    for (size_t i = 0; i < COUNT; i++) {
+        topic = reopen(temp, topic, minutes[i] * MINUTE_NS);
+        times_ns[i] = append_on_time(topic);
+    }
+    topic = reopen(temp, topic, 0);
+    struct walrus_entries entries = {0};
+    OK(walrus_read_entries(topic, &(struct walrus_position){0}, &(struct walrus_read_limits){.max_bytes = 10000},
+                           &entries, &failure));
+    assert_int_equal(entries.count, COUNT);
+    for (size_t i = 0; i < COUNT; i++) {
+        assert_int_equal(entries.items[i].time_ns, times_ns[i]);
+        assert_int_equal(found_in_era(topic, i, times_ns[i]), i);
+        assert_int_equal(found_in_era(topic, i, times_ns[i] + 1), i + 1);
+        assert_int_equal(found_in_era(topic, i, UINT64_MAX), era_ends[i]);
+        struct walrus_position position;
+        size_t first = 0;
+        while (times_ns[first] < times_ns[i])
+            first++;
+        OK(walrus_seek_time(topic, times_ns[i], &position, &failure));
+        assert_int_equal(position.sequence, first);
+    }
+    walrus_entries_free(&entries);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void a_batch_spoils_no_other_topic(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_topic *spoilt = open_aged(temp, UINT64_C(1) << 40), *other = line_topic(temp, "other");
+    atomic_store(&set_ns, DAY_NS);
+    append_on_time(spoilt);
+    atomic_store(&set_ns, 0);
+    const struct walrus_batch_entry batch[] = {{spoilt, "a", 1}, {other, "b", 1}};
+    for (int round = 0; round < 3; round++) {
+        uint64_t before_ns = clock_realtime_ns();
+        OK(walrus_append_batch_topics(temp->log, batch, 2, 0, NULL, &failure));
+        assert_in_range(info_of(spoilt).appended_ns, before_ns, before_ns + MINUTE_NS);
+        assert_in_range(info_of(other).appended_ns, before_ns, before_ns + MINUTE_NS);
+        atomic_fetch_add(&passed_ns, 10 * MINUTE_NS);
+    }
+    walrus_topic_close(spoilt);
+    walrus_topic_close(other);
+    temp_log_close(temp);
+}
+
+static struct walrus_topic *open_for_an_hour(struct temp_log *temp, bool is_replica)
+{
+    if (!is_replica)
+        return open_aged(temp, 3600000);
+    atomic_store(&set_ns, 0);
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    open_replica(temp, false);
+    walrus_replica_set_level(temp->log, 7);
+    return line_topic(temp, "t");
+}
+
+static uint64_t first_kept_after(struct temp_log *temp, struct walrus_topic *topic, int64_t minutes)
+{
+    uint64_t first = first_after(temp, topic, minutes);
+    if (!temp->log->is_replica)
+        return first;
+    OK(walrus_expiry_list(temp->log, clock_realtime_ns(), trim_expired, topic, &failure));
+    return info_of(topic).first_sequence;
+}
+
+static void expire_after_a_clock_was_ahead(struct temp_log *temp, bool is_replica)
+{
+    struct walrus_topic *topic = open_for_an_hour(temp, is_replica);
+    atomic_store(&set_ns, 400 * DAY_NS);
+    append_on_time(topic);
+    atomic_store(&set_ns, 0);
+    for (uint64_t first = 0; first < 4; first = info_of(topic).next_sequence) {
+        append_on_time(topic);
+        assert_int_equal(first_kept_after(temp, topic, 59), first);
+        assert_int_equal(first_kept_after(temp, topic, 2), info_of(topic).next_sequence);
+    }
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void entries_expire_on_time(void **state)
+{
+    expire_after_a_clock_was_ahead(*state, false);
+}
+
+static void entries_of_a_replica_expire_on_time(void **state)
+{
+    expire_after_a_clock_was_ahead(*state, true);
+}
+
+/* The clock is behind for ten minutes, first by five hours and then as after a boot in 1970. */
+static void survive_a_clock_that_is_behind(struct temp_log *temp, bool is_replica)
+{
+    struct walrus_topic *topic = open_for_an_hour(temp, is_replica);
+    for (uint64_t first = 0; first < 6; first += 3) {
+        append_on_time(topic);
+        atomic_store(&set_ns, first == 0 ? -300 * MINUTE_NS : DAY_NS - (int64_t)clock_realtime_ns());
+        append_keyed(topic, ENTRY_BYTES, 1);
+        assert_int_equal(first_kept_after(temp, topic, 10), first);
+        atomic_store(&set_ns, 0);
+        assert_int_equal(first_kept_after(temp, topic, 0), first);
+        append_on_time(topic);
+        assert_int_equal(first_kept_after(temp, topic, 49), first);
+        assert_in_range(first_kept_after(temp, topic, 10), first, first + 2);
+        assert_int_equal(first_kept_after(temp, topic, 2), first + 3);
+    }
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void a_clock_that_is_behind_frees_nothing(void **state)
+{
+    survive_a_clock_that_is_behind(*state, false);
+}
+
+static void a_clock_that_is_behind_frees_nothing_on_a_replica(void **state)
+{
+    survive_a_clock_that_is_behind(*state, true);
 }
 
 #define AHEAD_NS (UINT64_C(400000) * 60 * MINUTE_NS)
@@ -379,6 +531,12 @@ int main(void)
         LOG_TEST(while_it_is_closed),
         LOG_TEST(nobody_has_to_look),
         LOG_TEST(each_open_gives_a_new_time),
+        LOG_TEST(entries_have_the_clocks_time),
+        LOG_TEST(a_batch_spoils_no_other_topic),
+        LOG_TEST(entries_expire_on_time),
+        LOG_TEST(entries_of_a_replica_expire_on_time),
+        LOG_TEST(a_clock_that_is_behind_frees_nothing),
+        LOG_TEST(a_clock_that_is_behind_frees_nothing_on_a_replica),
         LOG_TEST(histories_of_a_replica_differ),
         LOG_TEST(stamps_catch_up_with_a_busy_replica),
         LOG_TEST(a_restart_changes_no_time),

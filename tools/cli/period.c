@@ -1,0 +1,49 @@
+#include "tools/cli/period.h"
+
+#include <sys/param.h>
+
+#include "service/core/backend.h"
+
+static enum walrus_code seek(struct service_topic *topic, uint64_t sequence, uint64_t time_ns, uint64_t *found,
+                             struct walrus_error *error)
+{
+    struct walrus_position position = {0};
+    struct query query = {QUERY_SEEK_IN_ERA, .topic = topic, .start = time_ns, .count = sequence,
+                          .position = &position};
+    enum walrus_code code = service_query(topic->service, &query, READ_FRESH, error);
+
+    /* During an upgrade. A node of that version has no eras. */
+    if (code == WALRUS_E_VERSION) {
+        position.sequence = UINT64_MAX;
+        code = time_ns == UINT64_MAX ? WALRUS_OK : service_seek_time(topic, time_ns, &position, error);
+    }
+    *found = MAX(position.sequence, sequence);
+    return code;
+}
+
+enum walrus_code period_find(struct service_topic *topic, struct period period, uint64_t from, uint64_t to,
+                             struct buffer *pieces, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+
+    pieces->length = 0;
+    for (uint64_t end = to; code == WALRUS_OK && from < to; from = end) {
+        if (period.since_ns > 0 || period.until_ns < UINT64_MAX)
+            code = seek(topic, from, UINT64_MAX, &end, error);
+        end = end > from ? end : to;
+        struct period_piece piece = {from, end};
+        size_t count;
+
+        if (code == WALRUS_OK && period.since_ns > 0)
+            code = seek(topic, from, period.since_ns, &piece.from, error);
+        if (code == WALRUS_OK && period.until_ns < UINT64_MAX)
+            code = seek(topic, from, period.until_ns, &piece.to, error);
+        piece.to = MIN(piece.to, MIN(end, to));
+        struct period_piece *found = period_pieces(pieces, &count);
+        if (piece.from < piece.to && count > 0 && found[count - 1].to == piece.from)
+            found[count - 1].to = piece.to;
+        else if (piece.from < piece.to)
+            buffer_append(pieces, &piece, sizeof(piece));
+    }
+    return pieces->failed ? service_fail_memory(error, "search by time") : code;
+}

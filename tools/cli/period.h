@@ -1,0 +1,31 @@
+/*
+ * period.h - finds the entries of a range of time. They are in one piece, unless the topic's clock was set back
+ * (walrus_era.h).
+ */
+#ifndef WALRUS_TOOLS_PERIOD_H
+#define WALRUS_TOOLS_PERIOD_H
+
+#include "service/base/buffer.h"
+#include "service/core/service.h"
+
+struct period {
+    uint64_t since_ns;
+    uint64_t until_ns; /* the first time that is not part of it; UINT64_MAX: none */
+};
+
+struct period_piece {
+    uint64_t from;
+    uint64_t to;
+};
+
+/* Replaces `pieces` by those between the sequences `from` and `to`, in order. None is empty, and no two touch. */
+enum walrus_code period_find(struct service_topic *topic, struct period period, uint64_t from, uint64_t to,
+                             struct buffer *pieces, struct walrus_error *error);
+
+static inline struct period_piece *period_pieces(const struct buffer *pieces, size_t *count)
+{
+    *count = pieces->length / sizeof(struct period_piece);
+    return (struct period_piece *)(void *)pieces->bytes;
+}
+
+#endif
