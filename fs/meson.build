@@ -60,5 +60,9 @@ if with_network and get_option('tools')
   configure_file(input: 'walrus-node@.service.in', output: 'walrus-node@.service', configuration: installed_paths,
     install: true, install_dir: prefix / 'lib/systemd/system')
 endif
+if get_option('tools')
+  configure_file(input: 'walrus-copy@.service.in', output: 'walrus-copy@.service', configuration: installed_paths,
+    install: true, install_dir: prefix / 'lib/systemd/system')
+endif
 
 install_data('../docs/prometheus/walrus.rules.yml', install_dir: get_option('datadir') / 'walrus/prometheus')

@@ -18,6 +18,7 @@
 #include "store/write/shared_batch.h"
 #include "store/topic/sync.h"
 #include "store/topic/topic_faults.h"
+#include "store/topic/watch.h"
 
 #define FLAGS ((unsigned)WALRUS_DURABLE | (unsigned)WALRUS_NONBLOCK)
 #define BATCH_FLAGS (FLAGS | (unsigned)WALRUS_USE_RING)
@@ -486,5 +487,6 @@ enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_co
         code = code == WALRUS_OK ? completed : code;
     }
     free(waiting);
+    topic_wake(topic);
     return topic_note_fault(topic, code, &own, error);
 }

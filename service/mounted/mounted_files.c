@@ -171,9 +171,9 @@ enum walrus_code mounted_lookup(struct mounted *mounted, const char *name, struc
     char path[PROC_PATH_MAX];
     char count[16] = "";
     struct stat st;
-    if (mounted_check_name(name, error) != WALRUS_OK)
+    if (name[0] != '\0' && mounted_check_name(name, error) != WALRUS_OK)
         return WALRUS_E_INVALID;
-    if (fstatat(mounted->root_fd, name, &st, 0) != 0)
+    if (fstatat(mounted->root_fd, name[0] != '\0' ? name : ".", &st, 0) != 0)
         return mounted_fail(mounted, errno, "find", name, error);
     if (S_ISDIR(st.st_mode) && getxattr(path_of(mounted, name, path), PARTITIONS_XATTR, count, sizeof count - 1) < 0 &&
         errno != ENODATA && errno != EACCES)

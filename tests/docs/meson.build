@@ -37,6 +37,10 @@ foreach page, count : example_pages
   test('mount page ' + page, python, args: [files('pages.py', '../../' + page + '.md'), count.to_string(), page_flags],
     env: page_environment + delay, depends: page_programs, suite: 'plain', timeout: 300)
 endforeach
+if with_network
+  test('mount page docs/guide-hub', python, args: [files('pages.py', '../../docs/guide-hub.md'), '4'], env: page_environment,
+    depends: page_programs, suite: ['plain', 'extra'], timeout: 300)
+endif
 # These two read with sendfile or splice. tests/systems/campaign.py runs all examples with them.
 foreach name, cat : {'busybox': 'busybox', 'uutils': '/usr/lib/cargo/bin/coreutils/cat'}
   test('mount first example, cat of ' + name, python, args: [files('pages.py', '../../README.md'), '6', '--first=2', '--cat', cat],

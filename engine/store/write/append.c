@@ -197,6 +197,7 @@ enum walrus_code append_finish(struct walrus_topic *topic, const struct append_t
                                const struct append_result *result, struct walrus_pending *pending,
                                struct walrus_error *error)
 {
+    const bool is_copy = topic->writer.copy_version != 0; /* readers are woken once, after all its appends */
     append_note_probe(topic, result);
     append_end(topic, turn);
     if (turn->wake_flusher)
@@ -204,7 +205,10 @@ enum walrus_code append_finish(struct walrus_topic *topic, const struct append_t
     if (!turn->wait_durable) {
         if (pending)
             *pending = (struct walrus_pending){0};
-        tell(topic);
+        if (is_copy)
+            marker_poll(&topic->log->marker);
+        else
+            tell(topic);
         return WALRUS_OK;
     }
     gathering_arrive(&result->segment->sync.appenders);

@@ -303,6 +303,7 @@ class Scene:
         for name in self.topic_ids:
             topic = self.owner.topic(name)
             reads += [("TOPIC_INFO", dict(topic=topic)), ("CURSOR_LIST", dict(topic=topic)),
+                      ("COPY_PLACE", dict(topic=topic)),
                       ("TOPIC_RULE", dict(topic=topic, start=UNIQUE)),
                       ("JOBS", dict(topic=topic, name=self.group, flags=ALL_STATES, start=0, count=9))]
         state = {}

@@ -197,6 +197,7 @@ def run_all(runner):
     run("topic info", "t", "empty")
     run("topic config", "t")
     run("group describe", "g", "default")
+    run("copy", "--to", "copied", "t")
     run("cursor get", "t")
     run("cursor set", "t", "1")
     run("cursor set", "t", "2", "--dry-run")

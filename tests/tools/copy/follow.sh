@@ -12,18 +12,22 @@ echo "seed ${WALRUS_TEST_SEED:-none}"
 start
 port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
 url=walrus://127.0.0.1:$port
-copier=
-trap 'kill -9 $copier 2>/dev/null; cleanup' EXIT
+copier='' server=''
+trap 'kill -9 $copier $server 2>/dev/null; cleanup' EXIT
 
 web() { "$WALRUS" -D mnt "$@"; }
 hub() { "$WALRUS" -D "$url" --credential reader "$@"; }
-start_hub() { "$WALRUS" serve -D hub --cluster-key key --port "$port" 2>>hub.said & SERVER=$!; }
+start_hub() { "$WALRUS" serve -D hub --cluster-key key --port "$port" 2>>hub.said & server=$!; }
 start_copier() { "$WALRUS" -D mnt copy -f --credential writer --to "$url" --into web1 logs 2>>said & copier=$!; }
 end() { { kill -9 "$1" && wait "$1"; } 2>/dev/null; }
 whole() { "$1" cat -f '%T %k %h %s\n' "$2" | cksum; }
 agrees() { [ "$(whole web "logs/$1")" = "$(whole hub "web1/logs/$1")" ]; }
 has() { [ "$(hub cat "web1/logs/$1" | xargs)" = "$2" ]; }
-has_lag() { [ "$(web cursor get --json -g "copy:127.0.0.1:$port:web1" "logs/$1" | jq .lag_entries)" = "$2" ]; }
+has_lag() {
+    local cursor
+    cursor=$(web cursor get --json -g "copy:127.0.0.1:$port:web1" "logs/$1" | jq .cursor)
+    [ $(($(wc -l <"mnt/logs/$1") - cursor)) = "$2" ] && [ -n "$cursor" ]
+}
 
 "$WALRUS" cluster key key >/dev/null
 "$WALRUS" credential create web1 --cluster-key key --rights write >writer
@@ -40,7 +44,7 @@ for round in {1..8}; do
     writer=$!
     echo "$round" | web produce --entry-key ann --header trace=1 "logs/orders$((round % 2))"
     sleep "0.$((RANDOM % 6))"
-    if ((round % 2)); then end "$copier"; start_copier; else end "$SERVER"; start_hub; fi
+    if ((round % 2)); then end "$copier"; start_copier; else end "$server"; start_hub; fi
     wait "$writer"
 done
 for topic in access orders0 orders1; do eventually agrees $topic; done
@@ -57,12 +61,12 @@ eventually agrees orders0
 echo 1 >>mnt/logs/app
 eventually has app 1
 eventually has_lag app 0
-freeze "$SERVER"
+freeze "$server"
 seq 2 4 >>mnt/logs/app
 has_lag app 3 || fail "the lag during an outage"
 mv mnt/logs/app mnt/logs/app.1
 echo 5 >>mnt/logs/app
-kill -CONT "$SERVER"
+kill -CONT "$server"
 eventually has app "1 2 3 4 5"
 eventually has_lag app 0
 eventually has_lag app.1 0
@@ -73,7 +77,7 @@ start_copier
 copier+=" $first"
 for round in 1 2; do
     for i in {1..40}; do echo "$round" >>"mnt/logs/t$i"; done
-    for i in {1..40}; do eventually has "t$i" "$(seq $round | xargs)"; done
+    for i in {1..40}; do eventually has "t$i" "$(seq $round | xargs)" || break; done
 done
 expect "the rotated name" "" "$(hub topic ls web1/logs | grep app.1)"
 

@@ -142,6 +142,19 @@ hub topic rename orders orders-before
 expect "a new copy of it" 0 "$(code_of "$WALRUS" -D saved copy --to hub orders)"
 has orders "1 2 3 new new new"
 
+# ---- a user who has only the mount
+if is_root || leave_out "another user needs root"; then
+    stop
+    start -o allow_other
+    chmod 755 .
+    mkdir -m 777 mnt/theirs
+    cp "$WALRUS" walrus
+    expect "through the mount" 0 "$(code_of setpriv --reuid 1001 --regid 1001 --clear-groups ./walrus -D mnt copy --to mnt \
+        --into theirs rotated/app.log logs/deep/bulk)"
+    expect "its rotated log, the oldest part first" "1 2 4 3 $(seq 5 37 | xargs)" "$(xargs <mnt/theirs/rotated/app.log)"
+    expect "its entries" "$(whole web logs/deep/bulk)" "$(whole web theirs/logs/deep/bulk)"
+fi
+
 # ---- within one log, and bad words
 for _ in 1 2; do expect "into its own directory" 0 "$(code_of web copy --to mnt --into secret/again secret)"; done
 expect "no copy of the copy" "secret/again/secret/inside secret/inside" "$(web topic ls secret | xargs)"

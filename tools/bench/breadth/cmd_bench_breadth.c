@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <glob.h>
 #include <libgen.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -32,6 +33,7 @@ struct breadth {
     uint64_t delay_ns;
     bool has_relay;
     bool has_redis;
+    bool has_relp;
     char redis[PATH_MAX];
 };
 
@@ -93,6 +95,7 @@ static int start_redis(struct breadth *breadth)
 static int start_server(struct breadth *breadth, struct server *node)
 {
     set_number("PORT", "", node->client_port);
+    set_number("SPARE_PORT", "", node->peer_port);
     int status = clients_prepare(&breadth->bench, &breadth->clients);
     if (status == CLI_OK)
         status = start_daemon(breadth, node,
@@ -159,9 +162,9 @@ static int time_row(struct breadth *breadth, const struct breadth_row *row, unsi
                   "for side in %s; do\n"
                   "    start=${EPOCHREALTIME/.}; $side >/dev/null; declare ${side}_us=$((${EPOCHREALTIME/.} - start))\n"
                   "done\n"
-                  "echo $ours_us $theirs_us >times; echo the check of the work; %s\n",
+                  "echo %s >times; echo the check of the work; %s\n",
                   row->ours, row->theirs, row->before != NULL ? row->before : "",
-                  run % 2 == 0 ? "ours theirs" : "theirs ours",
+                  run % 2 == 0 ? "ours theirs" : "theirs ours", row->sizes != NULL ? row->sizes : "$ours_us $theirs_us",
                   run > 0              ? ""
                   : row->check != NULL ? row->check
                                        : "cmp <(ours) <(theirs)");
@@ -193,14 +196,16 @@ static int run_row(struct breadth *breadth, const struct breadth_row *row, enum 
     double ratio = bench_median(ratios, breadth->runs, &low, &high);
     double ours = bench_median(ours_ms, breadth->runs, NULL, NULL);
     double theirs = bench_median(theirs_ms, breadth->runs, NULL, NULL);
+    const bool is_size = row->sizes != NULL;
+    const char *unit = is_size ? "kB" : "ms";
     if (breadth->bench.cli->json)
         out_json(&std_out, json_pack("{s:s, s:s, s:s, s:i, s:f, s:f, s:f, s:f, s:f}", "row", row->name, "interface",
                                      interface_names[interface], "baseline", row->against, "runs", (int)breadth->runs,
-                                     "walrus_ms", ours, "baseline_ms", theirs, "ratio", ratio, "ratio_low", low,
-                                     "ratio_high", high));
+                                     is_size ? "walrus_kb" : "walrus_ms", ours, is_size ? "baseline_kb" : "baseline_ms",
+                                     theirs, "ratio", ratio, "ratio_low", low, "ratio_high", high));
     else
-        out_printf(&std_out, "%-18s %-7s %8.1f ms %7.3f (%.3f .. %.3f) of %s, %.1f ms\n", row->name,
-                   interface_names[interface], ours, ratio, low, high, row->against, theirs);
+        out_printf(&std_out, "%-18s %-7s %8.1f %s %7.3f (%.3f .. %.3f) of %s, %.1f %s\n", row->name,
+                   interface_names[interface], ours, unit, ratio, low, high, row->against, theirs, unit);
     out_flush(&std_out);
     return CLI_OK;
 }
@@ -218,7 +223,8 @@ static bool is_wanted(const struct breadth *breadth, const struct breadth_row *r
     for (unsigned i = 0; i < cli->argument_count; i++)
         is_named = is_named || fnmatch(cli->arguments[i], row->name, 0) == 0;
     return is_named && (row->interfaces & breadth->interfaces & 1U << interface) != 0 &&
-           (breadth->has_redis || !needs_redis(row));
+           (breadth->has_redis || !needs_redis(row)) &&
+           (breadth->has_relp || strncmp(row->against, "rsyslog", strlen("rsyslog")) != 0);
 }
 
 static int run_interface(struct breadth *breadth, enum interface interface)
@@ -268,6 +274,11 @@ static int run_all(struct breadth *breadth)
                          wire_find_program("redis-server", breadth->redis, sizeof(breadth->redis));
     if (!breadth->has_redis)
         cli_note(cli, "Redis is not installed, so its rows are left out");
+    glob_t found = {0};
+    breadth->has_relp = glob("/usr/{lib/*,lib64}/rsyslog/omrelp.so", GLOB_BRACE, NULL, &found) == 0;
+    globfree(&found);
+    if (!breadth->has_relp)
+        cli_note(cli, "rsyslog-relp is not installed, so its row is left out");
     int status = run_bash(breadth, "writing the input", breadth_inputs);
     for (enum interface interface = 0; interface < INTERFACE_COUNT && status == CLI_OK; interface++)
         status = run_interface(breadth, interface);
@@ -276,7 +287,7 @@ static int run_all(struct breadth *breadth)
 
 /* ---- the command line ---- */
 
-enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_LINES, KEY_VIA, KEY_DELAY };
+enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_LINES, KEY_VIA, KEY_DELAY, KEY_LOG };
 
 /* Those that this build has. */
 static unsigned possible_interfaces(void)
@@ -330,6 +341,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_LINES:
         breadth->line_count = bench_count_option(state, key, argument, 2000, 10000000) / 1000 * 1000;
         return 0;
+    case KEY_LOG: {
+        char path[PATH_MAX];
+        if (realpath(argument, path) == NULL || setenv("LOG", path, 1) != 0)
+            argp_failure(state, CLI_NO_INPUT, errno, "cannot read %s", argument);
+        return 0;
+    }
     case KEY_VIA:
         breadth->interfaces = parse_interfaces(state, argument);
         return 0;
@@ -353,6 +370,7 @@ static int run_bench_breadth(struct cli *cli, int argc, char **argv)
     breadth.bench.cli = cli;
     breadth.bench.context = &breadth.servers;
     breadth.interfaces = possible_interfaces();
+    (void)unsetenv("LOG");
     cli_parse(cli, argc, argv, &breadth);
     int status = bench_directory_make(cli, breadth.shared.dir, breadth.bench.dir);
     if (status != CLI_OK)
@@ -368,6 +386,7 @@ static const struct argp_option options[] = {
     {"runs", KEY_RUNS, "N", 0, "runs of each row, 1 to 101 (default 3)", 0},
     {"lines", KEY_LINES, "N", 0, "short lines, 2000 to 10000000; the other inputs grow with them (default 1000000)", 0},
     {"delay", KEY_DELAY, "TIME", 0, "give the remote mount this round trip, at most 1s", 0},
+    {"log", KEY_LOG, "FILE", 0, "copy the lines of this log, repeated if needed (default: made up requests)", 0},
     BENCH_DIR_OPTION,
     {0},
 };
@@ -388,7 +407,9 @@ const struct command cmd_bench_breadth = {
            "follower: produce-short, produce-long, produce-partitions, batch, cat-short, cat-long, cat-json, consume, "
            "pipe, grep, grep-merge, cat-many, tail-many, grep-many, topic-ls, follow and command. The row get sends "
            "pipelined GETs to the port.\n\n"
-           "tail-f and follow pass 20 lines one at a time, and command starts the program 20 times.",
+           "copy-backlog, copy-bytes and copy-follow copy from a mount to a server (url). The backlog has a fifth of "
+           "--lines. copy-bytes counts all traffic on loopback, so it needs an idle machine.\n\n"
+           "tail-f, follow and copy-follow pass 20 lines one at a time, and command starts the program 20 times.",
     .options = options,
     .run = run_bench_breadth,
 };

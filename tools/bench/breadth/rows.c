@@ -12,7 +12,13 @@ const char breadth_inputs[] =
     " for 1 .. $ENV{N}' >short\n"
     "head -n $((N / 4)) short | tr '\\n' ' ' | fold -b -w 99989 | sed 's/.*/{\"text\":\"&\"}/' >quarter\n"
     "echo >>quarter; cat quarter quarter quarter quarter >long\n"
-    "head -n $((N / 10)) short | split -d -a 5 -l 100 - many/t\n";
+    "head -n $((N / 10)) short | split -d -a 5 -l 100 - many/t\n"
+    /* The lines of --log, as often as needed, or made up requests of a web server. */
+    "perl -e '$f = $ENV{LOG}; !$f or open(F, \"<\", $f) && (@l = map { s/\\n?\\z/\\n/r } <F>) or die \"$f: no "
+    "lines\\n\";"
+    " srand 1; print $f ? $l[$_ % @l] : sprintf qq{10.0.%d.%d - - [01/Jan/2026:00:%02d:%02d +0000] \"GET /items/%d"
+    " HTTP/1.1\" 200 %d \"-\" \"Mozilla/5.0 (X11; Linux x86_64)\"\\n}, rand 4, rand 256, $_ / 6000 % 60, $_ / 100 % 60,"
+    " rand 1000, rand 9000 for 0 .. $ENV{N} / 5 - 1' >log\n";
 
 const char breadth_functions[] =
     /* Each input is stored under its own name by the first row that needs it. */
@@ -45,7 +51,26 @@ const char breadth_functions[] =
     "redis() { redis-cli -s redis.socket \"$@\"; }\n"
     "load_redis() { head -n $1 short | sed \"s/.*/$2/\" | redis --pipe; }\n"
     /* Sends the file $2 to a port, and keeps $3 bytes of the replies. */
-    "pipeline() { exec 3<>/dev/tcp/127.0.0.1/$1; cat $2 >&3 & timeout 60 head -c $3 <&3 >$2.replies; exec 3>&-; }\n";
+    "pipeline() { exec 3<>/dev/tcp/127.0.0.1/$1; cat $2 >&3 & timeout 60 head -c $3 <&3 >$2.replies; exec 3>&-; }\n"
+    /* Mounts another machine's log on $T.mnt. Each line of its backlog has a time of its own, as a server's have. */
+    "machine() { mkdir $T.mnt; walrus -D $T.data mount -f -oauto_unmount $T.mnt & PIDS+=\" $!\";"
+    " until [ -e $T.mnt/.walrus ]; do kill -0 $!; sleep 0.01; done; }\n"
+    "backlog() { machine; perl -ne 'syswrite STDOUT, $_ or die $!' log >>$T.mnt/$T;"
+    " walrus -D $T.mnt compress $T; }\n"
+    "copy() { walrus -D $T.mnt copy --to $WALRUS_DATA_DIR $T; }\n"
+    "on_loopback() { awk -F '[: ]+' '/ lo:/ { print $3 }' /proc/net/dev; }\n"
+    /* Both ends of rsyslog get large batches, and neither syncs. */
+    "syslog() { mkdir $T.$1; echo \"global(workDirectory=\\\"$PWD/$T.$1\\\" maxMessageSize=\\\"64k\\\""
+    " parser.escapeControlCharactersOnReceive=\\\"off\\\") main_queue(queue.dequeueBatchSize=\\\"2048\\\") $2\""
+    " >$T.$1.conf; PATH=$PATH:/usr/sbin rsyslogd -n -iNONE -f $PWD/$T.$1.conf & PIDS+=\" $!\"; }\n"
+    "relp_hub() { : >plain/$T; syslog hub 'module(load=\"imrelp\") template(name=\"m\" type=\"string\""
+    " string=\"%rawmsg%\\n\") input(type=\"imrelp\" address=\"127.0.0.1\" port=\"'$SPARE_PORT'\")"
+    " action(type=\"omfile\" template=\"m\" ioBufferSize=\"256k\" file=\"'$PWD/plain/$T'\")';"
+    " until : <>/dev/tcp/127.0.0.1/$SPARE_PORT; do kill -0 $!; sleep 0.01; done; }\n"
+    "relp() { syslog web 'module(load=\"imfile\") module(load=\"omrelp\") template(name=\"m\" type=\"string\""
+    " string=\"%msg%\") input(type=\"imfile\" tag=\"t\" file=\"'$PWD/log'\") action(type=\"omrelp\""
+    " target=\"127.0.0.1\" port=\"'$SPARE_PORT'\" windowSize=\"4096\" template=\"m\")'; n=$(grep -ac . log);"
+    " timeout 600 head -n $n <(exec tail -n +1 -f --pid=$! plain/$T) >$T.arrived; }\n";
 
 const struct breadth_row breadth_rows[] = {
     {"append-short", FILES, "a file", NULL, "cat short >>mnt/$T", "cat short >>plain/$T", "stored short"},
@@ -106,6 +131,15 @@ const struct breadth_row breadth_rows[] = {
      "[ $(ours | grep -c many/t) = $((N / 1000)) ]"},
     {"follow", SERVED, "tail -f on a file",
      "followers walrus tail -f $T; exec 6> >(exec walrus produce $T) 7> >(exec cat >>plain/$T); pass 6 4; pass 7 5",
+     "repeat 20 pass 6 4", "repeat 20 pass 7 5", "stored plain/$T"},
+    {"copy-backlog", 1U << VIA_URL, "rsyslog with imfile and RELP", "backlog; relp_hub", "copy", "relp",
+     "stored log; [ $(wc -l <$T.arrived) = $n ]"},
+    {"copy-bytes", 1U << VIA_URL, "the text", "backlog", "sent=$(on_loopback); copy; sent=$(($(on_loopback) - sent))",
+     ":", "stored log", "$sent $(wc -c <log)"},
+    {"copy-follow", 1U << VIA_URL, "tail -f on a file",
+     "machine; echo first | tee plain/$T >>$T.mnt/$T; copy; walrus -D $T.mnt copy -f --to $WALRUS_DATA_DIR $T &"
+     " PIDS+=\" $!\"; exec 4< <(exec walrus tail -f $T); PIDS+=\" $!\"; exec 5< <(exec tail -f plain/$T);"
+     " PIDS+=\" $!\"; read -ru 4; read -ru 5; exec 6>>$T.mnt/$T 7>>plain/$T; pass 6 4; pass 7 5",
      "repeat 20 pass 6 4", "repeat 20 pass 7 5", "stored plain/$T"},
     {"command", COMMANDS, "Redis: redis-cli", "walrus produce $T <<<line; redis rpush $T line",
      "repeat 20 walrus tail -n 1 $T", "repeat 20 redis lindex $T -1", NULL},

@@ -13,11 +13,12 @@ enum interface { VIA_MOUNT, VIA_DAEMON, VIA_DIRECT, VIA_URL, VIA_REMOTE, VIA_CLU
 struct breadth_row {
     const char *name;
     unsigned interfaces; /* a bit for each */
-    const char *against; /* the baseline in words; if it starts with "Redis", the row needs that server */
+    const char *against; /* the baseline in words; if it starts with "Redis" or "rsyslog", the row needs that */
     const char *before;  /* not timed; may be NULL */
     const char *ours;
     const char *theirs;
     const char *check; /* that the work was done; NULL: both commands print the same */
+    const char *sizes; /* if not NULL, two words with bytes, which the row compares instead of the times */
 };
 
 extern const struct breadth_row breadth_rows[];
