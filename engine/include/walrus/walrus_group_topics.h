@@ -4,9 +4,7 @@
 
 #include <walrus/walrus.h>
 
-#ifdef __cplusplus
-extern "C" {
-#endif
+#pragma GCC visibility push(hidden)
 
 /*
  * Calls `visit` for each topic on which the group has or opens a cursor, in no order, without looking at other topics.
@@ -16,7 +14,5 @@ enum walrus_code walrus_group_topics(struct walrus_log *log, const char *group,
                                      int (*visit)(struct walrus_topic *topic, void *context), void *context,
                                      struct walrus_error *error);
 
-#ifdef __cplusplus
-}
-#endif
+#pragma GCC visibility pop
 #endif
