@@ -111,6 +111,7 @@ def streams():
     yield get(0, "e7\n")
     yield step("kill_user", "kill_user", "", user="guest")
     yield close(0)
+    yield step("append", "append", "a", "half\n", True)  # the killed writer's half line is dropped
     yield step("drain", "read_once", ".drain/@g/a", topic="a", gives="e1\n")
     yield step("seek", "write", ".cursor/@g/a", "@1000\n", topic="a")
     yield command("trim", "trim --json a 2", topic="a")

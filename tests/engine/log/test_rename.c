@@ -52,6 +52,7 @@ static void everything_goes_with_the_topic(void **state)
     assert_true(wakes > 0);
     walrus_topic_close(filled_topic(temp, "jobs", 2));
     walrus_watch_destroy(watching);
+    add_obsolete_records(temp);
     close_jobs(temp, jobs);
 
     /* The first open rewrites the catalog, and the second reads the result. */

@@ -135,15 +135,6 @@ static uint32_t catalog_features(const struct temp_log *temp)
     return features;
 }
 
-/* The next open for writing then rewrites the catalog, with only the features that it needs. */
-static void add_obsolete_records(struct temp_log *temp)
-{
-    for (int i = 0; i < 600; i++) {
-        OK(walrus_namespace_create(temp->log, "obsolete", NULL, &failure));
-        OK(walrus_namespace_remove(temp->log, "obsolete", &failure));
-    }
-}
-
 static void restore_as_and_purge(void **state)
 {
     struct temp_log *temp = undo_log(state, MIB);

@@ -102,4 +102,13 @@ HELPER void reopen(struct temp_log *temp)
     temp_log_open(temp);
 }
 
+/* The next open for writing then rewrites the catalog, with only the features that it needs. */
+HELPER void add_obsolete_records(struct temp_log *temp)
+{
+    for (int i = 0; i < 600; i++) {
+        OK(walrus_namespace_create(temp->log, "obsolete", NULL, &failure));
+        OK(walrus_namespace_remove(temp->log, "obsolete", &failure));
+    }
+}
+
 #endif
