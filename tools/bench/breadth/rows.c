@@ -40,8 +40,10 @@ const char breadth_functions[] =
     " SIZE=$(head -n $(($2 + 1)) batches | wc -c); }\n"
     "writes() { dd if=$1 of=$2 bs=$3 oflag=append conv=notrunc status=none; }\n"
     /* A line is appended once the one before has come out of the follower, so the time is the sum of the delays. */
-    "followers() { walrus produce $T <<<first; echo first >plain/$T; exec 4< <(exec \"$@\"); PIDS=$!;"
-    " exec 5< <(exec tail -f plain/$T); PIDS+=\" $!\"; read -ru 4; read -ru 5; sleep 0.1; }\n"
+    "followers() { walrus produce $T <<<first; echo first >plain/$T; exec 4< <($1 \"$2\"); PIDS=$!;"
+    " exec 5< <($1 \"tail -f plain/$T\"); PIDS+=\" $!\"; read -ru 4; read -ru 5; sleep 0.1; }\n"
+    "piped() { exec $1; }\n"
+    "terminal() { SHELL=/bin/sh exec script -qfc \"stty -onlcr; exec $1\" /dev/null; }\n"
     "pass() { echo line >&$1; read -rt 60 -u $2; [ $REPLY = line ]; }\n"
     /* Runs Perl code with a connection F to a file or to Redis. ask() sends a request and returns the answer. */
     "client() { perl -MSocket -e '$p = shift; -S $p ? socket(F, AF_UNIX, SOCK_STREAM, 0) &&"
@@ -83,8 +85,10 @@ const struct breadth_row breadth_rows[] = {
      "[ $(wc -l <mnt/.records/short) = $N ]"},
     {"drain", FILES, "cat of the topic", "walrus produce --sync $T short; once store short", "cat mnt/.drain/$T",
      "cat mnt/short", "[ -z \"$(head -c 1 mnt/.peek/$T)\" ]"},
-    {"tail-f", FILES, "a file", "followers tail -f mnt/$T; exec 6>>mnt/$T 7>>plain/$T", "repeat 20 pass 6 4",
-     "repeat 20 pass 7 5", "stored plain/$T"},
+    {"tail-f", FILES, "a file", "followers terminal \"tail -f mnt/$T\"; exec 6>>mnt/$T 7>>plain/$T",
+     "repeat 20 pass 6 4", "repeat 20 pass 7 5", "stored plain/$T"},
+    {"tail-f-pipe", FILES, "a file", "followers piped \"tail -f mnt/$T\"; exec 6>>mnt/$T 7>>plain/$T", "pass 6 4",
+     "pass 7 5", "stored plain/$T"},
     {"batch-10", FILES, "plain writes to a topic", "batches $((N / 1000 * 10)) 10", "writes batches mnt/.batch $SIZE",
      "writes lines mnt/$T.plain 240", "stored lines"},
     {"batch-2000", FILES, "plain writes to a topic", "batches $((N / 2000 * 2000)) 2000",
@@ -130,7 +134,8 @@ const struct breadth_row breadth_rows[] = {
     {"topic-ls", COMMANDS, "ls -l", "once store_many", "walrus topic ls -l many", "ls -l many",
      "[ $(ours | grep -c many/t) = $((N / 1000)) ]"},
     {"follow", SERVED, "tail -f on a file",
-     "followers walrus tail -f $T; exec 6> >(exec walrus produce $T) 7> >(exec cat >>plain/$T); pass 6 4; pass 7 5",
+     "followers piped \"walrus tail -f $T\"; exec 6> >(exec walrus produce $T) 7> >(exec cat >>plain/$T); pass 6 4; "
+     "pass 7 5",
      "repeat 20 pass 6 4", "repeat 20 pass 7 5", "stored plain/$T"},
     {"copy-backlog", 1U << VIA_URL, "rsyslog with imfile and RELP", "backlog; relp_hub", "copy", "relp",
      "stored log; [ $(wc -l <$T.arrived) = $n ]"},
