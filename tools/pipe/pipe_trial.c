@@ -5,10 +5,16 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define TRIAL_LINES 100U  /* it ends after batches with so many lines have given output */
-#define MIRROR_LINES 200U /* the largest piece that is reversed */
-#define REPEATS 4         /* of a difference, so that a filter that picks lines at random passes */
-#define NEAR_PROBES 16U   /* after so many lines, the distance between two probes doubles */
+#define TRIAL_LINES 100U   /* it ends after so many lines have given output */
+#define RARE_LINES 1000U   /* of a batch with output count as one, so that the trial of a rare match ends too */
+#define QUIET_LINES 1024U  /* after so many, batches without output are not tried */
+#define MIRROR_LINES 200U  /* the largest piece that is reversed */
+#define TRAILING_LINES 16U /* are put behind a line that gives output */
+#define COPIES_MIN 16U     /* of that line in a piece; a fast command gets more */
+#define COPIES_MAX 1024U
+#define COPIES_BYTES (1U << 20)
+#define REPEATS 4       /* of a difference, so that a filter that picks lines at random passes */
+#define NEAR_PROBES 16U /* after so many lines, the distance between two probes doubles */
 
 /* ---- grep ---- */
 
@@ -77,6 +83,7 @@ struct trial {
 /* The lines from `first` up to `end`, backwards if `end` is lower. */
 struct piece {
     size_t first, end;
+    size_t copies; /* that follow the first */
 };
 
 static bool read_sample(struct trial *trial, uint64_t first, uint64_t end)
@@ -107,7 +114,7 @@ static void add_piece(const struct trial *trial, struct piece piece, struct buff
 {
     const size_t *starts = trial->starts;
 
-    if (piece.first < piece.end)
+    for (size_t copy = 0; piece.first < piece.end && copy <= piece.copies; copy++)
         buffer_append(input, trial->text.chars + starts[piece.first], starts[piece.end] - starts[piece.first]);
     for (size_t line = piece.first; line > piece.end; line--)
         buffer_append(input, trial->text.chars + starts[line - 1], starts[line] - starts[line - 1]);
@@ -146,15 +153,18 @@ static bool has_same_bytes(const struct buffer *a, const struct buffer *b)
     return a->length == b->length && (a->length == 0 || memcmp(a->bytes, b->bytes, a->length) == 0);
 }
 
+static size_t count_lines(const struct trial *trial, const struct buffer *output)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < output->length; i++)
+        count += output->chars[i] == trial->delimiter;
+    return count;
+}
+
 static bool has_as_many_lines(const struct trial *trial, const struct buffer *a, const struct buffer *b)
 {
-    size_t surplus = 0;
-
-    for (size_t i = 0; i < a->length; i++)
-        surplus += a->chars[i] == trial->delimiter;
-    for (size_t i = 0; i < b->length; i++)
-        surplus -= b->chars[i] == trial->delimiter;
-    return surplus == 0;
+    return count_lines(trial, a) == count_lines(trial, b);
 }
 
 static bool agrees(const struct trial *trial, const struct buffer *together, const struct buffer *apart)
@@ -205,8 +215,11 @@ static void try_pair(struct trial *trial, struct piece one, struct piece other, 
     buffer_free(&apart);
 }
 
-/* Only the output of a half counts, because a script with grep fails for a half without a match. */
-static void try_halves(struct trial *trial, struct piece piece, struct buffer *whole)
+/*
+ * Only the output of a half counts, because a script with grep fails for a half without a match. Returns the first line
+ * that gives output, and leaves that output in `whole`.
+ */
+static size_t try_halves(struct trial *trial, struct piece piece, struct buffer *whole)
 {
     struct buffer apart = {0};
 
@@ -230,6 +243,22 @@ static void try_halves(struct trial *trial, struct piece piece, struct buffer *w
         buffer_append(whole, apart.bytes, left_bytes > 0 ? left_bytes : apart.length);
     }
     buffer_free(&apart);
+    return piece.first;
+}
+
+/* The sample may have only this match, and as its last line. The lines that would show a dependence are yet to come. */
+static void try_match(struct trial *trial, size_t line, const struct buffer *printed, size_t most_copies)
+{
+    const size_t bytes = trial->starts[line + 1] - trial->starts[line] + printed->length;
+    const struct piece many = {line, line + 1, MIN(most_copies, COPIES_BYTES / bytes)};
+    struct buffer output = {0};
+
+    if (line > 0)
+        try_pair(trial, (struct piece){line, line + 1}, (struct piece){line - MIN(line, TRAILING_LINES), line}, true,
+                 printed);
+    if (many.copies > 0 && is_open(trial) && run(trial, many, nothing, &output))
+        try_pair(trial, many, many, true, &output);
+    buffer_free(&output);
 }
 
 /* ---- the trial ---- */
@@ -240,31 +269,51 @@ static void end_trial(struct trial *trial)
     free(trial->starts);
 }
 
+/*
+ * Lines without output may give some together: `sed 1d` prints nothing for one line at a time. They are tried whenever
+ * their number has doubled, because a command without output often has effects, which each run repeats.
+ */
+static bool is_quiet_batch_due(uint64_t seen, size_t count)
+{
+    if (seen == 0)
+        return count < TRIAL_LINES;
+    return seen < QUIET_LINES && count <= TRIAL_LINES && ((seen + count) ^ seen) > seen;
+}
+
 bool pipe_try_batch(struct pipe_stage *stage, struct worker_slot *slot)
 {
     struct pipe_record *record = &stage->record;
     const struct buffer *printed = &slot->runner.job.output.bytes;
     const struct walrus_run batch = job_run_of(&slot->entries);
     const size_t count = slot->entries.count;
+    const bool is_quiet = printed->length == 0;
 
     if (!stage->needs_trial || record->tried_lines >= TRIAL_LINES)
         return true;
-    /* Lines without output show something only if they are few: `sed 1d` prints nothing for one line at a time. */
-    if (printed->length == 0 && record->seen_lines + count >= TRIAL_LINES) {
-        record->seen_lines = TRIAL_LINES;
+    if (is_quiet && !is_quiet_batch_due(record->seen_lines, count)) {
+        record->seen_lines = MIN(record->seen_lines + count, QUIET_LINES);
         return true;
     }
     struct trial trial = {.worker = &stage->consume.worker, .slot = slot, .delimiter = stage->consume.output.delimiter};
     struct buffer whole = {0};
-    size_t earlier = MIN(record->seen_lines, batch.first);
+    size_t earlier = MIN(MIN(record->seen_lines, batch.first), is_quiet ? QUIET_LINES : TRIAL_LINES);
 
     if (earlier > 0 && !read_sample(&trial, batch.first - earlier, batch.end))
         earlier = 0;
     trial.is_broken = earlier == 0 && !read_sample(&trial, batch.first, batch.end);
     keep_output(&trial, printed, &whole);
-    if (earlier > 0)
-        try_pair(&trial, (struct piece){0, earlier}, (struct piece){earlier, earlier + count}, false, &whole);
-    try_halves(&trial, (struct piece){earlier, earlier + count}, &whole);
+    const size_t printing_count = MIN(count, MAX(count_lines(&trial, &whole), count / RARE_LINES));
+    const struct piece piece = {is_quiet ? 0 : earlier, earlier + count};
+    bool is_halved = true;
+
+    if (earlier > 0 && is_quiet)
+        is_halved = run(&trial, piece, nothing, &whole) && whole.length > 0;
+    else if (earlier > 0)
+        try_pair(&trial, (struct piece){0, earlier}, piece, false, &whole);
+    const size_t line = is_halved ? try_halves(&trial, piece, &whole) : 0;
+    if (!is_quiet && is_open(&trial) && whole.length > 0)
+        try_match(&trial, line, &whole,
+                  record->tried_lines == 0 ? MIN(MAX(stage->most_entries / 2, COPIES_MIN), COPIES_MAX) : 0);
     buffer_free(&whole);
     end_trial(&trial);
     if (trial.depends) {
@@ -276,8 +325,8 @@ bool pipe_try_batch(struct pipe_stage *stage, struct worker_slot *slot)
         worker_release(slot, "the worker was stopped");
         return false;
     }
-    record->seen_lines = MIN(record->seen_lines + count, TRIAL_LINES);
-    record->tried_lines += printed->length > 0 && !trial.is_broken ? count : 0;
+    record->seen_lines = MIN(record->seen_lines + count, QUIET_LINES);
+    record->tried_lines += trial.is_broken ? 0 : printing_count;
     return true;
 }
 

@@ -7,7 +7,9 @@
  * - the lines before the batch, and the batch. This is the cut that the pipe has really made;
  * - the halves of the batch, and again of the first half that gives output, down to one line. One of these cuts parts a
  *   match from its context;
- * - a piece and the same lines in reverse order, which shows a filter that sorts or drops repeats.
+ * - a piece and the same lines in reverse order, which shows a filter that sorts or drops repeats;
+ * - the first line that gives output, and then the lines before it, which stand in for a context that is yet to come;
+ * - many copies of that line, which show a filter that stops after some matches.
  *
  * A difference counts only if it repeats. If a filter prints other bytes in each run, as with the time, only its
  * numbers of lines are compared. If those vary too, it passes.

@@ -103,6 +103,31 @@ for line in begin inside; do
 done
 stores_nothing $code "a line that depends on the batch before"
 
+# ---- rare matches ----
+trace=(awk '/ERROR/ { left = 3 } left-- > 0')
+# later NAME COMMAND...: the pipe has finished the lines of the topic NAME, and now gets those of standard input.
+later() {
+    "$WALRUS" pipe "$1" "$1-out" "${@:2}" </dev/null || fail "$*: the first lines"
+    cat >>"mnt/$1"
+    out=$1-out
+    "$WALRUS" pipe "$1" "$out" "${@:2}" 2>said
+}
+seq 150 >>mnt/quiet
+later quiet "${trace[@]}" <<<ERROR
+stores_nothing $? "a match whose context is yet to come"
+echo ERROR >>mnt/early
+seq 150 | later early "${trace[@]}"
+expect "the context of a first line" 64 $?
+{ seq 120; echo ERROR; } >>mnt/twice
+{ seq 9; echo ERROR; } | later twice awk '/ERROR/ && ++count == 2'
+expect "a filter that prints nothing for small batches" 64 $?
+{ echo ERROR 9; seq 150; } >>mnt/rare
+refused rare sh -c 'grep ERROR | head -n 10'
+printf 'ERROR %d\n' 2 1 | later rare sh -c 'grep ERROR | sort'
+expect "a filter that sorts rare matches" 64 $?
+cat mnt/rare >rare
+exact rare awk '/ERROR/'
+
 # ---- the trial ends, and its user can skip it ----
 counting=(sh -c 'echo run >>runs; cat')
 exact web "${counting[@]}"
@@ -114,6 +139,12 @@ expect "runs after the trial" 1 "$(wc -l <runs)"
 expect "a count for each batch" "1000 501" "$(xargs <mnt/counts)"
 "$WALRUS" pipe --batch 2000 orders backwards tac
 same "a command that reads backwards" <(tac orders) mnt/backwards
+
+for line in $(seq 12); do
+    echo "$line" >>mnt/slowly
+    "$WALRUS" pipe slowly nowhere sh -c 'cat >>effects'
+done
+expect "lines that a command without output gets, with its trial" 29 "$(wc -l <effects)"
 
 # The message's own example.
 refused orders sed 1d
