@@ -20,7 +20,7 @@ endforeach
 if get_option('mount')
   foreach name : ['daemon_loss', 'dead_letter_readers', 'exact_jobs', 'job_processes', 'output', 'pipe', 'pipe_command', 'pipe_filters'] + (have_cluster ? ['outage'] : [])
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), depends: [walrus_tool, walrusfs],
-      env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)
+      env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 300)
   endforeach
 
   deep_sleep = shared_library('deep_sleep', 'deep_sleep.c')

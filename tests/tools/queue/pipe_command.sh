@@ -79,6 +79,11 @@ expect "an output with other entries" 4 "$(w cat redo-out | wc -l)"
 w topic rm redo-out 2>/dev/null
 piped 0 --redo redo redo-out cat
 has "1 2 3"
+w topic rm redo-out 2>/dev/null
+echo note | w produce redo-out
+piped 65 --redo redo redo-out cat
+w topic rm redo-out 2>/dev/null
+piped 0 --redo redo redo-out cat
 # What a kill leaves of --redo.
 last=$(w tail -n 1 "$group.record")
 w topic rm "$group.record" 2>/dev/null
@@ -153,6 +158,15 @@ piped 66 --state --batch 5 void void-out sh -c \
     '[ "$WALRUS_ENTRY_SEQUENCE" != 5 ] || [ -e began ] || { touch began; "$WALRUS" topic rm void-out; }; exec "$@"' sh "${sum[@]}" >/dev/null
 piped 0 --changed --state void void-out "${sum[@]}"
 has "$(seq 20 | awk '{ s += $1 } NR > 5 { print s }' | xargs)"
+# Only the log's answer to the results tells that this batch was taken away, and the next batch could be stored.
+fresh taken 20
+piped 0 --state --batch 5 taken taken-out sh -c \
+    '"$@"; [ "$WALRUS_ENTRY_SEQUENCE" != 5 ] || [ -e began ] || { touch began; exec "$WALRUS" job cancel -g "$0" taken 6 >/dev/null; }' \
+    "$group" "${sum[@]}"
+has "$(seq 20 | grep -vx 7 | awk '{ print s += $1 }' | xargs)"
+fresh paused 40
+piped 0 --batch 5 paused paused-out sh -c 'cat; [ "$WALRUS_ENTRY_SEQUENCE" != 5 ] || "$WALRUS" group pause "$0" >/dev/null' "$group"
+is "$(seq 10 | xargs)" || has "$(seq 15 | xargs)"
 fresh delayed 10
 echo 11 | w produce --delay 1h delayed
 seq 12 20 | w produce delayed

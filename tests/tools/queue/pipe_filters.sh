@@ -34,7 +34,7 @@ exact() {
 stores_nothing() {
     expect "$2: exit code" 64 "$1"
     grep -q -e --state said || fail "$2: $(cat said)"
-    expect "$2: results" "" "$(cat mnt/$out 2>/dev/null)"
+    expect "$2: results" "" "$(cat "mnt/$out" 2>/dev/null)"
 }
 refused() {
     pipe "$@"
@@ -101,7 +101,7 @@ for line in begin inside; do
     "$WALRUS" pipe marked $out awk '/begin/ { on = 1; next } on' 2>said
     code=$?
 done
-stores_nothing $code "a line that depends on the batch before"
+stores_nothing "$code" "a line that depends on the batch before"
 
 # ---- rare matches ----
 trace=(awk '/ERROR/ { left = 3 } left-- > 0')
