@@ -11,7 +11,7 @@
 struct pipe_record {
     uint64_t command;      /* a hash of its words; 0 if there is no record */
     uint64_t seen_lines;   /* that the command has finished in its trial */
-    uint64_t tried_lines;  /* those of them whose batch has given output */
+    uint64_t tried_lines;  /* those of them that have given output */
     uint64_t output_id;    /* of the topic or partitioned topic */
     uint64_t result_count; /* that the pipe has stored there */
     bool has_succeeded;    /* this command, at least once */
