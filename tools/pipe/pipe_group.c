@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "service/base/crc.h"
 #include "service/base/shell_word.h"
@@ -13,31 +12,47 @@
 
 /* ---- the pipe's own topics ---- */
 
-static bool may_create_in_root(struct service *log)
-{
-    struct walrus_node root;
-
-    if (!cli_goes_through_mount() || service_lookup(log, "", &root, NULL) != WALRUS_OK)
-        return true;
-    const struct walrus_attributes *rights = &root.attributes;
-    return (rights->mode & (rights->uid == geteuid() ? 0200 : group_member(rights->gid) ? 0020 : 0002)) != 0;
-}
-
-/* It is in the root, unless a user who may not write there creates it. It is then beside the output. */
-static void name_topic(const struct pipe_stage *stage, struct service *log, const char *suffix, char *name, size_t size)
+/* Puts the output's directory before `name`. False if there is none, or if the name has one or would be too long. */
+static bool put_beside_output(const struct pipe_stage *stage, char *name, size_t size)
 {
     const char *output = stage->consume.output.name;
     const char *slash = strrchr(output, '/');
     const size_t directory_bytes = slash != NULL ? (size_t)(slash + 1 - output) : 0;
-    struct walrus_node node;
-    const int length = snprintf(name, size, "%.*s%s%s", (int)directory_bytes, output, stage->consume.group, suffix);
 
-    if (slash == NULL)
-        return;
-    if ((size_t)length >= size ||
-        (service_lookup(log, name, &node, NULL) != WALRUS_OK &&
-         (may_create_in_root(log) || service_lookup(log, name + directory_bytes, &node, NULL) == WALRUS_OK)))
+    if (slash == NULL || strchr(name, '/') != NULL || directory_bytes + strlen(name) >= size)
+        return false;
+    memmove(name + directory_bytes, name, strlen(name) + 1);
+    memcpy(name, output, directory_bytes);
+    return true;
+}
+
+static void name_topic(const struct pipe_stage *stage, struct service *log, const char *suffix, char *name, size_t size)
+{
+    struct walrus_node node;
+
+    (void)snprintf(name, size, "%s%s", stage->consume.group, suffix);
+    if (put_beside_output(stage, name, size) && service_lookup(log, name, &node, NULL) != WALRUS_OK)
         (void)snprintf(name, size, "%s%s", stage->consume.group, suffix);
+}
+
+static bool tries_beside_output(const struct pipe_stage *stage, enum walrus_code code, char *name, size_t size)
+{
+    struct walrus_node node;
+
+    /* If the topic exists, a second one would begin with an empty state. */
+    return code == WALRUS_E_PERMISSION &&
+           service_lookup(stage->consume.look.log, name, &node, NULL) == WALRUS_E_NOT_FOUND &&
+           put_beside_output(stage, name, size);
+}
+
+enum walrus_code pipe_find_home(const struct pipe_stage *stage, struct pipe_value *value, struct service_topic *input,
+                                struct walrus_error *error)
+{
+    enum walrus_code code = pipe_value_find_home(value, input, error);
+
+    return tries_beside_output(stage, code, value->name, sizeof(value->name))
+               ? pipe_value_find_home(value, input, error)
+               : code;
 }
 
 /* Pipes between other topics may have the same -g. They share the state, but nothing else. */
@@ -70,8 +85,10 @@ int pipe_begin(struct consume *consume)
         return CONSUME_ALONE;
     }
     pipe_name_topics(stage, consume->look.log);
-    return stage->tick_ns == 0 || pipe_tick_create_topic(stage, &error) == WALRUS_OK ? CLI_OK
-                                                                                     : consume_fail(consume, &error);
+    enum walrus_code code = stage->tick_ns != 0 ? pipe_tick_create_topic(stage, &error) : WALRUS_OK;
+    if (tries_beside_output(stage, code, stage->tick_name, sizeof(stage->tick_name)))
+        code = pipe_tick_create_topic(stage, &error);
+    return code == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
 }
 
 /* ---- opening ---- */

@@ -13,4 +13,8 @@ int pipe_open_lanes(struct consume *consume);
 /* Gives the state, the record and the ticks their names in `log`. */
 void pipe_name_topics(struct pipe_stage *stage, struct service *log);
 
+/* As pipe_value_find_home(). For a user who may not create topics in the root, the topic lies beside the output. */
+enum walrus_code pipe_find_home(const struct pipe_stage *stage, struct pipe_value *value, struct service_topic *input,
+                                struct walrus_error *error);
+
 #endif

@@ -9,6 +9,7 @@
 #include "service/core/mutation.h"
 #include "tools/consume/consume_jobs.h"
 #include "tools/consume/consume_lanes.h"
+#include "tools/pipe/pipe_group.h"
 
 #define RECORD_BYTES_MAX 256
 
@@ -75,7 +76,7 @@ static enum walrus_code load(struct pipe_stage *stage, struct service_topic *inp
 
     if (stage->lacks_record)
         return WALRUS_OK;
-    enum walrus_code code = pipe_value_find_home(value, cli_goes_through_mount() ? NULL : input, error);
+    enum walrus_code code = pipe_find_home(stage, value, cli_goes_through_mount() ? NULL : input, error);
     if (code == WALRUS_OK) {
         do
             code = pipe_value_read(value, error);

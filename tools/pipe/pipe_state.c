@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "service/base/random_id.h"
+#include "tools/pipe/pipe_group.h"
 #include "tools/worker/state_file.h"
 
 #define TURN_POLL_MS 20 /* and up to as much again by chance, so that two copies do not collide for ever */
@@ -15,6 +16,29 @@ static int add_held(const struct service_cursor_report *report, void *held)
     return 0;
 }
 
+/* The reports of a group leave out a rotated topic that was deleted, although the pipe still reads it. */
+static enum walrus_code add_held_in_deleted(const struct consume *consume, uint64_t *held, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+
+    for (const struct consume_topic *topic = consume->topics; code == WALRUS_OK && topic != NULL; topic = topic->next) {
+        struct service_topic *former =
+            topic->holder->is_former && topic->set.found.count > 0 ? topic->set.topics[0] : NULL;
+        struct service_cursor_report report;
+        struct walrus_topic_info info;
+
+        if (former == NULL)
+            continue;
+        code = service_topic_info(former, &info, error);
+        if (code == WALRUS_OK && info.deleted &&
+            (code = service_cursor_find(former, consume->group, &report, error)) == WALRUS_OK)
+            *held += report.queue.in_flight;
+        if (code == WALRUS_E_DELETED || code == WALRUS_E_NOT_FOUND)
+            code = WALRUS_OK;
+    }
+    return code;
+}
+
 /* Each shard on which a copy works has one of the topics, so counting those brings all reports up to date. */
 static enum walrus_code count_held(const struct pipe_stage *stage, uint64_t *held, struct walrus_error *error)
 {
@@ -22,15 +46,16 @@ static enum walrus_code count_held(const struct pipe_stage *stage, uint64_t *hel
     enum walrus_code code = pipe_value_count_topics(&stage->state, &count, error);
 
     *held = 0;
-    return code == WALRUS_OK ? service_cursor_reports(stage->state.log, stage->consume.group, add_held, held, error)
-                             : code;
+    if (code == WALRUS_OK)
+        code = service_cursor_reports(stage->state.log, stage->consume.group, add_held, held, error);
+    return code == WALRUS_OK ? add_held_in_deleted(&stage->consume, held, error) : code;
 }
 
 enum walrus_code pipe_state_begin(struct pipe_stage *stage, bool *is_alone, struct walrus_error *error)
 {
     const uint64_t count = stage->consume.entries.count;
     uint64_t held = 0;
-    enum walrus_code code = pipe_value_find_home(&stage->state, stage->consume.lane->topic, error);
+    enum walrus_code code = pipe_find_home(stage, &stage->state, stage->consume.lane->topic, error);
 
     if (code == WALRUS_OK)
         code = count_held(stage, &held, error);

@@ -301,6 +301,17 @@ class Cases(Steps):
         last = end()[-1]
         self.assertEqual(self.command("cat", self.name).split()[-1], last)
 
+    def test_a_pipe_with_state_finishes_a_deleted_topic(self):
+        words = [*self.client, "pipe", "--state", self.name, output := self.name + "count", "--", "sh", "-c",
+                 "cat >>$WALRUS_STATE; wc -l <$WALRUS_STATE"]
+        self.append("read")
+        run(*words, **self.options)
+        self.append("left")
+        self.rotate(0, "new")
+        self.remove(".1")
+        run(*words, **self.options)
+        self.assertEqual((self.mnt / output).read_text(), "1\n2\n3\n")
+
     @unittest.skipUnless(shutil.which("logrotate"), "logrotate is missing")
     def test_logrotate_rotates_a_busy_log_ten_times(self):
         """The service writes to the renamed topic until its `postrotate`, and the oldest topics are deleted."""
@@ -459,6 +470,12 @@ class Socket(Cases, Remounts, MountTest):
         wait_until(has_all, "each reader has stored each line")
         for output in readers:
             self.assertEqual(stored(output), lines, output)
+
+    def test_a_successor_keeps_the_rules_for_repeats_and_unfinished_lines(self):
+        self.command("topic", "create", self.name, "unique=1h", "unfinished=drop")
+        before = self.command("topic", "config", self.name)
+        self.rotate(0, "new")
+        self.assertEqual(self.command("topic", "config", self.name), before)
 
     def test_a_filter_waits_for_the_new_output(self):
         (output := self.mnt / (self.name + "out")).touch()
