@@ -101,11 +101,28 @@ enum walrus_code permission_may_append(struct permission_scope scope, const stru
     return code;
 }
 
+/* Whether the user may create names in any directory above `name`. */
+static enum walrus_code may_create_above(struct permission_scope scope, const struct user *user, const char *name,
+                                         bool *may_create, struct walrus_error *error)
+{
+    char prefix[WALRUS_NAME_MAX + 1];
+    struct found_name found;
+    enum walrus_code code = WALRUS_OK;
+    *may_create = false;
+    for (size_t end = 0; code == WALRUS_OK && !*may_create && name[end] != '\0';) {
+        end += 1 + strcspn(name + end + 1, "/");
+        (void)snprintf(prefix, sizeof prefix, "%.*s", (int)end, name);
+        code = permission_find(scope, user, prefix, &found, error);
+        *may_create = found.is_reachable && permission_grants(user, &found.parent, W_OK);
+    }
+    return code;
+}
+
 enum walrus_code permission_may_move(struct permission_scope scope, const struct user *user, const char *group,
                                      const char *target, bool *is_allowed, struct walrus_error *error)
 {
     struct group_rules rules;
-    struct found_name found;
+    bool may_create = false;
     enum walrus_code code = permission_may_append(scope, user, target, is_allowed, error);
     if (code != WALRUS_OK || *is_allowed || group == NULL)
         return code;
@@ -113,10 +130,10 @@ enum walrus_code permission_may_move(struct permission_scope scope, const struct
                                    error);
     if (code != WALRUS_OK || strcmp(rules.queue.dead_letter, target) != 0)
         return code;
-    *is_allowed = rules.owner == 0 || rules.owner == GROUP_OWNER_CLIENTS;
-    /* Where the user may create topics, it may have chosen the name before another user took it. */
-    if (!*is_allowed && (code = permission_find(scope, user, target, &found, error)) == WALRUS_OK)
-        *is_allowed = !found.is_reachable || !permission_grants(user, &found.parent, W_OK);
+    /* The group's owner may have chosen the name before another user took it, or took a directory on the way to it. */
+    if (rules.owner != 0 && rules.owner != GROUP_OWNER_CLIENTS)
+        code = may_create_above(scope, user, target, &may_create, error);
+    *is_allowed = code == WALRUS_OK && !may_create;
     return code;
 }
 

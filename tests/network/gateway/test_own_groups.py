@@ -53,6 +53,34 @@ class OwnGroups:
         self.assertEqual(self.succeed(ANN, "cat", "shop/errors"), "ERROR b\n")
         self.assertRegex(self.server.walrus("group", "ls"), "pipe:shop%2Fweb.* max-running=1")
 
+    def test_a_pipe_keeps_its_state_beside_its_output(self):
+        words = ["pipe", "--state", "shop/web", "shop/count", "--", "sh", "-c",
+                 "cat >>$WALRUS_STATE; wc -l <$WALRUS_STATE"]
+        for _ in range(2):
+            self.succeed(ANN, "produce", "shop/web", input="line\n")
+            done = self.attempt(ANN, *words)
+            self.assertEqual((done.returncode, done.stderr), (0, ""))
+        self.assertEqual(self.succeed(ANN, "cat", "shop/count"), "1\n2\n")
+        self.assertEqual(self.succeed(ANN, "pipe", "--show-state", "shop/web", "shop/count"), "line\nline\n")
+
+    def test_a_name_chosen_early_gives_no_right_to_the_topic_of_another_user(self):
+        (shared := self.server.mount / "shared").mkdir()
+        shared.chmod(0o1777)
+        self.succeed(ANN, "group", "create", "early", "--max-deliveries=1", "--dead-letter=shared/bob/log")
+        (shared / "bob").mkdir()
+        os.chown(shared / "bob", BOB, BOB)
+        self.succeed(BOB, "produce", "shared/bob/log", input="own\n")
+        self.succeed(ANN, "produce", "shop/jobs", input="foreign\n")
+        self.refuse(ANN, "consume", "-g", "early", "shop/jobs", "--exec", "false")
+        self.assertEqual(self.succeed(BOB, "cat", "shared/bob/log"), "own\n")
+
+    def test_a_group_that_root_hands_over_keeps_its_dead_letter_topic(self):
+        self.succeed(ANN, "produce", "shop/orders", input="bad\n")
+        self.server.walrus("group", "create", "packers", "--max-deliveries=1", "--dead-letter=failed")
+        self.server.walrus("group", "config", "packers", f"--owner={ANN}")
+        self.attempt(ANN, "consume", "-g", "packers", "shop/orders", "--exec", "false")
+        wait_until(lambda: self.server.attempt("cat", "failed").stdout == "bad\n", "the letter arrives")
+
     def test_a_dead_letter_topic_of_root_needs_no_rights(self):
         self.succeed(ANN, "produce", "shop/orders", input="bad\ngood\n")
         self.server.walrus("group", "create", "packers", "--max-deliveries=1", "--dead-letter=shop-failed")
