@@ -363,6 +363,56 @@ static void note_replaced(struct fs *fs, const char *name, uint64_t id, const st
     }
 }
 
+static int refuse_edited_copy(struct request *request)
+{
+    return refusal(request, request->name, EPERM,
+                   "refused to let an edited copy replace the topic '%.60s'; use mv if you mean to replace it",
+                   request->new_name);
+}
+
+static bool has_had_entries(struct service *log, const char *name)
+{
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info = {0};
+    if (service_topic_open(log, name, 0, NULL, &topic, NULL) == WALRUS_OK) {
+        (void)service_topic_info(topic, &info, NULL);
+    }
+    service_topic_close(topic);
+    return info.next_sequence > 0;
+}
+
+static int note_predecessor(const struct walrus_name_holder *holder, void *name)
+{
+    if (holder->is_predecessor && !holder->is_deleted) {
+        (void)snprintf(name, WALRUS_NAME_MAX + 1, "%s", holder->name);
+    }
+    return 0;
+}
+
+/*
+ * `perl -i.bak` first renames the topic to a backup, as a rotation does. Only the rename of its copy to the free name
+ * shows the editor. The topic then gets its name back. An empty copy repeats nothing, and is how some loggers rotate.
+ */
+static bool undo_backup(struct request *request, const struct walrus_node *copy, const char *name, const char *new_name)
+{
+    struct service *log = request->fs->log;
+    const size_t length = strlen(new_name);
+    const uid_t uid = fuse_req_ctx(request->req)->uid;
+    char backup[WALRUS_NAME_MAX + 1] = "";
+    struct walrus_node original;
+    (void)service_name_holders(log, new_name, NULL, 0, note_predecessor, backup, NULL);
+    if (backup[0] == '\0' || service_lookup(log, backup, &original, NULL) != WALRUS_OK ||
+        !intent_is_to_save(request, copy, &original) || !has_had_entries(log, name)) {
+        return false;
+    }
+    /* The kernel has checked that the caller may write this directory, which is enough to rename its own topics. */
+    if (strncmp(backup, new_name, length) == 0 && strchr(backup + length, '/') == NULL &&
+        (uid == 0 || uid == original.attributes.uid)) {
+        (void)service_topic_rename(log, backup, new_name, NULL);
+    }
+    return true;
+}
+
 static int replace_topic(struct request *request, const struct walrus_node *node, const char *name,
                          const char *new_name)
 {
@@ -376,9 +426,7 @@ static int replace_topic(struct request *request, const struct walrus_node *node
         return fs_errno(fs, &error);
     }
     if (code == WALRUS_OK && (intent_is_to_edit(request, &replaced) || intent_is_to_save(request, node, &replaced))) {
-        return refusal(request, request->name, EPERM,
-                       "refused to let an edited copy replace the topic '%.60s'; use mv if you mean to replace it",
-                       request->new_name);
+        return refuse_edited_copy(request);
     }
     const struct laggard laggard = find_laggard(fs, new_name);
     if (service_topic_replace(fs->log, name, new_name, &restorable, &error) != WALRUS_OK) {
@@ -417,6 +465,9 @@ int view_rename_topic(struct request *request, const struct node *parent, const 
         return refusal(request, request->name, EPERM,
                        "refused to move the topic aside so that another file can replace it; use mv, and a name "
                        "that does not end with '~'");
+    }
+    if (undo_backup(request, &node, name, new_name)) {
+        return refuse_edited_copy(request);
     }
     struct retention_change freed = {0};
     char text[RETENTION_CHANGE_TEXT_BYTES];

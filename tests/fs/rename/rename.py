@@ -257,6 +257,19 @@ class Local(Cases, MountTest):
         run(self.work / "nameless", "-i", "s/1/2/", self.mnt / "t", accepted=(4,))
         self.assertEqual((os.listdir(self.mnt), (self.mnt / "t").read_text()), (["t"], "1\n"))
 
+    def test_an_editor_that_makes_a_backup_cannot_replace_a_topic(self):
+        def edit(text):
+            script = """open T, "t"; <T>; open C, ">copy"; print C $ARGV[0]; close C;
+                        rename "t", "t.bak"; rename "copy", "t";"""
+            subprocess.run(["perl", "-e", script, text], cwd=self.mnt, check=True)
+
+        run(WALRUS, "-D", self.mnt, "produce", "t", input="1\n")
+        edit("2\n")
+        self.assertEqual((sorted(os.listdir(self.mnt)), (self.mnt / "t").read_text()), (["copy", "t"], "1\n"))
+        (self.mnt / "copy").unlink()
+        edit("")  # a rotation
+        self.assertEqual(((self.mnt / "t").read_text(), (self.mnt / "t.bak").read_text()), ("", "1\n"))
+
     def test_a_descriptor_shows_its_new_name(self):
         """A log shipper finds a rotated file like this."""
         append(self.mnt / self.old, "1\n")
@@ -311,9 +324,17 @@ class Users(MountTest):
         refused = self.start("./walrus", "-D", "mnt", "topic", "rename", "--replace", "shared/moved", "shared/theirs")
         self.assertEqual((refused.wait(PATIENCE_SECONDS), (self.shared / "theirs").read_text()), (77, "1\n"))
 
+    def test_a_user_leaves_nothing_under_a_name_in_a_sticky_directory(self):
+        run(WALRUS, "-D", self.mnt, "group", "create", "g")
+        os.rename(self.shared / "mine", self.shared / "moved")
+        append(self.shared / "mine", "of root\n")
+        self.assertEqual((self.shared / "mine").stat().st_uid, 0)
+        self.assertEqual(run(WALRUS, "-D", self.mnt, "consume", "-g", "g", "shared/mine"), "of root\n")
+
     def test_a_worker_has_no_right_to_the_former_name_of_its_topic(self):
         """A worker needs no permission for a dead-letter topic that is its own topic."""
         run(WALRUS, "-D", self.mnt, "group", "create", "g")
+        run(WALRUS, "-D", self.mnt, "group", "config", "g", "--owner", USER)  # root's own group needs no rights
         worker = self.start("bash", "-c", "exec 5<>mnt/.work/@g/shared/mine; echo; read; read <&5; echo nack >&5")
         worker.stdout.readline()
         os.rename(self.shared / "mine", self.shared / "moved")
