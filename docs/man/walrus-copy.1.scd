@@ -15,15 +15,15 @@ on their way to a server, so run the command on the source's machine. A cluster 
 needs the right _admin_ to create the topics, so prefer its server's address.
 
 A new topic gets the source's framing and partitions, and the target's retention. Groups and other settings are not copied, and
-neither are deletions. An entry that is up to a minute older than the one before it in the target gets that one's time, and so does
-an older one from before 2025.
+neither are deletions. An entry that is up to a minute older than the one before it in the target gets that one's time, and so
+does an older one from before 2025.
 
 # FOLLOWING
 
-With *--follow*, the command goes on until a signal ends it. It is woken by appends to the 32 topics that were active last,
-and looks for other changes four times a second, or less often among many thousand topics. It waits for a log that is down, and
-reconnects to a server that has been silent for 30 seconds, or for *--remote-timeout*. A topic that fails is reported once and tried
-again, while the others go on.
+With *--follow*, the command goes on until a signal ends it. It is woken by appends to the 32 topics that were active last, and
+looks for other changes four times a second, or less often among many thousand topics. It waits for a log that is down, and
+reconnects to a server that has been silent for 30 seconds, or for *--remote-timeout*. A topic that fails is reported once and
+tried again, while the others go on.
 
 The source's group _copy:LOG:DIRECTORY_ has a cursor after the entries that are durable in the target, so *walrus top*, the status
 page and the metrics show the lag. Like any group it keeps unfinished entries from the retentions _default_ and _consumed_. Remove
@@ -35,14 +35,15 @@ If the source has freed entries before they were copied, the command says how ma
 
 # ROTATION
 
-All topics that have had a name go to the one topic of that name in the target, oldest first. That includes what a late writer adds
-to any of the last twelve, and a topic that logrotate has compressed and deleted, as long as it can be restored.
+All topics that have had a name go to the one topic of that name in the target, oldest first. That includes what a late writer
+adds to any of the last twelve, and a topic that logrotate has compressed and deleted, as long as it can be restored.
 
 In a directory, the older parts of a copied log are therefore left out: a topic that was renamed from _app.log_ to _app.log.1_,
 _app-20270105.log_ or _old/app.log.1_, and an archive such as _app.log.2.gz_. A topic that gets an unrelated name is copied anew
 under that name. So is the file that logrotate's _copytruncate_ creates, so use _create_ instead.
 
-If the target's topic is renamed, a new one continues the copy. If it is deleted, the copy starts again with the source's first entry.
+If the target's topic is renamed, a new one continues the copy. If it is deleted, the copy starts again with the source's first
+entry.
 
 # CONFLICTS
 

@@ -130,6 +130,8 @@ enum walrus_code copy_place_move(struct walrus_topic *topic, uint64_t version, u
                               .text = {text, strlen(text)}};
     if (atomic_load(&topic->deleted))
         code = error_set(error, WALRUS_E_DELETED, 0, "copy to '%s': the topic was deleted", topic->name);
+    else if (old.numbers[AT_VERSION] == version + 1 && strcmp(old_text, text) == 0) /* a repeat */
+        code = save(topic, error);
     else if (old.numbers[AT_VERSION] != version || count_copied(&old, topic->writer.next_sequence) != copied)
         code = copy_place_refuse(topic, error);
     else if ((code = put_note(topic, &note, error)) == WALRUS_OK)

@@ -87,7 +87,8 @@ static void a_repeat_stores_only_what_is_missing(void **state)
     assert_int_equal(send_load(topic, 1, LOAD + 3, LOAD + 3), WALRUS_E_RANGE);
     assert_int_equal(send_load(topic, 2, 0, 0), WALRUS_E_RANGE);
     assert_int_equal(walrus_copy_move(topic, 1, LOAD, "0", NULL), WALRUS_E_RANGE);
-    assert_int_equal(walrus_copy_move(topic, 0, LOAD + 2, "0", NULL), WALRUS_E_RANGE);
+    assert_int_equal(walrus_copy_move(topic, 0, LOAD + 2, "7", NULL), WALRUS_E_RANGE);
+    OK(walrus_copy_move(topic, 0, 0, "0", &failure));
     assert_int_equal(expect_each_once(topic), LOAD + 2);
     assert_int_equal(info_of(topic).last_error, WALRUS_OK);
 
