@@ -183,6 +183,12 @@ static int check_redo(struct pipe_stage *stage)
     struct topic_template template;
     uint64_t entry_count;
 
+    /* Once it has begun, each later run would fail to finish it. */
+    if (cli_goes_through_mount())
+        return cli_error(consume->cli, CLI_PERMISSION,
+                         "only root and the log's owner can use --redo; to start again, remove the output and any "
+                         "state with rm, and run `walrus group rm %s`",
+                         SHELL_OPERAND(consume->group));
     if (has_other_copy(consume))
         return cli_error(consume->cli, CLI_LOCKED, "the pipe is still running; stop it before --redo");
     if (describe_output(&consume->output.set, &entry_count, &template, &error) != WALRUS_OK)

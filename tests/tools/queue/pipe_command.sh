@@ -173,6 +173,25 @@ seq 12 20 | w produce delayed
 piped 0 --batch 4 delayed delayed-out cat
 has "$(seq 20 | grep -vx 11 | xargs)"
 
+# ---- a user who has only the mount cannot use --redo, and the attempt changes nothing ----
+if [ "$(id -u)" = 0 ] || leave_out "another user needs root"; then
+    cp "$WALRUS" program && chmod 755 . && mkdir shared && "$WALRUSFS" -o allow_other shared.data shared
+    as() { setpriv --reuid=1001 --regid=1001 --clear-groups "$@"; }
+    install -d -o 1001 -g 1001 shared/ann
+    as sh -c 'seq 2 >>shared/ann/in'
+    as ./program -D shared pipe ann/in ann/out sed s/^/a/
+    as ./program -D shared pipe --redo ann/in ann/out sed s/^/b/ 2>said
+    expect "--redo through the mount" 77 $?
+    as sh -c 'echo 3 >>shared/ann/in'
+    as ./program -D shared pipe ann/in ann/out sed s/^/a/
+    expect "the pipe after that" "a1 a2 a3" "$(xargs <shared/ann/out)"
+    as rm shared/ann/out
+    as ./program -D shared group rm pipe:ann%2Fin:ann%2Fout
+    as ./program -D shared pipe ann/in ann/out sed s/^/b/
+    expect "the way that the message shows" "b1 b2 b3" "$(xargs <shared/ann/out)"
+    w umount shared
+fi
+
 # ---- a follower waits for space ----
 stop
 mkdir small
