@@ -163,7 +163,7 @@ static struct job_result run_with_end(uint64_t ends_by_ns)
                       .record = &record,
                       .wake_fd = -1};
 
-    assert_int_equal(job_input_open(&job.input, JOB_INPUT_PIPE, &(struct buffer){0}), 0);
+    assert_int_equal(job_input_open(&job.input, JOB_INPUT_PIPE, &(struct buffer){0}, 0), 0);
     assert_int_equal(job_output_open(&job.output, false), 0);
     job_errors_open(&job.errors, false);
     job_identify(&job);
