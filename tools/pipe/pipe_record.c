@@ -183,7 +183,6 @@ static int check_redo(struct pipe_stage *stage)
     struct topic_template template;
     uint64_t entry_count;
 
-    /* Once it has begun, each later run would fail to finish it. */
     if (cli_goes_through_mount())
         return cli_error(consume->cli, CLI_PERMISSION,
                          "only root and the log's owner can use --redo; to start again, remove the output and any "
@@ -205,7 +204,7 @@ static int check_redo(struct pipe_stage *stage)
                      SHELL_OPERAND(consume->output.name));
 }
 
-static enum walrus_code renew_output(struct consume *consume, struct walrus_error *error)
+static enum walrus_code renew_output(struct consume *consume, bool *has_begun, struct walrus_error *error)
 {
     struct output_topic *output = &consume->output;
     const struct partitions found = output->set.found;
@@ -219,6 +218,7 @@ static enum walrus_code renew_output(struct consume *consume, struct walrus_erro
     output_topic_close(output);
     if ((code = partitions_unlink(found.service, output->name, &is_restorable, error)) != WALRUS_OK)
         return code;
+    *has_begun = true;
     if (is_restorable)
         cli_note(consume->cli, "removed the old output; `walrus topic restore --as NAME %s` brings it back",
                  SHELL_OPERAND(output->name));
@@ -243,13 +243,14 @@ static enum walrus_code rewind_lane(struct consume *consume, struct consume_lane
 }
 
 /* No result is stored while the record says that this is under way, so each step can be repeated after a kill. */
-static enum walrus_code redo(struct pipe_stage *stage, struct walrus_error *error)
+static enum walrus_code redo(struct pipe_stage *stage, bool *has_begun, struct walrus_error *error)
 {
     struct consume *consume = &stage->consume;
-    enum walrus_code code = renew_output(consume, error);
+    enum walrus_code code = renew_output(consume, has_begun, error);
 
     if (code == WALRUS_OK)
         code = pipe_value_reset(&stage->state, error);
+    *has_begun |= code == WALRUS_OK;
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         for (uint32_t i = 0; code == WALRUS_OK && i < topic->set.found.count; i++) {
             if (topic->lanes[i].consumer != NULL && !topic->holder->is_former && topic->name != stage->tick_name)
@@ -277,6 +278,8 @@ int pipe_record_open(struct pipe_stage *stage, bool is_group_new)
     } else if (code != WALRUS_OK) {
         return consume_fail(consume, &error);
     }
+    const struct pipe_record before = *record;
+    bool has_begun = record->is_redoing;
     const bool differs = record->command != stage->command;
     record->is_binding &= !is_group_new;
     if (stage->redoes && !record->is_redoing && (status = check_redo(stage)) != CLI_OK)
@@ -293,7 +296,12 @@ int pipe_record_open(struct pipe_stage *stage, bool is_group_new)
     record->is_binding &= !record->is_redoing;
     code = differs || is_group_new || stage->redoes ? save(stage, &error) : WALRUS_OK;
     if (code == WALRUS_OK && record->is_redoing)
-        code = redo(stage, &error);
+        code = redo(stage, &has_begun, &error);
+    /* Otherwise each later run of this user would fail to finish it. */
+    if (code == WALRUS_E_PERMISSION && stage->redoes && !has_begun) {
+        *record = before;
+        (void)save(stage, &(struct walrus_error){0});
+    }
     if (code != WALRUS_OK)
         return consume_fail(consume, &error);
     stage->redoes = stage->is_changed = false;

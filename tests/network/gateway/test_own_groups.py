@@ -53,6 +53,15 @@ class OwnGroups:
         self.assertEqual(self.succeed(ANN, "cat", "shop/errors"), "ERROR b\n")
         self.assertRegex(self.server.walrus("group", "ls"), "pipe:shop%2Fweb.* max-running=1")
 
+    def test_a_redo_either_works_or_leaves_the_pipe_as_it_was(self):
+        self.succeed(ANN, "produce", "shop/in", input="1\n")
+        self.succeed(ANN, "pipe", "shop/in", "shop/out", "sed", "s/^/a/")
+        redo = self.attempt(ANN, "pipe", "--redo", "shop/in", "shop/out", "sed", "s/^/a/")
+        self.assertIn(redo.returncode, (0, REFUSED), redo.stderr)
+        self.succeed(ANN, "produce", "shop/in", input="2\n")
+        self.succeed(ANN, "pipe", "shop/in", "shop/out", "sed", "s/^/a/")
+        self.assertEqual(self.succeed(ANN, "cat", "shop/out"), "a1\na2\n")
+
     def test_a_pipe_keeps_its_state_beside_its_output(self):
         words = ["pipe", "--state", "shop/web", "shop/count", "--", "sh", "-c",
                  "cat >>$WALRUS_STATE; wc -l <$WALRUS_STATE"]
