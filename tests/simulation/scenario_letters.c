@@ -356,6 +356,9 @@ static enum walrus_code count_started(struct sim_node *node, uint64_t shard, siz
                                                 &(struct walrus_field){WALRUS_FIELD_KEY, .value = {"k", 1}}, error);
     if (code == WALRUS_OK)
         code = operator_create_on(node, shard, name, &topic, error);
+    if (code == WALRUS_OK && tuned.owner != 0) /* such a group serves only its owner's topics */
+        code = service_change_attributes(node->service, name, 0, &(struct walrus_attributes){.uid = tuned.owner},
+                                         WALRUS_SET_UID, error);
     if (code == WALRUS_OK)
         code = service_append_with_metadata(topic, (struct walrus_slice[]){{"a", 1}, {"b", 1}},
                                             (struct walrus_slice[]){metadata, metadata}, 2, 0, NULL, error);

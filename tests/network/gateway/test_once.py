@@ -94,9 +94,9 @@ def every_change(client):
 
 
 def results(kind, reply):
-    """Without the topic's info, which is that of the moment."""
-    size = {"APPEND": 24, "APPEND_TOPICS": 96, "TOPIC_CREATE": 8}.get(kind) if reply.code == "OK" else None
-    return reply.code, reply.body[:size]
+    """Without the topic's info and the cursor's state, which are those of the moment."""
+    size = {"APPEND": 24, "APPEND_TOPICS": 96, "TOPIC_CREATE": 8, "CURSOR_READ": 43}.get(kind)
+    return reply.code, reply.body[:size if reply.code == "OK" else None]
 
 
 def apply_every_change(client):

@@ -196,7 +196,7 @@ static void set_owner(const struct lag *lag, const char *name, uint32_t uid)
 
 static void create_for(const struct lag *lag, unsigned kind, const char *name, uint32_t uid)
 {
-    if (kind == MUTATION_NAMESPACE_REMOVE || kind == MUTATION_PARTITIONS_GROW)
+    if (kind == MUTATION_NAMESPACE_REMOVE || kind == MUTATION_PARTITIONS_GROW || kind == MUTATION_DIRECTORY_CONFIGURE)
         MUST(service_namespace_create(lag->admin->service, name, &(struct walrus_attributes){.mode = 0755},
                                       &caller_error));
     else
