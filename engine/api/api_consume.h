@@ -32,8 +32,8 @@ static inline enum walrus_code api_check_queue(const struct walrus_queue_setting
 
 struct letter_target;
 
-/* Opens or creates the topic to which the dead letters of `source` are appended. The caller closes target->topic. */
-enum walrus_code api_open_dead_letter(struct walrus_topic *source, const char *name, struct letter_target *target,
+/* Opens or creates the topic to which the dead letters of `cursor` are appended. The caller closes target->topic. */
+enum walrus_code api_open_dead_letter(struct walrus_cursor *cursor, const char *name, struct letter_target *target,
                                       struct walrus_error *error);
 
 /*

@@ -233,16 +233,30 @@ static enum walrus_code open_transit(struct walrus_topic *source, const char *na
     return code;
 }
 
-static enum walrus_code open_at_home(struct walrus_topic *source, const char *name, struct walrus_topic **target,
+/*
+ * Root's group serves the queues of all users, and only a private topic of root may take the letters of each. So a
+ * queue's owner does not get a topic that only root's settings have allowed. letters.c does the same between shards.
+ */
+static bool is_for_root(const struct walrus_cursor *cursor, const char *name, const struct walrus_attributes *queue)
+{
+    struct walrus_log *log = cursor->shared->topic->log;
+    return log_has_level(log, 7) && atomic_load(&cursor->shared->group->owner) == 0 && is_groups_target(cursor, name) &&
+           !dead_letter_owner_may_create(log, queue, name);
+}
+
+static enum walrus_code open_at_home(struct walrus_cursor *cursor, const char *name, struct walrus_topic **target,
                                      struct walrus_error *error)
 {
+    struct walrus_topic *source = cursor->shared->topic;
     bool keep_private = log_has_level(source->log, 2);
     struct walrus_topic_info info;
     enum walrus_code code = walrus_topic_info(source, &info, error);
     if (code == WALRUS_OK) {
         struct walrus_topic_settings settings = {.attributes = info.settings.attributes,
                                                  .framing = info.settings.framing};
-        if (keep_private)
+        if (is_for_root(cursor, name, &info.settings.attributes))
+            settings.attributes = (struct walrus_attributes){.mode = 0600};
+        else if (keep_private)
             dead_letter_restrict(source, name, &settings.attributes);
         code = walrus_topic_open(source->log, name, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, target, error);
     }
@@ -251,12 +265,12 @@ static enum walrus_code open_at_home(struct walrus_topic *source, const char *na
     return code;
 }
 
-enum walrus_code api_open_dead_letter(struct walrus_topic *source, const char *name, struct letter_target *target,
+enum walrus_code api_open_dead_letter(struct walrus_cursor *cursor, const char *name, struct letter_target *target,
                                       struct walrus_error *error)
 {
-    enum walrus_code code = open_transit(source, name, target, error);
+    enum walrus_code code = open_transit(cursor->shared->topic, name, target, error);
     if (code == WALRUS_OK && !target->topic)
-        code = open_at_home(source, name, &target->topic, error);
+        code = open_at_home(cursor, name, &target->topic, error);
     return error_prefix(error, code, "open the dead-letter topic '%s'", name);
 }
 
@@ -265,7 +279,7 @@ static enum walrus_code move_exhausted(struct walrus_cursor *cursor, const struc
                                        struct walrus_error *error)
 {
     struct letter_target target = {.detail = detail};
-    enum walrus_code code = api_open_dead_letter(cursor->shared->topic, dead_letter, &target, error);
+    enum walrus_code code = api_open_dead_letter(cursor, dead_letter, &target, error);
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
     for (bool tries = code == WALRUS_OK; tries; tries = api_retry(target.topic->log, &wanted, &code, error))
         code = dead_letter_move_exhausted(cursor, jobs, &target, moved, error);
@@ -425,7 +439,7 @@ enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_
         code = cursor_deliveries(cursor, sequence, &deliveries, error);
     if (code != WALRUS_OK)
         return code;
-    code = api_open_dead_letter(topic, dead_letter, &target, &own);
+    code = api_open_dead_letter(cursor, dead_letter, &target, &own);
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
     for (bool tries = code == WALRUS_OK; tries; tries = api_retry(topic->log, &wanted, &code, &own))
         code = dead_letter_move_held(cursor, sequence, &target, &own);

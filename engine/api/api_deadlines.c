@@ -31,7 +31,7 @@ static enum walrus_code try_to_move(struct walrus_cursor *handle, const char *de
                                     struct walrus_error *error)
 {
     struct letter_target target = {0};
-    enum walrus_code code = api_open_dead_letter(handle->shared->topic, dead_letter, &target, error);
+    enum walrus_code code = api_open_dead_letter(handle, dead_letter, &target, error);
     if (code == WALRUS_OK)
         code = dead_letter_move_overdue(handle, &target, moved, error);
     walrus_topic_close(target.topic);

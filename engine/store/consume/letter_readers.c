@@ -12,7 +12,7 @@
 #include "store/state/log_state.h"
 #include "store/topic/topic_table.h"
 
-enum { MAY_READ = 4, MAY_SEARCH = 1 };
+enum { MAY_READ = 4, MAY_WRITE = 2, MAY_SEARCH = 1 };
 
 /* A topic or a namespace, as an obstacle to readers. Root and the owner always pass: an owner can change the mode. */
 struct gate {
@@ -122,6 +122,31 @@ void dead_letter_restrict(struct walrus_topic *source, const char *name, struct 
     find_source_path(source, attributes->uid, &from);
     (void)find_path(source->log, name, &to);
     restrict_to(&from, &to, attributes);
+}
+
+static bool grants_owner(const struct walrus_attributes *queue, const struct walrus_attributes *node, uint32_t right)
+{
+    const unsigned shift = node->uid == queue->uid ? 6 : node->gid == queue->gid ? 3 : 0;
+    return (node->mode >> shift & right) != 0;
+}
+
+bool dead_letter_owner_may_create(struct walrus_log *log, const struct walrus_attributes *queue, const char *name)
+{
+    char above[WALRUS_NAME_MAX + 1];
+    struct walrus_node node;
+    bool may_write = false;
+    if (queue->uid == 0)
+        return true;
+    for (const char *end = name; end; end = strchr(end + 1, '/')) {
+        memcpy(above, name, (size_t)(end - name));
+        above[end - name] = '\0';
+        if (names_lookup(log, above, &node, NULL) != WALRUS_OK)
+            break;
+        if (!grants_owner(queue, &node.attributes, MAY_SEARCH))
+            return false;
+        may_write = grants_owner(queue, &node.attributes, MAY_WRITE);
+    }
+    return may_write;
 }
 
 /* Adds the two topics to their paths. */

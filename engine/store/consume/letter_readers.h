@@ -12,6 +12,9 @@
 /* Narrows the source's attributes, so that a new topic `name` with them passes dead_letter_check_readers(). */
 void dead_letter_restrict(struct walrus_topic *source, const char *name, struct walrus_attributes *attributes);
 
+/* Whether the owner of `queue` may create the topic `name`. Of that user's groups, only the queue's is known. */
+bool dead_letter_owner_may_create(struct walrus_log *log, const struct walrus_attributes *queue, const char *name);
+
 /*
  * WALRUS_E_INVALID (EACCES) if some user might read `target` but not `source`, by the attributes of both topics and
  * their namespaces. The check does not know who is in which group, so it assumes the worst.

@@ -1,5 +1,6 @@
 #include "network/cluster/shards/letters.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,7 +15,9 @@
 #include "service/base/invariant.h"
 #include "service/base/wire.h"
 #include "service/core/broker.h"
+#include "service/request/permission.h"
 
+#define GROUP_HEADER "walrus.group"
 #define WINDOW 5          /* the batches of a producer that a topic remembers */
 #define SPARE_LANE WINDOW /* letters use lane 0, and results those below WINDOW */
 #define NUMBER_MASK UINT32_C(0x7fffffff)
@@ -26,6 +29,11 @@
 static bool has_results(const struct walrus_letter *letter)
 {
     return (int)letter->framing == WALRUS_LETTER_OF_RESULTS;
+}
+
+static bool are_equal(struct walrus_slice a, struct walrus_slice b)
+{
+    return a.length == b.length && (a.length == 0 || memcmp(a.data, b.data, a.length) == 0);
 }
 
 /* ---- the target ---- */
@@ -67,6 +75,32 @@ static enum walrus_code follow_split(struct service *router, const char *name, s
     return code == WALRUS_OK ? service_topic_open(router, first, 0, NULL, &target->topic, error) : code;
 }
 
+/* A new topic is root's if only the settings of root's group have allowed it. See is_for_root() in the engine. */
+static enum walrus_code reserve_for_root(struct service *router, const struct walrus_letter *letter,
+                                         struct walrus_attributes *attributes, struct walrus_error *error)
+{
+    char group[WALRUS_NAME_MAX + 1] = "";
+    uint32_t queue[3]; /* its mode, uid and gid, with which the envelope begins */
+    struct walrus_field field;
+    struct group_rules rules;
+    bool is_allowed = false;
+    memcpy(queue, letter->readers.data, sizeof queue);
+    const struct user owner = {.uid = le32toh(queue[1]), .gid = le32toh(queue[2])};
+    const struct permission_scope scope = {router, router, READ_FRESH};
+    enum walrus_code code = permission_may_append(scope, &owner, letter->target, &is_allowed, error);
+    if (code != WALRUS_OK || is_allowed)
+        return code;
+    for (struct walrus_slice rest = letter->metadata; walrus_metadata_next(&rest, &field);) {
+        if (field.kind == WALRUS_FIELD_HEADER &&
+            are_equal(field.name, (struct walrus_slice){GROUP_HEADER, strlen(GROUP_HEADER)}))
+            (void)snprintf(group, sizeof group, "%.*s", (int)field.value.length, (const char *)field.value.data);
+    }
+    code = service_group_get_rules(router, group, GROUP_RULES_QUEUE | RULE_BIT(GROUP_OWNER), &rules, READ_FRESH, error);
+    if (code == WALRUS_OK && rules.owner == 0 && strcmp(rules.queue.dead_letter, letter->target) == 0)
+        *attributes = (struct walrus_attributes){.mode = 0600};
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code; /* the group was removed meanwhile */
+}
+
 static enum walrus_code open_target(struct service *router, const struct walrus_letter *letter, struct target *target,
                                     struct walrus_error *error)
 {
@@ -80,17 +114,15 @@ static enum walrus_code open_target(struct service *router, const struct walrus_
     if (code == WALRUS_OK)
         code = walrus_letter_admit(letter, target->path, target->depth, true, &settings.attributes, error);
     /* Neither the way back nor a result creates a topic. */
-    if (code == WALRUS_OK && (walrus_metadata_is_redriven(letter->metadata) || has_results(letter)))
-        code = service_topic_open(router, letter->target, 0, NULL, &target->topic, error);
-    else if (code == WALRUS_OK)
+    const bool may_create = !walrus_metadata_is_redriven(letter->metadata) && !has_results(letter);
+    if (code == WALRUS_OK && may_create)
+        code = reserve_for_root(router, letter, &settings.attributes, error);
+    if (code == WALRUS_OK && may_create)
         code = service_topic_open(router, letter->target, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings,
                                   &target->topic, error);
+    else if (code == WALRUS_OK)
+        code = service_topic_open(router, letter->target, 0, NULL, &target->topic, error);
     return code == WALRUS_E_NOT_TOPIC ? follow_split(router, letter->target, target, error) : code;
-}
-
-static bool are_equal(struct walrus_slice a, struct walrus_slice b)
-{
-    return a.length == b.length && (a.length == 0 || memcmp(a.data, b.data, a.length) == 0);
 }
 
 static bool is_equal(const struct walrus_entry *entry, struct walrus_slice payload, struct walrus_slice metadata)

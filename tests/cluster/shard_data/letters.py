@@ -133,6 +133,20 @@ class ThreeCopies(Letters):
         self.await_letters(self.fail_jobs(3))
         self.assertEqual(stat.S_IMODE((node.mount / self.target).stat().st_mode), 0o660)
 
+    @unittest.skipUnless(os.geteuid() == 0, "chown needs root")
+    def test_new_target_of_roots_group_suits_every_queue(self):
+        node = self.nodes[0]
+        names = name_on_each_shard(node, "user")
+        self.group, self.target, jobs = "users", "users-failed/all", ""
+        node.walrus("group", "create", "users", "--max-deliveries", 1, "--dead-letter", self.target)
+        for uid, self.source in enumerate([names[2], names[3]], 1):
+            os.chown(node.mount / self.source, uid, uid)
+            (node.mount / self.source).chmod(0o600)
+            jobs += self.fail_jobs(1, prefix=f"user{uid}")
+            wait_until(lambda jobs=jobs: size_of(node.mount / self.target) == len(jobs), "the letter has arrived")
+        status = (node.mount / self.target).stat()
+        self.assertEqual((stat.S_IMODE(status.st_mode), status.st_uid), (0o600, 0))
+
     def test_same_shard_is_atomic(self):
         node = self.nodes[0]
         home = name_on_each_shard(node, "home", "jobs")[2]

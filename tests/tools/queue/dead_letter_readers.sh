@@ -62,6 +62,27 @@ touch team/failed
 "$WALRUS" consume --exec false --dead-letter team/failed team/t 2>/dev/null
 expect "within a private directory" secret "$(cat team/failed)"
 
+# fail_as USER QUEUE GROUP: the user's worker fails one job.
+fail_as() {
+    echo "job of $1" >>"$2" && set_rights "$2" "600/$1:$1"
+    setpriv --reuid "$1" --regid "$1" --clear-groups bash -c "exec 5<>.work/@$3/$2 && read -r _ <&5 && echo fail >&5"
+    expect "exit code of the worker on $2" 0 $?
+}
+
+# The first user of root's group does not get its dead-letter topic, unless that user could have created it.
+chmod 755 .
+mkdir home && chown 1:1 home
+"$WALRUS" group create everybody --max-deliveries 1 --dead-letter lost/jobs
+"$WALRUS" group create at-home --max-deliveries 1 --dead-letter home/failed
+"$WALRUS" group create handed --max-deliveries 1 --dead-letter given
+"$WALRUS" group config handed --owner 1
+fail_as 1 first everybody
+fail_as 2 second everybody
+fail_as 1 third at-home
+fail_as 1 fourth handed
+expect "letters of both users" "job of 1 job of 2" "$(xargs <lost/jobs)"
+expect "owners of new topics" "600/0:0 600/1:1 600/1:1" "$(stat -c %a/%u:%g lost/jobs home/failed given | xargs)"
+
 # The group's rule on the mount: the entry waits until the topic is private.
 "$WALRUS" group config default --max-deliveries 1 --dead-letter shared
 (umask 022 && touch shared && umask 077 && echo secret >>private)
