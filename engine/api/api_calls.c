@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <walrus/walrus_replica.h>
 
@@ -16,6 +17,7 @@
 #include "store/state/log_state.h"
 
 #define ANSWERS_KEPT_MS 3600000U
+#define ANSWERS_MODE 0600
 #define PAGE_BYTES (1U << 20)
 
 /* The key of an answer: the ids of the job's topic and group, and its sequence. */
@@ -38,22 +40,22 @@ const char *walrus_answers_name(const struct walrus_log *log)
 }
 
 /* A user who may create topics could create this one first, and would then read the answers of all others. */
-static enum walrus_code ensure_topic(struct walrus_log *log, bool may_create, struct walrus_error *error)
+static enum walrus_code ensure_topic(struct walrus_log *log, bool may_create, struct walrus_node *node,
+                                     struct walrus_error *error)
 {
     const char *name = walrus_answers_name(log);
     struct walrus_topic *topic = NULL;
     struct walrus_node root = {0};
-    struct walrus_node node = {0};
     (void)walrus_lookup(log, "", &root, NULL);
-    enum walrus_code code = walrus_lookup(log, name, &node, error);
-    const bool has_other_owner = node.attributes.uid != 0 && node.attributes.uid != root.attributes.uid;
-    if (code == WALRUS_OK && (node.kind != WALRUS_NODE_TOPIC || has_other_owner))
+    enum walrus_code code = walrus_lookup(log, name, node, error);
+    const bool has_other_owner = node->attributes.uid != 0 && node->attributes.uid != root.attributes.uid;
+    if (code == WALRUS_OK && (node->kind != WALRUS_NODE_TOPIC || has_other_owner))
         return error_set(error, WALRUS_E_INVALID, EACCES,
                          "the name '%s' is reserved for the answers of jobs; rename or remove what has it", name);
     if (code != WALRUS_E_NOT_FOUND || !may_create)
         return code;
     const struct walrus_topic_settings settings = {
-        .attributes = {.uid = root.attributes.uid, .gid = root.attributes.gid, .mode = 0600},
+        .attributes = {.uid = root.attributes.uid, .gid = root.attributes.gid, .mode = ANSWERS_MODE},
         .framing = WALRUS_FRAMING_WRITE,
         .retention = {WALRUS_RETAIN_AGE, ANSWERS_KEPT_MS}};
     if (log->is_replica)
@@ -62,6 +64,19 @@ static enum walrus_code ensure_topic(struct walrus_log *log, bool may_create, st
         code = walrus_topic_open(log, name, WALRUS_CREATE, &settings, &topic, error);
     walrus_topic_close(topic);
     return code;
+}
+
+/* A recursive chmod of the mount also opens this topic, which would show the answers of queues that are private. */
+static enum walrus_code ensure_private_topic(struct walrus_log *log, bool may_wait, struct walrus_error *error)
+{
+    const char *name = walrus_answers_name(log);
+    struct walrus_node node = {0};
+    enum walrus_code code = ensure_topic(log, may_wait, &node, error);
+    if (code != WALRUS_OK || (node.attributes.mode & (S_IRWXG | S_IRWXO)) == 0)
+        return code;
+    if (!may_wait)
+        return error_set(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "the mode of '%s' has to change first", name);
+    return walrus_set_attributes(log, name, &(struct walrus_attributes){.mode = ANSWERS_MODE}, WALRUS_SET_MODE, error);
 }
 
 static bool is_answer(const struct walrus_result *result)
@@ -135,7 +150,7 @@ enum walrus_code walrus_answers_prepare(struct walrus_cursor *cursor, const stru
             results[kept_count++] = results[i];
     }
     *result_count = kept_count;
-    return code == WALRUS_OK && label != *labels ? ensure_topic(log, may_wait, error) : code;
+    return code == WALRUS_OK && label != *labels ? ensure_private_topic(log, may_wait, error) : code;
 }
 
 static enum walrus_code read_page(struct walrus_topic *answers, struct cursor_key wanted,
@@ -183,7 +198,7 @@ enum walrus_code walrus_answers_read(struct walrus_topic *topic, const char *gro
         return group_not_found(group, error);
     const struct cursor_key wanted = {topic->id, found->id};
     group_release(found);
-    enum walrus_code code = ensure_topic(log, false, error);
+    enum walrus_code code = ensure_topic(log, false, &(struct walrus_node){0}, error);
     if (code == WALRUS_OK)
         code = walrus_topic_open(log, walrus_answers_name(log), 0, NULL, &answers, error);
     if (code == WALRUS_E_NOT_FOUND) {

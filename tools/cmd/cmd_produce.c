@@ -102,12 +102,7 @@ enum { KEY_WHOLE_FILE = CLI_KEY_PRIVATE, KEY_SYNC, KEY_EACH, KEY_WAIT, KEY_TIMEO
 
 static void check_wait(struct produce *produce, struct argp_state *state)
 {
-    struct produce_metadata *metadata = &produce->metadata;
     struct produce_wait *wait = &produce->wait;
-    const struct walrus_field header = {.kind = WALRUS_FIELD_HEADER,
-                                        .name = {WALRUS_CALL, strlen(WALRUS_CALL)},
-                                        .value = {wait->group, strlen(wait->group)}};
-    struct walrus_error error;
 
     if (!produce->waits && (wait->group[0] != '\0' || wait->until_ns != UINT64_MAX))
         argp_error(state, "-g and --timeout need --wait");
@@ -115,10 +110,7 @@ static void check_wait(struct produce *produce, struct argp_state *state)
         return;
     if (produce->cli->json)
         argp_error(state, "--wait cannot be combined with --json: it prints the answers as they are");
-    if (walrus_metadata_add(metadata->headers, sizeof(metadata->headers), &metadata->header_bytes, &header, &error) !=
-        WALRUS_OK)
-        argp_error(state, "invalid --header: %s", error.message);
-    metadata->is_used = true;
+    produce->metadata.is_used = true;
     wait->delimiter = produce->whole_file ? -1 : (uint8_t)produce->delimiter;
 }
 
@@ -904,6 +896,25 @@ static void report(const struct produce *produce)
     out_json(&std_out, object);
 }
 
+/* The header names the group wherever it is known, so that the commands of a later group keep their output. */
+static int mark_as_calls(struct produce *produce)
+{
+    struct produce_metadata *metadata = &produce->metadata;
+    struct produce_wait *wait = &produce->wait;
+    struct walrus_error error;
+
+    /* The first append meets any error of this again, and can wait for an outage to end. */
+    if (wait->group[0] == '\0' && topic_set_write(&produce->set, 0, &error) == WALRUS_OK)
+        (void)produce_wait_prepare(wait, produce->set.topics[0], &produce->wait_queue, &error);
+    const struct walrus_field header = {.kind = WALRUS_FIELD_HEADER,
+                                        .name = {WALRUS_CALL, strlen(WALRUS_CALL)},
+                                        .value = {wait->group, strlen(wait->group)}};
+    if (walrus_metadata_add(metadata->headers, sizeof(metadata->headers), &metadata->header_bytes, &header, &error) !=
+        WALRUS_OK)
+        return cli_error(produce->cli, CLI_USAGE, "invalid --header: %s", error.message);
+    return CLI_OK;
+}
+
 static int await_answers(struct produce *produce)
 {
     struct look look = {.cli = produce->cli, .log = produce->log};
@@ -937,6 +948,8 @@ static int run_produce(struct cli *cli, int argc, char **argv)
         status = check_files(&produce);
     if (status == CLI_OK)
         status = open_topic(&produce); /* what can be wrong shows at once */
+    if (status == CLI_OK && produce.waits)
+        status = mark_as_calls(&produce);
     if (status == CLI_OK)
         status = produce_all(&produce);
     if (status == CLI_OK && produce.waits)

@@ -177,6 +177,7 @@ error_t consume_parse_option(int key, char *argument, struct argp_state *state)
         return 0;
     case KEY_FAIL_ON:
         parse_fail_on(&consume->worker, argument, state);
+        consume->source.has_fail_on = true;
         consume->has_worker_option = true;
         return 0;
     case KEY_RETRIES:

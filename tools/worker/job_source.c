@@ -55,10 +55,10 @@ static enum walrus_code read_rules(struct job_source *source, struct walrus_erro
     queue_options_apply(&source->options, &group);
     *rules = group.queue;
     source->group_backoff_ms = group.backoff_ms;
-    if (rules->max_deliveries > 0 && rules->dead_letter[0] == '\0')
+    if ((rules->max_deliveries > 0 || (source->has_fail_on && code == WALRUS_OK)) && rules->dead_letter[0] == '\0')
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "--max-deliveries needs --dead-letter, because group '%s' has no dead-letter topic",
-                            source->group);
+                            "%s needs --dead-letter, because group '%s' has no dead-letter topic",
+                            rules->max_deliveries > 0 ? "--max-deliveries" : "--fail-on", source->group);
     if (job_source_is_own(source, rules->dead_letter)) {
         rules->max_deliveries = 0;
         rules->dead_letter[0] = '\0';

@@ -21,6 +21,7 @@ struct job_source {
     bool runs_jobs;               /* the caller enforces the job timeout itself */
     struct delivery_plan plan;    /* of such a caller; its timeout is ignored */
     bool takes_batches;
+    bool has_fail_on;
     bool has_backoff; /* --backoff overrides the group's */
     uint32_t backoff_ms;
 

@@ -226,16 +226,12 @@ static void retry_or_fail(const struct worker *worker, struct worker_slot *slot)
 }
 
 /* A batch is halved as for any failure, until the job at fault is alone. */
-static void fail_for_good(const struct worker *worker, struct worker_slot *slot)
+static void fail_for_good(struct worker_slot *slot)
 {
-    if (slot->entries.count == 1 && slot->origin.source->rules.dead_letter[0] != '\0') {
+    if (slot->entries.count == 1 && slot->origin.source->rules.dead_letter[0] != '\0')
         finish(slot, CONSUMER_DEAD_LETTER);
-        return;
-    }
-    if (slot->entries.count == 1)
-        cli_note(worker->cli, "%s: --fail-on needs --dead-letter, because group '%s' has no dead-letter topic",
-                 slot->name, slot->origin.source->group);
-    finish_as_failed(slot);
+    else
+        finish_as_failed(slot);
 }
 
 static bool has_success_code(const struct job *job)
@@ -273,7 +269,7 @@ static void judge_failure(const struct worker *worker, struct worker_slot *slot,
         finish(slot, was_stopped || slot->entries.count > 1 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK);
     } else if (!result->was_ended && !result->timed_out && WIFEXITED(result->wait_status) &&
                worker->fails_on[WEXITSTATUS(result->wait_status)]) {
-        fail_for_good(worker, slot);
+        fail_for_good(slot);
     } else if (!result->was_ended && !result->timed_out &&
                job_blame_worker(&worker->command, result->wait_status, !collects_output(worker, slot), why)) {
         explain(slot, why);

@@ -65,6 +65,30 @@ static enum walrus_code announce(struct walrus_topic *target, uint64_t sequence,
     return code;
 }
 
+static bool is_text(struct walrus_slice slice, const char *text)
+{
+    return slice.length == strlen(text) && memcmp(slice.data, text, slice.length) == 0;
+}
+
+/*
+ * Removes the header WALRUS_CALL, and returns the new length. The caller gets the failure and leaves, so a command that
+ * runs on the letter or on its redriven copy must keep its output.
+ */
+static size_t drop_call(uint8_t *metadata, size_t length)
+{
+    struct walrus_slice rest = {metadata, length};
+    for (struct walrus_field field; metadata_next(&rest, &field);) {
+        uint8_t encoded[2 * WALRUS_NAME_COMPONENT_MAX]; /* a longer value names no group */
+        size_t field_bytes = 0;
+        if (field.kind == WALRUS_FIELD_HEADER && is_text(field.name, WALRUS_CALL) &&
+            metadata_add(encoded, sizeof(encoded), &field_bytes, &field)) {
+            length -= field_bytes;
+            rest.data = memmove(metadata + length - rest.length, rest.data, rest.length);
+        }
+    }
+    return length;
+}
+
 /* `buffer` has WALRUS_METADATA_BUFFER_BYTES. `*metadata` is the entry's, and becomes that of the copy. */
 static enum walrus_code label_letter(const struct move *move, struct walrus_topic *source,
                                      const struct letter_target *to, uint8_t *buffer, struct walrus_slice *metadata,
@@ -72,6 +96,8 @@ static enum walrus_code label_letter(const struct move *move, struct walrus_topi
 {
     if (to->forward_to || log_has_level(source->log, 2))
         *metadata = (struct walrus_slice){buffer, metadata_of_dead_letter(*metadata, &move->origin, buffer)};
+    if (log_has_level(source->log, 7))
+        metadata->length = drop_call(buffer, metadata->length);
     if (to->forward_to && !dead_letter_wrap(source, to->forward_to, buffer, &metadata->length))
         return error_set(error, WALRUS_E_TOO_LARGE, 0, "its metadata is too large");
     return WALRUS_OK;
@@ -203,11 +229,6 @@ static enum walrus_code name_move(const struct group_cursor *cursor, uint64_t se
     return error_prefix(error, code, "move entry %" PRIu64 " of '%s' %s '%s'", sequence, cursor->topic->name,
                         target->is_redrive ? "back to" : "to the dead-letter topic",
                         target->forward_to ? target->forward_to : target->topic->name);
-}
-
-static bool is_text(struct walrus_slice slice, const char *text)
-{
-    return slice.length == strlen(text) && memcmp(slice.data, text, slice.length) == 0;
 }
 
 bool dead_letter_has_caller(const struct walrus_entry *entry, const char *group)

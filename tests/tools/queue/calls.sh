@@ -24,6 +24,7 @@ caller() {
     sleepers+=($!) caller_pid=$!
     eventually has_jobs "$1"
 }
+has_letter() { "$WALRUS" cat failed | grep -qx "$1"; }
 returns() { # CODE ANSWERS
     eventually process_has_exited "$caller_pid" || return
     wait "$caller_pid"
@@ -49,6 +50,17 @@ calls 1 "2 6" "1 x 3" calc
 said "job 43 of 'calc' became a dead letter: .*not a number"
 expect "runs of a job that fails for good" 1 "$(grep -cx x runs)"
 expect "the worker's own output" 100 "$(cat calc.out)"
+
+# Nobody waits for a dead letter, or for a group that comes later, so their commands keep their output.
+"$WALRUS" topic create late && append late plain && "$WALRUS" consume -g g late >/dev/null
+calls 124 "" unanswered --timeout 1ms late
+expect "the output of a later group" "plain unanswered" "$("$WALRUS" consume -g other late --exec cat | xargs)"
+caller refused y
+"$WALRUS" consume -g g --fail-on 65 refused --exec 'exit 65' 2>/dev/null
+returns 1 ""
+eventually has_letter y
+expect "the output for dead letters" "x y" "$("$WALRUS" consume -g g failed --exec cat | sort | xargs)"
+expect "letters that are calls" 0 "$("$WALRUS" cat --json failed | grep -c walrus.call)"
 
 for n in 1 2 3 4 5 6; do
     echo "$n" | "$WALRUS" produce --wait calc >"own$n" &
@@ -89,6 +101,8 @@ for value in 0 256 65x 1,,2 ""; do
     "$WALRUS" consume --fail-on "$value" idle --exec true 2>said
     expect "--fail-on '$value'" 64 $?
 done
+"$WALRUS" consume --fail-on 65 idle --exec true 2>said && fail "--fail-on without a dead-letter topic"
+said "fail-on needs --dead-letter"
 
 [ "$kind" = daemon ] || finish
 
@@ -128,8 +142,15 @@ except BlockingIOError:
 END
 returns 0 "A B"
 
-# The answers are private, and expire.
-expect "the mode of the answers" 600 "$(stat -c %a "$MNT/walrus-answers")"
+# The answers are private, also after a recursive chmod, and expire.
+chmod a+rw "$MNT/walrus-answers"
+caller opened a
+exec 5<>"$MNT/.work/@g/opened"
+read -r _ <&5 && echo 'answer secret' >&5 && echo ack >&5
+exec 5>&-
+returns 0 secret
+is_private() { [ "$(stat -c %a "$MNT/walrus-answers")" = 600 ]; }
+eventually is_private
 grep -qx 'retention=age:1h' "$MNT/.config/walrus-answers" || fail "$(cat "$MNT/.config/walrus-answers")"
 
 # Users who have only the mount need the rights of the job's topic, and no others.
