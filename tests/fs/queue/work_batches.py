@@ -75,6 +75,10 @@ class Batches(unittest.TestCase):
         self.assertEqual(self.left(), [6, 7, 8, 9])
         self.assertEqual([json.loads(line)["deliveries"] for line in file.read(1000).splitlines()[::2]], [1] * 4)
 
+    def test_a_job_that_does_not_fit_is_not_acknowledged(self):
+        file = self.worker(b"metadata\nack-on-read\nbatch 2\n")
+        self.assertEqual([file.read(100).splitlines()[1:] for _ in range(3)], [[b"1"], [b"2"], [b"3"]])
+
     def test_jobs_without_a_delimiter_come_alone(self):
         run(WALRUS, "topic", "create", "--framing", "write", "blobs")
         for blob in "a", "b":

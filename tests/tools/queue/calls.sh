@@ -16,11 +16,11 @@ calls() {
     expect "answers for '$3' with ${*:4}" "$2" "$(xargs <answers)"
 }
 said() { grep -q -e "$1" said || fail "expected '$1' in: $(cat said)"; }
-# caller TOPIC JOBS: a call in the background, which has appended its jobs on return.
+# caller TOPIC JOBS ARGUMENT...: a call in the background, which has appended its jobs on return.
 has_jobs() { [ -n "$("$WALRUS" job ls -g g --json "$1" 2>/dev/null)" ]; }
 caller() {
     xargs -n 1 <<<"$2" >"$1.in"
-    "$WALRUS" produce --wait -g g "$1" "$1.in" >answers 2>said 5>&- &
+    "$WALRUS" produce --wait -g g "${@:3}" "$1" "$1.in" >answers 2>said 5>&- &
     sleepers+=($!) caller_pid=$!
     eventually has_jobs "$1"
 }
@@ -88,6 +88,10 @@ eventually has second second
 calls 64 "" job both
 said "choose one with -g"
 expect "results" first "$("$WALRUS" cat copies | head -n 1)"
+caller anyone job --header walrus.call= # as for a topic that no group has used yet
+"$WALRUS" consume -g other anyone --exec 'echo second'
+"$WALRUS" consume -g g anyone --exec 'echo first'
+returns 0 first
 
 calls 124 "" 1 -g g --timeout 100ms idle
 calls 66 "" 1 -g nosuch idle
@@ -142,6 +146,13 @@ except BlockingIOError:
 END
 returns 0 "A B"
 
+# A caller that has fallen behind by several pages of answers gets them all.
+caller behind "$(seq 8)"
+kill -STOP "$caller_pid"
+"$WALRUS" consume -g g behind --exec 'read -r n; printf "%400000s\n" "$n"'
+kill -CONT "$caller_pid"
+returns 0 "$(seq 8 | xargs)"
+
 # The answers are private, also after a recursive chmod, and expire.
 chmod a+rw "$MNT/walrus-answers"
 caller opened a
@@ -158,6 +169,11 @@ if [ "$(id -u)" = 0 ]; then
     cp "$WALRUS" program && chmod 755 . && mkdir shared && "$WALRUSFS" -o allow_other shared.data shared
     as() { setpriv --reuid="$1" --regid="$2" --clear-groups ./program -D shared "${@:3}"; }
     touch shared/calc && chown 1001:1000 shared/calc && chmod 662 shared/calc
+    # Whoever owned the topic of answers could read and forge them.
+    touch shared/refused shared/walrus-answers && chown 1002 shared/refused && chown 1003 shared/walrus-answers
+    echo 20 | as 1002 1000 produce --wait --timeout 1ms refused 2>said
+    said "is reserved for the answers"
+    rm shared/walrus-answers
     as 1001 1000 consume -n 1 --follow calc --exec 'read -r n; echo $((2 * n))' &
     expect "the answer for another user" 42 "$(echo 21 | as 1002 1000 produce --wait calc)"
     wait $!
