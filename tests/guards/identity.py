@@ -11,9 +11,13 @@ class AfterRestart(GuardTest):
         self.restart()
 
     def open_worker(self, letters, *settings):
-        """USER opens a queue with one job. The group and its dead-letter topic are both called `letters`."""
-        self.create(f"{letters}-jobs", 0o666, text="job\n")
-        self.command("group", "create", letters, "--dead-letter", letters, *settings)
+        """USER opens a queue with one job. The group and its dead-letter topic are both called `letters`.
+
+        USER owns the group and could have chosen that topic, so a letter needs USER's rights.
+        """
+        self.set_rights(".", 0o1777)
+        self.create(f"{letters}-jobs", 0o666, USER, text="job\n")
+        self.command("group", "create", letters, "--owner", str(USER), "--dead-letter", letters, *settings)
         with as_user():
             return self.open(f".work/@{letters}/{letters}-jobs", os.O_RDWR | os.O_NONBLOCK)
 

@@ -47,8 +47,9 @@ class Modes(GuardTest):
     def test_a_dead_letter_does_not_pass_a_closed_directory(self):
         (self.mnt / "closed").mkdir(0o700)
         self.create("closed/failed", 0o666)
-        self.create("jobs", 0o666, text="job\n")
-        self.command("group", "create", "g", "--dead-letter", "closed/failed")
+        self.create("jobs", 0o666, USER, text="job\n")
+        self.set_rights(".", 0o1777)  # so USER could have chosen the target, and it is not root's order
+        self.command("group", "create", "g", "--owner", str(USER), "--dead-letter", "closed/failed")
         with as_user():
             worker = self.open(".work/@g/jobs", os.O_RDWR)
             os.read(worker, 100)
