@@ -4,7 +4,7 @@
 #include "service/base/clock.h"
 #include "service/core/request.h"
 #include "tools/pipe/pipe_ahead.h"
-#include "tools/pipe/pipe_group.h"
+#include "tools/pipe/pipe_topics.h"
 #include "tools/pipe/pipe_hooks.h"
 #include "tools/pipe/pipe_record.h"
 #include "tools/pipe/pipe_trial.h"

@@ -6,6 +6,7 @@ tool_sources += files(
   'pipe_record.c',
   'pipe_state.c',
   'pipe_tick.c',
+  'pipe_topics.c',
   'pipe_trial.c',
   'pipe_value.c',
 )

@@ -8,6 +8,7 @@
 #include "tools/consume/consume_lanes.h"
 #include "tools/pipe/pipe_ahead.h"
 #include "tools/pipe/pipe_group.h"
+#include "tools/pipe/pipe_topics.h"
 #include "tools/pipe/pipe_record.h"
 #include "tools/pipe/pipe_state.h"
 #include "tools/pipe/pipe_tick.h"

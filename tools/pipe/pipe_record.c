@@ -9,7 +9,7 @@
 #include "service/core/mutation.h"
 #include "tools/consume/consume_jobs.h"
 #include "tools/consume/consume_lanes.h"
-#include "tools/pipe/pipe_group.h"
+#include "tools/pipe/pipe_topics.h"
 
 #define RECORD_BYTES_MAX 256
 

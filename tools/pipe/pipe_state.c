@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "service/base/random_id.h"
-#include "tools/pipe/pipe_group.h"
+#include "tools/pipe/pipe_topics.h"
 #include "tools/worker/state_file.h"
 
 #define TURN_POLL_MS 20 /* and up to as much again by chance, so that two copies do not collide for ever */
