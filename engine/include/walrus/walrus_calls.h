@@ -52,6 +52,7 @@ enum walrus_code walrus_job_outcome(struct walrus_topic *topic, const char *grou
 /* Whether a caller waits for the answer that `group` gives to this job. */
 bool walrus_entry_is_call(const struct walrus_entry *entry, const char *group);
 
+/* The name of the topic that has this log's answers. */
 const char *walrus_answers_name(const struct walrus_log *log);
 
 /*
@@ -73,6 +74,7 @@ struct walrus_answer_page {
     void *context;
 };
 
+/* Visits one page of the answers that `group` has given to the jobs of `topic`. */
 enum walrus_code walrus_answers_read(struct walrus_topic *topic, const char *group, struct walrus_answer_page *page,
                                      struct walrus_error *error);
 

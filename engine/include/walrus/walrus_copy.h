@@ -25,6 +25,7 @@ struct walrus_copy_place {
     char text[WALRUS_COPY_TEXT_MAX + 1];
 };
 
+/* Tells how far the copy into this topic has come. */
 void walrus_copy_find(struct walrus_topic *topic, struct walrus_copy_place *place);
 
 /*

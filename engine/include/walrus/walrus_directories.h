@@ -28,7 +28,7 @@ enum walrus_code walrus_directory_configure(struct walrus_log *log, const char *
 enum walrus_code walrus_directory_find(struct walrus_log *log, const char *name,
                                        struct walrus_directory_settings *settings, struct walrus_error *error);
 
-#define WALRUS_GROUPS_OF_OWNER_MAX 4096U
+#define WALRUS_GROUPS_OF_OWNER_MAX 4096U /* the groups that one user can own */
 
 /* walrus_group_create() with an owner, or 0. The topics of other users keep nothing for such a group's first use. */
 enum walrus_code walrus_group_create_owned(struct walrus_log *log, const char *group,
