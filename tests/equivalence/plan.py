@@ -35,7 +35,9 @@ GROUP_SETTINGS = {"consistency": ["strict", "at-least-once:3", "log"], "job-time
                   "max-deliveries": ["1", "2", "none"], "dead-letter": LETTER_TOPICS + [""], "backoff": ["1h", "none"],
                   "ordered": ["yes", "yes", "no"], "unordered": ["yes", "no"], "paused": ["no"], "resumed": ["yes"],
                   # Shards count a topic's partitions apart, so only the tour reaches a limit.
-                  "max-running": ["1000", "none"], "rate": ["100000/s", "none"]}
+                  "max-running": ["1000", "none"], "rate": ["100000/s", "none"],
+                  # With an owner, a group would refuse most of the topics.
+                  "owner": ["none"]}
 LOG_SETTINGS = {"retention": ["default", "all", "age:30d"], "undo": ["1d", "2d"],
                 "undo_bytes": ["1073741824", "2147483648"], "compress": ["on", "off"]}
 LATER = f"{time.gmtime().tm_year + 5}-01-01T00:00:00Z"
@@ -485,6 +487,12 @@ def topic_create(plan):
 def topic_config(plan):
     topic = plan.topic()
     return command(plan.pick(ADMINISTRATORS), ["topic", "config", topic, plan.setting(TOPIC_SETTINGS)], topic, "w")
+
+
+@kind(1)
+def directory_config(plan):
+    setting = plan.pick(["retention=age:90d", "retention=all", "retention=inherit", "sync=each", "sync=inherit"])
+    return command(plan.pick(ADMINISTRATORS), ["topic", "config", plan.pick(NAMESPACES), setting])
 
 
 @kind(2.5)

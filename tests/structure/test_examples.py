@@ -15,7 +15,7 @@ from blocks import NEEDS, blocks_of  # noqa: E402
 OTHER_LANGUAGES = ('text', 'ini', 'yaml', 'json', 'c', 'meson')
 COMMAND = re.compile(r'^(\w*\$ |(walrus|walrusfs|walrus-cli|systemctl|kcat|mkdir|echo) )', re.M)
 # Pages whose examples need more than pages.py offers, and the tests that run them.
-OWN_TESTS = {'docs/embedding.md': 'tests/library/install.sh'}
+OWN_TESTS = {'docs/embedding.md': 'tests/library/install.sh', 'docs/guide-hub.md': 'tests/docs/meson.build'}
 
 
 def tested_pages(root):

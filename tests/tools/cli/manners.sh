@@ -69,8 +69,8 @@ for kind in pipe socket; do
     expect "a worker outlasts a closed $kind" 124 $?
     unread $kind pipe --timeout 300ms idle idle-copy cat
     expect "a pipe outlasts a closed $kind" 124 $?
-    echo bad >>"mnt/$kind"
-    unread $kind pipe --dead-letter "$kind-dead" $kind "$kind-out" false 2>/dev/null
+    printf 'good\nbad\n' >>"mnt/$kind"
+    unread $kind pipe --batch 1 --dead-letter "$kind-dead" $kind "$kind-out" awk '/bad/ { exit 3 } 1' 2>/dev/null
     expect "a filter's failure has nothing to do with the closed $kind" "0 bad" "$? $(cat "mnt/$kind-dead")"
     echo later | "$WALRUS" produce --delay 500ms "$kind-later"
     "$WALRUS" consume --follow -n 1 "$kind-later" -- true &
