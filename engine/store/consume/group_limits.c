@@ -81,7 +81,7 @@ static void lock_limits(struct group_cursor *cursor)
     pthread_mutex_lock(&cursor->group->limits_lock);
     if (cursor->limits.prev)
         return;
-    cursor->limits.empty_ns = empty_ns_at_open(cursor);
+    cursor->limits.empty_ns = NEVER_EMPTY;
     DL_APPEND2(cursor->group->limited_cursors, cursor, limits.prev, limits.next);
 }
 
@@ -278,6 +278,7 @@ void limits_charge_locked(struct group_cursor *cursor, uint64_t entry_count)
 void limits_note_restored(struct group_cursor *cursor)
 {
     lock_limits(cursor);
+    cursor->limits.empty_ns = empty_ns_at_open(cursor);
     unlock_limits(cursor);
 }
 

@@ -241,6 +241,20 @@ static void an_open_gives_no_new_burst_and_a_failed_take_uses_no_token(void **st
     close_jobs(temp, jobs);
 }
 
+static void a_new_cursor_on_another_topic_uses_no_token(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 9);
+    OK(group_set_rate(temp->log, NULL, 3, 24 * HOUR_MS, &failure));
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    struct jobs other = open_queue(temp->log, "other", 9);
+    OK(walrus_cursor_set(other.cursor, 5, &failure));
+    take_expect(jobs.cursor, 9, 0, 1, 2);
+    take_none(other.cursor);
+    close_queue(other);
+    close_jobs(temp, jobs);
+}
+
 /* ---- threads ---- */
 
 #define WORKERS 4U
@@ -311,6 +325,7 @@ int main(void)
                                        LOG_TEST(below_level_7_only_partitions_share_the_limits),
                                        LOG_TEST(the_rate_follows_the_clock_of_a_replica),
                                        LOG_TEST(an_open_gives_no_new_burst_and_a_failed_take_uses_no_token),
+                                       LOG_TEST(a_new_cursor_on_another_topic_uses_no_token),
                                        LOG_TEST(workers_of_all_partitions_take_turns_and_miss_no_wake_up)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
