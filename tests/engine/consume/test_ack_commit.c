@@ -198,14 +198,24 @@ static void begin_export(struct crew *crew)
     EVENTUALLY(atomic_load(&crew->jobs.cursor->shared->checkpoint.ahead_awaited) == 1);
 }
 
+/* The failure of the job is synced first, under the cursor's lock. No export can see the cursor until that ends. */
+static void begin_export_during_move(struct crew *crew)
+{
+    if (crew->jobs.cursor->shared->checkpoint.moves > 0)
+        begin_export(crew);
+    else
+        at_next_sync(crew, begin_export_during_move);
+}
+
 /* Their holders are no handles, so they have no id. */
 static void an_export_waits_for_a_round_and_for_a_dead_letter(void **state)
 {
     struct crew crew;
     open_crew(&crew, *state, true, 0);
     OK(walrus_cursor_dead_letter(crew.workers[0], 1, "dead", NULL, &failure));
-    at_next_sync(&crew, begin_export);
+    at_next_sync(&crew, begin_export_during_move);
     OK(walrus_cursor_dead_letter(crew.workers[1], 2, "dead", NULL, &failure));
+    assert_null(memory_disk_knobs(crew.temp->disk)->on_operation);
     pthread_join(crew.threads[0], NULL);
     at_next_sync(&crew, begin_export);
     acknowledge(crew.workers[2], 3, 1);
