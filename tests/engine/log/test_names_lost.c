@@ -2,7 +2,9 @@
  */
 #include "undoing.h"
 
-/* Zeroes the catalogue's record that holds this name, as a power cut does that took the record's sector alone. */
+#include "format/catalog_record.h"
+
+/* Zeroes the catalogue's record that gives this name, as a power cut does that took the record's sector alone. */
 static void lose_record_of(struct temp_log *temp, const char *name)
 {
     uint8_t bytes[65536];
@@ -12,8 +14,9 @@ static void lose_record_of(struct temp_log *temp, const char *name)
     size_t length = strlen(name), lost = 0;
     for (size_t at = 64; at + 44 + length <= size;) {
         size_t record = (24 + (bytes[at + 4] | (size_t)bytes[at + 5] << 8) + 7) & ~(size_t)7;
-        /* A record of a creation or a rename begins its fields with the name. */
-        if (bytes[at + 40] == 1 && bytes[at + 42] == length && memcmp(bytes + at + 44, name, length) == 0) {
+        /* A record of a creation or a rename begins its fields with the name. So does that of a former name. */
+        if (bytes[at + 16] != CATALOG_NAME_LEFT && bytes[at + 40] == 1 && bytes[at + 42] == length &&
+            memcmp(bytes + at + 44, name, length) == 0) {
             memset(bytes + at, 0, record);
             lost++;
         }
@@ -222,7 +225,20 @@ static void a_topic_whose_rename_is_lost_can_be_restored(void **state)
     }
 }
 
-/* After a rewrite of the catalog, no record tells of the renames. */
+/* Closes the log, with a catalog that has one record for the present name of each topic. */
+static void close_with_rewritten_catalog(struct temp_log *temp)
+{
+    for (int i = 0; i < 600; i++) {
+        OK(walrus_namespace_create(temp->log, "obsolete", NULL, &failure));
+        OK(walrus_namespace_remove(temp->log, "obsolete", &failure));
+    }
+    const uint64_t old_size = file_size(temp, "catalog");
+    reopen(temp);
+    temp_log_close(temp);
+    assert_true(file_size(temp, "catalog") < old_size);
+}
+
+/* After a rewrite of the catalog, the records of the renames are gone. */
 static void an_old_name_in_a_block_deletes_no_topic(void **state)
 {
     struct temp_log *temp = *state;
@@ -231,8 +247,7 @@ static void an_old_name_in_a_block_deletes_no_topic(void **state)
     add_topic(temp, "b", 3);
     OK(walrus_topic_rename(temp->log, "b", "c", 0, NULL, &failure));
     OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
-    reopen(temp);
-    temp_log_close(temp);
+    close_with_rewritten_catalog(temp);
     lose_record_of(temp, "c");
     temp_log_open(temp);
     OK(walrus_topic_restore(temp->log, NULL, id, "saved", &failure));
@@ -253,8 +268,7 @@ static void a_topic_without_a_record_has_the_name_in_its_newest_block(void **sta
     OK(walrus_topic_rename(temp->log, "staging", "live", 0, NULL, &failure));
     append_keyed(topic, ENTRY_BYTES, BLOCK_ENTRIES);
     walrus_topic_close(topic);
-    reopen(temp);
-    temp_log_close(temp);
+    close_with_rewritten_catalog(temp);
     lose_record_of(temp, "live");
     lose_record_of(temp, "retired");
     temp_log_open(temp);
