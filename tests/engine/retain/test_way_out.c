@@ -401,7 +401,36 @@ static void the_first_worker_of_a_modest_log_finds_its_share(void **state)
     topic = line_topic(temp, "t");
     struct walrus_cursor *worker = open_cursor(topic, NULL);
     OK(walrus_cursor_set(worker, 1, &failure));
-    assert_in_range(ballast_offers(&temp->log->room.ballast, BALLAST_FOR_CONSUMER), 56 * KIB, 64 * KIB);
+    /* The note of the skipped entry has taken one page. */
+    assert_in_range(file_size(temp, NOTES_NAME), 1, 4 * KIB);
+    assert_in_range(ballast_offers(&temp->log->room.ballast, BALLAST_FOR_CONSUMER) + 4 * KIB, 56 * KIB, 64 * KIB);
+    close_cursor(worker);
+    close_with_topic(temp, topic);
+}
+
+/* The first take writes the notes, and a job that finishes out of order needs the first queue file. */
+static void the_first_worker_of_a_modest_log_finishes_its_jobs(void **state)
+{
+    static const struct walrus_queue_settings queue = {.job_timeout_ms = 3600000};
+    struct temp_log *temp = *state;
+    struct walrus_entries entries = {0};
+    open_without_threads(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    for (unsigned i = 0; i < 4; i++)
+        OK(append_large(topic, 0));
+    close_with_topic(temp, topic);
+    temp_log_open(temp);
+    take_free_space(temp);
+    topic = line_topic(temp, "t");
+    struct walrus_cursor *worker = open_cursor(topic, NULL);
+    for (unsigned i = 0; i < 4; i++)
+        OK(walrus_cursor_take_jobs(worker, &(struct walrus_read_limits){.max_entries = 1}, 0, &queue, &entries, NULL,
+                                   &failure));
+    walrus_entries_free(&entries);
+    assert_true(file_exists(temp, NOTES_NAME));
+    for (uint64_t sequence = 4; sequence-- > 0;)
+        acknowledge(worker, sequence, 1);
+    assert_true(file_exists(temp, QUEUE_FILE_NAME));
     close_cursor(worker);
     close_with_topic(temp, topic);
 }
@@ -484,6 +513,7 @@ int main(void)
         LOG_TEST(appends_get_only_what_the_ballast_leaves),
         LOG_TEST(the_ballast_is_small_beside_the_log),
         LOG_TEST(the_first_worker_of_a_modest_log_finds_its_share),
+        LOG_TEST(the_first_worker_of_a_modest_log_finishes_its_jobs),
         LOG_TEST(a_dead_letter_that_frees_space_draws_on_the_ballast),
         LOG_TEST(another_dead_letter_waits_and_is_reported_once),
     };
