@@ -296,21 +296,33 @@ static void test_an_older_level_refuses_before_anything_changes(void **state)
 
 static void test_tagged_operations(void **state)
 {
-    struct mutation set = {MUTATION_GROUP_SET_RULE, .name = "default"};
+    struct mutation set = {MUTATION_GROUP_SET_RULE, .name = "g"};
     struct group_rules samples = {0};
     struct group_rules got;
     uint64_t value = 0;
     (void)state;
+    OK(service_group_create(logs[0], "g", NULL, &error));
     fill_with_samples(&group_rule_table, &samples);
     for (unsigned row = GROUP_BACKOFF; row < GROUP_RULE_COUNT; row++) {
         const struct rule *rule = &group_rule_table.rows[row];
         set.id = row;
         set.sequence = rule_load_number(rule, &samples);
         OK(service_submit(logs[0], &set, &error));
-        OK(service_query(logs[0], &(struct query){QUERY_GROUP_RULE, .start = row, .row = &value}, READ_FRESH, &error));
+        struct query read = {QUERY_GROUP_RULE, .name = "g", .start = row, .row = &value};
+        OK(service_query(logs[0], &read, READ_FRESH, &error));
         assert_int_equal(value, set.sequence);
+        OK(service_group_get_rules(logs[0], "g", RULE_BIT(row), &got, READ_FRESH, &error));
+        assert_int_equal(rule_load_number(rule, &got), value);
+
+        /* The default group serves all users, so it takes every setting but an owner. */
+        const bool is_refused = row == GROUP_OWNER;
+        struct mutation of_default = {MUTATION_GROUP_SET_RULE, .name = "default", .id = row, .sequence = set.sequence};
+        assert_int_equal(service_submit(logs[0], &of_default, &error), is_refused ? WALRUS_E_INVALID : WALRUS_OK);
+        OK(service_query(logs[0], &(struct query){QUERY_GROUP_RULE, .start = row, .row = &value}, READ_FRESH, &error));
+        assert_int_equal(value, is_refused ? 0 : set.sequence);
         OK(service_group_get_rules(logs[0], NULL, RULE_BIT(row), &got, READ_FRESH, &error));
         assert_int_equal(rule_load_number(rule, &got), value);
+
         set.sequence = (uint64_t)rule_most(rule) + 1;
         assert_int_equal(mutation_check(&set, &error), WALRUS_E_INVALID);
     }
