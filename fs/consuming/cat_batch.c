@@ -13,6 +13,7 @@
 #include "fs/transport/request.h"
 #include "fs/transport/requester.h"
 #include "fs/consuming/consuming.h"
+#include "fs/consuming/predecessors.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
 #include "service/core/handover.h"
@@ -258,8 +259,7 @@ static uint64_t lowest_of_last_answer(const struct open_file *file)
 /* The note's command goes by name, and the name of the open may belong to another topic by now. */
 static void leave_note(const struct fs *fs, const struct open_file *file, struct cut_off_facts facts)
 {
-    const struct topic_identity wanted = {
-        .id = file->topic_id, .created_ns = file->topic_created_ns, .name = facts.former_name};
+    const struct topic_identity wanted = predecessors_identity(file);
     struct service_topic *topic = NULL;
     struct buffer note = {0};
     if (service_topic_reopen(fs->log, &wanted, &topic, READ_NO_WAIT, NULL) == WALRUS_OK) {
@@ -286,7 +286,7 @@ void cat_batch_close(const struct fs *fs, struct open_file *file)
         consuming->hooks.cut_off.latest = lowest_of_last_answer(file);
         unsent_bytes = give_back(file, unsent_bytes);
     }
-    const struct cut_off_facts facts = {.former_name = service_topic_name(file->topic),
+    const struct cut_off_facts facts = {.former_name = service_topic_name(predecessors_topic(file)),
                                         .group = consumer_group(consuming->consumer),
                                         .has_end = file->waiting == NULL,
                                         .is_cat = consuming->reader.reads_all || consuming->batch.is_joined,

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/consuming/predecessors.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/transport/uring_answer.h"
@@ -51,19 +52,25 @@ static bool restore_entry(struct open_file *file, const struct handover_record *
     return true;
 }
 
+struct consumer_config consuming_config(struct fs *fs, struct open_file *file, struct service_topic *topic,
+                                        uint64_t created_ns)
+{
+    return (struct consumer_config){.service = fs->log,
+                                    .topic = topic,
+                                    .topic_created_ns = fs->options->is_remote ? created_ns : 0,
+                                    .share = &file->share,
+                                    .transport = &ring_answers};
+}
+
 int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node, enum consumer_style style,
                      const struct service_worker *worker, const struct handover_record *record)
 {
     struct walrus_error error;
-    const struct consumer_config config = {.service = fs->log,
-                                           .topic = file->topic,
-                                           .topic_created_ns = fs->options->is_remote ? file->topic_created_ns : 0,
-                                           .style = style,
-                                           .group = node != NULL ? node->group : NULL,
-                                           .group_id = node != NULL && node->group != NULL ? node->group_id : 0,
-                                           .share = &file->share,
-                                           .transport = &ring_answers,
-                                           .worker = worker != NULL ? *worker : (struct service_worker){0}};
+    struct consumer_config config = consuming_config(fs, file, file->topic, file->topic_created_ns);
+    config.style = style;
+    config.group = node != NULL ? node->group : NULL;
+    config.group_id = config.group != NULL ? node->group_id : 0;
+    config.worker = worker != NULL ? *worker : (struct service_worker){0};
     struct consuming *consuming = calloc(1, sizeof *consuming);
     if (consuming == NULL) {
         return ENOMEM;
@@ -88,6 +95,10 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
     if (handover_number(record, "has_entry") != 0 && !restore_entry(file, record)) {
         return ENOMEM;
     }
+    if (predecessors_have_consumer(record)) { /* this one held nothing */
+        config.worker = style == CONSUMER_HOLDS ? service_worker_here(consuming->worker_pid) : config.worker;
+        record = NULL;
+    }
     enum walrus_code code = record != NULL ? consumer_restore(&config, &record, &consuming->consumer, &error)
                                            : consumer_open(&config, &consuming->consumer, &error);
     return code == WALRUS_OK ? 0 : fs_errno(fs, &error);
@@ -104,18 +115,24 @@ int consuming_restore(struct fs *fs, struct open_file *file, const struct node *
     return consuming_attach(fs, file, node, CONSUMER_SHARES, NULL, record);
 }
 
+void consuming_close_consumer(struct fs *fs, struct open_file *file)
+{
+    struct walrus_error error;
+    enum walrus_code code = (fs->abandoning ? consumer_abandon : consumer_close)(file->consuming->consumer, &error);
+    if (code != WALRUS_OK && code != WALRUS_E_DELETED) {
+        report("%s: cannot store the cursor, so entries may be delivered again: %s",
+               service_topic_name(predecessors_topic(file)), error.message);
+    }
+}
+
 void consuming_close(struct fs *fs, struct open_file *file)
 {
     struct consuming *consuming = file->consuming;
-    struct walrus_error error;
     if (consuming == NULL) {
         return;
     }
-    enum walrus_code code = (fs->abandoning ? consumer_abandon : consumer_close)(consuming->consumer, &error);
-    if (code != WALRUS_OK && code != WALRUS_E_DELETED) {
-        report("%s: cannot store the cursor, so entries may be delivered again: %s", service_topic_name(file->topic),
-               error.message);
-    }
+    predecessors_close(fs, file);
+    consuming_close_consumer(fs, file);
     walrus_entries_free(&consuming->entries);
     walrus_entries_free(&consuming->spare_entries);
     tail_output_fini(&consuming->hooks.tail_output, file);
@@ -162,6 +179,7 @@ void consuming_save(struct open_file *file, struct handover *state)
         handover_put_number(state, "batch_jobs", consuming->options.batch_jobs);
     }
     cut_off_save(&consuming->hooks.cut_off, state);
+    predecessors_save(file, state);
     consumer_save(consuming->consumer, state);
 }
 
@@ -197,7 +215,7 @@ void consuming_note_missed(const struct fs *fs, const struct open_file *file)
     enum walrus_code code = service_cursor_missed(consumer_cursor(file->consuming->consumer), &missed, &error);
     file_asks = false;
     if (code == WALRUS_OK && missed > 0) {
-        describe_missed(text, consumer_group(file->consuming->consumer), file->topic, missed);
+        describe_missed(text, consumer_group(file->consuming->consumer), predecessors_topic(file), missed);
         consuming_note(fs, file, ERANGE, "%s", text);
     }
 }

@@ -19,6 +19,7 @@
 struct fs;
 struct node;
 struct open_file;
+struct predecessors;
 struct request;
 
 /* What a file knows about the thread that read it last. Another thread starts anew, as does a new daemon. */
@@ -46,9 +47,10 @@ struct worker_options {
 };
 
 struct consuming {
-    struct consumer *consumer;     /* constant */
-    struct walrus_entries entries; /* the last ones that were taken */
-    size_t entries_bytes;          /* the memory of `entries` and `spare_entries`, as counted in the file's share */
+    struct predecessors *predecessors; /* NULL unless a rotation has left entries */
+    struct consumer *consumer;         /* constant without them */
+    struct walrus_entries entries;     /* the last ones that were taken */
+    size_t entries_bytes;              /* the memory of `entries` and `spare_entries`, as counted in the file's share */
 
     /* .consume and .drain */
     struct walrus_entries spare_entries; /* a take reads into these, so that finding none keeps the last entry */
@@ -79,6 +81,13 @@ struct consuming {
  */
 int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node, enum consumer_style style,
                      const struct service_worker *worker, const struct handover_record *record);
+
+/* What all consumers of the file have in common, for one on `topic`. */
+struct consumer_config consuming_config(struct fs *fs, struct open_file *file, struct service_topic *topic,
+                                        uint64_t created_ns);
+
+/* Closes consuming->consumer, and reports a failure. */
+void consuming_close_consumer(struct fs *fs, struct open_file *file);
 
 /* The hooks of struct file_kind for a kind that adds nothing else. */
 int consuming_open(struct request *request, struct open_file *file, const struct node *node);

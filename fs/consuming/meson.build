@@ -2,5 +2,6 @@ fs_sources += files(
   'cat_batch.c',
   'consuming.c',
   'nonblock_consumer.c',
+  'predecessors.c',
   'read_pace.c',
 )

@@ -15,6 +15,8 @@
  *
  * When nothing is there, .drain ends; the others wait (waiting.h), or with O_NONBLOCK say EAGAIN. A topic that is
  * deleted ends all of them, once its entries are read.
+ *
+ * After a rotation, what the group has left under the name comes first (predecessors.h).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -25,6 +27,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
 #include "fs/consuming/consuming.h"
+#include "fs/consuming/predecessors.h"
 #include "fs/views/held_entries.h"
 #include "fs/views/worker_options.h"
 #include "fs/transport/request.h"
@@ -36,6 +39,9 @@
 
 /* Of memory for an entry that was read, kept for the next one. */
 #define KEPT_BYTES ((size_t)4 << 20)
+
+/* Of one read, from a topic to another. More would mean that the log's answers do not settle. */
+#define MOVES_MAX 1000
 
 /* What a read gets. */
 struct part {
@@ -92,6 +98,38 @@ static enum walrus_code take_one(struct fs *fs, struct open_file *file, struct t
     return cat_batch_take(fs, file, read, entries, error);
 }
 
+/* As take_one(), from the topic of the name that comes first. */
+static enum walrus_code take_by_name(struct fs *fs, struct open_file *file, struct take_read read,
+                                     struct walrus_entries *entries, struct walrus_error *error)
+{
+    bool has_moved = true;
+    bool has_stayed = false;
+    enum walrus_code code = WALRUS_OK;
+    if (predecessors_topic(file) == file->topic) {
+        code = read.may_wait ? predecessors_advance(fs, file, &has_moved, error) : WALRUS_E_WOULD_BLOCK;
+    }
+    for (int moves = 0; code == WALRUS_OK; moves++) {
+        code = take_one(fs, file, read, entries, error);
+        const bool is_exhausted = code == WALRUS_OK ? entries->count == 0 : code == WALRUS_E_DELETED;
+        if (!is_exhausted || predecessors_topic(file) == file->topic || moves == MOVES_MAX) {
+            break;
+        }
+        if (!read.may_wait) {
+            return WALRUS_E_WOULD_BLOCK;
+        }
+        /* It still comes first, though it has nothing: a later job may have to wait for one that runs there. */
+        if (has_stayed && code == WALRUS_OK) {
+            break;
+        }
+        if (code == WALRUS_E_DELETED) {
+            predecessors_leave(fs, file);
+        }
+        code = predecessors_advance(fs, file, &has_moved, error);
+        has_stayed = !has_moved;
+    }
+    return code;
+}
+
 /*
  * Makes the next entry the last one that was handed out, at this offset of the file. 0 with *taken false: the topic is
  * deleted, and at its end.
@@ -106,7 +144,7 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
         return status;
     }
     do {
-        enum walrus_code code = take_one(fs, file, read, next, &error);
+        enum walrus_code code = (file->consuming->predecessors != NULL ? take_by_name : take_one)(fs, file, read, next, &error);
         if (code == WALRUS_E_DELETED && status_at_end(fs, file, read.mode) == 0) {
             return 0; /* a cluster closes the cursors of a deleted topic */
         }
@@ -354,10 +392,42 @@ static int attach_waiting(struct fs *fs, struct open_file *file, const struct no
     return status;
 }
 
+/* Opens the file with `attach`, and gives it the predecessors of its topic. */
+static int open_by_name(struct request *request, struct open_file *file, const struct node *node,
+                        int (*attach)(struct request *request, struct open_file *file, const struct node *node))
+{
+    struct predecessors *found = NULL;
+    /* It may ask for more before it acknowledges, but can hold the entries of one topic only. */
+    const bool stays = file->kind == &file_kind_hold;
+    int status = predecessors_find(request, file, node, stays ? NULL : &found);
+    if (status == 0) {
+        status = attach(request, file, node);
+    }
+    if (status == 0) {
+        file->consuming->predecessors = found;
+    } else {
+        predecessors_free(found);
+    }
+    return status;
+}
+
+static int open_drain(struct request *request, struct open_file *file, const struct node *node)
+{
+    return open_by_name(request, file, node, consuming_open);
+}
+
+static int restore_drain(struct fs *fs, struct open_file *file, const struct node *node,
+                         const struct handover_record *record)
+{
+    int status = consuming_restore(fs, file, node, record);
+    return status == 0 ? predecessors_restore(fs, file, node, record) : status;
+}
+
 static int restore_waiting(struct fs *fs, struct open_file *file, const struct node *node,
                            const struct handover_record *record)
 {
-    return attach_waiting(fs, file, node, NULL, record);
+    int status = attach_waiting(fs, file, node, NULL, record);
+    return status == 0 ? predecessors_restore(fs, file, node, record) : status;
 }
 
 /* The kernel names the thread, but an operator looks for the process. */
@@ -368,10 +438,15 @@ static struct service_worker worker_of(const struct request *request)
     return service_worker_here((uint32_t)(requester_read_state(thread_id, &state) ? state.process : thread_id));
 }
 
-static int open_waiting(struct request *request, struct open_file *file, const struct node *node)
+static int attach_opener(struct request *request, struct open_file *file, const struct node *node)
 {
     const struct service_worker worker = holds_entries(file) ? worker_of(request) : (struct service_worker){0};
     return attach_waiting(request->fs, file, node, &worker, NULL);
+}
+
+static int open_waiting(struct request *request, struct open_file *file, const struct node *node)
+{
+    return open_by_name(request, file, node, attach_opener);
 }
 
 static bool has_next(struct open_file *file)
@@ -381,6 +456,15 @@ static bool has_next(struct open_file *file)
         return true;
     }
     enum walrus_code code = consumer_has_next(file->consuming->consumer, &found, NULL);
+    if (file->consuming->predecessors != NULL && !found) {
+        struct walrus_error error;
+        bool has_moved = false;
+        if (code != WALRUS_OK || file->waiting == NULL ||
+            predecessors_advance(waiting_fs(file->waiting), file, &has_moved, &error) != WALRUS_OK) {
+            return true; /* the read finds out */
+        }
+        code = consumer_has_next(file->consuming->consumer, &found, NULL);
+    }
     return code == WALRUS_OK ? found : code != WALRUS_E_DELETED;
 }
 
@@ -407,9 +491,9 @@ static void close_plain(struct fs *fs, struct open_file *file)
 
 const struct file_kind file_kind_drain = {
     .open_waits = true,
-    .open = consuming_open,
+    .open = open_drain,
     .save = consuming_save,
-    .restore = consuming_restore,
+    .restore = restore_drain,
     .read = handle_read,
     .has_next = has_next,
     .flush = cat_batch_flush,

@@ -10,6 +10,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/consuming/consuming.h"
+#include "fs/consuming/predecessors.h"
 #include "fs/views/held_results.h"
 #include "fs/views/worker_options.h"
 #include "service/base/clock.h"
@@ -30,6 +31,11 @@ struct holder {
     bool has_swallowed_ack;        /* the last write was only `ack`, but it continued the payload of a result */
     bool is_known_worker;          /* needs_job_take() */
 };
+
+static const char *name_of(const struct open_file *file)
+{
+    return service_topic_name(predecessors_topic(file));
+}
 
 static const struct caller *opener_of(const struct open_file *file)
 {
@@ -100,7 +106,7 @@ void held_entries_close(struct fs *fs, struct open_file *file)
     }
     size_t count = holder->results != NULL ? holder->results->batch.entry_count : 0;
     if (count > 0 && !fs->abandoning) {
-        consuming_note(fs, file, ECANCELED, "%s: closed without ack, %zu %s dropped", service_topic_name(file->topic),
+        consuming_note(fs, file, ECANCELED, "%s: closed without ack, %zu %s dropped", name_of(file),
                        count, count == 1 ? "result" : "results");
     }
     held_results_destroy(holder->results);
@@ -174,7 +180,7 @@ static bool describe_overdue(struct open_file *file, void *context)
         snprintf(search->text, sizeof search->text,
                  "%.160s: pid %" PRIu32 " of group '%.100s' has not answered job %" PRIu64
                  " within its timeout; end that worker if it hangs",
-                 service_topic_name(file->topic), consuming->worker_pid, consumer_group(consuming->consumer),
+                 name_of(file), consuming->worker_pid, consumer_group(consuming->consumer),
                  consuming->job_sequence);
         expect_answer(file, 0);
     }
@@ -197,14 +203,14 @@ static enum walrus_code read_rules(struct fs *fs, struct open_file *file, struct
                                    struct walrus_error *error)
 {
     const char *group = consumer_group(file->consuming->consumer);
-    return job_rules_read(fs->log, group, file->topic, opener_of(file), rules, error);
+    return job_rules_read(fs->log, group, predecessors_topic(file), opener_of(file), rules, error);
 }
 
 static void note_moved(struct fs *fs, struct open_file *file, const struct consumer_rules *rules, uint64_t moved)
 {
     if (moved > 0) {
         consuming_note(fs, file, ECANCELED, "%s: group '%s' moved %" PRIu64 " %s to '%s' after %" PRIu32 " %s",
-                       service_topic_name(file->topic), consumer_group(file->consuming->consumer), moved,
+                       name_of(file), consumer_group(file->consuming->consumer), moved,
                        moved == 1 ? "entry" : "entries", rules->settings.dead_letter, rules->settings.max_deliveries,
                        rules->settings.max_deliveries == 1 ? "delivery" : "deliveries");
     }
@@ -245,13 +251,13 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, size_t
         .batch_bytes = room_bytes,
     };
     enum walrus_code code = consumer_take_by_rules(file->consuming->consumer, &source, &rules, entries, &tally, error);
-    ((struct holder *)file->state)->is_known_worker |= code == WALRUS_OK;
+    ((struct holder *)file->state)->is_known_worker |= code == WALRUS_OK && predecessors_topic(file) == file->topic;
     file->consuming->take_waited = service_lookups_wait(fs->log) || rules.settings.max_deliveries > 0;
     expect_answer(file, code == WALRUS_OK && entries->count > 0 ? rules.settings.job_timeout_ms : 0);
     note_moved(fs, file, &rules, tally.dead_letters);
     if (code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE) {
         consuming_note(fs, file, error->system_errno, "%s: cannot move an entry to the dead-letter topic: %s",
-                       service_topic_name(file->topic), error->message);
+                       name_of(file), error->message);
     } else if (code == WALRUS_E_INVALID && error->system_errno == EACCES) {
         consuming_note(fs, file, EACCES, "%s", error->message);
     }
@@ -306,7 +312,7 @@ static enum walrus_code settle_unfinished(struct fs *fs, struct open_file *file,
     if (answer->verb == JOB_FAIL) {
         enum walrus_code code = fail_jobs(fs, file, answer->reason, tally, error);
         if (code == WALRUS_E_INVALID || code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE) {
-            consuming_note(fs, file, error->system_errno, "%s: fail: %s", service_topic_name(file->topic),
+            consuming_note(fs, file, error->system_errno, "%s: fail: %s", name_of(file),
                            error->message);
         }
         return code;
@@ -326,7 +332,7 @@ static void note_failed_results(struct fs *fs, struct open_file *file, enum walr
                                 const struct walrus_error *error)
 {
     if (code != WALRUS_OK) {
-        consuming_note(fs, file, error->system_errno, "%s: ack: %s", service_topic_name(file->topic), error->message);
+        consuming_note(fs, file, error->system_errno, "%s: ack: %s", name_of(file), error->message);
     }
 }
 
@@ -356,8 +362,8 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
     enum walrus_code code = settle_unfinished(fs, file, answer, tally, error);
     file->consuming->owes_nack = code == WALRUS_E_TIMED_OUT;
     if (code == WALRUS_OK && tally->lost + tally->dead_letters == 0 &&
-        job_outlasts_age_limit(file->topic, answer->time_ms)) {
-        consuming_note(fs, file, ETIME, "%s: " JOB_AGE_LIMIT_WARNING, service_topic_name(file->topic));
+        job_outlasts_age_limit(predecessors_topic(file), answer->time_ms)) {
+        consuming_note(fs, file, ETIME, "%s: " JOB_AGE_LIMIT_WARNING, name_of(file));
     }
     return code;
 }
@@ -564,7 +570,7 @@ int held_entries_check_early_read(struct request *request, struct open_file *fil
     }
     /* This may also be a library that reads ahead, after a payload such as "feedback". */
     if (results != NULL && result_parser_ends_in_ack(results)) {
-        consuming_note(request->fs, file, EINVAL, "%s: a read waits: %s", service_topic_name(file->topic), reason);
+        consuming_note(request->fs, file, EINVAL, "%s: a read waits: %s", name_of(file), reason);
     }
     return 0;
 }
@@ -716,7 +722,7 @@ static int end_ack_by_read(struct request *request, struct open_file *file, cons
         consuming_note(request->fs, file, ERANGE,
                        "%s: ack-on-read: pid %" PRIu32 " had lost %" PRIu64
                        " %s to the job timeout, a cancel, a move of the cursor or a crash",
-                       service_topic_name(file->topic), file->consuming->worker_pid, outcome->tally.lost,
+                       name_of(file), file->consuming->worker_pid, outcome->tally.lost,
                        outcome->tally.lost == 1 ? "job" : "jobs");
     }
     /* If the topic or the group is gone, the take says so as it does to any other read. */

@@ -80,6 +80,73 @@ class Cases:
         self.assertEqual((self.there / ".drain" / self.new).read_text(), "3\n")
         self.assertEqual((self.there / ".drain" / self.old).read_text(), "fresh\n")
 
+    def leave_entries(self):
+        """The group has read 1. Then 2 and 3 are in a renamed topic, 4 in a deleted one, and `fresh` has the name."""
+        append(self.here / self.old, "1\n2\n3\n")
+        (self.here / ".cursor" / self.old).write_text("1\n")
+        run("mv", self.here / self.old, self.here / f"{self.new}.2")
+        append(self.here / self.old, "4\n")
+        self.rotate()
+        (self.here / self.new).unlink()
+
+    def test_a_drain_first_gets_what_rotations_have_left(self):
+        self.leave_entries()
+        self.assertEqual([run("cat", self.there / ".drain" / self.old) for _ in range(2)], ["2\n3\n4\nfresh\n", ""])
+
+    def test_a_new_group_keeps_its_start_in_a_renamed_topic(self):
+        self.command("group", "create", self.old)
+        self.leave_entries()
+        path = self.there / ".drain" / f"@{self.old}" / self.old
+        path.open().close()
+        self.assertEqual([run("head", "-n", 2, path), run("cat", path)], ["1\n2\n", "3\n4\nfresh\n"])
+
+    def test_a_waiting_reader_goes_on_from_the_renamed_topics(self):
+        self.leave_entries()
+        reader = self.open(f".consume/{self.old}", os.O_RDONLY)
+        for line in b"2\n", b"3\n", b"4\n", b"fresh\n":
+            await_readable(reader, "the next entry is there")
+            self.assertEqual(os.read(reader, 100), line)
+        self.assertEqual(select.select([reader], [], [], 0)[0], [])
+        append(self.here / self.old, "later\n")
+        self.assertEqual(os.read(reader, 100), b"later\n")
+
+    def work_off(self, worker, *jobs):
+        for job in jobs:
+            self.assertEqual(os.read(worker, 100), f"{job}\n".encode())
+            os.write(worker, b"ack\n")
+
+    def test_a_worker_finishes_the_renamed_topics(self):
+        self.leave_entries()
+        worker = self.open(f".work/{self.old}", os.O_RDWR)
+        self.assertEqual(os.read(worker, 100), b"2\n")
+        os.write(worker, b"nack\n")
+        self.work_off(worker, 2, 3, 4, "fresh")
+        self.assertEqual(run("cat", self.there / ".drain" / self.old), "")
+
+    def test_a_job_that_is_not_due_stays_for_the_next_reader(self):
+        self.leave_entries()
+        worker = self.open(f".work/{self.old}", os.O_RDWR)
+        self.assertEqual(os.read(worker, 100), b"2\n")
+        os.write(worker, b"snooze 1s\n")
+        lines = []
+        wait_until(lambda: lines.extend(run("cat", self.there / ".drain" / self.old).split()) or len(lines) == 4,
+                   "the job is due")
+        self.assertEqual(sorted(lines), ["2", "3", "4", "fresh"])
+
+    def test_a_worker_goes_on_when_its_renamed_topic_is_deleted(self):
+        append(self.here / self.old, "1\n2\n")
+        (self.here / ".cursor" / self.old).write_text("0\n")
+        self.rotate()
+        worker = self.open(f".work/{self.old}", os.O_RDWR)
+        self.work_off(worker, 1)
+        (self.here / self.new).unlink()
+        self.work_off(worker, 2, "fresh")
+
+    def test_a_reader_that_acknowledges_is_told_of_the_renamed_topics(self):
+        self.leave_entries()
+        self.assertEqual(os.read(self.open(f".consume/{self.old}", os.O_RDWR), 100), b"fresh\n")
+        self.assertIn(f"{self.old}: group 'default' has entries left", (self.there / ".walrus/errors").read_text())
+
     def test_open_files_go_with_the_topic(self):
         append(self.here / self.old, "1\n")
         writer, reader = self.open(self.old, APPEND), self.open(self.old, os.O_RDONLY)
@@ -278,6 +345,25 @@ class Local(Cases, MountTest):
         (self.mnt / self.new).stat()
         self.assertEqual(os.readlink(f"/proc/self/fd/{fd}"), str(self.mnt / self.new))
 
+    def test_a_restart_keeps_readers_in_a_renamed_topic(self):
+        self.command("group", "create", "g")
+        self.leave_entries()
+        worker, drain = self.open(f".work/{self.old}", os.O_RDWR), self.open(f".drain/@g/{self.old}", os.O_RDONLY)
+        self.assertEqual([os.read(worker, 100), os.read(drain, 1)], [b"2\n", b"1"])
+        self.restart()
+        os.write(worker, b"ack\n")
+        self.work_off(worker, 3, 4)
+        self.restart()
+        self.work_off(worker, "fresh")
+        self.assertEqual(b"".join(iter(lambda: os.read(drain, 100), b"")), b"\n2\n3\n4\nfresh\n")
+
+    def test_tail_goes_on_from_the_renamed_topics(self):
+        self.leave_entries()
+        tail = self.spawn("tail", "-f", self.mnt / ".consume" / self.old, stdout=subprocess.PIPE)
+        self.assertEqual(b"".join(tail.stdout.readline() for _ in range(4)), b"2\n3\n4\nfresh\n")
+        append(self.mnt / self.old, "later\n")
+        self.assertEqual(tail.stdout.readline(), b"later\n")
+
     def test_a_restart_keeps_files_and_commands(self):
         append(self.mnt / self.old, "1\n")
         writer, worker = self.open(self.old, APPEND), self.open(f".work/{self.old}", os.O_RDWR)
@@ -331,6 +417,22 @@ class Users(MountTest):
         self.assertEqual((self.shared / "mine").stat().st_uid, 0)
         self.assertEqual(run(WALRUS, "-D", self.mnt, "consume", "-g", "g", "shared/mine"), "of root\n")
 
+    def test_a_drain_skips_a_renamed_topic_that_its_user_may_not_consume(self):
+        (self.mnt / "private").mkdir(0o700)
+        (self.mnt / "open").mkdir()
+        append(self.mnt / "open/t", "")
+        (self.mnt / ".cursor/open/t").write_text("0\n")
+        modes = {"open/unreadable": 0o622, "open/unwritable": 0o644, "private/t": 0o666, "open/ok": 0o666}
+        for name, mode in modes.items():
+            append(self.mnt / "open/t", f"{name}\n")
+            os.rename(self.mnt / "open/t", self.mnt / name)
+            (self.mnt / name).chmod(mode)
+        append(self.mnt / "open/t", "fresh\n")
+        cat = self.start("cat", "mnt/.drain/open/t")
+        self.assertEqual(cat.communicate(timeout=PATIENCE_SECONDS)[0], "open/ok\nfresh\n")
+        self.assertIn("skipping a topic that had this name", (self.mnt / ".walrus/errors").read_text())
+        self.assertEqual((self.mnt / ".drain/open/t").read_text(), "open/unreadable\nopen/unwritable\nprivate/t\n")
+
     def test_a_worker_has_no_right_to_the_former_name_of_its_topic(self):
         """A worker needs no permission for a dead-letter topic that is its own topic."""
         run(WALRUS, "-D", self.mnt, "group", "create", "g")
@@ -346,6 +448,19 @@ class Users(MountTest):
 
 
 class Revived(MountTest):
+    def test_a_crash_keeps_a_reader_in_a_renamed_topic(self):
+        self.mount("-o", "revive")
+        append(self.mnt / "t", "1\n2\n")
+        (self.mnt / ".cursor/t").write_text("0\n")
+        os.rename(self.mnt / "t", self.mnt / "t.1")
+        append(self.mnt / "t", "fresh\n")
+        with open(self.mnt / ".drain/t", "rb", buffering=0) as reader:
+            self.assertEqual(reader.read(100), b"1\n")
+            (self.mnt / ".cursor/t.1").read_text()  # this waits until the read is complete
+            os.kill(pid := self.daemon(), signal.SIGKILL)
+            wait_until(lambda: not is_running(pid), "the daemon dies")
+            self.assertEqual(b"".join(iter(lambda: reader.read(100), b"")), b"2\nfresh\n")
+
     def test_a_crash_keeps_the_rename_and_the_open_files(self):
         self.mount("-o", "revive")
         append(self.mnt / "old", "1\n")
