@@ -83,8 +83,9 @@ struct finishing {
     struct target *targets;
     size_t target_count, target_room;
     struct walrus_batch_entry *entries;
-    struct walrus_slice *metadata;
+    struct walrus_slice *metadata; /* empty ones are not written, so that their pages cost nothing */
     size_t entry_count;
+    bool has_metadata;
 };
 
 static enum walrus_code no_memory(struct walrus_error *error)
@@ -101,7 +102,18 @@ static void add_entry(struct finishing *finishing, struct walrus_topic *topic, s
                       struct walrus_slice metadata)
 {
     finishing->entries[finishing->entry_count] = (struct walrus_batch_entry){topic, payload.data, payload.length};
-    finishing->metadata[finishing->entry_count++] = metadata;
+    if (metadata.length > 0) {
+        finishing->metadata[finishing->entry_count] = metadata;
+        finishing->has_metadata = true;
+    }
+    finishing->entry_count++;
+}
+
+static struct job_results call_of(const struct finishing *finishing, struct walrus_cursor *cursor,
+                                  const struct walrus_run *runs, size_t run_count)
+{
+    const struct walrus_slice *metadata = finishing->has_metadata ? finishing->metadata : NULL;
+    return (struct job_results){cursor, runs, run_count, finishing->entries, metadata, finishing->entry_count};
 }
 
 /* All results for the target travel as one entry, so that they arrive as one batch. */
@@ -273,12 +285,10 @@ enum walrus_code walrus_cursor_finish_start(struct walrus_cursor *cursor, struct
     if (!started)
         return no_memory(error);
     *started = (struct started_finish){.run = run, .finishing = {source, results, result_count}, .room_bytes = bytes};
-    const struct finishing *finishing = &started->finishing;
     code = list_entries(&started->finishing, error);
     if (code == WALRUS_OK)
         code = copy_entries(started, error);
-    started->call =
-        (struct job_results){cursor, &started->run, 1, finishing->entries, finishing->metadata, finishing->entry_count};
+    started->call = call_of(&started->finishing, cursor, &started->run, 1);
     if (code == WALRUS_OK)
         code = commit(&started->call, ACK_START, error);
     if (code == WALRUS_OK)
@@ -341,14 +351,14 @@ static bool is_started_call(const struct started_finish *started, const struct w
                             const struct walrus_result *results, size_t result_count)
 {
     const struct job_results *call = &started->call;
+    const struct walrus_slice *metadata = started->finishing.metadata;
     bool is_same = run_count == 1 && runs->first == call->runs->first && runs->end == call->runs->end &&
                    result_count == call->entry_count;
     for (size_t i = 0; is_same && i < result_count; i++) {
         const struct target *target = find_target(&started->finishing, &results[i]);
-        is_same =
-            target && target->topic == call->entries[i].topic &&
-            has_bytes(results[i].payload, call->entries[i].data, call->entries[i].length) &&
-            has_bytes(metadata_without_mark(results[i].metadata), call->metadata[i].data, call->metadata[i].length);
+        is_same = target && target->topic == call->entries[i].topic &&
+                  has_bytes(results[i].payload, call->entries[i].data, call->entries[i].length) &&
+                  has_bytes(metadata_without_mark(results[i].metadata), metadata[i].data, metadata[i].length);
     }
     return is_same;
 }
@@ -403,7 +413,7 @@ enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct
         return code;
 
     code = list_entries(&finishing, &own);
-    struct job_results call = {cursor, runs, run_count, finishing.entries, finishing.metadata, finishing.entry_count};
+    struct job_results call = call_of(&finishing, cursor, runs, run_count);
     if (code == WALRUS_OK)
         code = commit_with_room(&finishing, &call, bytes, &own);
     end_finishing(&finishing);

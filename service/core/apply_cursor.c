@@ -333,7 +333,7 @@ static void tell_dead_letters(struct service *service, const struct mutation *mu
 static void tell_results(struct service *service, const struct mutation *finish)
 {
     struct result_list list;
-    if (result_list_get(finish, &list, NULL) == WALRUS_OK) {
+    if (result_list_outline(finish, &list, NULL) == WALRUS_OK) {
         for (size_t i = 0; i < list.topic_count; i++)
             tell_appended(service, finish, topic_of_results(service->log, list.topics[i]), 0);
     }

@@ -43,6 +43,10 @@ enum walrus_code empty_id_check(struct service *service, const struct mutation *
     enum walrus_code code = WALRUS_OK;
     if (mutation->kind == MUTATION_FINISH) {
         struct result_list list;
+        code = result_list_outline(mutation, &list, error);
+        result_list_free(&list);
+        if (code != WALRUS_OK || !list.has_metadata)
+            return code;
         code = result_list_get(mutation, &list, error);
         for (size_t i = 0; code == WALRUS_OK && i < list.result_count; i++) {
             if (has_empty_id(list.results[i].metadata))

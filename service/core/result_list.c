@@ -8,6 +8,35 @@
 #include "service/base/failure.h"
 #include "service/base/wire.h"
 
+/* Most results are short: they have the topic of the one before, no metadata, and a length that takes one byte. */
+#define SHORT_HEAD_BYTES 3U
+#define SHORT_PAYLOAD_MAX 0x7fU
+
+static void put_short(struct buffer *to, struct walrus_slice payload)
+{
+    uint8_t *at = buffer_extend(to, SHORT_HEAD_BYTES + payload.length);
+    if (at == NULL)
+        return;
+    at[0] = at[1] = 0;
+    at[2] = (uint8_t)payload.length;
+    if (payload.length > 0)
+        memcpy(at + SHORT_HEAD_BYTES, payload.data, payload.length);
+}
+
+/* False, with nothing read, unless a whole short result comes next. */
+static bool get_short(struct wire_reader *from, struct walrus_result *result)
+{
+    const uint8_t *at = from->at;
+    if (from->left < SHORT_HEAD_BYTES || at[0] != 0 || at[1] != 0 ||
+        at[2] > MIN(SHORT_PAYLOAD_MAX, from->left - SHORT_HEAD_BYTES))
+        return false;
+    result->metadata = (struct walrus_slice){at, 0};
+    result->payload = (struct walrus_slice){at + SHORT_HEAD_BYTES, at[2]};
+    from->at += SHORT_HEAD_BYTES + at[2];
+    from->left -= SHORT_HEAD_BYTES + at[2];
+    return true;
+}
+
 static void put_slice(struct buffer *to, struct walrus_slice slice)
 {
     wire_put_varint(to, slice.length);
@@ -26,6 +55,10 @@ void result_list_put(struct buffer *to, const struct walrus_run *runs, size_t ru
     wire_put_varint(to, result_count);
     for (size_t i = 0; i < result_count; i++) {
         const bool names_topic = i == 0 || results[i].topic != results[i - 1].topic;
+        if (!names_topic && results[i].metadata.length == 0 && results[i].payload.length <= SHORT_PAYLOAD_MAX) {
+            put_short(to, results[i].payload);
+            continue;
+        }
         wire_put_varint(to, names_topic);
         if (names_topic)
             buffer_append(to, results[i].topic, strlen(results[i].topic) + 1);
@@ -81,38 +114,54 @@ static enum walrus_code get_runs(struct wire_reader *from, struct result_list *l
     return WALRUS_OK;
 }
 
-static enum walrus_code get_results(struct wire_reader *from, struct result_list *list, struct walrus_error *error)
+static enum walrus_code get_results(struct wire_reader *from, bool keeps_results, struct result_list *list,
+                                    struct walrus_error *error)
 {
     const uint64_t count = wire_varint(from);
     if (count > RESULTS_MAX)
         return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "cannot store more than %u results at once", RESULTS_MAX);
     if (count > from->left)
         return refuse(error);
-    list->results = calloc(count + 1, sizeof *list->results);
+    list->results = keeps_results ? calloc(count + 1, sizeof *list->results) : NULL;
     list->topics = (const char **)calloc(MIN(count, WALRUS_BATCH_ENTRIES_MAX) + 1, sizeof *list->topics);
-    if (list->results == NULL || list->topics == NULL)
+    if ((keeps_results && list->results == NULL) || list->topics == NULL)
         return service_fail_memory(error, "store results");
-    const char *topic = NULL;
+    struct walrus_result result = {0};
     for (; !from->failed && list->result_count < count; list->result_count++) {
-        struct walrus_result *result = &list->results[list->result_count];
-        if (wire_varint(from) != 0)
-            topic = get_topic(from, list);
-        from->failed |= topic == NULL;
-        result->topic = topic;
-        result->metadata = get_slice(from);
-        result->payload = get_slice(from);
+        if (!get_short(from, &result)) {
+            if (wire_varint(from) != 0)
+                result.topic = get_topic(from, list);
+            result.metadata = get_slice(from);
+            result.payload = get_slice(from);
+            list->has_metadata |= result.metadata.length > 0;
+        }
+        from->failed |= result.topic == NULL;
+        if (keeps_results)
+            list->results[list->result_count] = result;
     }
     return from->failed || from->left != 0 ? refuse(error) : WALRUS_OK;
 }
 
-enum walrus_code result_list_get(const struct mutation *finish, struct result_list *list, struct walrus_error *error)
+static enum walrus_code get_list(const struct mutation *finish, bool keeps_results, struct result_list *list,
+                                 struct walrus_error *error)
 {
     *list = (struct result_list){0};
     if (finish->count != 1 || finish->slices == NULL)
         return refuse(error);
     struct wire_reader from = {.at = finish->slices->data, .left = finish->slices->length};
     enum walrus_code code = get_runs(&from, list, error);
-    return code == WALRUS_OK ? get_results(&from, list, error) : code;
+    return code == WALRUS_OK ? get_results(&from, keeps_results, list, error) : code;
+}
+
+enum walrus_code result_list_get(const struct mutation *finish, struct result_list *list, struct walrus_error *error)
+{
+    return get_list(finish, true, list, error);
+}
+
+enum walrus_code result_list_outline(const struct mutation *finish, struct result_list *list,
+                                     struct walrus_error *error)
+{
+    return get_list(finish, false, list, error);
 }
 
 void result_list_free(struct result_list *list)

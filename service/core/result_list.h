@@ -26,10 +26,16 @@ struct result_list {
     size_t result_count;
     const char **topics; /* each name once */
     size_t topic_count;
+    bool has_metadata; /* any result */
 };
 
 /* Takes any bytes. End the list with result_list_free(), also after a failure. */
 enum walrus_code result_list_get(const struct mutation *finish, struct result_list *list, struct walrus_error *error);
+
+/* The same, but `results` stays NULL. For short results, that array is larger than the list itself. */
+enum walrus_code result_list_outline(const struct mutation *finish, struct result_list *list,
+                                     struct walrus_error *error);
+
 void result_list_free(struct result_list *list);
 
 #endif

@@ -449,7 +449,7 @@ enum walrus_code permission_check_results(struct permission_scope scope, const s
                                           const struct mutation *finish, struct walrus_error *error)
 {
     struct result_list list;
-    enum walrus_code code = result_list_get(finish, &list, error);
+    enum walrus_code code = result_list_outline(finish, &list, error);
     for (size_t i = 0; code == WALRUS_OK && i < list.topic_count; i++) {
         struct walrus_node node = {0};
         bool is_allowed = false;

@@ -35,8 +35,10 @@ struct round {
     struct group_cursor *cursor;
     struct held_run *held;
     size_t held_count, held_room;
-    struct walrus_batch_entry *entries;
-    struct walrus_slice *metadata;
+    const struct walrus_batch_entry *entries; /* those of a single call, or the joined ones */
+    const struct walrus_slice *metadata;      /* likewise, or NULL */
+    struct walrus_batch_entry *joined_entries;
+    struct walrus_slice *joined_metadata;
     size_t entry_count;
     bool may_draw;
     const struct queue_stream *stream;
@@ -308,19 +310,27 @@ static enum walrus_code prepare_locked(struct group_cursor *cursor, struct walru
 static enum walrus_code gather_locked(struct round *round, struct job_results *first, const struct job_results *end,
                                       struct walrus_error *error)
 {
+    if (first->next == end) {
+        first->code = hold_locked(round, first);
+        round->may_draw = first->may_draw;
+        round->entries = first->entries;
+        round->metadata = first->metadata;
+        round->entry_count = first->code == WALRUS_OK ? first->entry_count : 0;
+        return WALRUS_OK;
+    }
     size_t most = 1;
     for (const struct job_results *results = first; results != end; results = results->next)
         most += results->entry_count;
-    round->entries = malloc(most * sizeof(*round->entries));
-    round->metadata = malloc(most * sizeof(*round->metadata));
+    round->entries = round->joined_entries = malloc(most * sizeof(*round->entries));
+    round->metadata = round->joined_metadata = malloc(most * sizeof(*round->metadata));
     if (!round->entries || !round->metadata)
         return group_cursor_no_memory(round->cursor->topic, error);
     for (struct job_results *results = first; results != end; results = results->next) {
         results->code = hold_locked(round, results);
         round->may_draw |= results->may_draw;
         for (size_t i = 0; results->code == WALRUS_OK && i < results->entry_count; i++) {
-            round->entries[round->entry_count] = results->entries[i];
-            round->metadata[round->entry_count++] = results->metadata[i];
+            round->joined_entries[round->entry_count] = results->entries[i];
+            round->joined_metadata[round->entry_count++] = results->metadata ? results->metadata[i] : NO_METADATA;
         }
     }
     return WALRUS_OK;
@@ -362,8 +372,8 @@ static bool run_round_locked(struct group_cursor *cursor, struct job_results *fi
     queue_records_free(&round.records);
     free(round.held);
     free(round.targets);
-    free(round.entries);
-    free(round.metadata);
+    free(round.joined_entries);
+    free(round.joined_metadata);
     return code != WALRUS_OK && round.state != MOVE_ANNOUNCED;
 }
 

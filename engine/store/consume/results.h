@@ -21,7 +21,7 @@ struct job_results {
     const struct walrus_run *runs; /* at least one */
     size_t run_count;
     const struct walrus_batch_entry *entries;
-    const struct walrus_slice *metadata;
+    const struct walrus_slice *metadata; /* NULL if no entry has any */
     size_t entry_count;
     struct queued_ack *started; /* NULL unless it was only started */
     bool may_draw;              /* the results may take their space from the ballast */

@@ -24,9 +24,8 @@ struct need {
 
 struct shared_batch {
     struct walrus_log *log;
-    size_t *order;               /* of the entries: by topic, and within one as they were given */
-    struct walrus_slice *slices; /* in that order */
-    struct walrus_slice *metadata; /* likewise, or NULL; it shares the memory of `slices` */
+    size_t *order;               /* of the entries: by topic, and within one as they were given. NULL: they came so */
+    struct walrus_slice *slices; /* in that order, and then their metadata */
     struct batch_part *parts;    /* by growing topic id */
     size_t part_count;
     struct batch_part *repeated; /* the parts that had only repeats, and have left `parts`; NULL until there is one */
@@ -54,17 +53,49 @@ static int by_topic(const void *a, const void *b, void *context)
     return (x > y) - (x < y);
 }
 
+static size_t given_index(const struct shared_batch *batch, size_t sorted_index)
+{
+    return batch->order ? batch->order[sorted_index] : sorted_index;
+}
+
+/* Neighbors with one topic are sorted as one, because the results of a job are mostly a long run and a few others. */
+static void sort_runs(size_t *order, const struct walrus_batch_entry *entries, size_t count)
+{
+    size_t run_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || entries[i].topic != entries[i - 1].topic)
+            order[run_count++] = i;
+    }
+    qsort_r(order, run_count, sizeof(*order), by_topic, (void *)(uintptr_t)entries);
+    /* The last run first, so that none overwrites the start of another. */
+    for (size_t at = count; run_count-- > 0;) {
+        const size_t first = order[run_count];
+        size_t end = first + 1;
+        while (end < count && entries[end].topic == entries[first].topic)
+            end++;
+        while (end > first)
+            order[--at] = --end;
+    }
+}
+
+static bool find_order(struct shared_batch *batch, const struct walrus_batch_entry *entries, size_t count)
+{
+    size_t sorted = 1;
+    while (sorted < count && entries[sorted - 1].topic->id <= entries[sorted].topic->id)
+        sorted++;
+    if (sorted >= count)
+        return true;
+    batch->order = malloc(count * sizeof(*batch->order));
+    if (!batch->order)
+        return false;
+    sort_runs(batch->order, entries, count);
+    return true;
+}
+
 static void sort_entries(struct shared_batch *batch, const struct walrus_batch_entry *entries, size_t count)
 {
-    bool is_sorted = true;
     for (size_t i = 0; i < count; i++) {
-        batch->order[i] = i;
-        is_sorted = is_sorted && (i == 0 || entries[i - 1].topic->id <= entries[i].topic->id);
-    }
-    if (!is_sorted)
-        qsort_r(batch->order, count, sizeof(*batch->order), by_topic, (void *)(uintptr_t)entries);
-    for (size_t i = 0; i < count; i++) {
-        const struct walrus_batch_entry *entry = &entries[batch->order[i]];
+        const struct walrus_batch_entry *entry = &entries[given_index(batch, i)];
         struct batch_part *part = batch->part_count > 0 ? &batch->parts[batch->part_count - 1] : NULL;
         if (!part || part->topic != entry->topic) {
             part = &batch->parts[batch->part_count++];
@@ -75,22 +106,28 @@ static void sort_entries(struct shared_batch *batch, const struct walrus_batch_e
     }
 }
 
+/* A part without any keeps NULL, so that its share of the memory is never touched. */
 static void sort_metadata(struct shared_batch *batch, const struct walrus_slice *metadata, size_t count)
 {
-    batch->metadata = batch->slices + count;
-    for (size_t i = 0; i < count; i++)
-        batch->metadata[i] = metadata[batch->order[i]];
-    for (size_t p = 0; p < batch->part_count; p++)
-        batch->parts[p].metadata = batch->parts[p].entries + count;
+    for (struct batch_part *part = batch->parts; part < batch->parts + batch->part_count; part++) {
+        const size_t end = part->first_index + part->entry_count;
+        size_t empty_end = part->first_index;
+        while (empty_end < end && metadata[given_index(batch, empty_end)].length == 0)
+            empty_end++;
+        if (empty_end == end)
+            continue;
+        for (size_t i = part->first_index; i < end; i++)
+            batch->slices[count + i] = metadata[given_index(batch, i)];
+        part->metadata = part->entries + count;
+    }
 }
 
 static bool prepare(struct shared_batch *batch, const struct walrus_batch_entry *entries,
                     const struct walrus_slice *metadata, size_t count)
 {
-    batch->order = malloc(count * sizeof(*batch->order));
     batch->slices = malloc((metadata ? 2 : 1) * count * sizeof(*batch->slices));
     batch->parts = malloc(count * sizeof(*batch->parts));
-    if (!batch->order || !batch->slices || !batch->parts)
+    if (!batch->slices || !batch->parts || !find_order(batch, entries, count))
         return false;
     sort_entries(batch, entries, count);
     if (metadata)
@@ -365,10 +402,10 @@ static void fill_receipts_of(const struct shared_batch *batch, const struct batc
     for (size_t i = 0; i < part->entry_count + part->repeat_count; i++) {
         const size_t at = part->first_index + i;
         if (part->is_repeat && part->is_repeat[i]) {
-            receipts[batch->order[at]] = RECEIPT_OF_REPEAT;
+            receipts[given_index(batch, at)] = RECEIPT_OF_REPEAT;
             continue;
         }
-        receipts[batch->order[at]] = next;
+        receipts[given_index(batch, at)] = next;
         next.sequence++;
         next.offset += batch->slices[at].length + part->topic->delimiter_bytes;
     }
@@ -502,7 +539,7 @@ static enum walrus_code append_one_topic(struct shared_batch *batch, size_t coun
     const struct append_terms terms = {.witness = batch->witness};
     struct walrus_receipt next;
     enum walrus_code code = ((flags & WALRUS_USE_RING) ? topic_append_batch : topic_append_some)(
-        topic, batch->slices, batch->metadata, count, terms, flags, NULL, &next, error);
+        topic, batch->slices, batch->parts[0].metadata, count, terms, flags, NULL, &next, error);
     for (size_t i = 0; code == WALRUS_OK && receipts && i < count; i++) {
         receipts[i] = next; /* one topic: the order is the caller's */
         if (next.sequence == WALRUS_REPEATED)
