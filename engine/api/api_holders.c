@@ -128,8 +128,9 @@ enum walrus_code walrus_name_holders(struct walrus_log *log, const char *name, c
                                      void *context, struct walrus_error *error)
 {
     struct copies list = {0};
-    enum walrus_code code =
-        visit ? api_check_name(name, error) : error_set(error, WALRUS_E_INVALID, 0, "the visit function is NULL");
+    if (!visit)
+        return error_set(error, WALRUS_E_INVALID, 0, "the visit function is NULL");
+    enum walrus_code code = api_check_name(name, error);
     if (code != WALRUS_OK)
         return code;
     struct group *group = group_name ? group_table_find(log_groups(log), group_name) : NULL;

@@ -398,7 +398,7 @@ static int run(struct cli *cli, int argc, char **argv)
     close_logs(&command, false);
     if (cli->json)
         (void)out_json(&std_out, json_pack("{sIsI}", "copied", (json_int_t)copier->copied_entries, "missed",
-                                           (json_int_t)(copier->missed_entries + copier->damaged_entries)));
+                                           (json_int_t)copier->missed_entries + (json_int_t)copier->damaged_entries));
     while (copier->routes != NULL)
         copy_scan_remove(copier->routes);
     holder_list_free(&copier->holders);

@@ -103,16 +103,20 @@ enum cursor_event {
 bool cursor_allows_locked(const struct group_cursor *cursor, enum cursor_event event, uint64_t first, uint64_t end,
                           enum entry_state to);
 
+static inline enum entry_state state_under(const struct claim_terms *terms)
+{
+    if (!terms->holder)
+        return ENTRY_WAITING;
+    return terms->holder->is_handle ? ENTRY_HELD : ENTRY_SETTLING;
+}
+
 /* Passes outstanding entries, which are cut, to the holder of `terms`, or makes them wait. */
 static inline void cursor_pass_locked(struct group_cursor *cursor, enum cursor_event event, uint64_t first,
                                       uint64_t end, const struct claim_terms *terms)
 {
-    const bool settles = terms->holder && !terms->holder->is_handle;
-    MUST(cursor_allows_locked(cursor, event, first, end,
-                              settles         ? ENTRY_SETTLING
-                              : terms->holder ? ENTRY_HELD
-                                              : ENTRY_WAITING));
-    MUST(!settles || terms->lease_end_ns == NO_LEASE); /* a timeout would hand them out during the sync */
+    MUST(cursor_allows_locked(cursor, event, first, end, state_under(terms)));
+    /* A timeout would hand them out during the sync. */
+    MUST(state_under(terms) != ENTRY_SETTLING || terms->lease_end_ns == NO_LEASE);
     outstanding_pass(&cursor->claims.outstanding, first, end, terms);
 }
 

@@ -35,10 +35,12 @@ enum walrus_code successor_give_cursors(struct walrus_topic *topic, struct walru
 {
     size_t count = 0;
     struct group_cursor **models = cursors_snapshot(predecessor, &count);
-    struct given_cursor *given = models ? calloc(count + 1, sizeof(*given)) : NULL;
+    if (!models)
+        return group_cursor_no_memory(topic, error);
+    struct given_cursor *given = calloc(count + 1, sizeof(*given));
     enum walrus_code code = given ? WALRUS_OK : group_cursor_no_memory(topic, error);
     for (size_t i = 0; i < count; i++) {
-        if (code == WALRUS_OK)
+        if (given && code == WALRUS_OK)
             code = begin_cursor(topic, models[i]->group, &given[i], error);
         if (given && given[i].handle && worker_mark_is_set(models[i]))
             worker_mark_set(given[i].handle->shared, true);
@@ -86,7 +88,9 @@ enum walrus_code successor_record_losses(struct walrus_topic *topic, struct walr
         return WALRUS_OK;
     size_t count = 0;
     struct group_cursor **cursors = cursors_snapshot(topic, &count);
-    enum walrus_code code = cursors ? WALRUS_OK : group_cursor_no_memory(topic, error);
+    if (!cursors)
+        return group_cursor_no_memory(topic, error);
+    enum walrus_code code = WALRUS_OK;
     for (size_t i = 0; i < count; i++) {
         const struct unread unread = unread_of(cursors[i], 0);
         pthread_mutex_lock(&topic->log->names.lock);

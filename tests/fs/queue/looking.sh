@@ -11,7 +11,7 @@ look() { dd if="$MNT/$1" iflag=nonblock status=none; }
 walrus() { "$WALRUS" -D "$DATA" "$@"; }
 
 for topic in command file idle printed grouped; do
-    [ $topic = idle ] && : >>"$MNT/idle" || seq 3 >>"$MNT/$topic"
+    if [ $topic = idle ]; then : >>"$MNT/idle"; else seq 3 >>"$MNT/$topic"; fi
 done
 walrus consume -n 1 command -- true
 { read -r _ && echo ack >&0; } <>"$MNT/.work/file"
