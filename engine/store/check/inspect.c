@@ -17,6 +17,7 @@
 #include "base/error.h"
 #include "store/consume/acknowledged_file.h"
 #include "store/check/inspection.h"
+#include "store/topic/former_names.h"
 
 void inspection_show(struct inspection *inspection, const struct walrus_item *item)
 {
@@ -358,6 +359,7 @@ void inspection_end(struct inspection *inspection)
             topic_release(node->topic);
     }
     if (inspection->log) {
+        former_names_fini(&inspection->log->names);
         group_table_fini(log_groups(inspection->log));
         segment_set_fini(&inspection->log->segments);
         frame_cache_fini(&inspection->log->frames);

@@ -70,7 +70,7 @@ static void read_entry(const struct query *query)
     const uint64_t at = query->position->sequence;
     if (at == made_up.end)
         return;
-    query->entries->items = malloc(sizeof *query->entries->items);
+    query->entries->items = realloc(query->entries->items, sizeof *query->entries->items);
     assert_non_null(query->entries->items);
     query->entries->items[0] = (struct walrus_entry){.sequence = at, .time_ns = made_up.times[at]};
     query->entries->count = 1;
