@@ -161,7 +161,7 @@ class Calls:
         with Opened(self.at(f".follow/{topic}"), OPEN_FLAGS["follow"]) as file, select.epoll() as waiting:
             read_to_end(file)
             waiting.register(file, select.EPOLLIN)
-            self.append(topic, f"awaited {serial}\n\0")  # an entry with any framing, and no repeat
+            self.append(topic, f"awaited {serial}\0\n")  # an entry with any framing, and no repeat
             while not (arrived := read_to_end(file)):
                 waiting.poll()
             return arrived.startswith(b"awaited")

@@ -45,7 +45,7 @@ STEPS = {
         "cursor_command": changes("CURSOR_DELETE FORGET_DAMAGED"),
         "rename": changes("TOPIC_RENAME TOPIC_REPLACE"),
         "directory_config": changes("DIRECTORY_CONFIGURE") + reads("DIRECTORY_SETTINGS"),
-        "topic_rm": changes("TOPIC_DELETE"),
+        "topic_rm": changes("TOPIC_UNLINK"),
         "undo": changes("TOPIC_RESTORE TOPIC_PURGE") + reads("DELETED"),
         "log_setting": changes("LOG_CONFIGURE UNDO_CONFIGURE COMPRESSION_SET"),
         "restart_mount": changes("CLAIM"),
@@ -66,5 +66,5 @@ WITHOUT_STEP = {name: reason for reason, names in {
     reads("TOPIC_WAIT TOPIC_WATCH"),
     "only the next use of a file that was open during a rename causes it, on some set-ups": reads("TOPIC_LOCATE"),
     "needs a second log; tests/tools/copy covers each set-up": changes("COPY") + reads("COPY_PLACE"),
-    "no front end asks a daemon for it": changes("SYNC CURSOR_SET") + reads("CURSOR_LIST"),
+    "no front end asks a daemon for it": changes("SYNC CURSOR_SET TOPIC_DELETE") + reads("CURSOR_LIST"),
 }.items() for name in names}
