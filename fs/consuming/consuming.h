@@ -75,36 +75,22 @@ struct consuming {
     bool piece_active;
 };
 
-/*
- * Gives the file a consumer of the group that `node` names (NULL: the default group), from `record` after a restart.
- * `worker` may be NULL. May wait. Returns 0 or an errno.
- */
-int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node, enum consumer_style style,
-                     const struct service_worker *worker, const struct handover_record *record);
-
 /* What all consumers of the file have in common, for one on `topic`. */
 struct consumer_config consuming_config(struct fs *fs, struct open_file *file, struct service_topic *topic,
                                         uint64_t created_ns);
 
-/* Closes consuming->consumer, and reports a failure. */
-void consuming_close_consumer(struct fs *fs, struct open_file *file);
+/* Closes consuming->consumer, which is of `topic`, and reports a failure. */
+void consuming_close_consumer(struct fs *fs, struct open_file *file, const struct service_topic *topic);
 
-/* The hooks of struct file_kind for a kind that adds nothing else. */
-int consuming_open(struct request *request, struct open_file *file, const struct node *node);
+/* A hook of struct file_kind. consuming_life.h has the others. */
 void consuming_unlocking(struct open_file *file);
-void consuming_close(struct fs *fs, struct open_file *file);
-
-/* The hooks for a restart. They carry over the last entry, how much of it was returned, and the file's hold on it. */
-void consuming_save(struct open_file *file, struct handover *state);
-int consuming_restore(struct fs *fs, struct open_file *file, const struct node *node,
-                      const struct handover_record *record);
 
 /* Adds a line to .walrus/errors that the file's opener can see, also on a thread that runs no request. */
 __attribute__((format(printf, 4, 5))) void consuming_note(const struct fs *fs, const struct open_file *file,
                                                           int error_number, const char *format, ...);
 
 /* Reports entries that retention or a trim removed before the group got them. Call it after a take. May wait. */
-void consuming_note_missed(const struct fs *fs, const struct open_file *file);
+void consuming_note_missed(const struct fs *fs, const struct open_file *file, const struct service_topic *topic);
 
 /* Starts and stops noting the same for consumers outside the mount. consuming_listen() returns 0 or an errno. */
 int consuming_listen(struct fs *fs);

@@ -254,7 +254,7 @@ void predecessors_leave(struct fs *fs, struct open_file *file)
     if (list == NULL || list->active == NULL) {
         return;
     }
-    consuming_close_consumer(fs, file);
+    consuming_close_consumer(fs, file, predecessors_topic(file));
     consuming->consumer = list->own;
     close_topic(list->active);
     list->active = NULL;
@@ -311,7 +311,7 @@ enum walrus_code predecessors_advance(struct fs *fs, struct open_file *file, boo
     *has_moved = first != list->active;
     if (*has_moved && list->active != NULL) {
         struct predecessor *left = list->active;
-        consuming_note_missed(fs, file);
+        consuming_note_missed(fs, file, predecessors_topic(file));
         predecessors_leave(fs, file);
         code = left->is_unfinished ? prepare(fs, file, left, error) : WALRUS_OK;
     }

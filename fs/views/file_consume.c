@@ -9,7 +9,8 @@
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
 #include "fs/consuming/nonblock_consumer.h"
-#include "fs/consuming/consuming.h"
+#include "fs/consuming/consuming_life.h"
+#include "fs/consuming/predecessors.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 
@@ -50,7 +51,7 @@ static enum walrus_code next_entries(struct request *request, struct open_file *
     if (consumer_is_sending(consuming->consumer)) {
         nonblock_consumer_note(request, file, consuming->entries.items[0].sequence);
     }
-    consuming_note_missed(request->fs, file);
+    consuming_note_missed(request->fs, file, predecessors_topic(file));
     return code;
 }
 

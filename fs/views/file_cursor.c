@@ -13,7 +13,8 @@
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
-#include "fs/consuming/consuming.h"
+#include "fs/consuming/consuming_life.h"
+#include "fs/consuming/predecessors.h"
 #include "service/parse/offset_text.h"
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
@@ -207,7 +208,7 @@ static int move_cursor(struct request *request, struct open_file *file)
         status = fs_errno(fs, &error);
     }
     if (status == 0) {
-        consuming_note_missed(fs, file);
+        consuming_note_missed(fs, file, predecessors_topic(file));
     }
     consumer_unlock(file->consuming->consumer);
     if (status == 0) {

@@ -14,7 +14,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
 #include "fs/transport/request.h"
-#include "fs/consuming/consuming.h"
+#include "fs/consuming/consuming_life.h"
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
 #include "service/core/handover.h"

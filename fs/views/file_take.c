@@ -26,7 +26,7 @@
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
-#include "fs/consuming/consuming.h"
+#include "fs/consuming/consuming_life.h"
 #include "fs/consuming/predecessors.h"
 #include "fs/views/held_entries.h"
 #include "fs/views/worker_options.h"
@@ -152,7 +152,7 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
             return code == WALRUS_E_WOULD_BLOCK && !read.may_wait ? NOT_AT_HAND : fs_errno(fs, &error);
         }
         if (read.may_wait) {
-            consuming_note_missed(fs, file);
+            consuming_note_missed(fs, file, predecessors_topic(file));
         }
         if (next->count == 0) {
             return status_at_end(fs, file, read.mode);

@@ -9,7 +9,7 @@
 #include "fs/state/access.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "fs/consuming/consuming.h"
+#include "fs/consuming/consuming_life.h"
 #include "fs/consuming/predecessors.h"
 #include "fs/views/held_results.h"
 #include "fs/views/worker_options.h"
