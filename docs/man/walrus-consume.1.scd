@@ -34,4 +34,4 @@ $ walrus pipe orders odd grep "[13579]$"
 
 # SEE ALSO
 
-*walrus*(1)
+*walrus*(1), *walrus-jobs*(7), *walrus-pipes*(7)

@@ -32,4 +32,4 @@ $ walrus job redrive --all failed
 
 # SEE ALSO
 
-*walrus*(1), *walrus-group*(1), *walrus-queue*(7)
+*walrus*(1), *walrus-group*(1), *walrus-jobs*(7)

@@ -38,4 +38,4 @@ $ walrus topic rm counted
 
 # SEE ALSO
 
-*walrus*(1)
+*walrus*(1), *walrus-partitions*(7)

@@ -109,4 +109,4 @@ $ walrus group describe billing
 *walrus-grep*(1), *walrus-copy*(1), *walrus-check*(1), *walrus-stat*(1), *walrus-compress*(1),
 *walrus-backup*(1), *walrus-serve*(1), *walrus-cluster*(1), *walrus-credential*(1),
 *walrus-mount*(1), *walrus-import*(1), *walrus-bench*(1), *walrus-completion*(1), *walrusfs*(8), *walrusfs*(5),
-*walrus-queue*(7), *walrus-json*(7), *walrus-format*(5), *libwalrus*(3)
+*walrus-jobs*(7), *walrus-pipes*(7), *walrus-partitions*(7), *walrus-json*(7), *walrus-format*(5), *libwalrus*(3)

@@ -280,7 +280,7 @@ const struct command cmd_topic_create = {
     .doc = "Creates empty topics and their namespaces. Fails if a topic already exists.\v`retention=age:30d` is the "
            "same as `--retention=age:30d`.\nA partitioned topic is a "
            "directory of the topics 0 to N-1. Commands take its name for all of them. If its creation was interrupted, "
-           "repeat the command. See walrus-queue(7).\n--json prints one object per "
+           "repeat the command. See walrus-partitions(7).\n--json prints one object per "
            "topic, like `topic info --json`.",
     .options = topic_create_options,
     .rules = &topic_rule_table,
