@@ -8,7 +8,7 @@ example_pages = {
   'docs/files': 13,
   'docs/guide-cluster': 12,
   'docs/guide-jobs': 15,
-  'docs/guide-logs': 12,
+  'docs/guide-logs': 10,
   'docs/jobs': 15,
   'docs/kafka': 4,
   'docs/limits': 2,
@@ -21,7 +21,7 @@ example_pages = {
   'docs/security': 1,
   'docs/tcp-protocol': 1,
   'docs/troubleshooting': 7,
-  'docs/tutorial': 22,
+  'docs/tutorial': 21,
   'docs/upgrading': 2,
 }
 page_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}
