@@ -60,6 +60,8 @@ const char *outcome_text(enum walrus_outcome outcome)
         return "was skipped by a move of the cursor";
     case WALRUS_REMOVED:
         return "was trimmed, or freed by retention, before it was done";
+    case WALRUS_GIVEN_UP:
+        return "may not have run; it was damaged, and a repair has given it up";
     default:
         return "may have failed; too many later jobs have failed for the log to remember";
     }

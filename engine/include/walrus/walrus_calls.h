@@ -32,7 +32,8 @@ enum walrus_outcome {
     WALRUS_SKIPPED,   /* by a move of the cursor */
     WALRUS_REMOVED,   /* by retention or a trim */
     WALRUS_FORGOTTEN, /* too many later jobs have failed since */
-    WALRUS_UNFINISHED
+    WALRUS_UNFINISHED,
+    WALRUS_GIVEN_UP /* by a repair, so it is unknown whether the job has run; never stored */
 };
 
 /* Neighbors with the same outcome. */

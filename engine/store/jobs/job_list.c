@@ -238,6 +238,21 @@ static int note_first(const struct walrus_job *job, void *end)
     return 1;
 }
 
+/* A cursor passes what a repair has given up as if it were done, so there the lack of a mark proves no success. */
+static void doubt_given_up(const struct gap_list *gaps, struct walrus_ended_jobs *ended)
+{
+    uint64_t behind = ended->run.first, offset = 0;
+    const struct entry_gap *next = gaps_behind(gaps, behind);
+    if (ended->outcome != WALRUS_SUCCEEDED)
+        return;
+    if (gaps_pass(gaps, &behind, &offset)) {
+        ended->outcome = WALRUS_GIVEN_UP;
+        ended->run.end = min_u64(ended->run.end, behind);
+    } else if (next) {
+        ended->run.end = min_u64(ended->run.end, next->first_sequence);
+    }
+}
+
 enum walrus_code jobs_outcome(struct walrus_topic *topic, const char *group, uint64_t sequence,
                               struct walrus_ended_jobs *ended, struct walrus_error *error)
 {
@@ -257,13 +272,14 @@ enum walrus_code jobs_outcome(struct walrus_topic *topic, const char *group, uin
     group_release(found);
     /* Without a cursor, the group has done nothing. It is not the group's job if it was redriven for another. */
     ended->outcome = sequence < atomic_load(&topic->first.sequence) ? WALRUS_REMOVED : WALRUS_SUCCEEDED;
-    if (!cursor)
-        return WALRUS_OK;
-    pthread_mutex_lock(&cursor->lock);
-    group_cursor_settle_locked(cursor); /* a trim may have come during the listing */
-    if (atomic_load(&cursor->exists) && failures_find(&cursor->failures, ended) != WALRUS_OK)
-        code = group_cursor_no_memory(topic, error);
-    group_cursor_unlock(cursor);
-    group_cursor_release(cursor);
+    if (cursor) {
+        pthread_mutex_lock(&cursor->lock);
+        group_cursor_settle_locked(cursor); /* a trim may have come during the listing */
+        if (atomic_load(&cursor->exists) && failures_find(&cursor->failures, ended) != WALRUS_OK)
+            code = group_cursor_no_memory(topic, error);
+        group_cursor_unlock(cursor);
+        group_cursor_release(cursor);
+    }
+    doubt_given_up(&topic->gaps, ended);
     return code;
 }

@@ -66,6 +66,14 @@ expect 0 "$WALRUS" consume t -e
 out_is "$tmp/without"
 expect 0 "$WALRUS" topic info t
 grep -Eq 'default +1000 +0 +0' "$tmp/out" || fail "what is gone counts as lag: $(tail -n 1 "$tmp/out")"
+# it is no success, for a group that has passed it and for one without a cursor
+expect 0 "$WALRUS" job wait t 499 501
+for group in default g; do
+    expect 1 "$WALRUS" job wait -g $group t 500
+    err_has "job 500 of 't' may not have run"
+done
+expect 1 "$WALRUS" job wait t 499 500 501
+[ "$(grep -c 'may not have run' "$tmp/err")" = 1 ] || fail "its neighbors: $(cat "$tmp/err")"
 # the line of the report, and its bytes
 grep -q "^t	$file	$offset	$bytes	500	501	" "$WALRUS_DATA_DIR/repair-1.report" || fail "the report: $(cat "$WALRUS_DATA_DIR/repair-1.report")"
 place=$(awk -F'\t' '$1 == "t" { print $7 }' "$WALRUS_DATA_DIR/repair-1.report")
