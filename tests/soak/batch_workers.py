@@ -2,7 +2,8 @@
 """Cuts the power of a server, or kills it, while workers on its mount use `ack-on-read` and `batch N`. It needs root.
 
 A read that returns has promised that the worker's last jobs are finished, so these must never come again. Each job must
-run. In the queue `emitting`, each job must also have exactly one result.
+run. In the queue `emitting`, each job must also have exactly one result. The workers of `emitting` and `calling` answer
+every job. A call must then have exactly one answer, and any other job none.
 """
 # flake8: noqa: E402
 import argparse
@@ -22,7 +23,7 @@ from support.checks import expect, wait_until
 from support.nodes import Cluster
 from support.programs import SEED
 
-QUEUES = ["plain", "emitting"]
+QUEUES = ["plain", "emitting", "calling"]
 BACKLOG = 3000  # of each queue when the workers start
 
 
@@ -33,14 +34,18 @@ class Ledger:
         self.numbers = itertools.count()
         self.added = {queue: [] for queue in QUEUES}
         self.begun, self.promised, self.findings = set(), set(), []
+        self.calls = []
         self.is_cutting = False
 
     def fill(self, node, queue):
         jobs = [next(self.numbers) for _ in range(BACKLOG - len(set(self.added[queue]) - self.begun))]
-        node.walrus("produce", "--sync", queue, input="".join(f"{job}\n" for job in jobs))
+        split = 0 if queue == "plain" else random.randint(0, len(jobs))
+        for part, options in (jobs[:split], ["--header=walrus.call="]), (jobs[split:], []):
+            node.walrus("produce", "--sync", *options, queue, input="".join(f"{job}\n" for job in part))
         self.added[queue] += jobs
+        self.calls += jobs[:split]
 
-    def work(self, path, size, emits):
+    def work(self, path, size):
         """Ends when the queue is empty or the server is gone."""
         try:
             with open(os.open(path, os.O_RDWR | os.O_NONBLOCK), "r+b", buffering=0) as file:
@@ -55,17 +60,21 @@ class Ledger:
                         return
                     self.findings += [f"job {job} was acknowledged, but has come back" for job in held if job in self.promised]
                     self.begun.update(held)
-                    if emits:
+                    if path.name == "emitting":
                         file.write(b"".join(b"emit results\t%d\n" % job for job in held))
+                    if path.name != "plain":
+                        file.write(b"".join(b"answer %d,\n" % job for job in held))
         except OSError as error:
             if not self.is_cutting:
                 self.findings.append(f"a worker has failed: {error}")
 
 
-def start_workers(ledger, node):
+def start_workers(ledger, node, may_be_alone=False):
+    """The daemon serves a lone worker in another way than several."""
+    queues = QUEUES if not may_be_alone or random.random() < 0.6 else [random.choice(QUEUES)]
     workers = [threading.Thread(target=ledger.work, daemon=True,
-                                args=[node.mount / ".work" / queue, random.choice([1, 1, 3, 10]), queue == "emitting"])
-               for queue in QUEUES for _ in range(random.choice([1, 2, 6]))]
+                                args=[node.mount / ".work" / queue, random.choice([1, 1, 3, 10])])
+               for queue in queues for _ in range(random.choice([1, 2, 6]))]
     for worker in workers:
         worker.start()
     return workers
@@ -80,7 +89,7 @@ def strike(ledger, node, cuts_power):
     for queue in QUEUES:
         ledger.fill(node, queue)
     goal = len(ledger.promised) + random.randint(1, BACKLOG // 2)
-    workers = start_workers(ledger, node)
+    workers = start_workers(ledger, node, may_be_alone=True)
     wait_until(lambda: len(ledger.promised) >= goal or ledger.findings, "the workers finish jobs", longest_pause=0.002)
     ledger.is_cutting = True
     if cuts_power:
@@ -100,6 +109,8 @@ def judge(ledger, node):
         expect(ledger.begun.issuperset(ledger.added[queue]), f"a job of {queue} is finished, but has never run")
     results = collections.Counter(map(int, (node.mount / "results").read_text().split()))
     expect(results == collections.Counter(ledger.added["emitting"]), "a result is missing or doubled")
+    answers = collections.Counter(map(int, (node.mount / "walrus-answers").read_text().replace(",", " ").split()))
+    expect(answers == collections.Counter(ledger.calls), "an answer is missing, doubled or unwanted")
 
 
 def run_round(seed, count, is_control):
@@ -113,7 +124,8 @@ def run_round(seed, count, is_control):
         for number in range(count):
             strike(ledger, node, number % 4 != 3)
         judge(ledger, node)
-    print(f"seed {seed}: {count} faults in {time.monotonic() - start:.0f} s, {len(ledger.begun)} jobs: no finding", flush=True)
+    print(f"seed {seed}: {count} faults in {time.monotonic() - start:.0f} s, {len(ledger.begun)} jobs, "
+          f"{len(ledger.calls)} of them calls: no finding", flush=True)
 
 
 def main():
