@@ -28,7 +28,7 @@ if [ -w /dev/fuse ]; then
         expect 0 "$WALRUS" bench cluster "${few[@]}" jobs-single
         json '[row["threads"] for row in o if row["side"].startswith("NATS") and row["ratio"] > 0] == [1, 8, 64]'
     fi
-    expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats --retries --revive live
+    expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats --retries live
     json '[row["threads"] for row in o if row["side"] == "walrus .work"] == [2, 16, 128]'
     json 'all(row["entries_per_second"] > 0 and row["scenario"].endswith("with retries") for row in o)'
     [ $redis_rows = 0 ] || err_has "redis-server is Redis server v="

@@ -327,7 +327,6 @@ enum {
     KEY_NODES,
     KEY_SHARDS,
     KEY_RETRIES,
-    KEY_REVIVE,
     KEY_ACK_ON_READ,
     KEY_BATCH,
     KEY_WORKERS,
@@ -353,8 +352,8 @@ static void check_rows(const struct cluster_bench *cluster, struct argp_state *s
     }
     if (!is_named(cli, "results") && cluster->lines_path != NULL)
         argp_error(state, "--lines needs the row results");
-    if (single_rows == 0 && (cluster->worker_count != 0 || cluster->options.revives))
-        argp_error(state, "--workers and --revive need one of the rows jobs-single, results and live");
+    if (single_rows == 0 && cluster->worker_count != 0)
+        argp_error(state, "--workers needs one of the rows jobs-single, results and live");
     if (single_rows == 0 && !is_named(cli, "jobs") &&
         (cluster->options.has_retries || cluster->options.consistency != NULL || cluster->options.acks_on_read))
         argp_error(
@@ -406,9 +405,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         break;
     case KEY_BATCH:
         cluster->options.batch_jobs = (unsigned)bench_count_option(state, key, argument, 1, JOBS_BATCH_MAX);
-        break;
-    case KEY_REVIVE:
-        cluster->options.revives = true;
         break;
     case CLI_KEY_CONSISTENCY:
         shared_parse_consistency(argument, state, &cluster->bench.consistency);
@@ -477,7 +473,6 @@ static const struct argp_option bench_cluster_options[] = {
     {"retries", KEY_RETRIES, NULL, 0, "give the workers' group " BENCH_RETRIES, 0},
     {"ack-on-read", KEY_ACK_ON_READ, NULL, 0, "let each read of a worker acknowledge its last jobs", 0},
     {"batch", KEY_BATCH, "N", 0, "the workers of jobs-single take N jobs at a time, 1 to 100; Redis gets COUNT N", 0},
-    {"revive", KEY_REVIVE, NULL, 0, "mount the server of jobs-single, results and live with -o revive", 0},
     {"consistency", CLI_KEY_CONSISTENCY, "HOW", 0,
      "of the workers' group: strict (the default), or at-least-once:N, for which Redis gets appendfsync everysec", 0},
     {"workers", KEY_WORKERS, "N", 0, "run jobs-single, results and live only with N workers, 1 to 64", 0},

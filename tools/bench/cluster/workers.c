@@ -53,7 +53,7 @@ static int start_single(struct bench *bench)
     if (!wire_find_program("setsid", setsid, sizeof(setsid)))
         return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot find setsid; install util-linux");
     (void)program_find("walrusfs", "../../fs", BINDIR_FROM_PRIVATE_DIR, walrusfs);
-    const char *options = bench->options->revives ? "-oauto_unmount,revive" : "-oauto_unmount";
+    const char *options = "-oauto_unmount,compress=on"; /* the default, which `walrus bench` has turned off */
     return server_start(bench, server,
                         (const char *[]){setsid, walrusfs, server->dir, server->mount, "-f", options, NULL});
 }

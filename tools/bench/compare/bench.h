@@ -64,7 +64,6 @@ struct bench_options {
     size_t jobs_bytes;
     bool has_results; /* a worker stores each job's line as its result */
     bool has_retries; /* the workers' group has a timeout, a backoff, a delivery limit and a dead-letter topic */
-    bool revives;     /* a single server has -o revive */
     bool acks_on_read;   /* a worker of walrus writes no ack */
     unsigned batch_jobs; /* a worker takes so many at a time; 0 is 1 */
     bool has_producers; /* the queue starts empty, and every second thread adds jobs */
