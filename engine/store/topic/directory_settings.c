@@ -20,7 +20,6 @@ static void renew_below_locked(struct topic_table *table, struct table_node *par
         }
         topic_raise_catalog_ticket(node->topic, ticket);
         topic_inherit(node->topic, table_settings_at(table, parent));
-        retention_note_settings(node->topic);
     }
 }
 

@@ -32,6 +32,7 @@ void topic_inherit(struct walrus_topic *topic, struct walrus_directory_settings 
         flusher_note_interval(&topic->log->flusher, settings.sync.interval_ms);
     pthread_mutex_lock(&topic->lock);
     topic->inherited = settings;
+    retention_note_growth_locked(topic);
     pthread_mutex_unlock(&topic->lock);
 }
 

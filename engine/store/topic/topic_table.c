@@ -15,7 +15,6 @@
 #include "format/name.h"
 #include "store/state/log_state.h"
 #include "store/topic/former_names.h"
-#include "store/topic/retention_notes.h"
 #include "store/topic/table_node.h"
 #include "store/topic/topic_table.h"
 
@@ -224,7 +223,6 @@ void table_unreserve(struct topic_table *table, struct table_node *node)
 static void follow_new_place(struct topic_table *table, struct table_node *node)
 {
     topic_inherit(node->topic, table_settings_at(table, table_parent(table, node)));
-    retention_note_settings(node->topic);
 }
 
 void table_move(struct topic_table *table, struct table_node *from, struct table_node *to, struct table_node *parent)

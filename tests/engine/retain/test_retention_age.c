@@ -5,6 +5,8 @@
  */
 #include "grouping.h"
 
+#include <walrus/walrus_directories.h>
+
 #include "base/stamp.h"
 #include "store/topic/topic.h"
 
@@ -98,6 +100,27 @@ static void so_is_one_that_was_written_before_a_restart(void **state)
     assert_int_equal(first_at(temp, topic, written_ns + 61 * MINUTE_NS), 10);
     topic = reopen(temp, topic);
     assert_keyed(topic, 10, 10);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+/* An open finds the topic's blocks before its place among the directories. */
+static void so_is_one_whose_directory_has_the_limit(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_directory_settings settings = {.retention = {WALRUS_RETAIN_AGE, LIFETIME_MS}};
+    struct walrus_topic *topic;
+    temp_log_open(temp);
+    OK(walrus_topic_open(temp->log, "d/t", WALRUS_CREATE | WALRUS_CREATE_PARENTS, NULL, &topic, &failure));
+    OK(walrus_directory_configure(temp->log, "d", &settings, WALRUS_SET_RETENTION, &failure));
+    append_keyed(topic, ENTRY_BYTES, 10);
+    uint64_t written_ns = appended_ns(topic);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    temp_log_open(temp);
+    topic = line_topic(temp, "d/t");
+    assert_int_equal(first_at(temp, topic, written_ns + 59 * MINUTE_NS), 0);
+    assert_int_equal(first_at(temp, topic, written_ns + 61 * MINUTE_NS), 10);
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
@@ -264,6 +287,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_quiet_topic_is_emptied),
         LOG_TEST(so_is_one_that_was_written_before_a_restart),
+        LOG_TEST(so_is_one_whose_directory_has_the_limit),
         LOG_TEST(so_is_one_that_was_trimmed),
         LOG_TEST(nobody_has_to_look),
         LOG_TEST(a_group_is_told),
