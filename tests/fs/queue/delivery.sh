@@ -24,7 +24,7 @@ has_come_to_rest() {
 # loses_nothing FIRST SECOND: how the two read.
 loses_nothing() {
     local first second
-    local -a how=(-o "revive=no,consistency=at-least-once:1,transport=${WALRUS_TEST_TRANSPORT:-plain}")
+    local -a how=(-o "consistency=at-least-once:1,transport=${WALRUS_TEST_TRANSPORT:-plain}")
     rm -rf "$DATA"
     export HELD_REPLY=held-on HELD_REPLY_FILE=$DATA/held
     LD_PRELOAD=$HELD_REPLY_LIBRARY start "${how[@]}"

@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -39,6 +40,18 @@ ssize_t writev(int fd, const struct iovec *parts, int part_count)
     if (!next)
         next = (ssize_t(*)(int, const struct iovec *, int))dlsym(RTLD_NEXT, "writev");
     return next(fd, parts, part_count);
+}
+
+/* With revival, a short answer leaves in one piece (fs/revive/pending.c). */
+ssize_t write(int fd, const void *bytes, size_t length)
+{
+    static ssize_t (*next)(int, const void *, size_t);
+    struct stat status;
+    if (is_wanted(bytes, length) && fstat(fd, &status) == 0 && S_ISCHR(status.st_mode))
+        hold();
+    if (!next)
+        next = (ssize_t(*)(int, const void *, size_t))dlsym(RTLD_NEXT, "write");
+    return next(fd, bytes, length);
 }
 
 /* Answers that are about to be submitted: each names its header and its payload. */
