@@ -89,7 +89,7 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	mounts a log on a read-only or full file system.
 
 *-o remount*
-	Make an existing mount read-only (with *ro*) or writable. Needs root.
+	Make an existing mount read-only (with *ro*) or writable. Needs root, and fails while files are open for writing.
 
 *-o allow\_other*, *allow\_root*, *auto\_unmount*, *noexec*, *nosuid*, *nodev*, *noatime*
 	See *mount.fuse3*(8). With libfuse 3.14, *auto\_unmount* works only if root started the daemon.
@@ -123,7 +123,7 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	Read options from _FILE_, or from no file if it is *none*. The default is /etc/walrus/walrusfs.conf.
 
 *-o metrics*=_HOST_:_PORT_
-	Serve a status page, /metrics and /healthz over HTTP, without authentication.
+	Serve a status page, /metrics and /healthz over HTTP. On loopback, the page admits only the users of the mount.
 
 *-o log\_file*=_PATH_
 	Append messages to the file with this absolute path once the daemon is ready. SIGHUP reopens it.
@@ -133,7 +133,8 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 
 *-o transport*=_KIND_
 	How requests arrive: auto (default), uring or plain (/dev/fuse). uring needs Linux 6.14 with
-	/sys/module/fuse/parameters/enable\_uring set to Y; auto then uses it. *walrus restart* needs plain.
+	/sys/module/fuse/parameters/enable\_uring set to Y. It prevents revival and *walrus restart*, so auto chooses it
+	only with *revive*=no.
 
 *-o backend*=_KIND_
 	How the log's files are accessed: fd (default) or mmap.

@@ -11,7 +11,6 @@ example_pages = {
   'docs/guide-logs': 10,
   'docs/jobs': 15,
   'docs/kafka': 4,
-  'docs/limits': 2,
   'docs/man/walrus-json.7': 2,
   'docs/monitoring': 3,
   'docs/pipelines': 7,
@@ -20,7 +19,7 @@ example_pages = {
   'docs/running': 6,
   'docs/security': 1,
   'docs/tcp-protocol': 1,
-  'docs/troubleshooting': 7,
+  'docs/troubleshooting': 4,
   'docs/tutorial': 21,
   'docs/upgrading': 2,
 }
