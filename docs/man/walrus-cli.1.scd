@@ -36,10 +36,13 @@ cluster it can talk to any node.
 # OPTIONS
 
 *--addr* _HOST_:_PORT_
-	The client port of the server. The default is 127.0.0.1:9091. Note that *walrus serve* listens on 8080 by default.
+	The client port of the server. The default is 127.0.0.1:9091. *walrus serve* listens on 8080 by default.
 
 *--cluster-key* _FILE_
-	Use TLS with this key. A server with a key requires it on every address except loopback.
+	Use TLS with this key.
+
+*--credential* _FILE_
+	Use TLS with this credential instead.
 
 *--help*, *--version*
 	Print the help or the version.

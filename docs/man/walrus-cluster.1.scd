@@ -13,10 +13,6 @@ A cluster keeps the same topics on several nodes, and accepts writes while a maj
 one *walrus-serve*(1). All commands but *up*, *down*, *restore* and *key* ask the node that runs in the data directory (_DIR_ or
 *-D*). The directory of *up* stands for the first of its nodes that runs.
 
-Every node stores every topic until *walrus cluster shards* is run. From then on each top-level name belongs to one shard,
-and each shard has its copies on only some nodes. The directory, which every node has, records where they are. Every node
-still serves every topic.
-
 See *walrus*(1) for global options, exit codes and environment variables.
 
 @command cluster up@

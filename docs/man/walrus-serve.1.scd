@@ -20,12 +20,8 @@ The unit *walrus-node@*_NAME_ runs this command with the options in *WALRUS_SERV
 @command serve@
 # KAFKA CLIENTS
 
-With *--kafka-port*, Kafka clients produce to and consume from the same topics. Consumer groups, idempotent producers
-and the administration of topics work. Transactions are refused. A compacted topic keeps every record.
-
-Beyond loopback, the port needs *--kafka-cert*, *--kafka-key* and *--cluster-key*, or *--insecure*. Clients then log in
-with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. The user name is the identity of a credential, and the password is its
-secret; see *walrus-credential*(1). *--require-credential* demands a login on loopback too.
+Beyond loopback, *--kafka-port* needs *--kafka-cert*, *--kafka-key* and *--cluster-key*, or *--insecure*. Clients then
+log in with the identity and the secret of a credential; see *walrus-credential*(1).
 
 *--max-connections*, *--idle-timeout* and *--request-timeout* apply to each of the two ports.
 
@@ -34,16 +30,7 @@ secret; see *walrus-credential*(1). *--require-credential* demands a login on lo
 @markdown man/walrus-serve.1.md@
 # EXAMPLES
 
-Serve one log on port 8080, and mount it too:
-
-```
-mkdir -p mnt
-walrus serve -D data --mount mnt --background
-echo hello >>mnt/greetings
-walrus umount mnt
-```
-
-Produce with a Kafka client, and read the file:
+Serve a log and mount it, produce with a Kafka client, and read the file:
 
 ```
 mkdir -p mnt
