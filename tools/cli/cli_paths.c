@@ -45,7 +45,7 @@ static unsigned count_names(const struct cli *cli)
 static enum walrus_code find_name(const char *path, const char *root, char name[PATH_MAX], struct walrus_error *error)
 {
     struct location found;
-    enum walrus_code code = location_find(path, &found, name, error);
+    enum walrus_code code = location_find_argument(path, &found, name, error);
 
     if (code == WALRUS_OK && strcmp(found.root, root) != 0)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
@@ -80,10 +80,27 @@ bool cli_lacks_log(const struct cli *cli)
 /* Most names do not begin with a directory that exists here, which saves the search for a mount. */
 static bool begins_with_file(const char *word)
 {
-    char first[PATH_MAX];
+    static char first[PATH_MAX]; /* of the last word */
+    static bool exists;
+    const size_t length = strcspn(word, "/");
 
-    (void)snprintf(first, sizeof(first), "%.*s", (int)strcspn(word, "/"), word);
-    return access(first, F_OK) == 0 || errno == ENOTCONN;
+    if (strncmp(first, word, length) != 0 || strlen(first) != length) {
+        (void)snprintf(first, sizeof(first), "%.*s", (int)length, word);
+        exists = access(first, F_OK) == 0 || errno == ENOTCONN;
+    }
+    return exists;
+}
+
+static bool runs_in_mount(void)
+{
+    static int answer = -1;
+    struct walrus_error not_mounted;
+    struct location found;
+    char name[PATH_MAX];
+
+    if (answer < 0)
+        answer = location_find(".", &found, name, &not_mounted) == WALRUS_OK;
+    return answer != 0;
 }
 
 /* For a word without ./ before it. Inside a mount every name would qualify, so there none does. */
@@ -93,9 +110,8 @@ static bool leads_into_mount(const char *word)
     struct location found;
     char name[PATH_MAX];
 
-    return begins_with_file(word) &&
-           (location_find(word, &found, name, &error) == WALRUS_OK || error.system_errno == ENOTCONN) &&
-           location_find(".", &found, name, &error) != WALRUS_OK;
+    return begins_with_file(word) && !runs_in_mount() &&
+           (location_find_argument(word, &found, name, &error) == WALRUS_OK || error.system_errno == ENOTCONN);
 }
 
 /* Without ./ a word is a name in the command's log. If there is no such log, it can only be meant as a path. */
@@ -116,7 +132,7 @@ static enum walrus_code check_unmarked(const struct cli *cli, const char *name, 
     /* A look at a stalled mount could outlast the timeout of a command that needs no file. */
     if ((strchr(name, '/') == NULL && !may_be_log) || client_is_url(data_dir))
         return WALRUS_OK;
-    if (!begins_with_file(name) || location_find(name, &found, topic, &not_mounted) != WALRUS_OK ||
+    if (!begins_with_file(name) || location_find_argument(name, &found, topic, &not_mounted) != WALRUS_OK ||
         strcmp(topic, name) == 0)
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_INVALID, EINVAL,

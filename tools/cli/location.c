@@ -50,13 +50,17 @@ struct search {
     const char *path;
     size_t longest;
     struct location *found;
+    bool has_mount_below;
 };
 
 static bool note_enclosing(const struct mount_entry *mount, void *context)
 {
     struct search *search = context;
     size_t length = strlen(mount->path);
+    size_t own_length = strlen(search->path);
 
+    if (length > own_length && strncmp(search->path, mount->path, own_length) == 0)
+        search->has_mount_below = true;
     if (length >= search->longest && strncmp(search->path, mount->path, length) == 0 &&
         (search->path[length] == '\0' || search->path[length] == '/')) {
         search->longest = length;
@@ -67,8 +71,14 @@ static bool note_enclosing(const struct mount_entry *mount, void *context)
     return false;
 }
 
-enum walrus_code location_find(const char *path, struct location *location, char name[PATH_MAX],
-                               struct walrus_error *error)
+static enum walrus_code fail_outside(const char *path, struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "'%s' is not in a walrus mount", path);
+}
+
+/* `*is_uniform` says that the path can be reached, and has no mount point below it. */
+static enum walrus_code find(const char *path, struct location *location, char name[PATH_MAX], bool *is_uniform,
+                             struct walrus_error *error)
 {
     char resolved[PATH_MAX];
     struct search search = {.path = resolved, .found = location};
@@ -76,6 +86,7 @@ enum walrus_code location_find(const char *path, struct location *location, char
 
     location->root[0] = '\0';
     location->through_mount = false;
+    *is_uniform = false;
     if (status == EACCES)
         return service_fail(error, WALRUS_E_PERMISSION, EPERM,
                             "cannot reach '%s': Permission denied; check its directories, and that the mount has the "
@@ -84,9 +95,58 @@ enum walrus_code location_find(const char *path, struct location *location, char
     if (status != 0)
         return service_fail(error, WALRUS_E_NOT_FOUND, status, "cannot reach '%s': %s", path, strerror(status));
     (void)mount_table_walk(note_enclosing, &search);
+    *is_uniform = !search.has_mount_below;
     if (location->root[0] == '\0')
-        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "'%s' is not in a walrus mount", path);
+        return fail_outside(path, error);
     (void)snprintf(name, PATH_MAX, "%s", resolved + search.longest + (resolved[search.longest] == '/'));
+    return WALRUS_OK;
+}
+
+enum walrus_code location_find(const char *path, struct location *location, char name[PATH_MAX],
+                               struct walrus_error *error)
+{
+    bool is_uniform;
+
+    return find(path, location, name, &is_uniform, error);
+}
+
+enum walrus_code location_find_argument(const char *path, struct location *location, char name[PATH_MAX],
+                                        struct walrus_error *error)
+{
+    static struct {
+        char path[PATH_MAX]; /* with its last slash */
+        bool is_known;
+        bool is_uniform;
+        struct location location;
+        char name[PATH_MAX];
+    } last;
+    const char *slash = strrchr(path, '/');
+    const size_t length = slash != NULL ? (size_t)(slash + 1 - path) : 0;
+    const char *rest = path + length;
+    char target;
+
+    if (length == 0 || strlen(path) >= PATH_MAX || rest[0] == '\0' || rest[0] == '.')
+        return location_find(path, location, name, error);
+    /* The first path in a directory gets the whole search, which also finds out whether it may be entered. */
+    if (last.path[length] != '\0' || strncmp(last.path, path, length) != 0) {
+        enum walrus_code code = location_find(path, location, name, error);
+
+        last.is_known = false;
+        (void)snprintf(last.path, PATH_MAX, "%.*s",
+                       code == WALRUS_OK || error->system_errno == ENOENT ? (int)length : 0, path);
+        return code;
+    }
+    if (!last.is_known)
+        (void)find(last.path, &last.location, last.name, &last.is_uniform, error);
+    last.is_known = true;
+    const bool is_inside = last.location.root[0] != '\0'; /* a mount has no symbolic links */
+    if (!last.is_uniform || strlen(last.name) + strlen(rest) + 1 >= PATH_MAX ||
+        (!is_inside && readlink(path, &target, 1) >= 0))
+        return location_find(path, location, name, error);
+    if (!is_inside)
+        return fail_outside(path, error);
+    *location = last.location;
+    (void)snprintf(name, PATH_MAX, "%s%s%s", last.name, last.name[0] != '\0' ? "/" : "", rest);
     return WALRUS_OK;
 }
 

@@ -31,6 +31,10 @@ bool location_is_path(const char *argument);
 enum walrus_code location_find(const char *path, struct location *location, char name[PATH_MAX],
                                struct walrus_error *error);
 
+/* The same for a word of the command line. It remembers the last directory, since a glob can have thousands in one. */
+enum walrus_code location_find_argument(const char *path, struct location *location, char name[PATH_MAX],
+                                        struct walrus_error *error);
+
 /* After location_find(): asks the daemon, and sets `key` and `through_mount`. */
 enum walrus_code location_choose_way(struct location *location, struct walrus_error *error);
 
