@@ -31,9 +31,13 @@ subdir('bench')
 # ASan adds megabytes of pointers. Relocating them takes a fifth of a short command, and the tests run thousands.
 tool_link_args = get_option('b_sanitize').contains('address') and not get_option('b_pie') ? ['-no-pie'] : []
 
+# A static program, as in the tarball, cannot load a library.
+is_static = '-static-pie' in get_option('c_link_args') or '-static' in get_option('c_link_args') or get_option('prefer_static')
+lazy_openssl = openssl.found() and not is_static ? files('cli/lazy_openssl.c') : []
+
 # link_depends: a test that builds walrus also gets the program that `walrus bench` and its --help need.
-walrus_tool = executable('walrus', tool_main, dependencies: tool_dep, link_depends: with_tests ? walrus_bench : [],
-  link_args: tool_link_args, install: true)
+walrus_tool = executable('walrus', tool_main, lazy_openssl, dependencies: [tool_dep, meson.get_compiler('c').find_library('dl', required: false)],
+  link_depends: with_tests ? walrus_bench : [], link_args: tool_link_args, install: true)
 
 # meson test --benchmark takes about five minutes; --test-args=--quick half a minute, and --test-args=--full half an hour.
 benchmark('bench all', walrus_tool, args: ['bench', 'all', '--output', meson.project_build_root() / 'bench-results'],
