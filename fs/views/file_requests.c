@@ -54,7 +54,8 @@ static bool suits_file(unsigned number)
 static bool goes_by_user(unsigned number)
 {
     return number == READ_OPERATION(QUERY_NAME_HOLDERS) || number == READ_OPERATION(QUERY_DIRECTORY_SETTINGS) ||
-           number == MUTATION_DIRECTORY_CONFIGURE || operation_of(number)->permission == PERMIT_GROUP;
+           number == READ_OPERATION(QUERY_EXCERPTS) || number == MUTATION_DIRECTORY_CONFIGURE ||
+           operation_of(number)->permission == PERMIT_GROUP;
 }
 
 static unsigned access_needed(const struct operation_request *request)
@@ -98,7 +99,18 @@ static enum walrus_code execute(struct request *request, const struct operation_
     struct requester_state state;
     if (operation->arguments.worker_pid != 0 && requester_read_state(fuse_req_ctx(request->req)->pid, &state))
         caller.pid = (uint32_t)state.process;
-    return reply_to_request(&caller, operation, reply, error);
+    if (operation->number != READ_OPERATION(QUERY_EXCERPTS)) {
+        return reply_to_request(&caller, operation, reply, error);
+    }
+    struct caller reader;
+    if (caller_init(&reader, request->req) != 0) {
+        return request_fail_memory(error);
+    }
+    const struct user user = access_user(&reader);
+    caller.reader = &user;
+    enum walrus_code code = reply_to_request(&caller, operation, reply, error);
+    caller_fini(&reader);
+    return code;
 }
 
 /* ---- dead letters ---- */
@@ -241,7 +253,8 @@ static enum walrus_code operate(struct request *request, struct operation_reques
     if (kind == MUTATION_CURSOR_OPEN && handles_cursor(&requests->handles, CURSOR_HANDLE) != NULL) {
         return service_fail(error, WALRUS_E_TOO_MANY, EMFILE, "a file in .requests has only one cursor");
     }
-    if ((operation->results & (RESULT_ENTRIES | RESULT_BYTES)) != 0 &&
+    if (((operation->results & (RESULT_ENTRIES | RESULT_BYTES)) != 0 ||
+         operation->number == READ_OPERATION(QUERY_EXCERPTS)) &&
         !budget_is_kept(&file->share, requests->counted_bytes)) {
         return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "cannot read: " BUDGET_REFUSAL);
     }

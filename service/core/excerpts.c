@@ -50,8 +50,16 @@ void excerpts_answer(struct walrus_log *log, const struct query *query)
         if (walrus_topic_open(log, query->names[i], 0, NULL, &topic, NULL) != WALRUS_OK)
             continue;
         if (walrus_topic_info(topic, &info, NULL) == WALRUS_OK && !info.deleted) {
-            struct topic_excerpt excerpt = {i, info.id, info.next_sequence, info.appended_ns,
-                                            .framing = info.settings.framing};
+            struct topic_excerpt excerpt = {i,
+                                            info.id,
+                                            info.next_sequence,
+                                            info.appended_ns,
+                                            .framing = info.settings.framing,
+                                            .attributes = info.settings.attributes,
+                                            .created_ns = info.created_ns,
+                                            .first_offset = info.first_offset,
+                                            .stream_bytes = info.next_offset - info.first_offset - info.gone_bytes,
+                                            .block_bytes = info.block_bytes};
             excerpt.has_text =
                 read_text(topic, &info, query, MIN(query->limits->max_bytes, bytes_left), &text, &excerpt);
             bytes_left -= excerpt.text.length;

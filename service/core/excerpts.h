@@ -16,6 +16,12 @@ struct topic_excerpt {
     enum walrus_framing framing;
     bool has_text; /* false: it is too long, or cannot be read this way */
     struct walrus_slice text;
+    /* What stat(2) needs besides. */
+    struct walrus_attributes attributes;
+    uint64_t created_ns;
+    uint64_t first_offset;
+    uint64_t stream_bytes; /* from that offset on, without what repairs have given up */
+    uint64_t block_bytes;
 };
 
 struct excerpt_choice {
@@ -26,7 +32,8 @@ struct excerpt_choice {
 
 /*
  * Calls `visit` with a struct topic_excerpt for the names of plain topics, in any order. It leaves out whatever is not
- * simple, such as a topic whose shard is slow. The caller reads those through handles, which report their failures.
+ * simple, such as a topic whose shard is slow, and what the user may not read. The caller reads those through handles,
+ * which report their failures.
  */
 enum walrus_code service_read_excerpts(struct service *service, char *const *names, size_t count,
                                        const struct excerpt_choice *choice,

@@ -51,10 +51,11 @@ TABLE(outcome, 48);
 
 #define STRUCT struct topic_excerpt
 static const struct row_field excerpt_fields[] = {
-    NUMBER(index),   NUMBER(id),      NUMBER(next_sequence), NUMBER(appended_ns),
-    NUMBER(skipped), NUMBER(framing), FLAG(has_text),        SLICE(text),
+    NUMBER(index),          NUMBER(id),         NUMBER(next_sequence), NUMBER(appended_ns),     NUMBER(skipped),
+    NUMBER(framing),        FLAG(has_text),     SLICE(text),           NUMBER(attributes.mode), NUMBER(attributes.uid),
+    NUMBER(attributes.gid), NUMBER(created_ns), NUMBER(first_offset),  NUMBER(stream_bytes),    NUMBER(block_bytes),
 };
-TABLE(excerpt, 64);
+TABLE(excerpt, 112);
 #undef STRUCT
 
 #define STRUCT struct walrus_copy_place

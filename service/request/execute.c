@@ -6,8 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "service/core/frames.h"
+#include "service/request/permission.h"
 
 /* One request while it runs. */
 struct execution {
@@ -167,7 +169,16 @@ static enum walrus_code find_position(const struct execution *run, struct walrus
     return service_seek_sequence(run->request->arguments.topic, wanted->sequence, kept, run->error);
 }
 
-static enum walrus_code ask(const struct execution *run)
+static int pass_readable(const void *row, void *context)
+{
+    const struct execution *run = context;
+    const struct topic_excerpt *excerpt = row;
+    return permission_grants(run->caller->reader, &excerpt->attributes, R_OK)
+               ? run->sinks->visit_row(row, run->sinks->context)
+               : 0;
+}
+
+static enum walrus_code ask(struct execution *run)
 {
     const struct operation_request *request = run->request;
     struct request_results *results = run->results;
@@ -190,6 +201,12 @@ static enum walrus_code ask(const struct execution *run)
         query.names = (void *)names.bytes;
         query.count = names.length / sizeof *query.names;
         code = names.failed ? request_fail_memory(run->error) : WALRUS_OK;
+    }
+    if (code == WALRUS_OK && query.kind == QUERY_EXCERPTS && run->caller->reader != NULL) {
+        const struct permission_scope scope = {run->caller->service, run->caller->service, READ_FRESH};
+        permission_hide_names(scope, run->caller->reader, (void *)names.bytes, query.count);
+        query.visit = pass_readable;
+        query.context = run;
     }
     if (query.position != NULL && (operation_of(request->number)->fields & FIELD_POSITION) != 0)
         code = find_position(run, query.position);
@@ -214,7 +231,7 @@ static enum walrus_code peek(const struct execution *run)
     return consumer_submit(run->cursor->consumer, &read, run->error);
 }
 
-static enum walrus_code execute_read(const struct execution *run)
+static enum walrus_code execute_read(struct execution *run)
 {
     switch (run->request->number) {
     case READ_OPERATION(QUERY_TOPIC_OPEN):

@@ -11,6 +11,8 @@
 #include "service/core/request.h"
 #include "service/request/handles.h"
 
+struct user;
+
 /* Executes the mutation, fills what mutation->result points to, and returns the code. */
 typedef enum walrus_code change_applier(void *context, struct mutation *mutation);
 
@@ -25,6 +27,7 @@ struct request_caller {
     change_applier *apply;
     void *apply_context;
     uint32_t pid; /* of a client on this machine that opens a cursor, as the kernel names it to us; 0: not known */
+    const struct user *reader; /* gets excerpts only of the topics that it may read; NULL: of all */
 };
 
 /* Where the results of unbounded size go. The functions end the series with a non-zero result. */

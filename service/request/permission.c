@@ -85,6 +85,25 @@ enum walrus_code permission_find(struct permission_scope scope, const struct use
     return WALRUS_OK;
 }
 
+void permission_hide_names(struct permission_scope scope, const struct user *user, char **names, size_t count)
+{
+    static char hidden[] = "";
+    char directory[WALRUS_NAME_MAX + 1];
+    bool may_search = false;
+    for (size_t i = 0; i < count; i++) {
+        const char *slash = strrchr(names[i], '/');
+        const size_t length = slash != NULL ? (size_t)(slash - names[i]) : 0;
+        struct found_name found;
+        if (i == 0 || strlen(directory) != length || strncmp(directory, names[i], length) != 0) {
+            (void)snprintf(directory, sizeof directory, "%.*s", (int)length, names[i]);
+            may_search = length < sizeof directory &&
+                         permission_find(scope, user, directory, &found, &(struct walrus_error){0}) == WALRUS_OK &&
+                         found.is_reachable && found.exists && permission_grants(user, &found.node.attributes, X_OK);
+        }
+        names[i] = may_search ? names[i] : hidden;
+    }
+}
+
 enum walrus_code permission_may_append(struct permission_scope scope, const struct user *user, const char *name,
                                        bool *is_allowed, struct walrus_error *error)
 {

@@ -45,6 +45,9 @@ unsigned permission_on_topic(enum operation_permission permission);
 enum walrus_code permission_find(struct permission_scope scope, const struct user *user, const char *name,
                                  struct found_name *found, struct walrus_error *error);
 
+/* Replaces by "" each name that the user is not known to reach. Neighbours in one directory share a check. */
+void permission_hide_names(struct permission_scope scope, const struct user *user, char **names, size_t count);
+
 /* Whether the user may append to the topic `name` or, if it is missing, create it. An outage is WALRUS_E_IO. */
 enum walrus_code permission_may_append(struct permission_scope scope, const struct user *user, const char *name,
                                        bool *is_allowed, struct walrus_error *error);

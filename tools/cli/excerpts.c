@@ -1,17 +1,25 @@
 #include "tools/cli/excerpts.h"
 
+#include <string.h>
+
+#include "service/mounted/request_file.h"
+
+/* A longer request cannot go through a mount. The rest of it is a few numbers. */
+#define NAME_BYTES_MAX (REQUEST_FILE_INLINE_BYTES - 128)
+
 bool excerpts_need_names(struct excerpts *excerpts)
 {
     if (excerpts->taken < excerpts->count || excerpts->is_refused)
         return false;
-    excerpts->taken = excerpts->count = 0;
+    excerpts->taken = excerpts->count = excerpts->name_bytes = 0;
     buffer_clear(&excerpts->texts);
     return true;
 }
 
 bool excerpts_add(struct excerpts *excerpts, const char *name)
 {
-    if (excerpts->count == EXCERPT_NAMES_MAX)
+    excerpts->name_bytes += sizeof(uint64_t) + strlen(name) + 1;
+    if (excerpts->count == EXCERPT_NAMES_MAX || excerpts->name_bytes > NAME_BYTES_MAX)
         return false;
     excerpts->rows[excerpts->count].id = 0;
     excerpts->names[excerpts->count++] = (char *)name;

@@ -2,7 +2,7 @@
  * excerpts.h - saves a command that goes through many topics the requests for each of them.
  *
  * The command adds the names that come next, and then takes their excerpts in that order. It opens a topic that has
- * none as usual, so a failure here only costs time. That includes a user who may not read the whole log.
+ * none as usual, so a failure here only costs time. That includes a topic that the user may not read.
  */
 #ifndef WALRUS_TOOLS_EXCERPTS_H
 #define WALRUS_TOOLS_EXCERPTS_H
@@ -19,6 +19,7 @@ struct excerpts {
     bool is_refused;
     size_t count;
     size_t taken;
+    size_t name_bytes; /* in the request */
     char *names[EXCERPT_NAMES_MAX];
     struct topic_excerpt rows[EXCERPT_NAMES_MAX]; /* one that is missing has the id 0 */
     size_t starts[EXCERPT_NAMES_MAX];             /* in `texts` */

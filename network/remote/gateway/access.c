@@ -22,6 +22,11 @@ static struct user user_of(const struct credential *credential)
                          credential->groups, credential->group_count};
 }
 
+struct user access_credentials_user(const struct credential *credential)
+{
+    return is_limited(credential) ? user_of(credential) : (struct user){0};
+}
+
 /* ---- the owner of a new name ---- */
 
 /*

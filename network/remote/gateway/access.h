@@ -5,6 +5,9 @@
 #include "service/net/credential.h"
 #include "service/request/permission.h"
 
+/* The user whose permissions hold for the credential. That is root if it has no uid. */
+struct user access_credentials_user(const struct credential *credential);
+
 /*
  * Checks the rights for an operation, and with a uid also the permissions of the names that it uses. Makes that user
  * the owner of what the operation creates. A refusal is WALRUS_E_PERMISSION with EACCES. `service` has the whole log.

@@ -130,7 +130,9 @@ void call_release(struct served_call *call)
 
 static enum walrus_code execute_read(struct served_call *call, struct read_positions *positions)
 {
-    const struct request_caller caller = {service_of(call), RIGHT_ANY, .positions = positions};
+    const struct user user = access_credentials_user(&call->client->credential);
+    const struct request_caller caller = {service_of(call), RIGHT_ANY, .positions = positions,
+                                          .reader = user.uid != 0 ? &user : NULL};
     struct walrus_entries entries = {0};
     struct reply reply = {&call->reply, &entries};
     struct request_results results;
