@@ -233,6 +233,7 @@ static void on_name_change(const struct mutation *mutation, void *context)
 {
     struct notifier *notifier = context;
     const struct request *request = request_current();
+    attributes_note_name_change();
     /* The kernel knows what it asked for itself. It does not know of the topics that a write to .batch creates. */
     if (request != NULL && request->data == NULL) {
         return;

@@ -23,6 +23,7 @@
 #include "fs/state/root_cache.h"
 #include "fs/transport/request.h"
 #include "fs/views/file_append.h"
+#include "fs/remote/listed_stats.h"
 #include "fs/remote/listing_walk.h"
 #include "fs/cache/page_cache.h"
 #include "fs/views/view.h"
@@ -66,6 +67,7 @@ static bool reply_attributes(struct request *request, const struct node *node, b
         last_known_keep_root(&st);
         fuse_reply_attr(request->req, &st, 0); /* only reply_root() lets the kernel cache these */
     } else if (status == 0) {
+        listed_stats_note(request, node, &st);
         fuse_reply_attr(request->req, &st, attributes_timeout(request->fs, node));
         page_cache_note_sent(request, request->node_id);
     } else {
@@ -129,7 +131,12 @@ void op_getattr(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_
     if (request == NULL) {
         return;
     }
-    operation_look(request, handle_getattr);
+    struct stat st;
+    if (listed_stats_of_directory(request, &st)) {
+        fuse_reply_attr(req, &st, 0);
+    } else {
+        operation_look(request, handle_getattr);
+    }
 }
 
 /* Only .absolute has a hole: the freed head of the topic. 0 or an errno. */

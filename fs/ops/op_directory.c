@@ -13,6 +13,7 @@
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
 #include "fs/callers/programs/intent.h"
+#include "fs/remote/listed_stats.h"
 #include "fs/remote/listing_walk.h"
 #include "fs/views/view.h"
 #include "service/base/buffer.h"
@@ -35,9 +36,15 @@ struct open_directory {
     bool is_lost;         /* in a crash; only reading from the start works */
 };
 
+static void end_walks(const struct open_directory *directory)
+{
+    listed_stats_end(&directory->names);
+    listing_walk_end(&directory->names);
+}
+
 static void free_snapshot(struct open_directory *directory)
 {
-    listing_walk_end(&directory->names);
+    end_walks(directory);
     buffer_free(&directory->items);
     buffer_free(&directory->names);
 }
@@ -111,7 +118,7 @@ static int take_snapshot(struct fs *fs, const struct node *node, struct open_dir
 {
     struct listing listing = {.directory = directory, .node = node, .notes_kinds = service_lookups_wait(fs->log)};
     struct walrus_error error;
-    listing_walk_end(&directory->names);
+    end_walks(directory);
     buffer_clear(&directory->items);
     buffer_clear(&directory->names);
     if (!add_item(directory, ".", node->inode_number, S_IFDIR) ||
@@ -271,7 +278,7 @@ static bool handle_readdir(struct request *request, bool may_wait)
         status = node != NULL ? take_snapshot(request->fs, node, directory) : ESTALE;
         status = status == 0 ? count_snapshot(request->fs, file) : status;
         directory->is_lost = false;
-        if (status == 0) {
+        if (status == 0 && !listed_stats_begin(request, node, &directory->names, directory->first_name)) {
             listing_walk_begin(request, node, &directory->names, directory->first_name);
         }
         if (status == 0 && node->view == VIEW_TOPICS && starts_with_number(directory)) {

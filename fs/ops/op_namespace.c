@@ -22,6 +22,7 @@
 #include "fs/callers/callers.h"
 #include "fs/transport/queued_calls.h"
 #include "fs/transport/request.h"
+#include "fs/remote/listed_stats.h"
 #include "fs/remote/listing_walk.h"
 #include "fs/views/view.h"
 
@@ -116,7 +117,11 @@ static void reply_name(struct request *request, const struct node *parent)
         fuse_reply_err(request->req, status);
         return;
     }
-    reply_node(request, node_table_look_up(&fs->nodes, &place, fuse_req_ctx(request->req)->pid), &st);
+    struct node *node = node_table_look_up(&fs->nodes, &place, fuse_req_ctx(request->req)->pid);
+    if (node != NULL) {
+        listed_stats_note(request, node, &st);
+    }
+    reply_node(request, node, &st);
 }
 
 /* .walrus/<node id> is a second name of that node, for the process that raises inotify events. */
@@ -135,23 +140,43 @@ static void reply_node_by_id(struct request *request)
     fuse_reply_err(request->req, ENOENT);
 }
 
+/* Without timeouts, the kernel asks for the attributes before it uses them. */
+static void reply_recalled(struct request *request, const struct node *node, const struct stat *st)
+{
+    const struct fuse_entry_param entry = {.ino = node->node_id, .attr = *st};
+    if (fuse_reply_entry(request->req, &entry) != 0) {
+        node_table_forget(&request->fs->nodes, entry.ino, 1);
+    }
+}
+
+static bool reply_listed(struct request *request)
+{
+    struct stat st;
+    struct node *node = listed_stats_look_up(request, &st);
+    if (node != NULL && node->kind == WALRUS_NODE_TOPIC) {
+        reply_node(request, node, &st);
+    } else if (node != NULL) {
+        reply_recalled(request, node, &st);
+    }
+    return node != NULL;
+}
+
 static void reply_lookup(struct request *request, const struct node *parent)
 {
     char name[WALRUS_NAME_MAX + 1];
     struct node_place place;
     struct stat st;
+    if (listed_stats_fetch(request, parent) && reply_listed(request)) {
+        return;
+    }
     struct node *recalled = listing_walk_look_up(request, parent, &st);
     if (recalled == NULL && attributes_recall(request->fs, parent, request->name, name, &place, &st)) {
         recalled = node_table_look_up(&request->fs->nodes, &place, fuse_req_ctx(request->req)->pid);
     }
     if (recalled == NULL) {
         reply_name(request, parent);
-        return;
-    }
-    /* Without timeouts, the kernel asks for the attributes before it uses them. */
-    const struct fuse_entry_param entry = {.ino = recalled->node_id, .attr = st};
-    if (fuse_reply_entry(request->req, &entry) != 0) {
-        node_table_forget(&request->fs->nodes, entry.ino, 1);
+    } else {
+        reply_recalled(request, recalled, &st);
     }
 }
 
@@ -174,7 +199,9 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct request *request = operation_begin(req, parent);
     request->name = name;
-    operation_look(request, handle_lookup);
+    if (!reply_listed(request)) {
+        operation_look(request, handle_lookup);
+    }
 }
 
 void op_forget(fuse_req_t req, fuse_ino_t node_id, uint64_t lookup_count)

@@ -1,5 +1,6 @@
 fs_sources += files(
   'late_close.c',
+  'listed_stats.c',
   'listing_walk.c',
   'root_lock.c',
 )

@@ -46,6 +46,7 @@ static const struct {
     {CALLER_READS_ALL | CALLER_COPIES, {"cat", "gnucat", "uu-cat"}},
     {CALLER_COPIES, {"tee", "gnutee", "uu-tee"}},
     {CALLER_MAPS_FIRST, {"rg"}},
+    {CALLER_ONLY_LISTS, {"ls", "gnuls", "uu-ls"}},
 };
 
 static void note_unknown_names(struct fs *fs)

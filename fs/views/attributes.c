@@ -15,6 +15,7 @@
 #include "fs/views/view.h"
 #include "service/base/clock.h"
 #include "service/base/crc.h"
+#include "service/core/excerpts.h"
 
 #define PREFERRED_BYTES (128 << 10) /* where a read gives one entry, room for more only costs */
 #define NAMESPACE_TIMEOUT_S 1.0
@@ -24,6 +25,7 @@
 /* The hashes of names that were namespaces. */
 static _Atomic uint64_t namespace_hints[NAMESPACE_HINTS];
 static _Atomic uint64_t namespace_changes;
+static _Atomic uint64_t name_changes;
 
 int name_join(const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1])
 {
@@ -199,6 +201,16 @@ uint64_t attributes_namespace_changes(void)
     return namespace_changes;
 }
 
+void attributes_note_name_change(void)
+{
+    name_changes++;
+}
+
+uint64_t attributes_name_changes(void)
+{
+    return name_changes;
+}
+
 /* `*is_other` says that the name is a topic. */
 static int find_namespace(struct fs *fs, struct node_place *place, struct stat *st, bool *is_other)
 {
@@ -299,6 +311,24 @@ bool attributes_recall(struct fs *fs, const struct node *parent, const char *nam
         fill_topic(fs, place, &info, st);
     }
     return is_known;
+}
+
+void attributes_of_excerpt(struct fs *fs, const char *name, const struct topic_excerpt *excerpt, struct node_place *place,
+                           struct stat *st)
+{
+    const struct walrus_topic_info info = {.id = excerpt->id,
+                                           .appended_ns = excerpt->appended_ns,
+                                           .next_offset = excerpt->first_offset + excerpt->stream_bytes,
+                                           .block_bytes = excerpt->block_bytes,
+                                           .settings.attributes = excerpt->attributes};
+    *place = (struct node_place){.view = VIEW_TOPICS,
+                                 .kind = WALRUS_NODE_TOPIC,
+                                 .id = excerpt->id,
+                                 .created_ns = excerpt->created_ns,
+                                 .name = name,
+                                 .base_offset = excerpt->first_offset,
+                                 .size = excerpt->stream_bytes};
+    fill_topic(fs, place, &info, st);
 }
 
 int attributes_find(struct fs *fs, const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1],

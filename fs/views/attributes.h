@@ -36,6 +36,11 @@ int attributes_find(struct fs *fs, const struct node *parent, const char *name, 
 bool attributes_recall(struct fs *fs, const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1],
                        struct node_place *place, struct stat *st);
 
+/* As attributes_find() for the topic `name` in VIEW_TOPICS, from what the log has said of it earlier. */
+struct topic_excerpt;
+void attributes_of_excerpt(struct fs *fs, const char *name, const struct topic_excerpt *excerpt, struct node_place *place,
+                           struct stat *st);
+
 /*
  * Whether a name was a namespace when it was last found or listed. That only decides which question is asked first, so
  * the answer may be wrong.
@@ -46,6 +51,10 @@ void attributes_note_kind(const char *name, enum walrus_node_kind kind);
 /* Counts the removals of namespaces and the changes of modes that the mount has made or heard of. */
 void attributes_note_namespace_change(void);
 uint64_t attributes_namespace_changes(void);
+
+/* The same for every change of a name or a mode. */
+void attributes_note_name_change(void);
+uint64_t attributes_name_changes(void);
 
 /*
  * For how many seconds the kernel may believe what it was told of a node. Sizes of topics must be right at every
