@@ -5,8 +5,8 @@ expand.py WALRUS TEMPLATE [SCDOC]
 
 A line `@command NAME@` becomes words and options of a subcommand, as `walrus NAME --help` has them; `@usages@` the usage of those that the
 template has so; `@commands@` the list of all;
-`@markdown FILE@` a page of docs/, which is so kept in one place; `@functions NAME...@` what the public headers declare and say of these
-functions (a synopsis before it, with `@synopsis NAME...@`), `@types NAME...@` of these structs and enums.
+`@markdown FILE@` a page of docs/, which is so kept in one place; `@synopsis@` and `@functions@` what the public headers
+declare and say of the functions in the section NAME, `@types NAME...@` of these structs and enums.
 """
 import pathlib
 import re
@@ -156,14 +156,15 @@ def main():
     # A command that the build lacks has no help either.
     missing = {f"@command {name}@" for name, summary in summaries(walrus) if summary.startswith("(not in this build")}
     lines = [line for line in template.read_text().splitlines() if line not in missing]
+    named = re.findall(r"walrus_\w+", "\n".join(lines).split("\n# ")[1].replace("\\", ""))
     for line in lines:
-        directive = re.fullmatch(r"@(synopsis|functions|types) (.*)@", line)
+        directive = re.fullmatch(r"@(synopsis|functions|types)( .*)?@", line)
         if line == "@commands@":
             out += commands(walrus)
         elif line == "@usages@":
             out += usages(walrus, [other[9:-1] for other in lines if other.startswith("@command ")])
         elif directive:
-            out += globals()[directive[1]](headers, directive[2].split())
+            out += globals()[directive[1]](headers, directive[2].split() if directive[2] else named)
         elif line.startswith("@command "):
             name, told = line[9:-1], command(walrus, line[9:-1])
             first = told_by.setdefault("\n".join(told[1:]), name)

@@ -17,7 +17,7 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command backup@
 # EXAMPLES
 
-The second backup copies only the new entries. To restore, back up the copy to a new data directory.
+The last backup restores the copy.
 
 ```
 $ seq 10 | walrus produce orders

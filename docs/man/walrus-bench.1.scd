@@ -40,8 +40,8 @@ $ walrus bench all --quick --output results open topics
 ```
 
 To measure the cost of exactly-once with the lines of a real log, run the rows _pipe_, _pipe-state_, _filter-cheap_,
-_filter-costly_, _unique-cat_ and _unique-write_ of *bench mount*, and the row _results_ of *bench cluster*, each with *--lines*=_FILE_.
-The rows of *bench mount* pass over the file once, so give them about 100 MB.
+_filter-costly_, _unique-cat_ and _unique-write_ of *bench mount*, and the row _results_ of *bench cluster*, each with
+*--lines*=_FILE_. The rows of *bench mount* pass over the file once, so give them about 100 MB.
 
 # SEE ALSO
 

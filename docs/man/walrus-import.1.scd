@@ -15,8 +15,6 @@ walrus-import - import a log of the Rust crate walrus-rust
 DIR is the crate's WALRUS_DATA_DIR (by default _wal\_files_). For an instance with a key, it is the subdirectory named
 after that key. The import changes nothing in DIR.
 
-Entries that the crate had read count as consumed, so the default retention keeps them only while the disk has room.
-
 A read position can be ambiguous, for example if the crate may have deleted consumed files. The group then starts at
 the earliest entry that may be unread, and a message says how many entries it may repeat.
 

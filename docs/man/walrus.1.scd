@@ -29,10 +29,7 @@ whole names in scripts. Command names cannot be shortened.
 
 *-D*, *--data-dir*=_DIR_
 	The data directory, or a mount point of the log. The default is *$WALRUS\_DATA\_DIR*, or else _wal\_files_. A TOPIC
-	that starts with /, ./ or ../ is a path in a mount, and selects that mount's log. Users other than root and the
-	log's owner then work through the mount, with the permissions that they have there. An option that takes a topic
-	takes such a path too. If nothing names a log and there is no _wal\_files_, a path needs no ./, and a command inside a
-	mount uses that mount. Below the mount point itself, write a topic as a path, such as _./jobs_.
+	that starts with /, ./ or ../ is a path in a mount, and selects that mount's log; see PATHS.
 
 *--credential*=_FILE_
 	The credential for a log on other machines, which *-D* names as walrus://HOST:PORT[,HOST:PORT...]. The default is

@@ -3,25 +3,25 @@ walrus_backup(3)
 # NAME
 
 walrus\_point\_create, walrus\_point\_create\_source, walrus\_point\_manifest, walrus\_point\_release,
-walrus\_point\_source\_open, walrus\_point\_source\_close, walrus\_point\_copy, walrus\_backup\_run - copy an open log at one consistent point
+walrus\_point\_source\_open, walrus\_point\_source\_close, walrus\_point\_copy, walrus\_backup\_run - copy an open log
+at one consistent point
 
 # SYNOPSIS
 
-@synopsis walrus_point_create walrus_point_create_source walrus_point_manifest walrus_point_release walrus_point_source_open walrus_point_source_close walrus_point_copy walrus_backup_run@
+@synopsis@
 # DESCRIPTION
 
 A point consists of a manifest and a hold. The manifest contains the log's small files and lists the ranges of the
 segment files that hold its entries. The hold keeps these ranges from being freed. The log can go on changing while
 another thread, process or machine copies them.
 
-@functions walrus_point_create walrus_point_create_source walrus_point_manifest walrus_point_release walrus_point_source_open walrus_point_source_close walrus_point_copy walrus_backup_run@
+@functions@
 # TYPES
 
 @types walrus_point_source walrus_copy_progress walrus_copy walrus_backup_flags walrus_backup walrus_backup_report@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
-and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

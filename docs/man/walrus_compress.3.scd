@@ -7,21 +7,20 @@ walrus\_compress\_due - compressed storage
 
 # SYNOPSIS
 
-@synopsis walrus_compression_set walrus_compression_set_delay walrus_compression_info walrus_compress_step walrus_compress_due@
+@synopsis@
 # DESCRIPTION
 
 With compression on, a background thread rewrites each finished block as a pack, and frees the block. Appends work as
 before. Entries keep their contents, sequences, offsets and times, and only take less space on disk. In the library,
 compression is off until walrus\_compression\_set() turns it on.
 
-@functions walrus_compression_set walrus_compression_set_delay walrus_compression_info walrus_compress_step walrus_compress_due@
+@functions@
 # TYPES
 
 @types walrus_compression walrus_compression_info walrus_packing@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL.
-Calls are thread-safe unless noted. See *walrus\_error*(3).
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

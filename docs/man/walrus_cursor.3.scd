@@ -2,24 +2,25 @@ walrus_cursor(3)
 
 # NAME
 
-walrus\_cursor\_open, walrus\_cursor\_close, walrus\_cursor\_read, walrus\_cursor\_skip\_damage,
-walrus\_cursor\_get, walrus\_cursor\_set, walrus\_cursor\_move, walrus\_cursor\_missed, walrus\_cursor\_list,
-walrus\_cursor\_find, walrus\_cursor\_delete, walrus\_cursors\_forget\_damaged, walrus\_group\_create,
-walrus\_group\_configure, walrus\_group\_delete, walrus\_group\_find, walrus\_group\_list - consume entries with cursors and groups
+walrus\_cursor\_open, walrus\_cursor\_close, walrus\_cursor\_read, walrus\_cursor\_skip\_damage, walrus\_cursor\_get,
+walrus\_cursor\_set, walrus\_cursor\_move, walrus\_cursor\_missed, walrus\_cursor\_list, walrus\_cursor\_find,
+walrus\_cursor\_delete, walrus\_cursors\_forget\_damaged, walrus\_group\_create, walrus\_group\_configure,
+walrus\_group\_delete, walrus\_group\_find, walrus\_group\_list - consume entries with cursors and groups
 
 # SYNOPSIS
 
-@synopsis walrus_cursor_open walrus_cursor_close walrus_cursor_read walrus_cursor_skip_damage walrus_cursor_get walrus_cursor_set walrus_cursor_move walrus_cursor_missed walrus_cursor_list walrus_cursor_find walrus_cursor_delete walrus_cursors_forget_damaged walrus_group_create walrus_group_configure walrus_group_delete walrus_group_find walrus_group_list@
+@synopsis@
 # DESCRIPTION
 
-@functions walrus_cursor_open walrus_cursor_close walrus_cursor_read walrus_cursor_skip_damage walrus_cursor_get walrus_cursor_set walrus_cursor_move walrus_cursor_missed walrus_cursor_list walrus_cursor_find walrus_cursor_delete walrus_cursors_forget_damaged walrus_group_create walrus_group_configure walrus_group_delete walrus_group_find walrus_group_list@
+@functions@
 # TYPES
 
-@types walrus_cursor_flags walrus_cursor_info walrus_queue_info walrus_backlog_info walrus_schedule_info walrus_group_info walrus_cursor_parts walrus_activity_info walrus_limits_info walrus_group_settings walrus_group_setting walrus_limits@
+@types walrus_cursor_flags walrus_cursor_info walrus_queue_info walrus_backlog_info walrus_schedule_info@
+@types walrus_group_info walrus_cursor_parts walrus_activity_info walrus_limits_info walrus_group_settings@
+@types walrus_group_setting walrus_limits@
 # RETURN VALUE
 
-A call that returns *enum walrus\_code* returns WALRUS\_OK on success. On failure it fills *struct walrus\_error*, which
-may be NULL; see *walrus\_error*(3). All calls are thread-safe.
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

@@ -6,17 +6,17 @@ walrus\_code\_name - error codes and messages
 
 # SYNOPSIS
 
-@synopsis walrus_code_name@
+@synopsis@
 # DESCRIPTION
 
-@functions walrus_code_name@
+@functions@
 # TYPES
 
 @types walrus_code walrus_error@
 # RETURN VALUE
 
 Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
-and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
+and leave their outputs unchanged. Calls are thread-safe unless noted.
 
 # EXAMPLES
 

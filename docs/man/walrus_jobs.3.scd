@@ -7,10 +7,10 @@ walrus\_cursor\_reschedule, walrus\_cursor\_snooze, walrus\_cursor\_redrive - se
 
 # SYNOPSIS
 
-@synopsis walrus_jobs_list walrus_cursor_set_worker walrus_workers_list walrus_cursor_cancel walrus_cursor_reschedule walrus_cursor_snooze walrus_cursor_redrive@
+@synopsis@
 # DESCRIPTION
 
-@functions walrus_jobs_list walrus_cursor_set_worker walrus_workers_list walrus_cursor_cancel walrus_cursor_reschedule walrus_cursor_snooze walrus_cursor_redrive@
+@functions@
 # WAITING FOR JOBS
 
 After *walrus\_jobs\_list*() for all states, the next job that any group finishes wakes the topic's watches, once. To
@@ -21,8 +21,7 @@ wait for a job, create a watch (*walrus\_watch*(3)), and list again after each w
 @types walrus_job_state walrus_job walrus_job_filter walrus_worker@
 # RETURN VALUE
 
-A call that returns *enum walrus\_code* returns WALRUS\_OK on success. On failure it fills *struct walrus\_error*, which
-may be NULL; see *walrus\_error*(3). All calls are thread-safe.
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

@@ -7,7 +7,7 @@ walrus\_entry\_metadata, walrus\_item\_metadata, walrus\_append\_with\_metadata 
 
 # SYNOPSIS
 
-@synopsis walrus_metadata_add walrus_metadata_check walrus_metadata_next walrus_metadata_find walrus_entry_metadata walrus_item_metadata walrus_append_with_metadata@
+@synopsis@
 # DESCRIPTION
 
 An entry's key, headers and producer's time are its metadata. They are stored with the payload, but lengths and offsets
@@ -17,14 +17,13 @@ One entry has at most WALRUS\_METADATA\_MAX (61,440) bytes of it. A key counts i
 name, its value and 5 bytes, a time 11 bytes and the null mark 3. The five headers of a dead letter do not count.
 A buffer of WALRUS\_METADATA\_BUFFER\_BYTES holds the metadata of any entry.
 
-@functions walrus_metadata_add walrus_metadata_check walrus_metadata_next walrus_metadata_find walrus_entry_metadata walrus_item_metadata walrus_append_with_metadata@
+@functions@
 # TYPES
 
 @types walrus_field_kind walrus_field@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
-and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

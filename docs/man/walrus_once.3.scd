@@ -6,7 +6,7 @@ walrus\_topic\_set\_unique, walrus\_cursor\_finish, walrus\_append\_once - store
 
 # SYNOPSIS
 
-@synopsis walrus_topic_set_unique walrus_cursor_finish walrus_append_once@
+@synopsis@
 # DESCRIPTION
 
 A unique topic leaves out repeats, so a producer can repeat any append whose outcome it does not know. An entry's id is
@@ -20,14 +20,13 @@ of its entries was a repeat. walrus\_append\_batch\_topics() gives a receipt for
 walrus\_cursor\_finish() stores a job's results together with its acknowledgement, so a worker that dies never writes
 them twice. Effects outside the log can still happen more than once.
 
-@functions walrus_topic_set_unique walrus_cursor_finish walrus_append_once@
+@functions@
 # TYPES
 
 @types walrus_result walrus_producer walrus_numbered_batch@
 # RETURN VALUE
 
-A call that returns *enum walrus\_code* returns WALRUS\_OK on success. On failure it fills *struct walrus\_error*, which
-may be NULL; see *walrus\_error*(3). All calls are thread-safe.
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

@@ -2,22 +2,21 @@ walrus_read(3)
 
 # NAME
 
-walrus\_seek\_sequence, walrus\_seek\_offset, walrus\_seek\_time, walrus\_read\_entries,
-walrus\_entries\_free, walrus\_skip\_damage, walrus\_read\_stream, walrus\_stream\_after - read entries or stream bytes by position
+walrus\_seek\_sequence, walrus\_seek\_offset, walrus\_seek\_time, walrus\_read\_entries, walrus\_entries\_free,
+walrus\_skip\_damage, walrus\_read\_stream, walrus\_stream\_after - read entries or stream bytes by position
 
 # SYNOPSIS
 
-@synopsis walrus_seek_sequence walrus_seek_offset walrus_seek_time walrus_read_entries walrus_entries_free walrus_skip_damage walrus_read_stream walrus_stream_after@
+@synopsis@
 # DESCRIPTION
 
-@functions walrus_seek_sequence walrus_seek_offset walrus_seek_time walrus_read_entries walrus_entries_free walrus_skip_damage walrus_read_stream walrus_stream_after@
+@functions@
 # TYPES
 
 @types walrus_entry walrus_entries walrus_position walrus_read_limits@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
-and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

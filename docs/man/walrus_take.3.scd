@@ -8,17 +8,16 @@ walrus\_cursor\_dead\_letter, walrus\_group\_set\_queue, walrus\_group\_get\_que
 
 # SYNOPSIS
 
-@synopsis walrus_cursor_take walrus_cursor_acknowledge walrus_cursor_give_back walrus_cursor_take_jobs walrus_cursor_deliveries walrus_cursor_reject walrus_cursor_extend walrus_cursor_release walrus_cursor_dead_letter walrus_group_set_queue walrus_group_get_queue walrus_cursor_retry@
+@synopsis@
 # DESCRIPTION
 
-@functions walrus_cursor_take walrus_cursor_acknowledge walrus_cursor_give_back walrus_cursor_take_jobs walrus_cursor_deliveries walrus_cursor_reject walrus_cursor_extend walrus_cursor_release walrus_cursor_dead_letter walrus_group_set_queue walrus_group_get_queue walrus_cursor_retry@
+@functions@
 # TYPES
 
 @types walrus_queue_settings walrus_retry@
 # RETURN VALUE
 
-A call that returns *enum walrus\_code* returns WALRUS\_OK on success. On failure it fills *struct walrus\_error*, which
-may be NULL; see *walrus\_error*(3). All calls are thread-safe.
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

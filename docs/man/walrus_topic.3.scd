@@ -10,17 +10,18 @@ walrus\_set\_attributes - create, describe, rename and delete topics and namespa
 
 # SYNOPSIS
 
-@synopsis walrus_topic_settings_init walrus_topic_open walrus_topic_close walrus_topic_delete walrus_topic_rename walrus_topic_info walrus_topic_name walrus_topic_sync walrus_topic_configure walrus_name_is_valid walrus_lookup walrus_list walrus_list_topics walrus_namespace_create walrus_namespace_remove walrus_partitions_create walrus_partitions_grow walrus_set_attributes@
+@synopsis@
 # DESCRIPTION
 
-@functions walrus_topic_settings_init walrus_topic_open walrus_topic_close walrus_topic_delete walrus_topic_rename walrus_topic_info walrus_topic_name walrus_topic_sync walrus_topic_configure walrus_name_is_valid walrus_lookup walrus_list walrus_list_topics walrus_namespace_create walrus_namespace_remove walrus_partitions_create walrus_partitions_grow walrus_set_attributes@
+@functions@
 # TYPES
 
-@types walrus_topic_flags walrus_topic_settings walrus_attributes walrus_attribute walrus_framing walrus_topic_setting walrus_topic_extras walrus_topic_info walrus_node_kind walrus_node walrus_rename_flags walrus_space walrus_unique_info@
+@types walrus_topic_flags walrus_topic_settings walrus_attributes walrus_attribute walrus_framing walrus_topic_setting@
+@types walrus_topic_extras walrus_topic_info walrus_node_kind walrus_node walrus_rename_flags walrus_space@
+@types walrus_unique_info@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
-and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

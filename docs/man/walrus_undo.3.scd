@@ -7,29 +7,24 @@ walrus\_topic\_restore, walrus\_topic\_purge - recover from an accidental read o
 
 # SYNOPSIS
 
-@synopsis walrus_undo_configure walrus_undo_info walrus_topic_unlink walrus_deleted_list walrus_topic_restore walrus_topic_purge@
+@synopsis@
 # DESCRIPTION
 
 With undo on, a log keeps two things while it has room: entries that were consumed under the default retention, and
 topics that were removed with walrus\_topic\_unlink(). An explicit retention (also "consumed"), walrus\_topic\_trim()
 and walrus\_topic\_delete() keep nothing. Undo is off until walrus\_undo\_configure() turns it on.
 
-Consumed entries go only while they take more than the byte limit and less than 15 % of the disk is free. Unlinked
-topics go in the same way, and also when their time is over. Both go before an append or the creation of a name would
-fail for lack of space or quota, and an append with WALRUS\_NONBLOCK then returns WALRUS\_E\_WOULD\_BLOCK. The oldest
-goes first. While a group has never been used, the retention "consumed" keeps entries as the default does.
+Both go when the disk runs low, and before an append or the creation of a name would fail for lack of space. An append
+with WALRUS\_NONBLOCK then returns WALRUS\_E\_WOULD\_BLOCK. The options *undo* and *undo\_bytes* in *walrusfs*(8) have
+the limits. A restorable topic stays in memory.
 
-A restorable topic stays in memory. The log keeps at most 16,384 of them, or one for each 64 KiB of the byte limit if
-that is more, and purges the oldest first.
-
-@functions walrus_undo_configure walrus_undo_info walrus_topic_unlink walrus_deleted_list walrus_topic_restore walrus_topic_purge@
+@functions@
 # TYPES
 
 @types walrus_undo_settings walrus_deleted_topic@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
-and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

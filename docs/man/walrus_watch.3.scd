@@ -6,14 +6,13 @@ walrus\_watch\_create, walrus\_watch\_destroy, walrus\_topic\_wait - wait for a 
 
 # SYNOPSIS
 
-@synopsis walrus_watch_create walrus_watch_destroy walrus_topic_wait@
+@synopsis@
 # DESCRIPTION
 
-@functions walrus_watch_create walrus_watch_destroy walrus_topic_wait@
+@functions@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
-and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
+WALRUS\_OK on success, or a code of *walrus\_error*(3).
 
 # EXAMPLES
 

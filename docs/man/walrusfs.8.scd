@@ -19,8 +19,7 @@ walrusfs - mount a message log: each topic is a file
 Mounts the log in _DATADIR_ and returns when the mount is ready. Each topic is a file, and each line is an entry.
 _DATADIR_ is created if it is missing. It defaults to *$WALRUS\_DATA\_DIR*, else wal\_files.
 
-*walrus umount*, SIGTERM and SIGINT unmount and lose nothing. SIGHUP reloads the configuration file. *walrus restart*
-replaces the daemon while the mount stays up.
+*walrus umount*, SIGTERM and SIGINT unmount and lose nothing.
 
 # OPTIONS
 
@@ -43,7 +42,7 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 
 *-o consistency*=_MODE_
 	When cursors reach the disk: strict (default) or at-least-once:_N_. With strict, no crash repeats an entry that was
-	read. A power cut can skip as many entries as a fast reader took in 10 ms, and at most 4096.
+	read.
 
 *-o retention*=_RULE_
 	What topics without a setting of their own keep: default, consumed, all, bytes:_SIZE_ or age:_TIME_. By default,
@@ -74,9 +73,9 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	without this option, or run *chattr -i* on it.
 
 *-o revive*=auto|yes|no
-	Start a new daemon after a crash. Open files, locks and waiting readers go on. A call that was in progress completes or
-	fails with EIO. That is impossible with *transport*=uring, a network port, a cluster node or a file size limit. The
-	default, auto, then runs without it, and yes (or *-o revive* alone) refuses to start.
+	Start a new daemon after a crash, so that open files go on. That is impossible with *transport*=uring, a network
+	port, a cluster node or a file size limit. The default, auto, then runs without it, and yes (or *-o revive* alone)
+	refuses to start.
 
 *-o revive_limit*=_N_
 	Exit with 70 and leave the mount dead after more than _N_ crashes in a row. Default: 10.
@@ -152,8 +151,7 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	Never spin while waiting for the next request.
 
 *-o close_waits*
-	On a remote mount before Linux 6.16, make *close*(2) append an unfinished line and return the result, as it does
-	elsewhere. A process then cannot close a file or exit while another one's write to it waits for a node.
+	On a remote mount before Linux 6.16, make *close*(2) append an unfinished line and return the result.
 
 # DETAILS
 
