@@ -100,8 +100,8 @@ def count_copies(side: Side, letters: str, group: str, step: Step) -> int:
 
 
 @contextlib.contextmanager
-def checked(side: Side, step: Step, topic: str | None) -> Iterator[None]:
-    """`topic` is that of the step, or of its open file."""
+def checked(side: Side, step: Step, topic: str | None, acknowledged: dict[str, int]) -> Iterator[None]:
+    """`topic` is that of the step, or of its open file. `acknowledged` counts what a read finishes, by group."""
     kind = step.kind.split()[0]
     earlier = accounts_of(side, topic) if topic else {}
     yield
@@ -116,6 +116,7 @@ def checked(side: Side, step: Step, topic: str | None) -> Iterator[None]:
             allowed = chosen_by_cancel(step, key[1])
         if kind == "get":  # a take finishes the jobs that were redriven to other groups
             allowed += views.read(f"{side.mount}/.records/{topic}").count(b'"walrus.redrive"')
+            allowed += acknowledged.get(key[1], 0)
         if kind == "job_redrive":
             allowed = count_copies(side, topic, key[1], step)
         demand(before.lag - after.lag <= allowed, f"{kind} lets jobs disappear", remark)

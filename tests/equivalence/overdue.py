@@ -40,12 +40,13 @@ def limit_of_take(pair: Any, user: str, file: Any) -> int:
 
 @contextlib.contextmanager
 def noting_take(pair: Any, step: Step, file: Any) -> Iterator[None]:
-    """Sets file.last_job if the step takes a job."""
+    """Sets file.jobs and file.last_job if the step takes a job."""
     earlier = held_jobs(pair, file)
     yield
-    for sequence, deliveries in held_jobs(pair, file).items():
-        if sequence not in earlier:
-            file.last_job = sequence if deliveries == limit_of_take(pair, step.user, file) else None
+    taken = {sequence: deliveries for sequence, deliveries in held_jobs(pair, file).items() if sequence not in earlier}
+    file.jobs = set(taken.items()) or file.jobs
+    for sequence, deliveries in taken.items():
+        file.last_job = sequence if deliveries == limit_of_take(pair, step.user, file) else None
 
 
 def count_refusals(side: Side) -> int:

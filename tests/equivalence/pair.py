@@ -33,9 +33,12 @@ class OpenFile:
     topic: str
     topic_id: str  # on the reference
     first_sequence: str  # of its topic when it was opened
+    opened_as: str  # `topic` follows a rename
     is_orphan: bool = False  # its topic or group has been deleted
     is_lost: bool = False  # a restore has taken its topic away
     has_moved: bool = False  # an event may have made it open its topic again on another node
+    acks_on_read: bool = False
+    jobs: set = dataclasses.field(default_factory=set)  # of its latest take, as pairs of a sequence and its deliveries
     last_job: int | None = None  # the sequence of its latest job, if that delivery was the last under a limit
     result_topics: set = dataclasses.field(default_factory=set)  # of all that it has emitted, and may still hold
 
@@ -58,6 +61,7 @@ class Pair:
         self.letters = {}
         self.unstored = reopening.Unstored()
         self.named = set()  # the words of all earlier steps, also in earlier episodes
+        self.former_names = set()  # pairs of a name and a topic's id, from before each rename
         self.backup = None
         self.accepted = collections.Counter()
 
@@ -78,7 +82,7 @@ class Pair:
     def empty(self):
         """Takes both logs back to the state in which an episode begins."""
         self.close_files()
-        self.openings, self.unstored, self.backup = {}, reopening.Unstored(), None
+        self.openings, self.unstored, self.backup, self.former_names = {}, reopening.Unstored(), None, set()
         for side in self.sides:
             root = side.user("root")
             if names := [name for name, _ in views.names(side) if views.whole_topic(side, name) == name]:
@@ -153,11 +157,7 @@ class Pair:
         if step.kind == "grow" and step.user == "guest" and \
                 not rules.modes_allow(self.reference, USERS["guest"].uid, "parts/0", "w"):
             return self.grow_as_owner(step)
-        topic = self.name_of(self.files[step.user, step.arguments[0]]) if step.call in ("put", "get") else step.topic
-        noting = overdue.noting_take(self, step, self.files[step.user, step.arguments[0]]) if step.call == "get" \
-            else contextlib.nullcontext()
-        with accounts.checked(self.reference, step, topic), noting:
-            result = self.call(step)
+        result = self.call_with_accounts(step)
         if step.kind in ("rename", "undo"):
             for file in self.files.values():
                 file.topic = self.name_of(file) or file.topic
@@ -172,6 +172,26 @@ class Pair:
             if self.tested.node_count:
                 self.end_consumers_of_deleted()
         return result
+
+    def call_with_accounts(self, step):
+        file = self.files[step.user, step.arguments[0]] if step.call in ("put", "get") else None
+        noting = overdue.noting_take(self, step, file) if step.call == "get" else contextlib.nullcontext()
+        acknowledged = {}
+        if step.call == "get" and file.acks_on_read:
+            acknowledged[file.group] = len(file.jobs & overdue.held_jobs(self, file).items())
+        if step.kind == "rename":
+            self.former_names |= {(topic, views.figures(self.reference, topic)["id"])
+                                  for topic in views.topics(self.reference)}
+        with accounts.checked(self.reference, step, self.name_of(file) if file else step.topic, acknowledged), noting:
+            result = self.call(step)
+        if step.call == "put" and file.view == "work" and "ack-on-read" in step.arguments[1] and result is None:
+            file.acks_on_read = True
+        return result
+
+    def predecessors(self, file):
+        """The topics that have lost the file's name by a rename."""
+        return [topic for topic in views.topics(self.reference)
+                if (file.opened_as, views.figures(self.reference, topic)["id"]) in self.former_names]
 
     def grow_as_owner(self, step):
         """Checks the owner of the guest's new partitions, and then makes it that of the reference."""
@@ -200,11 +220,18 @@ class Pair:
                 user = self.tested.user(name)
                 # Only the tested side gets this answer, and even an `ack` that fails creates the topics of its results.
                 may_create = not file.result_topics <= set(views.topics(self.reference))
-                answer = user.call("put", slot, "nack\n" if may_create else "ack\n")
+                answer = user.call("put", slot, word := "nack\n" if may_create else "ack\n")
                 # After a write with results has failed, both sides take only a nack or a fail.
                 if answer == "EINVAL" and self.reference.user(name).call("put", slot, "ack\n") == "EINVAL":
-                    answer = user.call("put", slot, "nack\n")
+                    answer = user.call("put", slot, word := "nack\n")
                 got = [answer, user.call("get", slot)]
+                # A predecessor comes first and is not deleted, so its jobs go on as on the reference.
+                if answer is None and self.predecessors(file):
+                    self.compare("a predecessor's answer", self.reference.user(name).call("put", slot, word), answer)
+                    got[0] = "ENODATA"
+                if got[1] and any(self.in_flight(self.tested, file.group, topic) for topic in self.predecessors(file)):
+                    self.compare("the job of a predecessor", self.reference.user(name).call("get", slot), got[1])
+                    got[1] = ""
                 demand(got in (["ESTALE", ""], ["ENODATA", ""], ["ERANGE", ""]),
                        "a consuming file outlives its topic", f"an answer and a read of {file} give {got}")
                 self.close_files([(name, slot)])
@@ -269,7 +296,7 @@ class Pair:
         if step.kind == "job_list" and not os.path.lexists(f"{self.reference.mount}/{step.topic}"):
             is_allowed = rules.is_allowed(self.reference, step._replace(needs=""))  # it may lack its first dead letter
         demand(is_allowed or has_failed(results[0]), f"{step.kind} passes a permission", f"it gives {results[0]!r}")
-        if self.tested.shards and (step.kind == "job_redrive" or has_results(step)):
+        if self.tested.shards and (step.kind == "job_redrive" or has_results(step) or (file and file.acks_on_read)):
             self.await_transit()
         if moves_letters:
             self.await_letters(may_write)
@@ -385,7 +412,7 @@ class Pair:
         self.openings[step.user, slot] = step
         if (result := self.call(step)) is None:
             figures = views.figures(self.reference, topic)
-            self.files[step.user, slot] = OpenFile(view, group, topic, figures["id"], figures["first_sequence"])
+            self.files[step.user, slot] = OpenFile(view, group, topic, figures["id"], figures["first_sequence"], topic)
         return result
 
     def close(self, step):
