@@ -28,8 +28,8 @@ DIFFERENCES = {
     "jobs go back": "remote.md: a single server gives held jobs back when it restarts",
     "repeated entries": "walrusfs(5): a crash can repeat at-least-once reads, and plain reads past an unfinished job",
     "opened cursor": "walrusfs(5): after a restart, a cursor can show the first unfinished job again",
-    "backoff": "walrus-queue(7): a backoff delays every redelivery, also that after a crash",
-    "unstored count": "walrus-queue(7): a crash or a backup can lose delivery counts, except with queue rules",
+    "backoff": "walrus-jobs(7): a backoff delays every redelivery, also that after a crash",
+    "unstored count": "walrus-jobs(7): a crash or a backup can lose delivery counts, except with queue rules",
     "files close": "cluster.md: the restart of a node closes its open files",
 }
 

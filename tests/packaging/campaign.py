@@ -322,8 +322,8 @@ def try_pages(machines):
     try_outage(machines[1], machines[0])
     for machine in machines:
         try_purge(machine)
-    # tests/fs/process checks the options and stands in for Docker, and tests/cluster restores shards.
-    elsewhere = {"Options", "The image", "Mounting in a container", "Restoring shards"}
+    # tests/fs/process checks the options and stands in for Docker.
+    elsewhere = {"Options", "The image", "Mounting in a container"}
     for page in (RUNNING, CLUSTER):
         expect(f"sections of {page.name} whose commands were not run", set(), page.unused - elsewhere)
 

@@ -58,7 +58,7 @@ static void command_fence(enum fence_verb verb)
     OK(replicated_command(replica->service, COMMAND_FENCE, body, sizeof body, &error));
 }
 
-/* See the table of levels in docs/internals/cluster.md. */
+/* See the table of levels in docs/internals/format.md. */
 static void a_log_behaves_as_its_level_says_also_after_a_restart(void **state)
 {
     const unsigned of_level_2 = PRIVATE | LABELS;
