@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "store/read/block_walk.h"
 #include "store/topic/eras.h"
@@ -289,6 +290,11 @@ enum walrus_code topic_seek_clock(struct walrus_topic *topic, const uint64_t *se
         const bool is_last = era == eras_last(topic);
         const uint64_t stored_ns = eras_to_stored_locked(topic, era, clock_ns);
         const uint64_t end_ns = is_last ? UINT64_MAX : eras_to_stored_locked(topic, era + 1, 0);
+        /* Entries whose time has not come yet are known to be older than the step back that ended their era. */
+        const uint64_t future_ns = is_last || sequence ? 0 : clock_realtime_ns() + ERA_STEP_NS;
+        const uint64_t wrong_ns = clock_ns < future_ns && clock_ns > topic->eras.items[era].clock_ns
+                                      ? eras_to_stored_locked(topic, era, future_ns)
+                                      : end_ns;
         const uint64_t first = topic->first.sequence;
         const struct topic_end_of_stream visible = topic->visible;
         pthread_mutex_unlock(&topic->lock);
@@ -298,7 +304,7 @@ enum walrus_code topic_seek_clock(struct walrus_topic *topic, const uint64_t *se
         }
         /* The era's own sequence may be outdated after a crash, but its time is not. */
         struct walrus_position end = {0};
-        enum walrus_code code = is_last ? WALRUS_OK : topic_seek_time(topic, end_ns, &end, error);
+        enum walrus_code code = is_last ? WALRUS_OK : topic_seek_time(topic, min_u64(wrong_ns, end_ns), &end, error);
         if (code == WALRUS_OK && !is_last && end.sequence <= max_u64(first, sequence ? *sequence : 0))
             continue;
         if (code == WALRUS_OK)

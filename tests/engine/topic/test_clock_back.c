@@ -231,13 +231,65 @@ static void entries_have_the_clocks_time(void **state)
         assert_int_equal(found_in_era(topic, i, times_ns[i] + 1), i + 1);
         assert_int_equal(found_in_era(topic, i, UINT64_MAX), era_ends[i]);
         struct walrus_position position;
-        size_t first = 0;
+        size_t first = 0; /* the clock is now ahead of all entries */
         while (times_ns[first] < times_ns[i])
             first++;
         OK(walrus_seek_time(topic, times_ns[i], &position, &failure));
         assert_int_equal(position.sequence, first);
     }
     walrus_entries_free(&entries);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+#define MODEL_ENTRIES 60
+
+struct timed_entry {
+    uint64_t time_ns;
+    size_t era_end;
+};
+
+/* An entry from the future is passed over if the clock was set back after it, and to before the time that is sought. */
+static size_t first_in_model(const struct timed_entry *entries, size_t count, uint64_t time_ns, uint64_t now_ns)
+{
+    size_t i = 0;
+    for (; i < count; i++) {
+        const bool is_wrong = entries[i].era_end < count && entries[i].time_ns > now_ns && time_ns <= now_ns &&
+                              entries[entries[i].era_end].time_ns < time_ns;
+        if (entries[i].time_ns >= time_ns && !is_wrong)
+            break;
+    }
+    return i;
+}
+
+/* The clock takes random steps of whole hours, so no result depends on how long the test runs. */
+static void seeks_agree_with_a_model(void **state)
+{
+    struct temp_log *temp = *state;
+    struct timed_entry entries[MODEL_ENTRIES];
+    struct walrus_topic *topic = open_aged(temp, UINT64_C(1) << 40);
+    uint64_t random = random_seed("steps of the clock");
+    size_t era_start = 0;
+    for (size_t count = 0; count < MODEL_ENTRIES; count++) {
+        const int64_t hours = random_next(&random) % 3 == 0 ? (int64_t)(random_next(&random) % 48) - 30 : 1;
+        atomic_fetch_add(&set_ns, hours * 60 * MINUTE_NS);
+        atomic_fetch_add(&passed_ns, DAY_NS / 24 * (int64_t)(random_next(&random) % 2));
+        if (random_next(&random) % 10 == 0)
+            topic = reopen(temp, topic, 0);
+        entries[count].time_ns = append_on_time(topic);
+        if (count > 0 && entries[count].time_ns < entries[count - 1].time_ns)
+            era_start = count;
+        for (size_t i = era_start; i <= count; i++)
+            entries[i].era_end = count + 1;
+        for (size_t i = 0; i <= count; i++) {
+            const uint64_t time_ns = entries[i].time_ns - 30 * MINUTE_NS;
+            struct walrus_position position;
+            assert_int_equal(found_in_era(topic, i, UINT64_MAX), entries[i].era_end);
+            OK(walrus_seek_time(topic, time_ns, &position, &failure));
+            assert_int_equal(position.sequence,
+                             first_in_model(entries, count + 1, time_ns, clock_realtime_ns() + 20 * MINUTE_NS));
+        }
+    }
     walrus_topic_close(topic);
     temp_log_close(temp);
 }
@@ -532,6 +584,7 @@ int main(void)
         LOG_TEST(nobody_has_to_look),
         LOG_TEST(each_open_gives_a_new_time),
         LOG_TEST(entries_have_the_clocks_time),
+        LOG_TEST(seeks_agree_with_a_model),
         LOG_TEST(a_batch_spoils_no_other_topic),
         LOG_TEST(entries_expire_on_time),
         LOG_TEST(entries_of_a_replica_expire_on_time),
