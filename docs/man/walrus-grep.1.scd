@@ -11,21 +11,24 @@ a range of time without reading the rest. It works with a daemon, without one an
 right to read. The patterns run in the command, never in the daemon.
 
 Patterns are those of GNU grep, with the letters, classes and ranges of your locale. In a UTF-8 locale they match
-characters, and otherwise bytes. A search takes linear time, unless a pattern has a back reference. *-f* ignores empty
-lines, carriage returns at the ends of lines, and a byte order mark.
+characters, and otherwise bytes. A search takes linear time, unless a pattern has a back reference. *-f* ignores blank
+lines and a byte order mark, and a carriage return ends a pattern there. Other spaces are part of a pattern.
 
 *--merge* orders the selected lines by time, and keeps each one together with its context. *--last* does that too, and
-reads each topic from its end. *-n* does not read the entries before the searched range of a topic of lines, and counts
-each of them as one line.
+reads each topic from its end. To number a line, *-n* must also read all earlier lines of its topic.
 
 A line has the time that the clock showed when it was logged, and *--since* and *--until* go by that. So a clock that was ahead or
-behind affects only the lines of that period. If the clock was set back by less than a minute, or to a year before 2025, the times
-go on slowly from the line before, until the clock has caught up.
+behind affects only the lines of that period. While a line's time is still in the future, *--merge* puts it where the clock was
+corrected, and a *--since* after that moment skips it. If the clock was set back by less than a minute, or to a year before 2025,
+the times go on slowly from the line before, until the clock has caught up.
 
 A topic whose name ends in _.gz_ is searched as by *zgrep*. Its lines all have the time of the compressed file's last
 change, so *--since* skips it only if it is older. *--follow* skips one that appears later, because it has seen those lines.
-With *--json* or *--format*, and for _.xz_, _.zst_, _.bz2_ and _.lz4_, the command says that it cannot search the topic,
-searches the others, and exits with 65.
+With *--json* or *--format*, for other formats such as _.xz_ and _.zst_, and if retention has removed the start of the file, the
+command says that it cannot search the topic, searches the others, and exits with 65.
+
+*--follow* goes on after that message. It also goes on if you may not read a topic of a directory, and searches that topic
+as soon as you may. With *-q*, a selected line gives the exit code 0 even after a failure.
 
 # COMMANDS
 

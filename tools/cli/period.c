@@ -28,7 +28,7 @@ enum walrus_code period_find(struct service_topic *topic, struct period period, 
 
     pieces->length = 0;
     for (uint64_t end = to; code == WALRUS_OK && from < to; from = end) {
-        if (period.since_ns > 0 || period.until_ns < UINT64_MAX)
+        if (period.since_ns > 0 || period.until_ns < UINT64_MAX || (period.by_era && to - from > 1))
             code = seek(topic, from, UINT64_MAX, &end, error);
         end = end > from ? end : to;
         struct period_piece piece = {from, end};
@@ -40,7 +40,7 @@ enum walrus_code period_find(struct service_topic *topic, struct period period, 
             code = seek(topic, from, period.until_ns, &piece.to, error);
         piece.to = MIN(piece.to, MIN(end, to));
         struct period_piece *found = period_pieces(pieces, &count);
-        if (piece.from < piece.to && count > 0 && found[count - 1].to == piece.from)
+        if (piece.from < piece.to && count > 0 && !period.by_era && found[count - 1].to == piece.from)
             found[count - 1].to = piece.to;
         else if (piece.from < piece.to)
             buffer_append(pieces, &piece, sizeof(piece));

@@ -11,6 +11,7 @@
 struct period {
     uint64_t since_ns;
     uint64_t until_ns; /* the first time that is not part of it; UINT64_MAX: none */
+    bool by_era;       /* the times of a piece must not fall */
 };
 
 struct period_piece {
@@ -18,7 +19,7 @@ struct period_piece {
     uint64_t to;
 };
 
-/* Replaces `pieces` by those between the sequences `from` and `to`, in order. None is empty, and no two touch. */
+/* Replaces `pieces` by those between the sequences `from` and `to`, in order. None is empty. */
 enum walrus_code period_find(struct service_topic *topic, struct period period, uint64_t from, uint64_t to,
                              struct buffer *pieces, struct walrus_error *error);
 

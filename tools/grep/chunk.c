@@ -91,7 +91,7 @@ static enum chunk_fault find_spans(struct chunk *chunk, const struct selection *
 
     if (text[chunk->end - 1] != '\n')
         return CHUNK_DAMAGED;
-    for (size_t at = chunk->start; at < chunk->end;) {
+    for (size_t at = chunk->start; at < chunk->end && !chunk->needs_no_spans;) {
         const size_t found = (size_t)(matcher_find_line(matcher, text + at, text + chunk->end) - text);
         const size_t start = found < chunk->end ? chunk_record_start(chunk, selection, found) : found;
         const size_t end = found < chunk->end ? chunk_record_end(chunk, selection, found) : found;

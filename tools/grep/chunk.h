@@ -37,6 +37,7 @@ struct chunk {
     struct buffer stored;
     struct walrus_entries entries;
     enum walrus_framing framing;
+    bool needs_no_spans; /* for any kind */
 
     struct buffer text;
     size_t start; /* the part of the text that is searched */

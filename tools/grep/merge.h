@@ -6,15 +6,25 @@
 
 /* Zero-initialize it, and end it with merge_free(). */
 struct merge {
-    uint64_t unwanted; /* so many of the oldest results are not printed */
+    size_t topic_count; /* how many will be added, roughly */
+    uint64_t unwanted;  /* so many of the oldest results are not printed */
     struct buffer inputs;
+    size_t open_count;
     struct service *log;
     struct replay replay;
 };
 
-/* Adds the range from the replay's position up to `to`, with a handle of its own. Returns an exit code. */
-int merge_add(struct merge *merge, struct source *source, struct service *log, const struct replay *replay,
-              uint64_t to);
+/* Entries of one topic whose times do not fall. */
+struct merge_range {
+    struct source *source;
+    struct source *whole; /* that of the topic's last range */
+    uint64_t topic_id;
+    uint64_t to;
+};
+
+/* Adds the range that begins at the replay's position. It does not keep the replay's handle. Returns an exit code. */
+int merge_add(struct merge *merge, struct search *search, struct service *log, const struct replay *replay,
+              struct merge_range range);
 
 /* Returns an exit code. A topic that fails ends there, and the others go on. */
 int merge_print(struct merge *merge, struct search *search);

@@ -10,6 +10,7 @@
 #include "service/base/escape.h"
 
 #define CLUE_BYTES_MAX 32
+#define RUN_BYTES_MIN 4 /* shorter runs are everywhere */
 #define STRIDE_VECTORS 4
 #define STRIDE_BYTES (STRIDE_VECTORS * sizeof(byte_vector))
 
@@ -70,6 +71,66 @@ static void find_clues(struct pattern *pattern)
     pattern->clue_count = has_all ? count : 0;
 }
 
+/* The fewest characters of a match, up to UINT8_MAX. Only a repetition leads backwards, and that shortens no way. */
+static size_t shortest_match(const struct program *program)
+{
+    const size_t length = program_length(program);
+    uint8_t *fewest = malloc(length + 1);
+    size_t shortest = UINT8_MAX;
+
+    if (fewest == NULL)
+        return 0;
+    memset(fewest, UINT8_MAX, length + 1);
+    fewest[0] = 0;
+    for (size_t i = 0; i < length; i++) {
+        const struct step *step = program_steps(program) + i;
+
+        if (step->other > 0)
+            fewest[i + (size_t)step->other] = MIN(fewest[i + (size_t)step->other], fewest[i]);
+        if (step->kind == STEP_MATCH)
+            shortest = MIN(shortest, fewest[i]);
+        else if (step->kind != STEP_STOP)
+            fewest[i + 1] = (uint8_t)MIN(fewest[i + 1], fewest[i] + (step->kind <= STEP_ANY));
+    }
+    free(fewest);
+    return shortest;
+}
+
+/* This serves patterns such as [0-9]{9}, and lists of addresses. With a blank among its bytes, a run says too little.
+ */
+static void find_run(struct pattern *pattern)
+{
+    const struct program *program = &pattern->program;
+    bool is_named[256] = {0};
+
+    for (size_t i = 0; i < program_length(program); i++) {
+        if (program_steps(program)[i].kind == STEP_CHARACTER)
+            is_named[program_steps(program)[i].value % 256] = true;
+    }
+    for (uint32_t byte = 0; byte < 256; byte++) {
+        bool is_usable = (program->is_utf8 && byte >= 0x80) || is_named[program_fold(program, byte) % 256];
+
+        for (uint32_t set = 0; !is_usable && set < program->sets.length / sizeof(struct set *); set++)
+            is_usable = program_set_has(program, set, byte);
+        pattern->usable[byte] = is_usable && byte != '\n';
+    }
+    const size_t shortest = pattern->usable[' '] ? 0 : shortest_match(program);
+    pattern->run_bytes = shortest >= RUN_BYTES_MIN ? shortest : 0;
+    pattern->begins_with_clues = true;
+}
+
+/* Tests each window from its end, so that one byte which is not usable rules out several places. */
+static const char *skip_to_run(const struct pattern *pattern, const char *at, const char *end)
+{
+    for (size_t left; (size_t)(end - at) > pattern->run_bytes; at += left) {
+        for (left = pattern->run_bytes; pattern->usable[(uint8_t)at[left - 1]];) {
+            if (--left == 0)
+                return at;
+        }
+    }
+    return at;
+}
+
 static inline byte_vector probe(const struct clue *clue, size_t index, const char *at, bool ignores_case)
 {
     byte_vector text;
@@ -111,6 +172,8 @@ __attribute__((always_inline)) static inline const char *scan(const struct clue 
  */
 static const char *skip_to_clue(const struct pattern *pattern, const char *at, const char *end)
 {
+    if (pattern->clue_count == 0)
+        return skip_to_run(pattern, at, end);
     if (pattern->clue_count == 1 && !pattern->program.ignores_case)
         return scan(pattern->clues, 1, false, at, end);
     return scan(pattern->clues, pattern->clue_count, true, at, end);
@@ -155,6 +218,8 @@ const char *pattern_compile(struct pattern *pattern)
     }
     if (fault == NULL)
         find_clues(pattern);
+    if (fault == NULL && pattern->clue_count == 0)
+        find_run(pattern);
     return fault;
 }
 
@@ -268,8 +333,9 @@ static const char *find_with_clues(struct matcher *matcher, const char *from, co
 const char *matcher_find_line(struct matcher *matcher, const char *from, const char *end)
 {
     while (prepare(matcher)) {
-        const char *found = matcher->pattern->clue_count > 0 ? find_with_clues(matcher, from, end)
-                                                             : automaton_find(matcher->automaton, '\n', from, end);
+        const char *found = matcher->pattern->clue_count > 0 || matcher->pattern->run_bytes > 0
+                                ? find_with_clues(matcher, from, end)
+                                : automaton_find(matcher->automaton, '\n', from, end);
         if (found == end || !matcher->pattern->program.has_back_references)
             return found;
         const char *line = line_start(from, found);

@@ -1,7 +1,8 @@
 /*
  * pattern.h - the patterns of one search. Threads share them, and each has a matcher.
  *
- * A line passes up to three tests, the fastest first: the clues, the automaton, and with back references the C library.
+ * A line passes up to three tests, the fastest first: the clues or a run of usable bytes, the automaton, and with
+ * back references the C library.
  */
 #ifndef WALRUS_GREP_PATTERN_H
 #define WALRUS_GREP_PATTERN_H
@@ -26,7 +27,9 @@ struct pattern {
     struct program program; /* set its first part, except `is_utf8` */
 
     struct clue clues[CLUES_MAX];
-    size_t clue_count;      /* 0: each line must be tried */
+    size_t clue_count;
+    size_t run_bytes; /* without clues: a match is at least so many `usable` bytes; 0: each line must be tried */
+    bool usable[256];
     bool begins_with_clues; /* no match begins before its clue */
     struct buffer in_libc;  /* with back references, a regex_t for each pattern */
 };

@@ -230,7 +230,7 @@ static size_t print_span(struct results *results, struct source *source, struct 
 void results_add(struct results *results, struct source *source, struct chunk *chunk)
 {
     const struct span *spans = (const void *)chunk->spans.bytes;
-    const bool prints = results->kind <= RESULTS_MATCHES && !source->only_counts;
+    const bool prints = results->kind <= RESULTS_MATCHES && source->counting == COUNTING_NOTHING;
     size_t done = chunk->start;
 
     results->counted = chunk->start;
@@ -251,6 +251,14 @@ void results_add(struct results *results, struct source *source, struct chunk *c
         pass_over(results, source, chunk, done, chunk->end);
     if (chunk->fault == CHUNK_SOUND)
         count_lines(results, source, chunk, chunk->end);
+}
+
+void results_drop_context(struct source *source)
+{
+    buffer_free(&source->context.bytes);
+    source->context = (struct kept){0};
+    source->context_owed = 0;
+    source->is_in_group = false;
 }
 
 bool results_are_complete(const struct results *results, const struct source *source)

@@ -26,7 +26,7 @@ struct kept_record kept_first(const struct kept *kept);
 struct source {
     struct entry_printer printer;
     bool shows_name;
-    bool only_counts;
+    enum counting { COUNTING_NOTHING, COUNTING_SELECTED, COUNTING_LINES } counting; /* instead of printing */
     uint64_t topic_id;
     uint64_t gzip_ns;      /* if the topic is a gzip file, the time that stands for all its lines; otherwise 0 */
     uint64_t lines;        /* with -n: those before the next record */
@@ -35,7 +35,7 @@ struct source {
     uint64_t context_owed; /* records to print after the last selected one */
     bool is_in_group;      /* no record was left out since the last printed one */
     struct kept context;   /* the last records that were not printed */
-    struct buffer pieces;  /* of the period, if there are several; the entries between them are not searched */
+    uint64_t taken;        /* merged results so far, of all pieces */
     struct kept *merged;   /* if set, it gets each selected record with its context, instead of standard output */
 };
 
@@ -58,6 +58,9 @@ struct results {
 
 /* Call it for each chunk of the source, in order. */
 void results_add(struct results *results, struct source *source, struct chunk *chunk);
+
+/* Call it if the next record does not follow the last one. */
+void results_drop_context(struct source *source);
 
 /* Removes the first of the source's merged results. */
 void results_take_merged(struct results *results, struct source *source, struct kept *merged, bool prints);

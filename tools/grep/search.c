@@ -4,6 +4,8 @@
 
 #include "tools/grep/gzip.h"
 
+#define STREAM_ENTRIES_MIN 256 /* for fewer, one read of entries is cheaper than the seeks in the stream */
+
 /* One call of search_range(). */
 struct pass {
     struct search *search;
@@ -48,7 +50,9 @@ static struct chunk *vacant_chunk(struct pass *pass)
 {
     if (pool_vacant(&pass->search->pool) == NULL)
         finish_chunk(pass, pool_take(&pass->search->pool));
-    return pool_vacant(&pass->search->pool);
+    struct chunk *chunk = pool_vacant(&pass->search->pool);
+    chunk->needs_no_spans = pass->source->counting == COUNTING_LINES;
+    return chunk;
 }
 
 /*
@@ -175,6 +179,7 @@ struct chunk *search_text(struct search *search, struct walrus_slice text)
     struct chunk *chunk = pool_vacant(&search->pool);
 
     chunk->kind = CHUNK_TEXT;
+    chunk->needs_no_spans = false;
     buffer_append(&chunk->text, text.data, text.length);
     chunk->fault = CHUNK_NO_MEMORY;
     if (!chunk->text.failed)
@@ -182,8 +187,7 @@ struct chunk *search_text(struct search *search, struct walrus_slice text)
     return chunk;
 }
 
-static int search_piece(struct search *search, struct source *source, struct replay *replay, uint64_t to,
-                        uint64_t reads_max)
+int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max)
 {
     struct pass pass = {.search = search, .source = source, .replay = replay};
     const bool can_use_stream =
@@ -194,38 +198,9 @@ static int search_piece(struct search *search, struct source *source, struct rep
         return pass.status;
     }
     do {
-        if (can_use_stream)
+        if (can_use_stream && replay->position.sequence + STREAM_ENTRIES_MIN <= to)
             add_stream(&pass, to);
     } while (add_entries(&pass, to) && --reads_max > 0);
     finish_chunks(&pass);
     return pass.status;
-}
-
-/* No context reaches across the entries between two pieces. Each of them counts as one line. */
-static void pass_over(struct source *source, struct replay *replay, uint64_t to)
-{
-    source->lines += to - replay->position.sequence;
-    source->context_owed = 0;
-    source->is_in_group = false;
-    buffer_free(&source->context.bytes);
-    source->context = (struct kept){0};
-    replay->position = (struct walrus_position){.sequence = to};
-}
-
-int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max)
-{
-    size_t count;
-    const struct period_piece *pieces = period_pieces(&source->pieces, &count);
-
-    for (size_t i = 1; i < count && source->gzip_ns == 0 && pieces[i - 1].to < to; i++) {
-        if (replay->position.sequence < pieces[i - 1].to) {
-            const int status = search_piece(search, source, replay, pieces[i - 1].to, reads_max);
-
-            if (status != CLI_OK || replay->position.sequence < pieces[i - 1].to)
-                return status;
-        }
-        if (replay->position.sequence < MIN(pieces[i].from, to))
-            pass_over(source, replay, MIN(pieces[i].from, to));
-    }
-    return search_piece(search, source, replay, to, reads_max);
 }

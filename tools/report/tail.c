@@ -42,6 +42,7 @@ struct tail_topic {
     bool has_looked;            /* a partition that appears later is printed from its start */
     bool is_deleted;
     bool is_renamed;      /* it is followed under its new name */
+    bool is_refused;      /* a follower has told the user that it may not read the topic */
     bool is_settled;      /* another look is needed only if the topic changes */
     uint32_t place_count; /* at least 1 */
     struct tail_place *places;
@@ -398,6 +399,7 @@ static int add_topic(struct tail *tail, const char *name, struct name_reader *re
         free(topic);
         return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
     }
+    tail->found_count++;
     if (holder != NULL)
         holder->own = topic;
     return CLI_OK;
@@ -505,6 +507,19 @@ static bool has_lost_name(const struct tail *tail, const struct tail_topic *topi
     return is_other;
 }
 
+static bool may_read(const struct tail *tail, const struct tail_topic *topic)
+{
+    struct topic_set set = {0};
+    struct walrus_position position;
+    struct walrus_error error = {0};
+
+    if (topic_set_open(&set, tail->look.log, topic->name, 0, NULL, &error) == WALRUS_OK &&
+        topic_set_read(&set, 0, &error) == WALRUS_OK && set.topics[0] != NULL)
+        (void)service_seek_time(set.topics[0], 0, &position, &error);
+    topic_set_close(&set);
+    return error.code != WALRUS_E_PERMISSION;
+}
+
 static int report_loss(const struct tail *tail, const struct tail_topic *topic)
 {
     if (topic->is_renamed)
@@ -553,7 +568,10 @@ static void begin_excerpts(struct tail *tail)
         excerpts->choice = (struct excerpt_choice){tail->since_ns, count == UINT64_MAX ? 0 : count, EXCERPT_BYTES_MAX};
 }
 
-/* A failure ends the command after this look. A deletion does so only if there is nothing left to follow. */
+/*
+ * A failure ends the command after this look. A deletion does so only if there is nothing left to follow, and a refusal
+ * only if the user has named the topic.
+ */
 static int look(struct tail *tail)
 {
     struct tail_topic *topic;
@@ -574,10 +592,18 @@ static int look(struct tail *tail)
                 drop_topic(tail, topic);
             continue;
         }
+        if (topic->is_refused && !(checks_names && may_read(tail, topic)))
+            continue;
         const bool is_replaced = checks_names && has_lost_name(tail, topic);
         int result = look_at_topic(tail, topic);
 
         next = topic->hh.next;
+        /* Directories of logs have topics of other users, and logrotate sets the owner of a new one only later. */
+        topic->is_refused = result == CLI_PERMISSION && tail->follow && topic->reader == NULL;
+        if (topic->is_refused) {
+            close_topic(tail, topic);
+            continue;
+        }
         if (result == CLI_OK && is_former(topic)) {
             if (is_finished(tail, topic))
                 drop_topic(tail, topic);

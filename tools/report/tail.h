@@ -41,6 +41,7 @@ struct tail {
     struct topic_choice choice;
     struct excerpts excerpts;
     struct topic_sleep sleep;
+    size_t found_count;              /* of topics, so far */
     size_t open_count;               /* of topics and partitions */
     uint64_t newest_ns;              /* when the newest topic that was looked at was created */
     uint64_t known_ns;               /* the same before this look */

@@ -5,6 +5,7 @@ import json
 import lzma
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import time
@@ -44,8 +45,8 @@ class Features(MountTest):
         until = self.after_all_entries("web")
         self.append("web", *parts[2])
         for _ in "plain", "packed":
-            for form in [], ["--merge"]:
-                self.assertTrue(self.lines("grep", *form, "--since", since, "--until", until, "", "web") == parts[1])
+            for form in ["web"], ["--merge", "-h"]:
+                self.assertTrue(self.lines("grep", "--since", since, "--until", until, "", *form) == parts[1])
             self.assertTrue(self.lines("cat", "-o", f"{since}:{until}", "web") == parts[1])
             self.assertTrue(self.lines("tail", "--since", until, "web") == parts[2])
             self.assertTrue(self.lines("cat", "-o", "29999", "-n", "30001", "web") == parts[0][-1:] + parts[1])
@@ -136,9 +137,9 @@ class Features(MountTest):
         with open(segment, "r+b") as file:
             file.seek(segment.read_bytes().index(b"victim"))
             file.write(b"damage")
-        for form in [], ["--format", "%s\\n"], ["--merge"]:
-            self.assertEqual(self.lines("grep", *form, "-m", "1", "line", "web"), ["line 0"])
-            self.assertEqual(self.lines("grep", *form, "--skip-damage", "last", "web"), ["last"])
+        for form in ["web"], ["--format", "%s\\n", "web"], ["--merge", "-h"]:
+            self.assertEqual(self.lines("grep", "-m", "1", "line", *form), ["line 0"])
+            self.assertEqual(self.lines("grep", "--skip-damage", "last", *form), ["last"])
         for form in [], ["--format", "%s\\n"]:
             both = subprocess.run([WALRUS, "grep", *form, "line [09]", "web"], stdout=subprocess.PIPE,
                                   stderr=subprocess.STDOUT, text=True, cwd=self.work)
@@ -170,8 +171,13 @@ class Features(MountTest):
 
     def test_list_from_an_editor(self):
         self.append("web", "one", "two", "three")
-        (self.work / "list").write_bytes(b"\xef\xbb\xbfone\r\n\r\nthree")
-        self.assertEqual(self.lines("grep", "-f", "list", "web"), ["one", "three"])
+        self.append("web", "a b")
+        for text in b"\xef\xbb\xbfone\r\n\r\nthree", b"one\rthree\r", b"one\n \n\t\nthree\n":
+            (self.work / "list").write_bytes(text)
+            self.assertEqual(self.lines("grep", "-f", "list", "web"), ["one", "three"])
+        self.append("windows", "one\r", "one", "one two\r")
+        (self.work / "list").write_bytes(b"one\r\n")
+        self.assertEqual(self.lines("grep", "-cxf", "list", "windows"), ["2"])
         (self.work / "list").write_text("one", encoding="utf-16")
         self.lines("grep", "-f", "list", "web", code=65)
         self.lines("grep", "-f", "missing", "web", code=66)
@@ -190,6 +196,64 @@ class Features(MountTest):
             (self.mnt / name).write_bytes(content)
             done = self.walrus("grep", "missing", name)
             self.assertEqual((done.returncode, "cannot search" in done.stderr), (65, True), name)
+
+    def test_gzip_file_without_its_start(self):
+        data = gzip.compress(os.urandom(3000).hex().encode())
+        for name in "logs/a.gz", "logs/B.GZ":
+            with open(self.mnt / name, "ab", buffering=0) as topic:
+                topic.write(data[:1000])
+                topic.write(data[1000:])
+        self.assertEqual(self.lines("grep", "-hcE", "^[0-9a-f]{6000}$"), ["1", "1"])
+        self.lines("trim", "logs/a.gz", "1")
+        done = self.walrus("grep", "-c", "missing", "logs/a.gz")
+        self.assertEqual((done.returncode, done.stdout, "start" in done.stderr), (65, "", True))
+        self.append("logs/b", "found")
+        self.lines("grep", "-q", "found")
+
+    def test_merge_keeps_no_gzip_file_in_memory(self):
+        (self.mnt / "logs/a.1.gz").write_bytes(gzip.compress(b"old".ljust(9999) + b"\n") * 30000)
+        self.append("logs/a", "new")
+        grep = self.spawn(WALRUS, "grep", "--merge", "-h", "", stdout=subprocess.PIPE)
+        self.assertEqual(grep.stdout.read(3), b"old")
+        resident = int(pathlib.Path(f"/proc/{grep.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGESIZE")
+        self.assertLess(resident, 200e6)
+
+    def test_numbers_count_the_lines_of_earlier_entries(self):
+        self.append("logs/a", *range(3000))
+        (self.work / "trace").write_text("one\ntwo\nthree")
+        for name in "logs/a", "logs/b":
+            self.append(name, "first")
+            self.lines("produce", "--whole-file", name, "trace")
+        since = self.after_all_entries("logs/b")
+        self.append("logs/a", *["info"] * 3000, "error")
+        self.append("logs/b", "error")
+        for words in ["--since", since], ["--last", "2"], ["--since", since, "--merge"]:
+            self.assertEqual(self.lines("grep", "-n", *words, "error"), ["logs/a:6005:error", "logs/b:5:error"])
+
+    def test_follow_outlasts_what_it_cannot_search(self):
+        def prints(*wanted):
+            wait_until(lambda: (self.work / "out").read_text().splitlines() == list(wanted), f"grep prints {wanted}")
+
+        if os.geteuid() != 0:
+            self.skipTest("needs another user")
+        self.lines("umount", "mnt")
+        self.mount("-o", "allow_other")
+        self.work.chmod(0o755)
+        (self.mnt / "logs/a.1.xz").write_bytes(lzma.compress(b"a"))
+        self.append("logs/closed", "error 3")
+        (self.mnt / "logs/closed").chmod(0o600)
+        self.append("logs/open", "error 1")
+        with open(self.work / "out", "w") as out:
+            grep = self.spawn(shutil.copy(WALRUS, self.work), "-D", "mnt", "grep", "--follow", "-h", "error",
+                              stdout=out, stderr=subprocess.PIPE, user=1234, group=1234, extra_groups=[])
+        prints("error 1")
+        self.append("logs/other", "error 2")
+        prints("error 1", "error 2")
+        (self.mnt / "logs/closed").chmod(0o644)
+        prints("error 1", "error 2", "error 3")
+        grep.terminate()
+        notes = grep.communicate()[1].decode()
+        self.assertEqual((notes.count("a.1.xz"), notes.count("logs/closed")), (1, 1), notes)
 
     def test_more_topics_than_a_client_may_open(self):
         names = [f"logs/{number:04}" for number in range(4200)]
@@ -247,6 +311,8 @@ class Features(MountTest):
                       ["--since", "soon", "a", "web"]):
             self.lines("grep", *words, code=64)
         self.lines("grep", "a", "missing", code=66)
+        self.assertIn("in the future", self.walrus("grep", "--since", "tomorrow", "a").stderr)
+        self.assertEqual(self.lines("grep", "-GR", "--text", "--line-buffered", "--colour=never", "a", "web"), ["a"])
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ command -v faketime >/dev/null || skip "needs faketime"
 setup
 log=$DATA
 walrus() { "$WALRUS" -D "$log" "$@"; }
-log_at() { echo "$2" | DONT_FAKE_MONOTONIC=1 faketime -f "$1" "$WALRUS" -D "$DATA" produce logs/app || fail "produce at $1"; }
+log_at() { echo "$2" | DONT_FAKE_MONOTONIC=1 faketime -f "$1" "$WALRUS" -D "$DATA" produce "${3:-logs/app}" || fail "produce at $1"; }
 words() { walrus "$@" | xargs; }
 
 check_searches() {
@@ -50,4 +50,21 @@ for _ in 1 2; do
 done
 log=$WORK/backup check_searches backup
 log=$WORK/hub check_searches copy
+
+# The clock was ahead two days ago.
+log_at -3d a1 two/a
+log_at +400d ahead two/a
+log_at -2d a2 two/a
+log_at -1d b1 two/b
+log_at -2h a3 two/a
+log_at -10m b2 two/b
+log_at -5m a4 two/a
+expect "--merge" "a1 ahead a2 b1 a3 b2 a4" "$(words grep -h --merge . two)"
+expect "--merge -m" "1:a1 2:ahead 3:a2 1:b1 2:b2" "$(words grep -hn --merge -m 3 . two)"
+expect "--last of two topics" "a3 b2 a4" "$(words grep -h --last 3 . two)"
+expect "--last of one topic" "ahead a2 a3 a4" "$(words grep --last 4 . two/a)"
+expect "--since" a4 "$(words grep --since 1h . two/a)"
+expect "--since the future" ahead "$(words grep --since tomorrow . two/a)"
+walrus trim two/a -1d >/dev/null || fail trim
+expect "a trim by time" "a3 a4" "$(words cat two/a)"
 finish

@@ -1,0 +1,334 @@
+#include "tools/grep/grep.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/param.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+
+#include "service/parse/binary.h"
+#include "tools/grep/gzip.h"
+
+/* --last searches ranges of entries from the end, each twice as long as the one before. */
+#define RANGE_ENTRIES_MIN 2048U
+#define RANGE_ENTRIES_MAX (1U << 19)
+
+struct named_source {
+    UT_hash_handle hh;
+    struct source source;
+    uint64_t searched;            /* the source's line number and context are for this sequence */
+    struct named_source *earlier; /* a list, with one for each piece but the last of a merged topic */
+    char name[];
+};
+
+/* A partition has its own name, as its file on the mount has. Returns NULL without memory. */
+static struct named_source *find_source(struct grep *grep, const struct entry_printer *printer, bool is_one_of_several)
+{
+    const size_t size = strlen(printer->topic) + 1;
+    struct named_source *found;
+
+    HASH_FIND_STR(grep->sources, printer->topic, found);
+    if (found == NULL && (found = calloc(1, sizeof(*found) + size)) != NULL) {
+        memcpy(found->name, printer->topic, size);
+        HASH_ADD_STR(grep->sources, name, found);
+        if (found->hh.tbl == NULL) {
+            free(found);
+            return NULL;
+        }
+    }
+    if (found == NULL)
+        return NULL;
+    found->source.printer = *printer;
+    found->source.printer.topic = found->name;
+    found->source.shows_name = grep->names == NAMES_ALWAYS || (grep->names == NAMES_IF_SEVERAL && is_one_of_several);
+    return found;
+}
+
+static bool has_compressed_name(const char *name)
+{
+    static const char *const endings[] = {".gz", ".xz", ".zst", ".bz2", ".lz4", ".lz", ".lzma", ".lzo", ".z", ".zip"};
+    const char *end = strrchr(name, '.');
+
+    for (size_t i = 0; end != NULL && i < sizeof(endings) / sizeof(endings[0]); i++) {
+        if (strcasecmp(end, endings[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Sets the source's `gzip_ns`. Returns the format of a compressed topic, "" if its start is gone, or else NULL. */
+static const char *find_compression(const struct tail *tail, struct source *source)
+{
+    struct replay replay = {.cli = tail->cli, .topic = tail->replay.topic, .position = {tail->info.first_sequence}};
+    const char *format = NULL;
+
+    if (has_compressed_name(source->printer.topic) &&
+        replay_try_read(&replay, tail->info.next_sequence, 1, &(struct walrus_error){0}) == WALRUS_OK &&
+        replay.entries.count > 0)
+        format = binary_format_of(replay.entries.items->data, replay.entries.items->length);
+    source->gzip_ns = format != NULL ? gzip_time_ns(replay.entries.items) : 0;
+    if (format == NULL && replay.entries.count > 0 && tail->info.first_sequence > 0 &&
+        source->printer.framing == WALRUS_FRAMING_WRITE) {
+        format = "";
+        source->gzip_ns = replay.entries.items->time_ns;
+    }
+    replay_free(&replay);
+    return format;
+}
+
+/* A compressed topic is one piece, or none. Returns an exit code. */
+static int choose_compressed(struct grep *grep, const struct source *source, const char *format)
+{
+    const struct tail *tail = &grep->tail;
+    const struct period_piece whole = {tail->info.first_sequence, tail->info.next_sequence};
+    const int refusal = tail->follow ? CLI_OK : CLI_DATA; /* new lines matter more to a follower */
+    const char *name = source->printer.topic;
+
+    /* A file that is compressed while it is followed has been searched already. */
+    if (grep->is_following || (tail->has_since && tail->since_ns > source->gzip_ns))
+        return CLI_OK;
+    if (format[0] == '\0')
+        return cli_error(tail->cli, refusal,
+                         "cannot search '%s': retention or a trim has removed the start of its "
+                         "compressed data",
+                         name);
+    if (strcmp(format, "gzip") != 0 || source->printer.framing != WALRUS_FRAMING_WRITE)
+        return cli_error(tail->cli, refusal, "cannot search '%s': it is compressed with %s; decompress it into grep",
+                         name, format);
+    if (grep->search.selection.is_of_entries && grep->search.results.kind == RESULTS_RECORDS)
+        return cli_error(tail->cli, refusal, "cannot search '%s' with --json or --format: its lines are gzipped", name);
+    if (tail->has_since || grep->until_ns <= source->gzip_ns)
+        cli_note(tail->cli, "gzipped lines have no times, so all of them are searched");
+    buffer_append(&grep->pieces, &whole, sizeof(whole));
+    return grep->pieces.failed ? cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory") : CLI_OK;
+}
+
+/* Finds the pieces of the topic that are searched. A merge needs pieces whose times rise. Returns an exit code. */
+static int choose_pieces(struct grep *grep, struct source *source, uint64_t end, bool by_era)
+{
+    const struct replay *replay = &grep->tail.replay;
+    const struct period period = {grep->tail.period.since_ns, grep->until_ns, by_era};
+    const char *format = find_compression(&grep->tail, source);
+    struct walrus_error error = {0};
+
+    buffer_clear(&grep->pieces);
+    if (format != NULL)
+        return choose_compressed(grep, source, format);
+    if (period_find(replay->topic, period, replay->position.sequence, end, &grep->pieces, &error) != WALRUS_OK)
+        return cli_fail(replay->cli, &error, NULL);
+    return CLI_OK;
+}
+
+/* Counts the lines or the selected records of a range, and prints nothing. Returns an exit code. */
+static int count_range(struct grep *grep, const struct source *source, struct period_piece range, enum counting what,
+                       uint64_t *count)
+{
+    struct replay replay = {.cli = grep->tail.cli,
+                            .topic = grep->tail.replay.topic,
+                            .skip_damage = grep->tail.replay.skip_damage,
+                            .position = {.sequence = range.from}};
+    struct source sums = {.printer = source->printer, .counting = what, .gzip_ns = source->gzip_ns};
+    struct results *results = &grep->search.results;
+    const uint64_t selected_max = results->selected_max;
+
+    results->selected_max = UNSET;
+    const int status = range.from < range.to ? search_range(&grep->search, &sums, &replay, range.to, UNSET) : CLI_OK;
+    results->selected_max = selected_max;
+    replay_free(&replay);
+    *count = what == COUNTING_LINES ? sums.lines : sums.selected;
+    return status;
+}
+
+/* Narrows a piece to its last selected records and their context, and takes their number from *wanted. */
+static int skip_to_last(struct grep *grep, struct source *source, struct period_piece *piece, uint64_t *wanted)
+{
+    const struct results *results = &grep->search.results;
+    uint64_t size = source->gzip_ns != 0 ? UINT64_MAX : RANGE_ENTRIES_MIN;
+    struct period_piece hits = {piece->to, piece->to};
+    uint64_t found = 0;
+    uint64_t count = 0;
+    int status = CLI_OK;
+
+    for (uint64_t end = piece->to; status == CLI_OK && end > piece->from && found < *wanted;) {
+        const struct period_piece range = {end - MIN(size, end - piece->from), end};
+
+        status = count_range(grep, source, range, COUNTING_SELECTED, &count);
+        if (count > 0)
+            hits = (struct period_piece){range.from, found == 0 ? range.to : hits.to};
+        found += count;
+        end = range.from;
+        size = MIN(2 * size, RANGE_ENTRIES_MAX);
+    }
+    piece->from = hits.from - (source->gzip_ns == 0 ? MIN(results->before, hits.from - piece->from) : 0);
+    if (!grep->tail.follow) /* which needs the last lines, as the context of new ones */
+        piece->to = hits.to + MIN(results->after, piece->to - hits.to);
+    if (status == CLI_OK)
+        status = count_range(grep, source, (struct period_piece){piece->from, hits.from}, COUNTING_SELECTED, &count);
+    source->unwanted = found + count - MIN(found, *wanted);
+    *wanted -= MIN(found, *wanted);
+    return status;
+}
+
+/* Numbers the first line of a piece. No context reaches across entries that are not searched. Returns an exit code. */
+static int go_to_piece(struct grep *grep, struct named_source *named, struct period_piece piece)
+{
+    const struct walrus_topic_info *info = &grep->tail.info;
+    struct source *source = &named->source;
+    uint64_t count = 1;
+    int status = CLI_OK;
+
+    grep->tail.replay.position = (struct walrus_position){.sequence = piece.from};
+    if (source->topic_id == info->id && named->searched == piece.from)
+        return CLI_OK;
+    results_drop_context(source);
+    if (source->topic_id != info->id || named->searched < info->first_sequence || named->searched > piece.from) {
+        named->searched = info->first_sequence;
+        source->lines = 0;
+    }
+    source->topic_id = info->id;
+    if (!grep->search.results.has_numbers || named->searched >= piece.from)
+        return CLI_OK;
+    /* An entry can have several lines, so all earlier ones must be read. That is needless if nothing is printed. */
+    if (!grep->tail.follow && piece.to - piece.from < piece.from - named->searched)
+        status = count_range(grep, source, piece, COUNTING_SELECTED, &count);
+    if (status == CLI_OK && count > 0)
+        status = count_range(grep, source, (struct period_piece){named->searched, piece.from}, COUNTING_LINES, &count);
+    else
+        source->topic_id = 0; /* a later piece is counted from the start */
+    source->lines += count;
+    return status;
+}
+
+/* Returns an exit code. */
+static int search_pieces(struct grep *grep, struct named_source *named, uint64_t end)
+{
+    struct replay *replay = &grep->tail.replay;
+    struct source *source = &named->source;
+    size_t count;
+    struct period_piece *pieces = period_pieces(&grep->pieces, &count);
+    size_t index = grep->last != UNSET && !grep->is_following ? count : 0;
+    int status = CLI_OK;
+
+    for (uint64_t wanted = grep->last; status == CLI_OK && index > 0 && (wanted > 0 || index == count);)
+        status = skip_to_last(grep, source, &pieces[--index], &wanted);
+    for (; status == CLI_OK && index < count && !results_are_complete(&grep->search.results, source); index++) {
+        status = go_to_piece(grep, named, pieces[index]);
+        if (status == CLI_OK)
+            status = search_range(&grep->search, source, replay, pieces[index].to, UINT64_MAX);
+        named->searched = replay->position.sequence;
+        if (named->searched < pieces[index].to && !results_are_complete(&grep->search.results, source))
+            return status; /* a follower goes on there after an outage */
+    }
+    replay->position = (struct walrus_position){.sequence = end};
+    return status;
+}
+
+/* Each piece is merged as a topic of its own, so a line from a wrong clock does not hold up later ones. */
+static int merge_pieces(struct grep *grep, struct named_source *named, struct service *log, uint64_t end)
+{
+    size_t count;
+    struct period_piece *pieces = period_pieces(&grep->pieces, &count);
+    int status = CLI_OK;
+
+    grep->merge.topic_count = grep->tail.found_count;
+    for (size_t i = 0; status == CLI_OK && i < count; i++) {
+        struct named_source *own = i + 1 < count ? malloc(sizeof(*own)) : named;
+        uint64_t wanted = grep->last;
+
+        if (own == NULL)
+            return cli_error(grep->tail.cli, CLI_UNAVAILABLE, "out of memory");
+        if (own != named) {
+            *own = (struct named_source){.source = {named->source.printer, named->source.shows_name},
+                                         .earlier = named->earlier};
+            named->earlier = own;
+        }
+        if (grep->last != UNSET)
+            status = skip_to_last(grep, &own->source, &pieces[i], &wanted);
+        grep->last_found += grep->last - wanted;
+        if (status != CLI_OK || pieces[i].from == pieces[i].to)
+            continue;
+        status = go_to_piece(grep, own, pieces[i]);
+        own->searched = pieces[i].to;
+        const struct merge_range range = {&own->source, &named->source, grep->tail.info.id, pieces[i].to};
+        if (status == CLI_OK)
+            status = merge_add(&grep->merge, &grep->search, log, &grep->tail.replay, range);
+    }
+    grep->tail.replay.position = (struct walrus_position){.sequence = end};
+    return status;
+}
+
+int grep_topic(struct tail *tail, const struct topic_part *part, uint64_t end)
+{
+    struct grep *grep = (struct grep *)tail;
+    const struct results *results = &grep->search.results;
+    const bool is_one_of_several = part->is_one_of_several || part->is_partition;
+    struct named_source *named = find_source(grep, &tail->replay.printer, is_one_of_several);
+
+    if (named == NULL)
+        return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
+    if (grep->is_following && tail->replay.position.sequence >= end)
+        return CLI_OK;
+    struct source *source = &named->source;
+    const bool was_complete = results_are_complete(results, source);
+    const bool merges = !grep->is_following && is_one_of_several && (grep->merges || grep->last != UNSET);
+
+    int status = choose_pieces(grep, source, end, merges);
+
+    if (status == CLI_OK)
+        status = merges ? merge_pieces(grep, named, part->log, end) : search_pieces(grep, named, end);
+    if (status == CLI_OK && !was_complete && !out_is_stopped(&std_out))
+        results_summarize(results, source);
+    tail->is_done = results_are_complete(results, source) && (results->kind == RESULTS_NOTHING || !is_one_of_several);
+    return status;
+}
+
+/* Times need single entries. But most topics have no match, which their text shows. */
+bool grep_excerpt(struct tail *tail, const char *name, const struct topic_excerpt *excerpt)
+{
+    struct grep *grep = (struct grep *)tail;
+    struct results *results = &grep->search.results;
+    const struct entry_printer printer = {.topic = name, .json = tail->cli->json};
+
+    if (excerpt->framing != WALRUS_FRAMING_LINE || has_compressed_name(name))
+        return false;
+    struct chunk *chunk = excerpt->text.length > 0 ? search_text(&grep->search, excerpt->text) : NULL;
+    const bool needs_topic = grep->merges || grep->last != UNSET || grep->until_ns != UNSET ||
+                             grep->search.selection.is_of_entries || (results->has_numbers && excerpt->skipped > 0);
+    if (chunk != NULL && (chunk->fault != CHUNK_SOUND || (chunk->spans.length > 0 && needs_topic)))
+        return false;
+    struct named_source *named = find_source(grep, &printer, true);
+    if (named == NULL)
+        return false;
+    if (chunk != NULL && chunk->spans.length > 0)
+        results_add(results, &named->source, chunk);
+    if (chunk != NULL && chunk->fault != CHUNK_SOUND)
+        std_out.error = ENOMEM;
+    if (results->selected_max > 0)
+        results_summarize(results, &named->source);
+    buffer_free(&named->source.context.bytes);
+    tail->is_done = results->kind == RESULTS_NOTHING && named->source.selected > 0;
+    return true;
+}
+
+bool grep_free_sources(struct grep *grep)
+{
+    struct named_source *named = grep->sources;
+    bool has_selected = false;
+
+    HASH_CLEAR(hh, grep->sources);
+    while (named != NULL) {
+        struct named_source *next = named->hh.next;
+
+        for (struct named_source *earlier; named != NULL; named = earlier) {
+            earlier = named->earlier;
+            has_selected |= named->source.selected > 0;
+            buffer_free(&named->source.context.bytes);
+            free(named);
+        }
+        named = next;
+    }
+    return has_selected;
+}
