@@ -152,6 +152,23 @@ class Addresses(Tool):
         self.assertNotIn(b"wal_files", self.tool("tail", "mnt/t", code=64).stderr)
         self.assertIn(b"--mount", self.tool(*SERVE, code=75).stderr)
 
+    def test_each_path_of_a_glob_is_looked_at(self):
+        self.mount()
+        (self.mnt / "d").mkdir()
+        for name in "abc":
+            (self.mnt / "d" / name).write_text(name + "\n")
+            self.tool("produce", f"links/{name}", given=b"named\n")
+        self.assertEqual(self.tool("cat", *(f"./mnt/d/{name}" for name in "abc")).stdout, b"a\nb\nc\n")
+        (self.work / "links").mkdir()
+        self.assertEqual(self.tool("cat", "links/a", "links/b", "links/c").stdout, b"named\n" * 3)
+        (self.work / "links/c").symlink_to("../mnt/d/c")
+        self.assertIn(b"write ./links/c", self.tool("cat", "links/a", "links/b", "links/c", code=64).stderr)
+        self.assertIn(b"write ./links/../mnt",
+                      self.tool("cat", "links/../a", "links/../b", "links/../mnt", code=64).stderr)
+
+    def test_a_local_command_does_not_load_openssl(self):
+        self.assertNotIn(b"libcrypto", self.tool("version", LD_DEBUG="files").stderr)
+
     def test_a_local_path_keeps_working(self):
         for path in "./localhost:8080", "localhost:8080", "localhost:8080/inner", "log-12:30", "run:12345", "data":
             self.tool("-D", path, "produce", "t", given=b"a\n")

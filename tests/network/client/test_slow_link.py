@@ -81,7 +81,7 @@ class Counting:
             sizes = {entry.name: entry.stat().st_size for entry in listing}
         self.assertEqual({name: sizes[name] for name in names}, dict.fromkeys(names, 0))
         for command in ([] if ls_lists_attributes() else ['ls -l "$0"', 'cd "$0" && ls -l']):
-            with self.at_most(count + 20):
+            with self.at_most(25):
                 self.assertIn(" t0\n", run("sh", "-c", command, path))
 
     def check_lines(self):
@@ -260,6 +260,17 @@ class Listings(Slow):
         shutil.rmtree(self.own / "d")
         self.assert_fails(errno.ENOENT, os.stat, self.remote.mount / "d")
         self.assert_fails(errno.ENOENT, os.stat, path)
+
+    def test_ls_shows_every_change_from_before_its_start(self):
+        self.server.walrus("topic", "create", *(f"a/d/t{number}" for number in range(50)), "a/d/sub/t")
+        changes = (lambda t: os.write(self.open(t, APPEND), b"one\ntwo\n"), lambda t: t.chmod(0o600),
+                   lambda t: self.server.walrus("trim", f"a/d/{t.name}", "1"), lambda t: t.rename(t.with_name("new")))
+        self.open(self.remote.mount / "a/d/t7", os.O_RDONLY)
+        for change in changes:
+            for name in "t7", "t40":
+                change(self.own / "a/d" / name)
+                shown = [run("ls", "-lsn", "--full-time", mount / "a/d") for mount in (self.remote.mount, self.own)]
+                self.assertEqual(*shown)
 
     def test_an_early_answer_serves_only_its_own_system_call(self):
         walk = self.walk()

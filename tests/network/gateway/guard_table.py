@@ -178,7 +178,6 @@ GUARDED = [
     Guard("CURSOR_PEEK", "read,write", READ, cursor=CURSOR, flags=0, limits=ONE_ENTRY),
     Guard("CURSOR_LIST", "read", READ, topic=TOPIC),
     Guard("CURSOR_REPORTS", "read", READ, topic=TOPIC),
-    Guard("EXCERPTS", "read", ROOT, start=0, limits=ONE_ENTRY, names=lambda scene: text(scene.topic_name)),
     Guard("OFFSETS", "read", READ, topic=TOPIC, name=GROUP),
     Guard("WORKERS", "read", READ, topic=TOPIC, name=attrgetter("group_with_cursor")),
     Guard("JOBS", "read", READ, topic=TOPIC, name=GROUP, flags=ALL_STATES, start=0, count=9),
@@ -188,7 +187,7 @@ GUARDED = [
     # Reading about the whole log
     Guard("CURSOR_REPORTS", "read", CREDENTIAL),
     Guard("TOPIC_REPORTS", "read", CREDENTIAL, names=lambda scene: text(scene.topic_name)),
-    Guard("EXCERPTS", "read", ROOT, start=0, limits=ONE_ENTRY, names=lambda scene: text(scene.topic_name)),
+    Guard("EXCERPTS", "read", CREDENTIAL, start=0, limits=ONE_ENTRY, names=lambda scene: text(scene.topic_name)),
     Guard("OFFSETS", "read", CREDENTIAL, name=GROUP),
     Guard("REPEATS", "read", CREDENTIAL, name=GROUP),
     Guard("TOPIC_LOCATE", "read", CREDENTIAL, start=lambda scene: scene.topic_ids[scene.topic_name]),

@@ -9,7 +9,7 @@ import unittest
 
 from guard_rig import OPERATIONS, USER, MountCaller, RemoteCaller, Scene, SocketCaller
 from guard_table import ANY_RIGHT, EVERY_USER, GUARDED, INVISIBLE_CHANGES, ONE_ENTRY, UNGUARDED, Need
-from remote_rig import CHANGES, Case, numbers, result_list, text
+from remote_rig import CHANGES, Case, numbers, result_list, row, text
 from support.nodes import Cluster
 from support.programs import run_tests
 
@@ -22,7 +22,7 @@ NOT_FOR_GATEWAY = {"TOPIC_CLOSE", "TOPIC_WAIT", "TOPIC_WATCH"}
 # A file in .requests cannot wait or close its topic, and it changes no cursor but its own.
 NOT_FOR_MOUNT = NOT_FOR_GATEWAY | {"CLAIM", "OFFSETS_COMMIT"}
 # For these a mount looks at the sender, and not at the file. test_own_groups.py sends them as an ordinary user.
-GO_BY_USER = ("DIRECTORY_", "GROUP_CREATE", "GROUP_DELETE", "GROUP_CONFIGURE", "GROUP_SET_")
+GO_BY_USER = ("DIRECTORY_", "GROUP_CREATE", "GROUP_DELETE", "GROUP_CONFIGURE", "GROUP_SET_", "EXCERPTS")
 
 
 class Table(unittest.TestCase):
@@ -201,6 +201,39 @@ class RenamedOnMount(unittest.TestCase):
             finally:
                 os.seteuid(0)
         self.assertEqual(server.walrus("cat", "old"), "of root\n")
+
+
+@unittest.skipUnless(os.access("/dev/fuse", os.W_OK) and os.geteuid() == 0, "needs a mount and root")
+class Excerpts(Case):
+    """The request is open to every user, and leaves out what that user may not read."""
+
+    NAMES = "open", "closed", "d/open", "d/closed", "locked/open", "locked/d/open", "d/own"
+
+    def setUp(self):
+        self.servers = self.enterContext(Cluster())
+        self.work, self.key = str(self.servers.root), str(self.servers.key())
+
+    def check(self, caller):
+        reply = caller.call("EXCERPTS", start=0, limits=row(100, 0), names=b"".join(map(text, self.NAMES)))
+        self.assertEqual(reply.code, "OK")
+        self.assertEqual([name for name in self.NAMES if f"<{name}>".encode() in reply.body],
+                         ["open", "d/open", "d/own"])
+
+    def test_by_credential_and_through_the_mount(self):
+        server = self.single("-o", "allow_other")
+        for name in self.NAMES:
+            server.walrus("produce", name, input=f"<{name}>\n")
+            (server.mount / name).chmod(0o644 if name.endswith("open") else 0o600)
+        os.chown(server.mount / "d/own", USER, USER)
+        for name, mode in ("", 0o755), ("d", 0o711), ("locked", 0o744), ("locked/d", 0o755):
+            (server.mount / name).chmod(mode)
+        self.check(RemoteCaller(self.client(server, "user", "read", f"--uid={USER}")))
+        with contextlib.closing(MountCaller(server, "open", os.O_RDONLY)) as caller:
+            os.seteuid(USER)
+            try:
+                self.check(caller)
+            finally:
+                os.seteuid(0)
 
 
 @unittest.skipUnless(os.access("/dev/fuse", os.W_OK) and os.geteuid() == 0, "needs a mount and root")
