@@ -3,6 +3,7 @@ fs_sources += files(
   'consumers/cut_off.c',
   'consumers/tail_output.c',
   'consumers/take_hooks.c',
+  'pipe_watch.c',
   'programs/intent.c',
   'tail_arguments.c',
   'tail_events.c',

@@ -5,6 +5,7 @@
 #include <linux/fuse.h>
 
 #include "fs/cache/page_cache.h"
+#include "fs/callers/pipe_watch.h"
 #include "fs/callers/tail_arguments.h"
 #include "fs/helpers/output_probe.h"
 #include "fs/state/fs_state.h"
@@ -17,20 +18,20 @@
 #define THREAD_SLOTS 1024U
 #define OPENING_STATS 2U /* before tail follows; one that waited would let it skip lines */
 #define SLEEP_MS_MIN 500U
-#define TERMINAL_WAIT_MS 60000U
-#define OTHER_WAIT_MS 5000U
+#define WAIT_MS_MAX 60000U
 
 /* The tail makes one call at a time, and that call alone changes this. */
 struct tail_hold {
     pid_t thread_id;
     bool follows_name;
     bool is_terminal;
+    bool is_file; /* or a terminal */
+    struct pipe_watch pipe;
     atomic_bool is_closing;
     struct waiting *_Atomic waiting; /* NULL until the output is known */
     unsigned stat_count;             /* up to OPENING_STATS */
     uint64_t end;                    /* the size at the last call that found nothing new */
     uint64_t asked_ms;               /* the time of that call */
-    unsigned sleep_count;            /* since the tail has reached that end */
 };
 
 /* How many files have a hold: in all, and by the thread's id. */
@@ -73,6 +74,7 @@ void tail_hold_close(struct open_file *file)
     struct tail_hold *hold = file->tail.hold;
     hold->is_closing = true;
     open_file_unlock(file);
+    pipe_watch_end(&hold->pipe);
     /* A stat(2) of the path can overtake the close. */
     while (hold->waiting != NULL && !waiting_is_idle(hold->waiting)) {
         waiting_wake(hold->waiting);
@@ -88,8 +90,8 @@ void tail_hold_close(struct open_file *file)
 static bool must_go_on(struct open_file *file)
 {
     const struct tail_hold *hold = file->tail.hold;
-    return hold->is_closing ||
-           monotonic_ms() - hold->asked_ms >= (hold->is_terminal ? TERMINAL_WAIT_MS : OTHER_WAIT_MS) ||
+    return hold->is_closing || (!hold->is_file && !hold->pipe.is_on) ||
+           monotonic_ms() - hold->asked_ms >= WAIT_MS_MAX ||
            (hold->follows_name && service_topic_has_lost_name(file->topic));
 }
 
@@ -137,7 +139,7 @@ static bool lock_if_callers(struct open_file *file, void *context)
 static bool is_time_to_wait(const struct open_file *file, struct tail_hold *hold, uint64_t size)
 {
     const uint64_t now_ms = monotonic_ms();
-    const bool has_slept = now_ms - hold->asked_ms >= SLEEP_MS_MIN;
+    const bool has_slept = size == hold->end && now_ms - hold->asked_ms >= SLEEP_MS_MIN;
     if (hold->stat_count < OPENING_STATS) {
         hold->stat_count++;
         return false;
@@ -145,11 +147,10 @@ static bool is_time_to_wait(const struct open_file *file, struct tail_hold *hold
     if (size != 0 && size != file->read_end && size != file->seen_end) {
         return false;
     }
-    hold->sleep_count = size == hold->end ? hold->sleep_count + has_slept : 0;
     hold->end = size;
     hold->asked_ms = now_ms;
     return (hold->is_terminal && file->delimiter_length == 1 && file->delimiter == '\n') ||
-           (has_slept && hold->sleep_count >= 2);
+           (has_slept && (hold->is_file || hold->pipe.is_on));
 }
 
 static enum callers_stat hold_locked(struct request *request, struct open_file *file, const struct stat *st,
@@ -162,6 +163,10 @@ static enum callers_stat hold_locked(struct request *request, struct open_file *
     if (hold->waiting == NULL) {
         hold->is_terminal = output_probe_is_terminal(hold->thread_id);
         hold->waiting = waiting_open(&request->fs->waitings, request->fs, file->topic, &request->fs->readers, serve);
+        hold->is_file = hold->is_terminal || output_probe_is_file(hold->thread_id);
+        if (!hold->is_file && hold->waiting != NULL) {
+            pipe_watch_begin(&hold->pipe, hold->thread_id, hold->waiting);
+        }
     }
     if (hold->waiting == NULL || !is_time_to_wait(file, hold, (uint64_t)st->st_size)) {
         return CALLERS_STAT_GOES_ON;

@@ -4,9 +4,10 @@
  * GNU tail uses no inotify on FUSE. It calls fstat(2), and sleeps for a second if nothing has changed. So at the end of
  * the topic, that call is parked until an append comes.
  *
- * Tail flushes its output only just before it sleeps, and only then notices that its pipe has no reader. A terminal
- * gets each line without a flush, so there every call can wait. For other outputs, tail must first have slept twice,
- * and the wait is short. A tail with several files or with --pid never waits, because it has other things to watch.
+ * A terminal gets each line without a flush, so there every call can wait. Tail flushes other outputs only just before
+ * it sleeps, and nothing that a file system answers can skip that sleep. So there only the call after a sleep waits.
+ * Tail cannot notice meanwhile that its pipe has no reader, so pipe_watch.h ends the wait. A tail that writes to a
+ * socket, or has several files or --pid, never waits, because it has other things to watch.
  */
 #ifndef WALRUSFS_TAIL_HOLD_H
 #define WALRUSFS_TAIL_HOLD_H

@@ -20,8 +20,8 @@
 int notify_sandbox_enter(void);
 
 /*
- * The same with CAP_SYS_PTRACE instead of CAP_FOWNER. It can open no file. It can call statx(2), and read a descriptor
- * that the daemon sends.
+ * The same with CAP_SYS_PTRACE instead of CAP_FOWNER. It can open no file. It can call statx(2), add a watch for
+ * IN_CLOSE, and read a descriptor that the daemon sends.
  */
 int probe_sandbox_enter(void);
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -20,7 +21,7 @@
 
 #define ANSWER_MS 1000
 
-enum question { IS_FILE, IS_TERMINAL, EXIT_STATUS, COUNTS };
+enum question { IS_FILE, IS_TERMINAL, WATCH_PIPE, EXIT_STATUS, COUNTS };
 
 /* A question and its answer. The number tells an answer from one that came too late for an earlier question. */
 struct packet {
@@ -38,13 +39,15 @@ static struct {
 } child = {.fd = -1, .turn = PTHREAD_MUTEX_INITIALIZER};
 
 /* The output may be a topic, or on a network. So this must not ask its file system. */
-static bool has_output(pid_t thread_id, enum question kind)
+static int look_at_output(pid_t thread_id, enum question kind, int inotify_fd)
 {
     char path[48];
     struct statx st;
     (void)snprintf(path, sizeof path, "/proc/%ld/fd/%d", (long)thread_id, STDOUT_FILENO);
     if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_TYPE, &st) != 0)
-        return false;
+        return 0;
+    if (kind == WATCH_PIPE)
+        return S_ISFIFO(st.stx_mode) ? inotify_add_watch(inotify_fd, path, IN_CLOSE) : 0;
     if (kind == IS_TERMINAL)
         return S_ISCHR(st.stx_mode) && (st.stx_rdev_major == UNIX98_PTY_SLAVE_MAJOR || st.stx_rdev_major == TTY_MAJOR);
     return S_ISREG(st.stx_mode) || S_ISCHR(st.stx_mode) || S_ISBLK(st.stx_mode);
@@ -61,8 +64,8 @@ static bool find_count(const char *text, const char *label, uint64_t *count)
 static int64_t look(struct packet *packet, int fd)
 {
     char text[2048] = "";
-    if (packet->question == IS_FILE || packet->question == IS_TERMINAL)
-        return has_output(packet->thread_id, packet->question);
+    if (packet->question == IS_FILE || packet->question == IS_TERMINAL || packet->question == WATCH_PIPE)
+        return look_at_output(packet->thread_id, packet->question, fd);
     if (pread(fd, text, sizeof text - 1, 0) <= 0)
         return 0;
     if (packet->question == EXIT_STATUS)
@@ -130,6 +133,12 @@ bool output_probe_is_file(pid_t thread_id)
 bool output_probe_is_terminal(pid_t thread_id)
 {
     return ask(&(struct packet){.question = IS_TERMINAL, .thread_id = thread_id}, -1) != 0;
+}
+
+int output_probe_watch_pipe(pid_t thread_id, int inotify_fd)
+{
+    const int64_t number = ask(&(struct packet){.question = WATCH_PIPE, .thread_id = thread_id}, inotify_fd);
+    return number > 0 ? (int)number : 0;
 }
 
 int output_probe_exit_status(pid_t thread_id)

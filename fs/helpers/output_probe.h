@@ -30,6 +30,9 @@ bool output_probe_is_file(pid_t thread_id);
 /* Whether the standard output is a terminal. False also if the child cannot tell. */
 bool output_probe_is_terminal(pid_t thread_id);
 
+/* If the standard output is a pipe, adds a watch for IN_CLOSE to the inotify instance. Returns its number, or 0. */
+int output_probe_watch_pipe(pid_t thread_id, int inotify_fd);
+
 /* The status of an exiting thread, as wait(2) will give it. 0 also if the child cannot tell. */
 int output_probe_exit_status(pid_t thread_id);
 

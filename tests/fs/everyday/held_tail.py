@@ -11,6 +11,8 @@ from support.checks import PATIENCE_SECONDS, wait_until
 from support.plain_mount import MountTest, run_mount_tests
 from support.programs import WALRUS, run
 
+HELD_SECONDS = 60  # without an append or the end of the pipe's reader
+
 
 class HeldTail(MountTest):
     def setUp(self):
@@ -96,7 +98,17 @@ class HeldTail(MountTest):
         self.await_call("sleep")
         self.await_call("request_wait_answer")
         self.output.close()
-        self.assertEqual(self.tail.wait(PATIENCE_SECONDS), -signal.SIGPIPE)
+        self.assertEqual(self.tail.wait(HELD_SECONDS / 2), -signal.SIGPIPE)
+
+    def test_a_pipe_is_watched_again_after_a_restart(self):
+        self.follow("-s", "0.6", "-f", self.topic, ends=os.pipe)
+        self.expect("old")
+        self.await_call("request_wait_answer")
+        self.restart()
+        self.pass_line("after the restart")
+        self.await_call("request_wait_answer")
+        self.output.close()
+        self.assertEqual(self.tail.wait(HELD_SECONDS / 2), -signal.SIGPIPE)
 
 
 if __name__ == "__main__":
