@@ -6,6 +6,7 @@
 
 #include "service/base/array.h"
 #include "service/base/invariant.h"
+#include "service/base/splitter.h"
 #include "service/host/budget.h"
 
 #define START_KEEP_BYTES ((size_t)64 << 10)
@@ -26,8 +27,8 @@ static bool reserve(const struct cutter *cutter, struct line_start *start, size_
 
 static bool add_entry(struct cutter *cutter, const void *data, size_t length)
 {
-    size_t needed = cutter->entry_capacity > 0 ? cutter->entry_count + 1 : ENTRIES_FIRST_COUNT;
-    if (!ARRAY_RESERVE(&cutter->entries, &cutter->entry_capacity, needed)) {
+    if (cutter->entry_count == cutter->entry_capacity &&
+        !ARRAY_RESERVE(&cutter->entries, &cutter->entry_capacity, cutter->entry_count + ENTRIES_FIRST_COUNT)) {
         return false;
     }
     cutter->entries[cutter->entry_count++] = (struct walrus_slice){.data = data, .length = length};
@@ -53,22 +54,22 @@ static int join_first_entry(struct cutter *cutter, struct line_start *start)
 static int prepare_lines(struct cutter *cutter, struct line_start *start, struct walrus_slice data, uint8_t delimiter,
                          bool skips)
 {
-    const uint8_t *at = data.data;
-    const uint8_t *end = at + data.length;
-    const uint8_t *stop = NULL;
+    struct splitter splitter = splitter_of(data.data, data.length, (char)delimiter);
+    const char *at = data.data;
+    const char *stop = NULL;
     if (skips) {
-        stop = memchr(at, delimiter, data.length);
+        stop = splitter_next(&splitter);
         cutter->still_skips = stop == NULL;
         cutter->skipped_bytes = stop != NULL ? (size_t)(stop - at) + 1 : data.length;
         at += cutter->skipped_bytes;
     }
-    while (at < end && (stop = memchr(at, delimiter, (size_t)(end - at))) != NULL) {
+    while ((stop = splitter_next(&splitter)) != NULL) {
         if (!add_entry(cutter, at, (size_t)(stop - at))) {
             return ENOMEM;
         }
         at = stop + 1;
     }
-    cutter->tail = (struct walrus_slice){.data = at, .length = (size_t)(end - at)};
+    cutter->tail = (struct walrus_slice){.data = at, .length = (size_t)(splitter.end - at)};
 
     size_t held_after = cutter->tail.length + (cutter->entry_count == 0 ? start->length : 0);
     if (held_after > WALRUS_ENTRY_MAX) {

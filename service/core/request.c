@@ -89,12 +89,17 @@ static void put_lengths(struct buffer *wire, const struct mutation *append, bool
 
 static void put_metadata(struct buffer *wire, const struct mutation *append)
 {
-    size_t start = wire->length;
-    wire_put_number(wire, 0);
+    size_t length = append->count * sizeof(uint64_t);
     for (size_t i = 0; i < append->count; i++)
-        wire_put_block(wire, append->metadata[i].data, append->metadata[i].length);
-    if (!wire->failed)
-        wire_store64(wire->bytes + start, wire->length - start - sizeof(uint64_t));
+        length += append->metadata[i].length;
+    wire_put_number(wire, length);
+    uint8_t *to = buffer_extend(wire, length);
+    for (size_t i = 0; to != NULL && i < append->count; i++) {
+        const struct walrus_slice metadata = append->metadata[i];
+        wire_store64(to, metadata.length);
+        to += sizeof(uint64_t);
+        to = metadata.length > 0 ? mempcpy(to, metadata.data, metadata.length) : to;
+    }
 }
 
 static void put_part(struct buffer *wire, const struct operation_request *request, const struct field_part *part)
@@ -180,11 +185,17 @@ static void keep_metadata(struct wire_reader *reader, struct operation_request *
 /* Returns false unless the list has one block for each entry. */
 static bool get_metadata(struct operation_request *request, struct walrus_slice *metadata)
 {
-    struct wire_reader *list = &request->metadata_list;
-    for (size_t i = 0; i < request->arguments.count; i++)
-        metadata[i] = wire_block(list);
+    struct wire_reader list = request->metadata_list;
     request->arguments.metadata = metadata;
-    return !list->failed && list->left == 0 && request->arguments.count > 0;
+    for (size_t i = 0; i < request->arguments.count; i++) {
+        if (list.left < sizeof(uint64_t) || wire_load64(list.at) > list.left - sizeof(uint64_t))
+            return false;
+        const size_t length = (size_t)wire_load64(list.at);
+        metadata[i] = (struct walrus_slice){list.at + sizeof(uint64_t), length};
+        list.at += sizeof(uint64_t) + length;
+        list.left -= sizeof(uint64_t) + length;
+    }
+    return list.left == 0 && request->arguments.count > 0;
 }
 
 /* Short lines make this loop count, so it calls nothing. `lengths` has `count` numbers. */

@@ -7,11 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include <walrus/walrus_calls.h>
 
 #include "service/base/array.h"
 #include "service/base/clock.h"
+#include "service/base/splitter.h"
 #include "service/parse/due_header.h"
 #include "service/parse/field_doubt.h"
 #include "service/parse/words.h"
@@ -444,6 +446,36 @@ static bool end_head(struct batch_parser *parser, enum batch_event *event)
 
 /* The input of each state: takes a part, returns false after fail(). */
 
+/* Stages the whole lines for the last entry's topic that come next, as long as they need no more memory. */
+static void take_same_lines(struct batch_parser *parser, const uint8_t **at, const uint8_t *end)
+{
+    const size_t topic = parser->entries[parser->entry_count - 1].topic;
+    const char *name = parser->topics[topic];
+    const size_t name_length = strlen(name);
+    const size_t count_max = MIN(parser->entry_capacity, parser->limits.entry_count);
+    const size_t data_max = MIN(parser->data_capacity, parser->limits.total_bytes);
+    struct splitter splitter = splitter_of(*at, (size_t)(end - *at), '\n');
+    const char *line = (const char *)*at;
+    size_t count = parser->entry_count;
+    size_t offset = parser->data_length;
+    for (const char *stop; count < count_max && (stop = splitter_next(&splitter)) != NULL; line = stop + 1) {
+        if ((size_t)(stop - line) <= name_length || line[name_length] != '\t' || memcmp(line, name, name_length) != 0) {
+            break;
+        }
+        const size_t length = (size_t)(stop - line) - name_length - 1;
+        if (length >= data_max - offset || length > parser->limits.entry_bytes) {
+            break;
+        }
+        memcpy(parser->data + offset, stop - length, length);
+        parser->entries[count++] = (struct batch_staged_entry){.topic = topic, .offset = offset, .length = length};
+        offset += length;
+    }
+    parser->line += count - parser->entry_count;
+    parser->entry_count = count;
+    parser->data_length = offset;
+    *at = (const uint8_t *)line;
+}
+
 /* Most lines are for the topic of the line before, whose name has passed every check. False if this one is not. */
 static bool take_same_head(struct batch_parser *parser, const uint8_t **at, const uint8_t *end)
 {
@@ -457,9 +489,15 @@ static bool take_same_head(struct batch_parser *parser, const uint8_t **at, cons
     if ((size_t)(end - *at) <= length || (*at)[length] != '\t' || memcmp(*at, parser->topics[topic], length) != 0) {
         return false;
     }
+    parser->is_null = false;
+    if (!parser->takes_results) {
+        take_same_lines(parser, at, end);
+    }
+    if (parser->entry_count > count) {
+        return true;
+    }
     *at += length + 1;
     parser->entries[parser->entry_count++] = (struct batch_staged_entry){.topic = topic, .offset = parser->data_length};
-    parser->is_null = false;
     parser->state = BATCH_IN_TEXT;
     return true;
 }

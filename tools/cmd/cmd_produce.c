@@ -19,6 +19,7 @@
 #include "service/base/clock.h"
 #include "service/base/cut_line.h"
 #include "service/base/escape.h"
+#include "service/base/splitter.h"
 #include "service/core/broker.h"
 #include "service/core/entry_ids.h"
 #include "service/parse/binary.h"
@@ -35,7 +36,7 @@
 #include "tools/cli/progress.h"
 #include "tools/report/name_reader.h"
 
-#define BUFFER_BYTES ((size_t)256 << 10)
+#define BUFFER_BYTES ((size_t)512 << 10)
 #define METADATA_BYTES ((size_t)1 << 20) /* a batch ends once it has this much metadata */
 #define EACH_ENTRIES 32U /* of a batch with --each, because only a new batch notices added partitions */
 #define IDLE_MS 200        /* without input, and then the log is free */
@@ -89,7 +90,7 @@ struct produce {
     struct produce_metadata metadata;
 
     uint64_t entries;
-    uint64_t bytes;
+    uint64_t bytes;   /* only with --json */
     uint64_t repeats; /* left out by a unique topic */
     struct service_batch_entry listed[WALRUS_BATCH_ENTRIES_MAX];
     struct walrus_receipt receipts[WALRUS_BATCH_ENTRIES_MAX];
@@ -364,10 +365,11 @@ static void count_appended(struct produce *produce, uint32_t partition, const st
         if (produce->waits)
             produce_wait_add(&produce->wait, produce->wait_queue, sequence, step);
         produce->repeats += sequence == WALRUS_REPEATED;
-        for (size_t i = first; sequence != WALRUS_REPEATED && i < first + step; i++) {
-            produce->entries++;
+        if (sequence == WALRUS_REPEATED)
+            continue;
+        produce->entries += step;
+        for (size_t i = first; produce->cli->json && i < first + step; i++)
             produce->bytes += entries[i].length;
-        }
     }
 }
 
@@ -586,17 +588,14 @@ static int add(struct produce *produce, const char *data, size_t length)
 /* Appends the complete entries in the buffer and keeps the rest at its start. */
 static int append_complete(struct produce *produce)
 {
+    struct splitter splitter =
+        splitter_of(produce->buffer + produce->scanned, produce->used - produce->scanned, produce->delimiter);
     size_t start = 0;
     int status = CLI_OK;
 
-    while (status == CLI_OK) {
-        char *end = memchr(produce->buffer + produce->scanned, produce->delimiter, produce->used - produce->scanned);
-
-        if (end == NULL)
-            break;
+    for (const char *end; status == CLI_OK && (end = splitter_next(&splitter)) != NULL;) {
         status = add(produce, produce->buffer + start, (size_t)(end - produce->buffer) - start);
         start = (size_t)(end - produce->buffer) + 1;
-        produce->scanned = start;
     }
     if (status == CLI_OK)
         status = append(produce);
