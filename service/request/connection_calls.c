@@ -56,14 +56,30 @@ static enum walrus_code get_topic(struct connection *connection, struct service 
     return WALRUS_OK;
 }
 
-/* `before`: the bytes of the metadata and of its length. */
-static const void *get_payload(struct wire_reader *reply, size_t before, size_t length)
+/* Short lines make this loop count, so it calls nothing. */
+static void get_items(struct wire_reader *reply, struct walrus_entry *items, size_t count)
 {
-    const uint8_t *bytes = before >= REQUEST_METADATA_LENGTH_BYTES ? wire_take(reply, before + length) : NULL;
-    if (bytes != NULL && (bytes[before - 2] | (size_t)bytes[before - 1] << 8) == before - REQUEST_METADATA_LENGTH_BYTES)
-        return bytes + before;
-    reply->failed = true;
-    return NULL;
+    const uint8_t *row = wire_take(reply, count * REPLY_ENTRY_ROW_BYTES);
+    const struct wire_reader rest = *reply;
+    size_t used = 0;
+    size_t i = 0;
+    for (; i < count && !rest.failed; i++, row += REPLY_ENTRY_ROW_BYTES) {
+        const uint64_t length = wire_load32(row);
+        const uint64_t before = wire_load32(row + 4); /* the bytes of the metadata and of its length */
+        if (before < REQUEST_METADATA_LENGTH_BYTES || before + length > rest.left - used)
+            break;
+        const uint8_t *payload = rest.at + used + before;
+        if ((payload[-2] | (size_t)payload[-1] << 8) != before - REQUEST_METADATA_LENGTH_BYTES)
+            break;
+        items[i] = (struct walrus_entry){.data = payload,
+                                         .length = length,
+                                         .sequence = wire_load64(row + 8),
+                                         .offset = wire_load64(row + 16),
+                                         .time_ns = wire_load64(row + 24)};
+        used += before + length;
+    }
+    reply->failed |= i < count;
+    (void)wire_take(reply, used);
 }
 
 /* Swaps the memory of the reply with that of `entries`, so that no payload is copied. */
@@ -75,15 +91,7 @@ static enum walrus_code get_entries(struct connection *connection, struct walrus
     size_t count = (size_t)row_get_bounded(reply, REQUEST_TAKE_ENTRIES_MAX);
     if (!ARRAY_RESERVE(&entries->items, &entries->items_capacity, count))
         return connection_break(connection, ENOMEM, error);
-    const uint8_t *row = wire_take(reply, count * REPLY_ENTRY_ROW_BYTES);
-    for (size_t i = 0; i < count && !reply->failed; i++, row += REPLY_ENTRY_ROW_BYTES) {
-        struct walrus_entry *entry = &entries->items[i];
-        *entry = (struct walrus_entry){.length = wire_load32(row),
-                                       .sequence = wire_load64(row + 8),
-                                       .offset = wire_load64(row + 16),
-                                       .time_ns = wire_load64(row + 24)};
-        entry->data = get_payload(reply, wire_load32(row + 4), entry->length);
-    }
+    get_items(reply, entries->items, count);
     if (reply->failed)
         return connection_break(connection, EPROTO, error);
     connection->body = (struct buffer){.bytes = entries->buffer, .capacity = entries->buffer_capacity};

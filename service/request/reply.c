@@ -2,31 +2,43 @@
 
 #include <assert.h>
 
-#include <walrus/walrus_metadata.h>
+/* The entry's metadata, the length of that, and the payload. */
+static struct walrus_slice with_metadata(const struct walrus_entry *entry)
+{
+    const uint8_t *length = (const uint8_t *)entry->data - REQUEST_METADATA_LENGTH_BYTES;
+    const size_t metadata_bytes = length[0] | (size_t)length[1] << 8;
+    return (struct walrus_slice){length - metadata_bytes,
+                                 metadata_bytes + REQUEST_METADATA_LENGTH_BYTES + entry->length};
+}
 
 /* Copying many small payloads costs less than having the kernel gather them. A single one may be large. */
 static void put_entries(const struct reply *reply)
 {
-    const struct walrus_entries *entries = reply->entries;
+    const struct walrus_entry *items = reply->entries->items;
+    const size_t count = reply->entries->count;
     struct buffer *to = reply->bytes;
-    assert(entries->count <= REQUEST_TAKE_ENTRIES_MAX); /* the client would drop entries that are consumed */
-    wire_put_number(to, entries->count);
-    size_t rows = to->length;
-    (void)buffer_extend(to, entries->count * REPLY_ENTRY_ROW_BYTES);
-    for (size_t i = 0; i < entries->count && !to->failed; i++) {
-        const struct walrus_entry *entry = &entries->items[i];
-        size_t before = walrus_entry_metadata(entry).length + REQUEST_METADATA_LENGTH_BYTES;
-        struct walrus_slice bytes = {(const uint8_t *)entry->data - before, before + entry->length};
-        uint8_t *row = to->bytes + rows + i * REPLY_ENTRY_ROW_BYTES;
-        wire_store32(row, (uint32_t)entry->length);
-        wire_store32(row + 4, (uint32_t)before);
-        wire_store64(row + 8, entry->sequence);
-        wire_store64(row + 16, entry->offset);
-        wire_store64(row + 24, entry->time_ns);
-        if (entries->count == 1 && reply->payload != NULL)
-            *reply->payload = bytes;
-        else
-            buffer_append(to, bytes.data, bytes.length);
+    assert(count <= REQUEST_TAKE_ENTRIES_MAX); /* the client would drop entries that are consumed */
+    wire_put_number(to, count);
+    uint8_t *row = buffer_extend(to, count * REPLY_ENTRY_ROW_BYTES);
+    size_t total = 0;
+    for (size_t i = 0; i < count && row != NULL; i++, row += REPLY_ENTRY_ROW_BYTES) {
+        const struct walrus_entry entry = items[i];
+        const size_t length = with_metadata(&entry).length;
+        wire_store32(row, (uint32_t)entry.length);
+        wire_store32(row + 4, (uint32_t)(length - entry.length));
+        wire_store64(row + 8, entry.sequence);
+        wire_store64(row + 16, entry.offset);
+        wire_store64(row + 24, entry.time_ns);
+        total += length;
+    }
+    if (count == 1 && reply->payload != NULL) {
+        *reply->payload = with_metadata(items);
+        return;
+    }
+    uint8_t *at = buffer_extend(to, total);
+    for (size_t i = 0; i < count && at != NULL; i++) {
+        const struct walrus_slice bytes = with_metadata(&items[i]);
+        at = mempcpy(at, bytes.data, bytes.length);
     }
 }
 

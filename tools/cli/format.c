@@ -235,8 +235,20 @@ bool print_entry(struct out *out, const struct entry_printer *printer, const str
         print_format(out, printer, entry);
         return out->error == 0;
     }
-    out_write(out, entry->data, entry->length);
-    if (printer->framing != WALRUS_FRAMING_WRITE)
-        out_write(out, printer->framing == WALRUS_FRAMING_NUL ? "\0" : "\n", 1);
-    return out->error == 0;
+    if (printer->framing == WALRUS_FRAMING_WRITE)
+        return out_write(out, entry->data, entry->length);
+    const char delimiter = printer->framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
+    const size_t length = entry->length;
+    char *to = out->buffer + out->used;
+
+    if (out->memory != NULL || out->error != 0 || length >= sizeof(out->buffer) - out->used) {
+        out_write(out, entry->data, length);
+        return out_write(out, &delimiter, 1);
+    }
+    /* The two calls above would take longer than a short line's copy. */
+    out->used += length + 1;
+    out->queued += length + 1;
+    to[length] = delimiter;
+    memcpy(to, entry->data, length);
+    return true;
 }

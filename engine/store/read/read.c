@@ -200,6 +200,59 @@ static void take_metadata(struct reading *reading, uint8_t *record, size_t exten
     reading->full = reading->metadata_bytes > read_limits_metadata(reading->limits);
 }
 
+static inline uint32_t sum_payload(const uint8_t *payload, size_t length)
+{
+#ifdef CHECKSUM_HAS_SHORT
+    if (checksum_is_short(length))
+        return ~checksum_short(~0u, NULL, payload, length);
+#endif
+    return crc32c(0, payload, length);
+}
+
+/*
+ * The common case made short: sound entries without metadata, after the first, up to the sequence `limit`. Returns the
+ * bytes of their records. parse_chunk() sees to whatever ends this. All is in locals, as in record_run.c.
+ */
+__attribute__((noinline)) static size_t take_plain_entries(struct reading *reading, size_t buffer_offset, size_t size, uint64_t limit)
+{
+    struct walrus_entries *entries = reading->entries;
+    const struct block *block = reading->at.block;
+    const uint32_t seed = block->seed, delimiter_bytes = reading->topic->delimiter_bytes;
+    const uint32_t counted_bytes = reading->limits->count_delimiters ? delimiter_bytes : 0;
+    const uint64_t used = reading->offset - entries->items[0].offset - entries->count * (delimiter_bytes - counted_bytes);
+    const uint64_t most = min_u64(read_limits_entries(reading->limits), entries->items_capacity);
+    const uint64_t first_sequence = block->first_sequence, first_offset = block->first_offset;
+    const uint64_t end = min_u64(limit, reading->sequence + most - entries->count);
+    uint64_t room = reading->limits->max_bytes - min_u64(used, reading->limits->max_bytes);
+    uint64_t sequence = reading->sequence, offset = reading->offset;
+    struct walrus_entry *item = entries->items + entries->count;
+    uint8_t *const bytes = entries->buffer + buffer_offset;
+    struct record_header header;
+    size_t at = 0;
+    while (sequence < end && room > 0 && size - at >= RECORD_HEADER_BYTES && record_header_is_plain_entry(bytes + at) &&
+           record_header_decode(bytes + at, seed, &header)) {
+        const size_t length = header.payload_bytes, payload_at = at + RECORD_HEADER_BYTES;
+        if (first_sequence + header.index != sequence || first_offset + header.stream_offset != offset ||
+            length + counted_bytes > room || record_bytes(length) > size - at ||
+            sum_payload(bytes + payload_at, length) != header.payload_crc)
+            break;
+        store_le16(bytes + payload_at - METADATA_LENGTH_BYTES, 0);
+        *item++ = (struct walrus_entry){.data = (const void *)(buffer_offset + payload_at),
+                                        .length = length,
+                                        .sequence = sequence++,
+                                        .offset = offset,
+                                        .time_ns = header.time_ns};
+        offset += length + delimiter_bytes;
+        room -= length + counted_bytes;
+        at += record_bytes(length);
+    }
+    entries->count = (size_t)(item - entries->items);
+    reading->sequence = sequence;
+    reading->offset = offset;
+    reading->at.place += at;
+    return at;
+}
+
 /*
  * Takes the records out of `size` bytes at buffer_offset. Moves reading->at.place behind what it took. *need is set to
  * the bytes of a record that does not fit the chunk. Damage is a result only when there was no entry before it.
@@ -262,6 +315,8 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
         reading->offset += header.payload_bytes + topic->delimiter_bytes;
         reading->at.place += total;
         at += total;
+        if (extension == 0)
+            at += take_plain_entries(reading, buffer_offset + at, size - at, limit);
     }
     if (damage && entries->count == 0)
         return read_damaged(topic, block, reading->at.place, reading->sequence, damage, error);
