@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,6 +33,7 @@
 #define REPLY_BYTES_MAX ((size_t)64 << 10)
 #define REPLY_LINE_MAX 640
 #define SMALL_GROUP_BYTES 2048u /* counted with the open file */
+#define WOULD_WAIT (-1)         /* in place of an errno: nothing has been stored or reported */
 
 struct batch_session {
     struct caller caller;
@@ -42,6 +44,7 @@ struct batch_session {
     struct last_line last_line;
     pid_t opener; /* a thread; 0: unknown */
     bool is_lost; /* a crash has failed the batch, and no call has said so yet */
+    bool is_write_only;
 };
 
 static struct batch_session *attach(struct open_file *file, uint64_t total_bytes)
@@ -72,6 +75,7 @@ static int batch_open(struct request *request, struct open_file *file, const str
     }
     caller_read_umask(&session->caller, request->req);
     session->opener = fuse_req_ctx(request->req)->pid;
+    session->is_write_only = (request->file_info.flags & O_ACCMODE) == O_WRONLY;
     return count_groups(file, &session->caller);
 }
 
@@ -106,6 +110,9 @@ static void add_reply(struct batch_session *session, const char *format, ...)
 {
     char line[REPLY_LINE_MAX];
     va_list arguments;
+    if (session->is_write_only) {
+        return;
+    }
     va_start(arguments, format);
     int formatted = vsnprintf(line, sizeof line - 1, format, arguments);
     va_end(arguments);
@@ -143,12 +150,15 @@ static void close_targets(struct service_topic **topics, size_t count)
 }
 
 /* Opens all topics of the batch. None is made before all could be: a batch that is refused leaves nothing behind. */
-static int open_targets(struct fs *fs, struct batch_session *session, struct service_topic **topics)
+static int open_targets(struct fs *fs, struct batch_session *session, struct service_topic **topics, bool may_wait)
 {
     const struct batch_parser *parser = &session->parser;
     bool lacks_some = false;
     for (int create = 0; create < 2; create++) {
         struct walrus_error error;
+        if (lacks_some && !may_wait) {
+            return WOULD_WAIT;
+        }
         if (lacks_some && service_keep_together(fs->log, parser->topics, parser->topic_count, &error) != WALRUS_OK) {
             add_refusal(fs, session, error.system_errno, error.message);
             return error.system_errno;
@@ -195,13 +205,14 @@ static void add_success(struct batch_session *session, const struct walrus_recei
     }
 }
 
-static int append_staged(struct fs *fs, struct batch_session *session, struct service_topic **topics)
+static int append_staged(struct fs *fs, struct batch_session *session, struct service_topic **topics, bool may_wait)
 {
     const struct batch_parser *parser = &session->parser;
     struct walrus_error error;
     struct service_batch_entry *entries = malloc(parser->entry_count * sizeof *entries);
     struct walrus_receipt *receipts = malloc(parser->entry_count * sizeof *receipts);
     struct walrus_slice *metadata = malloc(parser->entry_count * sizeof *metadata);
+    bool has_metadata = false;
     int status = 0;
     if (entries == NULL || receipts == NULL || metadata == NULL) {
         add_refusal(fs, session, ENOMEM, "out of memory");
@@ -217,15 +228,24 @@ static int append_staged(struct fs *fs, struct batch_session *session, struct se
         entries[i] = (struct service_batch_entry){.topic = topics[entry->topic],
                                                   .data = entry->length > 0 ? parser->data + entry->offset : NULL,
                                                   .length = entry->length};
+        has_metadata |= entry->metadata_length > 0;
+    }
+    for (size_t i = 0; has_metadata && i < parser->entry_count; i++) {
         metadata[i] = batch_parser_metadata(parser, i);
     }
-    unsigned flags = fs->options->batch_uring ? WALRUS_USE_RING : 0;
-    if (entry_ids_check_batch(entries, metadata, parser->entry_count, &error) != WALRUS_OK ||
-        service_append_topics_with_metadata(fs->log, entries, metadata, parser->entry_count, flags, receipts, &error) !=
-            WALRUS_OK) {
+    unsigned flags = (fs->options->batch_uring ? WALRUS_USE_RING : 0) | (may_wait ? 0 : WALRUS_NONBLOCK);
+    enum walrus_code code =
+        has_metadata ? entry_ids_check_batch(entries, metadata, parser->entry_count, &error) : WALRUS_OK;
+    if (code == WALRUS_OK) {
+        code = service_append_topics_with_metadata(fs->log, entries, has_metadata ? metadata : NULL,
+                                                   parser->entry_count, flags, receipts, &error);
+    }
+    if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
+        status = WOULD_WAIT;
+    } else if (code != WALRUS_OK) {
         status = error.system_errno;
         add_refusal(fs, session, status, error.message);
-    } else {
+    } else if (!session->is_write_only) {
         add_success(session, receipts);
     }
     free(entries);
@@ -235,7 +255,7 @@ static int append_staged(struct fs *fs, struct batch_session *session, struct se
 }
 
 /* Appends what is staged. Whatever the outcome, the next batch starts empty. */
-static int commit(struct fs *fs, struct batch_session *session)
+static int commit(struct fs *fs, struct batch_session *session, bool may_wait)
 {
     size_t topic_count = session->parser.topic_count;
     int status = 0;
@@ -251,9 +271,9 @@ static int commit(struct fs *fs, struct batch_session *session)
             status = ENOMEM;
             add_refusal(fs, session, ENOMEM, "out of memory");
         } else {
-            status = open_targets(fs, session, topics);
+            status = open_targets(fs, session, topics, may_wait);
             if (status == 0) {
-                status = append_staged(fs, session, topics);
+                status = append_staged(fs, session, topics, may_wait);
             }
             close_targets(topics, topic_count);
         }
@@ -293,7 +313,7 @@ static int take_input(struct fs *fs, struct batch_session *session, const void *
         case BATCH_MORE:
             break;
         case BATCH_COMMIT:
-            status = commit(fs, session);
+            status = commit(fs, session, true);
             break;
         case BATCH_ABORT:
             add_reply(session, "OK aborted=%zu", session->parser.aborted_count);
@@ -312,17 +332,43 @@ static int take_input(struct fs *fs, struct batch_session *session, const void *
     return first_status != 0 ? first_status : check_line_ends(fs, session);
 }
 
+/* As take_input(), for a write that is exactly one batch, because only that is simple to take back. Or WOULD_WAIT. */
+static int take_whole_batch(struct fs *fs, struct batch_session *session, const void *data, size_t length)
+{
+    static const char last[] = "\nCOMMIT\n";
+    struct batch_parser *parser = &session->parser;
+    const uint64_t line = parser->line;
+    if (!batch_parser_is_between_lines(parser) || parser->entry_count > 0 || parser->metadata_length > 0 ||
+        length < strlen(last) || memcmp((const char *)data + length - strlen(last), last, strlen(last)) != 0) {
+        return WOULD_WAIT;
+    }
+    const bool is_whole = batch_parser_feed(parser, &data, &length) == BATCH_COMMIT && length == 0;
+    int status = is_whole ? commit(fs, session, false) : WOULD_WAIT;
+    if (status == WOULD_WAIT) {
+        batch_parser_reset(parser);
+        parser->line = line;
+    }
+    return status;
+}
+
 static bool batch_write(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
-    if (!may_wait) {
+    if ((!may_wait && service_lookups_wait(request->fs->log)) || !open_file_lock(file, may_wait)) {
         return false;
     }
-    open_file_lock(file, true);
     struct batch_session *session = file->state;
-    last_line_note_writer(&session->last_line, request);
+    int status = EIO;
     /* A writer that has not heard of the loss may be inside a payload, where ABORT is no command. */
-    int status = session->is_lost ? EIO : take_input(request->fs, session, request->data, request->size);
+    if (!session->is_lost) {
+        status = (may_wait ? take_input : take_whole_batch)(request->fs, session, request->data, request->size);
+    }
+    if (status == WOULD_WAIT) {
+        file->kept.is_unchanged = true;
+        open_file_unlock(file);
+        return false;
+    }
+    last_line_note_writer(&session->last_line, request);
     session->is_lost = false;
     kept_file_note_write(&file->kept, request->requester.unique, status);
     open_file_unlock(file);
@@ -447,6 +493,7 @@ static void batch_save(struct open_file *file, struct handover *state)
     handover_put_bytes(state, "replies", session->replies, session->reply_length);
     handover_put_number(state, "total_bytes", parser->limits.total_bytes);
     handover_put_number(state, "owes_error", session->is_lost);
+    handover_put_number(state, "is_write_only", session->is_write_only);
     if (handover_is_brief(state) && parser->entry_count > 0) {
         handover_put_number(state, "batch_is_lost", true);
         handover_put_number(state, "line", parser->line);
@@ -487,6 +534,7 @@ static int batch_restore(struct fs *fs, struct open_file *file, const struct nod
     }
     session->reply_length = reply_length;
     session->is_lost = handover_number(record, "owes_error") != 0;
+    session->is_write_only = handover_number(record, "is_write_only") != 0;
     int status = staged_entries_restore(&session->parser, record);
     if (handover_number(record, "batch_is_lost") != 0) {
         lose_batch(session);

@@ -94,15 +94,13 @@ static bool find_order(struct shared_batch *batch, const struct walrus_batch_ent
 
 static void sort_entries(struct shared_batch *batch, const struct walrus_batch_entry *entries, size_t count)
 {
-    for (size_t i = 0; i < count; i++) {
-        const struct walrus_batch_entry *entry = &entries[given_index(batch, i)];
-        struct batch_part *part = batch->part_count > 0 ? &batch->parts[batch->part_count - 1] : NULL;
-        if (!part || part->topic != entry->topic) {
-            part = &batch->parts[batch->part_count++];
-            *part = (struct batch_part){.topic = entry->topic, .entries = &batch->slices[i], .first_index = i};
-        }
-        batch->slices[i] = (struct walrus_slice){entry->data, entry->length};
-        part->entry_count++;
+    for (size_t first = 0, end = 0; first < count; first = end) {
+        struct walrus_topic *topic = entries[given_index(batch, first)].topic;
+        for (const struct walrus_batch_entry *entry;
+             end < count && (entry = &entries[given_index(batch, end)])->topic == topic; end++)
+            batch->slices[end] = (struct walrus_slice){entry->data, entry->length};
+        batch->parts[batch->part_count++] = (struct batch_part){
+            .topic = topic, .entries = &batch->slices[first], .entry_count = end - first, .first_index = first};
     }
 }
 
@@ -537,17 +535,17 @@ static enum walrus_code append_one_topic(struct shared_batch *batch, size_t coun
 {
     struct walrus_topic *topic = batch->parts[0].topic;
     const struct append_terms terms = {.witness = batch->witness};
-    struct walrus_receipt next;
+    struct walrus_receipt first;
     enum walrus_code code = ((flags & WALRUS_USE_RING) ? topic_append_batch : topic_append_some)(
-        topic, batch->slices, batch->parts[0].metadata, count, terms, flags, NULL, &next, error);
-    for (size_t i = 0; code == WALRUS_OK && receipts && i < count; i++) {
-        receipts[i] = next; /* one topic: the order is the caller's */
-        if (next.sequence == WALRUS_REPEATED)
-            continue;
-        next.sequence++;
-        next.offset += batch->slices[i].length + topic->delimiter_bytes;
+        topic, batch->slices, batch->parts[0].metadata, count, terms, flags, NULL, &first, error);
+    if (code != WALRUS_OK || !receipts)
+        return code;
+    uint64_t offset = first.offset;
+    for (size_t i = 0; i < count; i++) { /* one topic: the order is the caller's */
+        receipts[i] = first.sequence == WALRUS_REPEATED ? first : (struct walrus_receipt){first.sequence + i, offset};
+        offset += batch->slices[i].length + topic->delimiter_bytes;
     }
-    return code;
+    return WALRUS_OK;
 }
 
 enum walrus_code log_append_batch(struct walrus_log *log, const struct walrus_batch_entry *entries,

@@ -72,7 +72,7 @@ expect "reply" "OK entries=1 sequence=2000" "${first% offset=*}"
 expect "reply" "ERR 22 line 3" "${second%%: *}"
 
 python3 - <<'PY' || fail "replies and errors"
-import errno, os, sys
+import errno, os, re, sys
 bad = 0
 def expect(name, wanted, got):
     global bad
@@ -113,6 +113,19 @@ expect('replies', 'OK entries=1 sequence=6 offset=24\nOK aborted=1', reply(f))
 expect('empty batch', 'EINVAL', send(f, b'COMMIT\n'))
 expect('reply', 'ERR 22 COMMIT without an entry', reply(f).split(';')[0])
 expect('content', b'slow\na\n', content('bin')[-7:])
+os.close(f)
+
+# A write that is one whole batch is tried without waiting. Whatever ends that try, the batch counts once.
+f = os.open('.batch', os.O_RDWR)
+expect('a new topic', 16, send(f, b'synced\t1\nCOMMIT\n'))
+with open('.config/synced', 'w') as config:
+    config.write('sync=each\n')
+for data in b'synced\t2\nCOMMIT\n', b'bin\tb\nsynced\t3\nCOMMIT\n', b'bin\tc\nCOMMIT\n' * 2, b'bin =9\nd\nCOMMIT\n', b'\nCOMMIT\n':
+    expect(data, len(data), send(f, data))
+expect('a wrong line before COMMIT', 'EINVAL', send(f, b'bin\te\nwrong\nCOMMIT\n'))
+expect('replies', ['OK'] * 6 + ['ERR 22 line 18'], [re.sub(' entries.*|:.*', '', line) for line in reply(f).split('\n')])
+expect('content', b'1\n2\n3\n', content('synced'))
+expect('content', b'slow\na\nb\nc\nc\nd\nCOMMIT\n\n', content('bin')[19:])
 os.close(f)
 
 for data, number, line in (
