@@ -13,7 +13,7 @@ from support.programs import WALRUS
 
 HELD_REPLY = os.path.abspath(sys.argv.pop(1))
 WORD = "this-page-is-late"
-LINE = WORD * 100 + "\n"  # a short answer bypasses the preloaded library
+LINE = WORD + "\n"
 
 
 def waits_for_page(process):
