@@ -50,7 +50,7 @@ done
 stop
 walrus -D "$DATA" check >/dev/null || fail "walrus check"
 
-walrus bench mount --runs=1 --size=100k --dir="$WORK" drain >/dev/null || fail "the installed benchmarks"
+walrus bench mount --runs=1 --size=100k --dir="$WORK" cat-drain >/dev/null || fail "the installed benchmarks"
 
 for file in bin/walrus-cli share/walrus/prometheus/walrus.rules.yml share/man/man1/walrus-serve.1.gz \
     share/doc/walrus/{CHANGELOG,docs/tutorial.md,examples/workers/worker.py} share/doc/libwalrus-dev/LICENSE.zstd; do
@@ -58,7 +58,8 @@ for file in bin/walrus-cli share/walrus/prometheus/walrus.rules.yml share/man/ma
 done
 [ -x "$root/usr/share/doc/walrus/examples/workers/worker.sh" ] || fail "the example worker is not executable"
 expect "checksums" 4 "$(sha256sum -c SHA256SUMS | grep -c 'deb: OK')"
-expect "units" 2 "$(find "$root" -name 'walrusfs@.service' -o -name 'walrus-node@.service' | wc -l)"
+readarray -t units < <(find "$root" -name '*@.service' -printf '%f\n' | LC_ALL=C sort)
+expect "units" "walrus-copy@.service walrus-node@.service walrusfs-remote@.service walrusfs@.service" "${units[*]}"
 [ -d "$root/etc/walrus" ] || fail "no package has /etc/walrus"
 for package in walrusfs walrus-tools; do
     dpkg-deb -f "$package"_*.deb Depends | grep libraft && fail "$package needs a libraft that Debian 12 lacks"
@@ -86,8 +87,9 @@ expect "upgrade" "restart --all" "$(postinst 0.2.1)"
 # Purging, below a root of its own. campaign.py tries it on a running system.
 mkdir -p system/srv/walrus/{orders,used} system/{queue,other} system/etc/systemd/system/multi-user.target.wants
 touch system/srv/walrus/used/file
-ln -s /nonexistent system/etc/systemd/system/multi-user.target.wants/walrusfs@orders.service
-ln -s /nonexistent system/etc/systemd/system/multi-user.target.wants/walrus-node@main.service
+for unit in "${units[@]}"; do
+    ln -s /nonexistent "system/etc/systemd/system/multi-user.target.wants/${unit/@/@orders}"
+done
 printf '%s\n' '/data /queue walrusfs guard,nofail 0 0' '/dev/sdx /other ext4 defaults 0 0' >system/etc/fstab
 guarded=(system/srv/walrus/{orders,used} system/{queue,other})
 immutable=

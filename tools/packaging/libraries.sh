@@ -74,7 +74,8 @@ build_microhttpd() {
 built_archive() {
     local source directory downloads
     source=$(source_of "lib$1-dev")
-    directory=$work/built/${source//[=:]/_}
+    # An archive from another recipe may lack parts.
+    directory=$work/built/${source//[=:]/_}_$(declare -f "build_$1" | sha256sum | cut -c -8)
     if [ ! -f "$directory/built.a" ]; then
         downloads=$(downloads_of deb-src "$(source_of libisal-dev)" "$(source_of libmicrohttpd-dev)")
         rm -rf "$directory"
