@@ -131,7 +131,11 @@ class Cluster(Commands):
         self.credential("user", "read,write", f"--uid={USER}")
 
         def fail_job(target):
-            return self.as_user(node, "consume", "-n1", "--exec=false", "--dead-letter", target, "work/jobs")
+            """On a busy machine the first shard can be without a leader, and nobody can check the target then."""
+            def verdict():
+                done = self.as_user(node, "consume", "-n1", "--exec=false", "--dead-letter", target, "work/jobs")
+                return None if f"topic '{target}' is unavailable" in done.stderr else done
+            return wait_until(verdict, f"the shard of {target} answers")
 
         wait_until(lambda: self.as_user(node, "topic", "create", "work/jobs").returncode == 0, "the topic exists")
         lookup = root.insist(node, operation(0, "LOOKUP", name="work"))
