@@ -184,6 +184,12 @@ enum walrus_code location_choose_way(struct location *location, struct walrus_er
     pid_t mounts_daemon = opened == WALRUS_OK ? service_mounted_daemon(mounted) : 0;
 
     (void)service_close(mounted, NULL);
+    /* Most logs have no key, and reading it takes as many requests as all the rest. */
+    if (mounts_daemon != 0 && socket_find_daemon(location->data_dir) == mounts_daemon) {
+        location->key[0] = '\0';
+        location->through_mount = false;
+        return WALRUS_OK;
+    }
     enum walrus_code code = opened == WALRUS_E_PERMISSION ? opened : read_key(location, error);
     if (code != WALRUS_OK)
         return code;

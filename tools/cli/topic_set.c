@@ -119,17 +119,15 @@ enum walrus_code topic_set_write(struct topic_set *set, uint32_t index, struct w
 
 enum walrus_code topic_set_learn(struct topic_set *set, uint32_t index, struct walrus_error *error)
 {
-    struct walrus_topic_info info;
-
     if (set->learnt_ns != 0 && monotonic_ns() - set->learnt_ns < REFRESH_NS)
         return WALRUS_OK;
     enum walrus_code code = topic_set_write(set, index, error);
     if (code == WALRUS_OK)
-        code = service_topic_info(set->topics[index], &info, error);
+        code = service_topic_info(set->topics[index], &set->info, error);
     if (code != WALRUS_OK)
         return code;
-    set->is_unique = info.is_unique;
-    set->framing = info.settings.framing;
+    set->is_unique = set->info.is_unique;
+    set->framing = set->info.settings.framing;
     set->learnt_ns = monotonic_ns();
     return WALRUS_OK;
 }

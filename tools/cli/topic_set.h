@@ -15,6 +15,7 @@ struct topic_set {
     /* Set by topic_set_learn(). */
     bool is_unique;
     enum walrus_framing framing;
+    struct walrus_topic_info info; /* of the partition that was asked */
     uint64_t learnt_ns;
 };
 

@@ -199,8 +199,8 @@ static void note_holder(struct produce *produce)
     const uint64_t former_id = produce->topic_id;
     struct walrus_topic_info info = {0};
 
-    if (!produce->set.found.is_directory)
-        (void)service_topic_info(produce->set.topics[0], &info, &(struct walrus_error){0});
+    if (!produce->set.found.is_directory && topic_set_learn(&produce->set, 0, &(struct walrus_error){0}) == WALRUS_OK)
+        info = produce->set.info;
     produce->reader.since_ns = info.created_ns;
     produce->reader.polls_ns = monotonic_ns() + NAME_POLL_NS;
     produce->topic_id = info.id;
@@ -326,7 +326,7 @@ static enum walrus_code prepare_append(struct produce *produce, uint32_t partiti
     enum walrus_code code = topic_set_write(&produce->set, partition, error);
 
     if (code == WALRUS_OK && produce->waits)
-        code = produce_wait_prepare(&produce->wait, produce->set.topics[partition], &produce->wait_queue, error);
+        code = produce_wait_prepare(&produce->wait, &produce->set, partition, &produce->wait_queue, error);
     if (code != WALRUS_OK || produce->ends[partition] != WALRUS_NOWHERE || !service_is_remote(produce->log))
         return code;
     code = service_topic_info(produce->set.topics[partition], &info, error);
@@ -474,27 +474,16 @@ static int notice_changes(struct produce *produce)
     return CLI_OK;
 }
 
-/* Partition 0 has the settings of a partitioned topic. */
-static enum walrus_code read_info(struct produce *produce, struct walrus_topic_info *info, struct walrus_error *error)
-{
-    enum walrus_code code = topic_set_write(&produce->set, 0, error);
-
-    return code == WALRUS_OK ? service_topic_info(produce->set.topics[0], info, error) : code;
-}
-
 /* Only the first batch is checked, since all get the same options. */
 static void check_retention(struct produce *produce, struct walrus_slice metadata)
 {
-    struct walrus_topic_info info;
-    struct walrus_error error = {0};
     uint64_t now_ns = realtime_ns();
     uint64_t due_ns = 0;
 
     produce->has_checked_retention = true;
-    if (walrus_metadata_not_before(metadata, now_ns, &due_ns, NULL) != WALRUS_OK || due_ns <= now_ns ||
-        read_info(produce, &info, &error) != WALRUS_OK)
+    if (walrus_metadata_not_before(metadata, now_ns, &due_ns, NULL) != WALRUS_OK || due_ns <= now_ns)
         return;
-    time_option_check_retention(produce->cli, produce->topic_name, &info, due_ns);
+    time_option_check_retention(produce->cli, produce->topic_name, &produce->set.info, due_ns);
 }
 
 /* Asks the partition that the first entry may go to, because the others may be on a shard that is down. */
@@ -862,13 +851,12 @@ static uint64_t input_bytes(const struct produce *produce)
 static int produce_all(struct produce *produce)
 {
     struct walrus_error error = {0};
-    struct walrus_topic_info info = {0};
     int status = CLI_OK;
 
-    if (!produce->is_partitioned && read_info(produce, &info, &error) != WALRUS_OK)
+    if (!produce->is_partitioned && topic_set_learn(&produce->set, 0, &error) != WALRUS_OK)
         return cli_fail(produce->cli, &error, NULL);
-    produce->route.tallies[0].first_sequence = info.next_sequence;
-    produce->route.tallies[0].next_sequence = info.next_sequence;
+    produce->route.tallies[0].first_sequence = produce->set.info.next_sequence;
+    produce->route.tallies[0].next_sequence = produce->set.info.next_sequence;
     progress_begin(&produce->progress, "produce", true, input_bytes(produce));
     if (produce->cli->argument_count == 1)
         status = produce_file(produce, "-");
@@ -904,7 +892,7 @@ static int mark_as_calls(struct produce *produce)
 
     /* The first append meets any error of this again, and can wait for an outage to end. */
     if (wait->group[0] == '\0' && topic_set_write(&produce->set, 0, &error) == WALRUS_OK)
-        (void)produce_wait_prepare(wait, produce->set.topics[0], &produce->wait_queue, &error);
+        (void)produce_wait_prepare(wait, &produce->set, 0, &produce->wait_queue, &error);
     const struct walrus_field header = {.kind = WALRUS_FIELD_HEADER,
                                         .name = {WALRUS_CALL, strlen(WALRUS_CALL)},
                                         .value = {wait->group, strlen(wait->group)}};
@@ -920,8 +908,7 @@ static int await_answers(struct produce *produce)
 
     pipe_input_end_as_told();
     cli_catch_signals();
-    topic_set_close(&produce->set);
-    int status = produce_wait_run(&produce->wait, &look);
+    int status = produce_wait_run(&produce->wait, &produce->set, &look);
     produce->log = look.log;
     return status;
 }

@@ -120,16 +120,28 @@ static enum walrus_code ask(struct produce_wait *wait, struct call_queue *queue,
 
 /* ---- appending ---- */
 
-enum walrus_code produce_wait_prepare(struct produce_wait *wait, struct service_topic *topic, uint32_t *queue,
-                                      struct walrus_error *error)
+/* Whether set->info is that of its only topic, which saves a round trip. */
+static bool has_info(const struct topic_set *set)
 {
-    struct walrus_topic_info info;
-    enum walrus_code code = service_topic_info(topic, &info, error);
+    return !set->found.is_directory && set->learnt_ns != 0;
+}
+
+static bool is_queue_of(const struct call_queue *queue, const struct walrus_topic_info *info)
+{
+    return queue->identity.id == info->id && queue->identity.created_ns == info->created_ns;
+}
+
+enum walrus_code produce_wait_prepare(struct produce_wait *wait, const struct topic_set *set, uint32_t partition,
+                                      uint32_t *queue, struct walrus_error *error)
+{
+    struct service_topic *topic = set->topics[partition];
+    struct walrus_topic_info info = set->info;
+    enum walrus_code code = has_info(set) ? WALRUS_OK : service_topic_info(topic, &info, error);
 
     if (code != WALRUS_OK)
         return code;
     for (*queue = 0; *queue < wait->queue_count; ++*queue) {
-        if (wait->queues[*queue].identity.id == info.id && wait->queues[*queue].identity.created_ns == info.created_ns)
+        if (is_queue_of(&wait->queues[*queue], &info))
             return WALRUS_OK;
     }
     struct call_queue added = {{info.id, info.created_ns, service_topic_name(topic)}, .answers_from = WALRUS_NO_JOB};
@@ -196,7 +208,7 @@ static enum walrus_code open_queue(struct call_queue *queue, struct service *log
 
         if (code == WALRUS_OK)
             code = service_topic_info(queue->topic, &info, error);
-        if (code == WALRUS_OK && info.id == queue->identity.id && info.created_ns == queue->identity.created_ns)
+        if (code == WALRUS_OK && is_queue_of(queue, &info))
             return code;
         service_topic_close(queue->topic);
         queue->topic = NULL;
@@ -302,10 +314,18 @@ static int await_calls(struct produce_wait *wait, struct waiting *waiting, struc
     return CLI_BROKEN_PIPE; /* main() reports the error of the output, or ends by the signal */
 }
 
-int produce_wait_run(struct produce_wait *wait, struct look *look)
+int produce_wait_run(struct produce_wait *wait, struct topic_set *set, struct look *look)
 {
     static struct waiting waiting = {.scope.gives_up = gives_up};
 
+    /* A handle through the mount may be open only for writing. */
+    for (size_t i = 0; i < wait->queue_count && has_info(set) && !cli_goes_through_mount(); i++) {
+        if (is_queue_of(&wait->queues[i], &set->info)) {
+            wait->queues[i].topic = set->topics[0];
+            set->topics[0] = NULL;
+        }
+    }
+    topic_set_close(set);
     waiting.began_ns = monotonic_ns();
     waiting.until_ns = wait->until_ns;
     waiting.sleep.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);

@@ -2,6 +2,7 @@
 #ifndef WALRUS_TOOLS_PRODUCE_WAIT_H
 #define WALRUS_TOOLS_PRODUCE_WAIT_H
 
+#include "tools/cli/topic_set.h"
 #include "tools/report/look.h"
 
 /* Set the first group of members, and zero the rest. */
@@ -19,15 +20,15 @@ struct produce_wait {
     bool has_failure;
 };
 
-/* Call it before each append to this topic or partition, and then the next call with the same `*queue`. */
-enum walrus_code produce_wait_prepare(struct produce_wait *wait, struct service_topic *topic, uint32_t *queue,
-                                      struct walrus_error *error);
+/* Call it before each append to this open partition, and then the next call with the same `*queue`. */
+enum walrus_code produce_wait_prepare(struct produce_wait *wait, const struct topic_set *set, uint32_t partition,
+                                      uint32_t *queue, struct walrus_error *error);
 
 /* `sequence` is that of a receipt. */
 void produce_wait_add(struct produce_wait *wait, uint32_t queue, uint64_t sequence, size_t count);
 
-/* Waits through look->log, which it may close and open again. Returns an exit code. */
-int produce_wait_run(struct produce_wait *wait, struct look *look);
+/* Closes `set`, and waits through look->log, which it may close and open again. Returns an exit code. */
+int produce_wait_run(struct produce_wait *wait, struct topic_set *set, struct look *look);
 
 void produce_wait_free(struct produce_wait *wait);
 
