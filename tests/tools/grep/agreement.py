@@ -17,7 +17,7 @@ WORDS = ["GET", "get", "error", "Error", "ERROR", "user1", "user17", "a_b", "a-b
          "{2}", "$5", "^up", "*", "\\", "aa", "abab", "", " ", "\t", "\r"]
 # \udcXX stands for the byte XX, which is not UTF-8 there.
 RARE_WORDS = ["größe", "GRÖßE", "日本", "\0", "é", "Ren\udce9 error", "a\udcc3 GET", "\udca9aa",
-              "Ошибка сети", "त्रुटि हुई", "خطأ ٣", "ข้อผิดพลาด", "uſer1", "x²"]
+              "Ошибка сети", "त्रुटि हुई", "خطأ ٣", "ข้อผิดพลาด", "uſer1", "x²", "fıle"]
 LOCALES = ["C", "C.UTF-8", "en_US.UTF-8"]
 CLASSES = [".", "[a-e]", "[^a-e]", "[[:digit:]]", "[[:upper:]]", "[^[:alpha:] ]", "[[:space:]]", "[]x[]", "[a\\]",
            "[-_]", "[+-.]", "\\w", "\\W", "\\s", "\\S"]
@@ -30,7 +30,7 @@ EDGES = [[""], ["-x", ""], ["-v", ""], ["*a"], ["\\(*a\\)"], ["^*"], ["a^"], ["$
          ["-E", "GET.*1|abab.*2"], ["-E", "GET.*1|y"], ["GE.*T 1"], ["-i", ".*größe"], ["-v", "error.*1"],
          [".*error"], ["-v", ".*GET"], ["-oE", "[^ ]+ error"], ["Ren.\\? error"], ["Ren\udce9"], ["-c", "\udcc3"],
          ["-oE", "\\w+$"], ["-o", "[[:alpha:]]*$"], ["-w", "त्रु"], ["-w", "Ren"], ["-ow", "aa"], ["Ren\\>"],
-         ["-i", "ошибка"],
+         ["-i", "ошибка"], ["-i", "file"],
          ["-i", "USER1$"], ["[--/]"], ["[0-9]$"], ["-oE", "a|a.*b"], ["-o", "a\\B."], ["-ow", "\\(a\\)\\1"],
          ["-x", "\\(ab\\)\\1"], ["-on", "\\(.\\)\\1"], ["-f", "/dev/null"], ["-v", "-f", "/dev/null"], ["[:a]b[:]"],
          ["-E", "[a-z]{4}[0-9]{2}"], ["-wE", "[a-b]{4}"], ["-iE", "[a-z]{2}([0-9]{5})?[öß]{2}"], ["-E", "^[A-Z]{5,}"],
@@ -124,7 +124,8 @@ class Agreement(unittest.TestCase):
         run(*walrus, "trim", "logs/trimmed", cut)
         run(*walrus, "topic", "create", "logs/empty")
         others = {"long": ['"Ren\udce9","msg":"' + "paid the order " * 300 + '" ERROR_DISK'],
-                  "states": ["".join(random.choices("ab", k=3000)) + "c" for _ in range(150)]}
+                  "states": ["".join(random.choices("ab", k=3000)) + "c" for _ in range(150)],
+                  "wide": ["".join(random.choices("аб", k=100)) + "c" for _ in range(400)]}
         for name, lines in others.items():
             produce(name, lines, "more")
             (self.files / "more" / name).write_bytes(text_of(lines))
@@ -172,6 +173,7 @@ class Agreement(unittest.TestCase):
         self.compare(walrus, ["-nFf", "list"], ["logs/packed"])
         # This has more states than the matcher's table holds.
         self.compare(walrus, ["-cE", "[ab]*a[ab]{20}c"], ["more/states"])
+        self.compare(walrus, ["-nE", "а(а|б){11}c"], ["more/wide"], "C.UTF-8")
 
     @unittest.skipIf(os.environ.get("WALRUS_HAS_NETWORK") == "0", "this build has no walrus serve")
     def test_through_a_daemon(self):

@@ -163,7 +163,11 @@ class Features(MountTest):
                 self.assertEqual(self.lines("grep", "--last", str(count), "-n", pattern, "logs/a",
                                             code=wanted.returncode),
                                  wanted.stdout.splitlines()[-count:])
-        self.assertEqual(self.lines("grep", "--last", "1", "-B", "2", "1795[23]", "logs/a"), lines[17950:17953])
+        # The first range from the end begins with line 17953.
+        self.assertEqual(self.lines("grep", "--last", "1", "-n", "-B", "2", "1795[23]", "logs/a"),
+                         ["17951-line 17951", "17952-line 17952", "17953:line 17953"])
+        for topics in "logs/a", "logs":
+            self.assertEqual(self.lines("grep", "--last", "1", "-h", "-A", "2", "17952", topics), lines[17951:17954])
         self.append("logs/b", "b 7", "b 17")
         self.append("logs/a", "a 7")
         self.assertEqual(self.lines("grep", "--last", "4", "7$"),
@@ -196,6 +200,23 @@ class Features(MountTest):
             (self.mnt / name).write_bytes(content)
             done = self.walrus("grep", "missing", name)
             self.assertEqual((done.returncode, "cannot search" in done.stderr), (65, True), name)
+
+    def test_gzipped_lines_have_the_time_of_their_file(self):
+        self.append("logs/a", "new")
+        for number, hours in (1, 2), (2, 3), (10, 4):
+            data = gzip.compress(b"old %d\n" % hours, mtime=time.time() - hours * 3600)
+            (self.mnt / f"logs/a.{number}.gz").write_bytes(data)
+        self.assertEqual(self.lines("grep", "-h", "--merge", ""), ["old 4", "old 3", "old 2", "new"])
+        self.assertEqual(self.lines("grep", "-h", "--last", "2", ""), ["old 2", "new"])
+        self.assertEqual(self.lines("grep", "-h", "--since", "150min", ""), ["new", "old 2"])
+
+    def test_follow_does_not_repeat_a_rotated_topic(self):
+        self.append("logs/a", "first")
+        grep = self.spawn(WALRUS, "grep", "--follow", "-h", "", "logs", stdout=subprocess.PIPE)
+        self.assertEqual(grep.stdout.readline(), b"first\n")
+        (self.mnt / "logs/a.1.gz").write_bytes(gzip.compress(b"first\n"))
+        self.append("logs/b", "second")
+        self.assertEqual(grep.stdout.readline(), b"second\n")
 
     def test_gzip_file_without_its_start(self):
         data = gzip.compress(os.urandom(3000).hex().encode())
