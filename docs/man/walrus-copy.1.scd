@@ -20,14 +20,16 @@ does an older one from before 2025.
 
 # FOLLOWING
 
-With *--follow*, the command goes on until a signal ends it. It is woken by appends to the 32 topics that were active last, and
-looks for other changes four times a second, or less often among many thousand topics. It waits for a log that is down, and
+With *--follow*, the command goes on until a signal ends it. The source's daemon wakes it for each append and each new topic. A
+source that is a server does so for appends to 1,000 topics. The command looks for any other change four times a second, or less
+often among many thousand topics, and so it does for a user who has only the mount. It waits for a log that is down, and
 reconnects to a server that has been silent for 30 seconds, or for *--remote-timeout*. A topic that fails is reported once and
 tried again, while the others go on.
 
 The source's group _copy:LOG:DIRECTORY_ has a cursor after the entries that are durable in the target, so *walrus top*, the status
-page and the metrics show the lag. Like any group it keeps unfinished entries from the retentions _default_ and _consumed_. Remove
-it with *walrus group rm* when you end the copy for good.
+page and the metrics show the lag, also before the target has ever answered. Like any group it keeps unfinished entries from the
+retentions _default_ and _consumed_. Remove it with *walrus group rm* when you end the copy for good. A user who has only the
+mount gets no such group.
 
 A log without a daemon is opened twice a second. Other commands wait for it meanwhile, so mount or serve a log that has writers.
 
@@ -38,9 +40,13 @@ If the source has freed entries before they were copied, the command says how ma
 All topics that have had a name go to the one topic of that name in the target, oldest first. That includes what a late writer
 adds to any of the last twelve, and a topic that logrotate has compressed and deleted, as long as it can be restored.
 
-In a directory, the older parts of a copied log are therefore left out: a topic that was renamed from _app.log_ to _app.log.1_,
-_app-20270105.log_ or _old/app.log.1_, and an archive such as _app.log.2.gz_. A topic that gets an unrelated name is copied anew
-under that name. So is the file that logrotate's _copytruncate_ creates, so use _create_ instead.
+In a directory, the older parts of a copied log are therefore left out:
+
+- a renamed topic whose old name has a successor, unless the rename only dropped an ending, as from _app.tmp_ to _app_;
+- a topic that was renamed from _app.log_ to a name such as _app.log.1_, _app-20270105.log_ or _old/app.log.1_;
+- an archive with a number or a date, such as _app.log.2.gz_ beside _app.log_.
+
+Any other renamed topic is copied anew under its new name, and its old copy stays. With *--follow*, that begins after two seconds.
 
 If the target's topic is renamed, a new one continues the copy. If it is deleted, the copy starts again with the source's first
 entry.
@@ -52,6 +58,8 @@ The command leaves a topic alone, says why, and exits with 65 in these cases:
 - The target's topic has entries of its own, or is the copy of another log or name. Choose another *--into*.
 - The source lacks entries that were copied, because it was restored from a backup or is a clone of another machine. Rename the
   target's topic. It keeps the old history, and a new topic gets all that the source has.
+
+It also goes on if the user may not read a topic or list a directory, and then exits with 77.
 
 If another writer appends to a copy, the command says so and goes on after those entries.
 

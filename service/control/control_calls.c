@@ -1,8 +1,8 @@
 /*
  * control_calls.c - executes one call of the control socket.
  *
- * Apart from HELLO and named requests, every call is decoded into a request (request.h). request_execute() runs it,
- * unless it waits.
+ * Apart from HELLO, WATCH_LOG and named requests, every call is decoded into a request (request.h). request_execute()
+ * runs it, unless it waits.
  *
  * A wait ends early when the client sends anything or goes. During a restart it gets no reply, and the next daemon
  * executes the call again.
@@ -23,6 +23,7 @@
 #define LIST_PART_BYTES ((size_t)256 << 10) /* a long list is sent in parts of about this size */
 #define REPLY_PART_BYTES ((size_t)1 << 20)  /* the same for the reply to a named request */
 #define POLL_MS_MAX 60000
+#define CHANGES_REST_MS 2U /* so that a fast writer does not wake a thread for each entry */
 
 static struct request_caller caller_of(struct control_session *session)
 {
@@ -97,6 +98,26 @@ static enum walrus_code watch_topic(struct control_session *session, const struc
         send_changes(session, wake_fd);
     service_watch_destroy(watch);
     close(wake_fd);
+    return code;
+}
+
+/* Each part of the reply has the bits of log_changes.h that were set since the part before. */
+static enum walrus_code watch_log(struct control_session *session, struct walrus_error *error)
+{
+    struct control_server *server = session->server;
+    struct log_watcher watcher = {.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+    if (watcher.wake_fd < 0)
+        return service_fail(error, WALRUS_E_NO_MEMORY, errno, "cannot watch the log: the daemon is out of descriptors");
+    enum walrus_code code = log_watchers_add(&server->log_watchers, server->service, &watcher, error);
+    while (code == WALRUS_OK && await_change(session, watcher.wake_fd, -1)) {
+        for (unsigned i = 0; i < LOG_CHANGE_WORDS; i++)
+            wire_put_number(&session->reply, atomic_exchange(&watcher.changes.words[i], 0));
+        if (!control_session_send_part(session))
+            break;
+        sleep_ms(CHANGES_REST_MS);
+    }
+    log_watchers_remove(&server->log_watchers, server->service, &watcher);
+    close(watcher.wake_fd);
     return code;
 }
 
@@ -201,6 +222,8 @@ enum walrus_code control_execute(struct control_session *session, uint32_t call,
         return service_fail(error, WALRUS_E_INVALID, EPROTO, "the first request on the control socket must be HELLO");
     if (call == CONTROL_REQUEST)
         return answer_named(session, &body, error);
+    if (call == CONTROL_WATCH_LOG)
+        return watch_log(session, error);
     if (call != CONTROL_OPERATE)
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "this program is too old for the daemon, which is version %s; upgrade it",

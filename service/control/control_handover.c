@@ -25,9 +25,8 @@ bool control_session_restore(struct control_session *session, const struct hando
     session->greeted = handover_number(record, "greeted") != 0;
     session->is_consumer = handover_number(record, "is_consumer") != 0;
     session->server->consumers += session->is_consumer;
-    if (body != NULL && length > 0) {
+    session->unanswered = (uint32_t)handover_number(record, "call");
+    if (body != NULL && length > 0)
         buffer_append(&session->body, body, length);
-        session->unanswered = (uint32_t)handover_number(record, "call");
-    }
     return handles_restore(&session->handles, session->server->service, record) && !session->body.failed;
 }

@@ -5,7 +5,7 @@
 #include <stdatomic.h>
 #include <sys/types.h>
 
-#include "service/core/service.h"
+#include "service/control/log_changes.h"
 
 struct control_session;
 
@@ -30,6 +30,7 @@ struct control_server {
     atomic_bool handing_over;                /* set before stop_fd is signalled */
     atomic_size_t large_bytes;               /* memory of the large requests of all clients */
     struct control_session *_Atomic stopped; /* the sessions that wait to be handed over */
+    struct log_watchers log_watchers;
 };
 
 #endif

@@ -4,6 +4,7 @@ service_sources += files(
   'control_message.c',
   'control_server.c',
   'control_session.c',
+  'log_changes.c',
   'socket_backend.c',
   'socket_calls.c',
   'socket_watch.c',

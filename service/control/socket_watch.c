@@ -1,4 +1,4 @@
-/* socket_watch.c - a watch on a daemon's topic: a connection of its own, and a thread that listens on it. */
+/* socket_watch.c - a watch on a daemon's topic or log: a connection of its own, and a thread that listens on it. */
 #include "service/control/socket_watch.h"
 
 #include <errno.h>
@@ -14,15 +14,22 @@ struct socket_watch {
     pthread_t thread;
     void (*wake)(void *context);
     void *context;
+    struct log_changes *changes; /* NULL for a topic */
+    atomic_bool has_ended;
 };
 
 static void *listen_for_wakes(void *argument)
 {
-    const struct socket_watch *watch = argument;
+    struct socket_watch *watch = argument;
+    const struct buffer *body = &watch->socket->connection.body;
     struct control_header header;
     bool goes_on;
     do { /* the end of the connection is a change too */
         goes_on = socket_receive(watch->socket, &header) == 0 && (header.flags & CONTROL_MORE) != 0;
+        struct wire_reader words = {.at = body->bytes, .left = body->length};
+        for (unsigned i = 0; watch->changes != NULL && goes_on && i < LOG_CHANGE_WORDS; i++)
+            watch->changes->words[i] |= wire_number(&words);
+        watch->has_ended = !goes_on;
         watch->wake(watch->context);
     } while (goes_on);
     return NULL;
@@ -66,21 +73,28 @@ static const char *present_name(struct service_topic *topic, char name[WALRUS_NA
     return service_topic_locate(topic->service, &wanted, name, READ_FRESH, NULL) == WALRUS_OK ? name : topic->name;
 }
 
-enum walrus_code socket_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
-                                     void **own, struct walrus_error *error)
+/* Without a topic, it watches the log. */
+static enum walrus_code create(const struct walrus_options *options, struct service_topic *topic,
+                               struct log_changes *changes, void (*wake)(void *context), void *context, void **own,
+                               struct walrus_error *error)
 {
     struct socket_watch *watch = malloc(sizeof *watch);
     if (watch == NULL)
         return service_fail_memory(error, "watch a topic");
-    *watch = (struct socket_watch){.wake = wake, .context = context};
-    const struct socket_connection *first = topic->service->own;
-    const struct walrus_options options = {.data_dir = first->directory};
+    *watch = (struct socket_watch){.wake = wake, .context = context, .changes = changes};
     char name[WALRUS_NAME_MAX + 1];
-    enum walrus_code code = socket_open(&options, &watch->socket, error);
+    enum walrus_code code = socket_open(options, &watch->socket, error);
     if (code == WALRUS_OK && !watch->socket->has_room_for_watch)
         code = service_fail(error, WALRUS_E_TOO_MANY, EMFILE, "the daemon has no room for another watch");
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK && topic != NULL) {
         code = subscribe(watch->socket, present_name(topic, name), error);
+    } else if (code == WALRUS_OK) {
+        watch->socket->by_parts = true;
+        (void)connection_begin(&watch->socket->connection);
+        code = connection_call(&watch->socket->connection, CONTROL_WATCH_LOG, NULL, 0, error);
+        for (unsigned i = 0; code == WALRUS_OK && i < LOG_CHANGE_WORDS; i++)
+            changes->words[i] = UINT64_MAX; /* as the first part says */
+    }
     if (code == WALRUS_OK)
         code = start_thread(watch, error);
     if (code == WALRUS_OK) {
@@ -91,6 +105,24 @@ enum walrus_code socket_watch_create(struct service_topic *topic, void (*wake)(v
         socket_close(watch->socket);
     free(watch);
     return code;
+}
+
+enum walrus_code socket_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
+                                     void **own, struct walrus_error *error)
+{
+    const struct socket_connection *first = topic->service->own;
+    return create(&(struct walrus_options){.data_dir = first->directory}, topic, NULL, wake, context, own, error);
+}
+
+enum walrus_code socket_watch_log(const struct walrus_options *options, struct log_changes *changes,
+                                  void (*wake)(void *context), void *context, void **own, struct walrus_error *error)
+{
+    return create(options, NULL, changes, wake, context, own, error);
+}
+
+bool socket_watch_has_ended(const void *own)
+{
+    return ((const struct socket_watch *)own)->has_ended;
 }
 
 void socket_watch_destroy(void *own)

@@ -79,8 +79,7 @@ static bool pack(struct copy_load *load)
     return !ZSTD_isError(size);
 }
 
-enum walrus_code service_copy_append(struct service_topic *topic, uint64_t version, uint64_t copied,
-                                     struct copy_load *load, bool packs, struct walrus_error *error)
+enum walrus_code copy_load_seal(struct copy_load *load, bool packs, struct walrus_error *error)
 {
     const size_t size = 2 * sizeof(uint64_t) + load->times.length + load->lengths.length + load->bytes.length;
     packs = packs && size >= PACKED_BYTES_MIN && size <= PACKED_BYTES_MAX;
@@ -95,8 +94,15 @@ enum walrus_code service_copy_append(struct service_topic *topic, uint64_t versi
     if (load->times.failed || load->lengths.failed || load->bytes.failed || load->slice.failed ||
         (packs && !pack(load)))
         return service_fail_memory(error, "copy entries");
-    return submit(topic, version, copied, packs ? COPY_IS_PACKED : 0,
-                  (struct walrus_slice){load->slice.bytes, load->slice.length}, error);
+    load->flags = packs ? COPY_IS_PACKED : 0;
+    return WALRUS_OK;
+}
+
+enum walrus_code service_copy_append(struct service_topic *topic, uint64_t version, uint64_t copied,
+                                     const struct copy_load *load, struct walrus_error *error)
+{
+    return submit(topic, version, copied, load->flags, (struct walrus_slice){load->slice.bytes, load->slice.length},
+                  error);
 }
 
 /* ---- the log ---- */

@@ -25,6 +25,7 @@ enum copy_flags { COPY_MOVES = 1 << 0, COPY_IS_PACKED = 1 << 1 };
 struct copy_load {
     size_t count;
     uint64_t last_ns;
+    unsigned flags; /* of the request in `slice` */
     struct buffer times, lengths, bytes;
     struct buffer columns, slice;
     struct ZSTD_CCtx_s *packer;
@@ -32,6 +33,9 @@ struct copy_load {
 
 void copy_load_clear(struct copy_load *load);
 void copy_load_add(struct copy_load *load, const struct walrus_entry *entry);
+
+/* Turns the entries into a request. `packs` is for a log on another machine. */
+enum walrus_code copy_load_seal(struct copy_load *load, bool packs, struct walrus_error *error);
 void copy_load_free(struct copy_load *load);
 
 enum walrus_code service_copy_find(struct service_topic *topic, struct walrus_copy_place *place,
@@ -39,9 +43,9 @@ enum walrus_code service_copy_find(struct service_topic *topic, struct walrus_co
 enum walrus_code service_copy_move(struct service_topic *topic, uint64_t version, uint64_t copied, const char *text,
                                    struct walrus_error *error);
 
-/* `packs` is for a log on another machine. */
+/* The load must be sealed. */
 enum walrus_code service_copy_append(struct service_topic *topic, uint64_t version, uint64_t copied,
-                                     struct copy_load *load, bool packs, struct walrus_error *error);
+                                     const struct copy_load *load, struct walrus_error *error);
 
 /* How many entries and bytes the mutation would store, at most. */
 void copy_measure(const struct mutation *copy, uint64_t *entry_count, uint64_t *bytes);

@@ -356,6 +356,8 @@ static enum walrus_code answer(struct service *service, struct query *query, str
         return mounted_lookup(service->own, query->name, query->row, error);
     if (query->kind == QUERY_LIST && query->name == NULL)
         return mounted_list_topics(service->own, query->visit, query->context, error);
+    if (query->kind == QUERY_LIST)
+        return mounted_list(service->own, query, error);
     if (query->kind == QUERY_TOPIC_REPORTS || (query->kind == QUERY_CURSOR_REPORTS && query->topic == NULL))
         return report(service, query, error);
     choose_file(service->own, query->topic, query->cursor);

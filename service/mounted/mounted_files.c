@@ -240,6 +240,31 @@ void mounted_begin_removal(struct mounted *mounted, const char *name)
     }
 }
 
+enum walrus_code mounted_list(struct mounted *mounted, const struct query *query, struct walrus_error *error)
+{
+    const bool is_root = query->name[0] == '\0';
+    struct dirent **items = NULL;
+    if (!is_root && mounted_check_name(query->name, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
+    int count = scandirat(mounted->root_fd, is_root ? "." : query->name, &items, NULL, NULL);
+    enum walrus_code code = count < 0 ? mounted_fail(mounted, errno, "list", query->name, error) : WALRUS_OK;
+    bool has_ended = false;
+    for (int i = 0; i < count; i++) {
+        char name[WALRUS_NAME_MAX + NAME_MAX + 2];
+        struct walrus_node node;
+        (void)snprintf(name, sizeof name, "%s%s%s", query->name, is_root ? "" : "/", items[i]->d_name);
+        if (code == WALRUS_OK && !has_ended && items[i]->d_name[0] != '.') {
+            code = mounted_lookup(mounted, name, &node, error);
+            node.name = items[i]->d_name;
+            has_ended = code == WALRUS_OK && query->visit(&node, query->context) != 0;
+            code = code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+        }
+        free(items[i]);
+    }
+    free((void *)items);
+    return code;
+}
+
 struct walk {
     int root_fd;
     int (*visit)(const void *node, void *context);

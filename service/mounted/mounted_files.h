@@ -38,6 +38,9 @@ enum walrus_code mounted_shape(struct mounted *mounted, const struct mutation *m
 /* Lists the directory of `name` if that may be a partition. The mount then accepts an unlink, as from rm -r. */
 void mounted_begin_removal(struct mounted *mounted, const char *name);
 
+/* Answers a QUERY_LIST of one directory, with the nodes that mounted_lookup() gives. */
+enum walrus_code mounted_list(struct mounted *mounted, const struct query *query, struct walrus_error *error);
+
 /* Visits the topics in all directories that the user may list. */
 enum walrus_code mounted_list_topics(struct mounted *mounted, int (*visit)(const void *node, void *context),
                                      void *context, struct walrus_error *error);

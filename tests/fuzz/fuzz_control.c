@@ -44,7 +44,8 @@ static struct service *open_service(struct memory_disk *disk)
 static bool waits(uint8_t call, const uint8_t *body, size_t length)
 {
     uint64_t number = call == CONTROL_OPERATE && length >= 8 ? wire_load64(body) : 0;
-    return number == READ_OPERATION(QUERY_TOPIC_WAIT) || number == READ_OPERATION(QUERY_TOPIC_WATCH);
+    return call == CONTROL_WATCH_LOG || number == READ_OPERATION(QUERY_TOPIC_WAIT) ||
+           number == READ_OPERATION(QUERY_TOPIC_WATCH);
 }
 
 static enum walrus_code ask(struct control_session *session, uint8_t call, const void *body, size_t length)

@@ -1,29 +1,33 @@
 /* walrus copy - its options, its two logs, and the loop that gives each route its turn. */
-#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/crc.h"
+#include "service/control/socket_backend.h"
+#include "service/control/socket_watch.h"
 #include "tools/cli/location.h"
 #include "tools/cli/output.h"
 #include "tools/cli/remote_log.h"
 #include "tools/cli/topic_choice.h"
 #include "tools/cmd/commands.h"
+#include "tools/copy/copy_lag.h"
 #include "tools/copy/copy_route.h"
 #include "tools/copy/copy_scan.h"
-#include "tools/report/topic_sleep.h"
 
 #define SCAN_MS 250U
+#define CHECK_MS 5000U /* also between two scans of a source that tells of its changes */
 #define SCAN_SHARE 10U /* at most one part in so many of the time goes to scans */
 #define SETTLE_MS 1000U
-#define RETRY_MS 2000U    /* for a route */
-#define RECONNECT_MS 500U /* for a log; also the pause in which others can open a log that has no daemon */
-#define ROUND_MS 5U       /* each round syncs the source, so a steady writer must not cause one for each entry */
-#define IDLE_MS 5000U     /* after which a route may lose its handles to another one */
+#define RETRY_MS 2000U        /* for a route */
+#define RECONNECT_MS 500U     /* for a log; also the pause in which others can open a log that has no daemon */
+#define ROUND_MS 5U           /* each round syncs the source, so a steady writer must not cause one for each entry */
+#define IDLE_MS 5000U         /* after which a route may lose its handles to another one */
+#define OPEN_ROUTES_MAX 1000U /* that keep their handles between visits */
 #define FOLLOW_TIMEOUT "30s"
 
 enum { KEY_TO = CLI_KEY_PRIVATE, KEY_INTO, KEY_TO_CREDENTIAL };
@@ -44,9 +48,13 @@ struct copy_command {
     const char *to;
     struct location target_location;
     struct side sides[2];
-    struct route *open[TOPIC_SLEEP_WATCHES_MAX]; /* those that keep their handles between visits */
+    void *watch; /* of the whole source, or NULL */
+    struct log_changes changes;
+    bool has_new_names;
+    uint64_t rests_ms; /* no scan begins before this */
     uint64_t scans_ms;
-    uint64_t settles_ms;
+    uint64_t checks_ms;
+    uint64_t commits_ms;
     int status;
 };
 
@@ -152,13 +160,20 @@ static int open_side(struct copy_command *command, struct side *side)
     return CLI_OK;
 }
 
+static void unwatch(struct copy_command *command)
+{
+    if (command->watch != NULL)
+        socket_watch_destroy(command->watch);
+    command->watch = NULL;
+}
+
 static void close_logs(struct copy_command *command, bool keeps_served)
 {
-    for (size_t i = 0; i < TOPIC_SLEEP_WATCHES_MAX; i++) {
-        if (command->open[i] != NULL)
-            route_close(command->open[i]);
-        command->open[i] = NULL;
-    }
+    for (struct route *route = command->copier.routes; route != NULL; route = route->hh.next)
+        route_close(route);
+    copy_lag_store(&command->copier);
+    if (!keeps_served)
+        unwatch(command);
     for (struct side *side = command->sides; side <= &command->sides[TARGET]; side++) {
         if (*side->log == NULL || (keeps_served && side->was_served))
             continue;
@@ -173,14 +188,16 @@ static void close_logs(struct copy_command *command, bool keeps_served)
         route->has_place = false;
         route->is_due = true;
     }
-    command->scans_ms = 0;
+    if (!keeps_served || command->copier.source == NULL)
+        command->scans_ms = 0;
 }
 
 /* After a failure: true if it came from a log that has to be opened again. */
 static bool has_lost_log(struct copy_command *command, const struct walrus_error *error)
 {
     for (struct side *side = command->sides; side <= &command->sides[TARGET]; side++) {
-        if (cli_stop_signal() != 0 || service_lookup(*side->log, "", &(struct walrus_node){0}, NULL) == WALRUS_OK)
+        if (cli_stop_signal() != 0 || *side->log == NULL ||
+            service_lookup(*side->log, "", &(struct walrus_node){0}, NULL) == WALRUS_OK)
             continue;
         cli_note(command->copier.cli, "lost the %s: %s", side->noun, error->message);
         side->is_awaited = true;
@@ -215,32 +232,7 @@ static bool settle(struct copy_command *command, struct route *route)
 {
     struct walrus_error error;
 
-    return route == NULL || route_settle(route, &error) == WALRUS_OK || note_failure(command, route, &error);
-}
-
-/* Lets the route keep its handles and be watched, if there is room or another one is idle. */
-static bool keep_or_close(struct copy_command *command, struct route *route, bool may_keep)
-{
-    struct route **best = command->open;
-
-    for (struct route **slot = command->open; slot < command->open + TOPIC_SLEEP_WATCHES_MAX && *best != route;
-         slot++) {
-        if (*slot == route || (*best != NULL && (*slot == NULL || (*slot)->used_ms < (*best)->used_ms)))
-            best = slot;
-    }
-    struct route *leaves = route;
-    if (may_keep && route->from != NULL &&
-        (*best == NULL || *best == route || (*best)->used_ms + IDLE_MS < route->used_ms)) {
-        leaves = *best != route ? *best : NULL;
-        *best = route;
-        (void)route_watch(route);
-    } else if (*best == route) {
-        *best = NULL;
-    }
-    const bool goes_on = settle(command, leaves);
-    if (leaves != NULL)
-        route_close(leaves);
-    return goes_on;
+    return route_settle(route, &error) == WALRUS_OK || note_failure(command, route, &error);
 }
 
 /* A name that is in no listing stays while a rotation has left it free. */
@@ -274,8 +266,14 @@ static bool run_round(struct copy_command *command, bool may_keep, bool *has_mor
         route->told = 0;
         *has_more |= route->is_behind;
         const bool ends = has_ended(copier, route);
-        if (!keep_or_close(command, route, may_keep && !ends))
+        if (may_keep && !ends && !route->is_rotation && copier->open_count <= OPEN_ROUTES_MAX) {
+            if (client_is_url(command->sides[SOURCE].options.data_dir))
+                route_watch(route);
+            continue;
+        }
+        if (!settle(command, route))
             return false;
+        route_close(route);
         if (ends)
             copy_scan_remove(route);
     }
@@ -302,51 +300,140 @@ static void copy_once(struct copy_command *command)
     }
     if (command->status == CLI_OK && copier->damaged_entries > 0)
         command->status = CLI_DATA;
+    if (command->status == CLI_OK && copier->has_left_out)
+        command->status = cli_exit_code(WALRUS_E_PERMISSION);
 }
 
-/* False if a log was lost, or the arguments cannot be listed. */
-static bool follow_for_a_round(struct copy_command *command, bool may_keep, bool *has_more)
+static void wake(void *copier)
 {
+    (void)eventfd_write(((struct copier *)copier)->wake_fd, 1);
+}
+
+static void take_changes(struct copy_command *command)
+{
+    struct log_changes taken;
+
+    for (unsigned i = 0; i < LOG_CHANGE_WORDS; i++)
+        atomic_init(&taken.words[i], atomic_exchange(&command->changes.words[i], 0));
+    command->has_new_names |= log_changes_have(&taken, LOG_CHANGE_OF_NAMES);
+    for (struct route *route = command->copier.routes; route != NULL; route = route->hh.next) {
+        for (size_t i = 0; i < COPY_MARKS_MAX && route->change_bits[i] != 0; i++) {
+            if (log_changes_have(&taken, route->change_bits[i]))
+                route->is_due = true;
+        }
+    }
+    if (command->watch != NULL && socket_watch_has_ended(command->watch)) {
+        unwatch(command);
+        command->scans_ms = 0;
+    }
+}
+
+/* Finds the routes that are due. False if the source was lost, or the arguments cannot be listed. */
+static bool look_at_source(struct copy_command *command)
+{
+    struct copier *copier = &command->copier;
+    const struct side *source = &command->sides[SOURCE];
     const uint64_t now_ms = monotonic_ms();
     struct walrus_error error;
 
-    if (now_ms >= command->scans_ms) {
-        if (copy_scan(&command->copier, &error) != WALRUS_OK) {
-            if (!has_lost_log(command, &error) && error.code == WALRUS_E_PERMISSION)
-                command->status = cli_fail(command->copier.cli, &error, NULL);
-            return false;
+    take_changes(command);
+    const bool is_time = now_ms >= command->scans_ms;
+    if (command->scans_ms != 0 && (now_ms < command->rests_ms || !(is_time || command->has_new_names)))
+        return true;
+    if (command->watch == NULL && source->was_served && !source->location->through_mount &&
+        !client_is_url(source->options.data_dir))
+        (void)socket_watch_log(&source->options, &command->changes, wake, copier, &command->watch, &error);
+    command->has_new_names = false;
+    if (copy_scan(copier, &error) != WALRUS_OK) {
+        if (!has_lost_log(command, &error) && error.code == WALRUS_E_PERMISSION)
+            command->status = cli_fail(copier->cli, &error, NULL);
+        return false;
+    }
+    if (command->watch == NULL)
+        copy_scan_find_changes(copier);
+    command->rests_ms = monotonic_ms() + SCAN_SHARE * (monotonic_ms() - now_ms);
+    command->scans_ms = monotonic_ms() + (command->watch != NULL && !copier->has_undecided ? CHECK_MS : SCAN_MS);
+    return true;
+}
+
+/*
+ * A route is settled once the target has usually synced by itself. New entries go first, unless it has waited for long.
+ * False if a log was lost.
+ */
+static bool settle_routes(struct copy_command *command)
+{
+    struct copier *copier = &command->copier;
+    const uint64_t now_ms = monotonic_ms();
+    bool is_woken = false;
+
+    for (struct route *route = copier->routes; route != NULL; route = route->hh.next) {
+        if (!route->is_unsettled)
+            route->settled_ms = now_ms;
+        if (route->from == NULL)
+            continue;
+        if (route->is_unsettled && now_ms >= route->settled_ms + (is_woken ? IDLE_MS : SETTLE_MS)) {
+            if (!settle(command, route))
+                return false;
+            is_woken = poll(&(struct pollfd){copier->wake_fd, POLLIN}, 1, 0) > 0;
         }
-        command->scans_ms = monotonic_ms() + MAX(SCAN_MS, SCAN_SHARE * (monotonic_ms() - now_ms));
+        if (!route->is_unsettled && copier->open_count >= OPEN_ROUTES_MAX && now_ms >= route->used_ms + IDLE_MS)
+            route_close(route);
     }
-    bool goes_on = run_round(command, may_keep, has_more);
-    if (now_ms >= command->settles_ms) {
-        for (size_t i = 0; goes_on && i < TOPIC_SLEEP_WATCHES_MAX; i++)
-            goes_on = settle(command, command->open[i]);
-        command->settles_ms = monotonic_ms() + SETTLE_MS;
+    return true;
+}
+
+/* False if a log was lost. */
+static bool follow_for_a_round(struct copy_command *command, bool *has_more)
+{
+    struct copier *copier = &command->copier;
+    const bool are_served = command->sides[SOURCE].was_served && command->sides[TARGET].was_served;
+
+    if (copier->source != NULL && !look_at_source(command))
+        return false;
+    if (copier->source != NULL && monotonic_ms() >= command->commits_ms) {
+        copy_lag_begin(copier);
+        command->commits_ms = monotonic_ms() + SETTLE_MS;
     }
-    return goes_on;
+    if (copier->source == NULL || copier->target == NULL)
+        return true;
+    if (monotonic_ms() >= command->checks_ms) {
+        copy_scan_check_some(copier);
+        command->checks_ms = monotonic_ms() + CHECK_MS;
+    }
+    return run_round(command, are_served, has_more) && settle_routes(command);
 }
 
 static void follow(struct copy_command *command)
 {
     struct copier *copier = &command->copier;
+    struct side *source = &command->sides[SOURCE];
+    struct side *target = &command->sides[TARGET];
+    struct rlimit files;
 
+    /* Through a mount, each handle is an open file. */
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0)
+        (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
+    source->was_served |= client_is_url(source->options.data_dir);
     while (command->status == CLI_OK && cli_stop_signal() == 0) {
         const uint64_t began_ms = monotonic_ms();
         bool has_more = false;
 
-        /* The target first, so that waiting for it does not keep writers from a source without a daemon. */
-        if ((command->status = open_side(command, &command->sides[TARGET])) == CLI_OK && copier->target != NULL)
-            command->status = open_side(command, &command->sides[SOURCE]);
-        const bool are_served = command->sides[SOURCE].was_served && command->sides[TARGET].was_served;
-        const bool is_open = copier->source != NULL && copier->target != NULL;
-        const bool has_run = is_open && follow_for_a_round(command, are_served, &has_more);
-        if (!has_run || !are_served) {
-            close_logs(command, has_run || !is_open);
+        /* A served source shows the lag while we wait for the target. Any other must stay free for its writers. */
+        if (!source->was_served && copier->target == NULL)
+            source->was_served = service_open_served(&source->options, &copier->source, NULL) == WALRUS_OK;
+        if (source->was_served || copier->target != NULL)
+            command->status = open_side(command, source);
+        const bool has_run = command->status == CLI_OK && follow_for_a_round(command, &has_more);
+        if (has_run && copier->target == NULL && (command->status = open_side(command, target)) == CLI_OK &&
+            copier->target != NULL)
+            continue;
+        if (!has_run || copier->source == NULL || copier->target == NULL || !source->was_served ||
+            !target->was_served) {
+            close_logs(command, has_run);
             (void)poll(NULL, 0, RECONNECT_MS);
         } else if (!has_more) {
             sleep_ms(ROUND_MS - MIN(ROUND_MS, monotonic_ms() - began_ms));
-            if (poll(&(struct pollfd){copier->wake_fd, POLLIN}, 1, SCAN_MS) > 0)
+            if (poll(&(struct pollfd){copier->wake_fd, POLLIN}, 1, command->has_new_names ? ROUND_MS : SCAN_MS) > 0)
                 (void)eventfd_read(copier->wake_fd, &(eventfd_t){0});
         }
     }
@@ -403,7 +490,8 @@ static int run(struct cli *cli, int argc, char **argv)
         copy_scan_remove(copier->routes);
     holder_list_free(&copier->holders);
     walrus_entries_free(&copier->entries);
-    copy_load_free(&copier->load);
+    copy_load_free(&copier->loads[0]);
+    copy_load_free(&copier->loads[1]);
     close(copier->wake_fd);
     return command.status;
 }

@@ -1,12 +1,15 @@
-/* copier.h - the state of `walrus copy`. One thread uses it, apart from the watches. See docs/internals/copy.md. */
+/* copier.h - the state of `walrus copy`. See docs/internals/copy.md. */
 #ifndef WALRUS_TOOLS_COPIER_H
 #define WALRUS_TOOLS_COPIER_H
 
 #include <stdatomic.h>
 #include <uthash.h>
 
+#include "service/core/broker.h"
 #include "tools/cli/cli.h"
 #include "tools/copy/copy_place.h"
+
+#define COPY_COMMITS_MAX 256U
 
 /* The topics that have had a name, oldest first. It owns their names. */
 struct holder_list {
@@ -24,7 +27,9 @@ struct route {
     uint64_t scan;
     uint64_t listed_id;
     struct walrus_attributes attributes; /* of the topic, with only the permissions that its directories leave */
-    bool is_rotation;                    /* its entries are copied under another name */
+    bool has_new_mode;
+    bool is_rotation;    /* its entries are copied under another name */
+    uint64_t decides_ms; /* until then it only may be a rotation; 0: that is decided */
 
     /* The source. */
     struct service_topic *from; /* one of the name's topics, or NULL */
@@ -32,6 +37,9 @@ struct route {
     struct service_watch *watch;
     uint64_t seen_id; /* the topic and its end, if the last visit has left nothing to do or to expect elsewhere */
     uint64_t seen_sequence;
+    uint16_t change_bits[COPY_MARKS_MAX]; /* of the name's last topics (log_changes.h), or 0 */
+    uint64_t begun_id;                    /* the topic that copy_lag_begin() has seen, and its cursor then */
+    uint64_t begun_sequence;
 
     /* The target. */
     struct service_topic *to; /* or NULL */
@@ -46,6 +54,8 @@ struct route {
     _Atomic bool is_due;
     bool is_behind;    /* the last visit has left entries for the next round */
     bool is_unsettled; /* the target may not be durable, and the group's cursor is behind */
+    uint64_t settled_ms;
+    uint64_t found_ms;
     uint64_t looked_ms;
     uint64_t used_ms;
     uint64_t resumes_ms; /* after a failure */
@@ -66,15 +76,24 @@ struct copier {
 
     struct route *routes;
     uint64_t scan; /* counts them */
-    bool has_told_of_group;
+    uint64_t checks;
+    size_t open_count; /* of the routes with `from` */
+    bool has_undecided;
+    bool has_left_out; /* a directory that the user may not list */
     uint64_t copied_entries;
     uint64_t missed_entries;
     uint64_t damaged_entries;
 
+    /* For copy_lag.h. */
+    struct service_commit commits[COPY_COMMITS_MAX];
+    bool closes_after_commit[COPY_COMMITS_MAX];
+    size_t commit_count;
+    bool has_told_of_group;
+
     /* For one route at a time. */
     struct holder_list holders;
     struct walrus_entries entries;
-    struct copy_load load;
+    struct copy_load loads[2]; /* one is sent while the other is filled */
 };
 
 /* Fills the list anew. It is empty if no topic has or has had the name. */

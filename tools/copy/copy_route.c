@@ -5,11 +5,15 @@
 #include <sys/param.h>
 
 #include "service/base/clock.h"
+#include "service/base/parallel.h"
+#include "service/control/log_changes.h"
+#include "tools/copy/copy_lag.h"
 #include "tools/copy/copy_target.h"
 
 #define LOAD_BYTES ((size_t)1 << 20)
 #define LOADS_PER_VISIT 16U /* so that one backlog does not hold up the other topics */
-#define ATTEMPTS_MAX 8U     /* of a visit, while the logs change under it */
+#define NEW_TOPIC_MS 1000U
+#define ATTEMPTS_MAX 8U /* of a visit, while the logs change under it */
 
 /* ---- handles ---- */
 
@@ -21,19 +25,19 @@ static void wake(void *context)
     (void)eventfd_write(route->copier->wake_fd, 1);
 }
 
-bool route_watch(struct route *route)
+void route_watch(struct route *route)
 {
     if (route->watch == NULL && route->from != NULL &&
         service_watch_create(route->from, wake, route, &route->watch, &(struct walrus_error){0}) == WALRUS_OK)
         wake(route); /* the topic may have grown since the visit */
-    return route->watch != NULL;
 }
 
 static void close_source(struct route *route)
 {
     if (route->watch != NULL)
         service_watch_destroy(route->watch);
-    service_topic_close(route->from);
+    route->copier->open_count -= route->from != NULL;
+    copy_lag_close(route->copier, route->from);
     free(route->info);
     route->watch = NULL;
     route->from = NULL;
@@ -55,9 +59,7 @@ static enum walrus_code fail_changed(struct walrus_error *error)
 
 enum walrus_code route_settle(struct route *route, struct walrus_error *error)
 {
-    struct copier *copier = route->copier;
     struct walrus_copy_place stored;
-    struct walrus_error own;
     enum walrus_code code;
 
     if (!route->is_unsettled || route->to == NULL || route->from == NULL)
@@ -69,16 +71,11 @@ enum walrus_code route_settle(struct route *route, struct walrus_error *error)
     if (stored.version != route->version || stored.copied != route->copied)
         return fail_changed(error);
     route->is_unsettled = false;
+    route->settled_ms = monotonic_ms();
     const struct walrus_name_holder open = {.id = route->info->id, .created_ns = route->info->created_ns};
     const struct copy_mark *mark = copy_place_mark_of(&route->place, &open);
-    struct service_commit commit = {route->from, mark != NULL ? (int64_t)mark->next_sequence : 0};
-    if (!copier->follows || !service_is_remote(copier->source) || route->info->deleted)
-        return WALRUS_OK;
-    code = service_offsets_commit(copier->source, copier->group, 0, &commit, 1, &own);
-    if ((code == WALRUS_E_PERMISSION || code == WALRUS_E_READ_ONLY) && !copier->has_told_of_group) {
-        cli_note(copier->cli, "%s: the source will not show the lag: %s", route->name, own.message);
-        copier->has_told_of_group = true;
-    }
+    if (mark != NULL && !route->info->deleted)
+        copy_lag_set(route->copier, route->from, mark->next_sequence);
     return WALRUS_OK;
 }
 
@@ -97,6 +94,7 @@ static enum walrus_code use_holder(struct route *route, const struct walrus_name
         if (route->info == NULL)
             return service_fail_memory(error, "open a topic");
         code = service_topic_open(route->copier->source, holder->name, 0, NULL, &route->from, error);
+        route->copier->open_count += code == WALRUS_OK;
     }
     if (code == WALRUS_OK)
         code = service_topic_info(route->from, route->info, error);
@@ -147,8 +145,11 @@ static enum walrus_code turn_to(struct route *route, size_t index, uint64_t sequ
     struct copier *copier = route->copier;
     struct copy_place *place = &route->place;
     const struct copy_mark *mark = copy_place_mark_of(place, &copier->holders.items[index]);
-    /* A new copy begins with what the source has. */
-    const uint64_t missed = sequence - (mark != NULL ? mark->next_sequence : place->count > 0 ? 0 : sequence);
+    /* A new copy begins with what the source had when the command found the topic. */
+    const uint64_t begun = route->begun_id == copier->holders.items[index].id ? route->begun_sequence : sequence;
+    const uint64_t missed = sequence - (mark != NULL       ? mark->next_sequence
+                                        : place->count > 0 ? 0
+                                                           : MIN(begun, sequence));
     char text[WALRUS_COPY_TEXT_MAX + 1];
 
     if (route->is_open && mark == &place->marks[place->active] && missed == 0)
@@ -170,11 +171,25 @@ static enum walrus_code turn_to(struct route *route, size_t index, uint64_t sequ
     return WALRUS_OK;
 }
 
-/* Collects consecutive entries before `end`. `*first` is the sequence of the first, or with none, where to go on. */
-static enum walrus_code fill_load(struct route *route, struct walrus_position *position, uint64_t end, uint64_t *first,
-                                  struct walrus_error *error)
+/* The work on one load. The next load is filled on another thread while this one is sent. */
+struct shipment {
+    struct route *route;
+    struct copy_load *load;
+    struct walrus_position position; /* after its entries */
+    uint64_t end;
+    uint64_t first; /* the sequence of its first entry, or with none, where to go on */
+    bool is_filled;
+    enum walrus_code code;
+    struct walrus_error error;
+};
+
+/* Collects consecutive entries before `end`. */
+static enum walrus_code fill_load(struct shipment *shipment, struct walrus_error *error)
 {
-    struct copy_load *load = &route->copier->load;
+    const struct route *route = shipment->route;
+    const uint64_t end = shipment->end;
+    struct walrus_position *position = &shipment->position;
+    struct copy_load *load = shipment->load;
     struct walrus_entries *entries = &route->copier->entries;
 
     copy_load_clear(load);
@@ -195,7 +210,7 @@ static enum walrus_code fill_load(struct route *route, struct walrus_position *p
         if (code != WALRUS_OK || after.sequence == position->sequence)
             return code != WALRUS_OK ? code : fail_changed(error);
         if (load->count == 0)
-            *first = entries->count > 0 ? entries->items->sequence : after.sequence;
+            shipment->first = entries->count > 0 ? entries->items->sequence : after.sequence;
         *position = after;
         if (entries->count == 0)
             return WALRUS_OK;
@@ -206,28 +221,68 @@ static enum walrus_code fill_load(struct route *route, struct walrus_position *p
     return WALRUS_OK;
 }
 
-static enum walrus_code send_load(struct route *route, uint64_t end, struct walrus_error *error)
+static enum walrus_code send_load(struct route *route, const struct copy_load *load, struct walrus_error *error)
 {
-    struct copier *copier = route->copier;
     struct copy_mark *mark = &route->place.marks[route->place.active];
-    enum walrus_code code = WALRUS_OK;
+    enum walrus_code code = service_copy_append(route->to, route->version, route->copied, load, error);
 
-    /* After a power cut, the source would give the sequences of lost entries out again. */
-    if (route->info->durable_sequence < mark->next_sequence + copier->load.count && !route->info->deleted) {
-        code = service_topic_sync(route->from, error);
-        route->info->durable_sequence = end;
-    }
-    if (code == WALRUS_OK || code == WALRUS_E_READ_ONLY)
-        code = service_copy_append(route->to, route->version, route->copied, &copier->load, copier->packs, error);
     if (code != WALRUS_OK)
         return code;
-    route->copied += copier->load.count;
+    route->copied += load->count;
     route->is_unsettled = true;
     route->used_ms = monotonic_ms();
-    copier->copied_entries += copier->load.count;
-    *mark =
-        (struct copy_mark){mark->id, mark->created_ns, mark->next_sequence + copier->load.count, copier->load.last_ns};
+    route->copier->copied_entries += load->count;
+    *mark = (struct copy_mark){mark->id, mark->created_ns, mark->next_sequence + load->count, load->last_ns};
     return WALRUS_OK;
+}
+
+/* Filling uses only the source, and sending only the target. */
+static void fill_or_send(void *item)
+{
+    struct shipment *shipment = item;
+    struct walrus_error *error = &shipment->error;
+
+    if (shipment->is_filled)
+        shipment->code = shipment->load->count > 0 ? send_load(shipment->route, shipment->load, error) : WALRUS_OK;
+    else if ((shipment->code = fill_load(shipment, error)) == WALRUS_OK)
+        shipment->code = copy_load_seal(shipment->load, shipment->route->copier->packs, error);
+    shipment->is_filled = true;
+}
+
+static bool is_unfilled(const void *item)
+{
+    return !((const struct shipment *)item)->is_filled;
+}
+
+static enum walrus_code ship(struct route *route, size_t index, struct walrus_position position, unsigned *loads_left,
+                             struct walrus_error *error)
+{
+    struct copier *copier = route->copier;
+    const uint64_t end = copier->holders.items[index].next_sequence;
+    struct shipment both[2] = {{route, &copier->loads[0], position, end}};
+    struct shipment *now = &both[0];
+
+    /* After a power cut, the source would give the sequences of lost entries out again. */
+    if (route->info->durable_sequence < end && !route->info->deleted) {
+        enum walrus_code code = service_topic_sync(route->from, error);
+
+        if (code != WALRUS_OK && code != WALRUS_E_READ_ONLY)
+            return code;
+    }
+    fill_or_send(now);
+    for (unsigned turn = 1; now->code == WALRUS_OK; turn++) {
+        const bool is_last = --*loads_left == 0 || now->position.sequence >= end;
+
+        both[1] = (struct shipment){route, &copier->loads[turn % 2], now->position, end};
+        if ((now->code = turn_to(route, index, now->first, true, &now->error)) == WALRUS_OK)
+            parallel_run(&(struct parallel_calls){both, sizeof *both, is_last ? 1 : 2, fill_or_send, is_unfilled});
+        if (is_last || now->code != WALRUS_OK)
+            break;
+        *now = both[1];
+    }
+    if (now->code != WALRUS_OK)
+        *error = now->error;
+    return now->code;
 }
 
 /* Copies up to the end that the list of holders shows, which keeps the order across a rotation. */
@@ -245,15 +300,7 @@ static enum walrus_code copy_holder(struct route *route, size_t index, unsigned 
         code = resume(route, mark, &position, error);
     if (code == WALRUS_OK && (mark == NULL || mark->next_sequence < end || !route->is_open))
         code = turn_to(route, index, position.sequence, false, error);
-    for (; code == WALRUS_OK && position.sequence<end && * loads_left> 0; --*loads_left) {
-        uint64_t first = 0;
-
-        if ((code = fill_load(route, &position, end, &first, error)) == WALRUS_OK)
-            code = turn_to(route, index, first, true, error);
-        if (code == WALRUS_OK && route->copier->load.count > 0)
-            code = send_load(route, end, error);
-    }
-    return code;
+    return code == WALRUS_OK && position.sequence < end ? ship(route, index, position, loads_left, error) : code;
 }
 
 /* ---- the name ---- */
@@ -307,7 +354,10 @@ static enum walrus_code copy_holders(struct route *route, bool is_first, struct 
     enum walrus_code code = check_succession(route, error);
 
     for (size_t i = first_to_copy(route); code == WALRUS_OK && i < holders->count && loads_left > 0; i++) {
-        if (has_news(route, i) || ((is_first || !route->is_open) && i + 1 == holders->count))
+        /* The cursor of a finished topic may have stayed behind, if the last run was killed. */
+        const bool is_checked = is_first && copy_place_mark_of(&route->place, &holders->items[i]) != NULL;
+
+        if (has_news(route, i) || is_checked || ((is_first || !route->is_open) && i + 1 == holders->count))
             code = copy_holder(route, i, &loads_left, error);
     }
     route->is_behind = loads_left == 0;
@@ -320,11 +370,13 @@ static enum walrus_code try_visit(struct route *route, struct walrus_error *erro
 {
     struct holder_list *holders = &route->copier->holders;
     const bool is_first = !route->has_place;
-    bool has_work = is_first;
+    bool has_work = is_first || route->has_new_mode;
     enum walrus_code code = holder_list_read(holders, route->copier->source, route->name, error);
 
     route->seen_id = 0;
     route->is_behind = false;
+    for (size_t i = 0; i < COPY_MARKS_MAX; i++)
+        route->change_bits[i] = i < holders->count ? log_change_of_topic(holders->items[holders->count - 1 - i].id) : 0;
     /* A topic that cannot be read counts as missed once another one follows it. */
     size_t count = holders->count;
     while (count > 0 && holders->items[count - 1].name[0] == '\0')
@@ -332,13 +384,23 @@ static enum walrus_code try_visit(struct route *route, struct walrus_error *erro
     if (code != WALRUS_OK || count == 0)
         return code;
     const struct walrus_name_holder *newest = &holders->items[count - 1];
+    /* A new topic often gets its mode in a second step, which a target may not let us repeat. */
+    if (route->copier->follows && count == 1 && newest->next_sequence == 0 &&
+        monotonic_ms() < route->found_ms + NEW_TOPIC_MS) {
+        route->is_due = true;
+        return WALRUS_OK;
+    }
     for (size_t i = first_to_copy(route); i < holders->count; i++)
         has_work |= has_news(route, i);
     if (has_work) {
-        if ((route->from == NULL && (code = use_holder(route, newest, error)) != WALRUS_OK) ||
+        /* This also brings the mode up to date, so that no entry follows a chmod unprotected. */
+        const bool uses_newest = route->from == NULL || route->info->id == newest->id;
+
+        if ((uses_newest && (code = use_holder(route, newest, error)) != WALRUS_OK) ||
             (code = copy_target_open(route, error)) != WALRUS_OK ||
             (code = copy_target_protect(route, error)) != WALRUS_OK)
             return code;
+        route->has_new_mode = false;
         code = copy_holders(route, is_first, error);
         /* A restored source mixes with nothing in a target that was rotated since. */
         if (code == WALRUS_E_EXISTS && route->is_inherited) {

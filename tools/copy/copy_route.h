@@ -10,11 +10,11 @@
  */
 enum walrus_code route_visit(struct route *route, struct walrus_error *error);
 
-/* Makes the copied entries durable, and then moves the cursor that shows the lag. */
+/* Makes the copied entries durable, and then lets the cursor that shows the lag move. */
 enum walrus_code route_settle(struct route *route, struct walrus_error *error);
 
-/* Lets an append to route->from set is_due and write to the copier's wake_fd. False if the log cannot do that. */
-bool route_watch(struct route *route);
+/* Lets an append to route->from set is_due and write to the copier's wake_fd. */
+void route_watch(struct route *route);
 
 /* Closes the handles without settling. */
 void route_close(struct route *route);

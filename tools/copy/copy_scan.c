@@ -1,11 +1,17 @@
 #include "tools/copy/copy_scan.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
 #include "service/base/array.h"
+#include "service/base/clock.h"
+#include "service/base/crc.h"
 #include "tools/cli/excerpts.h"
 #include "tools/copy/copy_route.h"
+
+#define SUCCESSOR_MS 2000U /* a renamed topic waits so long for a successor that makes it a rotation */
+#define CHECKS_PER_SCAN 16U
 
 /* ---- rotated logs ---- */
 
@@ -28,7 +34,7 @@ static bool is_below(const char *name, const char *directory)
     return length == 0 || (strncmp(name, directory, length) == 0 && (name[length] == '\0' || name[length] == '/'));
 }
 
-/* Whether the topic with this id has had `name`, which is copied. With the id 0, whether any renamed topic has. */
+/* Whether this topic has left `name`, which is copied. With the id 0, whether any topic has it or has had it. */
 static enum walrus_code has_left(struct copier *copier, const char *name, uint64_t id, bool *is_so,
                                  struct walrus_error *error)
 {
@@ -40,13 +46,13 @@ static enum walrus_code has_left(struct copier *copier, const char *name, uint64
         return WALRUS_OK;
     enum walrus_code code = holder_list_read(&copier->holders, copier->source, name, error);
     for (size_t i = 0; code == WALRUS_OK && i < copier->holders.count; i++)
-        *is_so |= !copier->holders.items[i].is_current && (id == 0 || copier->holders.items[i].id == id);
+        *is_so |= id == 0 || (!copier->holders.items[i].is_current && copier->holders.items[i].id == id);
     return code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
 }
 
 /*
  * Finds the log of which `name` is an older part, as app.log for app.log.1, app-20270105.log and old/app.log.1. An
- * archive is a new topic, so for it the name must do. `base` is "" if there is none.
+ * archive is a new topic, so for it a number or a date in the name must do. `base` is "" if there is none.
  */
 static enum walrus_code find_base(struct copier *copier, const char *name, uint64_t id, char base[WALRUS_NAME_MAX + 1],
                                   struct walrus_error *error)
@@ -61,7 +67,9 @@ static enum walrus_code find_base(struct copier *copier, const char *name, uint6
     bool is_found = false;
 
     for (const char *cut = last + 1; code == WALRUS_OK && !is_found && cut < end; cut++) {
-        for (unsigned way = 0; strchr(".-_", *cut) != NULL && code == WALRUS_OK && !is_found && way < 4; way++) {
+        const bool is_cut = strchr(".-_", *cut) != NULL && (!is_archive(name) || isdigit((unsigned char)cut[1]));
+
+        for (unsigned way = 0; is_cut && code == WALRUS_OK && !is_found && way < 4; way++) {
             const bool keeps_ending = way % 2 != 0;
 
             if (keeps_ending && (ending == NULL || ending <= cut))
@@ -76,6 +84,80 @@ static enum walrus_code find_base(struct copier *copier, const char *name, uint6
     return code;
 }
 
+/* A listing through the mount has no times. */
+static enum walrus_code was_renamed(struct copier *copier, const char *name, const struct walrus_node *node,
+                                    bool *is_so, struct walrus_error *error)
+{
+    const struct holder_list *holders = &copier->holders;
+
+    *is_so = node->changed_ns > node->created_ns;
+    if (node->created_ns != 0)
+        return WALRUS_OK;
+    enum walrus_code code = holder_list_read(&copier->holders, copier->source, name, error);
+    for (size_t i = 0; code == WALRUS_OK && i < holders->count; i++)
+        *is_so |= holders->items[i].is_current && holders->items[i].named_ns > holders->items[i].created_ns;
+    return code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
+}
+
+/*
+ * Any other new name is that of a rotation too if the old name has a successor, unless it only drops an ending, as from
+ * app.tmp to app. No log can be asked for a topic's old names, so this asks for the holders of each name.
+ */
+static enum walrus_code decide_renamed(struct copier *copier, struct walrus_error *error)
+{
+    const struct holder_list *holders = &copier->holders;
+    struct route *route = copier->routes;
+
+    while (route != NULL && route->decides_ms == 0)
+        route = route->hh.next;
+    copier->has_undecided = false;
+    for (route = route != NULL ? copier->routes : NULL; route != NULL; route = route->hh.next) {
+        if (route->scan != copier->scan || (route->is_rotation && route->decides_ms == 0))
+            continue;
+        enum walrus_code code = holder_list_read(&copier->holders, copier->source, route->name, error);
+        if (code != WALRUS_OK && code != WALRUS_E_PERMISSION)
+            return code;
+        for (size_t i = 0; i + 1 < holders->count; i++) {
+            const char *name = holders->items[i].name;
+            struct route *renamed = NULL;
+
+            HASH_FIND_STR(copier->routes, name, renamed);
+            if (renamed == NULL || renamed->decides_ms == 0 || strncmp(route->name, name, strlen(name)) == 0)
+                continue;
+            renamed->decides_ms = route->decides_ms = 0;
+            route->is_due = true;
+            route->is_rotation = false; /* also if topics have swapped their names */
+        }
+    }
+    for (route = copier->routes; route != NULL; route = route->hh.next) {
+        if (route->decides_ms != 0 && route->decides_ms <= monotonic_ms()) {
+            route->decides_ms = 0;
+            route->is_rotation = false;
+            route->is_due = true;
+        }
+        copier->has_undecided |= route->decides_ms != 0;
+    }
+    return WALRUS_OK;
+}
+
+/* A copy into a directory of the source would never end if it took its own topics. */
+static bool is_own_copy(struct copier *copier, const char *name)
+{
+    struct service_topic *topic = NULL;
+    struct walrus_copy_place stored;
+    struct walrus_error error;
+    struct copy_place place;
+
+    if (copier->into[0] == '\0' || !is_below(name, copier->into) || name[strlen(copier->into)] == '\0')
+        return false;
+    const char *original = name + strlen(copier->into) + 1;
+    const bool is_so = service_topic_open(copier->source, name, 0, NULL, &topic, &error) == WALRUS_OK &&
+                       service_copy_find(topic, &stored, &error) == WALRUS_OK && copy_place_read(&place, &stored) &&
+                       place.origin == crc64_sum(stored.log_id, original, strlen(original));
+    service_topic_close(topic);
+    return is_so;
+}
+
 /* ---- routes ---- */
 
 /* NULL without memory. */
@@ -86,6 +168,7 @@ static struct route *route_of(struct copier *copier, const char *name)
     HASH_FIND_STR(copier->routes, name, route);
     if (route == NULL && (route = calloc(1, sizeof *route + strlen(name) + 1)) != NULL) {
         route->copier = copier;
+        route->found_ms = route->settled_ms = monotonic_ms();
         route->is_due = true;
         memcpy(route->name, name, strlen(name));
         HASH_ADD_KEYPTR(hh, copier->routes, route->name, strlen(name), route);
@@ -119,24 +202,28 @@ static enum walrus_code add_topic(struct copier *copier, const char *name, const
 
     if (route == NULL)
         return service_fail_memory(error, "list the topics");
-    if (route->attributes.mode != node->attributes.mode) {
-        route->has_place = false;
-        route->is_due = true;
-    }
+    if (route->attributes.mode != node->attributes.mode)
+        route->is_due = route->has_new_mode = true;
     route->attributes = node->attributes;
     route->scan = copier->scan;
     route->is_rotation &= !is_named;
     if (route->listed_id == node->id)
         return WALRUS_OK;
-    if (!is_named && (node->changed_ns > node->created_ns || is_archive(name))) {
-        enum walrus_code code = find_base(copier, name, node->id, base, error);
-
-        if (code != WALRUS_OK)
-            return code;
-    }
+    bool is_renamed = false;
+    enum walrus_code code = is_named ? WALRUS_OK : was_renamed(copier, name, node, &is_renamed, error);
+    if (code == WALRUS_OK && !is_named && (is_renamed || is_archive(name)))
+        code = find_base(copier, name, node->id, base, error);
+    if (code != WALRUS_OK)
+        return code;
     route->listed_id = node->id;
-    route->is_rotation = base[0] != '\0';
-    if (!route->is_rotation)
+    route->is_due = true;
+    route->decides_ms = 0;
+    route->is_rotation = base[0] != '\0' || (!is_named && is_own_copy(copier, name));
+    if (is_renamed && !route->is_rotation) {
+        route->is_rotation = true;
+        route->decides_ms = monotonic_ms() + (copier->scan > 1 ? SUCCESSOR_MS : 0);
+    }
+    if (base[0] == '\0')
         return WALRUS_OK;
     if (is_archive(name) && copier->scan == 1)
         cli_note(copier->cli, "%s: left out as an archive of '%s'; name it to copy it", name, base);
@@ -204,24 +291,26 @@ static enum walrus_code add_argument(struct copier *copier, char *name, struct w
         return code;
     if (walk.directory.node.kind == WALRUS_NODE_TOPIC)
         return add_topic(copier, name, &walk.directory.node, true, error);
-    code = service_list(copier->source, name, add_found, &walk, error);
+    const enum walrus_code listed = code = service_list(copier->source, name, add_found, &walk, error);
     while (walk.count > 0) {
         const struct found *next = (walk.directory = walk.items[--walk.count], &walk.directory);
 
         if (code == WALRUS_OK && next->node.kind == WALRUS_NODE_TOPIC)
             code = add_topic(copier, next->name, &next->node, false, error);
-        /* A copy into the source's own directory would never end. */
-        else if (code == WALRUS_OK && !walk.has_failed && strcmp(next->name, copier->into) != 0)
+        else if (code == WALRUS_OK && !walk.has_failed)
             code = service_list(copier->source, next->name, add_found, &walk, error);
-        code = code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+        if (code == WALRUS_E_PERMISSION && copier->scan == 1)
+            cli_error(copier->cli, cli_exit_code(code), "%s: left out: %s", next->name, error->message);
+        copier->has_left_out |= code == WALRUS_E_PERMISSION;
+        code = code == WALRUS_E_NOT_FOUND || code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
         free(next->name);
     }
     free(walk.items);
-    return walk.has_failed ? service_fail_memory(error, "list the topics") : code;
+    return walk.has_failed ? service_fail_memory(error, "list the topics") : listed != WALRUS_OK ? listed : code;
 }
 
 /* One request tells for many names that they have not changed. */
-static void find_changes(struct copier *copier)
+void copy_scan_find_changes(struct copier *copier)
 {
     struct excerpts excerpts = {0};
     struct route *asked = copier->routes;
@@ -238,6 +327,20 @@ static void find_changes(struct copier *copier)
     buffer_free(&excerpts.texts);
 }
 
+void copy_scan_check_some(struct copier *copier)
+{
+    const uint64_t turns = HASH_COUNT(copier->routes) / CHECKS_PER_SCAN + 1;
+    uint64_t number = ++copier->checks;
+
+    for (struct route *route = copier->routes; route != NULL; route = route->hh.next) {
+        if (number++ % turns == 0 && !route->is_due) {
+            route_close(route);
+            route->has_place = false;
+            route->is_due = true;
+        }
+    }
+}
+
 enum walrus_code copy_scan(struct copier *copier, struct walrus_error *error)
 {
     const struct cli *cli = copier->cli;
@@ -251,6 +354,9 @@ enum walrus_code copy_scan(struct copier *copier, struct walrus_error *error)
         if (code != WALRUS_OK && (code != WALRUS_E_NOT_FOUND || !copier->follows))
             return code;
     }
-    find_changes(copier);
-    return WALRUS_OK;
+    for (struct route *route = copier->routes; route != NULL; route = route->hh.next) {
+        if (route->scan + 1 == copier->scan) /* it has lost its name */
+            route->is_due = true;
+    }
+    return decide_renamed(copier, error);
 }

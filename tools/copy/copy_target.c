@@ -30,6 +30,15 @@ static struct walrus_attributes attributes_for(const struct copier *copier, stru
                                       copier->packs ? 0 : getegid()};
 }
 
+/* The last scan knows the directories, and route->info is newer. */
+static struct walrus_attributes present_attributes(const struct route *route)
+{
+    struct walrus_attributes attributes = route->attributes;
+
+    attributes.mode &= route->info->settings.attributes.mode;
+    return attributes;
+}
+
 /* Makes the directory that ends at `slash` of the target's name like the source's. */
 static enum walrus_code make_directory(const struct copier *copier, const char *name, const char *slash,
                                        struct walrus_error *error)
@@ -69,7 +78,7 @@ static enum walrus_code open_or_create(struct route *route, const char *name, st
     for (const char *slash = strchr(name, '/'); code == WALRUS_OK && slash != NULL; slash = strchr(slash + 1, '/'))
         code = make_directory(copier, name, slash, error);
     walrus_topic_settings_init(&settings);
-    settings.attributes = attributes_for(copier, route->attributes, S_IRUSR | S_IWUSR);
+    settings.attributes = attributes_for(copier, present_attributes(route), S_IRUSR | S_IWUSR);
     settings.framing = route->info->settings.framing;
     return code == WALRUS_OK ? service_topic_open(copier->target, name, WALRUS_CREATE, &settings, &route->to, error)
                              : code;
@@ -155,7 +164,7 @@ enum walrus_code copy_target_open(struct route *route, struct walrus_error *erro
 /* Permissions that somebody has added in the target stay, unless the source loses them later. */
 enum walrus_code copy_target_protect(struct route *route, struct walrus_error *error)
 {
-    const uint32_t mode = attributes_for(route->copier, route->attributes, S_IRWXU).mode;
+    const uint32_t mode = attributes_for(route->copier, present_attributes(route), S_IRWXU).mode;
     const uint32_t lost = (uint32_t)route->place.mode & ~mode & (S_IRWXG | S_IRWXO);
     char name[WALRUS_NAME_MAX + 2];
     struct walrus_topic_info info;

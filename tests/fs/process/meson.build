@@ -81,7 +81,10 @@ if microhttpd.found()
     'metrics with Prometheus': ['metrics_http.py', ['Prometheus'], ['programs', 'extra']],
   }
   if have_cluster
-    python_tests += {'node unit': ['node_unit.py', [], ['plain', 'extra']]} # needs systemd
+    python_tests += { # these need systemd
+      'node unit': ['node_unit.py', ['NodeUnit'], ['plain', 'extra']],
+      'copy unit': ['node_unit.py', ['CopyUnit'], ['plain', 'extra']],
+    }
   endif
 endif
 foreach name, entry : python_tests

@@ -1,0 +1,89 @@
+#!/bin/bash
+# walrus copy: which topics of a directory it takes and under which names, a damaged source, and long backlogs.
+# shellcheck source=tests/fs/lib.sh
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:?}"
+setup
+cd "$WORK" || exit 99
+umask 022
+unset WALRUS_DATA_DIR
+if is_root; then start -o allow_other; else start; fi
+
+web() { "$WALRUS" -D mnt "$@"; }
+hub() { "$WALRUS" -D hub "$@"; }
+code_of() { "$@" >out 2>said; echo $?; }
+copy() { expect "copy $*" 0 "$(code_of web copy --to hub "$@")"; }
+said() { grep -q "$1" said || fail "it did not say '$1': $(<said)"; }
+has() { expect "$1 on the hub" "$2" "$(hub cat "$1" | xargs)"; }
+lists() { expect "the topics of $1" "$2" "$(hub topic ls "$1" | sed "s|^$1/||" | xargs)"; }
+
+# ---- a rotation to any name, also into another directory
+mkdir -p mnt/any/2027/01
+echo 1 >>mnt/any/current
+copy any
+echo 2 >>mnt/any/current
+mv mnt/any/current mnt/any/2027/01/yesterday
+echo 3 >>mnt/any/current
+copy any
+lists any current
+has any/current "1 2 3"
+
+# ---- other renames: without a successor, from a temporary name, and in a circle
+mkdir mnt/moved
+echo 1 >>mnt/moved/draft
+mv mnt/moved/draft mnt/moved/final
+echo 1 >>mnt/moved/report.tmp
+mv mnt/moved/report.tmp mnt/moved/report
+echo 2 >>mnt/moved/report.tmp
+copy moved
+has moved/final 1
+has moved/report 1
+mkdir mnt/circle
+for name in a b c; do echo $name >>mnt/circle/$name; done
+(cd mnt/circle && mv a x && mv b a && mv c b && mv x c)
+copy circle
+expect "the lines of a circle" "a b c" "$(hub cat circle | sort -u | xargs)"
+
+# ---- an archive stays out after its topic is deleted for good, but another log's archive is copied
+mkdir mnt/zipped
+echo 1 >>mnt/zipped/app.log
+copy zipped
+mv mnt/zipped/app.log mnt/zipped/app.log.1
+echo 2 >>mnt/zipped/app.log
+gzip mnt/zipped/app.log.1
+echo other | gzip >mnt/zipped/app-errors.log.gz
+web topic purge --all >/dev/null
+copy zipped
+lists zipped "app-errors.log.gz app.log"
+has zipped/app.log "1 2"
+
+# ---- the source has a directory with the name of --into
+mkdir -p mnt/sites/shop
+echo 1 >>mnt/sites/shop/access
+copy --into sites/shop sites
+has sites/shop/sites/shop/access 1
+
+# ---- a user who has only the mount names a directory
+if is_root || leave_out "another user needs root"; then
+    chmod 755 .
+    mkdir -m 777 theirs
+    mkdir -m 700 mnt/any/closed
+    echo 1 | tee -a mnt/any/closed/inside mnt/any/2027/open >>mnt/any/private
+    chmod 600 mnt/any/private
+    cp "$WALRUS" walrus
+    expect "another user" 77 "$(code_of setpriv --reuid 1001 --regid 1001 --clear-groups ./walrus -D mnt copy --to theirs/log any)"
+    said "any/closed: left out"
+    said "any/private: .*Permission denied"
+    expect "what it got" "any/2027/open:1 any/current:1 any/current:2 any/current:3" "$("$WALRUS" -D theirs/log grep '' | xargs)"
+fi
+
+# ---- a backlog of several visits, with damage in its middle
+seq -f %01000g 20000 | WALRUS_COMPRESS=off "$WALRUS" -D broken produce big
+IFS=: read -r file offset _ < <(grep -Habo 00000000009000 broken/segment-* | tail -n 1)
+printf X | dd of="$file" bs=1 seek="$offset" conv=notrunc status=none
+expect "a damaged source" 65 "$(code_of "$WALRUS" -D broken copy --json --to hub big)"
+said "missed 1 entry that the source cannot read"
+expect "its report" '{"copied":19999,"missed":1}' "$(jq -c . out)"
+expect "the rest" "$(seq -f %01000g 20000 | sed 9000d | cksum)" "$(hub cat big | cksum)"
+expect "the next run" 0 "$(code_of "$WALRUS" -D broken copy --to hub big)"
+finish
