@@ -15,7 +15,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Less than 5% of the disk on {{ $labels.instance }} is free. Consume, trim or set a retention."
+          summary: "Less than 5% of the disk on {{ $labels.instance }} is free. 'walrus stat --space' shows what takes it."
 
       - alert: WalrusDiskFilling
         expr: >-
@@ -33,7 +33,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Group {{ $labels.group }} is falling behind on topic {{ $labels.topic }}. Check its workers."
+          summary: "Group {{ $labels.group }} is falling behind on topic {{ $labels.topic }}. Run 'walrus group describe'."
 
       # A delayed job counts as unconsumed, so raise the limit for groups that delay jobs for longer.
       - alert: WalrusLagOld
@@ -58,7 +58,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "A group on {{ $labels.instance }} holds back partitions that it does not read. Run walrus group describe."
+          summary: "A group on {{ $labels.instance }} holds back partitions that it does not read. Run 'walrus group describe'."
 
       - alert: WalrusManyJobsDelayed
         expr: walrus_group_delayed_entries - walrus_group_due_later_entries > 1000
@@ -116,13 +116,20 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Dead letters wait in {{ $labels.topic }}. List them with walrus job ls, then redrive or cancel them."
+          summary: "Dead letters wait in {{ $labels.topic }}. List them with 'walrus job ls TOPIC', then redrive or cancel them."
+
+      - alert: WalrusNoWorkerYet
+        expr: walrus_topic_attention{reason="no worker yet"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs in {{ $labels.topic }} wait for a first worker. 'walrus job ls TOPIC' lists them."
 
       - alert: WalrusDamage
         expr: walrus_topic_damages > 0 or walrus_damaged_cursors > 0 or walrus_lost_cursors > 0
         labels: {severity: critical}
         annotations:
-          summary: "The log on {{ $labels.instance }} is damaged. Run walrus check."
+          summary: "The log on {{ $labels.instance }} is damaged. Stop the daemon, and run 'walrus check'."
 
       - alert: WalrusNoLeader
         expr: walrus_cluster_has_leader == 0
@@ -187,14 +194,14 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Shard {{ $labels.shard }} has no leader, so its topics fail. Run walrus cluster status."
+          summary: "Shard {{ $labels.shard }} has no leader, so its topics fail. Run 'walrus cluster status'."
 
       - alert: WalrusShardMissingCopies
         expr: max without (instance) (walrus_shard_missing_copies) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Shard {{ $labels.shard }} lacks copies. Run walrus cluster status. If a node is down, start it or remove it."
+          summary: "Shard {{ $labels.shard }} lacks copies. Run 'walrus cluster status'. If a node is down, start it or remove it."
 
       # The partition has fewer cursors than there are groups with a cursor in any partition of its topic.
       - alert: WalrusShardPartitionUnread

@@ -110,8 +110,9 @@ enum walrus_code walrus_cursor_set(struct walrus_cursor *cursor, uint64_t sequen
 {
     struct walrus_error own;
     enum walrus_code code = log_check_writable(cursor->shared->topic->log, error);
-    return code == WALRUS_OK ? topic_note_fault(cursor->shared->topic, cursor_set(cursor, sequence, &own), &own, error)
-                             : code;
+    if (code != WALRUS_OK)
+        return code;
+    return topic_note_fault(cursor->shared->topic, cursor_set(cursor, sequence, false, &own), &own, error);
 }
 
 enum walrus_code walrus_cursor_list(struct walrus_topic *topic,

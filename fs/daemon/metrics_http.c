@@ -140,8 +140,14 @@ static void name_program(const struct fs_options *options, struct buffer *progra
     buffer_append(program, "", 1);
 }
 
+static const char *argument_of(struct MHD_Connection *connection, const char *name)
+{
+    const char *value = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, name);
+    return value != NULL ? value : "";
+}
+
 /* The health and the nodes are those of this moment, also while the report on the topics waits for a shard. */
-static void render_status(struct metrics_http *metrics, const char *wanted, struct buffer *text)
+static void render_status(struct metrics_http *metrics, struct MHD_Connection *connection, struct buffer *text)
 {
     struct server *server = metrics->server;
     const struct service_worker here = service_worker_here(0);
@@ -158,11 +164,12 @@ static void render_status(struct metrics_http *metrics, const char *wanted, stru
     struct buffer own = {0};
     name_program(server->options, &own);
     const char *program = own.failed ? "walrus" : own.chars;
-    json_t *log =
-        metrics->status != NULL ? status_watch_json(metrics->status, wanted != NULL ? wanted : "", program) : NULL;
-    json_add(text, json_pack("{s:s, s:o, s:o, s:o, s:o, s:o}", "version", walrus_version(), "machine",
+    const struct status_query query = {argument_of(connection, "find"), argument_of(connection, "other"),
+                                       strcmp(argument_of(connection, "notes"), "all") == 0, program};
+    json_t *log = metrics->status != NULL ? status_watch_json(metrics->status, &query) : NULL;
+    json_add(text, json_pack("{s:s, s:o, s:o, s:o, s:o, s:o, s:b}", "version", walrus_version(), "machine",
                              json_name(here.machine), "program", json_name(program), "health", health_json(server),
-                             "nodes", nodes, "log", log));
+                             "nodes", nodes, "log", log, "is_remote", (int)server->options->is_remote));
     buffer_free(&own);
 }
 
@@ -246,7 +253,7 @@ static struct MHD_Response *respond(struct metrics_http *metrics, struct MHD_Con
         *status = MHD_HTTP_FORBIDDEN;
     } else if (strcmp(url, "/status.json") == 0) {
         *type = JSON_TEXT;
-        render_status(metrics, MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "find"), &text);
+        render_status(metrics, connection, &text);
     } else if (file < sizeof files / sizeof files[0]) {
         *type = files[file].type;
         buffer_append(&text, files[file].text, strlen((const char *)files[file].text));

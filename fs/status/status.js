@@ -7,7 +7,7 @@ const OLD_MS = 20000; // older figures get a notice
 const POINTS = 60;
 const SVG = 'http://www.w3.org/2000/svg';
 const TONES = {working: 'good', behind: 'warn', paused: 'warn', 'no workers': 'bad', stuck: 'bad', failing: 'bad',
-  damaged: 'bad', 'refuses appends': 'bad', 'many ids': 'warn', 'dead letters': 'warn'};
+  damaged: 'bad', 'refuses appends': 'bad', 'many ids': 'warn', 'dead letters': 'warn', 'no worker yet': 'bad'};
 
 const $ = (selector) => document.querySelector(selector);
 
@@ -35,14 +35,15 @@ function duration(ms) {
 let series = new Map();
 let shownSeries = new Map();
 
-// Returns the recent values. With `isCounter` these are rates per second.
-function track(key, timeMs, value, isCounter) {
+// Returns the recent values. With `isCounter` these are rates per second, except while the count of `jumps` changes.
+function track(key, timeMs, value, isCounter, jumps) {
   const own = series.get(key) ?? {values: []};
   shownSeries.set(key, own);
   if (own.timeMs === timeMs) return own.values;
   if (!isCounter) own.values.push(value);
-  else if (timeMs > own.timeMs) own.values.push(Math.max(value - own.last, 0) * 1000 / (timeMs - own.timeMs));
-  Object.assign(own, {timeMs, last: value, values: own.values.slice(-POINTS)});
+  else if (timeMs > own.timeMs && jumps === own.jumps)
+    own.values.push(Math.max(value - own.last, 0) * 1000 / (timeMs - own.timeMs));
+  Object.assign(own, {timeMs, jumps, last: value, values: own.values.slice(-POINTS)});
   return own.values;
 }
 
@@ -52,6 +53,13 @@ function element(tag, className, ...children) {
   const node = document.createElement(tag);
   if (className) node.className = className;
   node.append(...children);
+  return node;
+}
+
+// The key says which thing a row or a note is about.
+function keyed(tag, key, ...children) {
+  const node = element(tag, '', ...children);
+  node.dataset.key = key;
   return node;
 }
 
@@ -86,21 +94,42 @@ function update(parent, children) {
   while (parent.childNodes.length > children.length) parent.lastChild.remove();
 }
 
+// A node that is moved loses its selection. So with `keepsPlaces`, the order decides only where a new one goes.
+function updateList(parent, children, keepsPlaces) {
+  const wanted = new Set(children.map((child) => child.dataset.key));
+  const present = new Map([...parent.children].map((old) => [old.dataset.key, old]));
+  for (const [key, old] of present) if (!wanted.has(key)) old.remove();
+  let previous = null;
+  for (const child of children) {
+    const old = present.get(child.dataset.key);
+    const node = old ?? child;
+    if (old) update(old, [...child.childNodes]);
+    if (!old || (!keepsPlaces && old.previousSibling !== previous))
+      parent.insertBefore(node, previous ? previous.nextSibling : parent.firstChild);
+    previous = node;
+  }
+}
+
 function setText(selector, text) {
   if ($(selector).textContent !== text) $(selector).textContent = text;
 }
 
 // ---- what needs attention ----
 
+let wantsAllNotes = false;
+
 function problem(word, tone, subject, reason, command) {
   const advice = element('code', '', command);
   if (command) advice.tabIndex = 0;
-  return element('li', '', badge(word, tone), element('span', '', element('strong', '', ...subject), ' ', reason), advice);
+  const title = element('strong', '', ...subject);
+  return keyed('li', JSON.stringify([word, title.textContent, command]),
+      badge(word, tone), element('div', '', element('span', '', title, ' ', reason), advice));
 }
 
-function problemsOfDaemon({health, nodes, log, program}) {
+function problemsOfDaemon({health, nodes, log, program, is_remote: isRemote}) {
   const list = [];
-  const command = `${program} ${nodes.length > 0 ? 'cluster status' : 'stat'}`;
+  // Any command on a remote mount would wait in silence until its server is back.
+  const command = isRemote ? '' : `${program} ${nodes.length > 0 ? 'cluster status' : 'stat'}`;
   if (health !== 'ok') list.push(problem('unhealthy', 'bad', [], sentence(health), command));
   for (const node of nodes.filter((node) => !node.answers))
     list.push(problem('node down', 'bad', [`Node ${node.id}`], `does not answer at ${node.address}.`, command));
@@ -126,9 +155,12 @@ function problemOfQueue(queue) {
   return problem(queue.condition, TONES[queue.condition], subject, sentence(queue.reason) + lag, queue.command);
 }
 
-function problemOfGroup({group, command}) {
-  const reason = 'has never had a worker. Until it has, it keeps consumed entries of all topics on the disk. Start one, or delete the group.';
-  return problem('no workers', 'bad', ['Group ', name(group)], reason, command);
+function problemOfGroup({group, unread, command}) {
+  const others = unread.count - unread.rows.length;
+  const topics = unread.rows.join(', ') + (others > 0 ? ` and ${others.toLocaleString()} more` : '');
+  const reason = `has never had a worker${unread.count > 0 ? `, and no group reads ${topics}` : ''}. ` +
+    'Start its worker, or delete the group: until then, no topic frees its consumed entries.';
+  return problem('no worker yet', unread.count > 0 ? 'bad' : 'warn', ['Group ', name(group)], reason, command);
 }
 
 function showAttention(status) {
@@ -138,8 +170,10 @@ function showAttention(status) {
   const list = [...problemsOfDaemon(status), ...kinds.flatMap(([{rows}, describe]) => rows.map(describe))];
   const leftOut = kinds.reduce((sum, [{count: all, rows}]) => sum + all - rows.length, 0);
   const total = list.length + leftOut;
-  update($('#attention ul'), list);
-  setText('#attention .more', leftOut > 0 ? `And ${leftOut.toLocaleString()} more.` : '');
+  updateList($('#attention ul'), list, true);
+  setText('#all-notes', `Show ${leftOut.toLocaleString()} more`);
+  $('#all-notes').hidden = leftOut === 0 || wantsAllNotes;
+  setText('#attention .more', leftOut > 0 && wantsAllNotes ? `And ${leftOut.toLocaleString()} more. Search to find them.` : '');
   $('#attention').hidden = total === 0;
   if (status.health !== 'ok') showHealth('Unhealthy', 'bad');
   else if (total > 0) showHealth(`${total.toLocaleString()} ${total === 1 ? 'thing needs' : 'things need'} attention`, 'warn');
@@ -162,7 +196,7 @@ function showTotal(selector, values, unit) {
 
 function showTotals({taken_ms: time, topics, queues, disk}) {
   showTotal('#total-in', track('in', time, topics.appended, true), '/s');
-  showTotal('#total-out', track('out', time, queues.finished, true), '/s');
+  showTotal('#total-out', track('out', time, queues.consumed, true, queues.jumps), '/s');
   showTotal('#total-lag', track('lag', time, queues.lag, false), '');
   $('#disk').hidden = !disk;
   if (!disk) return;
@@ -173,60 +207,63 @@ function showTotals({taken_ms: time, topics, queues, disk}) {
 
 function queueRow(queue, time) {
   const key = JSON.stringify([queue.topic, queue.group]);
-  return element('tr', '',
+  return keyed('tr', key,
       cell(name(queue.topic), ' ', element('small', '', name(queue.group))),
       cell(badge(queue.condition, TONES[queue.condition])),
-      wideNumber(queue.kafka ? 'Kafka' : `${queue.busy_workers} of ${queue.workers}`),
+      wideNumber(['Kafka', 'copy'].includes(queue.kind) ? queue.kind : `${queue.busy_workers} of ${queue.workers}`),
       number(count(queue.lag)),
       element('td', 'wide', chart(track(`lag ${key}`, time, queue.lag, false))),
       number(queue.lag > 0 ? duration(queue.lag_ns / 1e6) : '–'),
       ...[queue.ready, queue.in_flight, queue.delayed + queue.waiting_for_key].map(count).map(wideNumber),
-      wideNumber(count(track(`out ${key}`, time, queue.finished, true).at(-1))),
+      wideNumber(count(track(`out ${key}`, time, queue.consumed, true, queue.jumps).at(-1))),
       ...[queue.acknowledged, queue.failed].map(count).map(wideNumber));
 }
 
 function topicRow(topic, time) {
   const rates = track(`in ${topic.topic}`, time, topic.appended, true);
-  return element('tr', '',
+  return keyed('tr', topic.topic,
       cell(name(topic.topic), ' ', element('small', '', topic.partitions > 0 ? `${topic.partitions} partitions` : '')),
       number(count(rates.at(-1))),
       element('td', 'wide', chart(rates)),
       number(count(topic.entries)),
-      wideNumber(bytes(topic.disk_bytes)),
+      number(bytes(topic.disk_bytes)),
       number(topic.groups > 0 ? count(topic.lag) : 'no group'));
 }
 
 function nodeRow(node) {
-  return element('tr', '',
+  return keyed('tr', node.id,
       cell(`${node.id} `, element('small', '', node.address + (node.is_self ? ' (this node)' : ''))),
-      cell(node.answers ? badge('up', 'good') : badge('down', 'bad')),
+      cell(node.answers && node.room_bytes > 0 ? badge('up', 'good') : badge(node.answers ? 'full' : 'down', 'bad')),
       cell(node.answers ? node.role : '–'),
       number(node.answers ? bytes(node.room_bytes) : '–'));
 }
 
-// The daemon chooses the rows by importance. They are shown by name, so that they keep their place.
-function showTable(selector, {count: all, found}, makeRow, noun, choice) {
-  const byName = (a, b) => a.topic.localeCompare(b.topic, 'en', {numeric: true}) || (a.group ?? '').localeCompare(b.group ?? '');
+// The daemon chooses the rows by importance. The best matches come first, and then all go by name, to keep their place.
+function showTable(selector, {count: all, found}, isComplete, makeRow, noun, choice) {
+  const byName = (a, b) => b.match - a.match || a.topic.localeCompare(b.topic, 'en', {numeric: true}) ||
+    (a.group ?? '').localeCompare(b.group ?? '');
   let more = '';
-  if (found.count === 0) more = all > 0 ? `No ${noun} matches.` : `There is no ${noun} yet.`;
+  if (found.count === 0 && !isComplete) more = `No ${noun} is within reach.`;
+  else if (found.count === 0) more = all > 0 ? `No ${noun} matches.` : `There is no ${noun} yet.`;
   else if (found.count > found.rows.length)
     more = `The ${found.rows.length} ${choice} of ${found.count.toLocaleString()}. Search to find the others.`;
-  update($(`${selector} tbody`), found.rows.sort(byName).map(makeRow));
+  updateList($(`${selector} tbody`), found.rows.sort(byName).map(makeRow));
   $(`${selector} table`).hidden = found.count === 0;
   setText(`${selector} .more`, more);
 }
 
 function show(status) {
   const log = status.log;
+  status.nodes.sort((a, b) => a.id - b.id);
   setText('#machine', status.machine);
   setText('#version', `walrus ${status.version}`);
   showAttention(status);
   $('#nodes').hidden = status.nodes.length === 0;
-  update($('#nodes tbody'), status.nodes.map(nodeRow));
+  updateList($('#nodes tbody'), status.nodes.map(nodeRow));
   if (!log) return;
   showTotals(log);
-  showTable('#queues', log.queues, (queue) => queueRow(queue, log.taken_ms), 'queue', 'most urgent');
-  showTable('#topics', log.topics, (topic) => topicRow(topic, log.taken_ms), 'topic', 'most recently written');
+  showTable('#queues', log.queues, log.complete, (queue) => queueRow(queue, log.taken_ms), 'queue', 'most urgent');
+  showTable('#topics', log.topics, log.complete, (topic) => topicRow(topic, log.taken_ms), 'topic', 'most recently written');
   [series, shownSeries] = [shownSeries, new Map()];
 }
 
@@ -241,8 +278,15 @@ function showNotice(text) {
   $('#notice').hidden = !text;
 }
 
+function otherCase(character) {
+  const other = character === character.toLowerCase() ? character.toUpperCase() : character.toLowerCase();
+  return [...other].length === 1 ? other : character;
+}
+
 async function ask() {
-  const url = `status.json?find=${encodeURIComponent($('#find').value.trim())}`;
+  const find = $('#find').value.trim();
+  const other = [...find].map(otherCase).join('');
+  const url = `status.json?${new URLSearchParams({find, other, notes: wantsAllNotes ? 'all' : 'first'})}`;
   const response = await fetch(url, {signal: AbortSignal.timeout(TIMEOUT_MS)});
   return response.ok ? response.json() : null;
 }
@@ -265,6 +309,10 @@ async function refresh() {
 }
 
 $('#find').addEventListener('input', refresh);
+$('#all-notes').addEventListener('click', () => {
+  wantsAllNotes = true;
+  refresh();
+});
 document.addEventListener('visibilitychange', refresh);
 document.addEventListener('focusin', ({target}) => target.tagName === 'CODE' && getSelection().selectAllChildren(target));
 document.addEventListener('keydown', (event) => {

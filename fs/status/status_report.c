@@ -2,13 +2,19 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+
+#include <walrus/walrus_calls.h>
 
 #include "service/base/array.h"
 #include "service/base/clock.h"
+#include "service/base/escape.h"
 #include "service/report/unused_groups.h"
 
 #define ROWS_MAX 100U
-#define ATTENTION_MAX 20U
+#define NOTES_FIRST 20U /* of each kind */
+#define NOTES_MAX 1000U
+#define UNREAD_NAMED 3U
 
 /* Far smaller than its topic_report, because there can be 100,000. */
 struct topic_row {
@@ -20,14 +26,13 @@ struct topic_row {
     uint64_t disk_bytes;
     uint64_t lag;
     uint64_t appended_ns;
+    bool is_unread; /* it has entries and no group, so it may be meant for a group that has never had a worker */
     struct topic_troubles troubles;
 };
 
 struct queue_row {
     const char *topic;
-    uint64_t finished;     /* entries that the group is done with */
-    struct buffer command; /* the arguments of the one that helps; empty unless it needs attention */
-    bool has_letters;      /* its jobs are dead letters, for which the topic needs attention */
+    uint64_t consumed;
     struct group_report group;
 };
 
@@ -44,16 +49,20 @@ struct status_report {
     size_t queue_count;
     size_t queue_capacity;
     struct unused_groups unused;
-    struct service *log;
     const atomic_bool *is_stopping;
 };
 
 /* ---- reading ---- */
 
-static void advise_group(struct buffer *command, const char *group)
+/* Answers and the values of pipes are entries without a delimiter that no group is meant to read. */
+static bool is_unread(const char *name, const struct topic_report *topic)
 {
-    buffer_printf(command, " group describe");
-    advice_add_operand(command, group);
+    const bool is_helper =
+        topic->info.settings.framing == WALRUS_FRAMING_WRITE &&
+        (strcmp(name, WALRUS_ANSWERS_TOPIC) == 0 || strstr(name, ".record") != NULL || strstr(name, ".state") != NULL);
+
+    return topic->group_count == 0 && topic->info.next_sequence > topic->info.first_sequence && !is_helper &&
+           !topic->troubles.has[TROUBLE_DEAD_LETTERS];
 }
 
 static int add_topic(const char *name, struct topic_report *topic, void *context)
@@ -75,21 +84,12 @@ static int add_topic(const char *name, struct topic_report *topic, void *context
                                                                .disk_bytes = info->block_bytes,
                                                                .lag = last != NULL ? last->cursor.lag_entries : 0,
                                                                .appended_ns = info->appended_ns,
+                                                               .is_unread = is_unread(name, topic),
                                                                .troubles = topic->troubles};
     for (size_t i = 0; i < topic->group_count; i++) {
         const struct group_report *group = &topic->groups[i];
-        const uint64_t lag = group->cursor.lag_entries;
-        struct queue_row *queue = &report->queues[report->queue_count++];
-        struct service_cursor_report cursor = group_report_as_cursor(group);
 
-        *queue = (struct queue_row){name, info->next_sequence > lag ? info->next_sequence - lag : 0, .group = *group};
-        queue->has_letters = topic->troubles.letters > 0 && strcmp(group->name, "default") == 0;
-        cursor.topic = name;
-        if (group->cursor.damaged) {
-            advise_group(&queue->command, group->name);
-        } else {
-            queue_advise(&queue->command, group->condition, &cursor, report->log);
-        }
+        report->queues[report->queue_count++] = (struct queue_row){name, group_report_consumed(topic, group), *group};
     }
     unused_groups_note(&report->unused, topic);
     return 0;
@@ -144,7 +144,6 @@ struct status_report *status_report_read(struct service *log, const atomic_bool 
     if (report == NULL) {
         return NULL;
     }
-    report->log = log;
     report->is_stopping = is_stopping;
     report->has_space = service_log_info_with(log, &report->info, READ_NO_WAIT, &error) == WALRUS_OK &&
                         service_space_info_with(log, &report->space, READ_NO_WAIT, &error) == WALRUS_OK;
@@ -173,9 +172,6 @@ struct status_report *status_report_read(struct service *log, const atomic_bool 
 void status_report_free(struct status_report *report)
 {
     if (report != NULL) {
-        for (size_t i = 0; i < report->queue_count; i++) {
-            buffer_free(&report->queues[i].command);
-        }
         unused_groups_free(&report->unused);
         topic_names_free(&report->names);
         free(report->topics);
@@ -217,22 +213,77 @@ static json_t *trouble_json(const struct topic_row *topic, enum topic_trouble tr
 
 static json_t *queue_json(const struct queue_row *queue, const char *program)
 {
+    static const char *const kinds[] = {
+        [QUEUE_OF_WORKERS] = "workers", [QUEUE_OF_KAFKA] = "Kafka", [QUEUE_OF_PIPE] = "pipe", [QUEUE_OF_COPY] = "copy"};
     const struct group_report *group = &queue->group;
-    const struct service_cursor_report cursor = group_report_as_cursor(group);
+    struct service_cursor_report cursor = group_report_as_cursor(group);
     struct buffer reason = {0};
     struct buffer command = {0};
     struct figures figures;
 
+    cursor.topic = queue->topic;
     queue_explain(&reason, group->condition, &cursor);
-    buffer_printf(&command, "%s", queue->command.length > 0 ? program : "");
-    buffer_append(&command, queue->command.bytes, queue->command.length);
+    if (group->cursor.damaged) {
+        buffer_printf(&command, "%s group describe", program);
+        advice_add_operand(&command, group->name);
+    } else if (queue_needs_attention(group->condition)) {
+        buffer_printf(&command, "%s", program);
+        queue_advise(&command, group->condition, &cursor);
+    }
     figures_from_queue(&figures, &cursor, group->condition);
-    return json_with_figures(json_pack("{s:o, s:o, s:o, s:b, s:o, s:o}", "topic", json_name(queue->topic), "group",
-                                       json_name(group->name), "finished", json_u64(queue->finished), "kafka",
-                                       (int)group->activity.has_kafka_members, "reason", json_of_buffer(&reason),
-                                       "command", json_of_buffer(&command)),
+    return json_with_figures(json_pack("{s:o, s:o, s:o, s:o, s:s, s:o, s:o}", "topic", json_name(queue->topic), "group",
+                                       json_name(group->name), "consumed", json_u64(queue->consumed), "jumps",
+                                       json_u64(group_report_jumps(group)), "kind", kinds[queue_kind_of(&cursor)],
+                                       "reason", json_of_buffer(&reason), "command", json_of_buffer(&command)),
                              &figures);
 }
+
+/* ---- searching ---- */
+
+static size_t character_length(const char *text)
+{
+    return *text != '\0' ? MAX(utf8_character_length(text, strnlen(text, 4)), 1) : 0;
+}
+
+/* Where the wanted text ends if it begins at `name`, or NULL. */
+static const char *match_at(const char *name, const struct status_query *query)
+{
+    const char *other = query->other_case;
+
+    for (const char *wanted = query->wanted; *wanted != '\0'; other += character_length(other)) {
+        const size_t length = character_length(wanted);
+
+        if (strncasecmp(name, wanted, length) != 0 &&
+            (*other == '\0' || strncmp(name, other, character_length(other)) != 0)) {
+            return NULL;
+        }
+        name += character_length(name);
+        wanted += length;
+    }
+    return name;
+}
+
+enum match { MATCH_NONE, MATCH_PART, MATCH_LAST_COMPONENT, MATCH_WHOLE };
+
+static enum match match_of(const char *name, const struct status_query *query)
+{
+    enum match best = MATCH_NONE;
+
+    if (query->wanted[0] == '\0') {
+        return MATCH_PART;
+    }
+    for (const char *at = name; *at != '\0'; at += character_length(at)) {
+        const char *end = match_at(at, query);
+
+        if (end != NULL && *end == '\0' && (at == name || at[-1] == '/')) {
+            return at == name ? MATCH_WHOLE : MATCH_LAST_COMPONENT;
+        }
+        best = end != NULL ? MATCH_PART : best;
+    }
+    return best;
+}
+
+/* ---- lists ---- */
 
 /* The first rows of a list, and how many it has. */
 struct list {
@@ -251,76 +302,156 @@ static json_t *list_json(const struct list *list)
     return json_pack("{s:o, s:o}", "count", json_u64(list->count), "rows", list->rows);
 }
 
-static json_t *topics_json(const struct status_report *report, const char *wanted, const char *program)
+static struct list list_of_notes(const struct status_query *query)
 {
-    struct list found = {json_array(), ROWS_MAX};
-    struct list troubled = {json_array(), ATTENTION_MAX};
+    return (struct list){json_array(), query->wants_all_notes ? NOTES_MAX : NOTES_FIRST};
+}
+
+/* The rows of a search, by how well they match. Each list has room for all the rows that are shown. */
+struct found {
+    struct list lists[MATCH_WHOLE + 1];
+};
+
+/* Where the row goes, or NULL. */
+static json_t *found_place(struct found *found, enum match match)
+{
+    struct list *list = &found->lists[match];
+
+    if (match != MATCH_NONE && list->most == 0) {
+        *list = (struct list){json_array(), ROWS_MAX};
+    }
+    return has_room(list) ? list->rows : NULL;
+}
+
+static json_t *found_json(const struct found *found)
+{
+    struct list all = {json_array()};
+
+    for (enum match match = MATCH_WHOLE; match > MATCH_NONE; match--) {
+        const struct list *list = &found->lists[match];
+
+        for (size_t i = 0; i < json_array_size(list->rows) && json_array_size(all.rows) < ROWS_MAX; i++) {
+            json_object_set_new(json_array_get(list->rows, i), "match", json_u64(match));
+            json_array_append(all.rows, json_array_get(list->rows, i));
+        }
+        all.count += list->count;
+        json_decref(list->rows);
+    }
+    return list_json(&all);
+}
+
+/* A topic that is left out may have their cursor. */
+static size_t count_unused_groups(const struct status_report *report)
+{
+    return report->has_left_out ? 0 : report->unused.count;
+}
+
+/* The topic for which the unused groups seem to be meant: the only one that awaits a worker, or the only unread one. */
+static const struct topic_row *find_awaiting_topic(const struct status_report *report)
+{
+    const struct topic_row *last[2] = {NULL, NULL};
+    size_t counts[2] = {0, 0};
+
+    for (size_t i = 0; count_unused_groups(report) > 0 && i < report->topic_count; i++) {
+        const bool awaits = report->topics[i].troubles.has[TROUBLE_NO_WORKER];
+
+        counts[awaits] += report->topics[i].is_unread;
+        last[awaits] = report->topics[i].is_unread ? &report->topics[i] : last[awaits];
+    }
+    return counts[counts[true] > 0] == 1 ? last[counts[true] > 0] : NULL;
+}
+
+static json_t *topics_json(const struct status_report *report, const struct status_query *query)
+{
+    const struct topic_row *in_note_of_group = find_awaiting_topic(report);
+    struct found found = {0};
+    struct list troubled = list_of_notes(query);
     uint64_t appended = 0;
 
     for (const struct topic_row *topic = report->topics; topic < report->topics + report->topic_count; topic++) {
+        json_t *place = found_place(&found, match_of(topic->name, query));
+
         appended += topic->appended;
-        if (strcasestr(topic->name, wanted) != NULL && has_room(&found)) {
-            json_array_append_new(found.rows, topic_json(topic));
+        if (place != NULL) {
+            json_array_append_new(place, topic_json(topic));
         }
         for (enum topic_trouble trouble = 0; trouble < TROUBLE_COUNT; trouble++) {
-            if (topic->troubles.has[trouble] && has_room(&troubled)) {
-                json_array_append_new(troubled.rows, trouble_json(topic, trouble, program));
+            if (topic->troubles.has[trouble] && (trouble != TROUBLE_NO_WORKER || topic != in_note_of_group) &&
+                has_room(&troubled)) {
+                json_array_append_new(troubled.rows, trouble_json(topic, trouble, query->program));
             }
         }
     }
     return json_pack("{s:o, s:o, s:o, s:o}", "count", json_u64(report->topic_count), "appended", json_u64(appended),
-                     "found", list_json(&found), "attention", list_json(&troubled));
+                     "found", found_json(&found), "attention", list_json(&troubled));
 }
 
-static bool needs_attention(const struct queue_row *queue)
+static json_t *queues_json(const struct status_report *report, const struct status_query *query)
 {
-    const enum queue_condition condition = queue->group.condition;
-
-    return queue->group.cursor.damaged ||
-           (queue_needs_attention(condition) && !(condition == QUEUE_NO_WORKERS && queue->has_letters));
-}
-
-static json_t *queues_json(const struct status_report *report, const char *wanted, const char *program)
-{
-    struct list found = {json_array(), ROWS_MAX};
-    struct list troubled = {json_array(), ATTENTION_MAX};
-    uint64_t finished = 0;
+    struct found found = {0};
+    struct list troubled = list_of_notes(query);
+    uint64_t consumed = 0;
+    uint64_t jumps = 0;
     uint64_t lag = 0;
 
     for (size_t i = 0; i < report->queue_count; i++) {
         const struct queue_row *queue = &report->queues[i];
+        const enum match of_topic = match_of(queue->topic, query);
+        const enum match of_group = match_of(queue->group.name, query);
+        json_t *place = found_place(&found, MAX(of_topic, of_group));
 
-        finished += queue->finished;
+        consumed += queue->consumed;
+        jumps += 1 + group_report_jumps(&queue->group); /* a new queue also makes the sum jump */
         lag += queue->group.cursor.lag_entries;
-        if ((strcasestr(queue->topic, wanted) != NULL || strcasestr(queue->group.name, wanted) != NULL) &&
-            has_room(&found)) {
-            json_array_append_new(found.rows, queue_json(queue, program));
+        if (place != NULL) {
+            json_array_append_new(place, queue_json(queue, query->program));
         }
-        if (needs_attention(queue) && has_room(&troubled)) {
-            json_array_append_new(troubled.rows, queue_json(queue, program));
+        if ((queue->group.cursor.damaged || queue_needs_attention(queue->group.condition)) && has_room(&troubled)) {
+            json_array_append_new(troubled.rows, queue_json(queue, query->program));
         }
     }
-    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "count", json_u64(report->queue_count), "finished",
-                     json_u64(finished), "lag", json_u64(lag), "found", list_json(&found), "attention",
-                     list_json(&troubled));
+    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "count", json_u64(report->queue_count), "consumed",
+                     json_u64(consumed), "jumps", json_u64(jumps), "lag", json_u64(lag), "found", found_json(&found),
+                     "attention", list_json(&troubled));
 }
 
-/* A topic that is left out may have their cursor. */
-static json_t *unused_groups_json(const struct status_report *report, const char *program)
+static json_t *unread_topics_json(const struct status_report *report, const struct topic_row *only)
 {
-    struct list unused = {json_array(), ATTENTION_MAX};
+    struct list unread = {json_array(), UNREAD_NAMED};
 
-    for (size_t i = 0; !report->has_left_out && i < report->unused.count; i++) {
+    for (const struct topic_row *topic = report->topics; topic < report->topics + report->topic_count; topic++) {
+        if (topic->is_unread && (only == NULL || topic == only) && has_room(&unread)) {
+            json_array_append_new(unread.rows, json_name(topic->name));
+        }
+    }
+    return list_json(&unread);
+}
+
+/* A group is not tied to a topic before its first worker, so its note names those that no group reads. */
+static json_t *unused_groups_json(const struct status_report *report, const struct status_query *query)
+{
+    const struct topic_row *topic = find_awaiting_topic(report);
+    json_t *unread = unread_topics_json(report, topic);
+    struct list unused = list_of_notes(query);
+
+    for (size_t i = 0; i < count_unused_groups(report); i++) {
         const char *group = report->unused.items[i].name;
         struct buffer command = {0};
 
-        if (has_room(&unused)) {
-            buffer_printf(&command, "%s", program);
-            advise_group(&command, group);
-            json_array_append_new(
-                unused.rows, json_pack("{s:o, s:o}", "group", json_name(group), "command", json_of_buffer(&command)));
+        if (!has_room(&unused)) {
+            continue;
         }
+        buffer_printf(&command, "%s", query->program);
+        if (topic != NULL) {
+            advice_add_job_list(&command, " -n 10", group, topic->name);
+        } else {
+            buffer_printf(&command,
+                          json_array_size(json_object_get(unread, "rows")) > 0 ? " topic ls -l" : " group ls");
+        }
+        json_array_append_new(unused.rows, json_pack("{s:o, s:O, s:o}", "group", json_name(group), "unread", unread,
+                                                     "command", json_of_buffer(&command)));
     }
+    json_decref(unread);
     return list_json(&unused);
 }
 
@@ -333,10 +464,10 @@ static json_t *disk_json(const struct status_report *report)
                      json_u64(report->space.free_bytes), "size_bytes", json_u64(report->space.total_bytes));
 }
 
-json_t *status_report_json(const struct status_report *report, const char *wanted, const char *program)
+json_t *status_report_json(const struct status_report *report, const struct status_query *query)
 {
     return json_pack("{s:o, s:o, s:b, s:o, s:o, s:o, s:o}", "taken_ms", json_u64(report->taken_ms), "age_ms",
                      json_u64(monotonic_ms() - report->taken_ms), "complete", (int)!report->has_left_out, "disk",
-                     disk_json(report), "topics", topics_json(report, wanted, program), "queues",
-                     queues_json(report, wanted, program), "unused_groups", unused_groups_json(report, program));
+                     disk_json(report), "topics", topics_json(report, query), "queues", queues_json(report, query),
+                     "unused_groups", unused_groups_json(report, query));
 }

@@ -18,10 +18,17 @@ struct status_report *status_report_read(struct service *log, const atomic_bool 
 /* NULL is allowed. */
 void status_report_free(struct status_report *report);
 
+struct status_query {
+    const char *wanted;     /* a part of a name, in any case of ASCII */
+    const char *other_case; /* each character of `wanted` in its other case, or ""; the daemon has no locale for that */
+    bool wants_all_notes;
+    const char *program; /* with which each command begins */
+};
+
 /*
- * An object with the totals, and the most important topics and queues whose name contains `wanted`. It has the same
- * size for any number of topics. Each command begins with `program`. NULL without memory.
+ * An object with the totals, what needs attention, and the most important topics and queues with a wanted name. Its
+ * size has a limit for any number of topics. NULL without memory.
  */
-json_t *status_report_json(const struct status_report *report, const char *wanted, const char *program);
+json_t *status_report_json(const struct status_report *report, const struct status_query *query);
 
 #endif

@@ -121,7 +121,7 @@ void status_watch_stop(struct status_watch *watch)
     free(watch);
 }
 
-json_t *status_watch_json(struct status_watch *watch, const char *wanted, const char *program)
+json_t *status_watch_json(struct status_watch *watch, const struct status_query *query)
 {
     const uint64_t now_ms = monotonic_ms();
 
@@ -132,7 +132,7 @@ json_t *status_watch_json(struct status_watch *watch, const char *wanted, const 
         while (watch->is_wanted && await_change_locked(watch, now_ms + ANSWER_MS)) {
         }
     }
-    json_t *object = watch->report != NULL ? status_report_json(watch->report, wanted, program) : json_null();
+    json_t *object = watch->report != NULL ? status_report_json(watch->report, query) : json_null();
     pthread_mutex_unlock(&watch->lock);
     return object;
 }

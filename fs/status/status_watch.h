@@ -18,6 +18,6 @@ struct status_watch *status_watch_start(struct service *log);
 void status_watch_stop(struct status_watch *watch);
 
 /* status_report_json() of the last report, or JSON's null while the first is not ready. It asks for the next one. */
-json_t *status_watch_json(struct status_watch *watch, const char *wanted, const char *program);
+json_t *status_watch_json(struct status_watch *watch, const struct status_query *query);
 
 #endif

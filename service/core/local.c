@@ -415,7 +415,7 @@ static int report_cursor(const struct walrus_cursor_info *cursor, void *context)
     /* The call fails only for a cursor that has just been deleted. */
     if (walrus_cursor_find(walk->topic, cursor->group, NULL, &parts, NULL) == WALRUS_OK)
         report->cursor.handle_count = report->activity.workers; /* without those that are away */
-    report->ready_ns = waiting_ready_ns(walk->topic, report);
+    waiting_complete_report(walk->topic, report);
     find_held_job(walk->topic, report);
     (void)walrus_group_find(walk->service->log, cursor->group, NULL, &settings, NULL);
     report->is_paused = settings.is_paused;
@@ -516,6 +516,7 @@ static void describe_topic(struct walrus_topic *topic, struct service_topic_repo
     report->ids_have_expired = report->info.appended_ns + unique_ms * UINT64_C(1000000) < realtime_ns();
     report->refusal_errno = refusals_errno(report->info.id);
     report->waiting_letters = waiting_letters(topic, &report->info);
+    report->awaits_worker = waiting_for_first_worker(topic, &report->info);
 }
 
 static enum walrus_code topic_reports(struct service *service, char *const *names, size_t count,

@@ -162,6 +162,7 @@ static const struct row_field topic_report_fields[] = {
     NUMBER(space.disk_bytes), NUMBER(space.packed_bytes), NUMBER(space.plain_bytes),   NUMBER(space.waiting_bytes),
     FLAG(info.is_unique),     NUMBER(unique.ids),         NUMBER(unique.repeats),      NUMBER(waiting_letters),
     NUMBER(refusal_errno),    FLAG(ids_have_expired),     NUMBER(info.sync_directory), NUMBER(info.retention_directory),
+    FLAG(awaits_worker),
 };
 TABLE(topic_report, 512, .base = &row_topic_info_of_report);
 #undef STRUCT
@@ -321,6 +322,10 @@ static const struct row_field report_fields[] = {
     FLAG(limits.is_blocked),
     FLAG(limits.is_limited),
     FLAG(activity.has_had_workers),
+    FLAG(activity.has_just_failed),
+    NUMBER(activity.moves),
+    FLAG(limits.is_serial),
+    FLAG(has_letters),
 };
 TABLE(report, 512);
 #undef STRUCT

@@ -537,6 +537,7 @@ struct service_cursor_report {
     uint64_t held_sequence;            /* of the earliest job that is held */
     struct service_worker held_worker; /* pid 0: no job is held, or its worker is unknown */
     bool is_paused;
+    bool has_letters; /* its jobs are dead letters that wait for a redrive or a cancel */
     struct walrus_activity_info activity;
     uint64_t ready_ns;                /* as backlog.lag_ns, but without delayed jobs */
     struct walrus_limits_info limits; /* likewise */
@@ -631,6 +632,7 @@ struct service_topic_report {
     uint64_t waiting_letters;
     uint32_t refusal_errno; /* see refusals.h */
     bool ids_have_expired;  /* all of them, although unique.ids counts them until the next append */
+    bool awaits_worker;     /* it is a queue with ready jobs, and no group has a cursor on it */
 };
 
 struct service_report_reader {

@@ -7,7 +7,8 @@
 
 #include "service/base/clock.h"
 
-#define LOOK_STEPS 256U /* for walrus_job_filter.limit, because every report pays for the look */
+#define LOOK_STEPS 256U   /* for walrus_job_filter.limit, because every report pays for the look */
+#define LATER_STEPS 4096U /* a look that ends at the first ready job is seldom long */
 
 struct letter_count {
     uint64_t jobs; /* that the group "default" has not finished */
@@ -56,6 +57,37 @@ uint64_t waiting_letters(struct walrus_topic *topic, const struct walrus_topic_i
     return count.letters > 0 ? MAX(count.jobs, count.seen) * count.letters / count.seen : 0;
 }
 
+struct first_jobs {
+    uint64_t later; /* before the first one that is ready */
+    bool has_ready;
+};
+
+static int note_first_job(const struct walrus_job *job, void *context)
+{
+    struct first_jobs *first = context;
+    first->has_ready = job->state == WALRUS_JOB_READY;
+    first->later += !first->has_ready;
+    return first->has_ready;
+}
+
+static struct first_jobs find_first_jobs(struct walrus_topic *topic, const char *group)
+{
+    const struct walrus_job_filter filter = {.limit = LATER_STEPS, .states = WALRUS_JOB_READY | WALRUS_JOB_LATER};
+    struct first_jobs first = {0};
+    (void)walrus_jobs_list(topic, group, &filter, note_first_job, &first, NULL, NULL);
+    return first;
+}
+
+bool waiting_for_first_worker(struct walrus_topic *topic, const struct walrus_topic_info *info)
+{
+    struct letter_count count = {0};
+    const bool is_queue = info->settings.retention.mode == WALRUS_RETAIN_CONSUMED &&
+                          (!info->retention_inherited || info->retention_directory > 0);
+    return is_queue && info->next_sequence > info->first_sequence && !walrus_topic_has_dead_letters(topic) &&
+           walrus_cursor_list(topic, note_cursor, &count, NULL) == WALRUS_OK && !count.has_default_cursor &&
+           !count.has_other_cursor && find_first_jobs(topic, NULL).has_ready;
+}
+
 /* The age of a job that has failed before includes its delays. */
 static int note_first_ready(const struct walrus_job *job, void *context)
 {
@@ -67,7 +99,7 @@ static int note_first_ready(const struct walrus_job *job, void *context)
     return 1;
 }
 
-uint64_t waiting_ready_ns(struct walrus_topic *topic, const struct service_cursor_report *report)
+static uint64_t find_ready_ns(struct walrus_topic *topic, const struct service_cursor_report *report)
 {
     const struct walrus_job_filter filter = {report->cursor.sequence, LOOK_STEPS, WALRUS_JOB_READY};
     const uint64_t now_ns = realtime_ns();
@@ -77,4 +109,19 @@ uint64_t waiting_ready_ns(struct walrus_topic *topic, const struct service_curso
     if (report->cursor.sequence < report->next_sequence)
         (void)walrus_jobs_list(topic, report->cursor.group, &filter, note_first_ready, &ready_since_ns, NULL, NULL);
     return now_ns - MIN(ready_since_ns, now_ns);
+}
+
+void waiting_complete_report(struct walrus_topic *topic, struct service_cursor_report *report)
+{
+    const char *group = report->cursor.group;
+    struct walrus_topic_info info;
+    if (report->cursor.lag_entries > 0 && report->activity.workers == 0 && !report->activity.has_kafka_members) {
+        const uint64_t later = find_first_jobs(topic, group).later;
+        const uint64_t unreached = later - MIN(report->schedule.due_later, later);
+        report->schedule.due_later += unreached;
+        report->backlog.delayed_entries += unreached;
+        report->has_letters = strcmp(group, "default") == 0 && walrus_topic_has_dead_letters(topic) &&
+                              walrus_topic_info(topic, &info, NULL) == WALRUS_OK && waiting_letters(topic, &info) > 0;
+    }
+    report->ready_ns = find_ready_ns(topic, report);
 }

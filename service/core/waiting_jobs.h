@@ -7,7 +7,10 @@
 /* The dead letters in the topic that nobody is working on, and that wait for a redrive or a cancel. */
 uint64_t waiting_letters(struct walrus_topic *topic, const struct walrus_topic_info *info);
 
-/* For service_cursor_report.ready_ns, from the report's cursor and backlog. */
-uint64_t waiting_ready_ns(struct walrus_topic *topic, const struct service_cursor_report *report);
+/* Only retention=consumed, on the topic or its directory, tells a queue without a cursor from a log. */
+bool waiting_for_first_worker(struct walrus_topic *topic, const struct walrus_topic_info *info);
+
+/* Sets `ready_ns` and `has_letters`, and counts as delayed the jobs for later that no worker has reached. */
+void waiting_complete_report(struct walrus_topic *topic, struct service_cursor_report *report);
 
 #endif

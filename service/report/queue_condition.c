@@ -4,7 +4,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "service/base/escape.h"
 #include "service/base/shell_word.h"
 
 #define SECOND_NS UINT64_C(1000000000)
@@ -13,6 +12,34 @@
 #define WORKING_FOR_NS (3 * SECOND_NS) /* after the last job, so that a queue that keeps up does not look idle */
 #define FAILING_FOR_NS (300 * SECOND_NS)
 #define FAILING_FROM 3U /* failures among the recent answers; they must also be half of them */
+
+static bool begins_with(const char *name, const char *start)
+{
+    return name != NULL && strncmp(name, start, strlen(start)) == 0;
+}
+
+enum queue_kind queue_kind_of(const struct service_cursor_report *report)
+{
+    if (begins_with(report->cursor.group, "pipe:"))
+        return QUEUE_OF_PIPE;
+    if (begins_with(report->cursor.group, "copy:") && report->activity.workers == 0)
+        return QUEUE_OF_COPY;
+    return report->activity.has_kafka_members ? QUEUE_OF_KAFKA : QUEUE_OF_WORKERS;
+}
+
+/* A pipe with -g has a group of any name, which runs one job at a time. */
+static bool may_be_pipe(const struct service_cursor_report *report)
+{
+    return queue_kind_of(report) == QUEUE_OF_PIPE || report->limits.is_serial;
+}
+
+/* The second input of a pipe with --tick. A tick that a stopped pipe has left is nobody's job. */
+static bool has_ticks(const struct service_cursor_report *report)
+{
+    const char *dot = report->topic != NULL ? strrchr(report->topic, '.') : NULL;
+
+    return dot != NULL && strcmp(dot, ".tick") == 0 && begins_with(basename(report->topic), report->cursor.group);
+}
 
 uint64_t queue_ready_jobs(const struct service_cursor_report *report)
 {
@@ -53,6 +80,21 @@ static bool is_failing(const struct walrus_activity_info *activity)
            activity->last_failure_age_ns < FAILING_FOR_NS;
 }
 
+/* A pipe does not go past a line that fails, so one failure is enough. */
+static bool has_stopped_at_failure(const struct service_cursor_report *report)
+{
+    return may_be_pipe(report) && report->activity.has_just_failed && report->cursor.lag_entries > 0 &&
+           report->queue.in_flight == 0 &&
+           (report->cursor.handle_count == 0 || report->activity.quiet_ns > WORKING_FOR_NS);
+}
+
+/* One job at a time is how a pipe keeps the order. That holds back only a second worker, which a pipe does not need. */
+static bool waits_for_limit(const struct service_cursor_report *report)
+{
+    return report->limits.is_limited &&
+           (!report->limits.is_serial || (report->activity.workers > 1 && queue_kind_of(report) != QUEUE_OF_PIPE));
+}
+
 static bool is_behind(const struct service_cursor_report *report)
 {
     return queue_ready_jobs(report) > 0 && waited_ns(report) > 2 * patience_ns(report);
@@ -64,20 +106,36 @@ static bool has_just_worked(const struct walrus_activity_info *activity)
            (activity->workers > 0 && activity->acknowledged > 0 && activity->quiet_ns < WORKING_FOR_NS);
 }
 
+/* A copy has no handle, and takes entries whatever their due time. It commits its progress about once a second. */
+static enum queue_condition condition_of_copy(const struct service_cursor_report *report)
+{
+    if (report->cursor.lag_entries == 0)
+        return QUEUE_IDLE;
+    if (MIN(report->activity.quiet_ns, report->backlog.lag_ns) > STUCK_AFTER_NS)
+        return QUEUE_STUCK;
+    return report->backlog.lag_ns > 2 * STUCK_AFTER_NS ? QUEUE_BEHIND : QUEUE_WORKING;
+}
+
 enum queue_condition queue_condition_of(const struct service_cursor_report *report)
 {
     const struct walrus_activity_info *activity = &report->activity;
     const bool has_work = queue_ready_jobs(report) > 0;
 
+    if (queue_kind_of(report) == QUEUE_OF_COPY)
+        return condition_of_copy(report);
     if (report->is_paused)
         return QUEUE_PAUSED;
+    if (report->has_letters)
+        return QUEUE_WAITING;
+    if (has_stopped_at_failure(report))
+        return QUEUE_FAILING;
     if (has_work && report->cursor.handle_count == 0 && !activity->has_kafka_members)
-        return QUEUE_NO_WORKERS;
+        return has_ticks(report) ? QUEUE_IDLE : QUEUE_NO_WORKERS;
     if (has_hung_job(report) || has_hung_workers(report))
         return QUEUE_STUCK;
     if (is_failing(activity))
         return QUEUE_FAILING;
-    if (has_work && report->limits.is_limited)
+    if (has_work && waits_for_limit(report))
         return QUEUE_LIMITED;
     if (is_behind(report))
         return QUEUE_BEHIND;
@@ -115,43 +173,77 @@ static void explain_stuck(struct buffer *text, const struct service_cursor_repor
         add_time(text, report->activity.quiet_ns);
         return;
     }
-    buffer_printf(text, "a worker has held a job for ");
+    buffer_printf(text, queue_kind_of(report) == QUEUE_OF_PIPE
+                            ? "the pipe's command hangs, or fails and is retried; it has had one batch for "
+                            : "a worker has held a job for ");
     add_time(text, report->queue.oldest_age_ns);
     if (report->schedule.waiting_for_key > 0)
         buffer_printf(text, "; jobs that wait for their key: %" PRIu64, report->schedule.waiting_for_key);
 }
 
-void queue_explain(struct buffer *text, enum queue_condition condition, const struct service_cursor_report *report)
+static void explain_copy(struct buffer *text, enum queue_condition condition,
+                         const struct service_cursor_report *report)
 {
-    switch (condition) {
-    case QUEUE_PAUSED:
-        buffer_printf(text, "the group is paused, so no job starts");
-        break;
-    case QUEUE_NO_WORKERS:
-        buffer_printf(text, "jobs are ready, but no worker is running; start one, as with walrus consume");
-        break;
-    case QUEUE_STUCK:
-        explain_stuck(text, report);
-        break;
-    case QUEUE_FAILING:
+    if (condition == QUEUE_STUCK) {
+        buffer_printf(text, "the copy has not advanced for ");
+        add_time(text, MIN(report->activity.quiet_ns, report->backlog.lag_ns));
+        buffer_printf(text, "; start walrus copy again, or read in its messages why it cannot reach its target");
+    } else if (condition == QUEUE_BEHIND) {
+        buffer_printf(text, "the copy has not caught up; if the lag grows, its link or its target is too slow");
+    } else {
+        buffer_printf(text, condition == QUEUE_IDLE ? "the target has all entries" : "entries wait to be copied");
+    }
+}
+
+static void explain_failing(struct buffer *text, const struct service_cursor_report *report)
+{
+    if (!has_stopped_at_failure(report))
         buffer_printf(text, "%" PRIu32 " of the last %" PRIu32 " attempts have failed",
                       report->activity.recent_failures, report->activity.recent_answers);
-        break;
+    else if (queue_kind_of(report) == QUEUE_OF_PIPE)
+        buffer_printf(text, "the pipe's command has failed; read its messages, correct it, and restart the pipe");
+    else
+        buffer_printf(text, "the last job has failed; read the messages of its pipe or worker, and restart that");
+}
+
+/* No text suggests `walrus consume`, because by itself that takes the jobs and only prints them. */
+static const char *sentence_of(enum queue_condition condition, const struct service_cursor_report *report)
+{
+    const bool is_pipe = queue_kind_of(report) == QUEUE_OF_PIPE;
+
+    switch (condition) {
+    case QUEUE_PAUSED:
+        return "the group is paused, so no job starts";
+    case QUEUE_NO_WORKERS:
+        return is_pipe ? "lines wait, but the pipe is not running; restart the pipe"
+                       : "jobs are ready, but no worker is running; start the program that works on them";
     case QUEUE_BEHIND:
-        buffer_printf(text, "the workers have not caught up; if the lag grows, start more");
-        break;
+        if (may_be_pipe(report))
+            return is_pipe
+                       ? "the pipe has not caught up; if the lag grows, make its command faster"
+                       : "the group runs one job at a time, and has not caught up; if the lag grows, make jobs faster";
+        return "the workers have not caught up; if the lag grows, start more";
     case QUEUE_LIMITED:
-        buffer_printf(text, "jobs wait for the group's --rate or --max-running, so more workers would not help");
-        break;
+        return "jobs wait for the group's --rate or --max-running, so more workers would not help";
     case QUEUE_WORKING:
-        buffer_printf(text, "workers are taking jobs");
-        break;
+        return is_pipe ? "the pipe is taking lines" : "workers are taking jobs";
     case QUEUE_WAITING:
-        buffer_printf(text, "all jobs are due later");
-        break;
+        return report->has_letters ? "its dead letters wait for a redrive or a cancel" : "all jobs are due later";
     default:
-        buffer_printf(text, "there are no jobs");
+        return "there are no jobs";
     }
+}
+
+void queue_explain(struct buffer *text, enum queue_condition condition, const struct service_cursor_report *report)
+{
+    if (queue_kind_of(report) == QUEUE_OF_COPY)
+        explain_copy(text, condition, report);
+    else if (condition == QUEUE_STUCK)
+        explain_stuck(text, report);
+    else if (condition == QUEUE_FAILING)
+        explain_failing(text, report);
+    else
+        buffer_printf(text, "%s", sentence_of(condition, report));
 }
 
 /* Any user may choose a name, and an operator may paste the command into a root shell. */
@@ -165,37 +257,26 @@ void advice_add_operand(struct buffer *text, const char *word)
     buffer_printf(text, " %s", SHELL_OPERAND(word));
 }
 
-/* The letters say why their jobs have failed. Only a worker knows a dead-letter topic from its own command line. */
-static bool advise_letters(struct buffer *text, struct service *log, const char *group)
+void advice_add_job_list(struct buffer *text, const char *options, const char *group, const char *topic)
 {
-    struct group_rules rules;
-
-    if (service_group_get_rules(log, group, GROUP_RULES_QUEUE, &rules, READ_STALE, NULL) != WALRUS_OK ||
-        rules.queue.dead_letter[0] == '\0')
-        return false;
-    buffer_printf(text, " job ls");
-    advice_add_operand(text, rules.queue.dead_letter);
-    return true;
-}
-
-void queue_advise(struct buffer *text, enum queue_condition condition, const struct service_cursor_report *report,
-                  struct service *log)
-{
-    const char *group = report->cursor.group;
-
-    if (!queue_needs_attention(condition) ||
-        (condition == QUEUE_FAILING && report->queue.dead_letters > 0 && advise_letters(text, log, group)))
-        return;
-    if (condition == QUEUE_PAUSED || condition == QUEUE_BEHIND ||
-        (condition == QUEUE_STUCK && report->queue.in_flight == 0)) {
-        buffer_printf(text, condition == QUEUE_PAUSED ? " group resume" : " group describe");
-        advice_add_operand(text, group);
-        return;
-    }
-    buffer_printf(text, condition == QUEUE_STUCK ? " job ls --state held" : " job ls");
+    buffer_printf(text, " job ls%s", options);
     if (strcmp(group, "default") != 0) {
         buffer_printf(text, " -g");
         advice_add_word(text, group);
     }
-    advice_add_operand(text, report->topic);
+    advice_add_operand(text, topic);
+}
+
+void queue_advise(struct buffer *text, enum queue_condition condition, const struct service_cursor_report *report)
+{
+    const char *group = report->cursor.group;
+
+    if (condition == QUEUE_STUCK && report->queue.in_flight > 0) {
+        advice_add_job_list(text, may_be_pipe(report) ? " -n 10 --state held" : " --state held", group, report->topic);
+    } else if (condition == QUEUE_NO_WORKERS || (condition == QUEUE_FAILING && report->cursor.lag_entries > 0)) {
+        advice_add_job_list(text, may_be_pipe(report) ? " -n 10" : "", group, report->topic);
+    } else if (queue_needs_attention(condition)) {
+        buffer_printf(text, condition == QUEUE_PAUSED ? " group resume" : " group describe");
+        advice_add_operand(text, group);
+    }
 }

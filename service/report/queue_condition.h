@@ -8,7 +8,7 @@
 /* If several apply, the last one counts. */
 enum queue_condition {
     QUEUE_IDLE,
-    QUEUE_WAITING, /* all of its jobs are due later */
+    QUEUE_WAITING, /* all of its jobs are due later, or are dead letters */
     QUEUE_WORKING,
     QUEUE_LIMITED, /* by its group's --max-running or --rate */
     QUEUE_BEHIND,  /* its workers are too slow */
@@ -18,6 +18,11 @@ enum queue_condition {
     QUEUE_PAUSED,
     QUEUE_CONDITION_COUNT
 };
+
+/* What takes the entries. A pipe and a copy are known by the name of their group. */
+enum queue_kind { QUEUE_OF_WORKERS, QUEUE_OF_KAFKA, QUEUE_OF_PIPE, QUEUE_OF_COPY };
+
+enum queue_kind queue_kind_of(const struct service_cursor_report *report);
 
 enum queue_condition queue_condition_of(const struct service_cursor_report *report);
 
@@ -36,13 +41,15 @@ void queue_explain(struct buffer *text, enum queue_condition condition, const st
 
 /*
  * Adds the arguments of the walrus command that helps, if the queue needs attention. The command has no placeholder, so
- * that it works when pasted. This may ask the log for the group's settings.
+ * that it works when pasted, and it takes no entry.
  */
-void queue_advise(struct buffer *text, enum queue_condition condition, const struct service_cursor_report *report,
-                  struct service *log);
+void queue_advise(struct buffer *text, enum queue_condition condition, const struct service_cursor_report *report);
 
 /* These add a space, and the word quoted for a shell. An operand is the command's last word. */
 void advice_add_word(struct buffer *text, const char *word);
 void advice_add_operand(struct buffer *text, const char *word);
+
+/* Adds `job ls` for a queue. Each of the options begins with a space. */
+void advice_add_job_list(struct buffer *text, const char *options, const char *group, const char *topic);
 
 #endif

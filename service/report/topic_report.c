@@ -204,6 +204,8 @@ static int take_group(const struct service_cursor_report *cursor, void *context)
     group->activity = cursor->activity;
     group->ready_ns = cursor->ready_ns;
     group->is_limited = cursor->limits.is_limited;
+    group->is_serial = cursor->limits.is_serial;
+    group->has_letters = cursor->has_letters;
     group->condition = queue_condition_of(cursor);
     group->is_paused = cursor->is_paused;
     snprintf(group->name, sizeof(group->name), "%s", cursor->cursor.group);
@@ -267,6 +269,8 @@ static void add_activity(struct walrus_activity_info *sum, const struct walrus_a
     sum->workers = MAX(sum->workers, activity->workers);
     sum->busy_workers = MAX(sum->busy_workers, activity->busy_workers);
     sum->has_kafka_members |= activity->has_kafka_members;
+    sum->has_just_failed |= activity->has_just_failed;
+    sum->moves += activity->moves;
     if (activity->recent_failures > sum->recent_failures) {
         sum->recent_failures = activity->recent_failures;
         sum->recent_answers = activity->recent_answers;
@@ -300,6 +304,8 @@ static void add_group(struct group_report *sum, const struct group_report *group
         sum->condition = MAX(sum->condition, group->condition);
     sum->is_paused |= group->is_paused;
     sum->is_limited |= group->is_limited;
+    sum->is_serial |= group->is_serial;
+    sum->has_letters |= group->has_letters;
     sum->schedule.due_later += group->schedule.due_later;
     sum->schedule.is_at_limit |= group->schedule.is_at_limit;
 }
@@ -343,20 +349,54 @@ static void topic_sum_add(struct topic_report *sum, const struct topic_report *p
     }
 }
 
+static void note_job(const struct service_job *job, void *has_job)
+{
+    (void)job;
+    *(bool *)has_job = true;
+}
+
+/* True unless each partition is known to have none. */
+static bool has_ready_job(const struct partitions *found, const char *group)
+{
+    bool has_job = false;
+
+    for (uint32_t i = 0; !has_job && i < found->count; i++) {
+        struct service_job_page page = {
+            .states = WALRUS_JOB_READY, .max_jobs = 1, .visit = note_job, .context = &has_job};
+        struct service_topic *topic = NULL;
+        struct walrus_error error;
+
+        if (partitions_open(found, i, 0, &topic, &error) != WALRUS_OK ||
+            service_jobs_list(topic, group, &page, &error) != WALRUS_OK || page.from != WALRUS_NO_JOB)
+            has_job = true;
+        service_topic_close(topic);
+    }
+    return has_job;
+}
+
 /* In a partition where a group has no cursor yet, it will start at the first retained entry. */
-static void topic_sum_end(struct topic_report *sum)
+static void topic_sum_end(struct topic_report *sum, const struct partitions *found)
 {
     const struct topic_extent all = extent_of(&sum->info);
 
+    sum->troubles.has[TROUBLE_NO_WORKER] &= sum->group_count == 0;
     for (size_t i = 0; i < sum->group_count; i++) {
         struct group_report *group = &sum->groups[i];
+        const uint64_t unread = all.entries - group->covered.entries;
 
         group->cursor.sequence += all.first_sequence - group->covered.first_sequence;
         group->cursor.durable_sequence += all.first_sequence - group->covered.first_sequence;
-        group->cursor.lag_entries += all.entries - group->covered.entries;
+        group->cursor.lag_entries += unread;
         group->cursor.lag_bytes += all.bytes - group->covered.bytes;
+        if (unread > 0 && group->cursor.handle_count == 0 && !has_ready_job(found, group->name)) {
+            group->backlog.delayed_entries += unread;
+            group->schedule.due_later += unread;
+        }
         const struct service_cursor_report whole = group_report_as_cursor(group);
-        group->condition = MAX(group->condition, queue_condition_of(&whole));
+        const enum queue_condition condition = queue_condition_of(&whole);
+        /* A pipe that has failed in one partition has left the others without a worker. */
+        const bool has_failed = condition == QUEUE_FAILING && group->cursor.handle_count == 0;
+        group->condition = has_failed ? condition : MAX(group->condition, condition);
     }
 }
 
@@ -370,13 +410,24 @@ struct portion {
     size_t count;
 };
 
+/* The engine's flag knows only the refusals after a failed sync. */
+static void take_troubles(const char *name, const struct service_topic_report *report, void *context)
+{
+    struct topic_report *topic = context;
+
+    (void)name;
+    topic->troubles = topic_troubles_of(report);
+    topic->info.refuses_appends = topic->troubles.has[TROUBLE_REFUSING];
+}
+
 static void take_topic(const char *name, const struct service_topic_report *report, void *context)
 {
     struct portion *portion = context;
 
     portion->items[portion->count].name = name;
-    portion->items[portion->count++].report = (struct topic_report){
-        .info = report->info, .space = report->space, .unique = report->unique, .troubles = topic_troubles_of(report)};
+    portion->items[portion->count++].report =
+        (struct topic_report){.info = report->info, .space = report->space, .unique = report->unique};
+    take_troubles(name, report, &portion->items[portion->count - 1].report);
 }
 
 static int take_cursor(const struct service_cursor_report *cursor, void *context)
@@ -474,7 +525,7 @@ static enum walrus_code read_partitioned(struct service *log, const char *name, 
     if (code == WALRUS_OK)
         code = visit_plain(log, names.names, names.count, add_partition, report, &stopped, error);
     topic_names_free(&names);
-    topic_sum_end(report);
+    topic_sum_end(report, &found);
     for (size_t i = 0; code == WALRUS_OK && i < report->group_count; i++) {
         if (report->groups[i].activity.workers > 0)
             count_workers(log, name, &report->groups[i]);
@@ -513,6 +564,12 @@ enum walrus_code topic_reports_visit(struct service *log, const struct topic_nam
 
 /* ---- of one ------------------------------------------------------------------------------------------------------ */
 
+static int skip_cursor(const struct service_cursor_report *cursor, void *context)
+{
+    (void)cursor, (void)context;
+    return 0;
+}
+
 enum walrus_code topic_report_read(struct service *log, const char *name, struct topic_report *report,
                                    struct walrus_error *error)
 {
@@ -533,6 +590,9 @@ enum walrus_code topic_report_read(struct service *log, const char *name, struct
         code = service_topic_unique_info(topic, &report->info, &report->unique, error);
     if (code == WALRUS_OK)
         code = service_topic_cursor_reports(topic, take_group, report, error);
+    const struct service_report_reader troubles = {.topic = take_troubles, .report = skip_cursor, .context = report};
+    if (code == WALRUS_OK) /* the figures are right without the troubles */
+        (void)service_topic_reports(log, (char *const *)&name, 1, &troubles, &(struct walrus_error){0});
     if (code == WALRUS_OK)
         code = finish_report(report, error);
     service_topic_close(topic);
@@ -556,6 +616,18 @@ const struct group_report *topic_report_last(const struct topic_report *report)
     return last;
 }
 
+uint64_t group_report_consumed(const struct topic_report *topic, const struct group_report *group)
+{
+    const uint64_t others = group->cursor.lag_entries + group->cursor.overtaken_entries;
+
+    return topic->info.next_sequence - MIN(others, topic->info.next_sequence);
+}
+
+uint64_t group_report_jumps(const struct group_report *group)
+{
+    return group->activity.moves + group->activity.cancelled;
+}
+
 struct service_cursor_report group_report_as_cursor(const struct group_report *group)
 {
     struct service_cursor_report report = {.cursor = group->cursor,
@@ -565,7 +637,8 @@ struct service_cursor_report group_report_as_cursor(const struct group_report *g
                                            .is_paused = group->is_paused,
                                            .activity = group->activity,
                                            .ready_ns = group->ready_ns,
-                                           .limits.is_limited = group->is_limited};
+                                           .has_letters = group->has_letters,
+                                           .limits = {.is_limited = group->is_limited, .is_serial = group->is_serial}};
 
     report.cursor.group = group->name;
     return report;

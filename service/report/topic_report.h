@@ -38,8 +38,8 @@ struct topic_report {
     struct walrus_space space;
     struct walrus_unique_info unique;
     struct topic_rules rules;
-    struct topic_troubles troubles; /* only from topic_reports_visit() */
-    uint32_t partitions;            /* 0: a plain topic, or one partition */
+    struct topic_troubles troubles;
+    uint32_t partitions; /* 0: a plain topic, or one partition */
     struct group_report {
         char name[WALRUS_NAME_COMPONENT_MAX + 1];
         struct walrus_cursor_info cursor; /* but for `group` */
@@ -49,6 +49,8 @@ struct topic_report {
         struct walrus_activity_info activity;
         uint64_t ready_ns;
         bool is_limited;
+        bool is_serial;
+        bool has_letters;
         enum queue_condition condition;
         bool is_paused;
         struct topic_extent {
@@ -77,6 +79,13 @@ void topic_report_free(struct topic_report *report);
 
 /* The group that is furthest behind; NULL: no group has a cursor here. */
 const struct group_report *topic_report_last(const struct topic_report *report);
+
+/*
+ * The entries that the group has consumed, apart from a constant. The difference between two reports means nothing
+ * unless group_report_jumps() is the same in both.
+ */
+uint64_t group_report_consumed(const struct topic_report *topic, const struct group_report *group);
+uint64_t group_report_jumps(const struct group_report *group);
 
 /* The group's figures in the form that figures.h and queue_condition.h read. Its topic is NULL. */
 struct service_cursor_report group_report_as_cursor(const struct group_report *group);

@@ -26,7 +26,8 @@ struct topic_troubles topic_troubles_of(const struct service_topic_report *repor
         .has = {[TROUBLE_DAMAGED] = report->info.damages > 0,
                 [TROUBLE_REFUSING] = report->info.refuses_appends || report->refusal_errno != 0,
                 [TROUBLE_MANY_IDS] = ids >= MANY_IDS,
-                [TROUBLE_DEAD_LETTERS] = report->waiting_letters > 0},
+                [TROUBLE_DEAD_LETTERS] = report->waiting_letters > 0,
+                [TROUBLE_NO_WORKER] = report->awaits_worker},
         .refusal_errno = report->info.refuses_appends ? EIO : report->refusal_errno,
         .ids = ids,
         .letters = report->waiting_letters};
@@ -46,7 +47,8 @@ const char *topic_trouble_name(enum topic_trouble trouble)
     static const char *const names[TROUBLE_COUNT] = {[TROUBLE_DAMAGED] = "damaged",
                                                      [TROUBLE_REFUSING] = "refuses appends",
                                                      [TROUBLE_MANY_IDS] = "many ids",
-                                                     [TROUBLE_DEAD_LETTERS] = "dead letters"};
+                                                     [TROUBLE_DEAD_LETTERS] = "dead letters",
+                                                     [TROUBLE_NO_WORKER] = "no worker yet"};
 
     return names[trouble];
 }
@@ -70,6 +72,8 @@ void topic_trouble_explain(struct buffer *text, enum topic_trouble trouble, cons
         buffer_printf(text,
                       "uses %" PRIu64 "%% of its limit of ids, at which appends fail; shorten its setting 'unique'",
                       troubles->ids * 100 / WALRUS_UNIQUE_IDS_MAX);
+    else if (trouble == TROUBLE_NO_WORKER)
+        buffer_printf(text, "has jobs that wait for a first worker; start the program that works on them");
     else
         buffer_printf(text, "has %" PRIu64 " dead %s; redrive or cancel %s", troubles->letters,
                       troubles->letters == 1 ? "letter" : "letters", troubles->letters == 1 ? "it" : "them");
@@ -81,7 +85,8 @@ void topic_trouble_advise(struct buffer *text, enum topic_trouble trouble, const
     if (trouble == TROUBLE_REFUSING && troubles->refusal_errno == ENOSPC) {
         buffer_printf(text, " stat --space");
     } else {
-        buffer_printf(text, trouble == TROUBLE_DEAD_LETTERS ? " job ls" : " topic info");
+        buffer_printf(text,
+                      trouble == TROUBLE_DEAD_LETTERS || trouble == TROUBLE_NO_WORKER ? " job ls" : " topic info");
         advice_add_operand(text, topic);
     }
 }

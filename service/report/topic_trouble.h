@@ -6,7 +6,14 @@
 #include "service/core/service.h"
 
 /* The most urgent comes first. */
-enum topic_trouble { TROUBLE_DAMAGED, TROUBLE_REFUSING, TROUBLE_MANY_IDS, TROUBLE_DEAD_LETTERS, TROUBLE_COUNT };
+enum topic_trouble {
+    TROUBLE_DAMAGED,
+    TROUBLE_REFUSING,
+    TROUBLE_MANY_IDS,
+    TROUBLE_DEAD_LETTERS,
+    TROUBLE_NO_WORKER,
+    TROUBLE_COUNT
+};
 
 /* All zero: the topic needs no attention. */
 struct topic_troubles {

@@ -255,7 +255,7 @@ static void print_topic(const struct stat_command *stat, const struct snapshot_t
         snprintf(partitions, sizeof(partitions), " (%" PRIu32 " partitions)", topic->report.partitions);
     out_printf(&std_out, "%10" PRIu64 " %10" PRIu64 " %10s %-12s %s%s%s%s\n", info->next_sequence,
                info->durable_sequence, lag, last != NULL ? last->name : "-", topic->name, partitions,
-               info->damages > 0 ? " (damaged)" : "", info->refuses_appends ? " (refuses appends: a sync failed, or files are lost)" : "");
+               info->damages > 0 ? " (damaged)" : "", info->refuses_appends ? " (refuses appends)" : "");
 }
 
 static void print_head(const struct stat_command *stat)

@@ -288,8 +288,9 @@ static void type_filter(struct top *top, int key)
         top->order.filter[0] = '\0';
         top->typing = false;
     } else if (key == KEY_BACKSPACE || key == 127 || key == 8) {
-        if (length > 0)
-            top->order.filter[length - 1] = '\0';
+        while (length > 0 && ((unsigned char)top->order.filter[--length] & 0xc0U) == 0x80U) {
+        }
+        top->order.filter[length] = '\0';
     } else if (key >= ' ' && key < 256 && length + 1 < sizeof(top->order.filter)) {
         top->order.filter[length] = (char)key;
         top->order.filter[length + 1] = '\0';

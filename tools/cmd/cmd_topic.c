@@ -361,9 +361,16 @@ static void print_info(const char *name, const struct topic_report *report)
         }
         out_printf(&std_out, "%-17s %s%s\n", figure->label, value, figure->remark != NULL ? figure->remark : "");
     }
-    if (info->last_error == WALRUS_OK)
+    if (info->refuses_appends) {
+        struct buffer reason = {0};
+
+        topic_trouble_explain(&reason, TROUBLE_REFUSING, &report->troubles);
+        out_printf(&std_out, "attention         it %.*s\n", (int)reason.length, reason.length > 0 ? reason.chars : "");
+        buffer_free(&reason);
+    }
+    if (info->last_error == WALRUS_OK && !info->refuses_appends)
         out_text(&std_out, "last error        none since the log was opened\n");
-    else
+    else if (info->last_error != WALRUS_OK)
         out_printf(&std_out, "last error        %s: %s\n", time_text(info->last_error_ns, text),
                    info->last_error_message);
     print_groups(report);

@@ -356,10 +356,21 @@ const struct command cmd_group_config = {
     .run = run_group_config,
 };
 
+/* Scripts know these commands as silent. */
+static enum walrus_code set_pause(struct groups *groups, struct service *log, const char *name,
+                                  struct walrus_error *error)
+{
+    enum walrus_code code = config(groups, log, name, error);
+
+    if (code == WALRUS_OK && std_out.is_terminal && !groups->cli->json)
+        cli_note(groups->cli, "group '%s' %s", name, groups->options.rules.is_paused ? "is paused" : "gets jobs again");
+    return code;
+}
+
 static int run_pausing(struct cli *cli, int argc, char **argv, bool is_paused)
 {
     struct groups groups = {
-        .cli = cli, .run = config, .options = {.rules.is_paused = is_paused, .given = RULE_BIT(GROUP_PAUSED)}};
+        .cli = cli, .run = set_pause, .options = {.rules.is_paused = is_paused, .given = RULE_BIT(GROUP_PAUSED)}};
 
     cli_parse(cli, argc, argv, &groups);
     return cli_on_log(cli, false, for_each, &groups);

@@ -217,6 +217,7 @@ static int list_topic(struct service *log, void *args)
     struct arguments *arguments = args;
     const struct cli *cli = arguments->cli;
     const char *name = cli->arguments[0];
+    const uint64_t wanted = arguments->listing.count;
     struct topic_set set = {0};
     struct walrus_error error = {0};
     int status = cli_check_topic_name(cli, name);
@@ -237,6 +238,10 @@ static int list_topic(struct service *log, void *args)
             status = list(&part, arguments);
         }
     }
+    if (code == WALRUS_OK && status == CLI_OK && wanted > 0 && arguments->listing.count == wanted &&
+        std_out.is_terminal)
+        cli_note(cli, "group '%s' has no %s jobs in '%s'", arguments->group,
+                 arguments->filter.states != 0 || arguments->filter.key != NULL ? "such" : "unfinished", name);
     topic_set_close(&set);
     buffer_free(&arguments->line);
     if (!job_table_finish(&arguments->table) && status == CLI_OK) {

@@ -105,9 +105,11 @@ static double group_rate(const struct snapshot_topic *was, const struct snapshot
     const struct group_report *earlier = was != NULL ? snapshot_find_group(was, group->name) : NULL;
     uint64_t start = was != NULL ? was->report.info.first_sequence : 0; /* where a group begins */
 
+    if (group_report_jumps(group) != (earlier != NULL ? group_report_jumps(earlier) : 0))
+        return 0;
     if (earlier != NULL)
-        start = was->report.info.next_sequence - earlier->cursor.lag_entries;
-    return rate(start, is->report.info.next_sequence - group->cursor.lag_entries, seconds);
+        start = group_report_consumed(&was->report, earlier);
+    return rate(start, group_report_consumed(&is->report, group), seconds);
 }
 
 double snapshot_group_rate(const struct snapshot *before, const struct snapshot *now,

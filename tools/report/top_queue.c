@@ -25,7 +25,7 @@ static void add_failure(struct top_queue *queue, const struct walrus_error *erro
     end_line(queue);
 }
 
-static void add_summary(struct top_queue *queue, struct service *log, const struct group_report *group)
+static void add_summary(struct top_queue *queue, const struct group_report *group)
 {
     struct service_cursor_report report = group_report_as_cursor(group);
     struct buffer *text = &queue->lines;
@@ -38,9 +38,10 @@ static void add_summary(struct top_queue *queue, struct service *log, const stru
     if (queue_needs_attention(group->condition)) {
         buffer_printf(text, "try: walrus -D");
         advice_add_word(text, queue->log);
-        queue_advise(text, group->condition, &report, log);
+        queue_advise(text, group->condition, &report);
         end_line(queue);
     }
+    queue->advice_lines = queue->line_count;
     end_line(queue);
     buffer_printf(text,
                   "jobs: %" PRIu64 " ready, %" PRIu64 " held, %" PRIu64 " delayed, %" PRIu64
@@ -156,8 +157,10 @@ void top_queue_read(struct top_queue *queue, struct service *log, const struct s
         end_line(queue);
         return;
     }
-    add_summary(queue, log, group);
-    add_workers(queue, log, topic, group);
+    add_summary(queue, group);
+    const struct service_cursor_report report = group_report_as_cursor(group);
+    if (queue_kind_of(&report) != QUEUE_OF_COPY)
+        add_workers(queue, log, topic, group);
     if (group->cursor.lag_entries > 0)
         add_jobs(queue, log);
 }
@@ -167,7 +170,9 @@ void top_queue_draw(const struct top_queue *queue, size_t first, int y)
     const char *line = queue->lines.chars;
 
     for (size_t i = 0; !queue->lines.failed && i < queue->line_count && y < LINES - 1; i++, line += strlen(line) + 1) {
-        if (i >= first)
+        if (i >= first && i < queue->advice_lines)
+            y = top_wrapped_line(y, line);
+        else if (i >= first)
             top_line(y++, "%s", line);
     }
 }

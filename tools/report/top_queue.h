@@ -13,6 +13,7 @@ struct top_queue {
     char log[PATH_MAX];  /* for -D in the command that helps */
     struct buffer lines; /* each ends with a NUL */
     size_t line_count;
+    size_t advice_lines; /* the first ones; they wrap, because a command that is cut would do something else */
 };
 
 /* Makes the lines anew. A failure becomes one of them. */

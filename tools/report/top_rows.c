@@ -1,5 +1,6 @@
 #include "tools/report/top_rows.h"
 
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -20,9 +21,19 @@ bool top_column_parse(const char *text, enum top_column *column)
     return false;
 }
 
+/* Unlike strcasestr(), fnmatch() knows the case of letters beyond ASCII. */
 static bool matches(const char *name, const struct top_order *order)
 {
-    return order->filter[0] == '\0' || strcasestr(name, order->filter) != NULL;
+    char pattern[2 * sizeof(order->filter) + 2] = "*";
+    char *end = pattern + 1;
+
+    for (const char *at = order->filter; *at != '\0'; at++) {
+        if (strchr("*?[\\", *at) != NULL)
+            *end++ = '\\';
+        *end++ = *at;
+    }
+    *end = '*';
+    return order->filter[0] == '\0' || fnmatch(pattern, name, FNM_CASEFOLD) == 0;
 }
 
 static bool any_group_matches(const struct topic_report *report, const struct top_order *order)

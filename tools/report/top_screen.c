@@ -1,6 +1,7 @@
 #include "tools/report/top_screen.h"
 
 #include <curses.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -43,6 +44,13 @@ void top_line(int y, const char *format, ...)
     (void)vsnprintf(line, sizeof line, format, arguments);
     va_end(arguments);
     draw_clipped(y, 0, COLS, line);
+}
+
+int top_wrapped_line(int y, const char *text)
+{
+    char shown[4 * PATH_MAX];
+    mvaddstr(y, 0, escape_string(text, shown, sizeof shown));
+    return getcury(stdscr) + (getcurx(stdscr) > 0 || getcury(stdscr) == y);
 }
 
 void top_draw_title(const char *log, const char *state)

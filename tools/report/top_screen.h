@@ -1,4 +1,4 @@
-/* top_screen.h - draws the lines of `walrus top` with curses. A line is clipped to the screen and never wraps. */
+/* top_screen.h - draws the lines of `walrus top` with curses. A line is clipped to the screen. */
 #ifndef WALRUS_TOOLS_TOP_SCREEN_H
 #define WALRUS_TOOLS_TOP_SCREEN_H
 
@@ -9,6 +9,9 @@ enum { TOP_COLOR_BROKEN = 1, TOP_COLOR_ATTENTION };
 
 /* Draws text from the left edge of row `y`, with control characters escaped. */
 void top_line(int y, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Goes on in the next rows instead of clipping the text. Returns the row after it. */
+int top_wrapped_line(int y, const char *text);
 
 /* Draws the first line. Where it is too long, the log's name loses its beginning, so that `state` stays whole. */
 void top_draw_title(const char *log, const char *state);

@@ -446,6 +446,8 @@ struct walrus_activity_info {
     uint32_t recent_failures; /* among those; jobs that fail together count once */
     bool has_kafka_members;   /* they have no handles, so they are not among the workers */
     bool has_had_workers;     /* of the group "default": walrus_cursor_take_jobs() has used the cursor; stored */
+    bool has_just_failed;     /* the last answer was a failure */
+    uint32_t moves;           /* calls of walrus_cursor_set() and walrus_cursor_move() */
 };
 
 /* What the limits of its group mean for one cursor now. All 0 if the group has none. */
@@ -454,6 +456,7 @@ struct walrus_limits_info {
     uint32_t running;          /* the deliveries that count for max_running, in all partitions */
     bool is_blocked;           /* a take would find nothing, and the watches are woken when that ends */
     bool is_limited;           /* a limit is reached, or was within the last three seconds */
+    bool is_serial;            /* the only limit is a max_running of 1 */
 };
 
 /* Where walrus_cursor_find() puts further statistics. It does not collect those whose pointer is NULL. */

@@ -108,6 +108,12 @@ void activity_note_failure_locked(struct group_cursor *cursor, uint64_t count)
     note_failure(cursor, count, clock_of(cursor));
 }
 
+void activity_note_position_locked(struct group_cursor *cursor)
+{
+    if (cursor->activity.seen_position != cursor->claims.position.sequence)
+        note_progress(cursor, clock_of(cursor));
+}
+
 static bool is_busy(const struct walrus_cursor *handle, uint64_t now_ns)
 {
     return handle->holder.first || (handle->took_ns != 0 && time_since(handle->took_ns, now_ns) < STILL_BUSY_NS);
@@ -130,6 +136,8 @@ struct walrus_activity_info activity_describe_locked(struct group_cursor *cursor
         .last_failure_age_ns = activity->failed > 0 ? time_since(activity->failed_ns, now_ns) : 0,
         .recent_answers = activity->recent_count,
         .recent_failures = (uint32_t)__builtin_popcount(activity->recent_failures),
+        .has_just_failed = (activity->recent_failures & 1U) != 0,
+        .moves = activity->moves,
     };
     pthread_mutex_lock(&cursor->topic->lock);
     if (cursor->handles) /* nobody was there to take a job before that */

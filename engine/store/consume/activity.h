@@ -19,6 +19,9 @@ void activity_note_acknowledged_locked(struct group_cursor *cursor, uint64_t fir
 
 void activity_note_failure_locked(struct group_cursor *cursor, uint64_t count);
 
+/* Call it after a set, a move or a commit has given the cursor another position. */
+void activity_note_position_locked(struct group_cursor *cursor);
+
 /* Leaves `has_kafka_members` and `has_had_workers` false. */
 struct walrus_activity_info activity_describe_locked(struct group_cursor *cursor);
 

@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "store/consume/activity.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor.h"
 #include "store/consume/cursor_states.h"
@@ -19,6 +20,7 @@ static void go_to_locked(struct group_cursor *cursor, const struct walrus_positi
         kept_end_locked(cursor->keepers);
     cursor_worker_note_leases(cursor);
     cursor->claims.position = *to;
+    activity_note_position_locked(cursor);
     failures_drop_unfinished(&cursor->failures, &cursor->claims);
     /* Until it was durable, retention did not know of it: it may be behind the first retained entry by now. */
     cursor->settled_first = 0;
@@ -90,7 +92,7 @@ static enum walrus_code lock_for_target(struct walrus_cursor *handle, uint64_t s
                      cursor->topic->name, to->sequence, first);
 }
 
-enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error)
+enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, bool is_commit, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     struct walrus_position to;
@@ -103,6 +105,7 @@ enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, str
         code = queue_state_reset_locked(cursor, (struct cursor_place){to.sequence, to.offset}, error);
     if (code == WALRUS_OK)
         cursor_take_position_locked(cursor, &to);
+    cursor->activity.moves += code == WALRUS_OK && !is_commit;
     cursor_end_taking_away_locked(cursor);
     cursor->wake_due |= code == WALRUS_OK;
     group_cursor_unlock(cursor);
@@ -127,6 +130,7 @@ static enum walrus_code move_locked(struct group_cursor *cursor, uint64_t from, 
     cursor_remove_locked(cursor, EVENT_MOVE, kept_end, UINT64_MAX);
     set->keyed_end = min_u64(set->keyed_end, kept_end);
     go_to_locked(cursor, to);
+    cursor->activity.moves++;
     cursor->wake_due = true;
     return WALRUS_OK;
 }

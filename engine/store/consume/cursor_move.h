@@ -4,8 +4,9 @@
 
 #include "store/consume/group_cursor.h"
 
-/* walrus_cursor_set() and walrus_cursor_move(), arguments checked. */
-enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error);
+/* walrus_cursor_set() and walrus_cursor_move(), arguments checked. A commit of an offset does not count as a move. */
+enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, bool is_commit,
+                            struct walrus_error *error);
 enum walrus_code cursor_move(struct walrus_cursor *handle, uint64_t from, uint64_t to, uint64_t *dropped,
                              struct walrus_error *error);
 

@@ -154,6 +154,7 @@ struct cursor_activity {
     uint64_t failed_ns;
     uint16_t recent_failures; /* a bit for each answer, the last one lowest */
     uint16_t recent_count;
+    uint32_t moves;
 };
 
 /* See group_limits.h. The times are by group_cursor_clock_ns(). */

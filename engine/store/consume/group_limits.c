@@ -302,11 +302,12 @@ struct walrus_limits_info limits_describe_locked(struct group_cursor *cursor)
     const struct allowance left = allowance_of(cursor);
     unlock_limits(cursor);
     const bool is_blocked = !left.has_place || cursor->limits.wake_ns != 0;
-    return (struct walrus_limits_info){.next_token_in_ns = next_token_ns(&left) - left.now_ns,
-                                       .running = left.running,
-                                       .is_blocked = is_blocked,
-                                       .is_limited = is_blocked || left.tokens == 0 ||
-                                                     (left.met_ns != 0 && left.met_ns + RECENT_NS > left.now_ns)};
+    return (struct walrus_limits_info){
+        .next_token_in_ns = next_token_ns(&left) - left.now_ns,
+        .running = left.running,
+        .is_blocked = is_blocked,
+        .is_serial = left.interval_ns == 0 && group_limits(cursor->group).max_running == 1,
+        .is_limited = is_blocked || left.tokens == 0 || (left.met_ns != 0 && left.met_ns + RECENT_NS > left.now_ns)};
 }
 
 void limits_follow_change_locked(struct group_cursor *cursor, bool had_rate)

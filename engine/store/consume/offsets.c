@@ -178,7 +178,7 @@ static enum walrus_code try_move(struct move *move, struct walrus_error *error)
         move->is_under_way = code == WALRUS_OK;
     }
     pthread_mutex_unlock(&cursor->lock);
-    return is_plain ? code : cursor_set(move->handle, move->to.sequence, error);
+    return is_plain ? code : cursor_set(move->handle, move->to.sequence, true, error);
 }
 
 /* If retention overtakes the target, the cursor goes to the first entry, and the note no longer counts. */

@@ -1,42 +1,22 @@
 #!/usr/bin/env python3
-"""The status page in Chromium. If WALRUS_TEST_KEEP names a directory, it gets screenshots."""
+"""The layout, the search and the notes of the status page, in Chromium."""
 import os
 import shutil
 import signal
 import subprocess
 
-from browser import Browser
+from advice import paste
 from staged import CONDITIONS, SECRET, StagedTest
 from support.checks import wait_until
 from support.plain_mount import run_mount_tests
 from support.programs import WALRUS
+from viewer import Viewer
 
 MARKUP = "<img src=x onerror=\"document.title='ran'\"><b>&amp;"
 TAB = 9
 
 
-class Page(StagedTest):
-    def setUp(self):
-        if not (program := shutil.which("chromium")):
-            self.skipTest("no chromium")
-        super().setUp()
-        self.browser = Browser(program, self.work / "profile")
-        self.addCleanup(self.browser.close)
-        self.browser.resize(1200, 900)
-
-    def visit(self):
-        self.browser.call("Page.navigate", url=f"http://127.0.0.1:{self.port}/")
-
-    def keep(self, name):
-        if directory := os.environ.get("WALRUS_TEST_KEEP"):
-            self.browser.screenshot(os.path.join(directory, f"{name}.png"))
-
-    def assert_clean(self):
-        self.assertEqual(self.browser.parameters("Runtime.exceptionThrown"), [])
-        self.assertEqual(self.browser.parameters("Log.entryAdded"), [])
-        for sent in self.browser.parameters("Network.requestWillBeSent"):
-            self.assertRegex(sent["request"]["url"], f"^(http://127.0.0.1:{self.port}/|data:,$)")
-
+class Page(Viewer, StagedTest):
     def test_problems_come_first_on_any_screen(self):
         browser = self.browser
         self.visit()
@@ -75,7 +55,56 @@ class Page(StagedTest):
             self.browser.await_text(selector, MARKUP)
         self.assertEqual(self.browser.value("document.querySelectorAll('img, b').length"), 0)
         self.assertEqual(self.browser.value("document.documentElement.scrollWidth"), 360)
+        self.assertIn(SECRET, paste(self.await_note("no workers")["command"], self.command))
         self.assert_clean()
+
+    def test_long_names_leave_room_for_the_rest(self):
+        def least_width(selector):
+            return self.browser.value(f"Math.min(...[...document.querySelectorAll('{selector}')].map((node) => "
+                                      "node.getBoundingClientRect().width))")
+        (self.mnt / "production-europe").mkdir()
+        self.fail_pipe("production-europe/checkout-service-access.log", "production-europe/checkout-service-errors.log")
+        self.stage()
+        self.visit()
+        self.browser.await_text("#health", "5 things need attention")
+        for width in 390, 844, 1060, 1280:
+            self.browser.resize(width, 1100)
+            self.keep(f"width-{width}")
+            self.assertGreater(least_width("li div > span"), 300, width)
+            self.assertGreater(least_width("#queues td:first-child"), 100, width)
+            self.assertEqual(self.browser.value("document.documentElement.scrollWidth"), width)
+            self.assertRegex(self.browser.text("#topics tbody"), r"4.0 KiB")
+
+    def test_a_selected_command_stays(self):
+        self.add_lonely_queues(2)
+        self.visit()
+        self.await_notes(*["no workers"] * 2)
+        self.browser.press("Tab", TAB)
+        self.assertEqual(selected := self.browser.value("String(getSelection())"), f"{self.command} job ls queue-1")
+        self.add_lonely_queues(1, first=2)
+        self.fill("queue-0", 50)
+        self.browser.await_text("#attention", "Lag: 51")
+        self.await_notes(*["no workers"] * 3)
+        self.assertEqual(self.browser.value("[String(getSelection()), document.activeElement.textContent]"),
+                         [selected] * 2)
+
+    def test_all_notes_can_be_reached(self):
+        self.add_lonely_queues(31)
+        self.visit()
+        self.browser.await_text("#all-notes", "Show 11 more")
+        self.browser.value("document.querySelector('#all-notes').click()")
+        self.assertEqual(len({note["command"] for note in self.await_notes(*["no workers"] * 31)}), 31)
+        self.assertEqual(self.browser.text("#all-notes"), "")
+
+    def test_the_search_prefers_the_whole_name_in_any_case(self):
+        self.succeed("topic", "create", "Übung", "a-customer-7", *(f"customer-{number}" for number in range(1, 2001)))
+        self.visit()
+        self.browser.await_text("#topics .more", "2,002")
+        self.search("customer-7")
+        self.browser.await_text("#topics .more", "of 112")
+        self.assertEqual(self.column("#topics", 0)[0], "customer-7")
+        self.search("übung")
+        self.await_column("#topics", 0, ["Übung"])
 
     def test_a_silent_daemon_is_named(self):
         self.visit()

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import time
 
+from advice import paste
 from staged import CONDITIONS, SECRET, StagedTest
 from support.checks import wait_until
 from support.plain_mount import request, run_mount_tests
@@ -69,14 +70,7 @@ class Reports(StagedTest):
         self.assertNotIn(SECRET, request(self.port, "/status.json")[1])
         self.assertEqual([queue["command"].removeprefix(f"walrus -D {self.log} ")
                           for queue in log["queues"]["attention"]["rows"]],
-                         ["job ls failed", "job ls lonely", "group resume mailer"])
-
-    def paste(self, command):
-        environment = {"PATH": f"{os.path.dirname(WALRUS)}:{os.environ['PATH']}"}
-        done = subprocess.run(["bash", "-c", command], cwd="/", env=os.environ | environment | {"WALRUS_DATA_DIR": "x"},
-                              capture_output=True, text=True, check=False)
-        self.assertEqual(done.returncode, 0, f"{command}: {done.stderr}")
-        return done.stdout
+                         ["group describe default", "job ls lonely", "group resume mailer"])
 
     def test_commands_work_when_pasted(self):
         self.succeed("umount", "mnt")
@@ -90,13 +84,13 @@ class Reports(StagedTest):
         self.succeed("consume", "-g", "$own", "--dead-letter", "it's dead", "-n", "1", "--exec", "false", "--", "-a 'b")
         problems = self.problems(self.await_log(lambda log: len(self.problems(log)) == 7))
         for problem in problems:
-            output = self.paste(problem["command"])
+            output = paste(problem["command"], self.status()["program"])
             if " job ls " in problem["command"]:
                 self.assertIn(SECRET, output, problem)
         own = re.findall(r"`\$\{program\} ([-a-z ]+)`", request(self.port, "/status.js")[1])
         self.assertCountEqual(own, ["stat --space"])
         for words in *own, "stat":
-            self.paste(f"{self.status()['program']} {words}")
+            paste(f"{self.status()['program']} {words}")
 
     def await_troubles(self, *reasons):
         log = self.await_log(lambda log: [row["reason"] for row in log["topics"]["attention"]["rows"]] == list(reasons))
@@ -150,7 +144,9 @@ class Reports(StagedTest):
             self.assertNotEqual(subprocess.run([WALRUS, "produce", "app"], input=os.urandom(4 << 20).hex() + "\n",
                                                text=True, capture_output=True, check=False).returncode, 0)
         log = self.await_troubles("refuses appends, because the disk is full")
-        self.paste(self.problems(log)[0]["command"])
+        paste(self.problems(log)[0]["command"], self.command)
+        self.assertRegex(self.succeed("topic", "info", "app"), "(?s)refuses appends +yes.*because the disk is full")
+        self.assertNotIn("none since", self.succeed("topic", "info", "app"))
         (self.log / "filler").unlink()
         self.fill("app", 1)
         self.await_troubles()
@@ -214,12 +210,32 @@ class Top(StagedTest):
             print(self.tmux("capture-pane", "-p"))
             raise
 
-    def test_conditions_and_one_queue(self):
+    def start_top(self):
         if not shutil.which("tmux"):
             self.skipTest("no tmux")
-        self.stage()
         self.addCleanup(self.tmux, "kill-server")
-        self.tmux("new-session", "-d", "-x", "100", "-y", "24", f"{WALRUS} top -i 200ms")
+        self.tmux("-u", "new-session", "-d", "-x", "100", "-y", "24", f"LC_ALL=C.UTF-8 {WALRUS} top -i 200ms")
+
+    def test_a_pipe_a_copy_and_a_new_queue(self):
+        self.fail_pipe("Übung-" + "x" * 60, "errors")
+        copy = self.start_copy("app")
+        copy.terminate()
+        copy.wait()
+        self.fill("app", 7)
+        self.succeed("topic", "create", "mail", "retention=consumed")
+        self.fill("mail", 1)
+        self.start_top()
+        self.shows(r"^topic 'mail' has jobs that wait for a first worker")
+        self.shows(r" 7 .* (working|stuck) copy:hub +app$")
+        self.tmux("send-keys", "-l", "/übunü")
+        self.tmux("send-keys", "BSpace", "Enter", "Down", "Down", "Enter")
+        self.shows(r"^failing: the pipe's command has failed; .* restart the pipe$")
+        command = re.search(r"(?s)\ntry: (.*?)\n\n", self.tmux("capture-pane", "-p"))[1].replace("\n", "")
+        self.assertIn("bad", paste(command, self.command))
+
+    def test_conditions_and_one_queue(self):
+        self.stage()
+        self.start_top()
         for topic, condition in CONDITIONS.items():
             self.shows(rf" {condition} \w+ +{topic}\b")
         self.shows(r" failed \(dead letters\)$")
@@ -237,8 +253,6 @@ class Top(StagedTest):
         self.tmux("send-keys", "Enter")
         self.succeed("group", "create", "second")
         self.shows("; no worker yet in group second$")
-        self.assertEqual(self.await_log(lambda log: log["unused_groups"]["count"])["unused_groups"]["rows"],
-                         [{"group": "second", "command": f"walrus -D {self.log} group describe second"}])
         self.succeed("consume", "-g", "second", "-n", "1", "busy")
         self.shows(r" working default +busy\n.* no workers second +- busy$")
 

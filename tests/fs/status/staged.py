@@ -1,10 +1,11 @@
 """A mount with an HTTP port, and a queue in each condition that needs no waiting."""
 import json
 import os
+import subprocess
 
 from support.checks import wait_until
 from support.plain_mount import MountTest, request
-from support.programs import reserve_port
+from support.programs import WALRUS, reserve_port
 
 SECRET = "s3cret"
 CONDITIONS = {"busy": "working", "calm": "idle", "held": "paused", "later": "waiting", "lonely": "no workers",
@@ -15,6 +16,7 @@ class StagedTest(MountTest):
     def setUp(self):
         super().setUp()
         self.port = reserve_port()
+        self.command = f"walrus -D {self.log}"
         self.set_environment(WALRUS_DATA_DIR=str(self.log))
         self.mount("-o", f"metrics=127.0.0.1:{self.port}")
 
@@ -51,6 +53,52 @@ class StagedTest(MountTest):
         self.succeed("consume", "-n", "1", "lonely")
         self.succeed("group", "config", "default", "--dead-letter", "failed")
         self.succeed("consume", "--exec", "cat >&2; false", "sick")
+
+    def fail_pipe(self, source, target, *options):
+        (self.mnt / source).write_text("good\nbad\ngood\n")
+        done = self.walrus("pipe", *options, source, target, "awk", "/bad/ { exit 1 } 1")
+        self.assertEqual(done.returncode, 69, done.stderr)
+
+    def start_copy(self, topic):
+        """Returns its process, once it has copied a first entry."""
+        self.fill(topic, 1)
+        self.succeed("-D", "hub", "topic", "create", "other")
+        copy = self.spawn(WALRUS, "copy", "--follow", "--to", "hub", topic)
+        wait_until(lambda: [group["lag"] for group in self.objects("topic", "info", topic)[0]["groups"]] == [0],
+                   "the copy has a cursor")
+        return copy
+
+    def use_helper_topics(self):
+        """A call, and a pipe that has stopped with a state and a tick."""
+        self.fill("web", 1)
+        self.walrus("pipe", "--timeout", "100ms", "--tick", "1h", "--state", "web", "errors", "sh", "-c",
+                    'tee "$WALRUS_STATE"')
+        self.fill("pipe:web:errors.tick", 1)
+        self.succeed("topic", "create", "calc")
+        worker = self.spawn(WALRUS, "consume", "--follow", "-n", "1", "--exec", "cat", "calc",
+                            stdout=subprocess.DEVNULL)
+        subprocess.run([WALRUS, "produce", "--wait", "calc"], input=b"21\n", stdout=subprocess.DEVNULL, check=True)
+        worker.wait()
+
+    def produce_for_tomorrow(self, topic):
+        subprocess.run([WALRUS, "produce", "--delay", "1d", topic], input=b"later\n", check=True)
+
+    def add_job_for_tomorrow(self, used, topic=None):
+        """No worker has seen it."""
+        self.fill(used, 1)
+        self.succeed("consume", "--exec", "true", used)
+        self.produce_for_tomorrow(topic or used)
+
+    def fail_again_after_redrive(self):
+        self.fill("jobs", 1)
+        self.succeed("consume", "--dead-letter", "failed", "--exec", "false", "jobs")
+        self.succeed("job", "redrive", "--all", "failed")
+        self.succeed("consume", "--dead-letter", "failed", "--exec", "false", "jobs")
+
+    def add_lonely_queues(self, count, first=0):
+        for number in range(first, first + count):
+            self.fill(f"queue-{number}", 2 + number)
+            self.succeed("consume", "-n", "1", f"queue-{number}")
 
     def problems(self, log):
         return [row for rows in (log["topics"]["attention"], log["queues"]["attention"], log["unused_groups"])

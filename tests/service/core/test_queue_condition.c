@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -73,10 +74,72 @@ static void test_failing_needs_many_recent_failures(void **state)
     EXPECT("idle", .activity = {.recent_answers = 16, .recent_failures = 16, .last_failure_age_ns = SECONDS(301)});
 }
 
+#define PIPE .cursor.group = "pipe:a:b", .limits = {.is_limited = true, .is_serial = true}
+#define SERIAL .cursor.group = "g", .limits = {.is_limited = true, .is_serial = true}
+#define COPY .cursor.group = "copy:hub:8080:web1"
+
+static void test_a_pipe_is_not_limited_by_its_own_order(void **state)
+{
+    (void)state;
+#define BACKLOG(seconds) .cursor.lag_entries = 9, .queue.in_flight = 1, .backlog.lag_ns = SECONDS(seconds)
+    EXPECT("working", PIPE, BACKLOG(1), .activity.workers = 2);
+    EXPECT("behind", PIPE, BACKLOG(61), .activity.workers = 2);
+    EXPECT("behind", SERIAL, BACKLOG(61), .activity.workers = 1);
+    EXPECT("limited", SERIAL, BACKLOG(61), .activity.workers = 2);
+    EXPECT("limited", .cursor.group = "pipe:a:b", .limits.is_limited = true, BACKLOG(61), .activity.workers = 1);
+}
+
+static void test_one_failure_stops_a_pipe(void **state)
+{
+    (void)state;
+    EXPECT("no workers", PIPE, .cursor.lag_entries = 1);
+    EXPECT("failing", PIPE, .cursor.lag_entries = 1, .activity.has_just_failed = true);
+    EXPECT("failing", SERIAL, .cursor.lag_entries = 1, .activity.has_just_failed = true);
+    EXPECT("failing", PIPE, .cursor.lag_entries = 1,
+           .activity = {.workers = 1, .has_just_failed = true, .quiet_ns = SECONDS(4)});
+    EXPECT("idle", PIPE, .activity.has_just_failed = true);
+    EXPECT("no workers", .cursor.lag_entries = 1, .activity.has_just_failed = true);
+    EXPECT("idle", PIPE, .topic = "out/pipe:a:b.tick", .cursor.lag_entries = 1);
+    EXPECT("no workers", PIPE, .topic = "clock.tick", .cursor.lag_entries = 1);
+}
+
+static void test_a_copy_needs_no_worker(void **state)
+{
+    (void)state;
+#define LAGS(age, quiet) .cursor.lag_entries = 1, .backlog.lag_ns = SECONDS(age), .activity.quiet_ns = SECONDS(quiet)
+    EXPECT("idle", COPY, .activity.quiet_ns = SECONDS(999));
+    EXPECT("working", COPY, LAGS(1, 999));
+    EXPECT("working", COPY, LAGS(59, 1));
+    EXPECT("behind", COPY, LAGS(61, 1));
+    EXPECT("stuck", COPY, LAGS(31, 31), .backlog.delayed_entries = 1);
+}
+
+static void test_dead_letters_need_no_worker(void **state)
+{
+    (void)state;
+    EXPECT("waiting", .cursor.lag_entries = 1, .has_letters = true);
+}
+
+static void test_no_text_or_command_takes_an_entry(void **state)
+{
+    static const char *const groups[] = {"default", "pipe:a:b", "copy:hub"};
+    (void)state;
+    for (unsigned i = 0; i < 3 * 2 * QUEUE_CONDITION_COUNT; i++) {
+        const struct service_cursor_report report = {.topic = "t", .cursor = {groups[i % 3], .lag_entries = i / 3 % 2}};
+        struct buffer text = {0};
+        queue_explain(&text, i / 6, &report);
+        queue_advise(&text, i / 6, &report);
+        buffer_append(&text, "", 1);
+        assert_null(strstr(text.chars, "consume"));
+        buffer_free(&text);
+    }
+}
+
 static void expect_advice(enum queue_condition condition, const char *topic, const char *group, const char *expected)
 {
     struct buffer text = {0};
-    queue_advise(&text, condition, &(struct service_cursor_report){.topic = topic, .cursor.group = group}, NULL);
+    queue_advise(&text, condition,
+                 &(struct service_cursor_report){.topic = topic, .cursor = {.group = group, .lag_entries = 1}});
     buffer_append(&text, "", 1);
     assert_string_equal(text.chars, expected);
     buffer_free(&text);
@@ -98,6 +161,11 @@ int main(void)
                                        cmocka_unit_test(test_a_job_is_stuck_when_it_outlasts_the_others),
                                        cmocka_unit_test(test_workers_are_stuck_when_they_take_nothing),
                                        cmocka_unit_test(test_failing_needs_many_recent_failures),
+                                       cmocka_unit_test(test_a_pipe_is_not_limited_by_its_own_order),
+                                       cmocka_unit_test(test_one_failure_stops_a_pipe),
+                                       cmocka_unit_test(test_a_copy_needs_no_worker),
+                                       cmocka_unit_test(test_dead_letters_need_no_worker),
+                                       cmocka_unit_test(test_no_text_or_command_takes_an_entry),
                                        cmocka_unit_test(test_names_stay_words_in_a_command)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

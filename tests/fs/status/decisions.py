@@ -1,0 +1,123 @@
+#!/usr/bin/env python3
+"""What the daemon tells the status page of pipes, copies, new queues and searches. page*.py look at it in a browser."""
+import re
+import urllib.parse
+
+from advice import DOCS, advised_by_alerts, paste
+from staged import SECRET, StagedTest
+from support.plain_mount import run_mount_tests
+
+
+class Decisions(StagedTest):
+    def await_conditions(self, **conditions):
+        def of(log):
+            return {queue["topic"]: queue["condition"] for queue in log["queues"]["found"]["rows"]}
+        return self.await_log(lambda log: of(log) == conditions)
+
+    def test_failed_pipes(self):
+        self.fail_pipe("web", "errors")
+        self.fail_pipe("app", "out", "-g", "own")
+        self.succeed("topic", "create", "--partitions", "2", "split")
+        self.fill("split/1", 1)
+        self.fill("split/0", 1)
+        self.assertEqual(self.walrus("pipe", "split", "whole", "false").returncode, 69)
+        for problem in self.problems(self.await_conditions(web="failing", app="failing", split="failing")):
+            self.assertRegex(problem["reason"], "has failed; .*pipe.*restart|restart the pipe")
+            self.assertRegex(paste(problem["command"], self.command), f"bad|{SECRET}")
+
+    def test_a_copy_has_a_lag_and_needs_no_worker(self):
+        copy = self.start_copy("app")
+        copy.terminate()
+        copy.wait()
+        self.fill("app", 7)
+        queue, = self.await_log(lambda log: log["queues"]["lag"] == 7)["queues"]["found"]["rows"]
+        self.assertEqual(queue["kind"], "copy")
+        self.assertIn(queue["condition"], ("working", "stuck"))
+
+    def test_a_first_worker(self):
+        self.use_helper_topics()
+        self.succeed("topic", "rm", "errors")
+        self.succeed("group", "create", "mailers")
+        problem, = self.problems(self.await_log(self.problems))
+        self.assertEqual(problem["unread"]["rows"], [])
+        self.assertIn("mailers", paste(problem["command"], self.command))
+        self.fill("log", 1)
+        self.fill("other", 1)
+        problem, = self.problems(self.await_log(lambda log: self.problems(log)[0]["unread"]["count"] == 2))
+        self.assertIn("other", paste(problem["command"], self.command))
+        self.succeed("topic", "create", "--partitions", "2", "mail", "retention=consumed")
+        self.fill("mail/1", 1)
+        log = self.await_log(lambda log: self.problems(log)[0].get("unread", {}).get("rows") == ["mail"])
+        problem, = self.problems(log)
+        self.assertIn(SECRET, paste(problem["command"], self.command))
+        self.assertIn('walrus_topic_attention{topic="mail/1",reason="no worker yet"} 1\n', self.succeed("metrics"))
+        self.succeed("consume", "-g", "mailers", "mail")
+        self.await_log(lambda log: not self.problems(log))
+
+    def test_jobs_for_tomorrow(self):
+        self.add_job_for_tomorrow("jobs")
+        self.succeed("topic", "create", "--partitions", "2", "split")
+        self.add_job_for_tomorrow("split/0", "split/1")
+        self.succeed("topic", "create", "new", "retention=consumed")
+        self.produce_for_tomorrow("new")
+        log = self.await_log(lambda log: log["topics"]["appended"] == 5)
+        self.assertEqual(self.problems(log), [])
+        self.await_conditions(jobs="waiting", split="waiting")
+        self.fill("jobs", 1)
+        self.fill("split/1", 1)
+        self.await_conditions(jobs="no workers", split="no workers")
+
+    def test_a_dead_letter_after_a_redrive(self):
+        self.fail_again_after_redrive()
+        problem, = self.problems(self.await_conditions(jobs="idle", failed="waiting"))
+        self.assertEqual(problem["trouble"], "dead letters")
+
+    def test_advice_prints_something_when_the_jobs_are_gone(self):
+        self.fill("jobs", 3)
+        self.succeed("consume", "--dead-letter", "failed", "--exec", "false", "jobs")
+        self.succeed("topic", "rm", "failed")
+        problem, = self.problems(self.await_conditions(jobs="failing"))
+        self.assertIn("failed: 3", paste(problem["command"], self.command))
+        self.assertIn("no unfinished jobs", paste(f"{self.command} job ls jobs"))
+
+    def test_the_advice_of_alerts_and_of_the_manual(self):
+        """page_setups.py runs the commands for clusters."""
+        self.stage()
+        manual = (DOCS / "troubleshooting.md").read_text()
+        self.assertNotRegex(manual, r"(?m)^\|.*walrus consume")
+        looks = re.findall(r"`walrus (?:-D mnt )?((?:job ls|stat|topic info|group describe)[^`]*)`", manual)
+        self.assertTrue(looks)
+        for words in *looks, *advised_by_alerts():
+            if not words.startswith(("cluster", "check")):
+                words = re.sub(r"(\./mnt/)?TOPIC", "lonely", words).replace("GROUP", "default")
+                paste(f"{self.command} {words}", self.command)
+
+    def test_a_move_is_a_jump_and_a_read_is_none(self):
+        def await_queue(lag):
+            queue, = self.await_log(lambda log: log["queues"]["lag"] == lag)["queues"]["found"]["rows"]
+            return queue["consumed"], queue["jumps"]
+        self.fill("jobs", 10)
+        self.succeed("consume", "-n", "2", "jobs")
+        self.assertEqual(await_queue(8), (2, 0))
+        self.succeed("cursor", "set", "jobs", "7")
+        self.assertEqual(await_queue(3), (7, 1))
+
+    def test_the_best_match_comes_first(self):
+        def found(**query):
+            log = self.await_log(lambda log: log["topics"]["count"] == 153, f"?{urllib.parse.urlencode(query)}")
+            return [topic["topic"] for topic in log["topics"]["found"]["rows"]]
+        self.succeed("topic", "create", "c-7", "old/c-7", "Übung", *(f"c-7{number}" for number in range(150)))
+        self.assertEqual(found(find="C-7")[:2], ["c-7", "old/c-7"])
+        self.assertEqual(len(found(find="c-7")), 100)
+        self.assertEqual(found(find="übUN", other="ÜBun"), ["Übung"])
+        self.assertEqual(found(find=b"z\xc3", other="much longer"), [])
+
+    def test_all_notes_on_request(self):
+        self.add_lonely_queues(31)
+        for query, count in ("", 20), ("?notes=all", 31):
+            log = self.await_log(lambda log: log["queues"]["attention"]["count"] == 31, query)
+            self.assertEqual(len(self.problems(log)), count)
+
+
+if __name__ == "__main__":
+    run_mount_tests()
