@@ -5,6 +5,10 @@
 #include "service/core/query.h"
 
 #define EXCERPTS_BYTES_MAX ((size_t)4 << 20) /* of all texts in one answer */
+#define EXCERPTS_WITH_TIMES 1U               /* the query's flag */
+
+/* The head of an entry is its time in eight bytes and its length in four, as in wire.h. */
+enum { EXCERPT_AT_LENGTH = 8, EXCERPT_HEAD_BYTES = 12 };
 
 /* The end of a topic's stream, in whole entries. */
 struct topic_excerpt {
@@ -14,7 +18,8 @@ struct topic_excerpt {
     uint64_t appended_ns;
     uint64_t skipped; /* retained entries before the text */
     enum walrus_framing framing;
-    bool has_text; /* false: it is too long, or cannot be read this way */
+    bool has_text;  /* false: it is too long, or cannot be read this way */
+    bool has_times; /* the text has each entry as a head and its payload, without a delimiter */
     struct walrus_slice text;
     /* What stat(2) needs besides. */
     struct walrus_attributes attributes;
@@ -28,6 +33,7 @@ struct excerpt_choice {
     uint64_t since_ns;
     size_t entries_max; /* the last so many, at most WALRUS_BATCH_ENTRIES_MAX; 0: all */
     size_t bytes_max;   /* of one text */
+    bool wants_times;
 };
 
 /*

@@ -258,8 +258,8 @@ static const struct operation_type operations[OPERATIONS_END] = {
                                 .barrier = BARRIER_NAMES, &row_directory, READ_RULES(REACH, NAME)},
     READ(FRAMES) = {"read frames", RIGHT_READ, FIELD_TOPIC | FIELD_START | FIELD_COUNT, RESULT_BYTES,
                     READ_RULES(READ, HANDLE)},
-    READ(EXCERPTS) = {"read many topics", RIGHT_READ, FIELD_START | FIELD_LIMITS | FIELD_NAMES, RESULT_ROWS,
-                      .barrier = BARRIER_NAMES, &row_excerpt, READ_RULES(SURVEY, AVAILABLE)},
+    READ(EXCERPTS) = {"read many topics", RIGHT_READ, FIELD_FLAGS | FIELD_START | FIELD_LIMITS | FIELD_NAMES,
+                      RESULT_ROWS, .barrier = BARRIER_NAMES, &row_excerpt, READ_RULES(SURVEY, AVAILABLE)},
     READ(COPY_PLACE) = {"find the place of a copy", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .barrier = BARRIER_NAMES,
                         &row_copy_place, READ_RULES(REACH, HANDLE)},
 };

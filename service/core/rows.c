@@ -54,6 +54,7 @@ static const struct row_field excerpt_fields[] = {
     NUMBER(index),          NUMBER(id),         NUMBER(next_sequence), NUMBER(appended_ns),     NUMBER(skipped),
     NUMBER(framing),        FLAG(has_text),     SLICE(text),           NUMBER(attributes.mode), NUMBER(attributes.uid),
     NUMBER(attributes.gid), NUMBER(created_ns), NUMBER(first_offset),  NUMBER(stream_bytes),    NUMBER(block_bytes),
+    FLAG(has_times),
 };
 TABLE(excerpt, 112);
 #undef STRUCT

@@ -518,6 +518,7 @@ enum walrus_code service_read_excerpts(struct service *service, char *const *nam
 {
     const struct walrus_read_limits limits = {.max_bytes = choice->bytes_max, .max_entries = choice->entries_max};
     struct query read = {QUERY_EXCERPTS, .names = names, .count = count, .start = choice->since_ns, .limits = &limits};
+    read.flags = choice->wants_times ? EXCERPTS_WITH_TIMES : 0;
     read.visit = visit;
     read.context = context;
     return service_query(service, &read, READ_FRESH, error);

@@ -51,6 +51,7 @@ static void finish_options(struct grep *grep, struct argp_state *state)
     if (results->kind >= RESULTS_NAMES)
         results->selected_max = MIN(results->selected_max, 1);
     grep->merges &= results->kind <= RESULTS_MATCHES;
+    grep->tail.wants_times = grep->merges || grep->last != UNSET || grep->until_ns != UNSET;
 
     if (grep->tail.follow && (results->kind == RESULTS_COUNTS || grep->until_ns != UNSET))
         argp_error(state, "--follow has no end, so it cannot be combined with -c or --until");
@@ -235,6 +236,9 @@ static int run_grep(struct cli *cli, int argc, char **argv)
     pool_end(&grep.search.pool);
     pattern_free(&grep.search.selection.pattern);
     buffer_free(&grep.pieces);
+    buffer_free(&grep.excerpt_entries);
+    grep.excerpt.entries = (struct walrus_entries){0};
+    chunk_free(&grep.excerpt);
     const bool has_selected = grep_free_sources(&grep);
     if (has_selected && results->kind == RESULTS_NOTHING) /* as in grep, even if another topic has failed */
         return CLI_OK;

@@ -9,6 +9,7 @@
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
+#include "service/base/wire.h"
 #include "service/parse/binary.h"
 #include "tools/grep/gzip.h"
 
@@ -285,30 +286,97 @@ int grep_topic(struct tail *tail, const struct topic_part *part, uint64_t end)
     return status;
 }
 
-/* Times need single entries. But most topics have no match, which their text shows. */
+/* Gives the chunk the entries before --until. Returns false if their times fall, or without memory. */
+static bool take_entries(struct grep *grep, struct walrus_slice text)
+{
+    struct buffer *items = &grep->excerpt_entries;
+    const uint8_t *at = text.data;
+    struct walrus_entry entry = {0};
+
+    buffer_clear(items);
+    for (size_t left = text.length; left > 0; left -= EXCERPT_HEAD_BYTES + entry.length) {
+        if (left < EXCERPT_HEAD_BYTES || wire_load64(at) < entry.time_ns ||
+            wire_load32(at + EXCERPT_AT_LENGTH) > left - EXCERPT_HEAD_BYTES)
+            return false;
+        entry.time_ns = wire_load64(at);
+        entry.length = wire_load32(at + EXCERPT_AT_LENGTH);
+        entry.data = at + EXCERPT_HEAD_BYTES;
+        at += EXCERPT_HEAD_BYTES + entry.length;
+        if (entry.time_ns < grep->until_ns)
+            buffer_append(items, &entry, sizeof(entry));
+    }
+    grep->excerpt.entries.items = (void *)items->bytes;
+    grep->excerpt.entries.count = items->length / sizeof(entry);
+    return !items->failed;
+}
+
+/* Returns false after a failure. */
+static bool search_excerpt(struct grep *grep, const struct topic_excerpt *excerpt)
+{
+    struct chunk *chunk = &grep->excerpt;
+
+    chunk->kind = excerpt->has_times ? CHUNK_ENTRIES : CHUNK_TEXT;
+    chunk->fault = CHUNK_SOUND;
+    buffer_clear(&chunk->text);
+    buffer_clear(&chunk->spans);
+    if (!excerpt->has_times)
+        buffer_append(&chunk->text, excerpt->text.data, excerpt->text.length);
+    if (excerpt->has_times ? !take_entries(grep, excerpt->text) : chunk->text.failed)
+        return false;
+    if (excerpt->has_times ? chunk->entries.count > 0 : chunk->text.length > 0)
+        chunk_search(chunk, &grep->search.selection, &grep->search.pool.matcher);
+    return chunk->fault == CHUNK_SOUND;
+}
+
+/* Returns false, and leaves the source as it was, if the results may not wait in memory. */
+static bool merge_excerpt(struct grep *grep, struct source *source)
+{
+    const struct span *spans = (const void *)grep->excerpt.spans.bytes;
+    const struct source before = *source;
+    struct kept results = {0};
+    uint64_t found = 0;
+
+    for (size_t i = 0; i < grep->excerpt.spans.length / sizeof(*spans); i++)
+        found += spans[i].records;
+    source->unwanted = found - MIN(found, grep->last);
+    source->merged = &results;
+    results_add(&grep->search.results, source, &grep->excerpt);
+    source->merged = NULL;
+    results_drop_context(source);
+    grep->merge.topic_count = grep->tail.found_count;
+    grep->merge.replay.cli = grep->tail.cli;
+    if (!merge_add_results(&grep->merge, source, &results)) {
+        *source = before;
+        return false;
+    }
+    grep->last_found += grep->last != UNSET ? results.count : 0;
+    return true;
+}
+
+/* An excerpt may lack what the output needs. But most topics have no match, which it shows anyway. */
 bool grep_excerpt(struct tail *tail, const char *name, const struct topic_excerpt *excerpt)
 {
     struct grep *grep = (struct grep *)tail;
     struct results *results = &grep->search.results;
     const struct entry_printer printer = {.topic = name, .json = tail->cli->json};
+    const bool is_enough = excerpt->has_times == tail->wants_times && !grep->search.selection.is_of_entries &&
+                           !(results->has_numbers && excerpt->skipped > 0);
 
-    if (excerpt->framing != WALRUS_FRAMING_LINE || has_compressed_name(name))
+    if (excerpt->framing != WALRUS_FRAMING_LINE || has_compressed_name(name) || !search_excerpt(grep, excerpt))
         return false;
-    struct chunk *chunk = excerpt->text.length > 0 ? search_text(&grep->search, excerpt->text) : NULL;
-    const bool needs_topic = grep->merges || grep->last != UNSET || grep->until_ns != UNSET ||
-                             grep->search.selection.is_of_entries || (results->has_numbers && excerpt->skipped > 0);
-    if (chunk != NULL && (chunk->fault != CHUNK_SOUND || (chunk->spans.length > 0 && needs_topic)))
-        return false;
-    struct named_source *named = find_source(grep, &printer, true);
+    const bool has_match = grep->excerpt.spans.length > 0;
+    struct named_source *named = !has_match || is_enough ? find_source(grep, &printer, true) : NULL;
     if (named == NULL)
         return false;
-    if (chunk != NULL && chunk->spans.length > 0)
-        results_add(results, &named->source, chunk);
-    if (chunk != NULL && chunk->fault != CHUNK_SOUND)
+    if (has_match && !grep->merges && grep->last == UNSET)
+        results_add(results, &named->source, &grep->excerpt);
+    else if (has_match && !merge_excerpt(grep, &named->source))
+        return false;
+    if (grep->excerpt.fault != CHUNK_SOUND)
         std_out.error = ENOMEM;
     if (results->selected_max > 0)
         results_summarize(results, &named->source);
-    buffer_free(&named->source.context.bytes);
+    results_drop_context(&named->source);
     tail->is_done = results->kind == RESULTS_NOTHING && named->source.selected > 0;
     return true;
 }

@@ -22,6 +22,8 @@ struct grep {
     struct merge merge;
     struct named_source *sources;
     struct buffer pieces; /* of the topic that is being searched */
+    struct chunk excerpt;
+    struct buffer excerpt_entries; /* the items of that chunk's entries */
 };
 
 /* The tail's print() and print_excerpt(). */

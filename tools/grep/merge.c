@@ -121,6 +121,19 @@ int merge_add(struct merge *merge, struct search *search, struct service *log, c
     return status;
 }
 
+bool merge_add_results(struct merge *merge, struct source *source, struct kept *results)
+{
+    const struct input input = {.range = {source, source}, .results = *results};
+
+    if (!results->bytes.failed && results->bytes.length <= BYTES_AHEAD / merge->topic_count &&
+        buffer_reserve(&merge->inputs, sizeof(input)) != NULL) {
+        buffer_append(&merge->inputs, &input, sizeof(input));
+        return true;
+    }
+    buffer_free(&results->bytes);
+    return false;
+}
+
 /* Prints the input's next result, and finds the one after it. Returns an exit code. */
 static int advance(struct merge *merge, struct input *input, struct search *search)
 {

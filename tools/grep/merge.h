@@ -26,6 +26,9 @@ struct merge_range {
 int merge_add(struct merge *merge, struct search *search, struct service *log, const struct replay *replay,
               struct merge_range range);
 
+/* Adds all results of a topic, and takes their memory. Returns false, having freed them, if they are too large. */
+bool merge_add_results(struct merge *merge, struct source *source, struct kept *results);
+
 /* Returns an exit code. A topic that fails ends there, and the others go on. */
 int merge_print(struct merge *merge, struct search *search);
 

@@ -174,19 +174,6 @@ static void add_gzip(struct pass *pass, uint64_t to)
     pass->status = pass->status == CLI_OK ? gzip.status : pass->status;
 }
 
-struct chunk *search_text(struct search *search, struct walrus_slice text)
-{
-    struct chunk *chunk = pool_vacant(&search->pool);
-
-    chunk->kind = CHUNK_TEXT;
-    chunk->needs_no_spans = false;
-    buffer_append(&chunk->text, text.data, text.length);
-    chunk->fault = CHUNK_NO_MEMORY;
-    if (!chunk->text.failed)
-        chunk_search(chunk, &search->selection, &search->pool.matcher);
-    return chunk;
-}
-
 int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max)
 {
     struct pass pass = {.search = search, .source = source, .replay = replay};

@@ -25,7 +25,4 @@ struct search {
  */
 int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max);
 
-/* Searches whole lines on this thread. The text is not empty. The chunk is valid until the next search. */
-struct chunk *search_text(struct search *search, struct walrus_slice text);
-
 #endif

@@ -32,7 +32,8 @@ struct tail {
     int (*print)(struct tail *tail, const struct topic_part *part, uint64_t to);
     /* With print(): takes a small topic in one piece instead, or returns false. */
     bool (*print_excerpt)(struct tail *tail, const char *name, const struct topic_excerpt *excerpt);
-    bool is_done; /* these two set it to end the command early */
+    bool wants_times; /* in those excerpts */
+    bool is_done;     /* the two calls set it to end the command early */
 
     struct look look;
     struct replay replay;

@@ -187,7 +187,8 @@ GUARDED = [
     # Reading about the whole log
     Guard("CURSOR_REPORTS", "read", CREDENTIAL),
     Guard("TOPIC_REPORTS", "read", CREDENTIAL, names=lambda scene: text(scene.topic_name)),
-    Guard("EXCERPTS", "read", CREDENTIAL, start=0, limits=ONE_ENTRY, names=lambda scene: text(scene.topic_name)),
+    Guard("EXCERPTS", "read", CREDENTIAL, flags=0, start=0, limits=ONE_ENTRY,
+          names=lambda scene: text(scene.topic_name)),
     Guard("OFFSETS", "read", CREDENTIAL, name=GROUP),
     Guard("REPEATS", "read", CREDENTIAL, name=GROUP),
     Guard("TOPIC_LOCATE", "read", CREDENTIAL, start=lambda scene: scene.topic_ids[scene.topic_name]),

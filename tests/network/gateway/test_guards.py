@@ -214,7 +214,8 @@ class Excerpts(Case):
         self.work, self.key = str(self.servers.root), str(self.servers.key())
 
     def check(self, caller):
-        reply = caller.call("EXCERPTS", start=0, limits=row(100, 0), names=b"".join(map(text, self.NAMES)))
+        reply = caller.call("EXCERPTS", flags=0, start=0, limits=row(100, 0),
+                            names=b"".join(map(text, self.NAMES)))
         self.assertEqual(reply.code, "OK")
         self.assertEqual([name for name in self.NAMES if f"<{name}>".encode() in reply.body],
                          ["open", "d/open", "d/own"])

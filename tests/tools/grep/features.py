@@ -173,6 +173,21 @@ class Features(MountTest):
         self.assertEqual(self.lines("grep", "--last", "4", "7$"),
                          ["logs/a:line 19997", "logs/b:b 7", "logs/b:b 17", "logs/a:a 7"])
 
+    def test_small_topics_by_time(self):
+        """They are read many at once, and must give the same as a large one beside them."""
+        self.append("logs/large", *["info"] * 20000)
+        wanted = []
+        for turn, name in enumerate(["b", "large", "a", "b", "c", "a", "large", "c"]):
+            if turn == 5:
+                until = self.after_all_entries("logs/c")
+            self.append(f"logs/{name}", "", f"error {turn}")
+            wanted.append(f"logs/{name}:error {turn}")
+        self.assertEqual(self.lines("grep", "--merge", "error"), wanted)
+        self.assertEqual(self.lines("grep", "--until", until, "error"), sorted(wanted[:5]))
+        self.assertEqual(self.lines("grep", "--until", until, "--last", "2", "error"), wanted[3:5])
+        self.assertEqual(self.lines("grep", "--since", until, "--merge", "error"), wanted[5:])
+        self.assertEqual(self.lines("grep", "--last", "1", "-n", "-B", "1", "error"), ["logs/c-3-", "logs/c:4:error 7"])
+
     def test_list_from_an_editor(self):
         self.append("web", "one", "two", "three")
         self.append("web", "a b")
@@ -286,6 +301,9 @@ class Features(MountTest):
         self.assertTrue(self.lines("tail", "-n", "1", "logs")[1::3] == names)
         self.assertTrue(self.lines("grep", "-hn", "logs") == [f"2:{name}" for name in names])
         self.assertTrue(self.lines("grep", "-h", "--merge", "logs") == names[2100:] + names[:2100])
+        long = [f"long {number}" for number in range(1000)]  # more than the topic's share of memory
+        self.append(names[-2], *long)
+        self.assertTrue(self.lines("grep", "-h", "--merge", "long") == long)
         grep = self.spawn(WALRUS, "grep", "--follow", "-h", "logs/4199\\|new", stdout=subprocess.PIPE)
         self.assertEqual(grep.stdout.readline(), b"logs/4199\n")
         for name in names[0], names[-1]:
