@@ -67,6 +67,7 @@ const badge = (text, tone) => element('span', `badge ${tone ?? ''}`, text);
 const cell = (...children) => element('td', '', ...children);
 const number = (text) => element('td', 'number', text);
 const wideNumber = (text) => element('td', 'number wide', text);
+const widestNumber = (value) => element('td', 'number widest', count(value));
 const name = (text) => element('bdi', '', text);
 
 function chart(values) {
@@ -194,8 +195,8 @@ function showTotal(selector, values, unit) {
   $(selector).append(chart(values));
 }
 
-function showTotals({taken_ms: time, topics, queues, disk}) {
-  showTotal('#total-in', track('in', time, topics.appended, true), '/s');
+function showTotals({taken_ms: time, topics, queues, disk, complete}) {
+  showTotal('#total-in', track('in', time, topics.appended, true, complete), '/s');
   showTotal('#total-out', track('out', time, queues.consumed, true, queues.jumps), '/s');
   showTotal('#total-lag', track('lag', time, queues.lag, false), '');
   $('#disk').hidden = !disk;
@@ -214,9 +215,9 @@ function queueRow(queue, time) {
       number(count(queue.lag)),
       element('td', 'wide', chart(track(`lag ${key}`, time, queue.lag, false))),
       number(queue.lag > 0 ? duration(queue.lag_ns / 1e6) : '–'),
-      ...[queue.ready, queue.in_flight, queue.delayed + queue.waiting_for_key].map(count).map(wideNumber),
+      ...[queue.ready, queue.in_flight, queue.delayed + queue.waiting_for_key].map(widestNumber),
       wideNumber(count(track(`out ${key}`, time, queue.consumed, true, queue.jumps).at(-1))),
-      ...[queue.acknowledged, queue.failed].map(count).map(wideNumber));
+      widestNumber(queue.acknowledged), wideNumber(count(queue.failed)));
 }
 
 function topicRow(topic, time) {

@@ -80,12 +80,20 @@ static bool is_failing(const struct walrus_activity_info *activity)
            activity->last_failure_age_ns < FAILING_FOR_NS;
 }
 
-/* A pipe does not go past a line that fails, so one failure is enough. */
+/*
+ * A pipe does not go past a line that fails, so one failure is enough. If its command has never succeeded, it gives its
+ * lines back without blaming them, and waits for others.
+ */
 static bool has_stopped_at_failure(const struct service_cursor_report *report)
 {
-    return may_be_pipe(report) && report->activity.has_just_failed && report->cursor.lag_entries > 0 &&
-           report->queue.in_flight == 0 &&
-           (report->cursor.handle_count == 0 || report->activity.quiet_ns > WORKING_FOR_NS);
+    const bool rests = report->cursor.handle_count > 0 && report->activity.quiet_ns > WORKING_FOR_NS;
+
+    if (!may_be_pipe(report) || report->cursor.lag_entries == 0 || report->queue.in_flight > 0)
+        return false;
+    if (report->activity.has_just_failed)
+        return rests || report->cursor.handle_count == 0;
+    return rests && queue_kind_of(report) == QUEUE_OF_PIPE && report->queue.waiting_again > 0 &&
+           !report->limits.is_limited;
 }
 
 /* One job at a time is how a pipe keeps the order. That holds back only a second worker, which a pipe does not need. */

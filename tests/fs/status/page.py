@@ -12,7 +12,7 @@ from support.plain_mount import run_mount_tests
 from support.programs import WALRUS
 from viewer import Viewer
 
-MARKUP = "<img src=x onerror=\"document.title='ran'\"><b>&amp;"
+MARKUP = "<img src=x onerror=\"document.title='ran'\"><b>  &amp;"
 TAB = 9
 
 
@@ -55,7 +55,8 @@ class Page(Viewer, StagedTest):
             self.browser.await_text(selector, MARKUP)
         self.assertEqual(self.browser.value("document.querySelectorAll('img, b').length"), 0)
         self.assertEqual(self.browser.value("document.documentElement.scrollWidth"), 360)
-        self.assertIn(SECRET, paste(self.await_note("no workers")["command"], self.command))
+        self.browser.press("Tab", TAB)
+        self.assertIn(SECRET, paste(self.browser.value("String(getSelection())"), self.command))
         self.assert_clean()
 
     def test_long_names_leave_room_for_the_rest(self):
@@ -68,7 +69,7 @@ class Page(Viewer, StagedTest):
         self.visit()
         self.browser.await_text("#health", "5 things need attention")
         for width in 390, 844, 1060, 1280:
-            self.browser.resize(width, 1100)
+            self.browser.resize(width, 2000)
             self.keep(f"width-{width}")
             self.assertGreater(least_width("li div > span"), 300, width)
             self.assertGreater(least_width("#queues td:first-child"), 100, width)

@@ -97,6 +97,9 @@ static void test_one_failure_stops_a_pipe(void **state)
     EXPECT("failing", SERIAL, .cursor.lag_entries = 1, .activity.has_just_failed = true);
     EXPECT("failing", PIPE, .cursor.lag_entries = 1,
            .activity = {.workers = 1, .has_just_failed = true, .quiet_ns = SECONDS(4)});
+#define RESTS .cursor = {"pipe:a:b", .lag_entries = 1}, .activity = {.workers = 1, .quiet_ns = SECONDS(4)}
+    EXPECT("failing", RESTS, .queue.waiting_again = 1);
+    EXPECT("working", RESTS);
     EXPECT("idle", PIPE, .activity.has_just_failed = true);
     EXPECT("no workers", .cursor.lag_entries = 1, .activity.has_just_failed = true);
     EXPECT("idle", PIPE, .topic = "out/pipe:a:b.tick", .cursor.lag_entries = 1);
