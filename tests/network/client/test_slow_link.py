@@ -515,6 +515,8 @@ class Reads(Slow):
 
 
 class Jobs(Slow):
+    group = "default"
+
     def setUp(self):
         super().setUp()
         (self.own / "jobs").write_text(numbered("job", 3000))
@@ -522,13 +524,16 @@ class Jobs(Slow):
 
     def worker(self):
         """It has done a job, so it takes the next one without reading the group's settings first."""
-        worker = self.open(self.remote.mount / ".work" / "jobs", os.O_RDWR)
+        worker = self.open(self.remote.mount / self.jobs_in(".work"), os.O_RDWR)
         os.read(worker, 100)
         os.write(worker, b"ack\n")
         return worker
 
+    def jobs_in(self, view):
+        return f"{view}/jobs" if self.group == "default" else f"{view}/@{self.group}/jobs"
+
     def next_job(self):
-        return os.read(self.open(self.own / ".peek" / "jobs", os.O_RDONLY), 8)
+        return os.read(self.open(self.own / self.jobs_in(".peek"), os.O_RDONLY), 8)
 
     def test_no_job_is_taken_unasked(self):
         worker = self.worker()
@@ -627,11 +632,11 @@ class Jobs(Slow):
 
     def check_limits(self, make_worker):
         def limit(count):
-            self.server.walrus("group", "config", "default", "--max-deliveries", count, "--dead-letter", "dead")
+            self.server.walrus("group", "config", self.group, "--max-deliveries", count, "--dead-letter", "dead")
 
         def fail(count):
             for _ in range(count):
-                other = os.open(self.own / ".work" / "jobs", os.O_RDWR)
+                other = os.open(self.own / self.jobs_in(".work"), os.O_RDWR)
                 job = os.read(other, 100)
                 os.close(other)
                 wait_until(lambda: self.next_job() == job, "the job is back")
@@ -659,15 +664,30 @@ class Jobs(Slow):
     def test_the_next_take_follows_a_new_limit(self):
         self.check_limits(self.worker)
 
-    def test_another_user_needs_the_present_right_to_move_a_job(self):
+    def worker_that_loses_its_right(self):
+        """Its next job has to move to a topic that it may not write."""
         def make_worker():
             with as_nobody():
                 return self.worker()
 
-        self.require_other_users()
         worker = self.check_limits(make_worker)
         (self.own / "dead").chmod(0o644)
-        self.assert_fails(errno.EACCES, os.read, worker, 100)
+        return worker
+
+    def test_another_user_needs_no_right_for_the_target_of_roots_group(self):
+        self.require_other_users()
+        self.assertEqual(os.read(self.worker_that_loses_its_right(), 100), b"job-007\n")
+        self.assertEqual((self.own / "dead").read_text(), "job-001\njob-004\njob-006\n")
+
+    def test_another_user_needs_the_present_right_to_move_a_job(self):
+        """The group is its own, and it could have chosen the target's name before root took that."""
+        self.require_other_users()
+        self.group = "crew"
+        self.own.chmod(0o1777)
+        os.chown(self.own / "jobs", NOBODY, NOBODY)
+        self.server.walrus("group", "create", self.group)
+        self.server.walrus("group", "config", self.group, "--owner", NOBODY)
+        self.assert_fails(errno.EACCES, os.read, self.worker_that_loses_its_right(), 100)
         self.assertEqual(self.next_job(), b"job-006\n")
 
 
