@@ -10,6 +10,7 @@ import re
 import select
 import subprocess
 import sys
+import tempfile
 import zlib
 
 import kafka_calls
@@ -190,6 +191,22 @@ class Calls:
 
     def describe(self, words):
         return self.run_program("walrus", [*self.log_words, *self.credential_words, *words], members=SHARED_MEMBERS)
+
+    def copy_in(self, topic, text):
+        """Adds entries to this side's other log, copies the topic from there, and gives both contents."""
+        other = ["-D", f"{os.path.dirname(self.mount)}/other"]
+        self.run_program("walrus", [*other, "produce", "--entry-key", "k1", "--header", "a=b", topic], text)
+        failure = self.run_program("walrus", [*other, *self.credential_words, "copy", "--to", self.log_words[1], topic])
+        return failure or self.compare_copy(other, topic)
+
+    def copy_out(self, topic):
+        with tempfile.TemporaryDirectory() as other:
+            return self.command(["copy", "--to", other, topic]) or self.compare_copy(["-D", other], topic)
+
+    def compare_copy(self, other, topic):
+        """The times of two sides differ, but those of a copy and its source must not."""
+        words = ["cat", "-f", r"%T %k %h %s\n", topic]
+        return self.run_program("walrus", [*other, *words]) == self.command(words)
 
     def text_request(self, node, words):
         address = f"127.0.0.1:{self.ports[node % len(self.ports)]}"

@@ -33,6 +33,7 @@ STEPS = {
         "trim": changes("TOPIC_TRIM") + reads("SEEK_OFFSET"),
         "cat": reads("TOPIC_CLOSE FRAMES EXCERPTS SEEK_IN_ERA"),
         "consume": changes("END_SESSION") + reads("NAME_HOLDERS"),
+        "copy_in": changes("COPY") + reads("COPY_PLACE"),
         "leave_job": changes("GIVE_BACK RELEASE"),
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),
         "describe": reads("CURSOR_REPORTS TOPIC_REPORTS TOPIC_SPACE GROUP_ORDERED TOPIC_RULE TOPIC_UNIQUE WORKERS"),
@@ -65,6 +66,5 @@ WITHOUT_STEP = {name: reason for reason, names in {
     "only a client of the control socket waits like this; the step wait uses the mount":
     reads("TOPIC_WAIT TOPIC_WATCH"),
     "only the next use of a file that was open during a rename causes it, on some set-ups": reads("TOPIC_LOCATE"),
-    "needs a second log; tests/tools/copy covers each set-up": changes("COPY") + reads("COPY_PLACE"),
     "no front end asks a daemon for it": changes("SYNC CURSOR_SET TOPIC_DELETE") + reads("CURSOR_LIST"),
 }.items() for name in names}

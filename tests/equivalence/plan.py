@@ -384,6 +384,16 @@ def cat(plan):
     return command(plan.pick(WITH_COMMANDS), [*words, topic], topic, "r")
 
 
+@kind(3)
+def copy_in(plan):
+    return "root", "copy_in", ["copied", plan.lines()]
+
+
+@kind(3)
+def copy_out(plan):
+    return "root", "copy_out", [plan.topic()]
+
+
 @kind(10)
 def consume(plan):
     topic = plan.topic()

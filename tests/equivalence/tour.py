@@ -128,6 +128,8 @@ def streams():
     yield command("cat", "grep --until +1h -x e7 a", user="reader", gives="e7\n")
     yield command("cat", "tail -n 1 a a", gives="==> a <==\nhalf\n")
     yield command("cat", "cat -o 6 a", gives="e7\nhalf\n")
+    yield step("copy_out", "copy_out", "a", gives=True)
+    yield step("copy_in", "copy_in", "copied", "e1\ne2~\n", gives=True)
     yield command("consume", "consume -g g -n 2 a", user="app", topic="a", gives="e5\ne6\n")
     yield command("cursor_command", "cursor rm -g g a")
     yield command("cursor_command", "cursor rm --damaged")
@@ -304,4 +306,5 @@ def steps(setup):
         tour += [event("restart_mount"), *remaining_jobs(), *reopened_server()]
     else:  # the leader dies
         tour += [event("transfer"), event("kill_node"), *remaining_jobs()]
+    tour.append(step("copy_in", "copy_in", "copied", "e3\n", gives=True))  # its place has outlasted the events
     return [*tour, step("retention", "retention", [])]
