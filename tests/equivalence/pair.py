@@ -393,16 +393,20 @@ class Pair:
 
     @contextlib.contextmanager
     def giving_back(self, keys):
-        """Waits afterwards until the jobs of these files are no longer in flight."""
+        """Waits afterwards until the jobs of these files are no longer in flight. A job may be a predecessor's."""
+        def in_flight(side, group, *topics):
+            return sum(self.in_flight(side, group, topic) for topic in set(topics))
+
         held = collections.Counter()
         for key in keys:
             if self.holds_job(key, or_perhaps=True):
-                held[self.files[key].group, self.name_of(self.files[key])] += self.holds_job(key)
-        most = {place: self.in_flight(self.reference, *place) - count for place, count in held.items() if place[1]}
+                file = self.files[key]
+                held[file.group, self.name_of(file), *self.predecessors(file)] += self.holds_job(key)
+        most = {place: in_flight(self.reference, *place) - count for place, count in held.items() if place[1]}
         yield
         for place, count in most.items():
             def are_back():
-                left = [self.in_flight(side, *place) for side in self.sides]
+                left = [in_flight(side, *place) for side in self.sides]
                 return left[0] == left[1] <= count
             demand(self.soon(are_back), "jobs stay in flight", f"{place}")
 
