@@ -705,8 +705,8 @@ enum walrus_code walrus_seek_offset(struct walrus_topic *topic, uint64_t offset,
                                     struct walrus_error *error);
 
 /*
- * Moves to the first entry appended at or after `time_ns`, or to the end. Times decrease within a topic only where the
- * clock was set back by more than a minute, so older entries can follow. All seeks take logarithmic time.
+ * Moves to the first entry appended at or after `time_ns`, or to the end. All seeks take logarithmic time. If the clock
+ * was set back by over a minute, older entries can follow, and those that it had put into the future may be skipped.
  */
 enum walrus_code walrus_seek_time(struct walrus_topic *topic, uint64_t time_ns, struct walrus_position *position,
                                   struct walrus_error *error);
