@@ -6,6 +6,7 @@
 #include "fs/callers/tail_hold.h"
 #include "fs/state/fs_state.h"
 #include "service/base/clock.h"
+#include "service/base/spare.h"
 
 #define ROUND_SECONDS 2
 
@@ -51,6 +52,7 @@ static void give_back(struct reclaim *reclaim)
     stale_nodes_prune(&reclaim->stale_nodes, fs);
     topic_uses_forget_ended(&fs->uses);
     service_log_release_memory(fs->log);
+    spare_release();
 #ifdef __GLIBC__
     (void)malloc_trim(0); /* free() gives back only what lies at the end of an arena */
 #endif

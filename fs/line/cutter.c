@@ -3,9 +3,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "service/base/array.h"
 #include "service/base/invariant.h"
+#include "service/base/spare.h"
 #include "service/base/splitter.h"
 #include "service/host/budget.h"
 
@@ -13,6 +14,7 @@
 #define START_LEAST_BYTES ((size_t)256)
 #define ENTRIES_FIRST_COUNT ((size_t)64)
 #define ENTRIES_KEEP_COUNT ((size_t)256)
+#define ENTRIES_MANY_COUNT ((size_t)32768)
 
 uint8_t cutter_delimiter(enum walrus_framing framing)
 {
@@ -25,10 +27,28 @@ static bool reserve(const struct cutter *cutter, struct line_start *start, size_
     return needed <= start->capacity || budget_grow(cutter->share, &start->bytes, &start->capacity, needed, finishes);
 }
 
+/* A large write of short lines gets its list in few steps, and pages that stay unused cost nothing. */
+static bool grow_entries(struct cutter *cutter)
+{
+    const size_t count = cutter->entry_count;
+    const size_t capacity =
+        count < ENTRIES_KEEP_COUNT ? MAX(2 * count, ENTRIES_FIRST_COUNT) : MAX(2 * count, ENTRIES_MANY_COUNT);
+    struct walrus_slice *entries = spare_allocate(capacity * sizeof *entries);
+    if (entries == NULL) {
+        return false;
+    }
+    if (count > 0) {
+        memcpy(entries, cutter->entries, count * sizeof *entries);
+    }
+    free(cutter->entries);
+    cutter->entries = entries;
+    cutter->entry_capacity = capacity;
+    return true;
+}
+
 static bool add_entry(struct cutter *cutter, const void *data, size_t length)
 {
-    if (cutter->entry_count == cutter->entry_capacity &&
-        !ARRAY_RESERVE(&cutter->entries, &cutter->entry_capacity, cutter->entry_count + ENTRIES_FIRST_COUNT)) {
+    if (cutter->entry_count == cutter->entry_capacity && !grow_entries(cutter)) {
         return false;
     }
     cutter->entries[cutter->entry_count++] = (struct walrus_slice){.data = data, .length = length};
@@ -126,7 +146,7 @@ bool cutter_restore(const struct cutter *cutter, struct line_start *start, struc
 void cutter_trim(struct cutter *cutter, struct line_start *start)
 {
     if (cutter->entry_capacity > ENTRIES_KEEP_COUNT) {
-        free(cutter->entries);
+        spare_free(cutter->entries);
         cutter->entries = NULL;
         cutter->entry_capacity = 0;
     }

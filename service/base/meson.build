@@ -7,6 +7,7 @@ service_sources += files(
   'parallel.c',
   'say.c',
   'shell_word.c',
+  'spare.c',
   'wait_scope.c',
   'wire.c',
 )

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/spare.h"
 #include "service/control/control_session.h"
 #include "service/request/reply.h"
 
@@ -234,6 +235,6 @@ enum walrus_code control_execute(struct control_session *session, uint32_t call,
     enum walrus_code code = request_decode(&source, &request, error);
     if (code == WALRUS_OK)
         code = operate(session, &request, error);
-    free(request.storage);
+    spare_free(request.storage);
     return code;
 }

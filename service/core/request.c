@@ -12,6 +12,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "service/base/spare.h"
+
 static void request_set_operation(struct operation_request *request, unsigned number)
 {
     request->number = number;
@@ -222,7 +224,7 @@ static void get_entries(struct operation_source *source, struct operation_reques
     size_t metadata_bytes = request->arguments.has_metadata ? sizeof(struct walrus_slice) : 0;
     size_t entry_bytes = names_topics ? sizeof(struct service_batch_entry) : sizeof(struct walrus_slice);
     if (!reader->failed && count <= entries_max(source))
-        request->storage = calloc(count + 1, entry_bytes + metadata_bytes);
+        request->storage = spare_allocate((count + 1) * (entry_bytes + metadata_bytes));
     if (request->storage == NULL) {
         (void)wire_take(reader, reader->left);
         return;
