@@ -17,8 +17,11 @@
 
 #include <liburing.h>
 
+#include "base/clock.h"
+
 #define RING_ENTRIES 64u
 #define POOL_RINGS 16
+#define SPIN_NS 100000u
 
 struct uring_pool {
     pthread_mutex_t lock;
@@ -84,8 +87,8 @@ struct io_uring *uring_ring_create(int *error)
         return NULL;
     }
     /* A ring moves between threads (never two at once), which SINGLE_ISSUER would forbid. COOP_TASKRUN spares the
-     * interrupt. */
-    int rc = ring_init(ring, IORING_SETUP_COOP_TASKRUN);
+     * interrupt, and with TASKRUN_FLAG a peek still finds each completion. */
+    int rc = ring_init(ring, IORING_SETUP_COOP_TASKRUN | IORING_SETUP_TASKRUN_FLAG);
     if (rc == -EINVAL)
         rc = ring_init(ring, 0);
     if (rc == -EINVAL)
@@ -174,6 +177,15 @@ static void await_stragglers(struct io_uring *ring, unsigned count)
         usleep(100);
 }
 
+/* A thread of the kernel carries out a buffered write, and that takes less time than waking this thread would. */
+static unsigned spin_for_completions(struct io_uring *ring, unsigned count)
+{
+    unsigned taken = take_completions(ring);
+    for (uint64_t end_ns = clock_monotonic_ns() + SPIN_NS; taken < count && clock_monotonic_ns() < end_ns;)
+        taken += take_completions(ring);
+    return taken;
+}
+
 /* Submits up to RING_ENTRIES requests and waits for all of them. 0, or a negated errno: the ring is unusable then. */
 static int submit_round(struct io_uring *ring, struct io_request *requests, unsigned count)
 {
@@ -186,7 +198,10 @@ static int submit_round(struct io_uring *ring, struct io_request *requests, unsi
             io_uring_prep_writev(sqe, file->fd, requests[i].iov, (unsigned)requests[i].iov_count, requests[i].offset);
         io_uring_sqe_set_data(sqe, &requests[i]);
     }
-    unsigned submitted = 0, completed = 0;
+    /* After a failure, the loop below submits again. */
+    int first_rc = requests[0].use_ring ? io_uring_submit(ring) : 0;
+    unsigned submitted = first_rc > 0 ? (unsigned)first_rc : 0;
+    unsigned completed = submitted > 0 ? spin_for_completions(ring, submitted) : 0;
     while (completed < count) {
         int rc = io_uring_submit_and_wait(ring, 1);
         if (rc < 0 && rc != -EINTR && rc != -EAGAIN && rc != -EBUSY) {

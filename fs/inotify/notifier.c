@@ -225,7 +225,9 @@ static void on_append(const struct mutation *mutation, void *context)
         return;
     }
     for (uint64_t i = 0; i < mutation->count; i++) {
-        notifier_note(context, service_topic_id(mutation->batch[i].topic));
+        if (i == 0 || mutation->batch[i].topic != mutation->batch[i - 1].topic) {
+            notifier_note(context, service_topic_id(mutation->batch[i].topic));
+        }
     }
 }
 

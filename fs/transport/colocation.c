@@ -66,7 +66,7 @@ static void read_text(const char *path, char *text, size_t size)
 }
 
 /* Without opendir(): a server that starves may hold the lock of malloc(). */
-static void each_idle_thread(pid_t process, void (*visit)(pid_t thread_id, void *context), void *context)
+static void each_thread(pid_t process, void (*visit)(pid_t thread_id, void *context), void *context)
 {
     _Alignas(struct dirent64) char entries[4096];
     char path[64];
@@ -79,7 +79,7 @@ static void each_idle_thread(pid_t process, void (*visit)(pid_t thread_id, void 
         for (const char *at = entries; at < entries + length;) {
             const struct dirent64 *entry = (const void *)at;
             pid_t thread_id = (pid_t)strtol(entry->d_name, NULL, 10);
-            if (thread_id > 0 && sched_getscheduler(thread_id) == SCHED_IDLE) {
+            if (thread_id > 0) {
                 visit(thread_id, context);
             }
             at += entry->d_reclen;
@@ -91,12 +91,14 @@ static void each_idle_thread(pid_t process, void (*visit)(pid_t thread_id, void 
 static void make_normal(pid_t thread_id, void *context)
 {
     (void)context;
-    (void)set_policy(thread_id, SCHED_OTHER);
+    if (sched_getscheduler(thread_id) == SCHED_IDLE) {
+        (void)set_policy(thread_id, SCHED_OTHER);
+    }
 }
 
 void colocation_restore(pid_t process)
 {
-    each_idle_thread(process, make_normal, NULL);
+    each_thread(process, make_normal, NULL);
 }
 
 static nlink_t count_threads(void)
@@ -118,6 +120,26 @@ static void run_anywhere(pid_t thread_id)
     if (sched_getaffinity(0, sizeof cpus, &cpus) == 0) {
         (void)sched_setaffinity(thread_id, sizeof cpus, &cpus);
     }
+}
+
+/* The kernel names a thread that carries out io_uring's writes after the one that submits them. */
+static void move_if_ring_worker(pid_t thread_id, void *context)
+{
+    const struct colocation_server *server = context;
+    char wanted[32];
+    char name[32];
+    cpu_set_t cpus;
+    snprintf(wanted, sizeof wanted, "iou-wrk-%d", (int)server->thread_id);
+    if (proc_read(thread_id, "comm", name, sizeof name) && strncmp(name, wanted, strlen(wanted)) == 0 &&
+        name[strlen(wanted)] == '\n' && sched_getaffinity(server->thread_id, sizeof cpus, &cpus) == 0) {
+        (void)sched_setaffinity(thread_id, sizeof cpus, &cpus);
+    }
+}
+
+/* The server waits for these threads, so they belong where it is. IORING_REGISTER_IOWQ_AFF would not move them. */
+static void bring_ring_workers(struct colocation_server *server)
+{
+    each_thread(getpid(), move_if_ring_worker, server);
 }
 
 /* False: the caller is where the daemon is not to run, or nobody knows where. */
@@ -194,7 +216,7 @@ static void unpin_unless_server(pid_t thread_id, void *context)
     const struct colocation *colocation = context;
     const struct colocation_server *server;
     LL_SEARCH_SCALAR(colocation->servers, server, thread_id, thread_id);
-    if (server == NULL) {
+    if (server == NULL && sched_getscheduler(thread_id) == SCHED_IDLE) {
         run_anywhere(thread_id);
     }
 }
@@ -203,7 +225,7 @@ static void unpin_unless_server(pid_t thread_id, void *context)
 static void restore_locked(struct colocation *colocation)
 {
     colocation->thread_count = count_threads();
-    each_idle_thread(getpid(), unpin_unless_server, colocation);
+    each_thread(getpid(), unpin_unless_server, colocation);
     bool answered = colocation->restore(colocation->context);
     bool stuck = false;
     const struct colocation_server *server;
@@ -231,6 +253,7 @@ static void end_locked(struct colocation *colocation, struct colocation_server *
     LL_DELETE(colocation->servers, server);
     if (server->cpu >= 0) {
         run_anywhere(server->thread_id);
+        bring_ring_workers(server);
     }
     put_off(server, now_ns);
 }
@@ -263,6 +286,10 @@ static uint64_t look_locked(struct colocation *colocation, bool restores)
             continue;
         }
         server->lent = true;
+        if (server->cpu >= 0 && (restores || server->ring_cpu != server->cpu)) {
+            server->ring_cpu = server->cpu;
+            bring_ring_workers(server);
+        }
         if (server->looked_ns + LOOK_NS < next_ns) {
             next_ns = server->looked_ns + LOOK_NS;
         }

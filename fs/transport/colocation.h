@@ -4,7 +4,8 @@
  * The two take turns, so one CPU is all they need. But the scheduler wakes each on an idle CPU if there is one, and
  * waking that CPU takes several times as long as the request. It makes one exception: a CPU on which only SCHED_IDLE
  * threads run counts as idle (sched(7); select_idle_sibling() in Linux 5.4 and later). So a serving thread that is kept
- * busy by one caller gets that policy, and, unless it has a CPU of its own, is pinned to the caller's.
+ * busy by one caller gets that policy, and, unless it has a CPU of its own, is pinned to the caller's. So are the
+ * kernel's threads that carry out its io_uring writes.
  *
  * With that policy it would starve beside other work, so it is only lent: a thread of normal priority looks every few
  * milliseconds, and ends the lease when the server has had less than a quarter of a CPU, other callers have come, or
@@ -43,6 +44,7 @@ struct colocation_server {
     pid_t thread_id;
     clockid_t cpu_clock;
     int cpu;             /* that it follows the caller to; -1: none */
+    int ring_cpu;        /* that its io_uring workers were brought to last */
     unsigned looks;      /* at this lease */
     bool lent;           /* it has SCHED_IDLE */
     bool ends;           /* at this look */

@@ -205,53 +205,68 @@ static void add_success(struct batch_session *session, const struct walrus_recei
     }
 }
 
-static int append_staged(struct fs *fs, struct batch_session *session, struct service_topic **topics, bool may_wait)
+/* Without a reply no receipts are needed, and the plain append spares short entries a fifth of the time. */
+static enum walrus_code append_to_one(const struct batch_parser *parser, struct service_topic *topic, unsigned flags,
+                                      struct walrus_error *error)
 {
-    const struct batch_parser *parser = &session->parser;
-    struct walrus_error error;
-    struct service_batch_entry *entries = malloc(parser->entry_count * sizeof *entries);
-    struct walrus_receipt *receipts = malloc(parser->entry_count * sizeof *receipts);
-    struct walrus_slice *metadata = malloc(parser->entry_count * sizeof *metadata);
-    bool has_metadata = false;
-    int status = 0;
-    if (entries == NULL || receipts == NULL || metadata == NULL) {
-        add_refusal(fs, session, ENOMEM, "out of memory");
-        free(entries);
-        free(receipts);
-        free(metadata);
-        return ENOMEM;
+    struct walrus_slice *entries = malloc(parser->entry_count * sizeof *entries);
+    if (entries == NULL) {
+        return service_fail_memory(error, "append a batch");
     }
     for (size_t i = 0; i < parser->entry_count; i++) {
-        const struct batch_staged_entry *entry = &parser->entries[i];
-        assert(entry->topic < parser->topic_count && topics[entry->topic] != NULL);
-        assert(entry->offset + entry->length <= parser->data_length);
-        entries[i] = (struct service_batch_entry){.topic = topics[entry->topic],
-                                                  .data = entry->length > 0 ? parser->data + entry->offset : NULL,
-                                                  .length = entry->length};
-        has_metadata |= entry->metadata_length > 0;
+        entries[i] = batch_parser_payload(parser, i);
     }
-    for (size_t i = 0; has_metadata && i < parser->entry_count; i++) {
+    enum walrus_code code = service_append_with_metadata(topic, entries, NULL, parser->entry_count, flags, NULL, error);
+    free(entries);
+    return code;
+}
+
+static enum walrus_code append_to_any(struct fs *fs, struct batch_session *session, struct service_topic **topics,
+                                      unsigned flags, struct walrus_error *error)
+{
+    const struct batch_parser *parser = &session->parser;
+    const size_t count = parser->entry_count;
+    struct service_batch_entry *entries = malloc(count * sizeof *entries);
+    struct walrus_receipt *receipts = malloc(count * sizeof *receipts);
+    struct walrus_slice *metadata = malloc(count * sizeof *metadata);
+    const bool has_memory = entries != NULL && receipts != NULL && metadata != NULL;
+    for (size_t i = 0; has_memory && i < count; i++) {
+        const struct walrus_slice payload = batch_parser_payload(parser, i);
+        assert(parser->entries[i].topic < parser->topic_count && topics[parser->entries[i].topic] != NULL);
+        entries[i] = (struct service_batch_entry){topics[parser->entries[i].topic], payload.data, payload.length};
         metadata[i] = batch_parser_metadata(parser, i);
     }
-    unsigned flags = (fs->options->batch_uring ? WALRUS_USE_RING : 0) | (may_wait ? 0 : WALRUS_NONBLOCK);
     enum walrus_code code =
-        has_metadata ? entry_ids_check_batch(entries, metadata, parser->entry_count, &error) : WALRUS_OK;
-    if (code == WALRUS_OK) {
-        code = service_append_topics_with_metadata(fs->log, entries, has_metadata ? metadata : NULL,
-                                                   parser->entry_count, flags, receipts, &error);
+        has_memory ? entry_ids_check_batch(entries, metadata, count, error) : service_fail_memory(error, "append a batch");
+    if (has_memory && code == WALRUS_OK) {
+        code = service_append_topics_with_metadata(fs->log, entries, metadata, count, flags, receipts, error);
     }
-    if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
-        status = WOULD_WAIT;
-    } else if (code != WALRUS_OK) {
-        status = error.system_errno;
-        add_refusal(fs, session, status, error.message);
-    } else if (!session->is_write_only) {
+    if (has_memory && code == WALRUS_OK) {
         add_success(session, receipts);
     }
     free(entries);
     free(receipts);
     free(metadata);
-    return status;
+    return code;
+}
+
+static int append_staged(struct fs *fs, struct batch_session *session, struct service_topic **topics, bool may_wait)
+{
+    const struct batch_parser *parser = &session->parser;
+    const unsigned flags = (fs->options->batch_uring ? WALRUS_USE_RING : 0) | (may_wait ? 0 : WALRUS_NONBLOCK);
+    struct walrus_error error;
+    /* The plain append of a single entry does not take WALRUS_USE_RING. */
+    const bool is_plain = parser->topic_count == 1 && parser->entry_count > 1 && !parser->has_metadata;
+    enum walrus_code code = session->is_write_only && is_plain ? append_to_one(parser, topics[0], flags, &error)
+                                                               : append_to_any(fs, session, topics, flags, &error);
+    if (code == WALRUS_OK) {
+        return 0;
+    }
+    if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
+        return WOULD_WAIT;
+    }
+    add_refusal(fs, session, error.system_errno, error.message);
+    return error.system_errno;
 }
 
 /* Appends what is staged. Whatever the outcome, the next batch starts empty. */

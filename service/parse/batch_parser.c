@@ -59,6 +59,7 @@ void batch_parser_reset(struct batch_parser *parser)
 {
     forget_topics(parser);
     parser->entry_count = 0;
+    parser->has_metadata = false;
     parser->data_length = 0;
     parser->metadata_length = 0;
     parser->field_kind = 0;
@@ -343,6 +344,7 @@ static bool stage_entry(struct batch_parser *parser, size_t length)
     }
     parser->entries[parser->entry_count++] = (struct batch_staged_entry){
         .topic = index, .offset = parser->data_length, .metadata_length = parser->metadata_length};
+    parser->has_metadata |= parser->metadata_length > 0;
     parser->metadata_length = 0;
     parser->head_length = 0;
     return true;

@@ -27,6 +27,7 @@
 #ifndef WALRUSFS_BATCH_PARSER_H
 #define WALRUSFS_BATCH_PARSER_H
 
+#include <assert.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -82,6 +83,7 @@ struct batch_parser {
     uint8_t *data;
     struct batch_staged_entry *entries;
     size_t entry_count;
+    bool has_metadata;      /* one of the entries has */
     size_t metadata_length; /* of what is staged for the next entry; in data, after the last entry */
     /* after BATCH_FAILED */
     int failed_errno;
@@ -136,6 +138,13 @@ bool batch_parser_restage(struct batch_parser *parser, const char *topic, const 
 /* For a restart: stages the next entry's metadata again, and the start of a field unless `kind` is 0. */
 bool batch_parser_restage_metadata(struct batch_parser *parser, struct walrus_slice metadata,
                                    enum walrus_field_kind kind, struct walrus_slice field);
+
+static inline struct walrus_slice batch_parser_payload(const struct batch_parser *parser, size_t index)
+{
+    const struct batch_staged_entry *entry = &parser->entries[index];
+    assert(entry->offset + entry->length <= parser->data_length);
+    return (struct walrus_slice){entry->length > 0 ? parser->data + entry->offset : NULL, entry->length};
+}
 
 static inline struct walrus_slice batch_parser_metadata(const struct batch_parser *parser, size_t index)
 {

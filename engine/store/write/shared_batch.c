@@ -123,8 +123,11 @@ static void sort_metadata(struct shared_batch *batch, const struct walrus_slice 
 static bool prepare(struct shared_batch *batch, const struct walrus_batch_entry *entries,
                     const struct walrus_slice *metadata, size_t count)
 {
+    size_t run_count = 1; /* there are no more topics than that */
+    for (size_t i = 1; i < count; i++)
+        run_count += entries[i].topic != entries[i - 1].topic;
     batch->slices = malloc((metadata ? 2 : 1) * count * sizeof(*batch->slices));
-    batch->parts = malloc(count * sizeof(*batch->parts));
+    batch->parts = malloc(run_count * sizeof(*batch->parts));
     if (!batch->slices || !batch->parts || !find_order(batch, entries, count))
         return false;
     sort_entries(batch, entries, count);

@@ -252,6 +252,36 @@ static void a_thread_that_is_made_meanwhile_does_not_keep_what_it_inherits(void 
     pthread_join(thread, NULL);
 }
 
+static bool is_pinned_with_server(pid_t thread_id)
+{
+    cpu_set_t own, its;
+    return is_lent_and_pinned() && sched_getaffinity(0, sizeof own, &own) == 0 &&
+           sched_getaffinity(thread_id, sizeof its, &its) == 0 && CPU_EQUAL(&own, &its);
+}
+
+/* A thread with that name stands in for the kernel's. */
+static void a_ring_worker_stays_with_its_server(void **state)
+{
+    (void)state;
+    struct child child;
+    pthread_t thread;
+    char name[32];
+    pthread_barrier_init(&child.barrier, NULL, 2);
+    assert_int_equal(pthread_create(&thread, NULL, child_main, &child), 0);
+    pthread_barrier_wait(&child.barrier);
+    snprintf(name, sizeof name, "iou-wrk-%d", (int)gettid());
+    assert_int_equal(pthread_setname_np(thread, name), 0);
+    start();
+    UNTIL(is_pinned_with_server(child.thread_id))
+    {
+        serve(gettid());
+    }
+    colocation_stop(&colocation);
+    assert_true(is_as_at_first(child.thread_id));
+    pthread_barrier_wait(&child.barrier);
+    pthread_join(thread, NULL);
+}
+
 static void the_end_takes_it_back(void **state)
 {
     (void)state;
@@ -330,6 +360,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_way_back_that_fails_is_noticed, prepare, tear_down),
         cmocka_unit_test_setup_teardown(a_lease_does_not_lower_the_io_priority, prepare, tear_down),
         cmocka_unit_test_setup_teardown(an_io_priority_that_was_given_stays, prepare, tear_down),
+        cmocka_unit_test_setup_teardown(a_ring_worker_stays_with_its_server, prepare, tear_down),
         cmocka_unit_test_setup_teardown(the_end_takes_it_back, prepare, tear_down),
         cmocka_unit_test_setup_teardown(none_begins_once_the_restorer_is_gone, prepare, tear_down),
     };

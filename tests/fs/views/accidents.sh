@@ -136,17 +136,19 @@ expect "listed and omitted" "$(grep -c '^group' .stat/work)" "$(($(grep -c '^use
 cd / || exit 99
 stop
 
-# A commit of one small entry is an io_uring submission, unless batch_io=auto.
+# A commit of small entries is an io_uring submission, unless batch_io=auto.
 submissions() { awk '/^SqTail/ { sum += $2 } END { print sum + 0 }' /proc/"$(serving_process)"/fdinfo/* 2>/dev/null; }
 for choice in uring auto; do
     start -o "batch_io=$choice,sync=none,transport=plain"
     if ! grep -q '^io_uring=no' "$MNT/.walrus/options" || leave_out "a part needs io_uring"; then
         printf 'ring\ta\nCOMMIT\n' >"$MNT/.batch"
-        before=$(submissions)
-        printf 'ring\ta\nCOMMIT\n' >"$MNT/.batch"
-        used=auto
-        [ "$(submissions)" -gt "$before" ] && used=uring
-        expect "batch_io=$choice" "$choice" "$used"
+        for lines in $'ring\ta' $'ring\ta\nring\tb'; do
+            before=$(submissions)
+            cat <<<"$lines"$'\nCOMMIT' >"$MNT/.batch"
+            used=auto
+            [ "$(submissions)" -gt "$before" ] && used=uring
+            expect "batch_io=$choice" "$choice" "$used"
+        done
     fi
     stop
 done
