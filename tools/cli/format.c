@@ -235,20 +235,34 @@ bool print_entry(struct out *out, const struct entry_printer *printer, const str
         print_format(out, printer, entry);
         return out->error == 0;
     }
-    if (printer->framing == WALRUS_FRAMING_WRITE)
-        return out_write(out, entry->data, entry->length);
-    const char delimiter = printer->framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
-    const size_t length = entry->length;
-    char *to = out->buffer + out->used;
+    out_write(out, entry->data, entry->length);
+    if (printer->framing != WALRUS_FRAMING_WRITE)
+        out_write(out, printer->framing == WALRUS_FRAMING_NUL ? "\0" : "\n", 1);
+    return out->error == 0;
+}
 
-    if (out->memory != NULL || out->error != 0 || length >= sizeof(out->buffer) - out->used) {
-        out_write(out, entry->data, length);
-        return out_write(out, &delimiter, 1);
+void print_entries(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entries, size_t count,
+                   uint64_t *ends)
+{
+    const bool is_plain =
+        !printer->json && printer->format == NULL && printer->framing != WALRUS_FRAMING_WRITE && out->memory == NULL;
+    const char delimiter = printer->framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
+
+    for (size_t i = 0; i < count;) {
+        print_entry(out, printer, &entries[i]);
+        ends[i++] = out->queued;
+        /* The lines that fit the buffer need none of its calls, which take longer than a short line's copy. */
+        const uint64_t before = out->queued - out->used;
+        size_t used = out->used;
+
+        for (; is_plain && out->error == 0 && i < count && entries[i].length < sizeof(out->buffer) - used; i++) {
+            const size_t length = entries[i].length;
+
+            *(char *)mempcpy(out->buffer + used, entries[i].data, length) = delimiter;
+            used += length + 1;
+            ends[i] = before + used;
+        }
+        out->used = used;
+        out->queued = before + used;
     }
-    /* The two calls above would take longer than a short line's copy. */
-    out->used += length + 1;
-    out->queued += length + 1;
-    to[length] = delimiter;
-    memcpy(to, entry->data, length);
-    return true;
 }

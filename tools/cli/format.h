@@ -35,4 +35,8 @@ struct walrus_slice printed_payload(const struct entry_printer *printer, const s
 
 bool print_entry(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry);
 
+/* As print_entry() for each. `ends` gets out->queued as it is after each. */
+void print_entries(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entries, size_t count,
+                   uint64_t *ends);
+
 #endif

@@ -9,7 +9,6 @@
 
 #include "service/base/clock.h"
 #include "service/base/failure.h"
-#include "service/core/request.h"
 #include "service/parse/due_header.h"
 #include "service/parse/field_doubt.h"
 #include "service/parse/words.h"
@@ -207,7 +206,7 @@ enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t 
     uint8_t *room = buffer_reserve(&metadata->bytes, size);
 
     if (metadata->slices == NULL)
-        metadata->slices = calloc(REQUEST_SHORT_ENTRIES_MAX, sizeof *metadata->slices);
+        metadata->slices = calloc(PRODUCE_ENTRIES_MAX, sizeof *metadata->slices);
     if (room == NULL || metadata->slices == NULL)
         return service_fail_memory(error, "add a key and headers");
     memcpy(room, metadata->headers, length);

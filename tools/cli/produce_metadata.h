@@ -8,6 +8,9 @@
 #include "service/parse/time_text.h"
 #include "tools/cli/cli.h"
 
+/* Of one batch of produce, which makes an append for each partition. */
+#define PRODUCE_ENTRIES_MAX (1U << 17)
+
 /* The keys of the options. */
 enum {
     KEY_ENTRY_KEY = CLI_KEY_PRIVATE + 32,
@@ -43,7 +46,7 @@ struct produce_metadata {
     size_t header_bytes;
 
     struct buffer bytes;         /* the metadata of the entries that wait for their append */
-    struct walrus_slice *slices; /* REQUEST_SHORT_ENTRIES_MAX of them, from the first entry on */
+    struct walrus_slice *slices; /* PRODUCE_ENTRIES_MAX of them, from the first entry on */
 };
 
 /* Takes one of the options, or returns ARGP_ERR_UNKNOWN. */

@@ -22,6 +22,7 @@
 #include "service/base/splitter.h"
 #include "service/core/broker.h"
 #include "service/core/entry_ids.h"
+#include "service/core/request.h"
 #include "service/parse/binary.h"
 #include "service/parse/words.h"
 #include "tools/cli/log_notes.h"
@@ -37,6 +38,7 @@
 #include "tools/report/name_reader.h"
 
 #define BUFFER_BYTES ((size_t)512 << 10)
+#define PARTITIONED_BUFFER_BYTES (4 * BUFFER_BYTES) /* each partition costs a round trip for each read */
 #define METADATA_BYTES ((size_t)1 << 20) /* a batch ends once it has this much metadata */
 #define EACH_ENTRIES 32U /* of a batch with --each, because only a new batch notices added partitions */
 #define IDLE_MS 200        /* without input, and then the log is free */
@@ -84,7 +86,7 @@ struct produce {
     uint64_t fd_bytes; /* read from it so far */
     size_t last_read_bytes;
     bool began_binary; /* the first read */
-    struct walrus_slice slices[REQUEST_SHORT_ENTRIES_MAX];
+    struct walrus_slice slices[PRODUCE_ENTRIES_MAX];
     size_t slice_count;
     size_t slice_limit;
     struct produce_metadata metadata;
@@ -388,7 +390,8 @@ static int append_to(struct produce *produce, uint32_t partition, const struct w
             continue;
         }
         const bool is_limited = produce->set.is_unique || produce->has_old_daemon;
-        const size_t step = produce->one_by_one ? 1 : MIN(count - i, is_limited ? WALRUS_BATCH_ENTRIES_MAX : count);
+        const size_t most = is_limited ? WALRUS_BATCH_ENTRIES_MAX : REQUEST_SHORT_ENTRIES_MAX;
+        const size_t step = produce->one_by_one ? 1 : MIN(count - i, most);
         enum walrus_code code =
             submit(produce, produce->set.topics[partition], entries + i, metadata != NULL ? metadata + i : NULL, step, &error);
 
@@ -420,11 +423,9 @@ static int append_by_partition(struct produce *produce, const struct walrus_slic
     int status = CLI_OK;
 
     produce_route_sort(route, &produce->set, produce->slices, metadata, count);
-    for (size_t first = 0, end = 1; status == CLI_OK && first < count; first = end++) {
-        while (end < count && route->partitions[end] == route->partitions[first])
-            end++;
-        status = append_to(produce, route->partitions[first], route->entries + first,
-                           metadata != NULL ? route->metadata + first : NULL, end - first);
+    for (uint32_t partition = 0, first = 0; status == CLI_OK && first < count; first = route->ends[partition++]) {
+        status = append_to(produce, partition, route->entries + first, metadata != NULL ? route->metadata + first : NULL,
+                           route->ends[partition] - first);
     }
     if (status == CLI_OK)
         produce->done = (size_t)((const char *)last->data - produce->buffer) + last->length + 1;
@@ -599,7 +600,7 @@ static int append_complete(struct produce *produce)
 static int grow(struct produce *produce, const char *file)
 {
     size_t limit = (size_t)WALRUS_ENTRY_MAX + 1;
-    size_t capacity = produce->capacity == 0 ? BUFFER_BYTES : produce->capacity * 2;
+    size_t capacity = MAX(produce->capacity * 2, produce->is_partitioned ? PARTITIONED_BUFFER_BYTES : BUFFER_BYTES);
     char *larger;
 
     if (produce->used < produce->capacity)
@@ -921,7 +922,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
     produce.cli = cli;
     produce.wait = (struct produce_wait){.cli = cli, .until_ns = UINT64_MAX};
     produce.delimiter = '\n';
-    produce.slice_limit = REQUEST_SHORT_ENTRIES_MAX;
+    produce.slice_limit = PRODUCE_ENTRIES_MAX;
     cli_parse(cli, argc, argv, &produce);
     produce.topic_name = cli->arguments[0];
     produce.reader = (struct name_reader){.name = produce.topic_name};
@@ -947,6 +948,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
     else if (produce.repeats > 0)
         cli_note(cli, "left out %" PRIu64 " %s", produce.repeats, noun_for(produce.repeats, "repeat", "repeats"));
     free(produce.buffer);
+    buffer_free(&produce.route.copies);
     produce_wait_free(&produce.wait);
     produce_metadata_free(&produce.metadata);
     return status == CLI_OK && produce.has_changed_input ? CLI_DATA : status;
@@ -988,7 +990,7 @@ const struct command cmd_produce = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Appends each line of the FILEs to TOPIC as an entry. Reads standard input if FILE is missing or is -. "
            "Creates the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to "
-           "2,000. A last line without a newline is an entry too, unless a signal interrupted the input or the topic "
+           "32,768. A last line without a newline is an entry too, unless a signal interrupted the input or the topic "
            "has unfinished=drop. It is also dropped if the writer of a pipe seems to have died, which leaves a "
            "multiple of 4 KiB. After a dropped line, produce appends all other lines and exits with 65. It also exits with "
            "65 if it adds a newline to binary data, and it refuses formats such as gzip and UTF-16."

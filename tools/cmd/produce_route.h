@@ -2,7 +2,7 @@
 #ifndef WALRUS_TOOLS_PRODUCE_ROUTE_H
 #define WALRUS_TOOLS_PRODUCE_ROUTE_H
 
-#include "service/core/request.h"
+#include "tools/cli/produce_metadata.h"
 #include "tools/cli/topic_set.h"
 
 /* Zero-initialize it. It outlives the handles of the topic. */
@@ -17,9 +17,10 @@ struct produce_route {
     } tallies[PARTITIONS_MAX];
 
     /* The batch at hand, after produce_route_sort(). */
-    uint32_t partitions[REQUEST_SHORT_ENTRIES_MAX];
-    struct walrus_slice entries[REQUEST_SHORT_ENTRIES_MAX];
-    struct walrus_slice metadata[REQUEST_SHORT_ENTRIES_MAX];
+    uint32_t ends[PARTITIONS_MAX + 1]; /* of each partition's entries */
+    struct walrus_slice entries[PRODUCE_ENTRIES_MAX];
+    struct walrus_slice metadata[PRODUCE_ENTRIES_MAX];
+    struct buffer copies; /* that those two point into; end it with buffer_free() */
 };
 
 /*

@@ -227,17 +227,13 @@ enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *e
     size_t complete = 0;
     size_t begun = 0;
 
-    for (size_t i = 0; i < entries->count; i++) {
-        print_entry(&std_out, &consume->lane->printer, &entries->items[i]);
-        ends[i] = std_out.queued;
-    }
-    out_flush(&std_out);
+    print_entries(&std_out, &consume->lane->printer, entries->items, entries->count, ends);
+    if (out_flush(&std_out))
+        complete = begun = entries->count;
     while (complete < entries->count && ends[complete] <= std_out.written)
         complete++;
     while (begun < entries->count && (begun == 0 ? start : ends[begun - 1]) < std_out.written)
         begun++;
-    if (std_out.error == 0)
-        complete = begun = entries->count;
     if (std_out.error == EINTR && begun > complete)
         cli_note(consume->cli, "entry %" PRIu64 " was written only in part: the reader did not take the rest",
                  entries->items[complete].sequence);

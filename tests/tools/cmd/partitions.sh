@@ -35,6 +35,15 @@ produce_and_read() {
     expect "$t: stat" "4 14" "$(walrus stat --json | jq -r --arg t "$t" 'select(.topic == $t) | "\(.partitions) \(.entries)"')"
 }
 
+# One read has more lines for one key than an append may have, and a long line stays where it was read.
+produce_a_large_file() {
+    local t=$1
+    seq 50000 | awk '{ printf "%s=%d%s\n", $1 % 10 ? "a" : $1 % 7, $1, $1 % 999 ? "" : sprintf("%600s", "x") }' >large
+    walrus topic create --partitions 5 "$t" >/dev/null
+    walrus produce --key-separator = "$t" large || fail "$t: produce"
+    same "$t: each key's lines in their order" <(sort -s -t = -k 1,1 large) <(walrus cat --format '%k=%s\n' "$t" | sort -s -t = -k 1,1)
+}
+
 consume_and_move() {
     local t=$1
     walrus consume -n 1 "$t/0" >/dev/null
@@ -238,6 +247,7 @@ part_other_user() {
 part_served() {
     start
     everything served
+    produce_a_large_file large
 }
 
 part_remote() {
