@@ -52,7 +52,7 @@ static enum walrus_code check_memory(const struct topic_choice *choice, struct w
 enum walrus_code topic_choice_find(struct topic_choice *choice, const struct cli *cli, struct service *log,
                                    struct walrus_error *error)
 {
-    struct excerpts excerpts = {.is_refused = cli->argument_count == 1};
+    struct excerpts excerpts = {.is_refused = cli->argument_count == 1 && !cli->only_reads};
     enum walrus_code code = WALRUS_OK;
 
     buffer_clear(&choice->names);

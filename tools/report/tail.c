@@ -562,8 +562,9 @@ static void begin_excerpts(struct tail *tail)
     struct excerpts *excerpts = &tail->excerpts;
 
     excerpts->taken = excerpts->count = 0;
-    excerpts->is_refused = tail->follow ? HASH_COUNT(tail->topics) <= TOPIC_SLEEP_WATCHES_MAX
-                                        : !tail->choice.is_several || !is_stream || !can_choose;
+    excerpts->is_refused = tail->follow
+                               ? HASH_COUNT(tail->topics) <= TOPIC_SLEEP_WATCHES_MAX
+                               : (tail->print != NULL && !tail->choice.is_several) || !is_stream || !can_choose;
     if (!tail->follow)
         excerpts->choice = (struct excerpt_choice){tail->since_ns, count == UINT64_MAX ? 0 : count, EXCERPT_BYTES_MAX,
                                                    tail->wants_times};

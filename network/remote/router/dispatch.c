@@ -59,6 +59,8 @@ static enum walrus_code ask_sharded(struct router *router, const struct query *q
                                     struct walrus_error *error)
 {
     const struct operation_type *operation = operation_of(READ_OPERATION(query->kind));
+    if (query->kind == QUERY_EXCERPTS && query->count == 1)
+        return WALRUS_OK; /* the caller opens the topic, and so waits for no other shard */
     switch (operation->route) {
     case ROUTE_NAME:
         return ask_by_name(router, query, reason, error);
