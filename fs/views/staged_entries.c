@@ -74,6 +74,7 @@ int staged_entries_open_topic(struct fs *fs, const struct caller *caller, const 
     struct walrus_attributes parent = {0};
     struct walrus_error error;
     *topic = NULL;
+    service_look_early(fs->log, name, false); /* on a remote mount, the open shares a round trip with the check */
     int status = check_path(fs, caller, name, &parent);
     if (status != 0) {
         return status;

@@ -151,6 +151,15 @@ class Counts(Counting, Slow):
     def test_jobs(self):
         self.check_jobs()
 
+    def test_a_batch_needs_one_for_each_topic(self):
+        names = [f"t{number}" for number in range(10)]
+        self.server.walrus("topic", "create", *names)
+        batch = self.open(self.remote.mount / ".batch", APPEND)
+        with self.at_most(10 * 15):
+            for _ in range(10):
+                os.write(batch, "".join(f"{name}\tx\n" for name in names).encode() + b"COMMIT\n")
+        self.assertEqual((self.own / "t9").read_text(), "x\n" * 10)
+
     def test_jobs_of_another_user_under_a_limit(self):
         self.require_other_users()
         (self.own / "jobs").write_text(numbered("job", 20))
