@@ -23,6 +23,12 @@ chmod +x "$tmp/bin/tail"
 PATH=$tmp/bin:$PATH expect 74 "$WALRUS" bench breadth "${few[@]}" --via=direct tail-many
 err_has "tail-many failed"
 
+# The last check also covers a run that is stopped in the middle of a row.
+"$WALRUS" bench breadth "${few[@]}" --runs=101 --via=remote tail-f-pipe &
+until_true compgen -G "$tmp/bench/*/plain/tail-f-pipe-*" || fail "the row never began"
+kill $! || fail "the benchmark ended by itself"
+wait $! && fail "a stopped benchmark succeeded"
+
 expect 64 "$WALRUS" bench breadth nonsense
 expect 64 "$WALRUS" bench breadth --via=pigeon
 expect 64 "$WALRUS" bench breadth --via=direct ls-l

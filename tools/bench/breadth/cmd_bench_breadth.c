@@ -399,18 +399,18 @@ const struct command cmd_bench_breadth = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Times daily commands and each kind of file, with the default settings, against their obvious baselines. "
            "Above a ratio of 1, walrus is faster. A ROW may have wildcards. It needs bash, perl and script(1), and "
-           "some rows need "
-           "Redis.\v"
+           "some rows need Redis.\v"
            "These rows use files, on a local mount (mount), on a remote mount of one server (remote) and on a follower "
            "of three nodes (cluster): append-short, append-long, echo, read-short, read-long, records, drain, tail-f, "
-           "tail-f-pipe, batch-10, batch-2000, batch-durable, worker, ls-l and grep-r.\n\n"
+           "tail-f-pipe, tail-f-quiet, batch-10, batch-2000, batch-durable, worker, ls-l and grep-r.\n\n"
            "These rows use commands, through a daemon (daemon), without one (direct), over walrus:// (url) and on that "
            "follower: produce-short, produce-long, produce-partitions, batch, cat-short, cat-long, cat-json, consume, "
            "pipe, grep, grep-merge, cat-many, tail-many, grep-many, topic-ls, follow and command. The row get sends "
            "pipelined GETs to the port.\n\n"
            "copy-backlog, copy-bytes and copy-follow copy from a mount to a server (url). The backlog has a fifth of "
            "--lines. copy-bytes counts all traffic on loopback, so it needs an idle machine.\n\n"
-           "tail-f (on a terminal), follow and copy-follow pass 20 lines one at a time, and tail-f-pipe one. "
+           "tail-f (on a terminal), follow and copy-follow pass 20 lines one at a time. Into a pipe, tail-f-pipe "
+           "passes one line right after another, and tail-f-quiet one after a quiet second. "
            "command starts the program 20 times.",
     .options = options,
     .run = run_bench_breadth,

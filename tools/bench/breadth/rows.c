@@ -89,6 +89,8 @@ const struct breadth_row breadth_rows[] = {
      "repeat 20 pass 6 4", "repeat 20 pass 7 5", "stored plain/$T"},
     {"tail-f-pipe", FILES, "a file", "followers piped \"tail -f mnt/$T\"; exec 6>>mnt/$T 7>>plain/$T", "pass 6 4",
      "pass 7 5", "stored plain/$T"},
+    {"tail-f-quiet", FILES, "a file", "followers piped \"tail -f mnt/$T\"; exec 6>>mnt/$T 7>>plain/$T; sleep 1.1",
+     "pass 6 4", "pass 7 5", "stored plain/$T"},
     {"batch-10", FILES, "plain writes to a topic", "batches $((N / 1000 * 10)) 10", "writes batches mnt/.batch $SIZE",
      "writes lines mnt/$T.plain 240", "stored lines"},
     {"batch-2000", FILES, "plain writes to a topic", "batches $((N / 2000 * 2000)) 2000",
