@@ -121,9 +121,8 @@ static void keep_taken(struct open_file *file, uint64_t unique, size_t bytes)
 {
     const struct walrus_entries *entries = &file->consuming->entries;
     bool is_long = bytes > 0 && entries->items[0].length > HANDOVER_BRIEF_BYTES;
-    file->kept.marks.read = unique;
-    file->kept.marks.read_bytes = (uint32_t)bytes;
-    file->kept.marks.flags = is_long ? LOST_IF_UNREAD : 0;
+    kept_file_note_taken(&file->kept, unique, bytes);
+    file->kept.marks.flags |= is_long ? LOST_IF_UNREAD : 0;
     store_file(file);
     file->kept.is_unchanged = true;
 }

@@ -177,8 +177,8 @@ void workers_submit(struct workers *workers, struct work *work)
         workers->thread_count == workers->thread_limit) {
         workers->is_watched = add_relief_locked(workers, watch_main);
     }
-    pthread_cond_signal(&workers->wanted);
     pthread_mutex_unlock(&workers->mutex);
+    pthread_cond_signal(&workers->wanted); /* under the mutex, the worker would wake only to wait for that */
 }
 
 void workers_shrink(struct workers *workers)

@@ -36,6 +36,15 @@ static inline void kept_file_note_write(struct kept_file *kept, uint64_t unique,
     atomic_store_explicit(&kept->marks.write_status, status, memory_order_relaxed);
 }
 
+/* The state includes this READ of a consuming file, which gets `bytes`. It must be stored before the answer goes out.
+ */
+static inline void kept_file_note_taken(struct kept_file *kept, uint64_t unique, size_t bytes)
+{
+    kept->marks.read = unique;
+    kept->marks.read_bytes = (uint32_t)bytes;
+    kept->marks.flags = 0;
+}
+
 static inline void kept_file_note_read(struct kept_file *kept, uint64_t end)
 {
     if (kept->store == NULL && kept->block != NULL && ledger_is_on()) {

@@ -26,7 +26,7 @@ _Static_assert(sizeof(struct ledger_header) <= FIRST_BLOCK, "the header fits");
 
 atomic_bool ledger_records;
 
-static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+static pthread_mutex_t mutex = PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP; /* each request takes it often, and briefly */
 
 /* Guarded by the mutex. */
 static struct ledger {

@@ -20,6 +20,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 
 #include "fs/consuming/cat_batch.h"
 #include "fs/views/file_topic.h"
@@ -39,6 +40,9 @@
 
 /* Of memory for an entry that was read, kept for the next one. */
 #define KEPT_BYTES ((size_t)4 << 20)
+
+/* The most bytes of jobs that are copied in order to reply without the lock. */
+#define COPIED_BYTES 16384
 
 /* Of one read, from a topic to another. More would mean that the log's answers do not settle. */
 #define MOVES_MAX 1000
@@ -279,6 +283,27 @@ static enum take_place place_of(const struct open_file *file, uint64_t offset)
 static bool handle_read(struct request *request, bool may_wait);
 
 /*
+ * Unlocks the file, if possible before the reply. A quick worker's next read would otherwise find the file locked, and
+ * have to wake another thread.
+ */
+static void reply_with_jobs(struct request *request, struct open_file *file, const struct part *part)
+{
+    char copy[COPIED_BYTES];
+    char *end = copy;
+    if (file->consuming->last_end - file->consuming->last_start > sizeof copy) {
+        fuse_reply_iov(request->req, part->parts, part->count);
+        open_file_unlock(file);
+        return;
+    }
+    for (int i = 0; i < part->count; i++) {
+        end = mempcpy(end, part->parts[i].iov_base, part->parts[i].iov_len);
+    }
+    kept_file_note_taken(&file->kept, request->requester.unique, (size_t)(end - copy));
+    open_file_unlock(file);
+    fuse_reply_buf(request->req, copy, (size_t)(end - copy));
+}
+
+/*
  * The second step of a read that acknowledges. The thread that has synced also takes the next jobs, so that no other
  * thread has to wake. On a cluster a take waits for a commit, which the workers can share only if the reads are parked.
  */
@@ -294,8 +319,10 @@ static void complete_read(struct request *request)
         status = takes_here ? find_part(request->fs, file, 0, take, &part) : NOTHING_THERE;
     }
     if (status == 0) {
-        fuse_reply_iov(request->req, part.parts, part.count);
-    } else if (status != NOTHING_THERE) {
+        reply_with_jobs(request, file, &part);
+        return;
+    }
+    if (status != NOTHING_THERE) {
         fuse_reply_err(request->req, status);
     }
     open_file_unlock(file);

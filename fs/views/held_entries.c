@@ -667,6 +667,7 @@ static void queue_ack_locked(struct request *request, struct open_file *file, bo
                              void (*complete)(struct request *request))
 {
     ((struct holder *)file->state)->is_acking = true;
+    file->kept.is_unchanged = results_of(file) == NULL; /* the jobs stay held until the second step */
     open_file_unlock(file);
     request->complete = complete;
     if (!may_wait) { /* this is the receiving thread */
