@@ -323,6 +323,7 @@ class Lagging(Case):
         shutil.copytree(first.data / folder, first.disk / "old")
         first.start()
         first.walrus("topic", "rm", *moved, "tree/below", "tree")
+        first.walrus("topic", "purge", "--all")
         first.walrus("group", "rm", "gone")
         first.walrus("group", "create", "late")
         self.topics = {name: f"new {name}\n" for name in ("moved", "tree/new", "late")}

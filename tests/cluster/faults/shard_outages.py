@@ -79,6 +79,7 @@ class Names(unittest.TestCase):
         def has_moved():
             seen.add(current_places(self.one)[name])
             self.one.walrus("topic", "rm", name)
+            self.one.walrus("topic", "purge", name)
             time.sleep(0.3 * len(tries))  # a creation would keep the assignment alive
             tries.append(self.two.walrus("topic", "create", f"{name}-{len(tries)}"))
             self.three.walrus("topic", "create", name)

@@ -57,6 +57,7 @@ class ThreeShards(unittest.TestCase):
     def destroy(self, *names):
         for name in names:
             self.node.walrus("topic", "rm", name)
+            self.node.walrus("topic", "purge", name)
 
     def back_up(self, name="backup"):
         self.node.walrus("backup", self.cluster.root / name)
@@ -234,7 +235,7 @@ class LostNodes(ThreeShards):
         node.walrus("produce", self.anchors[2], input="saved\n")
         self.create_on(2, "moved", "old\n")
         backup, directory = self.back_up(), node.status()["directory"]
-        self.destroy("moved")
+        node.walrus("topic", "rm", "moved")
         self.create_on(1, "moved", "new\n")
         for each in lost, third, node:
             each.kill()
