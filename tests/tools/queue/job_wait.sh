@@ -30,7 +30,7 @@ for topic in "${topics[@]}" own; do seq 4 | "$WALRUS" produce "$topic"; done
 append parts/0 a
 append parts/2 c
 "$WALRUS" group create mine
-"$WALRUS" topic create out
+"$WALRUS" topic create --with results out # on another shard, a result would arrive a moment after its job has ended
 
 exits 0 empty
 exits 66 nosuch
