@@ -14,6 +14,7 @@
 #include "store/write/append.h"
 #include "store/write/batch.h"
 #include "store/write/copy_place.h"
+#include "store/write/copy_run.h"
 #include "store/log/log.h"
 #include "store/write/shared_batch.h"
 #include "store/topic/sync.h"
@@ -476,10 +477,20 @@ enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_co
         return error_system(error, -ENOMEM, "copy to '%s'", topic->name);
     uint64_t time_ns = max_u64(at.floor_ns, 1);
     for (uint64_t first = at.copied - copies->copied, end; code == WALRUS_OK && first < copies->count; first = end) {
-        time_ns = takes_time(copies->times_ns[first], time_ns) ? time_ns : copies->times_ns[first];
-        for (end = first + 1; end < copies->count && takes_time(copies->times_ns[end], time_ns);)
-            end++;
-        code = append_copies(topic, copies, first, end - first, time_ns, &waiting[waiting_count], &own);
+        const uint64_t before = copies->stored.end;
+        struct room_wanted wanted = {0};
+        do
+            code = copy_run_append(topic, copies, first, time_ns, &waiting[waiting_count], &own);
+        while (api_retry(topic->log, &wanted, &code, &own));
+        end = first + (copies->stored.end - before);
+        if (end > first) {
+            time_ns = copies->times_ns[end - 1];
+        } else if (code == WALRUS_OK) {
+            time_ns = takes_time(copies->times_ns[first], time_ns) ? time_ns : copies->times_ns[first];
+            for (end++; end < copies->count && takes_time(copies->times_ns[end], time_ns);)
+                end++;
+            code = append_copies(topic, copies, first, end - first, time_ns, &waiting[waiting_count], &own);
+        }
         waiting_count += code == WALRUS_OK && waiting[waiting_count].waits;
     }
     for (size_t i = 0; i < waiting_count; i++) {

@@ -46,9 +46,9 @@ struct walrus_copies {
 };
 
 /*
- * Appends those of the entries that the topic lacks, also if it is unique. Only entries with the same time are atomic,
- * so a failure may store a part, and a repeat then stores the rest. WALRUS_E_RANGE if the place is closed or has
- * another version, or if entries before these are missing.
+ * Appends those of the entries that the topic lacks, also if it is unique. A failure may store a part, and a repeat
+ * then stores the rest. WALRUS_E_RANGE if the place is closed or has another version, or if entries before these are
+ * missing.
  */
 enum walrus_code walrus_copy_append(struct walrus_topic *topic, struct walrus_copies *copies,
                                     struct walrus_error *error);

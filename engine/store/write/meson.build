@@ -4,6 +4,7 @@ store_sources += files(
   'batch.c',
   'batch_plan.c',
   'copy_place.c',
+  'copy_run.c',
   'derived.c',
   'id_table.c',
   'producers.c',

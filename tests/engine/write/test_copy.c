@@ -1,4 +1,5 @@
 /* test_copy.c - walrus_copy.h: repeats, times, other writers, and a power cut at every operation. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,6 +10,7 @@
 
 #define LOAD 5U
 #define SOURCE_ENTRIES 30U
+#define LONG_ENTRIES 2000U
 #define CUTS_PER_OPERATION 4
 
 /* The source's entry n is its number. Each third one shares the time of the one before, and all are from 1970. */
@@ -121,6 +123,62 @@ static void the_place_outlasts_the_entries_but_not_the_topic(void **state)
     temp_log_close(temp);
 }
 
+/* Sends all of a long source whose times sometimes fall a little, through several blocks. */
+static enum walrus_code send_long(struct walrus_topic *topic, uint64_t *times_ns)
+{
+    static uint64_t numbers[LONG_ENTRIES];
+    static struct walrus_slice entries[LONG_ENTRIES];
+    static const struct walrus_slice metadata[LONG_ENTRIES];
+    for (size_t i = 0; i < LONG_ENTRIES; i++) {
+        numbers[i] = i;
+        times_ns[i] = time_of(i % 500 == 499 ? i - 9 : i);
+        entries[i] = (struct walrus_slice){&numbers[i], 1 + i % sizeof numbers[i]};
+    }
+    return walrus_copy_append(topic, &(struct walrus_copies){1, 0, entries, metadata, times_ns, LONG_ENTRIES}, NULL);
+}
+
+static void expect_long(struct walrus_topic *topic, const uint64_t *times_ns)
+{
+    struct walrus_entries entries = {0};
+    struct walrus_position position = {0};
+    assert_int_equal(info_of(topic).next_sequence, LONG_ENTRIES);
+    while (position.sequence < LONG_ENTRIES) {
+        OK(walrus_read_entries(topic, &position, &(struct walrus_read_limits){SIZE_MAX}, &entries, &failure));
+        for (const struct walrus_entry *entry = entries.items; entry < entries.items + entries.count; entry++) {
+            const uint64_t n = entry->sequence;
+            assert_int_equal(entry->length, 1 + n % sizeof n);
+            assert_memory_equal(entry->data, &n, entry->length);
+            assert_int_equal(entry->time_ns, times_ns[n % 500 == 499 ? n - 1 : n]);
+        }
+    }
+    walrus_entries_free(&entries);
+}
+
+/* Each write in turn stays short and then fails, until one copy needs no repeat. */
+static void many_times_share_a_write_that_may_fail(void **state)
+{
+    static uint64_t times_ns[LONG_ENTRIES];
+    struct temp_log *temp = *state;
+    enum walrus_code code = WALRUS_E_IO;
+    temp_log_open(temp);
+    for (unsigned nth = 1; code != WALRUS_OK || nth < 20; nth++) {
+        struct walrus_topic *topic = line_topic(temp, "t");
+        assert_true(nth < LONG_ENTRIES / 20);
+        OK(walrus_copy_move(topic, 0, 0, "0", &failure));
+        memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, nth, EIO, MEMORY_FAULT_SHORT_THEN_ERROR);
+        code = send_long(topic, times_ns);
+        memory_disk_clear_faults(temp->disk);
+        OK(send_long(topic, times_ns));
+        walrus_topic_close(topic);
+        reopen(temp);
+        topic = line_topic(temp, "t");
+        expect_long(topic, times_ns);
+        walrus_topic_close(topic);
+        OK(walrus_topic_delete(temp->log, "t", &failure));
+    }
+    temp_log_close(temp);
+}
+
 static void cut_power(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
 {
     static uint64_t seed;
@@ -163,6 +221,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_repeat_stores_only_what_is_missing),
         LOG_TEST(the_place_outlasts_the_entries_but_not_the_topic),
+        LOG_TEST(many_times_share_a_write_that_may_fail),
         LOG_TEST(a_power_cut_keeps_the_entries_with_their_place),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
