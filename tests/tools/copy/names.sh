@@ -63,6 +63,16 @@ echo 1 >>mnt/sites/shop/access
 copy --into sites/shop sites
 has sites/shop/sites/shop/access 1
 
+# ---- both logs are synced: the source must not reuse a copied sequence, nor free what the target may lose
+mkdir mnt/again
+for topic in lazy again/lazy; do web topic create --sync none $topic; done
+seq 3 >>mnt/lazy
+durable() { web topic info --json "$1" | jq .durable_sequence; }
+copy lazy
+expect "what is durable of the source" 3 "$(durable lazy)"
+web copy --to mnt --into again lazy || fail "a copy within the log"
+expect "what is durable of the target" 3 "$(durable again/lazy)"
+
 # ---- a user who has only the mount names a directory
 if is_root || leave_out "another user needs root"; then
     chmod 755 .

@@ -37,16 +37,25 @@ eventually has_cursor early 3
 has early 3 || fail "the first copy"
 grep -q "early: missed 2 entries" said || fail "it did not tell of the loss: $(<said)"
 
-# ---- a rotation to another name, and a late writer
+# ---- a rotation to another name, whose writer keeps the old topic open
 exec 5>>mnt/logs/current
 freeze "$copier"
 mv mnt/logs/current mnt/logs/saved
 echo 3 >>mnt/logs/current
 kill -CONT "$copier"
 eventually has current "1 2 3"
-echo 4 >&5
-exec 5>&-
-eventually has current "1 2 3 4"
+
+# ---- a kill can leave the cursor of a finished topic behind
+eventually has_cursor saved 2
+{ kill -9 "$copier" && wait "$copier"; } 2>/dev/null
+web cursor set -g "copy:127.0.0.1:$port" logs/saved 1 >/dev/null || fail "no cursor to move"
+start_copier 5>&-
+eventually has_cursor saved 2
+
+# ---- the source's group means other users on the hub
+(umask 027; echo 1 >>mnt/logs/staff)
+eventually has staff 1
+expect "the mode on the hub" 0600 "$(hub topic info --json logs/staff | jq -r .mode)"
 
 # ---- the hub rotates a topic whose source is quiet, so the new topic must get the place before the old one goes
 hub topic rename logs/early early-before
@@ -66,11 +75,16 @@ mkdir mnt/logs/many
 for i in {1..400}; do echo 1 >>"mnt/logs/many/$i"; done
 eventually has_lines 400
 "$WALRUS" restart mnt >/dev/null || fail "no restart"
-for i in 400 300 200 100 1; do
+late="1 2 3"
+for i in 400 200 1; do
+    echo "$i" >&5
+    eventually has current "$late $i"
+    late+=" $i"
     echo 2 >>"mnt/logs/many/$i"
     eventually has "many/$i" "1 2"
     printf 'logs/many/%s\t3\nCOMMIT\n' $i >mnt/.batch
     eventually has "many/$i" "1 2 3"
 done
+exec 5>&-
 eventually has_cursor many/1 3
 finish
