@@ -6,9 +6,8 @@ walrus-copy - copy topics to another log, exactly once
 
 # DESCRIPTION
 
-*walrus copy* appends entries to the topics of the same names in another log, with their times, keys and headers. Either
-log can be a data directory, a mount, a backup or a server. The target stores how far each topic has come together with its
-entries, so no kill, outage or power cut repeats or skips one. The command keeps no file of its own.
+Either log can be a data directory, a mount, a backup or a server. The target stores how far each topic has come
+together with its entries, so no kill, outage or power cut repeats or skips one.
 
 A server needs *--credential*, with the right to write for a target and the right to read for a source. Entries are compressed
 on their way to a server, so run the command on the source's machine. A cluster needs level 7. A remote mount
@@ -20,10 +19,10 @@ does an older one from before 2025.
 
 # FOLLOWING
 
-With *--follow*, the command goes on until a signal ends it. The source's daemon wakes it for each append and each new topic. A
-source that is a server does so for appends to 1,000 topics. The command looks for any other change four times a second, or less
-often among many thousand topics, and so it does for a user who has only the mount. It waits for a log that is down, and
-reconnects to a server that has been silent for 30 seconds, or for *--remote-timeout*. A topic that fails is reported once and
+With *--follow*, the source's daemon wakes the command for each append and each new topic. A source that is a server
+does so for appends to 1,000 topics. The command looks for any other change four times a second, or less often among
+many thousand topics, and so it does for a user who has only the mount. It waits for a log that is down, and reconnects
+to a server that has been silent for 30 seconds, or for *--remote-timeout*. A topic that fails is reported once and
 tried again, while the others go on.
 
 The source's group _copy:LOG:DIRECTORY_ has a cursor after the entries that are durable in the target, so *walrus top*, the status
@@ -33,7 +32,7 @@ mount gets no such group.
 
 A log without a daemon is opened twice a second. Other commands wait for it meanwhile, so mount or serve a log that has writers.
 
-If the source has freed entries before they were copied, the command says how many it has missed, and goes on.
+If the source has freed entries before they were copied, the command says how many, and goes on.
 
 # ROTATION
 
@@ -59,7 +58,7 @@ The command leaves a topic alone, says why, and exits with 65 in these cases:
 - The source lacks entries that were copied, because it was restored from a backup or is a clone of another machine. Rename the
   target's topic. It keeps the old history, and a new topic gets all that the source has.
 
-It also goes on if the user may not read a topic or list a directory, and then exits with 77.
+If the user may not read a topic or list a directory, the command copies the others and exits with 77.
 
 If another writer appends to a copy, the command says so and goes on after those entries.
 
@@ -76,12 +75,6 @@ server; without it, the topic waits until you have changed its mode there.
 
 @command copy@
 # EXAMPLES
-
-Keep a directory on another machine:
-
-```
-walrus -D mnt copy --follow --to walrus://hub:8080 --credential web1.credential --into web1 logs
-```
 
 Bring a deleted topic back from a backup:
 

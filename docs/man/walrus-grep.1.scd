@@ -6,9 +6,8 @@ walrus-grep - search topics
 
 # DESCRIPTION
 
-*walrus grep* prints what *grep -a* prints for the topics' files. It decompresses and searches on all cores, and finds
-a range of time without reading the rest. It works with a daemon, without one and through _walrus://_, and needs the
-right to read. The patterns run in the command, never in the daemon.
+*walrus grep* decompresses and searches on all cores, and finds a range of time without reading the rest. The patterns
+run in the command, never in the daemon.
 
 Patterns are those of GNU grep, with the letters, classes and ranges of your locale. In a UTF-8 locale they match
 characters, and otherwise bytes. A search takes linear time, unless a pattern has a back reference. *-f* ignores blank
