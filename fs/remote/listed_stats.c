@@ -209,9 +209,11 @@ bool listed_stats_fetch(const struct request *request, const struct node *parent
 static void take_locked(struct listing *listing, const struct request *request, struct topic_excerpt *excerpt)
 {
     struct batch *batch = listing->batch;
+    if (batch == NULL) {
+        return;
+    }
     /* A batch that came too late still passes its first name, or ls would be out of order from there on. */
-    if (is_next(listing, request) && batch != NULL && batch->taken < batch->count &&
-        (batch->taken == 0 || is_recent(batch->asked))) {
+    if (is_next(listing, request) && batch->taken < batch->count && (batch->taken == 0 || is_recent(batch->asked))) {
         listing->last = listing->names->chars + listing->next;
         listing->next += strlen(request->name) + 1;
         batch->taken++;

@@ -27,7 +27,8 @@ static void *find(void *_Atomic *known, const char *name)
         (void)fprintf(stderr, "walrus: this command needs OpenSSL: %s\n", dlerror());
         _exit(CLI_UNAVAILABLE);
     }
-    return *known = function;
+    *known = function;
+    return function;
 }
 
 /* Hidden, so that OpenSSL's calls of its own functions do not come here. */
