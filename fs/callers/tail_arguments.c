@@ -51,7 +51,7 @@ static bool awaits_value(const char *word)
                           : word[before_value] != '\0' && word[before_value + 1] == '\0';
 }
 
-static enum tail_follows read_words(FILE *words, bool needs_only_file)
+enum tail_follows tail_arguments_read(FILE *words, bool needs_only_file)
 {
     char *word = NULL;
     size_t capacity = 0;
@@ -72,22 +72,12 @@ static enum tail_follows read_words(FILE *words, bool needs_only_file)
     return needs_only_file && watched_count != 1 ? TAIL_FOLLOWS_NOTHING : follows;
 }
 
-enum tail_follows tail_arguments_read(FILE *words)
-{
-    return read_words(words, false);
-}
-
-enum tail_follows tail_arguments_read_only_file(FILE *words)
-{
-    return read_words(words, true);
-}
-
 static enum tail_follows read_command_line(pid_t thread_id, bool needs_only_file)
 {
     FILE *words = proc_fopen(thread_id, "cmdline");
     if (words == NULL)
         return TAIL_FOLLOWS_NOTHING;
-    enum tail_follows follows = read_words(words, needs_only_file);
+    enum tail_follows follows = tail_arguments_read(words, needs_only_file);
     (void)fclose(words);
     return follows;
 }

@@ -8,6 +8,7 @@ service_sources += files(
   'prometheus.c',
   'queue_condition.c',
   'queue_workers.c',
+  'topic_names.c',
   'topic_report.c',
   'topic_trouble.c',
   'unused_groups.c',

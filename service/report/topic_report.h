@@ -3,31 +3,8 @@
 #define WALRUS_SERVICE_TOPIC_REPORT_H
 
 #include "service/report/json_value.h"
+#include "service/report/topic_names.h"
 #include "service/report/topic_trouble.h"
-
-/* Sorted. Given back with topic_names_free(), also after a failure. */
-struct topic_names {
-    const char *name_space; /* whose topics these are; NULL: all */
-    const char *beginning;  /* of the names that are wanted; NULL: any */
-    char **names;
-    size_t count;
-    size_t capacity;
-    bool out_of_memory;
-    char **partitioned; /* those of `names` that are partitioned topics, sorted too */
-    size_t partitioned_count;
-    bool *has_left_out; /* if the caller sets this, a walk passes over a topic with a partition that is out of reach */
-};
-
-/* A partitioned topic is one name. Its partitions are listed only if it is the `name_space`. */
-enum walrus_code topic_names_list(struct service *log, const char *name_space, struct topic_names *names,
-                                  struct walrus_error *error);
-/* Those that begin so, from the catalogue alone: at once, and whoever has the log open. See walrus_inspect_names(). */
-enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,
-                                  struct topic_names *names, struct walrus_error *error);
-void topic_names_free(struct topic_names *names);
-/* True if the topic is below `name_space`, or is that name itself. NULL matches all. */
-bool topic_is_in(const char *name, const char *name_space);
-enum walrus_code topics_no_memory(struct walrus_error *error);
 
 /*
  * What is to be told of a topic: its figures, and those of the groups that have a cursor on it.

@@ -18,7 +18,6 @@
 #define AGE_MS_MAX (WEEK_MS * 5200) /* a longer retention means for ever */
 #define SYNC_MS_MAX 3600000
 #define UNLIMITED (-1)
-#define MESSAGE_BYTES_OF_KAFKA 1048588 /* its default for max.message.bytes */
 
 /*
  * The retention.ms of a topic that frees consumed entries. Such a topic keeps unconsumed entries for ever, so only a

@@ -9,7 +9,7 @@
 
 #include "fs/callers/tail_arguments.h"
 
-static void check_with(enum tail_follows (*read_words)(FILE *words), const char *command, enum tail_follows wanted)
+static void check_with(bool needs_only_file, const char *command, enum tail_follows wanted)
 {
     char words[100];
     size_t length = strlen(command) + 1;
@@ -19,7 +19,7 @@ static void check_with(enum tail_follows (*read_words)(FILE *words), const char 
     }
     FILE *file = fmemopen(words, length, "r");
     assert_non_null(file);
-    if (read_words(file) != wanted) {
+    if (tail_arguments_read(file, needs_only_file) != wanted) {
         fail_msg("wrong answer for: %s", command);
     }
     assert_int_equal(fclose(file), 0);
@@ -27,7 +27,7 @@ static void check_with(enum tail_follows (*read_words)(FILE *words), const char 
 
 static void check(const char *command, enum tail_follows wanted)
 {
-    check_with(tail_arguments_read, command, wanted);
+    check_with(false, command, wanted);
 }
 
 static void test_one_file_and_nothing_else(void **state)
@@ -39,10 +39,10 @@ static void test_one_file_and_nothing_else(void **state)
         "tail -f -- -n t", "tail -f --pid 1 t", "tail -f - t",     "tail --lines=5 t u -f"};
     (void)state;
     for (size_t i = 0; i < sizeof alone / sizeof alone[0]; i++) {
-        check_with(tail_arguments_read_only_file, alone[i], TAIL_FOLLOWS_FILE);
+        check_with(true, alone[i], TAIL_FOLLOWS_FILE);
     }
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        check_with(tail_arguments_read_only_file, others[i], TAIL_FOLLOWS_NOTHING);
+        check_with(true, others[i], TAIL_FOLLOWS_NOTHING);
     }
 }
 
