@@ -29,6 +29,8 @@ const char breadth_functions[] =
     "store_many() { walrus topic create many/*;"
     " awk '{ print FILENAME \"\\t\" $0 } NR % 2000 == 0 { print \"COMMIT\" } END { if (NR % 2000) print \"COMMIT\" }'"
     " many/* | walrus batch; }\n"
+    /* In a virtual machine, memory that was unused costs many times as much. Only the baseline's file is deleted. */
+    "warm() { dd if=/dev/zero of=warm bs=160k count=$((N / 1000)) status=none; rm warm; }\n"
     "stored() { walrus cat $T | cmp - $1; }\n"
     "repeat() { for ((i = 0; i < $1; i++)); do \"${@:2}\"; done; }\n"
     "say() { echo a line of some length >>$1; }\n"
@@ -75,8 +77,8 @@ const char breadth_functions[] =
     " timeout 600 head -n $n <(exec tail -n +1 -f --pid=$! plain/$T) >$T.arrived; }\n";
 
 const struct breadth_row breadth_rows[] = {
-    {"append-short", FILES, "a file", NULL, "cat short >>mnt/$T", "cat short >>plain/$T", "stored short"},
-    {"append-long", FILES, "a file", NULL, "cat long >>mnt/$T", "cat long >>plain/$T", "stored long"},
+    {"append-short", FILES, "a file", "warm", "cat short >>mnt/$T", "cat short >>plain/$T", "stored short"},
+    {"append-long", FILES, "a file", "warm", "cat long >>mnt/$T", "cat long >>plain/$T", "stored long"},
     {"echo", FILES, "a file", NULL, "repeat $((N / 2000)) say mnt/$T", "repeat $((N / 2000)) say plain/$T",
      "stored plain/$T"},
     {"read-short", FILES, "a file", "once store short", "cat mnt/short", "cat short", NULL},
@@ -93,10 +95,12 @@ const struct breadth_row breadth_rows[] = {
      "pass 6 4", "pass 7 5", "stored plain/$T"},
     {"batch-10", FILES, "plain writes to a topic", "batches $((N / 1000 * 10)) 10", "writes batches mnt/.batch $SIZE",
      "writes lines mnt/$T.plain 240", "stored lines"},
-    {"batch-2000", FILES, "plain writes to a topic", "batches $((N / 2000 * 2000)) 2000",
+    {"batch-2000", FILES, "plain writes to a topic", "batches $((N / 2000 * 2000)) 2000; warm",
      "writes batches mnt/.batch $SIZE", "writes lines mnt/$T.plain 48000", "stored lines"},
+    /* The write returns the commit's result, so each side has one round trip. */
     {"batch-durable", FILES, "Redis MULTI", "walrus topic create --sync each $T.{0..9}",
-     "client mnt/.batch '$b = join \"\", map \"$t.$_\\tan entry\\n\", 0 .. 9; ask \"${b}COMMIT\\n\" for 1 .. $n'",
+     "client mnt/.batch '$b = join \"\", map \"$t.$_\\tan entry\\n\", 0 .. 9;"
+     " syswrite F, \"${b}COMMIT\\n\" or die $! for 1 .. $n'",
      "client redis.socket '$b = join \"\", map \"XADD $t.$_ * d entry\\r\\n\", 0 .. 9;"
      " ask \"MULTI\\r\\n${b}EXEC\\r\\n\" for 1 .. $n'",
      "[ $(wc -l <mnt/$T.9) = $(redis xlen $T.9) ]"},
@@ -112,10 +116,10 @@ const struct breadth_row breadth_rows[] = {
     {"grep-r", FILES, "files", "once store_many", "(cd mnt; grep -rc ,no many | sort)", "grep -rc ,no many | sort",
      NULL},
 
-    {"produce-short", COMMANDS, "cat >> a file", NULL, "walrus produce $T short", "cat short >>plain/$T",
+    {"produce-short", COMMANDS, "cat >> a file", "warm", "walrus produce $T short", "cat short >>plain/$T",
      "stored short"},
-    {"produce-long", COMMANDS, "cat >> a file", NULL, "walrus produce $T long", "cat long >>plain/$T", "stored long"},
-    {"produce-partitions", COMMANDS, "one topic", "partitions $T", "walrus produce --key-separator , $T short",
+    {"produce-long", COMMANDS, "cat >> a file", "warm", "walrus produce $T long", "cat long >>plain/$T", "stored long"},
+    {"produce-partitions", COMMANDS, "one topic", "partitions $T; warm", "walrus produce --key-separator , $T short",
      "walrus produce --key-separator , $T.one short", "[ $(walrus cat $T | wc -l) = $N ]"},
     {"batch", COMMANDS, "produce", "batches $((N / 2000 * 2000)) 2000", "walrus batch <batches",
      "walrus produce $T.plain lines", "stored lines"},
