@@ -126,7 +126,7 @@ def try_guides(machine):
 
 def try_unit(machine):
     step("running.md: systemd")
-    start, settings = RUNNING.blocks("systemd")
+    start, = RUNNING.blocks("systemd")
     unit, topic = "walrusfs@orders", "/srv/walrus/orders/new"
     machine.sh(f"echo 'retention = all' >/etc/walrus/walrusfs.conf; {start}")
     machine.sh(f"echo one >>{topic}")
@@ -144,7 +144,15 @@ def try_unit(machine):
     machine.sh(f"exec 3<{topic}; kill -9 {daemon_pid(machine, 'orders')}; grep three <&3")
     expect("the unit's main process", keeper, main_pid(machine, unit))
 
-    step("running.md: another user")
+    step("running.md: letting other users in")
+    machine.sh(RUNNING.blocks("Letting other users in")[0])
+    expect("what www-data consumes", "hit", machine.sh(
+        f"cd {os.path.dirname(topic)}; setpriv --reuid=www-data --regid=www-data --clear-groups "
+        "sh -ec 'echo hit >>web; cat .drain/web'"))
+    machine.sh("sed -i /allow_other/d /etc/walrus/walrusfs.conf")
+
+    step("running.md: a daemon that is not root")
+    settings, = RUNNING.blocks("A daemon that is not root")
     machine.sh(RUNNING.quoted("useradd --system walrus"))
     edit_unit(machine, unit, settings)
     machine.sh(f"systemctl restart {unit}; chmod 666 {topic}; {AS_NOBODY} sh -c 'echo four >>{topic}'")
