@@ -63,6 +63,6 @@ const char *outcome_text(enum walrus_outcome outcome)
     case WALRUS_GIVEN_UP:
         return "may not have run; it was damaged, and a repair has given it up";
     default:
-        return "may have failed; too many later jobs have failed for the log to remember";
+        return "may have failed; the log has forgotten it, after many later failures or after damage";
     }
 }

@@ -3,10 +3,11 @@
  *
  * Only the clean mark tells damage from a torn write in this file, and a repair removes the mark. The next open would
  * then keep outdated producers, and refuse their batches for good. So the repair first does what an open does after
- * damage: it rewrites the file without producers.
+ * damage: it rewrites the file without producers, and notes that failed jobs may be forgotten.
  */
 #include "base/error.h"
 #include "store/check/repair.h"
+#include "store/claims/failures.h"
 #include "store/files/notes.h"
 
 enum walrus_code repair_plan_notes(struct repair *repair, struct walrus_error *error)
@@ -38,6 +39,8 @@ enum walrus_code repair_write_notes(struct repair *repair, struct walrus_error *
     uint64_t invalid = 0;
     notes_init(&notes, repair->io, &log->syncs, true); /* the log may be a replica, which also stores leases */
     enum walrus_code code = notes_load(&notes, log->log_id, true, &invalid, error);
+    if (code == WALRUS_OK)
+        code = notes_put(&notes, &(struct note){.key = FAILURES_LOST, .count = 1}, error);
     if (code == WALRUS_OK) {
         notes_remove_kind(&notes, NOTE_PRODUCER);
         code = notes_close(&notes, error);

@@ -13,6 +13,9 @@
 #include "store/claims/claims.h"
 #include "store/files/notes.h"
 
+/* The key of a note with which a repair tells the next open that marks may be lost. No topic has this id. */
+#define FAILURES_LOST ((struct note_key){NOTE_FAILURES, 0, 0})
+
 struct failures {
     struct notes *notes;
     struct note_key key;

@@ -110,3 +110,15 @@ enum walrus_code queue_load(struct walrus_log *log, bool crashed, uint64_t *inva
     }
     return code;
 }
+
+void queue_load_doubt_successes(struct walrus_log *log, bool has_damage)
+{
+    if (!notes_remove(&log->notes, FAILURES_LOST) && !has_damage)
+        return;
+    for (struct cursor_link *link = log_groups(log)->cursors; link; link = link->hh.next) {
+        struct group_cursor *cursor = (struct group_cursor *)link;
+        const struct walrus_run passed = {0, cursor->claims.position.sequence};
+        failures_mark(&cursor->failures, &(struct claims){0}, &passed, 1, WALRUS_FORGOTTEN);
+        failures_drop_unfinished(&cursor->failures, &cursor->claims);
+    }
+}

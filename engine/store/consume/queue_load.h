@@ -14,4 +14,7 @@
  */
 enum walrus_code queue_load(struct walrus_log *log, bool crashed, uint64_t *invalid, struct walrus_error *error);
 
+/* For recovery, after the notes. If these have or had damage, no job that is finished by now counts as a success. */
+void queue_load_doubt_successes(struct walrus_log *log, bool has_damage);
+
 #endif

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "store/consume/group_table.h"
+#include "store/consume/queue_load.h"
 #include "store/log/file_records.h"
 #include "store/log/journal_replay.h"
 #include "store/retain/retention.h"
@@ -420,8 +421,10 @@ static enum walrus_code load_notes(struct recovery *recovery, struct walrus_erro
                       " forgotten, and so may the ids of unique topics",
                       NOTES_NAME);
     struct walrus_topic *incomplete = NULL;
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK) {
+        queue_load_doubt_successes(log, has_damage);
         code = eras_load(log, error);
+    }
     if (code == WALRUS_OK)
         code = derived_load(log, has_damage, &incomplete, error);
     if (code == WALRUS_OK && incomplete)

@@ -164,6 +164,22 @@ expect 75 "$WALRUS" check --repair
 kill "$other"
 wait "$other" 2>/dev/null
 
+# ---- a damaged list of failed jobs turns none into a success, with and without a repair
+for first in "stat" "check --repair"; do
+    again
+    seq 10 | expect 0 "$WALRUS" produce jobs
+    # shellcheck disable=SC2016 # the job expands its own command
+    "$WALRUS" consume -g g -n 3 --dead-letter failed --fail-on 1 --exec 'read -r n; [ "$n" != 2 ]' jobs >/dev/null 2>&1
+    expect 0 "$WALRUS" job wait -g g jobs 0 2
+    complement .notes $(($(stat -c %s "$WALRUS_DATA_DIR/.notes") - 8)) 8
+    # shellcheck disable=SC2086
+    expect 0 "$WALRUS" $first
+    expect 1 "$WALRUS" job wait -g g jobs 1
+    err_has "job 1 of 'jobs' may have failed"
+    expect 0 "$WALRUS" consume -g g -n 1 --exec true jobs
+    expect 0 "$WALRUS" job wait -g g jobs 3
+done
+
 # ---- in JSON
 again
 read -r file offset bytes < <(item 'i["kind"] == "entry" and i["topic"] == "u" and i["sequence"] == 50')
