@@ -116,7 +116,7 @@ def try_guides(machine):
     step("guide-jobs.md: a worker as a service")
     machine.write("/usr/local/bin/send", "#!/bin/sh\nxargs >>/root/sent\n")
     machine.write("/etc/systemd/system/worker.service", Page("guide-jobs.md").blocks("Running workers")[-1])
-    machine.sh(f"chmod +x /usr/local/bin/send; echo ann >>{place}/mail")
+    machine.sh(f"chmod +x /usr/local/bin/send; walrus -D {place} group create mailers; echo ann >>{place}/mail")
     machine.sh("systemctl daemon-reload; systemctl start worker")
     wait_for(lambda: machine.succeeds("grep ann sent"), "the first job")
     machine.sh(f"systemctl restart walrusfs@main; echo bob >>{place}/mail")

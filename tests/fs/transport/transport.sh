@@ -226,7 +226,7 @@ if cc -shared -fPIC -O1 -o "$WORK/broken.so" "$WORK/broken.c" 2>"$WORK/cc"; then
     if [ "$(nproc)" -ge 2 ] || leave_out "a late second ring needs two CPUs"; then
         # There is no safe way on: the mount goes, and says so.
         export BREAK=late
-        LD_PRELOAD="$WORK/broken.so" with_uring timeout "$PATIENCE" "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message"
+        LD_PRELOAD="$WORK/broken.so" with_uring timeout "$PATIENCE" "$WALRUSFS" -o revive=no "$DATA" "$MNT" 2>"$WORK/message"
         status=$?
         [ $status -ne 0 ] && [ $status -ne 124 ] || fail "late: exit code $status"
         grep -q "registered" "$WORK/message" || fail "late: $(cat "$WORK/message")"
