@@ -53,7 +53,11 @@ compare() {
     cp -r "$log" "$copy"
     # Behind what only a clean mark knows the command goes on with new entries; what is there is compared without it.
     [[ -z ${drop_mark:-} ]] || { rm "$copy/mark" && reader "$copy" --data >read.json; }
-    walrus -D "$copy" topic ls --json >topics.json
+    walrus -D "$copy" topic ls --json >listed.json
+    # A partitioned topic is one line of that listing, while the reader names each partition.
+    sed '/"partitions":/d' listed.json >topics.json
+    sed -n 's/^{"topic":"\([^"]*\)".*"partitions":.*/\1/p' listed.json |
+        xargs -r -n 1 "$WALRUS" -D "$copy" topic ls --json >>topics.json
     : >entries.json
     number=0
     for topic in "$@"; do

@@ -21,11 +21,11 @@ unpack() {
     fi
 }
 
-# check_jobs SECONDS ACTION: runs job_state.py, with a command whose clock is that far ahead of the fixture.
+# check_jobs SECONDS ACTION [SCRIPT]: runs job_state.py or SCRIPT, with a command whose clock is that far ahead of the fixture.
 check_jobs() {
     checks=$((checks + 1))
     FAKETIME=$(printf %+d $((written + $1 - EPOCHSECONDS))) \
-        python3 -B "$here/fixtures/job_state.py" "$2" ./shifted log log 2>job.txt || fail "$name: $2: $(cat job.txt)"
+        python3 -B "$here/fixtures/${3:-job_state.py}" "$2" ./shifted log log 2>job.txt || fail "$name: $2: $(cat job.txt)"
 }
 
 # Python cannot sleep under libfaketime, so only the command gets the other clock.
@@ -97,6 +97,22 @@ for name in 0.2.6-kafka 0.2.6-kafka-closed; do
     for action in $reserved check-replaced check-limits check-pipe; do check_jobs 600 "$action"; done
     walrus -D log check >check.txt || fail "$name: check fails after its jobs: $(cat check.txt)"
 done
+
+for name in 0.3.0-kafka 0.3.0-kafka-closed; do
+    unpack "$here/fixtures/$name.tar.gz"
+    compare "$name" log log-turns/twice log-turns/twice.2 log-asked
+    same "$name: the reader's turns and losses" \
+        <(printf 'log-turns/%s\n' 'twice 3 false' 'twice 1 false' {vacant,zipped}' 3 false' 'anew 3 true' 'lost 2 null') \
+        <(grep '"kind": "\(turn\|loss\)", "name": "log-turns/' read.json |
+            jq -r '"\(.name) \(.end_sequence // .entries) \(.closed)"')
+    for action in check-answer check check-restore check-rate-used; do check_jobs 600 $action topic_state.py; done
+    check_jobs $((2 * 86400)) check-consumed topic_state.py
+    walrus -D log check >check.txt || fail "$name: check fails after its jobs: $(cat check.txt)"
+done
+
+unpack "$here/fixtures/0.3.0-repaired.tar.gz"
+walrus -D log job wait -g workers jobs 0 2>wait.txt || true
+same "a job whose failure a repair has lost is no success" <(echo 1) <(grep -c 'may have failed' wait.txt)
 
 unpack "$here/fixtures/0.2.6-rounds.tar.gz"
 cp -a log bare
