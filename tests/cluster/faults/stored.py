@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Starts the clusters in ../fixtures, which released versions wrote. With --write VERSION, adds fixtures."""
+import errno
 import hashlib
 import json
 import os
@@ -8,6 +9,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 import unittest
 
 from sharded import await_balanced, convert, name_on_each_shard, places
@@ -49,6 +51,10 @@ def job_state(node, action, *prefixes):
     run(sys.executable, "-B", LOG_FIXTURES / "job_state.py", action, node.program, node.data, *prefixes)
 
 
+def topic_state(node, action, *prefixes):
+    run(sys.executable, "-B", LOG_FIXTURES / "topic_state.py", action, node.program, node.data, *prefixes)
+
+
 def has_job_state(archive):
     return not archive.name.startswith(("0.2.1", "0.2.2"))
 
@@ -63,6 +69,10 @@ def has_level_5_state(archive):
 
 def has_level_6_state(archive):
     return has_level_5_state(archive) and not archive.name.startswith("0.2.5")
+
+
+def has_level_7_state(archive):
+    return not archive.name.startswith("0.2.")
 
 
 def is_backup(archive):
@@ -182,6 +192,17 @@ def check_place_is_free(node, prefix):
     expect(found == "held\nnext\n", f"the jobs of the group with one place are {found!r}")
 
 
+def check_workers_are_known(node, prefix):
+    """A read with O_NONBLOCK must not take the call that waits."""
+    topic = os.open(node.mount / f"{prefix}-asked", os.O_RDONLY | os.O_NONBLOCK)
+    try:
+        found = os.read(topic, 100)
+    except OSError as error:
+        found = error.errno
+    os.close(topic)
+    expect(found == errno.EBUSY, f"the read gives {found!r}")
+
+
 def describe(cluster, archive):
     """Consumes entries and restores a topic."""
     nodes = unpack(cluster, archive)
@@ -206,6 +227,11 @@ def describe(cluster, archive):
             job_state(node, action, *PREFIXES)
         for prefix in PREFIXES:
             check_place_is_free(nodes[0], prefix)
+    if has_level_7_state(archive):
+        for prefix in PREFIXES:
+            check_workers_are_known(nodes[2], prefix)
+        for node, action in zip(nodes, ("check", "check-restore", "check-era")):
+            topic_state(node, action, *PREFIXES)
     nodes[1].walrus("topic", "restore", "deleted", "--as", "restored")
     return views[0] | {
         "restored": (nodes[2].mount / "restored").read_text().split(),
@@ -242,11 +268,27 @@ def write_level_6_state(cluster, node, prefix):
     keep_place(cluster, node, prefix)
 
 
+def write_era(cluster, node, prefix):
+    """All clocks are five minutes ahead for one entry. The directory keeps both topics on one shard."""
+    probe, topic = f"{prefix}-clock/probe", f"{prefix}-clock/lines"
+
+    def shard_is_ahead():
+        node.walrus("produce", probe, input="probe\n")
+        return rows(node, "time_ns", "tail", "-n", 1, "--json", probe)[0]["time_ns"] > time.time_ns() + 60 * 10**9
+    node.walrus("topic", "create", "--retention", "all", probe, topic)
+    for entry, seconds in ("before", 0), ("ahead", 300), ("after", 0):
+        for each in cluster.nodes:
+            each.set_clock(seconds)
+        wait_until(lambda: shard_is_ahead() == (seconds > 0), "the shard follows the clocks")
+        node.walrus("produce", topic, input=f"{entry}\n")
+
+
 def fill(cluster, has_shards):
     one, two, three = prepare(cluster)
     open_kafka_ports(cluster.nodes)
     cluster.flags += ["--cluster-key", cluster.key()]  # only for revoking; the fixture does not need this key
     for node in cluster.nodes:
+        node.set_clock(0)
         node.start()
     cluster.await_voters()
     one.walrus("topic", "create", "jobs", "empty", "trimmed", "shop/orders", "--retention", "all")
@@ -276,6 +318,8 @@ def fill(cluster, has_shards):
     one.walrus("produce", "deleted", input=lines("deleted", 3))
     (one.mount / "deleted").unlink()
     two.walrus("consume", "-n", 3, "jobs")
+    write_era(cluster, one, PREFIXES[0])
+    topic_state(two, "write", PREFIXES[0])
     job_state(one, "write", PREFIXES[0])
     kafka_state(three, "write-configs", PREFIXES[0])
     job_state(two, "write-history", PREFIXES[0])
@@ -296,6 +340,8 @@ def fill(cluster, has_shards):
     job_state(three, "write", PREFIXES[1])
     kafka_state(one, "write-configs", PREFIXES[1])
     applied = applied_indexes(three)
+    write_era(cluster, two, PREFIXES[1])
+    topic_state(one, "write", PREFIXES[1])
     job_state(one, "write-steering", PREFIXES[1])
     write_level_5_state(cluster, two, PREFIXES[1])
     write_level_6_state(cluster, three, PREFIXES[1])

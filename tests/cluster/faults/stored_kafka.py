@@ -8,13 +8,13 @@ import tarfile
 import time
 import unittest
 
-from stored import (FIXTURES, FLAGS, LOG_FIXTURES, PREFIXES, has_job_state, has_level_4_state, has_level_5_state,
-                    has_level_6_state, is_backup, job_state, kafka_state, open_kafka_ports, prepare, require_namespaces,
-                    unpack)
+from stored import (FIXTURES, FLAGS, LOG_FIXTURES, PREFIXES, check_workers_are_known, has_job_state, has_level_4_state,
+                    has_level_5_state, has_level_6_state, has_level_7_state, is_backup, job_state, kafka_state,
+                    open_kafka_ports, prepare, require_namespaces, topic_state, unpack)
 from support.nodes import Cluster
 from support.programs import faketime_library, run, run_tests
 
-VERSIONS = ("0.2.2", "0.2.3", "0.2.4", "0.2.5", "0.2.6")
+VERSIONS = ("0.2.2", "0.2.3", "0.2.4", "0.2.5", "0.2.6", "0.3.0")
 DAY_SECONDS = 86_400
 NO_PERMISSION = 77
 
@@ -38,8 +38,10 @@ def prepare_in_the_past(cluster, version):
 def check_configs_and_later_jobs(nodes, archive, version, *prefixes):
     kafka_state(nodes[-1], "check-configs", *prefixes)
     job_state(nodes[0], "check-early", *prefixes)
-    if has_level_4_state(archive):
-        job_state(nodes[0], "check-snoozed", *prefixes)
+    for prefix in prefixes if has_level_4_state(archive) else ():
+        # With shards, the shard of these jobs was idle while the clocks were ahead.
+        saw_step = has_level_7_state(archive) and prefix == "image" and "-shards" not in archive.name
+        job_state(nodes[0], "check-shortened" if saw_step else "check-snoozed", prefix)
     if has_level_5_state(archive):
         job_state(nodes[0], "check-ids", *prefixes)
     set_clocks(nodes, version, 2 * DAY_SECONDS)
@@ -48,6 +50,8 @@ def check_configs_and_later_jobs(nodes, archive, version, *prefixes):
         job_state(nodes[-1], "check-woken", *prefixes)
     if has_level_5_state(archive):
         job_state(nodes[-1], "check-expired", *prefixes)
+    if has_level_7_state(archive):
+        topic_state(nodes[-1], "check-consumed", *prefixes)
 
 
 def check_revocations(node, *prefixes):
@@ -77,6 +81,10 @@ class StoredKafka(unittest.TestCase):
                 unpack_log(node, archive)
                 node.start()
                 kafka_state(node, "check")
+                if has_level_7_state(archive):
+                    check_workers_are_known(node, "log")
+                    for action in "check-answer", "check", "check-restore":
+                        topic_state(node, action, "log")
                 if has_level_6_state(archive):
                     for action in "check-replaced", "check-limits", "check-pipe":
                         job_state(node, action, "log")
@@ -115,6 +123,10 @@ class StoredKafka(unittest.TestCase):
                 kafka_state(nodes[2], "check")
                 if has_level_6_state(archive) and not is_backup(archive):  # a restored group starts with a full rate
                     job_state(nodes[1], "check-rate", *PREFIXES)
+                if has_level_7_state(archive):
+                    topic_state(nodes[1], "check-rate-full" if is_backup(archive) else "check-rate-used", *PREFIXES)
+                    if "-shards" not in kind:  # no name leads to the answers of another shard than the first
+                        topic_state(nodes[0], "check-answer", *PREFIXES)
                 if has_job_state(archive):
                     check_configs_and_later_jobs(nodes, archive, version, *PREFIXES)
                 if has_level_5_state(archive):
