@@ -33,7 +33,7 @@ walrus -D whole group config formerly --unordered
 compare_metadata whole whole
 same "ordered groups" <(echo in-turn) <(jq -r 'select(.ordered) | .group' read.json)
 clean whole
-same "entries with a key" <(echo 34) <(jq -s 'map(select(.key)) | length' read.json)
+same "entries with a key" <(echo 34) <(jq -s 'map(select(.kind == "entry" and .key)) | length' read.json)
 
 read -r file at _ < <(place whole '.kind == "entry" and .topic == "a" and .sequence == 33')
 for damage in "header 12" "metadata 1000"; do
