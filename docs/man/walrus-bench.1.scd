@@ -13,8 +13,8 @@ walrus-bench - measure walrus against plain files and other logs
 _libexec/walrus/walrus-bench_, which *walrus* runs. Each works in a temporary directory and removes it afterwards.
 
 The daemons that a benchmark starts do not compress, so that results stay comparable between versions. Set
-*WALRUS_COMPRESS=on* to measure them with their default. *bench breadth*, *bench space*, the sustained rows of
-*bench mount*, and the rows jobs-single, results and live of *bench cluster* choose for themselves.
+*WALRUS_COMPRESS=on* to measure them with their default. *bench breadth*, *bench space*, the rows of *bench mount*
+that use the default settings, and the rows jobs-single, results and live of *bench cluster* choose for themselves.
 
 @command bench writes@
 @command bench reads@

@@ -478,7 +478,7 @@ const struct command cmd_bench_mount = {
         "by ten to one topic); echo (echo >> in a loop); colocation (one writer with other mount options); "
         "each10x1 (ten "
         "writers with sync=each). These use sync=none unless they name another setting.\n\n"
-        "Five more rows use the default settings, except for compression: cat-drain (cat .drain against walrus consume); "
+        "Five more rows use the default settings: cat-drain (cat .drain against walrus consume); "
         "cat-drain-pipe (both into a pipe); commands (walrus "
         "consume -j 4 against xargs -P 4 -n 1, which run true for up to 5,000 lines); commands-retries (the same with a timeout, a backoff, "
         "a delivery limit and a dead-letter topic); and sed-drain "
@@ -495,7 +495,7 @@ const struct command cmd_bench_mount = {
         "pipe-idle sends one line at a time through "
         "three stages, so its rate is the inverse of their delay.\n\n"
         "Four rows run only when they are named: sustained-cat-in, sustained-cat-out, sustained-echo and "
-        "sustained-descriptor. They use the default settings, with compression, and repeat their work for --duration. "
+        "sustained-descriptor. They use the default settings, and repeat their work for --duration. "
         "The time of sustained-cat-in includes a final sync. It needs up to 16 GiB of disk, and then goes on with an "
         "empty log or file. sustained-cat-out reads a topic that is already packed.",
     .options = bench_mount_options,

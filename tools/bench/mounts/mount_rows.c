@@ -14,7 +14,8 @@
 
 #define FILL "cat \"$IN\" >>\"$F\""
 
-#define DEFAULTS "config=none"
+/* `walrus bench` turns compression off in the environment, so this restores the daemon's default. */
+#define DEFAULTS "config=none,compress=on"
 
 #define FILL_DURABLY "head -n \"$COUNT\" \"$IN\" | dd bs=1M iflag=fullblock status=none >>\"$F\" && sync \"$F\""
 
@@ -31,10 +32,9 @@
             {.name = "walrus consume", .options = DEFAULTS, .script = "\"$WALRUS\" -D \"$DIR\" consume t0" output}},   \
     }
 
-/* `walrus bench` turns compression off in the environment, so these rows restore the daemon's default. */
 #define SUSTAINED(row, words, text)                                                                                    \
     .name = (row), .title = (words), .what = "lines", .script = (text), .is_sustained = true, .side_count = 2,         \
-    .sides = {{.name = "walrus", .options = DEFAULTS ",compress=on", .label = "walrus, default settings"},             \
+    .sides = {{.name = "walrus", .options = DEFAULTS, .label = "walrus, default settings"},                            \
               {.name = "a plain file", .server = SERVER_NONE}}
 
 #define FILL_AND_PACK                                                                                                  \
