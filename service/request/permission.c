@@ -208,10 +208,17 @@ struct check {
     struct walrus_error *error;
 };
 
+/* A refusal repeats the request's name, since a command may go through many topics. */
 static enum walrus_code decide(const struct check *check, bool is_allowed)
 {
     if (is_allowed)
         return WALRUS_OK;
+    const struct mutation *arguments = check->arguments;
+    const char *name = arguments->topic != NULL ? service_topic_name(arguments->topic) : arguments->name;
+    if (name != NULL && name[0] != '\0')
+        return service_fail(check->error, WALRUS_E_PERMISSION, EACCES,
+                            "cannot %s ('%.100s'): permission denied for user %u", check->operation->name, name,
+                            (unsigned)check->user->uid);
     return service_fail(check->error, WALRUS_E_PERMISSION, EACCES, "cannot %s: permission denied for user %u",
                         check->operation->name, (unsigned)check->user->uid);
 }

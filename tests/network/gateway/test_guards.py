@@ -207,7 +207,7 @@ class RenamedOnMount(unittest.TestCase):
 class Excerpts(Case):
     """The request is open to every user, and leaves out what that user may not read."""
 
-    NAMES = "open", "closed", "d/open", "d/closed", "locked/open", "locked/d/open", "d/own"
+    NAMES = "open", "closed", "d/open", "d/closed", "locked/open", "locked/d/open", "d/own", "e/open"
 
     def setUp(self):
         self.servers = self.enterContext(Cluster())
@@ -226,9 +226,12 @@ class Excerpts(Case):
             server.walrus("produce", name, input=f"<{name}>\n")
             (server.mount / name).chmod(0o644 if name.endswith("open") else 0o600)
         os.chown(server.mount / "d/own", USER, USER)
-        for name, mode in ("", 0o755), ("d", 0o711), ("locked", 0o744), ("locked/d", 0o755):
+        for name, mode in ("", 0o755), ("d", 0o711), ("e", 0o700), ("locked", 0o744), ("locked/d", 0o755):
             (server.mount / name).chmod(mode)
-        self.check(RemoteCaller(self.client(server, "user", "read", f"--uid={USER}")))
+        remote = RemoteCaller(self.client(server, "user", "read", f"--uid={USER}"))
+        self.check(remote)
+        # A command that goes through many topics shows only this message for each one that is refused.
+        self.assertIn(b"('e/open'): permission denied", remote.call("TOPIC_OPEN", name="e/open", flags=0).body)
         with contextlib.closing(MountCaller(server, "open", os.O_RDONLY)) as caller:
             os.seteuid(USER)
             try:
