@@ -17,6 +17,10 @@ def lines(first, last):
     return "".join(f"{number}\n" for number in range(first, last + 1)).encode()
 
 
+def find_daemon():
+    return int(run("pgrep", "-n", "-x", "-P", os.environ["KEEPER"], "walrusfs"))
+
+
 class Batches(unittest.TestCase):
     """Each case has a topic with the jobs 1 to 9, and a group with the rules of a usual queue."""
 
@@ -49,6 +53,14 @@ class Batches(unittest.TestCase):
         file.close()
         wait_until(lambda: b"held" not in pathlib.Path(f".jobs/@{self.name}/{self.name}").read_bytes(), "the close")
         self.assertEqual(self.worker(b"batch 1").read(100), b"3\n")
+
+    def test_a_read_that_acknowledges_gets_a_long_job_whole(self):
+        jobs = [b"x" * (size - 1) + b"\n" for size in (2, 16384, 16385, 100_000, 2)]
+        pathlib.Path("long").write_bytes(b"".join(jobs))
+        file = self.worker(b"ack-on-read\n", os.O_NONBLOCK, "long")
+        daemon = find_daemon()
+        self.assertEqual([file.read(1 << 17) for _ in jobs], jobs)
+        self.assertEqual(find_daemon(), daemon, "a revival has hidden a crash")
 
     def test_one_answer_covers_a_batch(self):
         file = self.worker(b"batch 4\n")
@@ -139,7 +151,7 @@ class Batches(unittest.TestCase):
         run(WALRUS, "restart", os.getcwd())
         self.assertEqual(file.read(100), lines(3, 4))
         file.write(b"ack\n")
-        daemon = int(run("pgrep", "-n", "-x", "-P", os.environ["KEEPER"], "walrusfs"))
+        daemon = find_daemon()
         os.kill(daemon, signal.SIGKILL)
         wait_until(lambda: not is_running(daemon), "the daemon is dead")
         self.assertEqual([file.read(100), file.read(100)], [lines(5, 6), lines(7, 8)])
@@ -148,7 +160,7 @@ class Batches(unittest.TestCase):
     def test_a_read_after_a_crash_finishes_nothing_that_it_has_not_held(self):
         file = self.worker(b"ack-on-read\n")
         self.assertEqual(file.read(100), b"1\n")
-        daemon = int(run("pgrep", "-n", "-x", "-P", os.environ["KEEPER"], "walrusfs"))
+        daemon = find_daemon()
         os.kill(daemon, signal.SIGKILL)
         wait_until(lambda: not is_running(daemon), "the daemon is dead")
         self.assertIn(int(file.read(100)), self.left())

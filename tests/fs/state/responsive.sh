@@ -103,6 +103,9 @@ for policy in each every:100ms; do
     pids+=($!)
     { printf 'batch\tslow\nCOMMIT\n' >.batch; } &
     pids+=($!)
+    # One write for a topic that exists is first tried on the thread that receives the requests.
+    printf 'quiet.%s/topic\tslow\nCOMMIT\n' "$policy" | dd of=.batch bs=4096 iflag=fullblock conv=notrunc status=none &
+    pids+=($!)
     # More than there are threads to wait in.
     python3 -c "
 import os, sys, threading

@@ -50,6 +50,10 @@ cat "$WORK/both" >.batch || fail "2,000 entries of two topics"
 expect "left" 1000 "$(wc -l <left)"
 same "right" left right
 
+# A file that is only open for writing has a shorter way for one topic.
+printf 'keyed\ta\n@key\tk\nkeyed\tb\nCOMMIT\n' >.batch || fail "a batch with a key"
+expect "the keys" "=a k=b" "$("$WALRUS" cat --format '%k=%s\n' ./keyed | xargs)"
+
 # Killed before COMMIT.
 mkfifo "$WORK/fifo"
 cat <"$WORK/fifo" >.batch &

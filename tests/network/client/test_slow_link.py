@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Counts the round trips of a remote mount, and checks that what it asks ahead never shows an outdated state."""
+import concurrent.futures
 import contextlib
 import ctypes
 import errno
@@ -24,6 +25,7 @@ BLOCK = (b"x" * 9_999 + b"\n") * 100  # likewise
 AHEAD_BYTES_MAX = 32 << 20
 NOBODY = 65534
 IN_MODIFY = 2
+PR_SET_NAME = 15
 ONE_WAY_SECONDS = 0.002  # so that a caller always has to wait for its reply
 
 
@@ -280,6 +282,22 @@ class Listings(Slow):
                 change(self.own / "a/d" / name)
                 shown = [run("ls", "-lsn", "--full-time", mount / "a/d") for mount in (self.remote.mount, self.own)]
                 self.assertEqual(*shown)
+
+    def test_a_slow_ls_gets_no_answer_from_before_a_new_mode_or_a_second_ago(self):
+        def list_as_ls():
+            ctypes.CDLL(None).prctl(PR_SET_NAME, b"ls")
+            walk = self.walk()
+            path, own = next(walk)
+            own.chmod(0o600)
+            hear_pushes(self.remote)
+            self.assertEqual(os.stat(path).st_mode & 0o777, 0o600)
+            path, own = next(walk)
+            os.write(self.open(own, APPEND), b"one\n")
+            time.sleep(1.01)
+            self.assertEqual(os.stat(path).st_size, 4)
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(list_as_ls).result()
 
     def test_an_early_answer_serves_only_its_own_system_call(self):
         walk = self.walk()
