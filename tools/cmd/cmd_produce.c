@@ -7,11 +7,13 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #include <walrus/walrus_calls.h>
@@ -809,10 +811,38 @@ static int produce_file(struct produce *produce, const char *file)
     return status;
 }
 
-/* Finds a misspelt file before anything is appended or created. */
-static int check_files(const struct produce *produce)
+/* A read can consume a file in /proc, which has no blocks, or on a mount, such as one in .drain. */
+static bool can_be_read_twice(const char *file, const struct stat *attributes)
 {
-    for (unsigned i = 1; i < produce->cli->argument_count; i++) {
+    struct statfs system;
+
+    return S_ISREG(attributes->st_mode) && attributes->st_blocks > 0 && statfs(file, &system) == 0 &&
+           system.f_type != FUSE_SUPER_MAGIC;
+}
+
+/* Leaves an error of the file to the second read, and the size of the buffer to the topic. */
+static int check_format_ahead(struct produce *produce, const char *file)
+{
+    int status = grow(produce, file);
+    const int fd = status == CLI_OK ? open(file, O_RDONLY | O_CLOEXEC) : -1;
+    const ssize_t got = fd >= 0 ? read(fd, produce->buffer, produce->capacity) : 0;
+
+    if (fd >= 0)
+        close(fd);
+    if (got > 0) {
+        produce->used = (size_t)got;
+        status = check_format(produce, file);
+    }
+    produce->used = produce->capacity = 0;
+    return status;
+}
+
+/* Finds a misspelt or refused file before anything is appended or created. */
+static int check_files(struct produce *produce)
+{
+    int status = CLI_OK;
+
+    for (unsigned i = 1; status == CLI_OK && i < produce->cli->argument_count; i++) {
         const char *file = produce->cli->arguments[i];
         struct stat attributes;
 
@@ -825,8 +855,10 @@ static int check_files(const struct produce *produce)
                                              : "");
         if (S_ISDIR(attributes.st_mode))
             return cli_error(produce->cli, CLI_NO_INPUT, "cannot read %s: it is a directory", file);
+        if (is_text_expected(produce) && can_be_read_twice(file, &attributes))
+            status = check_format_ahead(produce, file);
     }
-    return CLI_OK;
+    return status;
 }
 
 /* Of all inputs together; 0: who knows. */
