@@ -77,11 +77,13 @@ class Page(Viewer, StagedTest):
             self.assertRegex(self.browser.text("#topics tbody"), r"4.0 KiB")
 
     def test_a_selected_command_stays(self):
+        """The selected note becomes the most urgent one. Moving it to the top would end the selection."""
         self.add_lonely_queues(2)
         self.visit()
         self.await_notes(*["no workers"] * 2)
         self.browser.press("Tab", TAB)
-        self.assertEqual(selected := self.browser.value("String(getSelection())"), f"{self.command} job ls queue-1")
+        self.browser.press("Tab", TAB)
+        self.assertEqual(selected := self.browser.value("String(getSelection())"), f"{self.command} job ls queue-0")
         self.add_lonely_queues(1, first=2)
         self.fill("queue-0", 50)
         self.browser.await_text("#attention", "Lag: 51")
