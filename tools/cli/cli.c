@@ -306,16 +306,15 @@ static void print_line(const struct cli *cli, const char *prefix, const char *te
 
 static void say(const struct cli *cli, const char *about, const char *format, va_list arguments)
 {
+    char prefix[PATH_MAX];
     char *text = NULL;
 
     if (vasprintf(&text, format, arguments) < 0)
         text = NULL;
-    flockfile(stderr);
-    fprintf(stderr, cli->command != NULL ? "walrus %s: " : "walrus: ", cli->command != NULL ? cli->command->name : "");
-    if (about != NULL)
-        fprintf(stderr, "%s: ", about);
-    print_line(cli, "", text != NULL ? text : format);
-    funlockfile(stderr);
+    /* One write, so that the line stays whole in a file that other commands write to as well. */
+    snprintf(prefix, sizeof(prefix), "walrus%s%s: %s%s", cli->command != NULL ? " " : "",
+             cli->command != NULL ? cli->command->name : "", about != NULL ? about : "", about != NULL ? ": " : "");
+    print_line(cli, prefix, text != NULL ? text : format);
     free(text);
 }
 

@@ -330,7 +330,8 @@ int cli_fail_path(const struct cli *cli, const struct walrus_error *error)
     bool is_outside = error->code == WALRUS_E_NOT_FOUND && error->system_errno == ENOENT;
 
     if (error->code == WALRUS_E_NOT_FOUND && !is_outside)
-        return cli_error(cli, CLI_UNAVAILABLE, "%s", error->message);
+        return cli_error(cli, CLI_UNAVAILABLE, "%s%s", error->message,
+                         error->system_errno == ENOTCONN ? "; the daemon has died, so mount the log again" : "");
     /* A path that leads to no mount is an invalid topic name. */
     if (is_outside)
         return cli_error(cli, CLI_USAGE, "%s; mount the log, or give the topic's name and -D DIR", error->message);

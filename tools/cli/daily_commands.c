@@ -25,6 +25,7 @@ const struct daily_command daily_commands[] = {
     {NULL, "stat", "walrus stat --json"},
     {NULL, "trim", "walrus trim --dry-run web -7d"},
     {NULL, "backup", "walrus backup --verify backup"},
+    {NULL, "copy", NULL},
 };
 
 const size_t daily_command_count = sizeof(daily_commands) / sizeof(daily_commands[0]);

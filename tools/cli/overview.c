@@ -83,6 +83,7 @@ void overview_print(FILE *stream, bool every_command)
     (void)fputs("Usage: walrus [-D DIR] [-k KEY] [--json] COMMAND [OPTION...] [ARGUMENT...]\n"
                 "walrus is a message log whose topics are files. Commands work with or without a mount.\n"
                 "The log is in -D DIR, or else $WALRUS_DATA_DIR, or else ./wal_files, or the mount that you are in.\n"
+                "If you may have meant another log, such as one mounted below this directory, a command asks for -D.\n"
                 "DIR may be a mount point, and a TOPIC may be a path in a mount, such as ./mnt/jobs.\n\n",
                 stream);
     if (every_command || has_only_benchmarks)

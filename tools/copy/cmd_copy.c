@@ -513,7 +513,8 @@ const struct command cmd_copy = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Appends each entry of each TOPIC to the topic of the same name in another log, once and in order, with its "
            "time, key and headers. A directory stands for all topics below it.\v"
-           "Example: walrus -D mnt copy --follow --to walrus://hub:8080 --credential web1.cred --into web1 logs\n"
+           "Example: walrus copy --follow --to ./second logs\n"
+           "To a server: walrus -D mnt copy --follow --to walrus://hub:8080 --credential web1.cred --into web1 logs\n"
            "The target remembers how far the copy has come, so the next run goes on there, also after a kill. All "
            "parts of a rotated log go to one topic. With --follow, the group copy:LOG:DIRECTORY of the source shows "
            "the lag.\n"

@@ -216,7 +216,7 @@ static void note_choice(const struct arguments *arguments)
         cli_note(cli, "no dead letter waits; group '%s' has redriven, cancelled or consumed any earlier ones",
                  arguments->group);
     else if (!has_filter && !arguments->all && json_object_size(arguments->targets) > 0)
-        cli_note(cli, "no letters were named, so all were chosen; add --all if that is meant");
+        cli_note(cli, "no letters were named, so all were chosen; --all does the same without this note");
 }
 
 static int run_job_redrive(struct cli *cli, int argc, char **argv)

@@ -190,6 +190,7 @@ crash
 is_dead() { stat mnt 2>&1 | grep -q 'not connected'; }
 eventually is_dead
 expect "produce to a dead mount" 69 "$(code_of walrus produce mnt/jobs)"
+grep -q "mount the log again" said || fail "no advice for a dead mount: $(<said)"
 expect "a log beside a dead mount" "" "$(ls -d wal_files 2>/dev/null)"
 start
 finish

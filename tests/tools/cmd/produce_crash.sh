@@ -52,5 +52,17 @@ exits 65 "cannot split UTF-16 data" packed < <(printf '\377\376a\0\n\0')
 expect "bytes of refused files" 0 "$(wc -c <mnt/packed)"
 exits 65 "so one was added" wide < <(printf 'a\0\n\0')
 exits 0 "" zeros -0 < <(printf 'a\0b')
+
+# A refused file leaves no topic of lines behind, which would add a newline to the file if the user takes the advice.
+gzip -k lines
+exits 65 "lines.gz: cannot split gzip data" archive lines lines.gz
+exits 0 "" --whole-file archive lines.gz
+cmp lines.gz mnt/archive || fail "the second attempt has not stored the file as it is"
+exits 0 "" drained mnt/.drain/whole
+expect "lines of a file that can be read only once" "one two" "$(xargs <mnt/drained)"
+
+# Commands often share a file for their messages, where the pieces of a line would mix with those of others.
+strace -f -e trace=write -o writes "$WALRUS" produce archive missing 2>/dev/null
+expect "writes for one message" 1 "$(grep -c 'write(2,' writes)"
 cd / || exit 99
 finish
