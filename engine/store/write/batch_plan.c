@@ -399,8 +399,10 @@ enum walrus_code batch_write(struct batch_plan *plan, struct walrus_error *error
         return out_of_memory(error);
     size_t next = 0;
     for (size_t i = 0; i < plan->run_count; i++) {
-        const struct batch_run *run = &plan->runs[i];
+        struct batch_run *run = &plan->runs[i];
         uint64_t at = run->block->segment_offset + run->start_place;
+        if (run->iov_count > 0)
+            run->first_piece = plan->iov[run->first_iov];
         for (size_t done = 0; done < run->iov_count;) {
             size_t part = run->iov_count - done < IOV_MAX ? run->iov_count - done : IOV_MAX;
             requests[next++] = (struct io_request){.file = run->block->segment->file,

@@ -25,6 +25,7 @@ struct batch_run {
     uint64_t end_place;
     size_t first_iov;
     size_t iov_count;
+    struct iovec first_piece; /* set by batch_write(), because a short write changes the plan's iovecs */
 };
 
 struct batch_part {

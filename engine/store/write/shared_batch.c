@@ -303,7 +303,7 @@ static void take_journal_tickets(struct shared_batch *batch, const struct batch_
 {
     for (const struct batch_part *part = batch->parts; part < batch->parts + batch->part_count; part++) {
         const struct batch_run *run = &plan->runs[part->first_run];
-        const struct iovec *piece = &plan->iov[run->first_iov];
+        const struct iovec *piece = &run->first_piece;
         struct need *need = need_of(batch, run->block->segment);
         size_t at = 0;
         for (size_t i = 0; i <= part->entry_count; i++) {

@@ -156,6 +156,9 @@ static void append_batches(struct temp_log *temp, void *context)
             payload_fill(data[i], LENGTH, key_of(i % TOPICS, round + i / TOPICS));
             entries[i] = (struct walrus_batch_entry){topics[i % TOPICS], data[i], LENGTH};
         }
+        /* The journal needs the whole of a write that was resumed. */
+        for (unsigned nth = 1; temp->disk && round == 4 && nth <= TOPICS; nth++)
+            memory_disk_fail(temp->disk, MEMORY_DISK_REQUEST, nth, EIO, MEMORY_FAULT_SHORT);
         OK(walrus_append_batch_topics(temp->log, entries, 2 * TOPICS, 0, NULL, &failure));
     }
 }
