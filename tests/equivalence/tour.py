@@ -200,6 +200,8 @@ def exactly_once():
     yield command("consume", "consume -g default --batch 3 --exec cat --output spread shop/once", user="app",
                   topic="shop/once")
     yield command("produce", "produce spread", text="e3\ne2\n")
+    yield from new_topic("long", "e1\n" * 300)  # a search of a short topic asks for no frames
+    yield command("cat", "grep -c e1 long", user="reader", gives="300\n")
     yield command("cat", "cat spread", gives="e1\ne2\ne3\n")
     yield from new_topic("results", "")
     yield worker(0, "shop/once", user="guest")
