@@ -463,7 +463,11 @@ class Pair:
         events.log_setting(self, "retention=all")
         with events.full_disk(self.tested.front):
             for inner in step.arguments[0]:
-                self.perform(Step(*inner)._replace(kind=f"{inner[0]} on a full disk"))
+                inner = Step(*inner)
+                result = self.perform(inner._replace(kind=f"{inner.kind} on a full disk"))
+                if inner.kind == "topic_rm" and not has_failed(result):  # there a deletion is final
+                    for side in self.sides:
+                        side.user("root").call("command", ["topic", "purge", inner.arguments[0][-1]])
 
     def forget_files(self):
         """After a difference, closing the files would only show it again."""
