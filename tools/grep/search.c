@@ -180,6 +180,7 @@ int search_range(struct search *search, struct source *source, struct replay *re
     const bool can_use_stream =
         source->printer.framing == WALRUS_FRAMING_LINE && !search->selection.is_of_entries && source->merged == NULL;
 
+    out_flush(&std_out); /* the results of small topics must not wait for this one */
     if (source->gzip_ns != 0) {
         add_gzip(&pass, to);
         return pass.status;
