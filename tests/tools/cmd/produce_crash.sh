@@ -62,7 +62,7 @@ exits 0 "" drained mnt/.drain/whole
 expect "lines of a file that can be read only once" "one two" "$(xargs <mnt/drained)"
 
 # Commands often share a file for their messages, where the pieces of a line would mix with those of others.
-strace -f -e trace=write -o writes "$WALRUS" produce archive missing 2>/dev/null
+ASAN_OPTIONS=detect_leaks=0 strace -f -e trace=write -o writes "$WALRUS" produce archive missing 2>/dev/null
 expect "writes for one message" 1 "$(grep -c 'write(2,' writes)"
 cd / || exit 99
 finish
