@@ -462,7 +462,8 @@ static void acknowledge_by(struct run *run, struct grip grip, size_t at, size_t 
 {
     struct walrus_error error = {0};
     uint64_t sequence = grip.cursor->taken[at].sequence;
-    bool slot_was_due = cursor_state_slot_is_due(grip.handle->cursor);
+    /* A thread can begin a checkpoint at any moment, so only a log without threads must write the slot at once. */
+    bool slot_may_lag = run->threads || cursor_state_slot_is_due(grip.handle->cursor);
     bool waits = true;
     enum walrus_code code = WALRUS_OK;
     if (sequence % 2 == 0)
@@ -474,7 +475,7 @@ static void acknowledge_by(struct run *run, struct grip grip, size_t at, size_t 
     if (interval_of(run, &grip) == 0)
         model_promise_done(grip.cursor, sequence, count);
     run->tally.acknowledged += count;
-    if (slot_was_due && interval_of(run, &grip) == 0)
+    if (slot_may_lag && interval_of(run, &grip) == 0)
         await_slot(run, &grip);
     check_lag(run, &grip, model_low(grip.cursor, grip.topic->first), UINT64_MAX);
 }
