@@ -197,6 +197,7 @@ stop
 mkdir small
 if mount -t tmpfs -o size=32m small small 2>/dev/null || leave_out "a small disk needs the right to mount"; then
     export WALRUS_DATA_DIR=$WORK/small/data DATA=$WORK/small/data
+    export WALRUS_COMPRESS=off # in a slow run, packing the earlier results would make room
     for daemon in yes no; do
         [ $daemon = no ] || start -o transport=plain
         fresh "full-$daemon" 1
@@ -206,7 +207,7 @@ if mount -t tmpfs -o size=32m small small 2>/dev/null || leave_out "a small disk
         cat /dev/zero >small/filler 2>/dev/null
         "$WALRUS" pipe --follow --batch 1 "$in" "$out" "${large[@]}" 2>"said-$daemon" &
         follower=$!
-        eventually grep -q "waiting for space" "said-$daemon"
+        eventually grep -q "waiting for space" "said-$daemon" || cat "said-$daemon"
         rm small/filler
         has_both() { [ "$(w cat "$out" 2>/dev/null | wc -l)" = 8202 ]; }
         eventually has_both
