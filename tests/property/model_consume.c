@@ -462,8 +462,8 @@ static void acknowledge_by(struct run *run, struct grip grip, size_t at, size_t 
 {
     struct walrus_error error = {0};
     uint64_t sequence = grip.cursor->taken[at].sequence;
-    /* A thread can begin a checkpoint at any moment, so only a log without threads must write the slot at once. */
-    bool slot_may_lag = run->threads || cursor_state_slot_is_due(grip.handle->cursor);
+    /* A thread can begin a checkpoint at any moment, so only a run that repeats must write the slot at once. */
+    bool slot_may_lag = !run->repeats || cursor_state_slot_is_due(grip.handle->cursor);
     bool waits = true;
     enum walrus_code code = WALRUS_OK;
     if (sequence % 2 == 0)
