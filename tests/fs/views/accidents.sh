@@ -168,7 +168,7 @@ stop
 if unshare --pid --fork true 2>/dev/null || leave_out "a part needs a PID namespace"; then
     printf '#!/bin/sh\nexec unshare --pid --fork --kill-child "%s" "$@"\n' "$(command -v "$WALRUSFS")" >"$WORK/apart"
     chmod +x "$WORK/apart"
-    WALRUSFS=$WORK/apart start
+    ASAN_OPTIONS=detect_leaks=0 WALRUSFS=$WORK/apart start # the leak check cannot find its threads in this /proc
     for n in 1 2; do
         dd if="$MNT/work" iflag=nonblock of=/dev/null status=none
     done
