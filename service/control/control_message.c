@@ -69,8 +69,11 @@ static int receive(int fd, uint8_t *bytes, size_t length)
 {
     for (size_t have = 0; have < length;) {
         ssize_t got = recv(fd, bytes + have, length - have, 0);
-        if (got == 0 || (got < 0 && errno != EINTR))
-            return got < 0 ? errno : ECONNRESET;
+        if (got == 0)
+            return ECONNRESET;
+        /* Linux resets a Unix socket only if the peer has left some of our bytes unread. */
+        if (got < 0 && errno != EINTR)
+            return errno == ECONNRESET ? EPIPE : errno;
         have += got > 0 ? (size_t)got : 0;
     }
     return 0;

@@ -20,7 +20,7 @@ struct control_header {
     uint32_t flags;
 };
 
-/* These three return 0 or an errno. Receiving gives ECONNRESET when the peer has gone. */
+/* These three return 0 or an errno. A peer that has gone gives ECONNRESET if it has read all, and otherwise EPIPE. */
 
 /* Sends a message whose body is `fields` and then the payloads. EFBIG, with nothing sent, above CONTROL_BODY_MAX. */
 int control_send(int fd, uint32_t kind, uint32_t flags, const struct buffer *fields,

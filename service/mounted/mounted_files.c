@@ -131,8 +131,8 @@ int mounted_exchange(struct connection *connection, uint32_t call, const struct 
     }
     if (status == 0 && ioctl(mounted->request_fd, REQUEST_FILE_IOCTL, &frame) != 0)
         status = errno;
-    /* The kernel refused to send the request, so it is safe to repeat. ECONNABORTED leaves that open. */
-    if (status == ENOTCONN)
+    /* The kernel has not sent the request, or a crash has lost the file. So it is safe to repeat, unlike ECONNABORTED. */
+    if (status == ENOTCONN || status == ENOTTY)
         return EPIPE;
     if (status != 0)
         return is_gone(status) ? ECONNRESET : status;

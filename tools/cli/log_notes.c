@@ -1,11 +1,13 @@
 #include "tools/cli/log_notes.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 bool log_wants_notes(void)
@@ -15,12 +17,28 @@ bool log_wants_notes(void)
     return walrus_options_init(&options, &error) == WALRUS_OK && !options.quiet;
 }
 
+static const char *path_in_log(const struct walrus_options *options, const char *name, char path[PATH_MAX])
+{
+    (void)snprintf(path, PATH_MAX, "%s/%s/%s", options->data_dir,
+                   options->instance_key != NULL ? options->instance_key : "", name);
+    return path;
+}
+
 bool log_has_file(const struct walrus_options *options, const char *name)
 {
     char path[PATH_MAX];
-    (void)snprintf(path, sizeof path, "%s/%s/%s", options->data_dir,
-                   options->instance_key != NULL ? options->instance_key : "", name);
-    return access(path, F_OK) == 0;
+    return access(path_in_log(options, name, path), F_OK) == 0;
+}
+
+bool log_is_held(const struct walrus_options *options)
+{
+    char path[PATH_MAX];
+    int fd = open(path_in_log(options, "lock", path), O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_held = flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+    close(fd);
+    return is_held;
 }
 
 static bool holds_log(DIR *parent, const char *name)

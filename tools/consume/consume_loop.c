@@ -7,6 +7,7 @@
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "service/base/shell_word.h"
+#include "tools/cli/log_notes.h"
 #include "tools/cli/remote_log.h"
 #include "tools/consume/consume_idle.h"
 #include "tools/consume/consume_jobs.h"
@@ -481,6 +482,31 @@ static int look_again(struct consume *consume)
     return ended(consume);
 }
 
+/*
+ * After a crash, the keeper holds the log until a new daemon serves it. After an unmount nobody does, and the command
+ * ends with `status`. So it does after a read whose entries may be lost, which only the exit code can tell a script.
+ */
+static int await_successor(struct consume *consume, int status)
+{
+    struct walrus_options options;
+    struct walrus_error error = {0};
+
+    if (consume->has_lost_read || cli_read_options(consume->cli, &options, &error) != WALRUS_OK)
+        return status;
+    while (wait_alone(consume)) {
+        worker_reap(&consume->worker);
+        if (open_served(consume, &error) == WALRUS_OK) {
+            cli_note(consume->cli, "connected again");
+            return CLI_OK;
+        }
+        if (!log_is_held(&options))
+            return status;
+        if (consume_has_timed_out(consume))
+            return CLI_TIMEOUT;
+    }
+    return ended(consume);
+}
+
 int consume_log(struct consume *consume)
 {
     struct walrus_error error = {0};
@@ -492,12 +518,15 @@ int consume_log(struct consume *consume)
         status = consume_topics(consume);
         if (status == CLI_NOTHING && !consume->follow)
             note_pause(consume);
-        if (service_is_cut_off(consume->look.log) && consume->served && consume->follow && consume->printing.count > 0)
+        bool has_lost_daemon = service_is_cut_off(consume->look.log) && consume->follow && consume->printing.count > 0;
+        if (has_lost_daemon && consume->served)
             status = CONSUME_ALONE;
         if (look_end(&consume->look, &error) != WALRUS_OK && (status == CLI_OK || status == CONSUME_ALONE))
             status = cli_fail(consume->cli, &error, NULL);
         if (status == CONSUME_ALONE)
             status = wait_alone(consume) ? look_again(consume) : ended(consume);
+        else if (has_lost_daemon && (status == CLI_UNAVAILABLE || status == CLI_IO))
+            status = await_successor(consume, status);
     }
     if (!has_runners && consume->sleep.wake_fd >= 0)
         close(consume->sleep.wake_fd);

@@ -163,7 +163,15 @@ enum walrus_code consume_read(struct consume *consume, struct walrus_error *erro
     /* Each read waits for a sync, so short entries must fill it too. Its bytes are what a kill can lose. */
     limits.max_entries = (size_t)MIN(share, REQUEST_SHORT_ENTRIES_MAX);
     limits.count_delimiters = true;
-    return consumer_read(consume->lane->consumer, &limits, WALRUS_KEEP, &consume->entries, error);
+    bool was_connected = !service_is_cut_off(consume->look.log);
+    enum walrus_code code = consumer_read(consume->lane->consumer, &limits, WALRUS_KEEP, &consume->entries, error);
+    if (code != WALRUS_OK && was_connected && service_is_cut_off(consume->look.log) &&
+        !service_lost_request(consume->look.log, error) && consume->consistency.mode != WALRUS_AT_LEAST_ONCE) {
+        consume->has_lost_read = true;
+        cli_note(consume->cli, "entries of '%s' may have been consumed without being printed",
+                 service_topic_name(consume->lane->topic));
+    }
+    return code;
 }
 
 enum walrus_code consume_skip_damage(struct consume *consume, struct walrus_error *error)

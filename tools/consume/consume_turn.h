@@ -102,6 +102,7 @@ struct consume {
     bool on_cluster;              /* with --follow --served, a cluster node serves the log */
     bool is_replicated;           /* with --follow, the log may be a cluster's */
     bool acknowledges;            /* takes each batch, and acknowledges it once it is written */
+    bool has_lost_read;           /* the daemon has died in a strict read, and may have moved the cursor */
     bool in_outage;               /* the user knows that it has no majority */
     bool has_retired;             /* a cursor has failed while jobs ran, and the topics have stayed open */
     bool must_reopen;             /* one of them was deleted, so no job starts until they are opened again */

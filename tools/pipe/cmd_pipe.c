@@ -163,7 +163,7 @@ static int run(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option options[] = {
     {"follow", CLI_KEY_FOLLOW, NULL, 0,
-     "wait for new entries, and for FROM if it does not exist yet. Add --served to outlive a crash of the daemon", 0},
+     "wait for new entries, and for FROM if it does not exist yet. Add --served to outlast an unmount", 0},
     {"timeout", KEY_TIMEOUT, "TIME", 0, "like --follow, but exit with code 124 after TIME without a new entry", 0},
     {"served", KEY_SERVED, NULL, 0,
      "use the log only through its daemon; with --follow, wait whenever the daemon is down", 0},

@@ -339,7 +339,7 @@ static const struct argp_option consume_options[] = {
     FORMAT_OPTION('f'),
     {"end", 'e', NULL, 0, "exit at the end of the topic (the default)", 0},
     {"follow", CLI_KEY_FOLLOW, NULL, 0,
-     "wait for new entries; other processes can use the log meanwhile. Add --served to outlive a crash of the daemon", 0},
+     "wait for new entries; other processes can use the log meanwhile. Add --served to outlast an unmount", 0},
     {"timeout", KEY_TIMEOUT, "TIME", 0, "like --follow, but exit with code 124 after TIME without a new entry", 0},
     {"served", KEY_SERVED, NULL, 0,
      "use the log only through its daemon; with --follow, wait whenever the daemon is down or its cluster has no "

@@ -364,11 +364,6 @@ class Remounts:
         run("fusermount3", "-uz", self.mnt)
         self.mount("-o", "allow_other")
         self.each(Follower.resume)
-        # Without --served, a consumer exits when it loses its daemon.
-        self.readers[1].process.wait(PATIENCE_SECONDS)
-        self.assertRegex(self.command("group", "describe", self.readers[1].words[-2], "--json"),
-                         rf'"{self.name}\.2"[^}}]*"lag":[1-9]')
-        self.readers = [self.readers[0], self.readers[-1]]
         self.each(Follower.await_lines, "waiting", "second", "third")
         self.append("late", ".2")
         self.each(Follower.await_lines, "late")

@@ -8,12 +8,15 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #ifdef TEST_PEERS
 #include "network/cluster/replica/peer_message.h"
 #endif
+#include "service/control/control_message.h"
 #include "service/core/rows.h"
 
 static void structures_survive(void **state)
@@ -123,12 +126,38 @@ static void a_failure_of_a_peer_has_an_errno(void **state)
 }
 #endif
 
+/* What a client gets in place of a reply, if the daemon dies after it has read that much of the request. */
+static int status_after_reading(size_t bytes)
+{
+    const struct buffer no_fields = {0};
+    struct control_header header;
+    char request[CONTROL_HEADER_BYTES];
+    int ends[2];
+
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
+    assert_int_equal(control_send(ends[0], 1, 0, &no_fields, NULL, 0), 0);
+    assert_int_equal(read(ends[1], request, bytes), bytes);
+    close(ends[1]);
+    int status = control_receive_header(ends[0], &header);
+    close(ends[0]);
+    return status;
+}
+
+static void only_a_request_that_was_read_whole_is_in_doubt(void **state)
+{
+    (void)state;
+    assert_int_equal(status_after_reading(0), EPIPE);
+    assert_int_equal(status_after_reading(CONTROL_HEADER_BYTES - 1), EPIPE);
+    assert_int_equal(status_after_reading(CONTROL_HEADER_BYTES), ECONNRESET);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(structures_survive),
         cmocka_unit_test(structures_grow),
         cmocka_unit_test(texts_are_texts),
+        cmocka_unit_test(only_a_request_that_was_read_whole_is_in_doubt),
         cmocka_unit_test(a_failure_has_a_valid_errno),
 #ifdef TEST_PEERS
         cmocka_unit_test(a_failure_of_a_peer_has_an_errno),

@@ -18,7 +18,7 @@ foreach shell : ['bash', 'zsh', 'fish']
 endforeach
 
 if get_option('mount')
-  foreach name : ['daemon_loss', 'dead_letter_readers', 'exact_jobs', 'job_processes', 'output', 'pipe', 'pipe_command', 'pipe_filters'] + (have_cluster ? ['outage'] : [])
+  foreach name : ['daemon_loss', 'dead_letter_readers', 'exact_jobs', 'job_processes', 'output', 'pipe', 'pipe_command', 'pipe_filters', 'revival'] + (have_cluster ? ['outage'] : [])
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), depends: [walrus_tool, walrusfs],
       env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 300)
   endforeach
