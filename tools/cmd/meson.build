@@ -19,7 +19,9 @@ tool_sources += files(
   'cmd_umount.c',
   'commands.c',
   'complete.c',
+  'produce_append.c',
   'produce_doubt.c',
+  'produce_input.c',
   'produce_route.c',
   'produce_wait.c',
 )

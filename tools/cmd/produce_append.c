@@ -1,0 +1,416 @@
+/* produce_append.c - appends the batches of produce, and keeps its topic open through rotations and crashes. */
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "service/base/clock.h"
+#include "service/core/entry_ids.h"
+#include "service/core/request.h"
+#include "tools/cli/time_options.h"
+#include "tools/cmd/produce.h"
+#include "tools/cmd/produce_doubt.h"
+
+#define IDLE_MS 200        /* without input, and then the log is free */
+#define OWN_NS 1000000000u /* at a time, of a log that a daemon served before */
+#define WAY_MS 100
+#define OPENING_SHARE 4 /* and so many times as long as it took to open it, which would else be all that is done */
+
+int produce_fail(struct produce *produce, const struct walrus_error *error)
+{
+    int status;
+
+    progress_hide(&produce->progress);
+    status = cli_fail(produce->cli, error, NULL);
+    cli_note(produce->cli, "%" PRIu64 " %s appended before the error", produce->entries,
+             noun_for(produce->entries, "entry was", "entries were"));
+    return status;
+}
+
+/* After a failure the holder is unknown until the next open, and the next append meets that failure too. */
+static void note_holder(struct produce *produce)
+{
+    const uint64_t former_id = produce->topic_id;
+    struct walrus_topic_info info = {0};
+
+    if (!produce->set.found.is_directory && topic_set_learn(&produce->set, 0, &(struct walrus_error){0}) == WALRUS_OK)
+        info = produce->set.info;
+    produce->reader.since_ns = info.created_ns;
+    produce->reader.polls_ns = monotonic_ns() + NAME_POLL_NS;
+    produce->topic_id = info.id;
+    if (former_id == 0 || info.id == 0 || info.id == former_id)
+        return;
+    progress_hide(&produce->progress);
+    cli_note(produce->cli, "topic '%s' was renamed or deleted; appending to the new '%s'", produce->topic_name,
+             produce->topic_name);
+}
+
+int produce_open_topic(struct produce *produce)
+{
+    struct cli *cli = produce->cli;
+    struct walrus_topic_settings settings = {.attributes = cli_new_attributes()};
+    uint64_t begun_ns = monotonic_ns();
+    uint64_t opening_ns;
+    struct walrus_error error = {0};
+    int status = produce->standard_input.is_read || produce->standard_input.began
+                     ? pipe_input_open_log(&produce->standard_input, cli, &produce->log)
+                     : cli_open_log(cli, true, &produce->log);
+
+    if (produce->whole_file)
+        settings.framing = WALRUS_FRAMING_WRITE;
+    else
+        settings.framing = produce->nul ? WALRUS_FRAMING_NUL : WALRUS_FRAMING_LINE;
+    produce->standard_input.began = true;
+    if (status == CLI_OK && topic_set_open(&produce->set, produce->log, produce->topic_name,
+                                           WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, &error) != WALRUS_OK)
+        status = cli_fail(cli, &error, NULL);
+    if (status == CLI_OK)
+        note_holder(produce);
+    for (size_t i = 0; i < PARTITIONS_MAX; i++)
+        produce->ends[i] = WALRUS_NOWHERE;
+    produce->is_partitioned = produce->set.found.is_directory;
+    produce->was_served = produce->was_served || (status == CLI_OK && service_is_remote(produce->log));
+    produce->opened_ns = monotonic_ns();
+    if (produce->standard_input.asked_ns > begun_ns)
+        begun_ns = produce->standard_input.asked_ns;
+    opening_ns = produce->opened_ns - begun_ns;
+    produce->patience_ms = IDLE_MS + (int)(opening_ns / 1000000u) * OPENING_SHARE;
+    return status;
+}
+
+int produce_close_topic(struct produce *produce, int status)
+{
+    topic_set_close(&produce->set);
+    name_reader_free(&produce->reader);
+    status = cli_close_log(produce->cli, produce->log, status);
+    produce->log = NULL;
+    return status;
+}
+
+/* By the last update: whether another topic has the name. With `counts_rename`, a rename is enough. */
+static bool has_lost_name(struct produce *produce, bool counts_rename)
+{
+    const struct name_holder *current = name_reader_current(&produce->reader);
+    bool has_lost = current != NULL && current->row.id != produce->topic_id;
+
+    for (struct name_holder *holder = produce->reader.holders; holder != NULL; holder = holder->next) {
+        holder->own = holder->row.id == produce->topic_id ? produce : NULL;
+        has_lost |= counts_rename && holder->own != NULL && holder->is_former;
+    }
+    return has_lost && produce->topic_id != 0 && !produce->set.found.is_directory;
+}
+
+static bool was_rotated_away(struct produce *produce, const struct walrus_error *error)
+{
+    if (error->code != WALRUS_E_DELETED)
+        return false;
+    (void)name_reader_update(&produce->reader, produce->log, &(struct walrus_error){0});
+    return has_lost_name(produce, true);
+}
+
+/*
+ * After a failed call: opens the log anew if its daemon has ended, or if a rotation has deleted the topic. CLI_OK: try
+ * again. An append needs outlive_append().
+ */
+static int outlive_daemon(struct produce *produce, const struct walrus_error *error)
+{
+    if (!service_is_cut_off(produce->log) && !was_rotated_away(produce, error))
+        return produce_fail(produce, error);
+    produce_close_topic(produce, CLI_OK);
+    return produce_open_topic(produce);
+}
+
+/*
+ * As outlive_daemon(), after a failed append. A daemon that has received it may have stored it before it crashed, and
+ * `*is_stored` then says so. A unique topic leaves out a repeat by itself.
+ */
+static int outlive_append(struct produce *produce, uint32_t partition, const struct walrus_slice *entries, size_t count,
+                          const struct walrus_error *error, bool *is_stored)
+{
+    const bool is_in_doubt =
+        service_is_cut_off(produce->log) && !service_lost_request(produce->log, error) && !produce->set.is_unique;
+    const uint64_t topic_id = produce->topic_id;
+    uint64_t sequence = produce->ends[partition];
+    enum append_fate fate = APPEND_IS_UNKNOWN;
+    int status = outlive_daemon(produce, error);
+
+    *is_stored = false;
+    if (!is_in_doubt)
+        return status;
+    if (status == CLI_OK && produce->topic_id == topic_id &&
+        topic_set_write(&produce->set, partition, &(struct walrus_error){0}) == WALRUS_OK)
+        fate = produce_doubt_resolve(produce->set.topics[partition], entries, count, &sequence);
+    *is_stored = fate == APPEND_IS_STORED;
+    produce->receipts[0].sequence = sequence;
+    if (fate == APPEND_IS_LOST)
+        return status;
+    progress_hide(&produce->progress);
+    cli_note(produce->cli, "the daemon ended during the append of %zu %s after the first %" PRIu64 "; %s", count,
+             noun_for(count, "entry", "entries"), produce->entries,
+             *is_stored         ? "the topic has that append"
+             : status == CLI_OK ? "it is repeated, and may then be stored twice"
+                                : "it may or may not be stored");
+    return status;
+}
+
+/* Learns where outlive_append() would have to look. Only a daemon can crash without this process. */
+static enum walrus_code prepare_append(struct produce *produce, uint32_t partition, struct walrus_error *error)
+{
+    struct walrus_topic_info info = {0};
+    enum walrus_code code = topic_set_write(&produce->set, partition, error);
+
+    if (code == WALRUS_OK && produce->waits)
+        code = produce_wait_prepare(&produce->wait, &produce->set, partition, &produce->wait_queue, error);
+    if (code != WALRUS_OK || produce->ends[partition] != WALRUS_NOWHERE || !service_is_remote(produce->log))
+        return code;
+    code = service_topic_info(produce->set.topics[partition], &info, error);
+    if (code == WALRUS_OK)
+        produce->ends[partition] = info.next_sequence;
+    return code;
+}
+
+/* Only a receipt for each entry tells which were repeats. Other topics get the plain call, which is faster. */
+static enum walrus_code submit(struct produce *produce, struct service_topic *topic, const struct walrus_slice *entries,
+                               const struct walrus_slice *metadata, size_t count, struct walrus_error *error)
+{
+    /* A caller on another machine outlives a power cut, after which another job could get its sequence. */
+    const bool is_far_call = produce->waits && service_lookups_wait(produce->log);
+    unsigned flags = produce->sync == PRODUCE_SYNC_EACH || is_far_call ? WALRUS_DURABLE : 0;
+
+    if (!produce->set.is_unique)
+        return service_append_with_metadata(topic, entries, metadata, count, flags, produce->receipts, error);
+    for (size_t i = 0; i < count; i++)
+        produce->listed[i] = (struct service_batch_entry){topic, entries[i].data, entries[i].length};
+    return service_append_topics_with_metadata(produce->log, produce->listed, metadata, count, flags, produce->receipts,
+                                               error);
+}
+
+static void count_appended(struct produce *produce, uint32_t partition, const struct walrus_slice *entries,
+                           size_t count)
+{
+    const size_t step = produce->set.is_unique ? 1 : count;
+
+    for (size_t first = 0; first < count; first += step) {
+        uint64_t sequence = produce->receipts[first].sequence;
+
+        /* The topic has just become unique, and has not said which of these it has stored. */
+        if (sequence == WALRUS_REPEATED && step > 1)
+            sequence = WALRUS_NOWHERE;
+        produce_route_count(&produce->route, partition, sequence, step);
+        if (produce->waits)
+            produce_wait_add(&produce->wait, produce->wait_queue, sequence, step);
+        produce->repeats += sequence == WALRUS_REPEATED;
+        if (sequence == WALRUS_REPEATED)
+            continue;
+        produce->entries += step;
+        for (size_t i = first; produce->cli->json && i < first + step; i++)
+            produce->bytes += entries[i].length;
+    }
+}
+
+/* Appends to one partition. A plain topic is partition 0. `metadata` may be NULL. */
+static int append_to(struct produce *produce, uint32_t partition, const struct walrus_slice *entries,
+                     const struct walrus_slice *metadata, size_t count)
+{
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    for (size_t i = 0; status == CLI_OK && i < count;) {
+        bool is_stored = true;
+
+        if (prepare_append(produce, partition, &error) != WALRUS_OK) {
+            status = outlive_daemon(produce, &error);
+            continue;
+        }
+        const bool is_limited = produce->set.is_unique || produce->has_old_daemon;
+        const size_t most = is_limited ? WALRUS_BATCH_ENTRIES_MAX : REQUEST_SHORT_ENTRIES_MAX;
+        const size_t step = produce->one_by_one ? 1 : MIN(count - i, most);
+        enum walrus_code code = submit(produce, produce->set.topics[partition], entries + i,
+                                       metadata != NULL ? metadata + i : NULL, step, &error);
+
+        if (code == WALRUS_E_TOO_MANY && error.system_errno == E2BIG && step > WALRUS_BATCH_ENTRIES_MAX) {
+            produce->has_old_daemon = true;
+            continue;
+        }
+        if (code != WALRUS_OK)
+            status = outlive_append(produce, partition, entries + i, step, &error, &is_stored);
+        if (!is_stored)
+            continue;
+        count_appended(produce, partition, entries + i, step);
+        if (!produce->set.is_unique && produce->receipts[0].sequence != WALRUS_REPEATED &&
+            produce->receipts[0].sequence != WALRUS_NOWHERE)
+            produce->ends[partition] = produce->receipts[0].sequence + step;
+        i += step;
+        /* Partitions take a batch out of order, so input that is saved halfway through has all of it. */
+        if (!produce->is_partitioned)
+            produce->done = (size_t)((const char *)entries[i - 1].data - produce->buffer) + entries[i - 1].length + 1;
+    }
+    return status;
+}
+
+/* One append for each partition. They may be on different shards, so the batch is not atomic. */
+static int append_by_partition(struct produce *produce, const struct walrus_slice *metadata, size_t count)
+{
+    struct produce_route *route = &produce->route;
+    const struct walrus_slice *last = &produce->slices[count - 1];
+    int status = CLI_OK;
+
+    produce_route_sort(route, &produce->set, produce->slices, metadata, count);
+    for (uint32_t partition = 0, first = 0; status == CLI_OK && first < count; first = route->ends[partition++]) {
+        status = append_to(produce, partition, route->entries + first,
+                           metadata != NULL ? route->metadata + first : NULL, route->ends[partition] - first);
+    }
+    if (status == CLI_OK)
+        produce->done = (size_t)((const char *)last->data - produce->buffer) + last->length + 1;
+    return status;
+}
+
+int produce_make_durable(struct produce *produce)
+{
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    if (produce->sync == PRODUCE_SYNC_POLICY)
+        return CLI_OK;
+    /* Without input, a plain topic is synced all the same. */
+    for (uint32_t i = 0; status == CLI_OK && i < produce->set.found.count; i++) {
+        if (produce->is_partitioned && !produce->route.tallies[i].is_unsynced)
+            continue;
+        while (status == CLI_OK && (topic_set_write(&produce->set, i, &error) != WALRUS_OK ||
+                                    service_topic_sync(produce->set.topics[i], &error) != WALRUS_OK))
+            status = outlive_daemon(produce, &error);
+        produce->route.tallies[i].is_unsynced = status != CLI_OK;
+    }
+    return status;
+}
+
+/* A plain topic can get partitions or lose its name, so every batch asks. */
+static int notice_changes(struct produce *produce)
+{
+    bool was_cut_off = service_is_cut_off(produce->log);
+    struct walrus_error error;
+
+    if (topic_set_refresh(&produce->set, &error) != WALRUS_OK)
+        return outlive_daemon(produce, &error);
+    if (!produce->set.found.is_directory)
+        name_reader_poll(&produce->reader, produce->log);
+    if (has_lost_name(produce, false)) {
+        int status = produce_close_topic(produce, produce_make_durable(produce));
+
+        return status == CLI_OK ? produce_open_topic(produce) : status;
+    }
+    /* These checks of a plain topic hide their failures. No append was under way, so none is in doubt. */
+    if (!was_cut_off && service_is_cut_off(produce->log)) {
+        produce_close_topic(produce, CLI_OK);
+        return produce_open_topic(produce);
+    }
+    produce->is_partitioned = produce->set.found.is_directory;
+    return CLI_OK;
+}
+
+/* Only the first batch is checked, since all get the same options. */
+static void check_retention(struct produce *produce, struct walrus_slice metadata)
+{
+    uint64_t now_ns = realtime_ns();
+    uint64_t due_ns = 0;
+
+    produce->has_checked_retention = true;
+    if (walrus_metadata_not_before(metadata, now_ns, &due_ns, NULL) != WALRUS_OK || due_ns <= now_ns)
+        return;
+    time_option_check_retention(produce->cli, produce->topic_name, &produce->set.info, due_ns);
+}
+
+/* Asks the partition that the first entry may go to, because the others may be on a shard that is down. */
+static int notice_unique(struct produce *produce, const struct walrus_slice *metadata)
+{
+    struct topic_set *set = &produce->set;
+    struct walrus_error error = {0};
+    uint32_t index = produce->route.has_turn ? produce->route.turn : topic_set_any(set);
+    int status = CLI_OK;
+
+    (void)partitions_of_entry(produce->slices[0], metadata != NULL ? metadata[0] : (struct walrus_slice){0},
+                              set->is_unique, set->found.count, &index);
+    while (status == CLI_OK && topic_set_learn(set, index % set->found.count, &error) != WALRUS_OK)
+        status = outlive_daemon(produce, &error);
+    if (status == CLI_OK && !set->is_unique && entry_ids_are_given(metadata, 1) &&
+        entry_ids_check_topic(NULL, produce->topic_name, &error) != WALRUS_OK)
+        return cli_fail(produce->cli, &error, NULL);
+    return status;
+}
+
+/* The answers are printed in the order of the appends, so these must have that of the input. */
+static int append_in_order(struct produce *produce, const struct walrus_slice *metadata, size_t count)
+{
+    int status = CLI_OK;
+
+    for (size_t i = 0; status == CLI_OK && i < count; i++) {
+        produce->slices[0] = produce->slices[i];
+        status = append_by_partition(produce, metadata + i, 1);
+    }
+    return status;
+}
+
+/* Appends the collected slices. */
+int produce_append(struct produce *produce)
+{
+    size_t count = produce->slice_count;
+    const struct walrus_slice *metadata = produce_metadata_list(&produce->metadata, count);
+    int status = produce->log == NULL && count > 0 ? produce_open_topic(produce) : CLI_OK;
+
+    produce->slice_count = 0;
+    if (status == CLI_OK && count > 0)
+        status = notice_changes(produce);
+    if (status == CLI_OK && count > 0)
+        status = notice_unique(produce, metadata);
+    if (status != CLI_OK || count == 0)
+        return status;
+    if (metadata != NULL && !produce->has_checked_retention)
+        check_retention(produce, metadata[0]);
+    if (produce->is_partitioned && produce->waits)
+        return append_in_order(produce, metadata, count);
+    return produce->is_partitioned ? append_by_partition(produce, metadata, count)
+                                   : append_to(produce, 0, produce->slices, metadata, count);
+}
+
+/* A daemon that is started anew, and waits three seconds for the log, is not kept out by input that never pauses. */
+int produce_make_way(struct produce *produce)
+{
+    int status;
+
+    if (!produce->was_served || produce->log == NULL || service_is_remote(produce->log) ||
+        monotonic_ns() - produce->opened_ns < OWN_NS)
+        return CLI_OK;
+    status = produce_close_topic(produce, produce_make_durable(produce));
+    usleep(WAY_MS * 1000);
+    return status == CLI_OK ? produce_open_topic(produce) : status;
+}
+
+/* As long as nothing arrives, others may have the log. */
+int produce_wait_for_input(struct produce *produce)
+{
+    int status;
+
+    if (!pipe_input_is_idle(&produce->standard_input, produce->read_bytes > 0 ? produce->patience_ms : 0))
+        return CLI_OK;
+    status = produce_close_topic(produce, produce_make_durable(produce));
+    return status == CLI_OK && pipe_input_wait(&produce->standard_input) ? produce_open_topic(produce) : status;
+}
+
+/* A node that lags must not answer. */
+static enum walrus_code read_current_info(struct produce *produce, struct walrus_topic_info *info,
+                                          struct walrus_error *error)
+{
+    enum walrus_code code = topic_set_write(&produce->set, 0, error);
+
+    return code == WALRUS_OK ? service_topic_info_awaited(produce->set.topics[0], info, error) : code;
+}
+
+int produce_current_info(struct produce *produce, struct walrus_topic_info *info)
+{
+    struct walrus_error error = {0};
+    int status = produce->log == NULL ? produce_open_topic(produce) : CLI_OK;
+
+    while (status == CLI_OK && read_current_info(produce, info, &error) != WALRUS_OK)
+        status = outlive_daemon(produce, &error);
+    return status;
+}

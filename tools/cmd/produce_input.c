@@ -1,0 +1,355 @@
+/*
+ * produce_input.c - reads the input of produce, checks it, and cuts it into entries.
+ *
+ * What one read(2) gave is appended before the next one, so a slow writer's lines are never held back, and a fast
+ * one's lines go out in large batches. Only an unfinished line waits in the buffer, which grows up to the
+ * largest entry.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <linux/magic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statfs.h>
+#include <unistd.h>
+
+#include "service/base/cut_line.h"
+#include "service/base/escape.h"
+#include "service/base/splitter.h"
+#include "service/parse/binary.h"
+#include "tools/cli/log_notes.h"
+#include "tools/cmd/produce.h"
+
+#define BUFFER_BYTES ((size_t)512 << 10)
+#define PARTITIONED_BUFFER_BYTES (4 * BUFFER_BYTES) /* each partition costs a round trip for each read */
+#define METADATA_BYTES ((size_t)1 << 20)            /* a batch ends once it has this much metadata */
+#define SHOWN_BYTES 200                             /* of a dropped line */
+#define BINARY_ADVICE "convert it to UTF-8 text, or store it in a new topic with --whole-file"
+
+/* At once, because the input may never end. */
+static void note_doubt(struct produce *produce)
+{
+    produce->has_noted_doubt = true;
+    if (!log_wants_notes())
+        return;
+    progress_hide(&produce->progress);
+    cli_note(produce->cli, "entry %" PRIu64 ": %s", produce->entries + produce->repeats + produce->slice_count + 1,
+             produce->metadata.remark);
+}
+
+__attribute__((noinline)) static int add_with_metadata(struct produce *produce, struct walrus_slice entry)
+{
+    struct walrus_error error;
+
+    if (produce_metadata_add(&produce->metadata, produce->slice_count, &entry, &error) != WALRUS_OK) {
+        int status = produce_append(produce);
+
+        return status == CLI_OK ? produce_fail(produce, &error) : status;
+    }
+    if (produce->metadata.remark[0] != '\0' && !produce->has_noted_doubt)
+        note_doubt(produce);
+    produce->slices[produce->slice_count++] = entry;
+    if (produce->slice_count == produce->slice_limit || produce->metadata.bytes.length >= METADATA_BYTES)
+        return produce_append(produce);
+    return CLI_OK;
+}
+
+static int add(struct produce *produce, const char *data, size_t length)
+{
+    if (produce->metadata.is_used)
+        return add_with_metadata(produce, (struct walrus_slice){.data = data, .length = length});
+    produce->slices[produce->slice_count++] = (struct walrus_slice){.data = data, .length = length};
+    return produce->slice_count == produce->slice_limit ? produce_append(produce) : CLI_OK;
+}
+
+/* Appends the complete entries in the buffer and keeps the rest at its start. */
+static int append_complete(struct produce *produce)
+{
+    struct splitter splitter =
+        splitter_of(produce->buffer + produce->scanned, produce->used - produce->scanned, produce->delimiter);
+    size_t start = 0;
+    int status = CLI_OK;
+
+    for (const char *end; status == CLI_OK && (end = splitter_next(&splitter)) != NULL;) {
+        status = add(produce, produce->buffer + start, (size_t)(end - produce->buffer) - start);
+        start = (size_t)(end - produce->buffer) + 1;
+    }
+    if (status == CLI_OK)
+        status = produce_append(produce);
+    memmove(produce->buffer, produce->buffer + start, produce->used - start);
+    produce->used -= start;
+    produce->scanned = produce->used;
+    produce->done = 0;
+    return status;
+}
+
+/* Makes room for the next read. One byte more than the largest entry is room for its delimiter. */
+static int grow(struct produce *produce, const char *file)
+{
+    size_t limit = (size_t)WALRUS_ENTRY_MAX + 1;
+    size_t capacity = MAX(produce->capacity * 2, produce->is_partitioned ? PARTITIONED_BUFFER_BYTES : BUFFER_BYTES);
+    char *larger;
+
+    if (produce->used < produce->capacity)
+        return CLI_OK;
+    if (produce->capacity == limit) {
+        progress_hide(&produce->progress);
+        cli_error(produce->cli, 0,
+                  "%s: entry %" PRIu64
+                  " is larger than the fixed limit of 1 GiB; split it, or check the delimiter (-d)",
+                  file, produce->entries + produce->repeats + 1);
+        cli_note(produce->cli, "%" PRIu64 " %s appended before the error", produce->entries,
+                 noun_for(produce->entries, "entry was", "entries were"));
+        return CLI_DATA;
+    }
+    if (capacity > limit)
+        capacity = limit;
+    larger = realloc(produce->buffer, capacity);
+    if (larger == NULL)
+        return cli_error(produce->cli, CLI_UNAVAILABLE, "%s: out of memory for an entry of more than %zu bytes", file,
+                         produce->used);
+    produce->buffer = larger;
+    produce->capacity = capacity;
+    return CLI_OK;
+}
+
+static bool is_stream(int fd)
+{
+    struct stat attributes;
+
+    return fstat(fd, &attributes) == 0 && !S_ISREG(attributes.st_mode);
+}
+
+/* With another delimiter, the user knows that the input is no text. */
+static bool is_text_expected(const struct produce *produce)
+{
+    return !produce->whole_file && produce->delimiter == '\n';
+}
+
+/* Decides about a last line without a delimiter. Asks at the last moment, because the input may have lasted for days.
+ */
+static int check_unfinished(struct produce *produce, const char *file, bool *drops)
+{
+    struct walrus_topic_info info = {0};
+    int status = produce_current_info(produce, &info);
+
+    if (status != CLI_OK)
+        return status;
+    /* A single entry without a delimiter is usual, as from printf. */
+    const bool follows_lines = produce->fd_bytes > produce->used;
+    const bool is_binary = follows_lines && is_text_expected(produce) &&
+                           (produce->began_binary || binary_is_likely(produce->buffer, produce->used));
+    const bool is_cut = follows_lines && !is_binary && is_stream(produce->fd) &&
+                        (is_whole_buffers(produce->fd_bytes) || is_whole_buffers(produce->last_read_bytes));
+    char start[SHOWN_BYTES];
+    char shown[SHOWN_BYTES];
+
+    *drops = info.drops_unfinished || is_cut;
+    if (!*drops && !is_binary)
+        return CLI_OK;
+    produce->has_changed_input = true;
+    progress_hide(&produce->progress);
+    snprintf(start, sizeof start, "%.*s", (int)MIN(produce->used, sizeof start), produce->buffer);
+    if (info.drops_unfinished)
+        cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes (unfinished=drop)", file,
+                 produce->used);
+    else if (is_cut)
+        cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes: " CUT_LINE_REASON "; the line: %s",
+                 file, produce->used, escape_string(start, shown, sizeof shown));
+    else
+        cli_note(produce->cli, "%s: binary data does not end in a newline, so one was added; " BINARY_ADVICE, file);
+    return CLI_OK;
+}
+
+/* For the first read of a file. The rules are those of the mount, in fs/views/binary_write.h. */
+static int check_format(struct produce *produce, const char *file)
+{
+    const bool is_checked = is_text_expected(produce);
+    const bool ends_line = produce->buffer[produce->used - 1] == '\n';
+    const char *format = is_checked && !ends_line ? binary_format_of(produce->buffer, produce->used) : NULL;
+
+    produce->began_binary = is_checked && !ends_line && binary_is_likely(produce->buffer, produce->used);
+    if (format == NULL)
+        return CLI_OK;
+    progress_hide(&produce->progress);
+    return cli_error(produce->cli, CLI_DATA, "%s: cannot split %s data into lines; " BINARY_ADVICE, file, format);
+}
+
+static bool is_cut_with_id(const struct produce *produce, int fd)
+{
+    return produce->metadata.id != NULL && produce->metadata.entry_count > 0 && !produce->whole_file && is_stream(fd);
+}
+
+static int produce_fd(struct produce *produce, int fd, const char *file)
+{
+    int status;
+
+    produce->used = 0;
+    produce->scanned = 0;
+    produce->done = 0;
+    produce->fd = fd;
+    produce->fd_bytes = 0;
+    produce->metadata.starts_lines = !produce->whole_file && produce->delimiter == '\n';
+    for (;;) {
+        ssize_t got;
+
+        status = grow(produce, file);
+        if (status == CLI_OK)
+            status = produce_make_way(produce);
+        if (status == CLI_OK && fd == STDIN_FILENO)
+            status = produce_wait_for_input(produce);
+        if (status != CLI_OK)
+            return status;
+        got = fd == STDIN_FILENO ? pipe_input_read(&produce->standard_input, produce->buffer + produce->used,
+                                                   produce->capacity - produce->used)
+                                 : read(fd, produce->buffer + produce->used, produce->capacity - produce->used);
+        if (got < 0 && errno == EINTR)
+            continue;
+        if (got < 0)
+            progress_hide(&produce->progress);
+        if (got < 0)
+            return cli_error(produce->cli, CLI_IO, "cannot read %s: %s (%" PRIu64 " entries were appended)", file,
+                             strerror(errno), produce->entries);
+        if (got == 0)
+            break;
+        produce->used += (size_t)got;
+        produce->last_read_bytes = (size_t)got;
+        produce->fd_bytes += (uint64_t)got;
+        produce->read_bytes += (uint64_t)got;
+        progress_update(&produce->progress, produce->read_bytes);
+        status = produce->fd_bytes == (uint64_t)got ? check_format(produce, file) : CLI_OK;
+        if (status == CLI_OK && !produce->whole_file)
+            status = append_complete(produce);
+        if (status != CLI_OK)
+            return status;
+    }
+    if (produce->used > WALRUS_ENTRY_MAX)
+        return grow(produce, file);
+    if (produce->used == 0 && !produce->whole_file)
+        return CLI_OK;
+    if (fd == STDIN_FILENO && pipe_input_was_interrupted()) {
+        progress_hide(&produce->progress);
+        cli_note(produce->cli, "interrupted by a signal; the unfinished last entry (%zu bytes) was not appended",
+                 produce->used);
+        return CLI_OK;
+    }
+    if (is_cut_with_id(produce, fd))
+        return cli_error(produce->cli, CLI_DATA,
+                         "%s: the last line has no end, so its writer may have died; it was not appended, because with "
+                         "--id it would keep the whole line out",
+                         file);
+    bool drops = false;
+    status = produce->whole_file ? CLI_OK : check_unfinished(produce, file, &drops);
+    if (status != CLI_OK || drops)
+        return status;
+    status = add(produce, produce->buffer, produce->used);
+    return status == CLI_OK ? produce_append(produce) : status;
+}
+
+static int produce_file(struct produce *produce, const char *file)
+{
+    int fd;
+    int status;
+
+    if (strcmp(file, "-") == 0)
+        return produce_fd(produce, STDIN_FILENO, "standard input");
+    fd = open(file, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return cli_error(produce->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "cannot open %s: %s", file,
+                         strerror(errno));
+    status = produce_fd(produce, fd, file);
+    close(fd);
+    return status;
+}
+
+/* A read can consume a file in /proc, which has no blocks, or on a mount, such as one in .drain. */
+static bool can_be_read_twice(const char *file, const struct stat *attributes)
+{
+    struct statfs system;
+
+    return S_ISREG(attributes->st_mode) && attributes->st_blocks > 0 && statfs(file, &system) == 0 &&
+           system.f_type != FUSE_SUPER_MAGIC;
+}
+
+/* Leaves an error of the file to the second read, and the size of the buffer to the topic. */
+static int check_format_ahead(struct produce *produce, const char *file)
+{
+    int status = grow(produce, file);
+    const int fd = status == CLI_OK ? open(file, O_RDONLY | O_CLOEXEC) : -1;
+    const ssize_t got = fd >= 0 ? read(fd, produce->buffer, produce->capacity) : 0;
+
+    if (fd >= 0)
+        close(fd);
+    if (got > 0) {
+        produce->used = (size_t)got;
+        status = check_format(produce, file);
+    }
+    produce->used = produce->capacity = 0;
+    return status;
+}
+
+/* Finds a misspelt or refused file before anything is appended or created. */
+int produce_check_files(struct produce *produce)
+{
+    int status = CLI_OK;
+
+    for (unsigned i = 1; status == CLI_OK && i < produce->cli->argument_count; i++) {
+        const char *file = produce->cli->arguments[i];
+        struct stat attributes;
+
+        if (strcmp(file, "-") == 0)
+            continue;
+        if (stat(file, &attributes) != 0 || access(file, R_OK) != 0)
+            return cli_error(produce->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "cannot open %s: %s%s",
+                             file, strerror(errno),
+                             errno == ENOENT ? " (arguments are file names; text to append is read from standard input)"
+                                             : "");
+        if (S_ISDIR(attributes.st_mode))
+            return cli_error(produce->cli, CLI_NO_INPUT, "cannot read %s: it is a directory", file);
+        if (is_text_expected(produce) && can_be_read_twice(file, &attributes))
+            status = check_format_ahead(produce, file);
+    }
+    return status;
+}
+
+/* Of all inputs together; 0: who knows. */
+static uint64_t input_bytes(const struct produce *produce)
+{
+    char *standard_input[] = {"-"};
+    unsigned count = produce->cli->argument_count - 1;
+    char **files = count > 0 ? produce->cli->arguments + 1 : standard_input;
+    uint64_t total = 0;
+
+    for (unsigned i = 0; i < (count > 0 ? count : 1); i++) {
+        struct stat attributes;
+        bool found =
+            strcmp(files[i], "-") == 0 ? fstat(STDIN_FILENO, &attributes) == 0 : stat(files[i], &attributes) == 0;
+
+        if (!found || !S_ISREG(attributes.st_mode))
+            return 0;
+        total += (uint64_t)attributes.st_size;
+    }
+    return total;
+}
+
+int produce_all(struct produce *produce)
+{
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    if (!produce->is_partitioned && topic_set_learn(&produce->set, 0, &error) != WALRUS_OK)
+        return cli_fail(produce->cli, &error, NULL);
+    produce->route.tallies[0].first_sequence = produce->set.info.next_sequence;
+    produce->route.tallies[0].next_sequence = produce->set.info.next_sequence;
+    progress_begin(&produce->progress, "produce", true, input_bytes(produce));
+    if (produce->cli->argument_count == 1)
+        status = produce_file(produce, "-");
+    for (unsigned i = 1; status == CLI_OK && i < produce->cli->argument_count; i++)
+        status = produce_file(produce, produce->cli->arguments[i]);
+    progress_end(&produce->progress);
+    int synced = produce_make_durable(produce);
+    return status == CLI_OK ? synced : status;
+}
