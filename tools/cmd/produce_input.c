@@ -9,9 +9,11 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <linux/magic.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <unistd.h>
@@ -26,7 +28,8 @@
 #define BUFFER_BYTES ((size_t)512 << 10)
 #define PARTITIONED_BUFFER_BYTES (4 * BUFFER_BYTES) /* each partition costs a round trip for each read */
 #define METADATA_BYTES ((size_t)1 << 20)            /* a batch ends once it has this much metadata */
-#define SHOWN_BYTES 200                             /* of a dropped line */
+#define FIRST_INPUT_MS 1000 /* then a silent pipe gets its topic, for which readers may be waiting */
+#define SHOWN_BYTES 200     /* of a dropped line */
 #define BINARY_ADVICE "convert it to UTF-8 text, or store it in a new topic with --whole-file"
 
 /* At once, because the input may never end. */
@@ -175,7 +178,12 @@ static int check_format(struct produce *produce, const char *file)
     if (format == NULL)
         return CLI_OK;
     progress_hide(&produce->progress);
-    return cli_error(produce->cli, CLI_DATA, "%s: cannot split %s data into lines; " BINARY_ADVICE, file, format);
+    cli_error(produce->cli, 0, "%s: cannot split %s data into lines; " BINARY_ADVICE, file, format);
+    if (produce->topic_id != 0 && produce->set.info.next_sequence + produce->entries == 0 &&
+        produce->set.framing == WALRUS_FRAMING_LINE)
+        cli_note(produce->cli, "the empty topic '%s' is for lines; to use its name with --whole-file, remove it first",
+                 produce->topic_name);
+    return CLI_DATA;
 }
 
 static bool is_cut_with_id(const struct produce *produce, int fd)
@@ -266,26 +274,55 @@ static int produce_file(struct produce *produce, const char *file)
 }
 
 /* A read can consume a file in /proc, which has no blocks, or on a mount, such as one in .drain. */
-static bool can_be_read_twice(const char *file, const struct stat *attributes)
+static bool can_be_read_twice(const struct stat *attributes, const struct statfs *system)
 {
-    struct statfs system;
-
-    return S_ISREG(attributes->st_mode) && attributes->st_blocks > 0 && statfs(file, &system) == 0 &&
-           system.f_type != FUSE_SUPER_MAGIC;
+    return S_ISREG(attributes->st_mode) && attributes->st_blocks > 0 && system->f_type != FUSE_SUPER_MAGIC;
 }
 
-/* Leaves an error of the file to the second read, and the size of the buffer to the topic. */
-static int check_format_ahead(struct produce *produce, const char *file)
+/* Copies what the next read would give, and leaves it to that read. */
+static ssize_t peek(int fd, mode_t mode, int wait_ms, char *buffer, size_t size)
 {
+    int copy[2];
+
+    if (S_ISREG(mode))
+        return pread(fd, buffer, size, lseek(fd, 0, SEEK_CUR));
+    (void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, wait_ms);
+    if (S_ISSOCK(mode))
+        return recv(fd, buffer, size, MSG_PEEK | MSG_DONTWAIT);
+    if (pipe2(copy, O_CLOEXEC) != 0)
+        return -1;
+    const ssize_t got = tee(fd, copy[1], size, SPLICE_F_NONBLOCK) > 0 ? read(copy[0], buffer, size) : 0;
+    close(copy[0]);
+    close(copy[1]);
+    return got;
+}
+
+/*
+ * Leaves an error of the file to the second read, and the size of the buffer to the topic. A named pipe is not opened,
+ * because the close would end its writer.
+ */
+static int check_format_ahead(struct produce *produce, const char *file, int wait_ms)
+{
+    const bool is_standard = strcmp(file, "-") == 0;
+    struct stat attributes;
+    struct statfs system;
+
+    if (is_standard ? fstat(STDIN_FILENO, &attributes) != 0 || fstatfs(STDIN_FILENO, &system) != 0
+                    : stat(file, &attributes) != 0 || statfs(file, &system) != 0)
+        return CLI_OK;
+    const bool is_pipe =
+        is_standard ? S_ISFIFO(attributes.st_mode) || S_ISSOCK(attributes.st_mode) : system.f_type == PIPEFS_MAGIC;
+    if (!is_text_expected(produce) || !(is_pipe || can_be_read_twice(&attributes, &system)))
+        return CLI_OK;
     int status = grow(produce, file);
-    const int fd = status == CLI_OK ? open(file, O_RDONLY | O_CLOEXEC) : -1;
-    const ssize_t got = fd >= 0 ? read(fd, produce->buffer, produce->capacity) : 0;
+    const int fd = status != CLI_OK ? -1 : is_standard ? dup(STDIN_FILENO) : open(file, O_RDONLY | O_CLOEXEC);
+    const ssize_t got = fd >= 0 ? peek(fd, attributes.st_mode, wait_ms, produce->buffer, produce->capacity) : 0;
 
     if (fd >= 0)
         close(fd);
     if (got > 0) {
         produce->used = (size_t)got;
-        status = check_format(produce, file);
+        status = check_format(produce, is_standard ? "standard input" : file);
     }
     produce->used = produce->capacity = 0;
     return status;
@@ -294,23 +331,20 @@ static int check_format_ahead(struct produce *produce, const char *file)
 /* Finds a misspelt or refused file before anything is appended or created. */
 int produce_check_files(struct produce *produce)
 {
-    int status = CLI_OK;
+    int status = produce->cli->argument_count == 1 ? check_format_ahead(produce, "-", FIRST_INPUT_MS) : CLI_OK;
 
     for (unsigned i = 1; status == CLI_OK && i < produce->cli->argument_count; i++) {
         const char *file = produce->cli->arguments[i];
-        struct stat attributes;
+        struct stat attributes = {0};
 
-        if (strcmp(file, "-") == 0)
-            continue;
-        if (stat(file, &attributes) != 0 || access(file, R_OK) != 0)
+        if (strcmp(file, "-") != 0 && (stat(file, &attributes) != 0 || access(file, R_OK) != 0))
             return cli_error(produce->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "cannot open %s: %s%s",
                              file, strerror(errno),
                              errno == ENOENT ? " (arguments are file names; text to append is read from standard input)"
                                              : "");
         if (S_ISDIR(attributes.st_mode))
             return cli_error(produce->cli, CLI_NO_INPUT, "cannot read %s: it is a directory", file);
-        if (is_text_expected(produce) && can_be_read_twice(file, &attributes))
-            status = check_format_ahead(produce, file);
+        status = check_format_ahead(produce, file, i == 1 ? FIRST_INPUT_MS : 0);
     }
     return status;
 }

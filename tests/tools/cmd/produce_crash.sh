@@ -47,17 +47,38 @@ exits 65 "the line: job-" half < <(yes job-1 | head -c 4096)
 expect "lines of a writer that has died" job-1 "$(uniq mnt/half)"
 exits 0 "" whole < <(printf 'one\ntwo')
 expect "a last line without its newline" "one two" "$(xargs <mnt/whole)"
-exits 65 "cannot split gzip data" packed < <(gzip <lines)
-exits 65 "cannot split UTF-16 data" packed < <(printf '\377\376a\0\n\0')
-expect "bytes of refused files" 0 "$(wc -c <mnt/packed)"
 exits 65 "so one was added" wide < <(printf 'a\0\n\0')
 exits 0 "" zeros -0 < <(printf 'a\0b')
 
 # A refused file leaves no topic of lines behind, which would add a newline to the file if the user takes the advice.
 gzip -k lines
 exits 65 "lines.gz: cannot split gzip data" archive lines lines.gz
-exits 0 "" --whole-file archive lines.gz
+exits 65 "standard input: cannot split gzip data" archive <lines.gz
+printf '\377\376a\0\n\0' >wide.txt
+# pipe_of FILE: descriptor 5 becomes a pipe that holds the whole file, so that no test depends on the writer's speed.
+pipe_of() { exec 5< <(cat "$1") && wait $!; }
+pipe_of lines.gz && exits 65 "cannot split gzip data" archive <&5
+pipe_of lines.gz && exits 65 "cannot split gzip data" archive lines /dev/fd/5
+pipe_of wide.txt && exits 65 "cannot split UTF-16 data" unborn/wide <&5
+python3 -c 'import os, socket, sys
+ours, theirs = socket.socketpair()
+ours.sendall(sys.stdin.buffer.read())
+ours.close()
+os.dup2(theirs.fileno(), 0)
+os.execv(sys.argv[1], sys.argv[1:])' "$WALRUS" produce archive <lines.gz 2>said
+expect "exit code for a socket" 65 $?
+expect "what refused input has created" "" "$("$WALRUS" topic ls | grep 'archive\|unborn')"
+pipe_of lines.gz && exits 0 "" --whole-file archive <&5
 cmp lines.gz mnt/archive || fail "the second attempt has not stored the file as it is"
+pipe_of lines && exits 0 "" checked /dev/fd/5
+same "lines of a pipe that was checked" lines mnt/checked
+printf '\377\376\nrest' >headed
+{ read -r _ && exits 0 "" rest; } <headed
+expect "the rest of a file that was partly read" rest "$(<mnt/rest)"
+
+# Readers may wait for the topic of a silent pipe, so it is created. The refusal then says what is left.
+exits 65 "the empty topic 'late' is for lines" late < <(eventually test -e mnt/late >&2 && cat lines.gz)
+expect "bytes of a refused pipe" 0 "$(wc -c <mnt/late)"
 exits 0 "" drained mnt/.drain/whole
 expect "lines of a file that can be read only once" "one two" "$(xargs <mnt/drained)"
 
