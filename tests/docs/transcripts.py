@@ -17,6 +17,7 @@ VOLATILE = (r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\
 # A command that has waited long says so, and goes on. A slow machine can add these lines to any output.
 WAITING_NOTE = re.compile(r"walrus umount: the daemon does not answer$"
                           r"|walrus umount: unmounted( here)?, but the daemon \(process \d+\) (is )?still "
+                          r"|walrus produce: still waiting: "
                           r"|walrus cluster \w+: (still waiting(:| for node) |nothing has moved for a while"
                           r"|shard \d+ (is waiting for node|has no leader; see) )")
 

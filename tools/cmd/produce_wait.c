@@ -21,7 +21,8 @@
 #define FIRST_PAUSE_US 300U
 #define UNWATCHED_US 20000U /* a watch costs a connection and two threads, so a quick job is polled for */
 #define POLL_MS_MAX 100U
-#define ALONE_POLL_MS 100 /* on a log that no daemon serves */
+#define NO_WORKER_NS UINT64_C(3000000000) /* without an answer; then the user is told if the job still lies there */
+#define ALONE_POLL_MS 100                 /* on a log that no daemon serves */
 
 struct call {
     uint64_t sequence;
@@ -95,15 +96,18 @@ static int note_group(const struct walrus_cursor_info *cursor, void *context)
     return search->other[0] != '\0';
 }
 
+static const char *group_of(const struct produce_wait *wait)
+{
+    return wait->group[0] != '\0' ? wait->group : "default";
+}
+
 static enum walrus_code ask(struct produce_wait *wait, struct call_queue *queue, struct service_topic *topic,
                             struct walrus_error *error)
 {
     struct group_search search = {wait->group};
     enum walrus_code code = wait->group[0] == '\0' ? service_cursor_list(topic, note_group, &search, error) : WALRUS_OK;
-    struct outcome_request request = {.group = wait->group[0] != '\0' ? wait->group : "default",
-                                      .answers_from = queue->answers_from,
-                                      .visit = take_row,
-                                      .context = queue};
+    struct outcome_request request = {
+        .group = group_of(wait), .answers_from = queue->answers_from, .visit = take_row, .context = queue};
 
     if (search.other[0] != '\0')
         exit(cli_error(wait->cli, CLI_USAGE, "the groups '%s' and '%s' both use '%s'; choose one with -g%s",
@@ -257,6 +261,8 @@ static void close_queues(struct produce_wait *wait, struct topic_sleep *sleep)
 struct waiting {
     struct wait_scope scope; /* the first member, so that gives_up() finds the rest */
     uint64_t began_ns, until_ns;
+    uint64_t patience_ns; /* from began_ns to the next check for a worker */
+    bool has_told;
     struct topic_sleep sleep;
 };
 
@@ -264,6 +270,33 @@ struct waiting {
 static int gives_up(struct wait_scope *scope, uint64_t silent_ms)
 {
     return silent_ms > WAIT_FAILOVER_MS && monotonic_ns() >= ((struct waiting *)scope)->until_ns ? ETIMEDOUT : 0;
+}
+
+static bool is_check_due(const struct waiting *waiting)
+{
+    return !waiting->has_told && monotonic_ns() - waiting->began_ns >= waiting->patience_ns;
+}
+
+static void find_untaken(const struct service_job *job, void *sequence)
+{
+    if (job->state == WALRUS_JOB_READY && job->deliveries == 0)
+        *(uint64_t *)sequence = job->sequence;
+}
+
+/* Looks at the job whose answer comes next. Each check may have to open the log, so they become rarer. */
+static void check_for_worker(const struct produce_wait *wait, struct waiting *waiting)
+{
+    const struct call_queue *queue = &wait->queues[wait->order[wait->printed_count]];
+    const uint64_t sequence = queue->calls[queue->printed_count].sequence;
+    uint64_t untaken = WALRUS_NO_JOB;
+    struct service_job_page page = {.from = sequence, .max_jobs = 1, .visit = find_untaken, .context = &untaken};
+
+    (void)service_jobs_list(queue->topic, group_of(wait), &page, &(struct walrus_error){0});
+    waiting->patience_ns *= 2;
+    waiting->has_told = untaken == sequence;
+    if (untaken == sequence)
+        cli_note(wait->cli, "still waiting: no worker has taken job %" PRIu64 " of '%s'", sequence,
+                 queue->identity.name);
 }
 
 /* Not every back end tells of a finished job, so the pause is always a share of the time so far. */
@@ -274,7 +307,8 @@ static void rest(struct produce_wait *wait, struct waiting *waiting, struct look
     if (!has_looked || !look_is_served(look)) { /* a worker or the next daemon needs the log */
         close_queues(wait, &waiting->sleep);
         (void)look_end(look, &(struct walrus_error){0});
-        while (out_idle(&std_out, ALONE_POLL_MS) && monotonic_ns() < wait->until_ns && look_is_same(look)) {
+        while (out_idle(&std_out, ALONE_POLL_MS) && monotonic_ns() < wait->until_ns && look_is_same(look) &&
+               !(has_looked && is_check_due(waiting))) {
         }
     } else if (waited_us < UNWATCHED_US) {
         (void)usleep((useconds_t)MAX(FIRST_PAUSE_US, waited_us / 3));
@@ -307,8 +341,12 @@ static int await_calls(struct produce_wait *wait, struct waiting *waiting, struc
                              noun_for(left, "answer", "answers"), left, noun_for(left, "job", "jobs"));
         if (!has_looked && had_looked && error.code != WALRUS_E_BUSY)
             cli_note(wait->cli, "%s; still waiting", error.message);
-        if (wait->printed_count > printed_count)
+        if (wait->printed_count > printed_count) {
             waiting->began_ns = monotonic_ns() - (uint64_t)UNWATCHED_US * 1000;
+            waiting->patience_ns = NO_WORKER_NS;
+        }
+        if (has_looked && is_check_due(waiting))
+            check_for_worker(wait, waiting);
         rest(wait, waiting, look, has_looked);
     }
     return CLI_BROKEN_PIPE; /* main() reports the error of the output, or ends by the signal */
@@ -316,7 +354,7 @@ static int await_calls(struct produce_wait *wait, struct waiting *waiting, struc
 
 int produce_wait_run(struct produce_wait *wait, struct topic_set *set, struct look *look)
 {
-    static struct waiting waiting = {.scope.gives_up = gives_up};
+    static struct waiting waiting = {.scope.gives_up = gives_up, .patience_ns = NO_WORKER_NS};
 
     /* A handle through the mount may be open only for writing. */
     for (size_t i = 0; i < wait->queue_count && has_info(set) && !cli_goes_through_mount(); i++) {

@@ -24,6 +24,7 @@ caller() {
     sleepers+=($!) caller_pid=$!
     eventually has_jobs "$1"
 }
+has_held_job() { "$WALRUS" job ls -g g --json held | grep -q '"state": *"held"'; }
 has_letter() { "$WALRUS" cat failed | grep -qx "$1"; }
 returns() { # CODE ANSWERS
     eventually process_has_exited "$caller_pid" || return
@@ -96,6 +97,25 @@ returns 0 first
 calls 124 "" 1 -g g --timeout 100ms idle
 calls 66 "" 1 -g nosuch idle
 expect "jobs after a timeout and a refusal" 1 "$("$WALRUS" cat idle)"
+
+# A caller says once that its job has no worker, but not of a job that is held or is not due. Those two callers start
+# first, and last beyond the time of a second note.
+"$WALRUS" topic create held
+worker held -g g held --exec 'until [ -e released ]; do sleep 0.1; done'
+{ echo job && holds_in_time has_held_job; } | "$WALRUS" produce --wait -g g held 2>held.note &
+held_pid=$!
+eventually has_held_job
+"$WALRUS" produce --wait --delay 1h --timeout 7s undue <<<job 2>undue.note &
+undue_pid=$!
+caller lonely 5
+eventually grep -q "no worker has taken job 0 of 'lonely'" said
+wait "$undue_pid"
+touch released
+wait "$held_pid" || fail "the held call: $(cat held.note)"
+"$WALRUS" consume -g g lonely --exec "$DOUBLE"
+returns 0 10
+expect "notes about a missing worker" 1 "$(cat said held.note undue.note | grep -c "no worker")"
+
 caller cancelled "1 2"
 "$WALRUS" job cancel -g g cancelled 0 >/dev/null
 "$WALRUS" consume -g g cancelled --exec "$DOUBLE"
@@ -186,6 +206,7 @@ fi
 caller alone "4 x"
 kill "${sleepers[@]:0:${#sleepers[@]}-1}" 2>/dev/null
 crash
+eventually grep -q "no worker has taken job 0 of 'alone'" said
 eventually "$WALRUS" consume -g g --fail-on 65 alone --exec "$DOUBLE" 2>/dev/null
 returns 1 8
 finish
