@@ -48,6 +48,15 @@ static inline bool cursor_state_slot_is_due(struct walrus_cursor *handle)
     return is_due;
 }
 
+/* Whether the queue file has a reservation of first deliveries that the next strict round is to sync. */
+static inline bool cursor_state_reservation_is_unsynced(struct walrus_cursor *handle)
+{
+    pthread_mutex_lock(&handle->shared->lock);
+    bool is_unsynced = first_delivery_awaits_sync_locked(handle->shared);
+    pthread_mutex_unlock(&handle->shared->lock);
+    return is_unsynced;
+}
+
 /* Lets the cursor reserve from its third read on. With `stops_clock` no read is ever too old to count. */
 static inline void cursor_state_reserve_early(struct walrus_cursor *handle, bool stops_clock)
 {

@@ -9,6 +9,7 @@
 
 #include "../crash/cursor_state.h"
 #include "../support/short_calls.h"
+#include "store/state/log_state.h"
 
 #define TAKE_AT_MOST 40u
 
@@ -449,8 +450,9 @@ static void refuse(struct run *run, const struct grip *grip)
 }
 
 /*
- * After a trim, the log can leave a checkpoint to its thread. Until that has run, a strict acknowledgement can store
- * the position in the queue file. check_lag() sees only the slot.
+ * check_lag() sees only the slot. A strict acknowledgement writes that at once, except in three cases in which it goes
+ * to the queue file and the slot follows: the slot is left to a thread already, the queue file needs a sync anyway, or
+ * the journal syncs the acknowledgement together with its jobs.
  */
 static void await_slot(struct run *run, const struct grip *grip)
 {
@@ -462,8 +464,9 @@ static void acknowledge_by(struct run *run, struct grip grip, size_t at, size_t 
 {
     struct walrus_error error = {0};
     uint64_t sequence = grip.cursor->taken[at].sequence;
-    /* A thread can begin a checkpoint at any moment, so only a run that repeats must write the slot at once. */
-    bool slot_may_lag = !run->repeats || cursor_state_slot_is_due(grip.handle->cursor);
+    bool slot_may_lag =
+        cursor_state_slot_is_due(grip.handle->cursor) || cursor_state_reservation_is_unsynced(grip.handle->cursor);
+    uint64_t synced_end = atomic_load(&grip.topic->handle->durable_sequence);
     bool waits = true;
     enum walrus_code code = WALRUS_OK;
     if (sequence % 2 == 0)
@@ -475,9 +478,12 @@ static void acknowledge_by(struct run *run, struct grip grip, size_t at, size_t 
     if (interval_of(run, &grip) == 0)
         model_promise_done(grip.cursor, sequence, count);
     run->tally.acknowledged += count;
+    uint64_t low = model_low(grip.cursor, grip.topic->first);
+    /* The journal may have begun to take rounds with this one. */
+    slot_may_lag |= synced_end < low && atomic_load(&run->log->journal.rounds.are_taken);
     if (slot_may_lag && interval_of(run, &grip) == 0)
         await_slot(run, &grip);
-    check_lag(run, &grip, model_low(grip.cursor, grip.topic->first), UINT64_MAX);
+    check_lag(run, &grip, low, UINT64_MAX);
 }
 
 void acknowledge(struct run *run)

@@ -12,7 +12,7 @@
  * them all, and otherwise records in the queue file. The slot then follows a moment later (checkpoint_soon_locked()).
  * Only acknowledgements that overlap can leave it behind: one that finds it lagging for another reason writes it first.
  * Jobs that are not durable yet also get records, because the journal can sync those together with them
- * (queue_round.h).
+ * (queue_round.h). So does a round that finds an unsynced reservation in the queue file (first_delivery.h).
  *
  * The cursor's lock is free during the sync, so other consumers go on taking. Meanwhile the round holds the entries,
  * without a lease: nobody else gets them, and they count as unfinished. They are finished only after the sync. If it
