@@ -92,7 +92,7 @@ class Moves(unittest.TestCase):
 
 class Outage(unittest.TestCase):
     def test_those_who_wait_outlast_a_shard_without_a_majority(self):
-        with Cluster("--election-timeout", "500ms", "--write-timeout", "2s") as cluster:
+        with Cluster("--election-timeout", "500ms") as cluster:
             cluster.found()
             home = node_of(cluster, *holders(convert(cluster, 1, "--copies", 1), 1))
             user = next(node for node in cluster.nodes if node is not home)
@@ -102,6 +102,7 @@ class Outage(unittest.TestCase):
                      Command(user, "follower", "cat", user.mount / ".follow" / "t")]
             wait_until(lambda: insist(user, "produce", "t", input="before\n") or files[1].output(), "all follow")
             # A read that is taking an entry fails in an outage, on any node. This one must be idle by then.
+            # SIGSTOP ends that: it interrupts the read, and cat begins a new one when it continues.
             wait_until(lambda: files[0].output() == user.walrus("cat", "t") and
                        int(user.walrus("cursor", "get", "-g", "queue", "t")) == files[0].output().count("\n"),
                        "the queue is consumed")
