@@ -197,7 +197,7 @@ stop
 mkdir small
 if mount -t tmpfs -o size=32m small small 2>/dev/null || leave_out "a small disk needs the right to mount"; then
     export WALRUS_DATA_DIR=$WORK/small/data DATA=$WORK/small/data
-    export WALRUS_COMPRESS=off # in a slow run, packing the earlier results would make room
+    export WALRUS_COMPRESS=off # a full log packs the earlier results, which may make enough room
     for daemon in yes no; do
         [ $daemon = no ] || start -o transport=plain
         fresh "full-$daemon" 1
