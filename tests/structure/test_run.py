@@ -27,10 +27,10 @@ foreach name, parts : {
   'PROGRAMS': ['tools/cli', ['programs', 'threads']],
   'LINT': ['lint', 'lint'],
 }
-  test(name, find_program('tests' / parts[0] / 'test.sh'), args: name, suite: parts[1], depends: made)
+  test(name, find_program('tests' / parts[0] / 'test.sh'), args: name, suite: parts[1], depends: made, timeout: 0)
 endforeach
 test('BUG', find_program('tests/support/known_bug'), args: ['lost', 'sh', '-c', 'eval "${BUG-echo lost; exit 1}"'],
-  should_fail: true, suite: ['plain', 'known-bug'])
+  should_fail: true, suite: ['plain', 'known-bug'], timeout: 0)
 """
 
 
@@ -48,9 +48,9 @@ class Run(unittest.TestCase):
         (cls.top / "meson.build").write_text(PROJECT)
         shutil.copy(TESTS.parent / "meson_options.txt", cls.top)
 
-    def start(self, *arguments, **variables):
+    def start(self, *arguments, options=("--no-install",), **variables):
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("WALRUS_")}
-        return subprocess.run([self.top / "tests/run", "--no-install", *arguments], env=inherited | variables,
+        return subprocess.run([self.top / "tests/run", *options, *arguments], env=inherited | variables,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def expect(self, counts, *arguments, **variables):
@@ -145,8 +145,8 @@ class Run(unittest.TestCase):
         installer.chmod(0o755)
         for arguments, wanted in ((["UNIT"], ["test"]), (["EXTRA"], ["test", "all-tests"]),
                                   (["--only", "lint"], ["test", "lint"])):
-            output = subprocess.check_output([self.top / "tests/run", *arguments], stderr=subprocess.STDOUT, text=True)
-            self.assertEqual(re.findall(r"installing (\S+)", output), wanted)
+            done = self.start(*arguments, options=())
+            self.assertEqual((done.returncode, re.findall(r"installing (\S+)", done.stdout)), (0, wanted), done.stdout)
 
     def test_each_test_has_its_own_namespaces(self):
         if subprocess.run(["unshare", "--pid", "--net", "--mount", "true"], stderr=subprocess.DEVNULL).returncode != 0:
