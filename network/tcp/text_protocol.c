@@ -5,9 +5,10 @@
  * to one topic are appended as one batch, before any other request runs. GET consumes one entry as the default group.
  * Equal GETs in a row share one read, and so one sync.
  *
- * A failed batch gives each of its PUTs the same error. A GET has consumed its entry before the reply is sent, so a
- * client that disconnects loses it. A length beyond the limit ends the connection, because the next request cannot be
- * found. A topic that was deleted while the session kept it open is looked up again by name.
+ * A failed batch gives each of its PUTs the same error. So does a failed read with its GETs, because after a timeout it
+ * may still consume an entry for each. A GET has consumed its entry before the reply is sent, so a client that
+ * disconnects loses it. A length beyond the limit ends the connection, because the next request cannot be found. A
+ * topic that was deleted while the session kept it open is looked up again by name.
  */
 #include "network/tcp/text_protocol.h"
 
@@ -234,7 +235,8 @@ static enum walrus_code get(struct text_session *session, struct kept_topic *kep
         code = consumer_read(kept->consumer, &limits, 0, entries, error);
     if (code != WALRUS_OK)
         return code;
-    session->answered_count = entries->count > 0 ? entries->count : session->equal_count;
+    if (entries->count > 0)
+        session->answered_count = entries->count;
     for (size_t i = 0; i < session->answered_count; i++) {
         if (entries->count == 0)
             reply_plain(session->replies, "EMPTY");
@@ -332,7 +334,8 @@ static void execute(struct text_session *session, const uint8_t *text, size_t si
                        (const char *)request.verb.data, request.topic.data == NULL ? "topic" : "payload");
         text_reply_error(replies, message);
     } else if (equals(request.verb, "GET")) {
-        on_topic(session, request.topic, get, 1);
+        session->answered_count = session->equal_count;
+        on_topic(session, request.topic, get, session->equal_count);
     } else if (equals(request.verb, "STATE")) {
         state(session, request.topic);
     } else {

@@ -9,6 +9,10 @@ test('tcp protocol', python, args: ['-B', files('test_protocol.py')], env: tcp_e
 test('tcp connect', executable('test_connect', 'test_connect.c', include_directories: test_includes,
   dependencies: [service_dep, cmocka]), suite: 'unit')
 
+test('tcp joined gets', executable('test_joined_gets', 'test_joined_gets.c', include_directories: test_includes,
+  link_whole: consumer_rig, link_args: '-Wl,--wrap=walrus_cursor_acknowledge,--wrap=consumer_read',
+  dependencies: [service_dep, cmocka]), suite: 'unit')
+
 if have_cluster
   test('tcp tls', executable('test_tls', 'test_tls.c', link_whole: control_rig, include_directories: test_includes,
     dependencies: [service_dep, cmocka]), args: walrus_cli, suite: ['unit', 'threads'], timeout: 120)
