@@ -8,5 +8,7 @@ on_backends += {
   'segment_numbers': [files('test_segment_numbers.c'), ['unit']],
 }
 on_memory += {
+  'journal_batches': files('test_journal_batches.c'),
+  'journal_full_disk': files('test_journal_full_disk.c'),
   'journal_limits': files('test_journal_limits.c'),
 }

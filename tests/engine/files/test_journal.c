@@ -2,73 +2,16 @@
  * test_journal.c - synced appends to several topics that became durable in the journal: they are found there when their
  * places lack them, whatever is broken; and it is empty as soon as it is not needed any more.
  */
-#include "temp_log.h"
+#include "journaled_topics.h"
 
 #include <pthread.h>
 
 #include "base/bytes.h"
-#include "format/block_header.h"
 #include "format/file_header.h"
 #include "format/journal_frame.h"
 #include "format/record_header.h"
-#include "io/ballast.h"
 
-#define TOPICS 4u
-#define ROUNDS 10u
-#define LENGTH 100u
-#define LONG_LENGTH 760u /* a block's header and five such records fill a page exactly */
-#define LONG_ROUNDS 11u
-#define JOURNAL "journal"
-#define SEGMENT "segment-0000000000000001"
 #define FRAME_BYTES (32 + TOPICS * (16 + 32 + LENGTH))
-
-static const char *const topic_names[TOPICS] = {"a", "b", "c", "d"};
-
-/* Journals from the first sync on that it serves, if its size allows. */
-static void set_options(struct temp_log *temp, uint64_t journal_bytes)
-{
-    temp->options.sync.mode = WALRUS_SYNC_EACH;
-    temp->options.journal_bytes = journal_bytes;
-}
-
-static uint64_t key_of(unsigned topic, uint64_t sequence)
-{
-    return (uint64_t)topic * 1000 + sequence;
-}
-
-static void open_topics(struct temp_log *temp, struct walrus_topic *topics[TOPICS])
-{
-    temp_log_open(temp);
-    for (unsigned i = 0; i < TOPICS; i++)
-        topics[i] = open_topic(temp, topic_names[i], WALRUS_FRAMING_WRITE, WALRUS_SYNC_INHERIT);
-}
-
-static void close_topics(struct temp_log *temp, struct walrus_topic *topics[TOPICS])
-{
-    for (unsigned i = 0; i < TOPICS; i++)
-        walrus_topic_close(topics[i]);
-    temp_log_close(temp);
-}
-
-/* An entry for each topic, and one sync for all. */
-static void append_round_of(struct walrus_topic *topics[TOPICS], size_t length)
-{
-    struct walrus_pending pending[TOPICS];
-    uint8_t data[LONG_LENGTH];
-    for (unsigned i = 0; i < TOPICS; i++) {
-        struct walrus_receipt receipt;
-        struct walrus_slice slice = {data, length};
-        payload_fill(data, length, key_of(i, info_of(topics[i]).next_sequence));
-        OK(walrus_append_start(topics[i], &slice, 1, 0, &pending[i], &receipt, &failure));
-    }
-    for (unsigned i = 0; i < TOPICS; i++)
-        OK(walrus_append_complete(topics[i], &pending[i], &failure));
-}
-
-static void append_round(struct walrus_topic *topics[TOPICS])
-{
-    append_round_of(topics, LENGTH);
-}
 
 /* The first round makes the topics' blocks, for which the file itself is synced; the others go to the journal. */
 static void append_rounds(struct temp_log *temp, void *context)
@@ -79,11 +22,6 @@ static void append_rounds(struct temp_log *temp, void *context)
     open_topics(temp, topics);
     for (unsigned i = 0; i < ROUNDS; i++)
         append_round(topics);
-}
-
-static bool journal_holds_something(const struct temp_log *temp)
-{
-    return file_exists(temp, JOURNAL) && file_size(temp, JOURNAL) > 0;
 }
 
 static uint64_t place_of(const struct temp_log *temp, unsigned topic, uint64_t sequence)
@@ -101,28 +39,6 @@ static void lose_places(const struct temp_log *temp, unsigned round)
         for (unsigned i = 0; i < TOPICS; i++)
             file_write(temp, SEGMENT, zeros, sizeof(zeros), place_of(temp, i, round));
     }
-}
-
-static void assert_topic(struct walrus_topic *topic, unsigned number, uint64_t count)
-{
-    struct walrus_position position = {0};
-    struct walrus_entries entries = {0};
-    struct walrus_read_limits limits = {.max_bytes = 1u << 20};
-    assert_int_equal(info_of(topic).next_sequence, count);
-    OK(walrus_read_entries(topic, &position, &limits, &entries, &failure));
-    assert_int_equal(entries.count, count);
-    for (size_t i = 0; i < entries.count; i++)
-        assert_true(payload_is(entries.items[i].data, entries.items[i].length, key_of(number, i)));
-    walrus_entries_free(&entries);
-}
-
-static void assert_rounds(struct temp_log *temp, uint64_t count)
-{
-    struct walrus_topic *topics[TOPICS];
-    open_topics(temp, topics);
-    for (unsigned i = 0; i < TOPICS; i++)
-        assert_topic(topics[i], i, count);
-    close_topics(temp, topics);
 }
 
 /* A log whose entries but for the first round are in the journal only. */
@@ -423,21 +339,6 @@ static void who_has_no_use_for_it_has_none(void **state)
     close_topics(temp, topics);
 }
 
-static void without_room_for_it_appends_go_on(void **state)
-{
-    struct temp_log *temp = *state;
-    struct walrus_topic *topics[TOPICS];
-    NEEDS_FAULTS(temp);
-    set_options(temp, 1 << 20);
-    temp_limit_disk(temp, 600 << 10);
-    open_topics(temp, topics);
-    for (unsigned i = 0; i < 3 * ROUNDS; i++)
-        append_round(topics);
-    assert_false(journal_holds_something(temp));
-    close_topics(temp, topics);
-    assert_rounds(temp, 3 * ROUNDS);
-}
-
 /* Whatever fails while what it holds is put in its place: the next open finds all. */
 static void an_error_of_the_replay_costs_nothing(void **state)
 {
@@ -461,148 +362,6 @@ static void an_error_of_the_replay_costs_nothing(void **state)
         } while (memory_disk_fault_hits(temp->disk, kind) > hits);
     }
     image_free(&image);
-}
-
-/*
- * The last entries of each topic stand in the second page of a block. With a context, a record spans both pages, and
- * the first topic is deleted.
- */
-static void append_long_rounds(struct temp_log *temp, void *context)
-{
-    struct walrus_topic *topics[TOPICS];
-    temp_log_close(temp);
-    open_topics(temp, topics);
-    for (unsigned i = 0; i < LONG_ROUNDS; i++)
-        append_round_of(topics, context ? LONG_LENGTH - 100 : LONG_LENGTH);
-    if (!context)
-        return;
-    uint64_t before = file_disk_bytes(temp, SEGMENT);
-    walrus_topic_close(topics[0]);
-    REQUIRE(walrus_topic_delete(temp->log, topic_names[0], &failure) == WALRUS_OK);
-    run_janitor(temp);
-    REQUIRE(file_disk_bytes(temp, SEGMENT) < before);
-}
-
-static void punch(const struct temp_log *temp, uint64_t offset, uint64_t bytes)
-{
-    struct io *io = memory_disk_open(temp->disk);
-    struct io_file *file = NULL;
-    assert_int_equal(io->ops->open(io, SEGMENT, 0, &file), 0);
-    assert_int_equal(file->ops->punch(file, offset, bytes), 0);
-    assert_int_equal(file->ops->sync(file), 0);
-    file->ops->close(file);
-    io->ops->destroy(io);
-}
-
-/* After a power cut, a copy has a hole where the original had reserved space. */
-static void a_full_disk_does_not_cost_what_belongs_into_a_hole(void **state)
-{
-    struct temp_log *temp = *state;
-    uint8_t last[LONG_LENGTH];
-    NEEDS_FAULTS(temp);
-    set_options(temp, 60 << 10);
-    payload_fill(last, sizeof(last), key_of(0, LONG_ROUNDS - 1));
-    for (unsigned damages_header = 0; damages_header < 2; damages_header++) {
-        struct walrus_log *log = NULL;
-        in_child(temp, append_long_rounds, NULL);
-        uint64_t page = file_find(temp, SEGMENT, last, sizeof(last)) / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT;
-        assert_int_equal(file_find(temp, SEGMENT, last, sizeof(last)) - page, 2 * RECORD_HEADER_BYTES + LONG_LENGTH);
-        punch(temp, page, BLOCK_ALIGNMENT);
-        if (damages_header)
-            file_flip(temp, SEGMENT, page - BLOCK_ALIGNMENT + 40, 0);
-        temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
-        FAILS(WALRUS_E_NO_SPACE, temp_log_try_open(temp, &log, &failure));
-        temp_limit_disk(temp, 0);
-        assert_rounds(temp, LONG_ROUNDS);
-        temp_log_erase(temp);
-    }
-}
-
-/* The clean mark may list the block, which then needs no header. */
-static void a_block_with_a_zeroed_header_is_no_freed_one(void **state)
-{
-    static const uint8_t zeros[BLOCK_HEADER_FIXED];
-    struct temp_log *temp = *state;
-    struct walrus_log *log = NULL;
-    uint8_t last[LONG_LENGTH];
-    NEEDS_FAULTS(temp);
-    set_options(temp, 60 << 10);
-    payload_fill(last, sizeof(last), key_of(0, LONG_ROUNDS - 1));
-    in_child(temp, append_long_rounds, NULL);
-    uint64_t page = file_find(temp, SEGMENT, last, sizeof(last)) / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT;
-    punch(temp, page, BLOCK_ALIGNMENT);
-    file_write(temp, SEGMENT, zeros, sizeof(zeros), page - BLOCK_ALIGNMENT);
-    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
-    FAILS(WALRUS_E_NO_SPACE, temp_log_try_open(temp, &log, &failure));
-    assert_true(journal_holds_something(temp));
-}
-
-static void a_replay_on_a_full_disk_draws_on_the_ballast(void **state)
-{
-    static const enum walrus_access ways[] = {WALRUS_READ_WRITE, WALRUS_READ_UNTIL_CHANGED};
-    static const uint8_t ballast[32 << 10] = {1};
-    struct temp_log *temp = *state;
-    uint8_t last[LONG_LENGTH];
-    NEEDS_FAULTS(temp);
-    set_options(temp, 60 << 10);
-    payload_fill(last, sizeof(last), key_of(0, LONG_ROUNDS - 1));
-    for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
-        in_child(temp, append_long_rounds, NULL);
-        punch(temp, file_find(temp, SEGMENT, last, sizeof(last)) / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT, BLOCK_ALIGNMENT);
-        file_put(temp, BALLAST_NAME, ballast, sizeof(ballast));
-        temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
-        temp->options.access = ways[i];
-        temp_log_open(temp);
-        walrus_log_pause_retention(temp->log, false); /* it counts as a change */
-        assert_false(journal_holds_something(temp));
-        temp_log_close(temp);
-        temp->options.access = WALRUS_READ_WRITE;
-        temp_limit_disk(temp, 0);
-        assert_rounds(temp, LONG_ROUNDS);
-        temp_log_erase(temp);
-    }
-}
-
-/* A btrfs quota can refuse a truncation. */
-static void a_reader_that_becomes_a_writer_truncates_with_the_ballast(void **state)
-{
-    static const uint8_t ballast[32 << 10] = {1};
-    struct temp_log *temp = *state;
-    NEEDS_FAULTS(temp);
-    set_options(temp, 60 << 10);
-    in_child(temp, append_long_rounds, NULL);
-    file_put(temp, BALLAST_NAME, ballast, sizeof(ballast));
-    temp->options.access = WALRUS_READ_UNTIL_CHANGED;
-    temp_log_open(temp);
-    memory_disk_fail(temp->disk, MEMORY_DISK_TRUNCATE, 1, EDQUOT, MEMORY_FAULT_ONCE);
-    walrus_log_pause_retention(temp->log, false);
-    assert_int_equal(memory_disk_fault_hits(temp->disk, MEMORY_DISK_TRUNCATE), 1);
-    assert_false(log_info_of(temp).read_only);
-    assert_false(journal_holds_something(temp));
-    temp_log_close(temp);
-}
-
-static void freed_blocks_need_no_room(void **state)
-{
-    struct temp_log *temp = *state;
-    bool deletes = true;
-    NEEDS_FAULTS(temp);
-    set_options(temp, 60 << 10);
-    for (unsigned pages = 0; pages < 4; pages++) {
-        in_child(temp, append_long_rounds, &deletes);
-        assert_true(journal_holds_something(temp));
-        temp_limit_disk(temp, memory_disk_used_bytes(temp->disk) + pages * BLOCK_ALIGNMENT);
-        temp_log_open(temp);
-        assert_false(journal_holds_something(temp));
-        temp_limit_disk(temp, 0);
-        for (unsigned i = 1; i < TOPICS; i++) {
-            struct walrus_topic *topic = open_topic(temp, topic_names[i], WALRUS_FRAMING_WRITE, WALRUS_SYNC_INHERIT);
-            assert_topic(topic, i, LONG_ROUNDS);
-            walrus_topic_close(topic);
-        }
-        temp_log_close(temp);
-        temp_log_erase(temp);
-    }
 }
 
 /* The next open finds there what it holds all the same. */
@@ -729,13 +488,7 @@ int main(void)
         LOG_TEST(a_blot_stays),
         LOG_TEST(a_full_journal_begins_anew),
         LOG_TEST(who_has_no_use_for_it_has_none),
-        LOG_TEST(without_room_for_it_appends_go_on),
         LOG_TEST(an_error_of_the_replay_costs_nothing),
-        LOG_TEST(a_full_disk_does_not_cost_what_belongs_into_a_hole),
-        LOG_TEST(a_block_with_a_zeroed_header_is_no_freed_one),
-        LOG_TEST(a_replay_on_a_full_disk_draws_on_the_ballast),
-        LOG_TEST(a_reader_that_becomes_a_writer_truncates_with_the_ballast),
-        LOG_TEST(freed_blocks_need_no_room),
         LOG_TEST(one_that_cannot_be_emptied_stays),
         LOG_TEST(what_does_not_fit_goes_its_own_way),
         LOG_TEST(threads_share_it),

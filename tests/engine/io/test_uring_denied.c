@@ -35,6 +35,8 @@ static struct walrus_log *child_open(const struct temp_log *temp)
     return log;
 }
 
+static unsigned batch_flags;
+
 /* Batches in many runs, and reads over many blocks: what goes through io_uring where there is one. */
 static void child_works(struct walrus_log *log, const char *name)
 {
@@ -48,8 +50,8 @@ static void child_works(struct walrus_log *log, const char *name)
         slices[i] = (struct walrus_slice){bytes[i], sizeof(bytes[i])};
     }
     require_ok(walrus_append(topic, bytes[0], sizeof(bytes[0]), 0, NULL, &error), &error);
-    require_ok(walrus_append_batch(topic, slices + 1, 149, 0, NULL, &error), &error);
-    require_ok(walrus_append_batch(topic, slices + 150, 150, WALRUS_DURABLE, NULL, &error), &error);
+    require_ok(walrus_append_batch(topic, slices + 1, 149, batch_flags, NULL, &error), &error);
+    require_ok(walrus_append_batch(topic, slices + 150, 150, WALRUS_DURABLE | WALRUS_USE_RING, NULL, &error), &error);
     struct walrus_position position = {0};
     struct walrus_entries entries = {0};
     for (uint64_t next = 0; next < 300; next += entries.count) {
@@ -177,9 +179,10 @@ static void each_error(void **state, void (*body)(struct temp_log *temp, int arg
 {
     struct temp_log *temp = *state;
     static const int errors[] = {EPERM, ENOSYS};
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < 4; i++) {
+        batch_flags = i < 2 ? WALRUS_USE_RING : 0; /* the two submit by different calls */
         temp_log_erase(temp);
-        run_in_child(temp, body, errors[i]);
+        run_in_child(temp, body, errors[i % 2]);
         assert_all_there(temp);
     }
 }
