@@ -2,8 +2,8 @@ subdir('base')
 subdir('text')
 subdir('control')
 subdir('conformance')
-subdir('core')
 subdir('consumer')
+subdir('core')
 if not with_network
   subdir_done()
 endif

@@ -9,3 +9,7 @@ test('service rules', executable('test_rules', 'test_rules.c', include_directori
 
 test('topic history', executable('test_topic_history', 'test_topic_history.c', dependencies: [service_dep, cmocka]),
   suite: 'unit')
+
+test('service excerpts', executable('test_excerpts', 'test_excerpts.c', include_directories: test_includes,
+  link_whole: consumer_rig, link_args: '-Wl,--wrap=walrus_cursor_acknowledge', dependencies: [service_dep, cmocka]),
+  suite: 'unit')

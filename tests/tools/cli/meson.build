@@ -21,6 +21,9 @@ if with_network
   test('tools client replies', python, args: [files('client_replies.py'), walrus_cli], suite: 'programs', timeout: 120)
 endif
 
+test('tools excerpt names', executable('test_excerpt_names', 'test_excerpt_names.c', '../../../tools/cli/excerpts.c',
+  dependencies: [service_dep, cmocka]), suite: 'unit')
+
 if get_option('mount')
   test('tools first steps', bash, args: files('first_steps.sh'), depends: [walrus_tool, walrusfs],
     env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 120)

@@ -33,6 +33,30 @@ for command in cat tail "topic config" "topic config --sync=each"; do
     expect 64 "$WALRUS" $command ""
 done
 
+# ---- more topics, longer names and longer texts than one request takes
+long=many/$(printf '%0250d/' 1 2 3)
+many=(many/{100..229} many/parted "$long"{230..237})
+mkdir -p "$tmp/files/$long"
+touch "$tmp/files/many/parted"
+expect 0 "$WALRUS" topic create --partitions 2 many/parted # it is left out of the answer
+for name in "${many[@]}"; do
+    [ "$name" != many/parted ] || continue
+    i=${name##*/}
+    width=$((i % 10 == 0 ? 32762 + i % 3 : i)) # some topics have 32 KiB, or one byte more or less
+    printf '%s\n%0*d\n' "$i" "$width" "$i" >"$tmp/files/$name"
+    printf '%s\t%s\n%s\t%0*d\n' "$name" "$i" "$name" "$width" "$i"
+done >"$tmp/batch"
+echo COMMIT >>"$tmp/batch"
+expect 0 "$WALRUS" batch <"$tmp/batch"
+as_on_files() {
+    expect 0 "$WALRUS" "$@" "${many[@]}"
+    (cd "$tmp/files" && "$@" "${many[@]}") >"$tmp/wanted"
+    cmp <(grep -v '^==>\|^$' "$tmp/out") <(grep -v '^==>\|^$' "$tmp/wanted") >&2 || fail "$* differs on topics"
+}
+as_on_files cat
+as_on_files tail -n 1
+as_on_files grep -n '[07]$'
+
 # ---- topic config
 expect 0 "$WALRUS" topic config logs/a retention=all logs/p
 expect 0 "$WALRUS" topic config --json logs logsother
