@@ -100,6 +100,7 @@ void rename_topic(struct run *run)
     if (code == WALRUS_OK) {
         struct walrus_node node;
         size_t former = *own;
+        note_limit(run, topic); /* the policy of the old directory has held until now */
         *own = run->names[other];
         run->names[other] = former;
         topic->name_durable = true;

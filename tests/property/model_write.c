@@ -181,6 +181,7 @@ void configure_topic(struct run *run)
         return;
     }
     must(run, code, &error, "configure");
+    note_limit(run, topic); /* the old policy has held until now */
     if (which & WALRUS_SET_SYNC)
         topic->sync = settings.sync;
     if (which & WALRUS_SET_RETENTION) {
@@ -211,6 +212,7 @@ void configure_directory(struct run *run)
     if (!exists && code == WALRUS_E_NOT_FOUND)
         return;
     must(run, code, &error, "configure a directory");
+    note_limits(run); /* the old policy has held until now */
     if (which & WALRUS_SET_SYNC)
         own->sync = wanted.sync;
     if (which & WALRUS_SET_RETENTION) {
