@@ -82,8 +82,12 @@ static void what_is_behind_a_batch_is_shown_after_it(void **state)
     assert_int_equal(pthread_create(&single, NULL, append_durable_single, stopped.topics[1]), 0);
     EVENTUALLY(atomic_load(&stopped.topics[1]->durable_sequence) == 3);
     EVENTUALLY(other_threads_sleep()); /* it would be shown now, if it did not wait */
-    assert_int_equal(info_of(stopped.topics[1]).next_sequence, 1);
+    /* Not through walrus_topic_info(), which takes the lock of the names. That comes before a topic's. */
+    pthread_mutex_lock(&stopped.topics[1]->lock);
+    const uint64_t shown = stopped.topics[1]->visible.sequence;
+    pthread_mutex_unlock(&stopped.topics[1]->lock);
     pthread_mutex_unlock(&stopped.topics[0]->lock);
+    assert_int_equal(shown, 1);
     pthread_join(batch, NULL);
     pthread_join(single, NULL);
     memory_disk_knobs(temp->disk)->on_operation = NULL;
