@@ -12,6 +12,8 @@
 #define ROUND_BYTES ((uint64_t)256 << 10)
 #define ROUND_NS UINT64_C(1000000000)
 
+#define LOCK_WAIT_NS UINT64_C(1000000000)
+
 static bool is_from_tail(const struct request *request)
 {
     return tail_is(&open_file_of(request)->tail, fuse_req_ctx(request->req)->pid);
@@ -108,14 +110,15 @@ void take_hooks_polled(struct take_hooks *hooks, const struct request *request)
 }
 
 /*
- * A tail that closes the file and lives on, as after a rotation, will still write what it holds. If another call has
- * the file, the tail only keeps a note that it may not need.
+ * A tail that closes the file and lives on, as after a rotation, will still write what it holds. The thread that
+ * has answered its last read may still have the file. If a call keeps it for long, the note only goes back too far.
  */
 static void look_at_tail(struct take_hooks *hooks, struct open_file *file, pid_t closer)
 {
     struct cut_off *cut_off = &hooks->cut_off;
     struct requester_state state;
-    if (pthread_mutex_trylock(&file->mutex) != 0) {
+    const struct timespec end = timespec_of(realtime_ns() + LOCK_WAIT_NS);
+    if (pthread_mutex_timedlock(&file->mutex, &end) != 0) {
         return;
     }
     if ((tail_is(&file->tail, closer) && requester_read_state(closer, &state) && state.has_memory) ||
