@@ -37,6 +37,11 @@ static bool reply_lost(struct request *request, bool may_wait)
 static const struct file_kind file_kind_lost = {
     .read = reply_lost, .write = reply_lost, .sync = reply_lost, .punch = reply_lost};
 
+bool fs_file_is_lost(const struct open_file *file)
+{
+    return file->kind == &file_kind_lost;
+}
+
 /* Other versions read these names: never change one. */
 static const struct {
     const char *name;

@@ -20,6 +20,9 @@ void fs_save_file(struct open_file *file, bool is_lost, struct handover *state);
 /* In front of those fields, has the effect of `is_lost`. */
 void fs_save_loss(bool is_directory, struct handover *state);
 
+/* True if the file has come back as one that fails with EIO. */
+bool fs_file_is_lost(const struct open_file *file);
+
 /*
  * After fs_start() and before any request. Returns 0 or an errno; then call fs_stop() and fs_abandon(). A file whose
  * topic or group was deleted comes back as one that fails with ESTALE.

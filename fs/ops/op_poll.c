@@ -7,6 +7,7 @@
 
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
+#include "fs/ops/fs_handover.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
 #include "fs/state/waiting.h"
@@ -75,6 +76,7 @@ void op_poll(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_inf
         fuse_pollhandle_destroy(handle);
     }
     if (request != NULL) {
-        fuse_reply_poll(req, READABLE | WRITABLE);
+        /* By POLLRDHUP a worker on the mount learns that a crash has taken its jobs away. */
+        fuse_reply_poll(req, READABLE | WRITABLE | (fs_file_is_lost(open_file_of(request)) ? POLLRDHUP : 0));
     }
 }

@@ -75,6 +75,12 @@ enum walrus_code mounted_check_name(const char *name, struct walrus_error *error
 
 /* ---- requests ---------------------------------------------------------------------------------------------------- */
 
+/* A request file gives EIO only after a revival. The log's own errors come in the reply. */
+static int status_of_connection(int status)
+{
+    return is_gone(status) || status == EIO ? ECONNRESET : status;
+}
+
 /* These two return 0 or an errno. */
 static int write_message(int fd, const struct buffer *message)
 {
@@ -135,12 +141,11 @@ int mounted_exchange(struct connection *connection, uint32_t call, const struct 
     if (status == ENOTCONN || status == ENOTTY)
         return EPIPE;
     if (status != 0)
-        return is_gone(status) ? ECONNRESET : status;
+        return status_of_connection(status);
     mounted->daemon = (pid_t)frame.daemon;
     mounted->is_replica = (frame.flags & REQUEST_FILE_REPLICA) != 0;
     *reply_code = frame.code;
-    status = read_reply(mounted->request_fd, &frame, &connection->body);
-    return is_gone(status) ? ECONNRESET : status;
+    return status_of_connection(read_reply(mounted->request_fd, &frame, &connection->body));
 }
 
 /* ---- names ------------------------------------------------------------------------------------------------------- */

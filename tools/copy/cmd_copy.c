@@ -192,12 +192,17 @@ static void close_logs(struct copy_command *command, bool keeps_served)
         command->scans_ms = 0;
 }
 
+/* A revived mount answers a lookup, although the connection through it has ended. */
+static bool is_reached(struct service *log)
+{
+    return !service_is_cut_off(log) && service_lookup(log, "", &(struct walrus_node){0}, NULL) == WALRUS_OK;
+}
+
 /* After a failure: true if it came from a log that has to be opened again. */
 static bool has_lost_log(struct copy_command *command, const struct walrus_error *error)
 {
     for (struct side *side = command->sides; side <= &command->sides[TARGET]; side++) {
-        if (cli_stop_signal() != 0 || *side->log == NULL ||
-            service_lookup(*side->log, "", &(struct walrus_node){0}, NULL) == WALRUS_OK)
+        if (cli_stop_signal() != 0 || *side->log == NULL || is_reached(*side->log))
             continue;
         cli_note(command->copier.cli, "lost the %s: %s", side->noun, error->message);
         side->is_awaited = true;

@@ -14,6 +14,7 @@ start -o allow_other,revive_reset=0
 
 holds() { [ "$(xargs <"$1")" = "$2" ]; }
 holds_or_has_exited() { holds "$1" "$2" || process_has_exited "$3"; }
+has_copied() { holds <("${as_other[@]}" ./walrus -D copies/data cat shared) "$1"; }
 # After the keeper has started a new daemon, the mount answers again.
 kill_daemon() {
     local daemon
@@ -24,31 +25,39 @@ kill_daemon() {
 }
 
 # The other user has no socket, and goes through the mount.
+as_other=(setpriv --reuid 4242 --regid 4242 --clear-groups)
 echo one | tee mnt/lines mnt/jobs mnt/input mnt/shared >/dev/null
-chown 4242 mnt/shared
-job='cat >>began; until [ -e go ]; do sleep 0.02; done'
+mkdir copies
+chown 4242 mnt/shared copies
+job='cat; until [ -e go ]; do sleep 0.02; done'
 ./walrus -D mnt consume --follow --consistency at-least-once:1 lines >printed 2>printer.said &
 printer=$!
-./walrus -D mnt consume --follow --exec "$job" jobs 2>worker.said &
+./walrus -D mnt consume --follow --exec "$job" jobs >began 2>worker.said &
 worker=$!
 ./walrus -D mnt pipe --follow input output cat 2>pipe.said &
 pipe=$!
-setpriv --reuid 4242 --regid 4242 --clear-groups ./walrus consume --follow --exec cat ./mnt/shared >other 2>other.said &
+"${as_other[@]}" ./walrus consume --follow --exec "$job" ./mnt/shared >other 2>other.said &
 other=$!
+"${as_other[@]}" ./walrus copy --follow ./mnt/shared --to copies/data 2>copier.said &
+copier=$!
 eventually holds printed one
 eventually holds began one
 eventually holds mnt/output one
-./walrus job wait ./mnt/shared
+eventually holds other one
+eventually has_copied one
 kill_daemon
+# The running jobs are ended, because the next daemon hands them out again.
 eventually holds_or_has_exited began "one one" "$worker"
+eventually holds_or_has_exited other "one one" "$other"
 touch go
 echo two | tee -a mnt/lines mnt/jobs mnt/input mnt/shared >/dev/null
 eventually grep -q two printed
 eventually holds began "one one two"
 eventually holds mnt/output "one two"
-eventually holds other "one two"
-kill "$other"
-wait "$other"
+eventually holds other "one one two"
+eventually has_copied "one two"
+kill "$other" "$copier"
+wait "$other" "$copier"
 grep -q 'connected again' worker.said || fail "the worker said: $(<worker.said)"
 
 stop
@@ -56,30 +65,39 @@ for follower in "$printer" "$worker" "$pipe"; do
     wait "$follower"
     expect "exit code after an unmount" 69 $?
 done
-start -o revive_reset=0
+start -o allow_other,revive_reset=0
 
-# A strict read that has not reached the daemon loses nothing, so the follower goes on.
-echo one >mnt/strict
-./walrus -D mnt consume --follow strict >printed 2>said &
-printer=$!
-eventually holds printed one
-kill -STOP "$printer"
-echo two >>mnt/strict
-kill_daemon
-kill -CONT "$printer"
-eventually holds_or_has_exited printed "one two" "$printer"
-expect "lines of a strict follower" "one two" "$(xargs <printed)"
+# follow_strictly TOPIC [LAUNCHER...]
+follow_strictly() {
+    # A strict read that has not reached the daemon loses nothing, so the follower goes on.
+    echo one >"mnt/$1"
+    chown 4242 "mnt/$1"
+    "${@:2}" ./walrus -D mnt consume --follow "$1" >"$1.printed" 2>said &
+    printer=$!
+    eventually holds "$1.printed" one
+    freeze "$printer"
+    echo two >>"mnt/$1"
+    kill_daemon
+    kill -CONT "$printer"
+    eventually holds_or_has_exited "$1.printed" "one two" "$printer"
+    expect "lines of a strict follower of $1" "one two" "$(xargs <"$1.printed")"
 
-# If the daemon dies while it stores the cursor, the follower says what may be lost, and ends.
-kill -STOP "$printer"
-echo three >>mnt/strict
-strace -f -p "$(serving_process)" -o /dev/null -P "$DATA/cursors" -e trace=fdatasync -e inject=fdatasync:signal=KILL 2>tracer &
-tracer=$!
-eventually grep -q attached tracer
-kill -CONT "$printer"
-wait "$printer"
-expect "exit code after a lost read" 69 $?
-grep -q "entries of 'strict' may have been consumed without being printed" said || fail "the follower said: $(<said)"
-wait "$tracer"
+    # If the daemon dies while it stores the cursor, the follower says what may be lost, and ends.
+    freeze "$printer"
+    echo three >>"mnt/$1"
+    strace -f -p "$(serving_process)" -o /dev/null -P "$DATA/cursors" -e trace=fdatasync -e inject=fdatasync:signal=KILL \
+        2>"$1.tracer" &
+    tracer=$!
+    eventually grep -q attached "$1.tracer"
+    kill -CONT "$printer"
+    eventually process_has_exited "$printer" || kill "$printer" "$tracer"
+    wait "$printer"
+    expect "exit code after a lost read of $1" 69 $?
+    grep -q "entries of '$1' may have been consumed without being printed" said || fail "the follower said: $(<said)"
+    wait "$tracer"
+    cat mnt/.walrus/version >/dev/null
+}
+follow_strictly by_socket
+follow_strictly by_mount "${as_other[@]}"
 cd / || exit 99
 finish
