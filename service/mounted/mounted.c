@@ -19,6 +19,7 @@
 #include "service/mounted/mounted_files.h"
 
 #define MOUNTED_SESSION 1
+#define GREETINGS_MAX 10
 #define CONTROL_PATH_MAX (WALRUS_NAME_MAX + 16)
 
 struct mounted_topic {
@@ -402,15 +403,23 @@ static const struct service_reads reads = {.query = answer, .topic_close = close
 static const struct service_backend backend = {
     .reads = &reads, .is_remote = true, .submit = submit, .request = refuse_request, .close = close_mounted};
 
-static enum walrus_code greet(struct mounted *mounted, const char *root, struct walrus_error *error)
+/* Returns 0 or an errno. */
+static int try_to_greet(struct mounted *mounted)
 {
     uint32_t reply_code;
+    if (mounted->connection.fd >= 0)
+        close(mounted->connection.fd);
+    mounted->request_fd = mounted->connection.fd = openat(mounted->root_fd, ".walrus/requests", O_RDONLY | O_CLOEXEC);
+    return mounted->request_fd < 0 ? errno : mounted_exchange(&mounted->connection, CONTROL_OPERATE, NULL, 0, &reply_code);
+}
+
+static enum walrus_code greet(struct mounted *mounted, const char *root, struct walrus_error *error)
+{
     mounted->root_fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (mounted->root_fd >= 0)
-        mounted->connection.fd = openat(mounted->root_fd, ".walrus/requests", O_RDONLY | O_CLOEXEC);
-    mounted->request_fd = mounted->connection.fd;
-    int status =
-        mounted->request_fd < 0 ? errno : mounted_exchange(&mounted->connection, CONTROL_OPERATE, NULL, 0, &reply_code);
+    int status = mounted->root_fd < 0 ? errno : try_to_greet(mounted);
+    /* After a crash during the greeting, the next open waits for the revival, or fails if there is none. */
+    for (int tries = 1; tries < GREETINGS_MAX && (status == ECONNRESET || status == EPIPE); tries++)
+        status = try_to_greet(mounted);
     if (status == 0)
         return WALRUS_OK;
     if (status == EACCES)

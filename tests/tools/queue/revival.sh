@@ -58,6 +58,17 @@ eventually holds other "one one two"
 eventually has_copied "one two"
 kill "$other" "$copier"
 wait "$other" "$copier"
+
+# The next daemon may crash too, before it has greeted. A request that a crash interrupts fails with EIO.
+"${as_other[@]}" ./walrus consume --follow --peek ./mnt/shared >peeked 2>peeker.said &
+peeker=$!
+echo three >>mnt/shared
+eventually grep -q three peeked
+strace -p "$peeker" -o /dev/null -e trace=ioctl -e inject=ioctl:error=EIO:when=1..2 2>/dev/null &
+tracer=$!
+eventually grep -q 'connected again' peeker.said
+kill "$peeker"
+wait "$peeker" "$tracer"
 grep -q 'connected again' worker.said || fail "the worker said: $(<worker.said)"
 
 stop
