@@ -71,6 +71,22 @@ kill "$peeker"
 wait "$peeker" "$tracer"
 grep -q 'connected again' worker.said || fail "the worker said: $(<worker.said)"
 
+# A follower waits for as long as the keeper holds the log, but not beyond its --timeout.
+./walrus -D "$DATA" consume --peek --timeout 2s output >hurried 2>/dev/null &
+hurried=$!
+eventually grep -q one hurried
+daemon=$(serving_process)
+freeze "$DAEMON"
+kill -9 "$daemon"
+eventually process_has_exited "$hurried" || kill "$hurried"
+wait "$hurried"
+expect "exit code after a timeout without a daemon" 124 $?
+kill -CONT "$DAEMON"
+echo three | tee -a mnt/lines mnt/jobs mnt/input >/dev/null
+eventually grep -q three printed
+eventually grep -q three began
+eventually grep -q three mnt/output
+
 stop
 for follower in "$printer" "$worker" "$pipe"; do
     wait "$follower"
