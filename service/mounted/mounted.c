@@ -410,7 +410,9 @@ static int try_to_greet(struct mounted *mounted)
     if (mounted->connection.fd >= 0)
         close(mounted->connection.fd);
     mounted->request_fd = mounted->connection.fd = openat(mounted->root_fd, ".walrus/requests", O_RDONLY | O_CLOEXEC);
-    return mounted->request_fd < 0 ? errno : mounted_exchange(&mounted->connection, CONTROL_OPERATE, NULL, 0, &reply_code);
+    if (mounted->request_fd < 0)
+        return errno;
+    return mounted_exchange(&mounted->connection, CONTROL_OPERATE, NULL, 0, &reply_code);
 }
 
 static enum walrus_code greet(struct mounted *mounted, const char *root, struct walrus_error *error)

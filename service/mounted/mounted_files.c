@@ -137,7 +137,7 @@ int mounted_exchange(struct connection *connection, uint32_t call, const struct 
     }
     if (status == 0 && ioctl(mounted->request_fd, REQUEST_FILE_IOCTL, &frame) != 0)
         status = errno;
-    /* The kernel has not sent the request, or a crash has lost the file. So it is safe to repeat, unlike ECONNABORTED. */
+    /* The kernel has not sent the request, or a crash has lost the file. ECONNABORTED would leave the effect open. */
     if (status == ENOTCONN || status == ENOTTY)
         return EPIPE;
     if (status != 0)
