@@ -61,6 +61,12 @@ static enum walrus_code open_topic(struct service *service, const char *name, st
         fd = openat(mounted->root_fd, path, modes[i] | O_CLOEXEC);
     if (fd < 0)
         return mounted_fail(mounted, errno, "open the topic", name, error);
+    /* A chmod may have come between two attempts, as that of logrotate on a new topic. */
+    int wider_fd = (fcntl(fd, F_GETFL) & O_ACCMODE) != O_RDWR ? openat(mounted->root_fd, path, O_RDWR | O_CLOEXEC) : -1;
+    if (wider_fd >= 0) {
+        close(fd);
+        fd = wider_fd;
+    }
     struct mounted_topic *made = malloc(sizeof *made + strlen(name) + 1);
     if (made == NULL) {
         close(fd);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include <utlist.h>
 
@@ -13,6 +14,8 @@
 #define SECOND_NS UINT64_C(1000000000)
 #define WORK_PER_POLL 100U /* so that slow polls take at most a hundredth of the time */
 #define OPEN_ATTEMPTS 16   /* while renames go on */
+#define MODE_WAIT_NS (10 * SECOND_NS)
+#define MODE_POLL_US 20000U
 
 /* ---- asking the log ---- */
 
@@ -217,6 +220,20 @@ static enum walrus_code open_known(const struct name_holder *holder, struct topi
     return has_moved || code == WALRUS_E_DELETED ? WALRUS_E_NOT_FOUND : code;
 }
 
+/* logrotate keeps a new file private until it has set the owner, so the next topic of a name gets some time. */
+static enum walrus_code open_when_permitted(const struct name_holder *holder, struct topic_set *set,
+                                            struct service *log, struct walrus_error *error)
+{
+    const bool is_successor = !holder->is_former && holder != holder->reader->holders;
+    const uint64_t until_ns = monotonic_ns() + MODE_WAIT_NS;
+    enum walrus_code code;
+
+    while ((code = open_known(holder, set, log, error)) == WALRUS_E_PERMISSION && is_successor &&
+           monotonic_ns() < until_ns && cli_stop_signal() == 0)
+        (void)usleep(MODE_POLL_US);
+    return code;
+}
+
 /* WALRUS_E_DELETED if nothing can open the holder. */
 static enum walrus_code find_path(struct name_holder *holder, struct service *log, struct walrus_error *error)
 {
@@ -233,12 +250,12 @@ static enum walrus_code find_path(struct name_holder *holder, struct service *lo
 enum walrus_code name_holder_open(struct name_holder *holder, struct topic_set *set, struct service *log,
                                   struct walrus_error *error)
 {
-    enum walrus_code code = holder->is_gone ? WALRUS_E_DELETED : open_known(holder, set, log, error);
+    enum walrus_code code = holder->is_gone ? WALRUS_E_DELETED : open_when_permitted(holder, set, log, error);
 
     for (int i = 0; code == WALRUS_E_NOT_FOUND && i < OPEN_ATTEMPTS; i++) {
         code = find_path(holder, log, error);
         if (code == WALRUS_OK)
-            code = open_known(holder, set, log, error);
+            code = open_when_permitted(holder, set, log, error);
     }
     const bool is_denied = code == WALRUS_E_PERMISSION && holder->is_former;
     if (is_denied && holder->reader->cli != NULL && !holder->row.is_finished)

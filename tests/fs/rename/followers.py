@@ -496,6 +496,18 @@ class MountOnly(Cases, Remounts, MountTest):
         self.mnt.chmod(0o777)
         self.client = [shutil.copy(WALRUS, self.work), "-D", self.mnt]  # the user may not reach the build
 
+    def test_followers_wait_until_a_new_topic_has_its_mode(self):
+        """logrotate keeps the new file private until it has set the owner."""
+        self.start_readers()
+        self.each(Follower.stop)
+        self.move("", ".1")
+        self.append("second")
+        (self.mnt / self.name).chmod(0o600)
+        self.each(Follower.resume)
+        self.each(Follower.await_note, "was renamed")
+        (self.mnt / self.name).chmod(0o666)
+        self.expect("first second")
+
 
 class WithoutDaemon(Steps, MountTest):
     def command(self, *words, **options):
