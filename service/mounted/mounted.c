@@ -99,7 +99,10 @@ static unsigned chosen_settings(const struct walrus_topic_settings *settings, co
            (extras != NULL && extras->annotation[0] != '\0' ? WALRUS_SET_ANNOTATION : 0U);
 }
 
-/* The topic starts private, so that nobody appends before it has its framing. */
+/*
+ * A topic with settings starts private, so that nobody appends before it has its framing. Any other needs no change
+ * after its creation, for which the credential of a remote mount may lack the right.
+ */
 static enum walrus_code create_topic(struct service *service, const char *name, unsigned flags,
                                      const struct walrus_topic_settings *settings,
                                      const struct walrus_topic_extras *extras, struct service_topic **topic,
@@ -113,16 +116,21 @@ static enum walrus_code create_topic(struct service *service, const char *name, 
         return code;
     bool has_predecessor = false;
     (void)service_name_holders(service, name, NULL, 0, note_predecessor, &has_predecessor, &(struct walrus_error){0});
-    int fd = openat(mounted->root_fd, name, O_WRONLY | O_APPEND | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    const unsigned chosen = settings != NULL ? chosen_settings(settings, extras) : 0;
+    const mode_t mode = settings != NULL ? settings->attributes.mode : 0644;
+    int fd = openat(mounted->root_fd, name, O_WRONLY | O_APPEND | O_CREAT | O_EXCL | O_CLOEXEC,
+                    chosen != 0 || has_predecessor ? 0600 : mode);
     if (fd < 0 && (errno != EEXIST || (flags & WALRUS_EXCLUSIVE) != 0))
         return mounted_fail(mounted, errno, "create the topic", name, error);
     if (fd < 0)
         return open_topic(service, name, topic, error);
     struct service_topic *made = NULL;
+    struct stat created;
     code = open_topic(service, name, &made, error);
-    if (code == WALRUS_OK && settings != NULL)
-        code = service_topic_configure_with_extras(made, settings, extras, chosen_settings(settings, extras), error);
-    if (code == WALRUS_OK && !has_predecessor && fchmod(fd, settings != NULL ? settings->attributes.mode : 0644) != 0)
+    if (code == WALRUS_OK && chosen != 0)
+        code = service_topic_configure_with_extras(made, settings, extras, chosen, error);
+    if (code == WALRUS_OK && !has_predecessor &&
+        (fstat(fd, &created) != 0 || ((created.st_mode & 07777) != mode && fchmod(fd, mode) != 0)))
         code = mounted_fail(mounted, errno, "set the mode of", name, error);
     close(fd);
     if (code == WALRUS_OK)

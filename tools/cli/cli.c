@@ -282,6 +282,8 @@ static const char *default_hint(enum walrus_code code)
     case WALRUS_E_PERMISSION:
         if (remote_log_credential() != NULL)
             return "`walrus credential show FILE` lists the rights and the user of a credential";
+        if (cli_goes_through_mount())
+            return NULL;
         return "only root and the owner of the data directory may open it; other users name a mount of the log, with -D "
                "MOUNTPOINT or a path in place of the topic";
     default:

@@ -46,8 +46,9 @@ enum walrus_code pipe_value_count_topics(const struct pipe_value *value, unsigne
     for (*count = 0;; ++*count) {
         (void)name_of(value, *count + 1, name);
         /* The files of a mount offer only the plain lookup. */
-        code = value->is_replicated ? service_lookup_current(value->log, name, &node, error)
-                                    : service_lookup(value->log, name, &node, error);
+        code = !value->is_replicated || cli_goes_through_mount()
+                   ? service_lookup(value->log, name, &node, error)
+                   : service_lookup_current(value->log, name, &node, error);
         if (code != WALRUS_OK)
             return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     }
@@ -61,16 +62,20 @@ static enum walrus_code place_beside(struct pipe_value *value, struct service_to
     enum walrus_code code = service_keep_together(value->log, names, 2, error);
 
     if (code == WALRUS_E_PERMISSION && cli_goes_through_mount())
-        return service_fail(error, code, EACCES,
+        return service_fail(error, code, EPERM,
                             "--state cannot use a cluster through the files of a mount; give -D walrus://HOST");
     return code;
 }
 
 enum walrus_code pipe_value_find_home(struct pipe_value *value, struct service_topic *input, struct walrus_error *error)
 {
-    const struct walrus_topic_settings settings = {
-        .attributes = value->attributes, .framing = WALRUS_FRAMING_WRITE, .retention.mode = WALRUS_RETAIN_ALL};
+    struct walrus_topic_settings settings = {.attributes = value->attributes};
 
+    /* Through a remote mount, settings need the right `admin`. A record has no input there, and can do without. */
+    if (input != NULL || !value->is_replicated || !cli_goes_through_mount()) {
+        settings.framing = WALRUS_FRAMING_WRITE;
+        settings.retention.mode = WALRUS_RETAIN_ALL;
+    }
     for (unsigned number = 1;; number++) {
         struct service_topic *topic = NULL;
 

@@ -3,7 +3,7 @@ client_environment = {
   'PYTHONDONTWRITEBYTECODE': '1',
   'PYTHONPATH': meson.project_source_root() / 'tests/cluster/faults',
 } + node_variables
-foreach name, suite : {'Single': ['programs', 'threads'], 'Replaced': ['programs', 'threads', 'extra'], 'Following': ['plain', 'extra'], 'Refounded': ['programs', 'extra'], 'Failover': ['programs', 'slow'], 'RecoveredShards': ['plain', 'slow']}
+foreach name, suite : {'Single': ['programs', 'threads'], 'Replaced': ['programs', 'threads', 'extra'], 'Following': ['plain', 'extra'], 'Refounded': ['programs', 'extra'], 'Failover': ['programs', 'slow'], 'RecoveredShards': ['plain', 'slow'], 'Sharded': ['plain', 'extra']}
   test('remote ' + name.to_lower(), python, args: [files('test_remote.py'), name], env: client_environment,
     depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 400)
 endforeach

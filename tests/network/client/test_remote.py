@@ -55,6 +55,20 @@ class Case(unittest.TestCase):
         self.cluster.callback(process.kill)
         return process
 
+    def check_commands_through_mount(self, url, pairs):
+        """A credential without `admin` may create topics, but not change their settings or mode afterwards."""
+        remote = RemoteMount(self.cluster, url, credential_file=credential(self.cluster, "writer", "read,write"))
+        walrus = [WALRUS, "-D", remote.mount]
+        for source, target in pairs:
+            for line in "1\n", "2\n":
+                run(*walrus, "produce", source, input=line)
+                run(*walrus, "pipe", source, target, "cat")
+            output, record = remote.mount / target, remote.mount / f"pipe:{source}:{target}.record"
+            wait_until(lambda: output.read_text() == "1\n2\n" and "binding=1" in record.read_text(),
+                       "the results and the record arrive on their shards")
+            run(*walrus, "pipe", source, target, "sed", "s/1/x/", accepted=[64])
+        remote.stop()
+
     def assert_fails(self, number, call, *arguments):
         with self.assertRaises(OSError) as caught:
             call(*arguments)
@@ -137,6 +151,9 @@ class Single(Served):
             for offset in (size, 2 * size, 3 * size, 77, 77 + size, len(text) - 5):
                 self.assertTrue(os.pread(descriptor, size, offset) == text[offset:offset + size])
         remote.stop()
+
+    def test_commands_create_topics_through_a_mount(self):
+        self.check_commands_through_mount(self.url, [("in", "out")])
 
     def test_an_append_takes_three_round_trips(self):
         remote = RemoteMount(self.cluster, self.url)
@@ -555,6 +572,14 @@ class RecoveredShards(ThreeNodes):
         names = name_on_each_shard(self.nodes[0], "s")
         remote = RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes)))
         self.check_given_up_nodes(remote, names[1], names[2], waits_seconds=15)
+
+
+class Sharded(ThreeNodes):
+    def test_a_pipe_remembers_its_command_through_a_mount(self):
+        convert(self.cluster, 2)
+        names = name_on_each_shard(self.nodes[0], "s").values()
+        pairs = [(source, f"{source}-out") for source in names]
+        self.check_commands_through_mount(url_of(*(node.port for node in self.nodes)), pairs)
 
 
 class Failover(ThreeNodes):
