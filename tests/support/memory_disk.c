@@ -331,6 +331,11 @@ uint64_t disk_used_pages_locked(const struct memory_disk *disk)
     return pages;
 }
 
+uint64_t memory_disk_awaited_syncs(struct memory_disk *disk)
+{
+    return disk->awaited_syncs;
+}
+
 uint64_t memory_disk_used_bytes(struct memory_disk *disk)
 {
     pthread_mutex_lock(&disk->lock);

@@ -129,6 +129,9 @@ uint64_t memory_disk_fault_hits(struct memory_disk *disk, enum memory_disk_kind 
 /* Operations so far, failed ones included. */
 uint64_t memory_disk_operations(struct memory_disk *disk, enum memory_disk_kind kind);
 
+/* Syncs so far, without those of the cursors' worker. Even without `threads`, it writes a lagging slot after a while. */
+uint64_t memory_disk_awaited_syncs(struct memory_disk *disk);
+
 /* File space in use as the capacity counts it. */
 uint64_t memory_disk_used_bytes(struct memory_disk *disk);
 /* Of one file; 0 if there is no such file. */

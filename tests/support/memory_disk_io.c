@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 
 #if defined(__has_feature)
 #if __has_feature(memory_sanitizer)
@@ -54,6 +55,13 @@ static bool fault_strikes(struct fault *fault, enum memory_disk_kind kind, bool 
     return true;
 }
 
+static bool is_cursor_worker(void)
+{
+    char name[16] = "";
+    (void)prctl(PR_GET_NAME, name);
+    return strcmp(name, "walrus-cursors") == 0;
+}
+
 int operation_begin(struct memory_disk *disk, enum memory_disk_kind kind, bool changes, bool *shortened)
 {
     bool cut = false;
@@ -62,6 +70,7 @@ int operation_begin(struct memory_disk *disk, enum memory_disk_kind kind, bool c
         disk->knobs.on_operation(disk, kind, disk->knobs.on_operation_context);
     pthread_mutex_lock(&disk->lock);
     disk->operations[kind]++;
+    disk->awaited_syncs += kind == MEMORY_DISK_SYNC && !is_cursor_worker();
     disk->operations[MEMORY_DISK_ANY]++;
     disk->operations[MEMORY_DISK_ANY_CHANGE] += changes;
     for (size_t i = 0; i < FAULTS_MAX; i++) {

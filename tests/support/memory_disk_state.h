@@ -84,6 +84,7 @@ struct memory_disk {
     struct random_source random;
     struct io *lock_holder;
     uint64_t operations[MEMORY_DISK_ANY_CHANGE + 1];
+    _Atomic uint64_t awaited_syncs;
     struct fault faults[FAULTS_MAX];
     uint64_t fault_hits[MEMORY_DISK_ANY_CHANGE + 1];
     uint64_t cached_reads;

@@ -16,10 +16,10 @@ static const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_let
 
 static uint64_t syncs(const struct temp_log *temp)
 {
-    return memory_disk_operations(temp->disk, MEMORY_DISK_SYNC);
+    return memory_disk_awaited_syncs(temp->disk);
 }
 
-/* Without the log's threads, nothing is synced in the background. */
+/* Without the log's threads, no reservation is synced in the background. */
 static struct jobs open_alone(struct temp_log *temp, size_t count)
 {
     memory_disk_knobs(temp->disk)->threads = false;

@@ -284,7 +284,7 @@ static uint64_t run_workers(struct temp_log *temp, bool has_bad_result)
     }
     if (has_bad_result)
         workers[0].result = (struct walrus_result){"b", {large, sizeof(large)}};
-    uint64_t syncs = memory_disk_operations(temp->disk, MEMORY_DISK_SYNC);
+    uint64_t syncs = memory_disk_awaited_syncs(temp->disk);
     memory_disk_knobs(temp->disk)->on_operation = start_workers;
     memory_disk_knobs(temp->disk)->on_operation_context = workers;
     OK(finish(jobs.cursor, 1, two, 1, &failure));
@@ -293,7 +293,7 @@ static uint64_t run_workers(struct temp_log *temp, bool has_bad_result)
         if ((workers[i].code != WALRUS_OK) != (has_bad_result && i == 0))
             fail_msg("worker %zu: %s: %s", i, walrus_code_name(workers[i].code), workers[i].error.message);
     }
-    syncs = memory_disk_operations(temp->disk, MEMORY_DISK_SYNC) - syncs;
+    syncs = memory_disk_awaited_syncs(temp->disk) - syncs;
     assert_durable(temp, (struct outcome){has_bad_result, WORKERS + 2 - has_bad_result, 0});
     if (has_bad_result)
         OK(finish(workers[0].cursor, workers[0].job, two, 1, &failure));
@@ -305,7 +305,7 @@ static uint64_t run_workers(struct temp_log *temp, bool has_bad_result)
 
 static void workers_share_their_syncs(void **state)
 {
-    assert_in_range(run_workers(*state, false), 4, 6); /* two for each round, and perhaps one for its slot */
+    assert_int_equal(run_workers(*state, false), 4); /* two for each round */
 }
 
 static void a_bad_result_fails_only_its_worker(void **state)

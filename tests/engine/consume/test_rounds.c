@@ -119,7 +119,7 @@ static void assert_durable(const struct temp_log *temp, struct outcome wanted)
 
 static uint64_t count_syncs(const struct temp_log *temp)
 {
-    return memory_disk_operations(temp->disk, MEMORY_DISK_SYNC);
+    return memory_disk_awaited_syncs(temp->disk);
 }
 
 static void a_new_job_and_its_results_take_one_sync(void **state)
