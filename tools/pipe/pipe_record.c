@@ -76,6 +76,7 @@ static enum walrus_code load(struct pipe_stage *stage, struct service_topic *inp
 
     if (stage->lacks_record)
         return WALRUS_OK;
+    /* A mount cannot place the record on the input's shard. On another one, a batch's change arrives a moment later. */
     enum walrus_code code = pipe_find_home(stage, value, cli_goes_through_mount() ? NULL : input, error);
     if (code == WALRUS_OK) {
         do
