@@ -132,9 +132,9 @@ class LocalUsers(unittest.TestCase):
         self.assertEqual(http_status(OTHER.pw_uid, server, "/"), 200)
 
     def run_as_other(self, node):
-        """With the capability, the user can run the programs wherever they were built."""
+        """With the capability, the user can run the programs wherever they were built. The bit shows access(2) that."""
         node.enter = ["setpriv", f"--reuid={OTHER.pw_uid}", f"--regid={OTHER.pw_gid}", "--clear-groups",
-                      "--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
+                      "--inh-caps=+dac_override", "--ambient-caps=+dac_override", "--securebits=+no_setuid_fixup"]
         node.mount = None
         return node
 

@@ -99,7 +99,7 @@ for n in 1 50 1000; do
     [ "$(wc -l <"$tmp/first")" -gt 100 ] || fail "the kill came too early to prove anything"
     [ "$(wc -l <"$tmp/rest")" -gt 100 ] || fail "the kill came too late to prove anything"
 done
-expect 0 "$WALRUS" produce strict "$tmp/lines"
+expect 0 "$WALRUS" produce strict "$tmp/lines" "$tmp/lines" # more than one read of 512 KiB, also of made-up lines
 killed strict strict
 [ -z "$(sort "$tmp/first" "$tmp/rest" | uniq -d)" ] || fail "strict delivered something twice"
 [ "$(wc -l <"$tmp/rest")" -gt 100 ] || fail "strict: nothing was left"

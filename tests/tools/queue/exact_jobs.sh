@@ -53,7 +53,7 @@ for kind in pipe file; do
     done
 done
 fresh buffered 9
-for command in 'head -n 1' "python3 -c 'print(input())'" "awk '{ print; exit }'"; do
+for command in 'head -n 1' "python3 -c 'print(input())'" 'sed 1q'; do
     stage 69 --batch 3 --exec "$command"
     said "without reading all entries"
     has_jobs 9
