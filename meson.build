@@ -1,17 +1,24 @@
 project('walrus', 'c',
-  version: '0.3.0',
+  version: '0.4.0',
   license: 'MIT',
   meson_version: '>=1.0',
-  default_options: ['c_std=gnu17', 'warning_level=2', 'buildtype=release', 'b_ndebug=false'])
+  default_options: ['c_std=gnu2x', 'warning_level=2', 'buildtype=release', 'b_ndebug=false'])
+
+# The sources are C23, which meson 1.0 knows only as gnu2x. The fuzzers and the analysis need clang.
+cc = meson.get_compiler('c')
+if cc.version().version_compare(cc.get_id() == 'clang' ? '<22' : '<16')
+  error('walrus needs GCC 16 or later, but the C compiler is @0@ @1@. '.format(cc.get_id(), cc.version()) +
+    'Put a newer cc first in PATH, or name it in CC; see docs/installing.md#the-compiler')
+endif
 
 add_project_arguments('-D_GNU_SOURCE', '-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wvla',
-  '-Wno-missing-field-initializers', meson.get_compiler('c').get_supported_arguments('-Wno-format-truncation'), language: 'c')
+  '-Wno-missing-field-initializers', cc.get_supported_arguments('-Wno-format-truncation'), language: 'c')
 
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
-if meson.get_compiler('c').sizeof('void *') < 8
+if cc.sizeof('void *') < 8
   warning('walrus supports only 64-bit targets')
 endif
 
@@ -36,13 +43,13 @@ raft_version = raft.version()
 raft_is_static = false
 if have_cluster and not get_option('static_raft').disabled()
   raft_parts = [
-    meson.get_compiler('c').find_library('raft', static: true, dirs: raft.get_variable('libdir'), required: false),
+    cc.find_library('raft', static: true, dirs: raft.get_variable('libdir'), required: false),
     raft.partial_dependency(compile_args: true, includes: true),
     dependency('liblz4', required: false),
     uv,
     threads,
   ]
-  raft_is_static = raft_parts[0].found() and meson.get_compiler('c').has_function('raft_uv_init', dependencies: raft_parts)
+  raft_is_static = raft_parts[0].found() and cc.has_function('raft_uv_init', dependencies: raft_parts)
   if raft_is_static
     raft = declare_dependency(dependencies: raft_parts)
   elif get_option('static_raft').enabled()

@@ -1,4 +1,4 @@
-/* status_files.h - the files of the status page, which the build puts into the daemon with embed.sh. */
+/* status_files.h - the files of the status page, which are part of the daemon. */
 #ifndef WALRUSFS_STATUS_FILES_H
 #define WALRUSFS_STATUS_FILES_H
 

@@ -11,7 +11,7 @@
 #include <string.h>
 
 /* The last release. Its programs may run beside this one during a roll-out, and earlier ones are refused. */
-#define LAST_RELEASE "0.2.6"
+#define LAST_RELEASE "0.3.0"
 
 static inline bool version_is_too_old(const char *version)
 {
@@ -26,8 +26,9 @@ enum cluster_level {
     LEVEL_5 = 5,
     LEVEL_6 = 6,
     LEVEL_7 = 7,
-    LEVEL_OLDEST = LEVEL_6, /* at which a cluster runs; lower levels are only rules for the replay of stored entries */
-    LEVEL_NEWEST = LEVEL_7,
+    LEVEL_8 = 8,
+    LEVEL_OLDEST = LEVEL_7, /* at which a cluster runs; lower levels are only rules for the replay of stored entries */
+    LEVEL_NEWEST = LEVEL_8,
 };
 
 #endif

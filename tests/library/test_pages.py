@@ -39,7 +39,7 @@ struct walrus_receipt receipt; struct walrus_topic_info info; const void *data =
 (void)limits; (void)receipt; (void)info; (void)data; (void)length;
 """
 
-WARNINGS = ["-std=gnu17", "-Wall", "-Wextra", "-Werror", "-Wno-unused-variable", "-Wno-unused-function"]
+WARNINGS = ["-std=gnu23", "-Wall", "-Wextra", "-Werror", "-Wno-unused-variable", "-Wno-unused-function"]
 
 
 def blocks(page):

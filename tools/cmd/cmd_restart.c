@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "service/base/level.h"
 #include "service/net/log_url.h"
 #include "service/control/socket_backend.h"
 #include "service/host/mount_table.h"
@@ -24,7 +25,6 @@
 #define FAREWELL_SECONDS 8  /* a remote mount only ends its sessions */
 #define POLL_US 5000
 #define VERSION_BYTES 32
-#define OLDEST_DAEMON "0.2.6" /* whose saved state a successor reads */
 
 enum { OPTION_TIMEOUT = 0x400 };
 
@@ -84,7 +84,7 @@ static enum walrus_code ask_mount(const char *path, const char *name, const char
 static int refuse_old_daemon(const struct cli *cli, const struct mount_entry *mount)
 {
     return cli_error(cli, CLI_UNAVAILABLE,
-                     "cannot restart %s: its daemon is older than " OLDEST_DAEMON "; unmount and mount it again",
+                     "cannot restart %s: its daemon is older than " LAST_RELEASE "; unmount and mount it again",
                      mount->path);
 }
 
@@ -170,7 +170,7 @@ static int restart_mount(const struct restart *restart, const struct mount_entry
     bool is_remote = client_is_url(mount->source);
     __typeof__(ask) *send_request = is_remote ? ask_mount : ask;
     char version[VERSION_BYTES];
-    if (read_version(mount, version) && strverscmp(version, OLDEST_DAEMON) < 0) {
+    if (read_version(mount, version) && version_is_too_old(version)) {
         return refuse_old_daemon(restart->cli, mount);
     }
     snprintf(directory, sizeof directory, "%s", mount->path);

@@ -1,0 +1,14 @@
+/* status_files.c - builds the files of the status page into the daemon. */
+#include "fs/status/status_files.h"
+
+const unsigned char status_html[] = {
+#embed "status.html" suffix(, 0)
+};
+
+const unsigned char status_css[] = {
+#embed "status.css" suffix(, 0)
+};
+
+const unsigned char status_js[] = {
+#embed "status.js" suffix(, 0)
+};
