@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include <walrus/walrus_names.h>
+
 enum name_verdict name_check_component(const char *name, size_t size)
 {
     if (size == 0 || name[0] == '.' || name[0] == '@')
@@ -25,4 +27,39 @@ enum name_verdict name_check(const char *name)
             return verdict;
         name += size + 1;
     }
+}
+
+static const char *last_component(const char *name)
+{
+    const char *slash = strrchr(name, '/');
+    return slash ? slash + 1 : name;
+}
+
+static bool begins_number(const char *text)
+{
+    return (text[0] == '.' || text[0] == '-' || text[0] == '_') && text[1] >= '0' && text[1] <= '9';
+}
+
+/* A later rotation may have added a number after the extension. */
+static bool ends_with_extension(const char *text, const char *extension)
+{
+    const size_t bytes = strlen(extension);
+    for (; (text = strstr(text, extension)); text++) {
+        if (text[bytes] == '\0' || begins_number(text + bytes))
+            return true;
+    }
+    return false;
+}
+
+bool walrus_name_is_rotation(const char *name, const char *new_name)
+{
+    name = last_component(name);
+    new_name = last_component(new_name);
+    for (size_t kept = 1; name[kept - 1] != '\0' && name[kept - 1] == new_name[kept - 1]; kept++) {
+        if (!begins_number(new_name + kept))
+            continue;
+        if (name[kept] == '\0' || (name[kept] == '.' && ends_with_extension(new_name + kept + 2, name + kept)))
+            return true;
+    }
+    return false;
 }

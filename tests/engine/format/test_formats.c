@@ -4,6 +4,8 @@
  */
 #include "golden_bytes.h"
 
+#include <walrus/walrus_names.h>
+
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "format/acknowledged_record.h"
@@ -514,6 +516,44 @@ static void journal_frames_that_are_broken_or_of_another_journal_are_noticed(voi
 
 /* ---- names ---- */
 
+static void a_rotation_adds_a_number_or_a_date(void **state)
+{
+    (void)state;
+    static const char *const rotations[][2] = {
+        {"app.log", "app.log.1"},
+        {"app.log", "app.log.12.gz"},
+        {"app.log", "app.log-20270105"},
+        {"app.log", "app.log_2027-01-05_10"},
+        {"app.log", "app.1.log"},
+        {"app.log", "app-2027-01-05T10-00-00.000.log"},
+        {"app.log", "app-1.log.2"},
+        {"app.log", "app-1.logs.log"},
+        {"web/app.log", "old/app-2027-01-05T10.log"},
+        {"/var/log/syslog", "/var/log/syslog.1"},
+        {"app.json.gz", "app-1.json.gz"},
+        {"example.com.log", "example.com-1.log"},
+        {"10.0.0.1", "10.0.0.1.1"},
+        {"orders", "orders-2"},
+    };
+    static const char *const others[][2] = {
+        {"app.log", "app.log"},       {"app.log", "old/app.log"}, {"app.log", "app.log.old"},
+        {"app.log", "app.log.tmp.1"}, {"app.log", "app.log1"},    {"app.log", "app.log."},
+        {"app.log", "app.log~"},      {"app.log", "app-1"},       {"app.log", "app-1.logs"},
+        {"app.log", "app-1.log.gz"},  {"app.log", "1-app.log"},   {"app.log", "ap-1p.log"},
+        {"app.log", "App.log.1"},     {"app.1", "app.2"},         {"app.1", "app.10"},
+        {"app.1", "app"},             {"10.0.0.1", "10.0.0.2"},   {"app", "app.1/other"},
+        {"tmp", "clicks.1"},          {"", ".1"},                 {"app", ""},
+    };
+    for (size_t i = 0; i < sizeof(rotations) / sizeof(rotations[0]); i++) {
+        if (!walrus_name_is_rotation(rotations[i][0], rotations[i][1]))
+            fail_msg("'%s' is a rotation of '%s'", rotations[i][1], rotations[i][0]);
+    }
+    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+        if (walrus_name_is_rotation(others[i][0], others[i][1]))
+            fail_msg("'%s' is no rotation of '%s'", others[i][1], others[i][0]);
+    }
+}
+
 static void names_are_told_apart(void **state)
 {
     (void)state;
@@ -573,6 +613,7 @@ int main(void)
         cmocka_unit_test(journal_frames_have_the_written_bytes),
         cmocka_unit_test(journal_frames_that_are_broken_or_of_another_journal_are_noticed),
         cmocka_unit_test(names_are_told_apart),
+ cmocka_unit_test(a_rotation_adds_a_number_or_a_date),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
