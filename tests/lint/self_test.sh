@@ -11,6 +11,7 @@ mkdir -p tests/lint build
 cp "$top/.clang-format" "$top/.clang-tidy" .
 cp "$top/tests/lint/run" tests/lint
 printf '%s\n' old.sh tests/lint/run >tests/lint/exempt.txt
+echo old-layout.h >tests/lint/older-layout.txt
 echo "[{\"directory\": \"$work\", \"file\": \"a.c\", \"command\": \"cc -c a.c\"}]" >build/compile_commands.json
 
 # finds TEXT [ARGUMENT]...: lint fails and says TEXT
@@ -59,9 +60,20 @@ echo new.sh >>tests/lint/exempt.txt
 finds 'new.sh:2:1'
 finds 'may only shrink'
 
-# Each C file has a fault, so the findings tell which files clang-tidy read.
 rm new.sh
 tests/lint/run --update
+
+# Of a file with an older layout, only the changed lines are formatted.
+printf 'int  kept(void);\n\nint edited(void);\n' >old-layout.h
+commit
+sed -i "s/^OLDER_LAYOUT_COMMIT = .*/OLDER_LAYOUT_COMMIT = \"$(git rev-parse HEAD)\"/" tests/lint/run
+tests/lint/run old-layout.h
+sed -i 's/int edited/int  edited/' old-layout.h
+finds old-layout.h:3:4 old-layout.h
+tests/lint/run --fix old-layout.h
+git diff --exit-code old-layout.h
+
+# Each C file has a fault, so the findings tell which files clang-tidy read.
 mkdir old-c
 for name in same moved edited; do
     printf '#include "stddef.h"\n\nint %s(void)\n{\n    int *p = 0;\n    return *p;\n}\n' $name >old-c/$name.c
