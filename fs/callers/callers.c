@@ -7,7 +7,6 @@
 #include "fs/cache/shared_node.h"
 #include "fs/callers/tail_file.h"
 #include "fs/callers/tail_hold.h"
-#include "fs/callers/tail_name.h"
 #include "fs/callers/tail_reader.h"
 #include "fs/consuming/consuming.h"
 #include "fs/state/caller_kind.h"
@@ -22,7 +21,6 @@ int callers_look_up(struct request *request, const struct node *parent, char joi
                     struct node_place *place, struct stat *st)
 {
     int status = attributes_find(request->fs, parent, request->name, joined, place, st);
-    status = tail_name_find(request, parent, status, joined, place, st);
     return shared_node_find(request, parent, status, joined, place, st);
 }
 
@@ -64,9 +62,6 @@ void callers_open(struct request *request, const struct node *node, struct open_
 
 enum callers_stat callers_stat(struct request *request, const struct node *node, struct stat *st, bool may_wait)
 {
-    if (tail_name_tell_replaced(request, node, st)) {
-        return CALLERS_STAT_IS_FINAL;
-    }
     return tail_reader_tell_size(request, node, st, may_wait) ? tail_hold_stat(request, st, may_wait)
                                                               : CALLERS_STAT_MUST_WAIT;
 }
@@ -147,11 +142,6 @@ bool callers_read(struct request *request, struct open_file *file, size_t size)
         return true;
     }
     return false;
-}
-
-void callers_close(struct open_file *file)
-{
-    tail_stop_events(&file->tail); /* before its next stat(2), which tail_name.h would answer */
 }
 
 void callers_forget(struct fs *fs, struct open_file *file)

@@ -42,8 +42,7 @@ bool callers_seek_end(struct request *request, const struct node *node);
 /* Call when a READ of `size` bytes arrives. True: it is answered. */
 bool callers_read(struct request *request, struct open_file *file, size_t size);
 
-/* Call the first when a RELEASE arrives, and the second once no search can find the file. */
-void callers_close(struct open_file *file);
+/* Call once no search can find the closed file. */
 void callers_forget(struct fs *fs, struct open_file *file);
 
 /* For a restart. */

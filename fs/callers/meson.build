@@ -1,6 +1,5 @@
 fs_sources += files(
   'callers.c',
-  'consumers/cut_off.c',
   'consumers/tail_output.c',
   'consumers/take_hooks.c',
   'pipe_watch.c',
@@ -9,6 +8,5 @@ fs_sources += files(
   'tail_events.c',
   'tail_file.c',
   'tail_hold.c',
-  'tail_name.c',
   'tail_reader.c',
 )

@@ -4,7 +4,6 @@
 
 enum callers_stat {
     CALLERS_STAT_GOES_ON,
-    CALLERS_STAT_IS_FINAL, /* answer with these attributes, and let the kernel cache nothing */
     CALLERS_STAT_MUST_WAIT,
     CALLERS_STAT_IS_PARKED /* it will be answered later */
 };

@@ -13,9 +13,8 @@ struct fs;
 struct node_ids;
 
 /*
- * Wakes the tails of all control files, of the topics in `changed`, and of names that have another topic now
- * (fs/callers/tail_name.h). `*must_repeat` says that some tail needs this call again, even without an append. Returns
- * 0, or the errno of a failure as notify_process_touch() does.
+ * Wakes the tails of all control files, and of the topics in `changed`. `*must_repeat` says that some tail needs this
+ * call again, even without an append. Returns 0, or the errno of a failure as notify_process_touch() does.
  */
 int tail_events_raise(struct fs *fs, const struct node_ids *changed, int stop_fd, bool *must_repeat);
 

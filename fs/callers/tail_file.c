@@ -1,8 +1,5 @@
 #include "fs/callers/tail_file.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "service/core/handover.h"
 
 #define THREAD_SLOTS 1024U
@@ -20,7 +17,7 @@ bool tail_may_wait_for_events(pid_t thread_id)
     return thread_id != 0 && atomic_load_explicit(waiting_count_of(thread_id), memory_order_relaxed) > 0;
 }
 
-void tail_stop_events(struct tail_state *tail)
+static void tail_stop_events(struct tail_state *tail)
 {
     if (tail->events != TAIL_POLLS && atomic_exchange(&tail->events, TAIL_POLLS) != TAIL_POLLS) {
         atomic_fetch_sub(waiting_count_of(tail->thread_id), 1);
@@ -40,36 +37,9 @@ void tail_start(struct tail_state *tail, atomic_uint *count, pid_t thread_id, en
     }
 }
 
-const char *tail_watched_name(const struct tail_state *tail)
-{
-    const struct watched_name *name = tail->watched;
-    return name != NULL ? name->text : NULL;
-}
-
-void tail_watch_name(struct tail_state *tail, const char *name)
-{
-    const char *present = tail_watched_name(tail);
-    if (present != NULL && strcmp(present, name) == 0) {
-        return;
-    }
-    size_t size = strlen(name) + 1;
-    struct watched_name *added = malloc(sizeof *added + size);
-    if (added == NULL) {
-        return;
-    }
-    memcpy(added->text, name, size);
-    added->earlier = tail->watched;
-    while (!atomic_compare_exchange_weak(&tail->watched, &added->earlier, added)) {
-    }
-}
-
 void tail_end(struct tail_state *tail, atomic_uint *count)
 {
     tail_stop_events(tail);
-    for (struct watched_name *name = atomic_exchange(&tail->watched, NULL), *earlier; name != NULL; name = earlier) {
-        earlier = name->earlier;
-        free(name);
-    }
     if (atomic_exchange(&tail->thread_id, 0) != 0) {
         atomic_fetch_sub(count, 1);
     }
@@ -81,10 +51,6 @@ void tail_save(const struct tail_state *tail, struct handover *state)
         handover_put_number(state, "tail", (uint64_t)tail->thread_id);
         handover_put_number(state, "tail_events", tail->events);
     }
-    if (tail->watched != NULL) {
-        handover_put_text(state, "tail_name", tail_watched_name(tail));
-        handover_put_number(state, "tail_follows_name", tail->follows_name);
-    }
 }
 
 void tail_restore(struct tail_state *tail, atomic_uint *count, const struct handover_record *record)
@@ -92,10 +58,5 @@ void tail_restore(struct tail_state *tail, atomic_uint *count, const struct hand
     pid_t thread_id = (pid_t)handover_number(record, "tail");
     if (thread_id != 0) {
         tail_start(tail, count, thread_id, (enum tail_events)handover_number(record, "tail_events"));
-    }
-    const char *name = handover_text(record, "tail_name");
-    if (name != NULL) {
-        tail_watch_name(tail, name);
-        tail->follows_name = handover_number(record, "tail_follows_name") != 0;
     }
 }

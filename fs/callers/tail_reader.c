@@ -1,19 +1,14 @@
 #include "fs/callers/tail_reader.h"
 
 #include <fcntl.h>
-#include <sys/param.h>
 
 #include "fs/callers/tail_arguments.h"
 #include "fs/callers/tail_file.h"
-#include "fs/consuming/consuming.h"
 #include "fs/inotify/notifier.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "fs/callers/tail_name.h"
-#include "fs/views/kinds.h"
 #include "fs/views/view.h"
-#include "service/base/clock.h"
 
 /* GNU tail reads up to the size or the end of the file, so this only has to exceed any entry. */
 #define MORE_BYTES (UINT64_C(1) << 32)
@@ -57,34 +52,10 @@ void tail_reader_check(struct request *request, struct open_file *file)
     } else if (!is_control_file) {
         return;
     }
-    if (events != TAIL_POLLS) {
-        tail_name_begin(request, file);
-    }
     tail_start(&file->tail, &fs->tail_count, caller, events);
     fs->keep_file_again(file);
-    if (events == TAIL_REGULARLY || file->tail.follows_name) {
+    if (events == TAIL_REGULARLY) {
         notifier_note(fs->notifier, file->topic_id);
-    }
-}
-
-static bool is_newer_than(const struct open_file *file, pid_t thread_id)
-{
-    const uint64_t now_ns = clock_ns(CLOCK_BOOTTIME);
-    const uint64_t real_ns = realtime_ns();
-    const uint64_t age_ns = real_ns - MIN(file->topic_created_ns, real_ns);
-    return age_ns < now_ns && !requester_started_after(thread_id, now_ns - age_ns);
-}
-
-/* `tail -F` finds a new topic only seconds after it took the name, so .follow then starts at the first entry. */
-static void open_follow(const struct request *request, struct open_file *file)
-{
-    static _Atomic pid_t earlier_openers[STAT_SLOTS];
-    const pid_t caller = fuse_req_ctx(request->req)->pid;
-    /* The age alone would not do: a script can create the topic, and then become the tail. */
-    const bool has_opened = atomic_exchange(&earlier_openers[(unsigned)caller % STAT_SLOTS], caller) == caller;
-    const bool is_retry = (request->file_info.flags & O_NONBLOCK) != 0; /* of GNU, also if its first open has failed */
-    if ((has_opened || is_retry) && is_following_tail(request) && is_newer_than(file, caller)) {
-        file->base_offset = file->first_offset;
     }
 }
 
@@ -99,9 +70,6 @@ static bool may_be_reopened_by_tail(const struct request *request, const struct 
 
 void tail_reader_open(struct request *request, const struct node *node, struct open_file *file, unsigned caller_kinds)
 {
-    if ((caller_kinds & CALLER_MAY_FOLLOW) != 0 && file->kind == &file_kind_follow) {
-        open_follow(request, file);
-    }
     if (may_be_reopened_by_tail(request, node, caller_kinds)) {
         tail_reader_check(request, file);
     }
@@ -183,9 +151,6 @@ bool tail_reader_tell_size(struct request *request, const struct node *node, str
     }
     uint64_t ahead = 1;
     if (search.locked != NULL) {
-        if (search.locked->consuming != NULL) {
-            cut_off_at_end(&search.locked->consuming->hooks.cut_off);
-        }
         ahead = may_wait ? bytes_ahead(search.locked) : 0;
         pthread_mutex_unlock(&search.locked->mutex);
     }

@@ -12,8 +12,7 @@
  *  - Its reads never wait. They find the end of the file instead.
  *  - Its first read of a consuming file finds the end and takes nothing, so that it prints every entry that it takes.
  *  - It is told its position as the size, and more if something may be there.
- *  - If it waits for events, tail_events.h raises them. That holds for a topic too. tail_name.h says what it
- *    finds after a rename or a deletion.
+ *  - If it waits for events, tail_events.h raises them. That holds for a topic too.
  */
 #ifndef WALRUSFS_TAIL_READER_H
 #define WALRUSFS_TAIL_READER_H

@@ -13,8 +13,6 @@
 #include "fs/transport/request.h"
 #include "fs/transport/requester.h"
 #include "fs/consuming/consuming.h"
-#include "fs/consuming/predecessors.h"
-#include "service/base/buffer.h"
 #include "service/base/clock.h"
 #include "service/core/handover.h"
 
@@ -122,14 +120,14 @@ enum walrus_code cat_batch_take(struct fs *fs, struct open_file *file, struct ta
     uint64_t now_ns = monotonic_ns();
     size_t bytes = wanted_bytes(file, read, now_ns);
     file->consuming->batch = (struct batch){0};
+    atomic_store_explicit(&file->consuming->answered, 0, memory_order_relaxed);
     if (bytes > 0 && !read.may_wait) {
         return WALRUS_E_WOULD_BLOCK;
     }
     enum walrus_code code =
         take_up_to(file, read, bytes > 0 && reads_all(fs, reader, now_ns) ? bytes : 0, entries, error);
     if (code == WALRUS_OK && entries->count > 0) {
-        take_hooks_took(&file->consuming->hooks, entries->items, MAX(file->consuming->batch.count, 1),
-                        file->consuming->last_end, consuming_shown_length(file, &entries->items[0]));
+        plain_readers_took(file, read.thread_id, entries->items, MAX(file->consuming->batch.count, 1));
     } else if (code == WALRUS_OK) {
         read_pace_found_none(&reader->pace);
         if (reader->reads_all) {
@@ -165,8 +163,7 @@ size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read 
     }
     size = MIN(size, read.size);
     consuming->batch.sent_bytes = MAX(consuming->batch.sent_bytes, start + size);
-    consuming->batch.answer_start = start;
-    cut_off_answered(&consuming->hooks.cut_off, read.thread_id);
+    atomic_store_explicit(&consuming->answered, read.thread_id, memory_order_relaxed);
     return size;
 }
 
@@ -174,20 +171,20 @@ size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read 
 static bool ends_probe(const struct consuming *consuming, pid_t closer)
 {
     struct requester_state state;
-    return consuming->may_probe && closer != 0 && closer == consuming->hooks.cut_off.answered &&
+    return consuming->may_probe && closer != 0 && closer == consuming->answered &&
            requester_read_state(closer, &state) && state.has_memory;
 }
 
-static void give_back_probed(struct open_file *file, const struct request *request)
+static void give_back_probed(struct open_file *file)
 {
     struct consuming *consuming = file->consuming;
     if (consuming->last_start != 0 || consuming->entries.count == 0) {
         return;
     }
-    if (consumer_unsend(consuming->consumer, consuming->entries.items[0].sequence, 1, NULL) == WALRUS_OK) {
-        cut_off_gave_back_all(&consuming->hooks.cut_off);
-    } else {
-        cut_off_note_failure(&consuming->hooks.cut_off, request, true);
+    const uint64_t sequence = consuming->entries.items[0].sequence;
+    if (consumer_unsend(consuming->consumer, sequence, 1, NULL) == WALRUS_OK) {
+        plain_readers_gave_back(file, sequence);
+        consuming->answered = 0;
     }
 }
 
@@ -202,97 +199,38 @@ bool cat_batch_flush(struct request *request, bool may_wait)
         if (!open_file_lock_or_answer(request, true)) {
             return true;
         }
-        give_back_probed(file, request);
+        give_back_probed(file);
         open_file_unlock(file);
-    }
-    if (!take_hooks_close(&file->consuming->hooks, request, may_wait)) {
-        return false;
     }
     fuse_reply_err(request->req, 0);
     return true;
 }
 
-/* The index of the first of the batch's entries that lie wholly within its last *bytes, which it reduces by them. */
-static size_t first_within(const struct open_file *file, size_t *bytes)
-{
-    const struct walrus_entry *items = file->consuming->entries.items;
-    size_t first = file->consuming->batch.count;
-    while (first > 1 && consuming_shown_length(file, &items[first - 1]) <= *bytes) {
-        *bytes -= consuming_shown_length(file, &items[--first]);
-    }
-    return first;
-}
-
-/* Gives back the entries within the batch's last `unsent_bytes`. Returns how many of these bytes stay consumed. */
-static size_t give_back(struct open_file *file, size_t unsent_bytes)
+/* Gives back the entries that lie wholly within the batch's last `unsent_bytes`. */
+static void give_back(struct open_file *file, size_t unsent_bytes)
 {
     struct consuming *consuming = file->consuming;
     const struct walrus_entry *items = consuming->entries.items;
-    size_t left_bytes = unsent_bytes;
-    size_t first = first_within(file, &left_bytes);
-    size_t end = consuming->batch.count;
+    const size_t end = consuming->batch.count;
+    size_t first = end;
+    while (first > 1 && consuming_shown_length(file, &items[first - 1]) <= unsent_bytes) {
+        unsent_bytes -= consuming_shown_length(file, &items[--first]);
+    }
     /* A gap holds jobs that were finished or are not due, which a give-back of the range would deliver. */
     if (first == end || items[end - 1].sequence - items[first].sequence != end - 1 - first) {
         (void)consumer_unsend(consuming->consumer, 0, 0, NULL);
-        return unsent_bytes;
+    } else if (consumer_unsend(consuming->consumer, items[first].sequence, end - first, NULL) == WALRUS_OK) {
+        plain_readers_gave_back(file, items[first].sequence);
     }
-    if (consumer_unsend(consuming->consumer, items[first].sequence, end - first, NULL) != WALRUS_OK) {
-        return unsent_bytes;
-    }
-    consuming->hooks.cut_off.end = items[first].sequence;
-    return left_bytes;
 }
 
-/* The lowest sequence in the batch from the start of the last answer on. */
-static uint64_t lowest_of_last_answer(const struct open_file *file)
+void cat_batch_close(struct open_file *file)
 {
     const struct consuming *consuming = file->consuming;
-    size_t bytes = (size_t)(consuming->last_end - consuming->last_start) - consuming->batch.answer_start;
-    size_t first = first_within(file, &bytes);
-    uint64_t lowest = UINT64_MAX;
-    for (size_t i = bytes > 0 ? first - 1 : first; i < consuming->batch.count; i++) {
-        lowest = MIN(lowest, consuming->entries.items[i].sequence);
-    }
-    return lowest;
-}
-
-/* The note's command goes by name, and the name of the open may belong to another topic by now. */
-static void leave_note(const struct fs *fs, const struct open_file *file, struct cut_off_facts facts)
-{
-    const struct topic_identity wanted = predecessors_identity(file);
-    struct service_topic *topic = NULL;
-    struct buffer note = {0};
-    if (service_topic_reopen(fs->log, &wanted, &topic, READ_NO_WAIT, NULL) == WALRUS_OK) {
-        facts.topic = service_topic_name(topic);
-    }
-    cut_off_write_note(&file->consuming->hooks.cut_off, &facts, &note);
-    if (note.length > 0) {
-        consuming_note(fs, file, EPIPE, "%.*s", (int)note.length, note.chars);
-    }
-    buffer_free(&note);
-    service_topic_close(topic);
-}
-
-void cat_batch_close(const struct fs *fs, struct open_file *file)
-{
-    struct consuming *consuming = file->consuming;
-    if (consuming->consumer == NULL) {
+    if (consuming->consumer == NULL || consuming->batch.count == 0) {
         return;
     }
     /* `sent_bytes` starts anew at a restart, and at a take that finds nothing. */
     uint64_t sent_end = MAX(consuming->last_start + consuming->batch.sent_bytes, atomic_load(&file->read_end));
-    size_t unsent_bytes = sent_end < consuming->last_end ? (size_t)(consuming->last_end - sent_end) : 0;
-    if (consuming->batch.count > 0) {
-        consuming->hooks.cut_off.latest = lowest_of_last_answer(file);
-        unsent_bytes = give_back(file, unsent_bytes);
-    }
-    const struct cut_off_facts facts = {.former_name = service_topic_name(predecessors_topic(file)),
-                                        .group = consumer_group(consuming->consumer),
-                                        .has_end = file->waiting == NULL,
-                                        .is_cat = consuming->reader.reads_all || consuming->batch.is_joined,
-                                        .writes_to_file = consuming->reader.writes_to_file,
-                                        .has_unsent_bytes = unsent_bytes > 0};
-    if (cut_off_note_is_due(&consuming->hooks.cut_off, &facts)) {
-        leave_note(fs, file, facts);
-    }
+    give_back(file, sent_end < consuming->last_end ? (size_t)(consuming->last_end - sent_end) : 0);
 }

@@ -34,7 +34,7 @@ size_t cat_batch_send(struct open_file *file, uint64_t offset, struct take_read 
 /* The hook of struct file_kind for close(2). It gives back the entry that CALLER_PROBES has only looked at. */
 bool cat_batch_flush(struct request *request, bool may_wait);
 
-/* Call it before the consumer is closed. Gives back what no read has got, and notes what may be lost (cut_off.h). */
-void cat_batch_close(const struct fs *fs, struct open_file *file);
+/* Call it before the consumer is closed. Gives back what no read has got. */
+void cat_batch_close(struct open_file *file);
 
 #endif

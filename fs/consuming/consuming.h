@@ -13,6 +13,7 @@
 #include <sys/uio.h>
 
 #include "fs/callers/consumers/take_hooks.h"
+#include "fs/consuming/plain_readers.h"
 #include "fs/consuming/read_pace.h"
 #include "service/consumer/consumer.h"
 
@@ -36,7 +37,6 @@ struct batch {
     bool is_joined;
     size_t count; /* of the items, whose lengths after the first are still valid; 0 after a restart */
     size_t sent_bytes;
-    size_t answer_start; /* where the last answer began in it */
 };
 
 /* What a worker on .work has asked for; see worker_options.h. */
@@ -58,7 +58,9 @@ struct consuming {
     uint64_t last_end;
     struct batch_reader reader;
     struct batch batch;
+    struct plain_reader plain;
     struct take_hooks hooks;
+    _Atomic pid_t answered;         /* the thread that got the last answer; 0 once a read has asked for more */
     bool may_probe;                 /* the opener is CALLER_PROBES; constant */
     atomic_bool may_be_unseen_tail; /* callers_seek_end(); the mutex does not guard it */
 

@@ -53,12 +53,12 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
         .peek = {.position = {.sequence = handover_number(record, "peek_sequence")},
                  .run = {handover_number(record, "peek_run_first"), handover_number(record, "peek_run_end")}},
         .may_probe = handover_number(record, "may_probe") != 0,
+        .answered = (pid_t)handover_number(record, "answered"),
         .options = {.shows_metadata = handover_number(record, "shows_metadata") != 0,
                     .acks_on_read = handover_number(record, "acks_on_read") != 0,
                     .batch_jobs = (uint32_t)handover_number(record, "batch_jobs")},
         .piece_active = handover_number(record, "piece_active") != 0,
         .piece_done = handover_number(record, "piece_done")};
-    cut_off_restore(&consuming->hooks.cut_off, record);
     file->consuming = consuming;
     fs->consuming_count++;
     if (handover_number(record, "has_entry") != 0 && !restore_entry(file, record)) {
@@ -94,7 +94,7 @@ void consuming_close(struct fs *fs, struct open_file *file)
     consuming_close_consumer(fs, file, predecessors_topic(file));
     walrus_entries_free(&consuming->entries);
     walrus_entries_free(&consuming->spare_entries);
-    tail_output_fini(&consuming->hooks.tail_output, file);
+    tail_output_fini(&consuming->hooks.tail_output);
     free(consuming);
     file->consuming = NULL;
     fs->consuming_count--;
@@ -127,6 +127,7 @@ void consuming_save(struct open_file *file, struct handover *state)
     }
     if (consuming->may_probe) {
         handover_put_number(state, "may_probe", true);
+        handover_put_number(state, "answered", (uint64_t)consuming->answered);
     }
     if (consuming->options.shows_metadata) {
         handover_put_number(state, "shows_metadata", true);
@@ -137,7 +138,6 @@ void consuming_save(struct open_file *file, struct handover *state)
     if (consuming->options.batch_jobs > 1) {
         handover_put_number(state, "batch_jobs", consuming->options.batch_jobs);
     }
-    cut_off_save(&consuming->hooks.cut_off, state);
     predecessors_save(file, state);
     consumer_save(consuming->consumer, state);
 }

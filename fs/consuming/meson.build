@@ -3,6 +3,7 @@ fs_sources += files(
   'consuming.c',
   'consuming_life.c',
   'nonblock_consumer.c',
+  'plain_readers.c',
   'predecessors.c',
   'read_pace.c',
 )

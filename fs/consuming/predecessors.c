@@ -219,9 +219,8 @@ static void forget_answers(struct open_file *file)
 {
     struct consuming *consuming = file->consuming;
     consuming->batch = (struct batch){0};
-    cut_off_gave_back_all(&consuming->hooks.cut_off);
-    tail_output_fini(&consuming->hooks.tail_output, file);
-    consuming->hooks.tail_output = (struct tail_output){0};
+    consuming->plain = (struct plain_reader){0};
+    consuming->answered = 0;
 }
 
 static enum walrus_code enter(struct fs *fs, struct open_file *file, struct predecessor *former,

@@ -70,8 +70,7 @@ static int64_t look(struct packet *packet, int fd)
         return 0;
     if (packet->question == EXIT_STATUS)
         return (int)proc_field_in(text, PROC_EXIT_CODE, 0);
-    return find_count(text, "rchar:", &packet->counts.read_bytes) &&
-           find_count(text, "\nsyscw:", &packet->counts.write_count) &&
+    return find_count(text, "\nsyscw:", &packet->counts.write_count) &&
            find_count(text, "\nwchar:", &packet->counts.written_bytes);
 }
 
@@ -101,6 +100,7 @@ static bool receive(struct packet *packet, uint64_t end_ms)
     struct pollfd answer = {.fd = child.fd, .events = POLLIN};
     uint64_t now_ms = monotonic_ms();
     return poll(&answer, 1, now_ms < end_ms ? (int)(end_ms - now_ms) : 0) == 1 &&
+           // NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): it does not wait
            recv(child.fd, packet, sizeof *packet, MSG_DONTWAIT) == sizeof *packet;
 }
 

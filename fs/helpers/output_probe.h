@@ -40,7 +40,6 @@ int output_probe_exit_status(pid_t thread_id);
 struct output_counts {
     uint64_t write_count; /* also those that have failed */
     uint64_t written_bytes;
-    uint64_t read_bytes;
 };
 
 /* Returns a descriptor for the call below, or -1. It still works while the process exits. The caller closes it. */

@@ -51,10 +51,6 @@ static bool reply_attributes(struct request *request, const struct node *node, b
     if (told == CALLERS_STAT_IS_PARKED) {
         return true;
     }
-    if (told == CALLERS_STAT_IS_FINAL) {
-        fuse_reply_attr(request->req, &st, 0);
-        return true;
-    }
     if (told == CALLERS_STAT_MUST_WAIT || (status == 0 && !page_cache_tell_size(request, node, &st, may_wait))) {
         request->workers = &request->fs->cachers;
         return false;

@@ -167,7 +167,6 @@ void op_release(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_
     if (request == NULL) {
         return;
     }
-    callers_close(open_file_of(request));
     /* Now, because another worker could answer the caller's next request for the lock first. */
     if (operation_is_far(request)) {
         file_lock_close(&request->fs->locks, request->file->handle);

@@ -17,7 +17,6 @@ enum caller_kind {
     CALLER_REPLACES = 2,    /* deletes a file only to put another in its place */
     CALLER_MOVES = 4,       /* with CALLER_REPLACES: or to end a move; then it has read the file */
     CALLER_READS_BACKWARDS = 8, /* from where lseek(2) finds the end; only where that fails it reads to the end first */
-    CALLER_REMOVES_TREES = 16,  /* lists a directory only to remove all of it */
     CALLER_READS_ALL = 32,      /* reads each file to its end, and passes on all of it */
     CALLER_MAY_FOLLOW = 64,     /* follows a file if its arguments say so */
     CALLER_MAPS_FIRST = 128,    /* takes a mapping of what it opens for the whole; reads only if fstat(2) fails */

@@ -2,7 +2,7 @@
  * partition_names.h - creating and removing a partitioned topic with ordinary tools.
  *
  * One partition cannot be removed, and rmdir must not take a directory with entries in it. `rm -r` needs both. So the
- * mount accepts the unlinks of an rm that has listed the directory, but only remembers them. When that process has
+ * mount accepts the unlinks of a process that has listed the directory, but only remembers them. When that process has
  * asked for every partition, its rmdir unlinks the whole topic. An rm that stops halfway has removed nothing.
  *
  * The calls may wait. Those that return an int return 0 or an errno.

@@ -14,12 +14,6 @@ enum tail_events {
     TAIL_REGULARLY = 2, /* a control file can get bytes without an append, as when a job becomes due */
 };
 
-/* One of a list that only grows, so that it can be read without a lock. */
-struct watched_name {
-    struct watched_name *earlier;
-    char text[];
-};
-
 /* Zero-initialize. */
 struct tail_state {
     atomic_bool is_checked;  /* the file's first reader was looked at */
@@ -29,10 +23,6 @@ struct tail_state {
     /* The topic's next sequence plus one: at tail's last fstat(2), and at the last one that a read has followed. */
     _Atomic uint64_t offered_mark;
     _Atomic uint64_t read_mark;
-    /* Of a tail that waits for events (fs/callers/tail_name.h). */
-    struct watched_name *_Atomic watched; /* the topic's name as the tail knows it; may be NULL */
-    atomic_bool follows_name;
-    atomic_bool has_seen_other;     /* it has called stat(2) on another topic with that name */
     struct tail_hold *_Atomic hold; /* of a tail that polls a topic (fs/callers/tail_hold.h); may be NULL */
     /* A round is the reads from one end of the file to the next. Guarded by the file's mutex. */
     uint64_t round_start;

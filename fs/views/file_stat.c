@@ -1,7 +1,8 @@
 /*
- * file_stat.c - .stat: the figures of a topic (figures.h), and the last error that the mount met with it.
+ * file_stat.c - .stat: the figures of a topic (figures.h), its last plain readers, and its last error.
  */
 
+#include "fs/consuming/plain_readers.h"
 #include "fs/state/error_list.h"
 #include "service/report/figures.h"
 #include "fs/views/file_text.h"
@@ -25,6 +26,7 @@ static int fill_stat(struct request *request, const struct open_file *file, stru
     if (figures_of_topic(request->fs->log, file->topic, text, &error) != 0) {
         return fs_errno(request->fs, &error);
     }
+    plain_readers_describe(file, text);
     add_last_error(request->fs, file->topic_id, text);
     return 0;
 }

@@ -252,7 +252,7 @@ static bool read_now(struct request *request, struct open_file *file, bool may_w
     if (status == NOT_AT_HAND) {
         return false;
     }
-    if (status != 0 && take_hooks_missed(&file->consuming->hooks, request, status != NOTHING_THERE)) {
+    if (status != 0 && take_hooks_missed(request, status != NOTHING_THERE)) {
         status = 0;
     }
     if (status == NOTHING_THERE) {
@@ -501,17 +501,13 @@ static bool ready(struct request *request, struct open_file *file)
     if (awaits_answer(file)) {
         return held_entries_acks_on_read(file); /* a worker that polls first would never acknowledge */
     }
-    if (has_next(file) || status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE) {
-        return true;
-    }
-    take_hooks_polled(&file->consuming->hooks, request);
-    return false;
+    return has_next(file) || status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE;
 }
 
 static void close_plain(struct fs *fs, struct open_file *file)
 {
     if (file->consuming != NULL && !fs->abandoning) {
-        cat_batch_close(fs, file);
+        cat_batch_close(file);
     }
     consuming_close(fs, file);
 }

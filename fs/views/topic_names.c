@@ -391,13 +391,12 @@ static int note_predecessor(const struct walrus_name_holder *holder, void *name)
 
 /*
  * `perl -i.bak` first renames the topic to a backup, as a rotation does. Only the rename of its copy to the free name
- * shows the editor. The topic then gets its name back. An empty copy repeats nothing, and is how some loggers rotate.
+ * shows the editor. An empty copy repeats nothing, and is how some loggers rotate.
  */
-static bool undo_backup(struct request *request, const struct walrus_node *copy, const char *name, const char *new_name)
+static bool replaces_backup(struct request *request, const struct walrus_node *copy, const char *name,
+                            const char *new_name)
 {
     struct service *log = request->fs->log;
-    const size_t length = strlen(new_name);
-    const uid_t uid = fuse_req_ctx(request->req)->uid;
     char backup[WALRUS_NAME_MAX + 1] = "";
     struct walrus_node original;
     (void)service_name_holders(log, new_name, NULL, 0, note_predecessor, backup, NULL);
@@ -405,11 +404,9 @@ static bool undo_backup(struct request *request, const struct walrus_node *copy,
         !intent_is_to_save(request, copy, &original) || !has_had_entries(log, name)) {
         return false;
     }
-    /* The kernel has checked that the caller may write this directory, which is enough to rename its own topics. */
-    if (strncmp(backup, new_name, length) == 0 && strchr(backup + length, '/') == NULL &&
-        (uid == 0 || uid == original.attributes.uid)) {
-        (void)service_topic_rename(log, backup, new_name, NULL);
-    }
+    (void)refusal(
+        request, request->new_name, EPERM,
+        "refused to let an edited copy replace the topic, which is now named '%.100s'; rename it back with mv", backup);
     return true;
 }
 
@@ -466,8 +463,8 @@ int view_rename_topic(struct request *request, const struct node *parent, const 
                        "refused to move the topic aside so that another file can replace it; use mv, and a name "
                        "that does not end with '~'");
     }
-    if (undo_backup(request, &node, name, new_name)) {
-        return refuse_edited_copy(request);
+    if (replaces_backup(request, &node, name, new_name)) {
+        return EPERM;
     }
     struct retention_change freed = {0};
     char text[RETENTION_CHANGE_TEXT_BYTES];

@@ -34,12 +34,12 @@ enum removal_intent intent_of_removal(const struct request *request, const struc
     return has_used(request, node, TOPIC_READ) ? INTENT_DELETES : INTENT_MOVES_IF_EMPTY;
 }
 
-/* An editor that is not known by its name shows by the name of its backup. */
+/* An editor that is not known by its name shows by the name of its backup. Only mv means a rename as such. */
 bool intent_is_to_edit(const struct request *request, const struct walrus_node *node)
 {
     const unsigned kinds = caller_kinds_of(request->req);
     const bool is_backup = request->new_name[strlen(request->new_name) - 1] == '~';
-    return (is_backup || (kinds & (CALLER_REPLACES | CALLER_MOVES)) == CALLER_REPLACES) &&
+    return (is_backup || (kinds & (CALLER_REPLACES | CALLER_OPENS_SOURCE)) == CALLER_REPLACES) &&
            !has_used(request, node, TOPIC_MADE);
 }
 
@@ -73,8 +73,7 @@ bool intent_of_opener_is_to_map(unsigned caller_kinds)
 void intent_note_listing(const struct request *request, const char *directory)
 {
     struct walrus_node node;
-    if (service_lookup(request->fs->log, directory, &node, NULL) == WALRUS_OK && node.partitions > 0 &&
-        is_of_kind(request, CALLER_REMOVES_TREES)) {
+    if (service_lookup(request->fs->log, directory, &node, NULL) == WALRUS_OK && node.partitions > 0) {
         topic_uses_add(&request->fs->uses, node.id, node.created_ns, fuse_req_ctx(request->req)->pid, TOPIC_READ);
     }
 }

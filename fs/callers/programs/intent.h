@@ -40,7 +40,7 @@ bool intent_needs_path(const struct request *request);
 bool intent_of_opener_needs_path(unsigned caller_kinds);
 bool intent_of_opener_is_to_map(unsigned caller_kinds);
 
-/* The caller has listed this directory. If it is a partitioned topic, an rm may then unlink its partitions. */
+/* The caller has listed this directory. If it is a partitioned topic, it may then unlink its partitions. */
 void intent_note_listing(const struct request *request, const char *directory);
 
 #endif

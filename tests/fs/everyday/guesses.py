@@ -122,7 +122,7 @@ class ProbingCp(MountTest):
                 self.probe(queue).close()
                 self.assertTrue(queue.read_text() == text, f"the copy of {queue} differs")
                 self.assertEqual(queue.read_text(), "")
-        self.assertNotIn("cut off", (self.mnt / ".walrus/errors").read_text())
+                self.assertEqual((self.mnt / f".stat/{group}{number}").read_text().count("\nreader."), 1)
 
     def test_a_job_that_came_again_goes_back_too(self):
         (self.mnt / "t").write_text("one\ntwo\nthree\n")
@@ -141,11 +141,11 @@ class ProbingCp(MountTest):
             self.assertEqual(file.read(100), b"two\n")
         self.assertEqual((self.mnt / ".drain/t").read_text(), "three\n")
 
-    def test_an_entry_that_cannot_go_back_leaves_a_note(self):
+    def test_an_entry_that_cannot_go_back_shows_in_stat(self):
         (self.mnt / "t").write_text("one\ntwo\n")
         with self.probe(self.mnt / ".drain/t"):
             self.assertEqual(run("cat", self.mnt / ".drain/t"), "two\n")
-        wait_until(lambda: "echo 0 >.cursor/t" in (self.mnt / ".walrus/errors").read_text(), "the note")
+        self.assertRegex((self.mnt / ".stat/t").read_text(), r"reader.1 first=0 last=0 pid=\d+ program=cp ")
 
 
 class RemoteProbingCp(ProbingCp):

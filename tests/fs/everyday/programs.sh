@@ -193,6 +193,22 @@ nginx_compresses() {
     echo "nothing is lost in silence"
 }
 
+# java_reads FILE: copies it through a BufferedInputStream, which seeks to the end to learn how much is left.
+java_reads() {
+    cat >"$TMP/Main.java" <<END
+import java.io.*;
+public class Main {
+    public static void main(String[] arguments) throws IOException {
+        var input = new BufferedInputStream(new FileInputStream(arguments[0]));
+        var bytes = new byte[100000];
+        for (int count; (count = input.read(bytes)) > 0;) System.out.write(bytes, 0, count);
+        System.out.flush();
+    }
+}
+END
+    java -XX:TieredStopAtLevel=1 -XX:-UsePerfData "$TMP/Main.java" "$1"
+}
+
 # java_logs SETUP STATEMENT: runs the statement for 60 values of `line`.
 java_logs() {
     cat >"$TMP/Main.java" <<END

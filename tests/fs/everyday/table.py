@@ -62,6 +62,7 @@ READERS = [
     Reads("bash read", 'while read -r line; do echo "$line"; done <$F'),
     Reads("bash $(<file)", 'echo "$(<$F)"'),
     Reads("dash read", "dash -c 'read -r one; read -r two; echo \"$one $two\"' <$F"),
+    Reads("java BufferedInputStream", "java_reads $F", on=(TOPIC, PEEK, DRAIN)),
     Reads("perl lines", "perl -ne print $F"),
     Reads("perl slurp", "perl -0777 -ne print $F"),
     Reads("python3 lines", "python3 -c 'import sys; sys.stdout.writelines(open(sys.argv[1]))' $F"),

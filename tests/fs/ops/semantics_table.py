@@ -109,6 +109,10 @@ case('tar', 'tar', 'tar cf - topic | tar xOf -', f'{KEPT}|0|{KEPT}')
 case('rsync_from', 'rsync', 'D=$(mktemp -d) && rsync -a topic $D/ && cat $D/topic; rm -r $D', f'{KEPT}|0|{KEPT}')
 case('rsync_into', 'rsync', 'D=$(mktemp -d) && echo x >$D/new && rsync $D/new . 2>&1 | grep -o "mkstemp.*"; ls; rm -r $D',
      f'mkstemp ".new.XXXXXX" failed: Invalid argument (22) topic|0|{KEPT}', same=False)
+case('rsync_temp_dir', 'rsync', 'D=$(mktemp -d) && echo x >$D/new && mkdir ns && for temp in $D $PWD/ns; do '
+     'rsync --temp-dir $temp $D/new topic 2>/dev/null; echo $?; done; ls ns; rm -r $D ns', f'23 23|0|{KEPT}', same=False)
+case('rsync_moves', 'rsync', 'D=$(mktemp -d) && echo x >new && rsync --remove-source-files new $D && ls; rm -r $D',
+     f'topic|0|{KEPT}')
 case('rsync_inplace', 'rsync', 'D=$(mktemp -d) && printf "x\\ny" >$D/new && rsync --inplace $D/new . && cat new; rm -r $D', f'x y|0|{KEPT}')
 case('split_into', 'split', 'split -l 1 topic part- && cat part-aa part-ab', f'{KEPT}|0|{KEPT}')
 case('sort_into', 'sort', 'sort -r topic -o sorted && cat sorted', f'two one|0|{KEPT}')

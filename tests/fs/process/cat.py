@@ -52,8 +52,6 @@ def proc(child, name):
 
 
 class Local(MountTest):
-    followed_notes = 0
-
     def start(self, text, *options):
         self.mount(*options)
         self.append(text)
@@ -309,130 +307,38 @@ class Local(MountTest):
         self.same(self.read_all(reader, 4096), text.splitlines(keepends=True))
         self.assertEqual(child.wait(), 0)
 
-    def notes(self):
-        return [line for line in (self.mnt / ".walrus/errors").read_text().splitlines() if "cut off" in line]
+    def readers(self, topic="t"):
+        """What .stat says of the plain readers, the latest first."""
+        found = re.findall(r"(?m)^reader\.\d+ first=(\d+) last=(\d+) pid=\d+ program=(.*) group=(.*)$",
+                           (self.mnt / ".stat" / topic).read_text())
+        return [(program, group, int(first), int(last)) for first, last, program, group in found]
 
-    def follow_note(self, program, first):
-        """Runs the command of the next note. Returns the sequence that it moves to, and the last one that was taken."""
-        wait_until(lambda: len(self.notes()) > self.followed_notes, "the reader leaves a note")
-        note = self.notes()[self.followed_notes]
-        self.followed_notes += 1
-        found = re.search(rf" {program} was cut off after it took entries {first} to (\d+), and may have lost those "
-                          r"from (\d+) on; to get them again, run in the mount: (.*)", note)
-        self.assertTrue(found, note)
-        subprocess.run(found[3], shell=True, cwd=self.mnt, check=True)
-        return int(found[2]), int(found[1])
-
-    def test_a_cat_that_cannot_write_says_how_to_get_its_entries_again(self):
-        self.mount()
-        self.append(text := lines(20000), topic := "it's $1 & more")
-        self.group("g")
+    def test_stat_says_what_a_cat_that_cannot_write_has_taken(self):
+        self.start(text := lines(20000))
+        name = self.group("g")
         script = 'ulimit -f 1000; trap "" XFSZ; exec cat "$0" >out 2>/dev/null'
-        self.assertEqual(self.spawn("bash", "-c", script, f"mnt/.drain/@g/{topic}").wait(), 1)
-        wait_until(self.notes, "cat leaves a note")
-        cursor, written = self.cursor(f"@g/{topic}"), (self.work / "out").stat().st_size
-        again, last = self.follow_note("cat", 0)
-        self.assertEqual(last + 1, cursor)
-        self.assertIn(written - again * LINE_BYTES, range(256 << 10))
-        self.same(self.cat("cat", name=f"@g/{topic}")[0], text[again * LINE_BYTES:])
+        self.assertEqual(self.spawn("bash", "-c", script, f"mnt/.drain/{name}").wait(), 1)
+        wait_until(lambda: self.readers() == [("cat", "g", 0, self.cursor(name) - 1)], ".stat names cat")
+        (self.mnt / ".cursor" / name).write_text("0\n")
+        self.same(self.cat("cat", name=name)[0], text)
 
-    def cut_a_full_pipe(self, count, before_the_cut):
-        """Reads this many entries from a cat. Returns the sequence that its note goes back to."""
-        self.start(lines(60000))
-        reader, writer = os.pipe()
-        fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 1 << 20)
-        child = self.spawn("cat", "mnt/.drain/t", stdout=writer)
-        os.close(writer)
-        with open(reader, "rb") as pipe:
-            pipe.read(count * LINE_BYTES)
-            wait_until(lambda: "pipe_w" in proc(child, "wchan") and self.cursor() > count + 5000, "cat fills the pipe")
-            before_the_cut()
-        child.wait()
-        return self.follow_note("cat", 0)[0]
-
-    def test_the_note_covers_what_was_in_the_pipe(self):
-        count = (1400 << 10) // LINE_BYTES  # the daemon begins its second span with entries that are in the pipe
-        self.assertLess(self.cut_a_full_pipe(count, lambda: None), count)
-
-    def test_the_note_covers_what_was_in_the_pipe_also_after_a_restart(self):
-        self.assertIn(self.cut_a_full_pipe(40000, self.restart), range(1, 40000))
-
-    def test_a_batch_whose_rest_cannot_go_back_leaves_a_note(self):
+    def test_stat_leaves_out_what_a_cat_has_given_back(self):
         self.start(lines(40000))
         fd, got = self.read_into_batch()
-        end = self.cursor()
-        self.assertEqual(self.walrus(*self.log_flags(), "consume", "-n", "1", "t").returncode, 0)
+        self.assertEqual(self.readers(), [("cat", "default", 0, self.cursor() - 1)])
         os.close(fd)
-        again, last = self.follow_note("cat", 0)
-        self.assertEqual(last + 1, end)
-        self.assertLess(again * LINE_BYTES, len(got))
+        wait_until(lambda: self.readers() == [("cat", "default", 0, len(got) // LINE_BYTES - 1)], "the rest goes back")
 
-    def test_other_readers_leave_a_note_only_if_they_lose_something(self):
-        self.start(lines(3000))
-        self.append(lines(2), "u")
-        for command in ["head -n 1 mnt/.drain/t", "head -n 2 mnt/.consume/t", "sed 5q mnt/.drain/t",
-                        "read -r line <mnt/.drain/t", "cat mnt/.drain/u", "cat mnt/.drain/u"]:
-            subprocess.run(command, shell=True, cwd=self.work, check=True, stdout=subprocess.DEVNULL)
-        follower = self.spawn("cat", "mnt/.consume/u", stdout=subprocess.PIPE)
+    def test_stat_names_the_last_eight_readers_of_each_topic(self):
+        self.start(lines(100))
+        self.append(lines(3), "u")
+        script = "sed 2q mnt/.drain/u; for i in $(seq 20); do head -n 2 mnt/.consume/t; done; cat mnt/.peek/u"
+        subprocess.run(script, shell=True, cwd=self.work, check=True, stdout=subprocess.DEVNULL)
+        self.assertEqual(self.readers(), [("head", "default", first, first + 1) for first in range(38, 22, -2)])
+        self.assertEqual(self.readers("u"), [("sed", "default", 0, 1)])
+        (self.mnt / "u").unlink()
         self.append(lines(1), "u")
-        follower.stdout.readline()
-        wait_until(lambda: "request_wait" in proc(follower, "wchan"), "cat waits for more")
-        (self.mnt / ".stat/u").read_text()
-        follower.terminate()
-        follower.wait()
-        at_exec = "import os; os.read(os.open('mnt/.drain/t', os.O_RDONLY), 999); os.execlp('true', 'true')"
-        subprocess.run([sys.executable, "-c", at_exec], cwd=self.work, check=True)
-        self.restart()  # finishes the closes that are under way
-        self.assertEqual(self.notes(), [])
-        for program, command in [("a reader", "head -c 10 mnt/.drain/t"), ("cat", "cat mnt/.drain/t >/dev/full"),
-                                 ("bash", "exec <mnt/.drain/t; read -r a; read -r b; kill -KILL $$"),
-                                 ("sed", "sed -u '' mnt/.drain/t | true")]:
-            subprocess.run(["bash", "-c", command], cwd=self.work, check=False, capture_output=True)
-            self.assertEqual(self.follow_note(program, 10)[0], 10)
-            self.assertEqual(self.cursor(), 10)
-
-    def test_a_reader_that_fails_after_the_end_leaves_a_note(self):
-        self.start(lines(20))
-        read_all = "import os; fd = os.open('mnt/.drain/t', 0)\nwhile os.read(fd, 999): pass\n"
-        for command in [[sys.executable, "-c", read_all], ["sh", "-c", "grep missing <mnt/.drain/t"],
-                        ["sh", "-c", "exec <mnt/.drain/t; read -r line; /bin/false; exit 0"],
-                        [sys.executable, "-c", read_all + "import time; time.sleep(0.3); os.read(fd, 9); os.abort()"]]:
-            subprocess.run(command, cwd=self.work, check=False)
-            (self.mnt / ".cursor/t").write_text("0\n")
-        self.restart()  # finishes the closes that are under way
-        self.assertEqual(self.notes(), [])
-        in_thread = f"import os, threading; t = threading.Thread(target=exec, args=[{read_all!r}]); t.start(); t.join()"
-        failing = [[sys.executable, "-c", read_all + "os._exit(1)"], [sys.executable, "-c", read_all + "os.abort()"],
-                   [sys.executable, "-c", in_thread + "; os._exit(3)"]]
-        failing += [["zstd", "-c", "mnt/.drain/t"]] if shutil.which("zstd") else []
-        for last, command in enumerate(failing, 20):
-            self.append(lines(1))  # equal notes would share a line
-            done = subprocess.run(command, cwd=self.work, check=False, capture_output=True)
-            if done.returncode != 0:  # another version of zstd may not go by the size
-                self.assertEqual(self.follow_note(os.path.basename(command[0]), 0), (0, last))
-
-    def test_the_note_of_a_failed_reader_covers_all_that_it_took(self):
-        self.start(b"%09999d\n" % 0 * 500)
-        script = "import os; fd = os.open('mnt/.drain/t', 0)\nwhile os.read(fd, 99999): pass\nos._exit(1)"
-        self.spawn(sys.executable, "-c", script).wait()
-        self.assertEqual(self.follow_note(os.path.basename(sys.executable), 0), (0, 499))
-
-    def test_the_note_of_a_failed_worker_does_not_go_back_to_its_start(self):
-        self.start(b"%09999d\n" % 0 * 500)
-        script = "import os; fd = os.open('mnt/.consume/t', 0)\nfor _ in range(500): os.read(fd, 99999)\nos._exit(1)"
-        self.spawn(sys.executable, "-c", script).wait()
-        self.assertIn(self.follow_note(os.path.basename(sys.executable), 0)[0], range(100, 400))
-
-    def test_a_reader_that_waits_in_poll_leaves_no_note(self):
-        self.start(lines(3))
-        poll = "import os, select; fd = os.open('mnt/.consume/t', 0)\nwhile select.select([fd], [], [], 0)[0]: "
-        for end in "os._exit(1)", "os.kill(os.getpid(), 15)":
-            self.spawn(sys.executable, "-c", f"{poll}os.read(fd, 999)\n{end}").wait()
-            self.append(lines(3))
-        self.restart()  # finishes the closes that are under way
-        self.assertEqual(self.notes(), [])
-        self.spawn(sys.executable, "-c", f"{poll}os.read(fd, 999); select.select([fd], [], []); os._exit(1)").wait()
-        self.assertEqual(self.follow_note(os.path.basename(sys.executable), 6), (6, 6))
+        self.assertEqual(self.readers("u"), [])
 
     def test_a_cat_gets_one_entry_for_each_read_if_nothing_separates_them(self):
         self.mount()
@@ -591,11 +497,6 @@ class Remote(revive_remote.RemoteMount, Local):
     test_cat_drains_a_full_disk = test_a_kill_of_the_daemon_skips_nothing_at_least_once = None
     test_other_readers_take_only_what_they_need = test_a_file_that_holds_entries_gives_a_cat_one = None
     test_a_kill_of_the_daemon_loses_at_most_256_kib = None
-
-    def mount(self, *options, **more):
-        """The daemon must see how a reader other than cat ends. From Linux 6.16 on, it does so by default."""
-        extra = ["-o", "close_waits"] if re.search("reader.*note|note.*failed", self._testMethodName) else []
-        return super().mount(*extra, *options, **more)
 
     def log_flags(self):
         return ["-D", self.url, "--credential", "credential"]

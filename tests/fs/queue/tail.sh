@@ -150,11 +150,8 @@ begin_blocked() {
 }
 each begin_blocked
 
-# ---- A tail that dies with entries that it has read to the end leaves a note. One that has printed all leaves none.
+# ---- .stat says what a tail has taken that dies with entries in its buffer.
 step=dying
-notes() { grep -c "cut off.*$1" mnt/.walrus/errors; }
-# Before Linux 6.16, a remote mount cannot see why an idle tail has exited.
-misses_closes() { grep -qx close_waits=no "$MNT/.walrus/options"; }
 begin_full() {
     append -f '%01000.0f' "$1"
     mkfifo "${t#*/}.out"
@@ -163,25 +160,12 @@ begin_full() {
     follow ".consume/$t" -f
     eventually grep -q 'pipe_write' "/proc/${pids[$t]}/wchan"
     stop_tail
-    eventually prints 1 notes "echo 0 >.cursor/$t"
+    expect "$tail in .stat" 1 "$(grep -c '^reader.0 first=0 ' "mnt/.stat/$t")"
     exec {reader}<&-
 }
 each begin_full 5 # more than the output buffer of GNU's tail, and less than the input buffer of busybox's
-step=buffered each begin_full 2
 
-# ---- The note of a tail that prints to a file goes back only a little before its first missing entry.
-step=limited
-advised() { grep -o "[0-9]* >.cursor/$t" mnt/.walrus/errors | cut -d ' ' -f 1; }
-dies_late() {
-    append -f '%099.0f' 1000
-    # shellcheck disable=SC2086
-    { (ulimit -f 80 -c 0 && exec $tail -f "mnt/.consume/$t" >"${t#*/}.out"); } 2>/dev/null # SIGXFSZ after 819 entries
-    eventually prints 1 notes "cursor/$t"
-    (($(advised) <= 819 && $(advised) > 810)) || fail "$tail has printed 819 entries, but the note says $(advised)"
-}
-[ "$1" = "coreutils tail" ] || misses_closes || each dies_late
-
-# ---- A tail whose pipe is closed leaves a note too, and takes no more.
+# ---- A tail whose pipe is closed takes no more.
 step=closed
 has_exited() { process_has_exited "${pids[$t]}"; }
 feed_until_exit() { has_exited || ! append 1; }
@@ -195,28 +179,8 @@ close_pipe() {
     else
         eventually feed_until_exit
     fi
-    { [[ $tail = tail* ]] && misses_closes; } || eventually prints 1 notes "echo 0 >.cursor/$t"
 }
 each close_pipe
-
-step=idle
-calls() { sed -n 's/^voluntary_ctxt_switches:\s*//p' "/proc/${pids[$t]}/status"; }
-has_slept() { [ "$(calls)" -ge "$1" ]; }
-end_idle() {
-    local more=8 # so it has paused and asked the daemon again
-    [[ $tail != coreutils* ]] || more=50 # it makes many requests for each event
-    eventually has_slept $(($(calls) + more))
-    stop_tail
-}
-each append 3
-each begin_queue
-each printed "1 2 3"
-each end_idle
-
-# The daemon compares what it has written with what it took, so it need not have been idle for long.
-step=idle-briefly
-stop_at_once() { append 3 && begin_queue && printed "1 2 3" && stop_tail; }
-misses_closes || each stop_at_once
 
 # ---- tail -F follows the topic that has the name after a rotation.
 step=rotated
@@ -231,7 +195,6 @@ each printed "1 2 3"
 each append 4 4
 each printed "1 2 3 4"
 each stop_tail
-expect "notes of idle tails" 0 "$(notes /idle-)" # only now, because the kernel tells of a close later
 
 # ---- uutils holds back what it reads. It prints that before a read fails, and when the queue is slow.
 has_consumed() { [ "$(<"mnt/.cursor/@held/$t")" -gt 0 ]; }
@@ -273,6 +236,7 @@ prints_last() {
 each prints_last
 
 # ---- A rename or a deletion that raises no event, as one on another node or behind a control file.
+[ "$1" != "coreutils tail" ] || tails=() # it depends on those events, and does not follow its standard input either
 often() { [[ $tail = busybox* ]] || echo -s 0.1; }
 rename_elsewhere() { "$WALRUS" topic rename -D "$DATA" "$t" "$1" >/dev/null || fail "the rename of $t"; }
 # shellcheck disable=SC2046
@@ -280,10 +244,7 @@ begin_moving() { t=$t-$name && append 2 && follow "$1/$t" "$2" $(often); }
 got_two() { t=$t-$name && printed "1 2"; }
 
 # tail -F goes on with a new topic of the same name, even if that is larger.
-# Only uutils depends on events, so one row is enough for the others.
-only_for_uutils() { [[ ${tails[0]} = coreutils* ]] || rows=("$@"); }
-name=anew rows=(". -F" ".consume -F" ".peek -F")
-only_for_uutils ".consume -F"
+name=anew rows=(".consume -F")
 replace() { t=$t-$name && "$WALRUS" topic rm -D "$DATA" "$t" >/dev/null && append 3 9; }
 got_replaced() { t=$t-$name && printed "$(seq -s ' ' 9)" && append 10 10; }
 end_replaced() { t=$t-$name && printed "$(seq -s ' ' 10)" && stop_tail; }
@@ -293,37 +254,7 @@ for_rows replace
 for_rows got_replaced
 for_rows end_replaced
 
-# A new topic comes from its first entry, although .follow usually starts at the end.
-name=followed rows=(".follow -F")
-# shellcheck disable=SC2046
-begin_at_end() { t=$t-$name && append 0 0 && follow "$1/$t" "$2" $(often) && eventually has_opened && append 2; }
-for_rows begin_at_end
-for_rows got_two
-for_rows replace
-for_rows got_replaced
-for_rows end_replaced
-
-# A tail that closes the old topic right after its last entries has lost nothing.
-name=busy rows=(".consume -F")
-rotate_unseen() {
-    t=$t-$name
-    freeze "${pids[$t]}"
-    append 3 5 && rename_elsewhere "$t.1" && append 6 9
-    kill -CONT "${pids[$t]}"
-}
-if [[ $* == *busybox* ]] && ! misses_closes; then
-    tails=("busybox tail") # only this one reads the old file again after it has found the new one
-    for_rows begin_moving
-    for_rows got_two
-    for_rows rotate_unseen
-    for_rows got_replaced
-    for_rows end_replaced
-    expect "notes after a rotation" 0 "$(notes -busy.1)"
-    tails=("$@")
-fi
-
-name=aside
-only_for_uutils
+name=aside rows=(".consume -F")
 move_aside() { t=$t-$name && rename_elsewhere "$t.1" && append 3 9; }
 for_rows begin_moving
 for_rows got_two
@@ -332,9 +263,8 @@ for_rows move_aside
 for_rows got_replaced
 for_rows end_replaced
 
-# tail -f stays with the topic, also once another has its name. Only tail still finds it under that name.
-name=moved rows=(". -f" ".consume -f" ".drain/@g -f")
-only_for_uutils
+# tail -f stays with the topic, also once another has its name.
+name=moved rows=(". -f" ".consume -f")
 move_away() { t=$t-$name && rename_elsewhere "${t#*/}" && t=${t#*/} append 3 3; }
 take_name() {
     t=$t-$name
@@ -349,9 +279,6 @@ for_rows got_two
 for_rows move_away
 for_rows take_name
 for_rows end_moved
-
-# uutils does not follow its standard input.
-[ "$1" != "coreutils tail" ] || tails=()
 
 # ---- It inherits a descriptor that has been read, in the same process too. With these options it does not seek.
 begin_inherited() {

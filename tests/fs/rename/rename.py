@@ -182,19 +182,11 @@ class Cases:
             call()
         self.assertEqual((self.here / name).stat().st_mode & 0o777, 0o640)
 
-    def cut_off_after(self, change):
-        """The note of a reader that has left a part of an entry unread."""
+    def test_the_record_of_a_reader_goes_with_the_topic(self):
         append(self.here / self.old, "1\n")
-        errors = self.there / ".walrus/errors"
-        count = errors.read_text().count("cut off")
-        with open(self.there / ".drain" / self.old, "rb", buffering=0) as reader:
-            self.assertEqual(reader.read(1), b"1")
-            change()
-        wait_until(lambda: errors.read_text().count("cut off") > count, "the reader leaves a note")
-        return [line for line in errors.read_text().splitlines() if "cut off" in line][-1]
-
-    def test_the_note_of_a_reader_never_moves_the_cursor_of_another_topic(self):
-        self.assertRegex(self.cut_off_after(self.rotate), rf"echo 0 >\.cursor/{self.new}$")
+        self.assertEqual((self.there / ".drain" / self.old).read_text(), "1\n")
+        self.rotate()
+        self.assertIn("\nreader.0 first=0 last=0 ", (self.there / ".stat" / self.new).read_text())
 
     def test_a_lock_goes_with_the_topic(self):
         append(self.here / self.old, "1\n")
@@ -304,12 +296,6 @@ class Local(Cases, MountTest):
         self.assertEqual(self.walrus("-D", "data", "topic", "rename", "c", "d").returncode, 0)
         self.assertEqual(self.walrus("-D", "data", "cat", "d").stdout, "1\n")
 
-    def test_the_note_of_a_reader_has_no_command_for_a_deleted_topic(self):
-        def replace():
-            (self.here / self.old).unlink()
-            append(self.here / self.old, "fresh\n")
-        self.assertNotIn(".cursor/", self.cut_off_after(replace))
-
     def test_an_editor_cannot_move_a_topic_aside(self):
         run(WALRUS, "-D", self.mnt, "produce", "t", input="1\n")  # a process may move aside what it has made
         self.expect_refusal("t", "t~", "move the topic aside")
@@ -332,7 +318,9 @@ class Local(Cases, MountTest):
 
         run(WALRUS, "-D", self.mnt, "produce", "t", input="1\n")
         edit("2\n")
-        self.assertEqual((sorted(os.listdir(self.mnt)), (self.mnt / "t").read_text()), (["copy", "t"], "1\n"))
+        self.assertEqual(sorted(os.listdir(self.mnt)), ["copy", "t.bak"])
+        self.assertIn("which is now named 't.bak'", (self.mnt / ".walrus/errors").read_text())
+        os.rename(self.mnt / "t.bak", self.mnt / "t")
         (self.mnt / "copy").unlink()
         edit("")  # a rotation
         self.assertEqual(((self.mnt / "t").read_text(), (self.mnt / "t.bak").read_text()), ("", "1\n"))

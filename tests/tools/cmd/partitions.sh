@@ -345,7 +345,6 @@ part_mount() {
     explained "holds only the partitions 0 to 3"
     refused "Operation not permitted" rm mnt/orders/3
     refused "Operation not permitted" rm mnt/orders/*
-    refused "Operation not permitted" find mnt/orders -name 2 -delete
     explained "cannot remove a single partition"
     refused "Directory not empty" rmdir mnt/orders
     refused "Directory not empty" rm -d mnt/orders
@@ -363,7 +362,7 @@ part_mount() {
 
     for _ in older newer; do
         walrus topic create --partitions 2 twice >/dev/null
-        rm -r mnt/twice
+        find mnt/twice -delete # any program that has listed the partitions
     done
     walrus topic purge --id "$(walrus topic ls --deleted --json | jq -s 'map(.id) | max')"
     walrus topic restore twice >/dev/null 2>note
