@@ -3,6 +3,7 @@
 #define WALRUS_BASE_ARRAY_H
 
 #include <stdbool.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,7 +28,7 @@ __attribute__((always_inline, warn_unused_result)) static inline bool array_rese
     if (wanted < ARRAY_CAPACITY_MIN)
         wanted = ARRAY_CAPACITY_MIN;
     size_t bytes;
-    if (__builtin_mul_overflow(wanted, item_bytes, &bytes))
+    if (ckd_mul(&bytes, wanted, item_bytes))
         return false;
 
     /* The caller's pointer has another type than void *, so only memcpy() may access it. */

@@ -3,6 +3,7 @@
 #define WALRUS_SERVICE_ARRAY_H
 
 #include <stdbool.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,8 +14,7 @@
  * capacity of 0. The capacity at least doubles, and new items are not initialized. Returns false and changes nothing if
  * there is no memory or the size would overflow.
  */
-__attribute__((warn_unused_result)) static inline bool array_reserve(void *array, size_t *capacity, size_t needed,
-                                                                     size_t item_bytes)
+[[nodiscard]] static inline bool array_reserve(void *array, size_t *capacity, size_t needed, size_t item_bytes)
 {
     if (needed <= *capacity)
         return true;
@@ -24,7 +24,7 @@ __attribute__((warn_unused_result)) static inline bool array_reserve(void *array
     if (wanted < ARRAY_CAPACITY_MIN)
         wanted = ARRAY_CAPACITY_MIN;
     size_t bytes;
-    if (__builtin_mul_overflow(wanted, item_bytes, &bytes))
+    if (ckd_mul(&bytes, wanted, item_bytes))
         return false;
 
     /* The caller's pointer has another type than void *, so only memcpy() may access it. */

@@ -1,6 +1,7 @@
 #include "service/base/buffer.h"
 
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +10,7 @@ void *buffer_reserve(struct buffer *buffer, size_t size)
 {
     if (!buffer->failed && (buffer->bytes == NULL || size > buffer->capacity - buffer->length)) {
         size_t capacity = 0;
-        bool overflows = __builtin_add_overflow(buffer->length + buffer->length / 2 + 256, size, &capacity);
+        bool overflows = ckd_add(&capacity, buffer->length + buffer->length / 2 + 256, size);
         uint8_t *grown = overflows ? NULL : realloc(buffer->bytes, capacity);
         buffer->failed = grown == NULL;
         if (grown != NULL) {

@@ -1,5 +1,7 @@
 #include "service/base/wire.h"
 
+#include <stdckdint.h>
+
 void wire_put_number(struct buffer *wire, uint64_t value)
 {
     uint8_t *to = buffer_extend(wire, sizeof value);
@@ -31,6 +33,13 @@ const uint8_t *wire_take(struct wire_reader *reader, uint64_t size)
     reader->at += size;
     reader->left -= size;
     return reader->at - size;
+}
+
+const uint8_t *wire_take_rows(struct wire_reader *reader, uint64_t count, size_t row_bytes)
+{
+    uint64_t size;
+    reader->failed |= ckd_mul(&size, count, row_bytes);
+    return wire_take(reader, size);
 }
 
 uint64_t wire_number(struct wire_reader *reader)

@@ -28,6 +28,8 @@ struct wire_reader {
 
 /* The next `size` bytes, or NULL. */
 const uint8_t *wire_take(struct wire_reader *reader, uint64_t size);
+/* The next `count` rows of `row_bytes` each, or NULL. */
+const uint8_t *wire_take_rows(struct wire_reader *reader, uint64_t count, size_t row_bytes);
 uint64_t wire_number(struct wire_reader *reader);
 uint64_t wire_varint(struct wire_reader *reader);
 struct walrus_slice wire_block(struct wire_reader *reader);

@@ -9,6 +9,7 @@
 #include "service/core/backup.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -81,7 +82,8 @@ static enum walrus_code answer_range(const struct walrus_point_source *source, c
     uint32_t crc = 0;
     if (source == NULL)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "this connection holds no point to read");
-    if (reader.failed || size == 0 || size > (sums ? UINT32_MAX : READ_BYTES_MAX) || offset > INT64_MAX - size)
+    int64_t end;
+    if (reader.failed || size == 0 || size > (sums ? UINT32_MAX : READ_BYTES_MAX) || ckd_add(&end, offset, size))
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "the range of a backup request is invalid");
     size_t length = sums ? sizeof crc : size;
     void *bytes = malloc(length);

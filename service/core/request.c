@@ -232,7 +232,7 @@ static void get_entries(struct operation_source *source, struct operation_reques
     struct service_batch_entry *batch = request->storage;
     struct walrus_slice *slices = request->storage;
     struct wire_reader payloads = *reader;
-    (void)wire_take(&payloads, count * sizeof(uint64_t) * (names_topics ? 2 : 1));
+    (void)wire_take_rows(&payloads, count, sizeof(uint64_t) * (names_topics ? 2 : 1));
     for (size_t i = 0; names_topics && i < count; i++) {
         struct service_topic *topic = get_topic(source, &number);
         size_t length = (size_t)row_get_bounded(reader, SIZE_MAX);

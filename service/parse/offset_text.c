@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <stdbool.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -241,10 +242,10 @@ enum offset_result offset_resolve(const struct offset *offset, const struct offs
         *value = offset->value;
         break;
     case OFFSET_PLUS:
-        after = __builtin_add_overflow(origin->plus, offset->value, value);
+        after = ckd_add(value, origin->plus, offset->value);
         break;
     case OFFSET_MINUS:
-        before = __builtin_sub_overflow(origin->minus, offset->value, value);
+        before = ckd_sub(value, origin->minus, offset->value);
         break;
     case OFFSET_TIME:
         *value = offset->value;

@@ -59,7 +59,7 @@ static enum walrus_code get_topic(struct connection *connection, struct service 
 /* Short lines make this loop count, so it calls nothing. */
 static void get_items(struct wire_reader *reply, struct walrus_entry *items, size_t count)
 {
-    const uint8_t *row = wire_take(reply, count * REPLY_ENTRY_ROW_BYTES);
+    const uint8_t *row = wire_take_rows(reply, count, REPLY_ENTRY_ROW_BYTES);
     const struct wire_reader rest = *reply;
     size_t used = 0;
     size_t i = 0;

@@ -1,5 +1,6 @@
 #include "store/backup/transfer.h"
 
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -48,7 +49,9 @@ static enum walrus_code same_beginning(struct transfer *transfer, struct plan *p
     const struct walrus_point_source *source = &transfer->copy->source;
     uint64_t length = min_u64(range->length, old->length);
     uint32_t ours = 0, theirs = 0;
-    *same = old->offset == range->offset && old->block == range->block && range->offset + length <= plan->old_bytes;
+    uint64_t end;
+    *same = old->offset == range->offset && old->block == range->block && !ckd_add(&end, range->offset, length) &&
+            end <= plan->old_bytes;
     if (!*same || (!transfer->distrusts && old->successor != 0 && old->successor == range->successor))
         return WALRUS_OK;
     for (uint64_t done = 0; *same && done < length; done += TRANSFER_PIECE_BYTES) {

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 
 #include "base/bytes.h"
 #include "base/error.h"
@@ -359,8 +360,8 @@ enum walrus_code cursor_check_held_locked(const struct walrus_cursor *handle, ui
                                           struct walrus_error *error)
 {
     const struct group_cursor *cursor = handle->shared;
-    if (count <= UINT64_MAX - first &&
-        outstanding_holds(&cursor->claims.outstanding, &handle->holder, first, first + count))
+    uint64_t end;
+    if (!ckd_add(&end, first, count) && outstanding_holds(&cursor->claims.outstanding, &handle->holder, first, end))
         return WALRUS_OK;
     return error_set(error, WALRUS_E_RANGE, 0,
                      "this consumer does not hold entries %" PRIu64 " to %" PRIu64

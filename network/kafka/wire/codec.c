@@ -79,7 +79,7 @@ int32_t kafka_get_array(struct kafka_reader *reader)
 void kafka_skip_numbers(struct kafka_reader *reader)
 {
     int32_t count = kafka_get_array(reader);
-    (void)wire_take(&reader->wire, count > 0 ? (uint64_t)count * sizeof(int32_t) : 0);
+    (void)wire_take_rows(&reader->wire, count > 0 ? (uint64_t)count : 0, sizeof(int32_t));
 }
 
 void kafka_get_tags(struct kafka_reader *reader)

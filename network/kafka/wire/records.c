@@ -4,6 +4,7 @@
  */
 #include "network/kafka/wire/records.h"
 
+#include <stdckdint.h>
 #include <sys/param.h>
 
 #include <isa-l/crc.h>
@@ -126,7 +127,7 @@ static enum kafka_error decode_record(struct kafka_batch *batch, struct wire_rea
     if (in.left < RECORD_BYTES_MIN - 1)
         return refuse_malformed(batch);
     skip(&in, 1); /* attributes */
-    bool has_bad_time = __builtin_add_overflow(first_ms, get_zigzag(&in), &time_ms);
+    bool has_bad_time = ckd_add(&time_ms, first_ms, get_zigzag(&in));
     (void)get_zigzag(&in);
     struct walrus_slice key = get_field(&in);
     struct walrus_slice value = get_field(&in);

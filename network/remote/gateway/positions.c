@@ -1,5 +1,7 @@
 #include "network/remote/gateway/positions.h"
 
+#include <stdckdint.h>
+
 static const struct kept_position *find_locked(const struct positions *positions, uint64_t topic_id, uint64_t end)
 {
     for (unsigned i = 0; i < POSITIONS_KEPT; i++) {
@@ -20,9 +22,10 @@ struct kept_position *positions_begin(struct positions *positions, uint64_t topi
     } while (own->is_reading);
     *own = (struct kept_position){.is_reading = true};
     /* A read waits only for one that starts at a lower offset, so the waits form no cycle. */
-    if (start + count > start) {
+    uint64_t end;
+    if (count > 0 && !ckd_add(&end, start, count)) {
         own->topic_id = topic_id;
-        own->end = start + count;
+        own->end = end;
     }
     while ((before = find_locked(positions, topic_id, start)) != NULL && before != own && before->is_reading)
         pthread_cond_wait(&positions->ended, &positions->mutex);
