@@ -84,7 +84,7 @@ bool ballast_finds_space(struct ballast *ballast, uint64_t held_bytes);
 void ballast_stamp(struct ballast *ballast);
 
 /* Makes the file's space survive a power cut. Returns 0 or the negated errno of a sync. */
-int ballast_sync(struct ballast *ballast);
+[[nodiscard]] int ballast_sync(struct ballast *ballast);
 
 /* How much a draw for this use can get. */
 uint64_t ballast_offers(struct ballast *ballast, enum ballast_use use);

@@ -12,6 +12,6 @@
 int drawing_open(struct io *io, const char *name, unsigned flags, struct io_file **file);
 int drawing_rename(struct io *io, const char *from, const char *to);
 int drawing_truncate(struct io *io, struct io_file *file, uint64_t size);
-int drawing_write(struct io *io, struct io_file *file, const void *bytes, size_t size, uint64_t offset);
+[[nodiscard]] int drawing_write(struct io *io, struct io_file *file, const void *bytes, size_t size, uint64_t offset);
 
 #endif

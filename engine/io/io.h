@@ -142,24 +142,24 @@ static inline bool io_lacks_room(int rc)
 }
 
 /* All of it or an error: repeat after EINTR and short results. A read that meets the end of the file is -ENODATA. */
-int io_full_read(struct io_file *file, void *buffer, size_t size, uint64_t offset);
+[[nodiscard]] int io_full_read(struct io_file *file, void *buffer, size_t size, uint64_t offset);
 /* As above, but the end of the file is not an error: the rest of the buffer is zeroed. */
 int io_read_padded(struct io_file *file, void *buffer, size_t size, uint64_t offset);
 /* Without waiting: -EAGAIN unless the page cache has all of it. */
 int io_read_cached(struct io_file *file, void *buffer, size_t size, uint64_t offset);
 /* The iovec array is changed while a short write is resumed. */
-int io_full_write(struct io_file *file, struct iovec *iov, int iov_count, uint64_t offset);
-int io_full_write_bytes(struct io_file *file, const void *buffer, size_t size, uint64_t offset);
+[[nodiscard]] int io_full_write(struct io_file *file, struct iovec *iov, int iov_count, uint64_t offset);
+[[nodiscard]] int io_full_write_bytes(struct io_file *file, const void *buffer, size_t size, uint64_t offset);
 /*
  * Submits all requests and finishes those that came back short or interrupted; the iovec arrays are changed then. What
  * a read asks for behind the end of the file is zeroed. The first error of any request is the result.
  */
-int io_full_submit(struct io *io, struct io_request *requests, size_t request_count);
+[[nodiscard]] int io_full_submit(struct io *io, struct io_request *requests, size_t request_count);
 
 /* For backends: carries out one request by the operations of its file. The raw result. */
 ssize_t io_carry_out(const struct io_request *request);
 /* The same for each of a submission: an io_ops.submit for who has no better one. */
-int io_submit_in_turn(struct io *io, struct io_request *requests, size_t request_count);
+[[nodiscard]] int io_submit_in_turn(struct io *io, struct io_request *requests, size_t request_count);
 
 /*
  * The real thing: files in a directory, reached through one descriptor. With `key`, the directory of that name in

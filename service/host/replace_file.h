@@ -15,7 +15,8 @@ enum replace_result {
  * `fd` is the file `new_name`, and stays open. Its sync comes before the rename, or a power cut could leave the name on
  * an empty file. A failure sets errno.
  */
-static inline enum replace_result replace_file(int folder_fd, int fd, const char *new_name, const char *name)
+[[nodiscard]] static inline enum replace_result replace_file(int folder_fd, int fd, const char *new_name,
+                                                             const char *name)
 {
     if (fsync(fd) != 0 || renameat(folder_fd, new_name, folder_fd, name) != 0)
         return REPLACE_FAILED;

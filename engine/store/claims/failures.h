@@ -33,7 +33,7 @@ void failures_drop_unfinished(struct failures *failures, const struct claims *cl
 void failures_add_reason(struct failures *failures, uint64_t sequence, const char *text);
 
 /* A lack of space leaves the marks to the next sync of the notes, because a full disk needs its consumers. */
-enum walrus_code failures_sync(struct failures *failures, struct walrus_error *error);
+[[nodiscard]] enum walrus_code failures_sync(struct failures *failures, struct walrus_error *error);
 
 /* For finished jobs: sets the outcome and the reason of the first, and ends the run where the outcome changes. */
 enum walrus_code failures_find(const struct failures *failures, struct walrus_ended_jobs *ended);

@@ -39,7 +39,8 @@ enum ack_step {
     ACK_START     /* only joins the queue, so that it shares the next sync; ACK_COMPLETE must follow */
 };
 
-enum walrus_code ack_commit(const struct ack_request *request, enum ack_step step, struct walrus_error *error);
+[[nodiscard]] enum walrus_code ack_commit(const struct ack_request *request, enum ack_step step,
+                                          struct walrus_error *error);
 
 /* Before the handle is closed: completes an acknowledgement that was only started, and frees its memory. */
 void ack_commit_close(struct walrus_cursor *handle);

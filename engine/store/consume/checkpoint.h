@@ -42,8 +42,8 @@ bool checkpoint_stores_each_step(const struct group_cursor *cursor);
  * Does what the consistency asks for before the step. WALRUS_E_WOULD_BLOCK when it would have to wait and may not.
  * *again: the lock was given up to wait for the worker, so that the caller must look anew. Needs the lock.
  */
-enum walrus_code checkpoint_step_locked(struct group_cursor *cursor, const struct checkpoint_step *step, bool *again,
-                                        struct walrus_error *error);
+[[nodiscard]] enum walrus_code checkpoint_step_locked(struct group_cursor *cursor, const struct checkpoint_step *step,
+                                                      bool *again, struct walrus_error *error);
 
 /* Whether that call would wait. Needs the lock. */
 bool checkpoint_step_waits_locked(struct group_cursor *cursor, const struct checkpoint_step *step);
@@ -54,16 +54,18 @@ void checkpoint_early_locked(struct group_cursor *cursor, const struct walrus_co
 
 /* Makes the cursor durable at a place, in front of or behind where it is. The worker must not be at it. Needs the lock
  * and keeps it. WALRUS_E_RANGE when the place is not retained any more, WALRUS_E_DELETED when the group is gone. */
-enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_place place, struct walrus_error *error);
+[[nodiscard]] enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_place place,
+                                                 struct walrus_error *error);
 
 /* The same, and the slot changes to the epoch of `stream` (NULL: none) in that one write. On success the cursor owns
  * the stream and its old one is closed. No move may be in progress. */
-enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cursor_place place,
-                                          struct queue_stream *stream, struct walrus_error *error);
+[[nodiscard]] enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cursor_place place,
+                                                        struct queue_stream *stream, struct walrus_error *error);
 
 /* Starts an epoch that consists of the records, with the cursor durable at `place`. */
-enum walrus_code checkpoint_start_epoch_locked(struct group_cursor *cursor, struct cursor_place place,
-                                               const struct queue_records *records, struct walrus_error *error);
+[[nodiscard]] enum walrus_code checkpoint_start_epoch_locked(struct group_cursor *cursor, struct cursor_place place,
+                                                             const struct queue_records *records,
+                                                             struct walrus_error *error);
 
 /*
  * Makes the count of missed entries durable if it has grown. That must precede each slot or record that passes those
@@ -83,13 +85,13 @@ struct checkpoint_write {
  * Does what checkpoint_locked() does before its sync. After a success the lock may be given up: others wait as for the
  * worker, until checkpoint_end_locked() says how the sync went.
  */
-enum walrus_code checkpoint_begin_locked(struct group_cursor *cursor, struct cursor_place place,
-                                         struct checkpoint_write *write, struct walrus_error *error);
+[[nodiscard]] enum walrus_code checkpoint_begin_locked(struct group_cursor *cursor, struct cursor_place place,
+                                                       struct checkpoint_write *write, struct walrus_error *error);
 void checkpoint_end_locked(struct group_cursor *cursor, const struct checkpoint_write *write, bool is_durable);
 
 /* Both steps with the sync between them, for which it gives up the lock. */
-enum walrus_code checkpoint_shared_locked(struct group_cursor *cursor, struct cursor_place place,
-                                          struct walrus_error *error);
+[[nodiscard]] enum walrus_code checkpoint_shared_locked(struct group_cursor *cursor, struct cursor_place place,
+                                                        struct walrus_error *error);
 
 /*
  * The queue file has acknowledgements that the slot could pass. Has the worker write the slot in a moment, so that
@@ -101,10 +103,11 @@ void checkpoint_soon_locked(struct group_cursor *cursor);
 void checkpoint_for_room_locked(struct group_cursor *cursor);
 
 /* Makes the topic's entries below `sequence` durable: nothing may record them as finished before that. */
-enum walrus_code checkpoint_ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error);
+[[nodiscard]] enum walrus_code checkpoint_ready_data(struct group_cursor *cursor, uint64_t sequence,
+                                                     struct walrus_error *error);
 
 /* As checkpoint_locked(), at the first entry that is not done with, unless the cursor is durable there. */
-enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walrus_error *error);
+[[nodiscard]] enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walrus_error *error);
 
 /*
  * Makes the slot durable at `end`, ahead of a cursor that stands at `exact` (reserve.h). Without `waits` the worker
@@ -127,7 +130,7 @@ void checkpoint_await_slot_locked(struct group_cursor *cursor);
 void checkpoint_give_way_locked(struct group_cursor *cursor);
 
 /* Frees the slot durably: the cursor exists no more. The worker must not be at it. Needs the lock. */
-enum walrus_code checkpoint_erase_locked(struct group_cursor *cursor, struct walrus_error *error);
+[[nodiscard]] enum walrus_code checkpoint_erase_locked(struct group_cursor *cursor, struct walrus_error *error);
 
 /* The same for a damaged slot that nobody misses, as far as the disk lets us; claims nothing. */
 void checkpoint_blank(struct group_cursor *cursor);

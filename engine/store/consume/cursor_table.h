@@ -37,7 +37,7 @@ void group_cursors_destroy(struct walrus_topic *topic);
 void cursors_note_stood(struct walrus_topic *topic);
 
 /* Persists every cursor of a topic that has moved. For the end of a log, when no handle is open. */
-enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error *error);
+[[nodiscard]] enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error *error);
 
 /*
  * Writes the acknowledgements that are only in memory, so that a copy of the files repeats no job. A failing disk must

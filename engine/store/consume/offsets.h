@@ -5,8 +5,9 @@
 #include <walrus/walrus_broker.h>
 
 /* The calls of walrus_broker.h, arguments checked. */
-enum walrus_code offsets_commit(struct walrus_log *log, const char *group, const struct walrus_commit *commits,
-                                size_t count, unsigned flags, bool *keeps_more, struct walrus_error *error);
+[[nodiscard]] enum walrus_code offsets_commit(struct walrus_log *log, const char *group,
+                                              const struct walrus_commit *commits, size_t count, unsigned flags,
+                                              bool *keeps_more, struct walrus_error *error);
 /* With `repeats`, this is walrus_offset_resume(). */
 enum walrus_code offsets_find(struct walrus_topic *topic, const char *group, struct walrus_offset *offset,
                               uint64_t *repeats, struct walrus_error *error);

@@ -55,7 +55,7 @@ enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor,
                                                     int change, enum delivery_mark mark, struct walrus_error *error);
 
 /* Makes the counts durable that were written so far. This call alone does not need the lock. */
-enum walrus_code queue_state_sync(struct group_cursor *cursor, struct walrus_error *error);
+[[nodiscard]] enum walrus_code queue_state_sync(struct group_cursor *cursor, struct walrus_error *error);
 
 /* Writes the delays of first .. end - 1, without a sync. If that fails, a crash delivers the entries early. */
 void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);
@@ -83,7 +83,7 @@ enum walrus_code queue_state_save_finished_locked(struct group_cursor *cursor, s
 enum walrus_code queue_state_save_again_locked(struct group_cursor *cursor, struct walrus_error *error);
 
 /* Makes the cursor durable exactly as it is in memory, in a new epoch. */
-enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct walrus_error *error);
+[[nodiscard]] enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct walrus_error *error);
 
 /* Makes the cursor durable at `place` with nothing finished or counted above it. The totals stay. */
 enum walrus_code queue_state_reset_locked(struct group_cursor *cursor, struct cursor_place place,

@@ -100,16 +100,16 @@ enum walrus_code catalog_clear_tail(struct catalog *catalog, struct walrus_error
 
 /* Appends a record (its number is set here); in the kernel on return. The ticket says what to wait for to have it
  * durable. */
-enum walrus_code catalog_append(struct catalog *catalog, struct catalog_record *record, uint64_t *ticket,
-                                struct walrus_error *error);
+[[nodiscard]] enum walrus_code catalog_append(struct catalog *catalog, struct catalog_record *record, uint64_t *ticket,
+                                              struct walrus_error *error);
 
-enum walrus_code catalog_wait(struct catalog *catalog, uint64_t ticket, struct walrus_error *error);
+[[nodiscard]] enum walrus_code catalog_wait(struct catalog *catalog, uint64_t ticket, struct walrus_error *error);
 
 /*
  * Puts an incompatible feature into the header, durably, so that older versions refuse the log. A header is never
  * overwritten, so the first call copies the file. Other threads may use the catalog meanwhile.
  */
-enum walrus_code catalog_require(struct catalog *catalog, uint32_t feature, struct walrus_error *error);
+[[nodiscard]] enum walrus_code catalog_require(struct catalog *catalog, uint32_t feature, struct walrus_error *error);
 
 static inline bool catalog_has(const struct catalog *catalog, uint32_t feature)
 {
@@ -121,9 +121,9 @@ static inline bool catalog_has(const struct catalog *catalog, uint32_t feature)
  * nothing is left of the new one.
  * Nobody else may use the catalogue meanwhile (recovery).
  */
-enum walrus_code catalog_rewrite(struct catalog *catalog, uint32_t features,
-                                 enum walrus_code (*emit)(struct catalog *into, void *context,
-                                                          struct walrus_error *error),
-                                 void *context, struct walrus_error *error);
+[[nodiscard]] enum walrus_code catalog_rewrite(struct catalog *catalog, uint32_t features,
+                                               enum walrus_code (*emit)(struct catalog *into, void *context,
+                                                                        struct walrus_error *error),
+                                               void *context, struct walrus_error *error);
 
 #endif

@@ -95,9 +95,10 @@ void cursor_file_free_slot(struct cursor_file *file, uint64_t slot, uint64_t gen
  * Writes a record into its slot, and gives the ticket with which to wait until it is durable. record->generation is
  * larger than any in the slot, and even if that of the durable copy is odd, odd if it is even.
  */
-enum walrus_code cursor_file_put(struct cursor_file *file, uint64_t slot, const struct cursor_record *record,
-                                 uint64_t *ticket, struct walrus_error *error);
-enum walrus_code cursor_file_wait(struct cursor_file *file, uint64_t ticket, struct walrus_error *error);
+[[nodiscard]] enum walrus_code cursor_file_put(struct cursor_file *file, uint64_t slot,
+                                               const struct cursor_record *record, uint64_t *ticket,
+                                               struct walrus_error *error);
+[[nodiscard]] enum walrus_code cursor_file_wait(struct cursor_file *file, uint64_t ticket, struct walrus_error *error);
 
 /* After a failed write: puts the position that still holds back into the slot, as far as the disk lets us. Claims
  * nothing. False: not even written, so that it should be tried again. */

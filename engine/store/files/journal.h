@@ -125,7 +125,7 @@ struct journal_pending *journal_take_locked(struct journal_home *home);
 
 /* Makes that durable, or all of the file; *rc is the result. False: not now, the file is to be synced. For who syncs
  * it. */
-bool journal_make_durable(struct journal_home *home, const struct journal_pending *pending, int *rc);
+[[nodiscard]] bool journal_make_durable(struct journal_home *home, const struct journal_pending *pending, int *rc);
 
 /*
  * Whether a round that would need several syncs should use the journal. The first few do not, because a short life has
@@ -134,7 +134,7 @@ bool journal_make_durable(struct journal_home *home, const struct journal_pendin
 bool journal_takes_rounds(struct journal *journal, uint64_t spare_bytes);
 
 /* Makes the frame of `count` rounds durable, and counts them as unwritten. False: they must sync their files. */
-bool journal_write_rounds(struct journal *journal, const struct journal_round *rounds, unsigned count);
+[[nodiscard]] bool journal_write_rounds(struct journal *journal, const struct journal_round *rounds, unsigned count);
 
 /* Makes the file, empty, durably: there was one. 0 or a negated errno. */
 int journal_make_empty(struct io *io);

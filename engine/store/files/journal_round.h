@@ -16,7 +16,7 @@
 uint8_t *journal_round_add(struct journal_round *round, struct journal_home *home, const struct journal_range *range);
 
 /* False: the journal has not made the round durable, so the caller must sync the files. Its frame may still survive. */
-bool journal_round_commit(struct journal *journal, struct journal_round *round);
+[[nodiscard]] bool journal_round_commit(struct journal *journal, struct journal_round *round);
 
 /* Frees the round, committed or not. It may be called again. */
 void journal_round_end(struct journal *journal, struct journal_round *round);

@@ -63,7 +63,7 @@ enum walrus_code notes_inspect(struct io *io, uint64_t log_id, uint64_t *invalid
 enum walrus_code notes_erase_damaged_producers(struct io *io, uint64_t log_id, struct walrus_error *error);
 
 /* Adds or replaces a note, which has at least one number. Fails only without memory. */
-enum walrus_code notes_put(struct notes *notes, const struct note *note, struct walrus_error *error);
+[[nodiscard]] enum walrus_code notes_put(struct notes *notes, const struct note *note, struct walrus_error *error);
 
 /* Returns whether there was such a note. */
 bool notes_remove(struct notes *notes, struct note_key key);
@@ -77,7 +77,7 @@ bool notes_get(struct notes *notes, struct note_key key, struct note *note, char
 struct note_key *notes_keys(struct notes *notes, enum note_kind kind, size_t *count);
 
 /* Makes all changes durable. After a failure the next call writes a new file. A replica does nothing. */
-enum walrus_code notes_sync(struct notes *notes, struct walrus_error *error);
+[[nodiscard]] enum walrus_code notes_sync(struct notes *notes, struct walrus_error *error);
 
 /* The same for the end of a log, also on a replica. */
 enum walrus_code notes_close(struct notes *notes, struct walrus_error *error);

@@ -34,7 +34,8 @@ enum walrus_code rollback_decode(struct walrus_slice bytes, struct manifest *man
 int rollback_read_file(struct io *io, const char *name, uint8_t **bytes, uint64_t *size);
 
 /* Writes the file `new_name` and renames it to `name`, durably. Returns 0 or a negated errno. */
-int rollback_replace_file(struct io *io, const char *name, const char *new_name, struct walrus_slice bytes);
+[[nodiscard]] int rollback_replace_file(struct io *io, const char *name, const char *new_name,
+                                        struct walrus_slice bytes);
 
 /* Stores the manifest durably, in place of any earlier one. The caller holds the directory's lock. */
 enum walrus_code rollback_decide(struct io *io, struct walrus_slice manifest, struct walrus_error *error);

@@ -179,6 +179,6 @@ void segment_unreserve_locked(struct segment_set *set, struct segment *segment);
 bool segment_has_leftovers(const struct segment *segment);
 
 /* Makes durable all that was written to any segment before the call. */
-enum walrus_code segment_set_sync(struct segment_set *set, struct walrus_error *error);
+[[nodiscard]] enum walrus_code segment_set_sync(struct segment_set *set, struct walrus_error *error);
 
 #endif

@@ -70,7 +70,7 @@ static inline int sync_point_failed(const struct sync_point *point)
 }
 
 /* 0, or the negated errno of a failed sync, now or earlier, after which this one would not be believed. */
-int sync_point_wait(struct sync_point *point, uint64_t ticket);
+[[nodiscard]] int sync_point_wait(struct sync_point *point, uint64_t ticket);
 
 /* Makes durable everything noted so far. */
 static inline int sync_point_wait_all(struct sync_point *point)
@@ -79,9 +79,9 @@ static inline int sync_point_wait_all(struct sync_point *point)
 }
 
 /* Makes the file hold by itself what the journal holds of it. */
-int sync_point_settle(struct sync_point *point);
+[[nodiscard]] int sync_point_settle(struct sync_point *point);
 
 /* Likewise, for who has the grip (point->syncing) already. Tells nobody. */
-int sync_point_sync_file(struct sync_point *point);
+[[nodiscard]] int sync_point_sync_file(struct sync_point *point);
 
 #endif

@@ -89,7 +89,7 @@ void queue_file_release(struct queue_file *file);
 int queue_file_copy(struct queue_file *file, uint8_t **bytes, uint64_t *size);
 
 /* Makes all records durable. */
-enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *error);
+[[nodiscard]] enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *error);
 
 /* The ticket of the newest write, and whether the writes up to a ticket are durable. Neither call syncs. */
 uint64_t queue_file_ticket(struct queue_file *file);

@@ -48,10 +48,10 @@ typedef int record_visit(const struct queue_record *record, uint64_t place, void
 /* These calls and `visit` return 0 or a negated errno. */
 int queue_io_scan(struct io_file *from, uint64_t log_id, uint64_t first, uint64_t end, record_visit *visit,
                   void *context);
-int queue_io_write_header(struct io_file *to, uint64_t log_id, uint64_t edition);
+[[nodiscard]] int queue_io_write_header(struct io_file *to, uint64_t log_id, uint64_t edition);
 int queue_io_write_zeros(struct io_file *to, uint64_t place, uint64_t end);
-int queue_io_write(struct io_file *to, uint64_t log_id, const struct queue_key *key, const struct queue_record *records,
-                   size_t count, uint64_t place);
+[[nodiscard]] int queue_io_write(struct io_file *to, uint64_t log_id, const struct queue_key *key,
+                                 const struct queue_record *records, size_t count, uint64_t place);
 /* Completes the move whose QUEUE_MOVING record is at `move_place`. */
 int queue_io_write_moved(struct io_file *to, uint64_t log_id, const struct queue_key *key,
                          const struct queue_move *move, uint64_t move_place);

@@ -40,7 +40,7 @@ enum walrus_code queue_round_begin(struct queue_round *round, struct walrus_topi
  * Makes the jobs and all records of the queue file durable. Needs queue_file_begin_round(). If the journal has done it,
  * the frame's state is ROUND_DURABLE, and what the caller has added is durable too.
  */
-enum walrus_code queue_round_sync(struct queue_round *round, struct walrus_error *error);
+[[nodiscard]] enum walrus_code queue_round_sync(struct queue_round *round, struct walrus_error *error);
 
 /* Call it without delay after the sync, or after writing the results (journal_round.h). It may be called again. */
 void queue_round_end(struct queue_round *round);

@@ -291,7 +291,7 @@ static inline bool log_is_quota_error(const struct walrus_error *error)
 }
 
 /* walrus_sync() */
-enum walrus_code log_sync(struct walrus_log *log, struct walrus_error *error);
+[[nodiscard]] enum walrus_code log_sync(struct walrus_log *log, struct walrus_error *error);
 
 static inline void log_count_entries(struct walrus_log *log, uint64_t topic_id, uint64_t entries, uint64_t stream_bytes)
 {

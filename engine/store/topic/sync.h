@@ -12,12 +12,12 @@
  * all that the topic has written), so that a caller does not wait for its successors. On failure the topic refuses
  * appends, and entries that were never acknowledged are blotted out as far as the disk lets us.
  */
-enum walrus_code topic_make_durable(struct walrus_topic *topic, uint64_t sequence, struct segment *segment,
-                                    uint64_t ticket, struct walrus_error *error);
+[[nodiscard]] enum walrus_code topic_make_durable(struct walrus_topic *topic, uint64_t sequence,
+                                                  struct segment *segment, uint64_t ticket, struct walrus_error *error);
 
 /* Only waits for those syncs, and notes nothing. Unlike the call above, it allows the caller to hold append locks. */
-enum walrus_code topic_await_writes(struct walrus_topic *topic, struct segment *segment, uint64_t ticket,
-                                    struct walrus_error *error);
+[[nodiscard]] enum walrus_code topic_await_writes(struct walrus_topic *topic, struct segment *segment, uint64_t ticket,
+                                                  struct walrus_error *error);
 
 /* Entries below `sequence` are durable. Needs lock. */
 void topic_set_durable_locked(struct walrus_topic *topic, uint64_t sequence);
@@ -29,7 +29,7 @@ enum walrus_code sync_was_late(struct walrus_topic *topic, struct walrus_error *
 bool sync_blames_lost_files(const struct walrus_log *log, struct walrus_error *error);
 
 /* Everything appended before the call. */
-enum walrus_code topic_sync_all(struct walrus_topic *topic, struct walrus_error *error);
+[[nodiscard]] enum walrus_code topic_sync_all(struct walrus_topic *topic, struct walrus_error *error);
 
 /*
  * Every visible entry below it is durable, as far as can be told without a look at the disk: syncs that others led,

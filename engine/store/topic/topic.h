@@ -127,9 +127,10 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
  * *ticket is what to wait for. With `visible`, readers see
  * them from now on, and the caller calls topic_wake() (watch.h) once it holds no lock. Needs append_lock.
  */
-enum walrus_code topic_note_write(struct walrus_topic *topic, struct segment *segment,
-                                  const struct written_bytes *written, const struct topic_end_of_stream *visible,
-                                  uint64_t *ticket, struct walrus_error *error);
+[[nodiscard]] enum walrus_code topic_note_write(struct walrus_topic *topic, struct segment *segment,
+                                                const struct written_bytes *written,
+                                                const struct topic_end_of_stream *visible, uint64_t *ticket,
+                                                struct walrus_error *error);
 
 /* As above for one more segment, once topic_reserve() has made room. Needs append_lock and lock. */
 void topic_note_dirty_locked(struct walrus_topic *topic, struct segment *segment, uint64_t ticket);

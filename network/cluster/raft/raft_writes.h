@@ -19,8 +19,8 @@ int raft_writes_stop_on_error(struct raft_node *node, int status);
 int raft_writes_init(struct raft_node *node, raft_id id, const char *address);
 
 /* As set_term() and set_vote() of struct raft_io. If the disk has no room for them, they wait until it has. */
-int raft_writes_set_term(struct raft_node *node, raft_term term);
-int raft_writes_set_vote(struct raft_node *node, raft_id vote);
+[[nodiscard]] int raft_writes_set_term(struct raft_node *node, raft_term term);
+[[nodiscard]] int raft_writes_set_vote(struct raft_node *node, raft_id vote);
 
 /*
  * libraft creates the second of its two files for the term and the vote only at their next change, when the disk may be
@@ -29,8 +29,8 @@ int raft_writes_set_vote(struct raft_node *node, raft_id vote);
 void raft_writes_prepare_vote(struct raft_node *node);
 
 /* As append() of struct raft_io. */
-int raft_writes_append(struct raft_node *node, struct raft_io_append *request, const struct raft_entry entries[],
-                       unsigned count, raft_io_append_cb appended);
+[[nodiscard]] int raft_writes_append(struct raft_node *node, struct raft_io_append *request,
+                                     const struct raft_entry entries[], unsigned count, raft_io_append_cb appended);
 
 /* As snapshot_put() of struct raft_io, for a leader's snapshot. */
 int raft_writes_install(struct raft_node *node, struct raft_io_snapshot_put *request,

@@ -4,6 +4,6 @@
 
 #include "network/cluster/replica/replica.h"
 
-enum walrus_code replica_store_identity(struct replica *replica, struct walrus_error *error);
+[[nodiscard]] enum walrus_code replica_store_identity(struct replica *replica, struct walrus_error *error);
 
 #endif

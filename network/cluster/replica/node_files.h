@@ -70,13 +70,13 @@ enum walrus_code node_files_mark_replica(const struct node_files *files, struct 
 /* Gives an identity of zeros if neither copy is sound. `*damaged` says whether one is missing or not sound. */
 enum walrus_code node_files_read_identity(const struct node_files *files, struct identity *identity, bool *damaged,
                                           struct walrus_error *error);
-enum walrus_code node_files_write_identity(const struct node_files *files, const struct identity *identity,
-                                           struct walrus_error *error);
+[[nodiscard]] enum walrus_code node_files_write_identity(const struct node_files *files,
+                                                         const struct identity *identity, struct walrus_error *error);
 
 /* The index at which the Raft log was last truncated, or 0. */
 uint64_t node_files_read_truncation(const struct node_files *files);
-enum walrus_code node_files_write_truncation(const struct node_files *files, uint64_t index,
-                                             struct walrus_error *error);
+[[nodiscard]] enum walrus_code node_files_write_truncation(const struct node_files *files, uint64_t index,
+                                                           struct walrus_error *error);
 
 /* An empty file says that the entries must be compared with a peer's; see cross_check.h. It is created durably. */
 bool node_files_are_unchecked(const struct node_files *files);
@@ -85,8 +85,8 @@ enum walrus_code node_files_set_unchecked(const struct node_files *files, bool i
 
 enum walrus_code node_files_read_image(const struct node_files *files, struct buffer *bytes,
                                        struct walrus_error *error);
-enum walrus_code node_files_write_image(const struct node_files *files, const struct buffer *bytes,
-                                        struct walrus_error *error);
+[[nodiscard]] enum walrus_code node_files_write_image(const struct node_files *files, const struct buffer *bytes,
+                                                      struct walrus_error *error);
 enum walrus_code node_files_remove_image(const struct node_files *files, struct walrus_error *error);
 
 #endif

@@ -50,6 +50,7 @@ void saver_await(struct saver *saver);
 void saver_finish(struct saver *saver);
 
 /* Writes an image whose entries are durable. The ballast makes room for it if need be. */
-enum walrus_code saver_write(struct replica *replica, const struct image *image, struct walrus_error *error);
+[[nodiscard]] enum walrus_code saver_write(struct replica *replica, const struct image *image,
+                                           struct walrus_error *error);
 
 #endif

@@ -9,7 +9,8 @@
 #include "network/remote/protocol/sessions.h"
 
 /* Adds the table's names to the log. They are durable on return, unless the log is a replica. */
-enum walrus_code revocations_store(struct client_sessions *table, struct walrus_log *log, struct walrus_error *error);
+[[nodiscard]] enum walrus_code revocations_store(struct client_sessions *table, struct walrus_log *log,
+                                                 struct walrus_error *error);
 
 /* Revokes the log's names in the table. `effects` may be NULL if the table has no sessions. */
 enum walrus_code revocations_load(struct client_sessions *table, struct walrus_log *log,
