@@ -9,6 +9,7 @@ service_sources += files(
   'guessed_rules.c',
   'held_terms.c',
   'late_take.c',
+  'name_chain.c',
   'sequence_runs.c',
   'topic_users.c',
 )

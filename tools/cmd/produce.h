@@ -6,7 +6,7 @@
 #include "tools/cli/progress.h"
 #include "tools/cmd/produce_route.h"
 #include "tools/cmd/produce_wait.h"
-#include "tools/report/name_reader.h"
+#include "tools/cli/topic_set.h"
 
 enum produce_sync { PRODUCE_SYNC_POLICY, PRODUCE_SYNC_END, PRODUCE_SYNC_EACH };
 
@@ -26,7 +26,7 @@ struct produce {
 
     struct service *log; /* NULL, as is the topic: let go of while nothing comes */
     struct topic_set set;
-    struct name_reader reader;
+    struct name_chain chain;
     uint64_t topic_id; /* of the topic that was opened last; 0: none was, or it is partitioned */
     bool is_partitioned;
     struct produce_route route;

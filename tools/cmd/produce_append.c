@@ -27,7 +27,7 @@ int produce_fail(struct produce *produce, const struct walrus_error *error)
     return status;
 }
 
-/* After a failure the holder is unknown until the next open, and the next append meets that failure too. */
+/* After a failure the topic is unknown until the next open, and the next append meets that failure too. */
 static void note_holder(struct produce *produce)
 {
     const uint64_t former_id = produce->topic_id;
@@ -35,8 +35,8 @@ static void note_holder(struct produce *produce)
 
     if (!produce->set.found.is_directory && topic_set_learn(&produce->set, 0, &(struct walrus_error){0}) == WALRUS_OK)
         info = produce->set.info;
-    produce->reader.since_ns = info.created_ns;
-    produce->reader.polls_ns = monotonic_ns() + NAME_POLL_NS;
+    produce->chain.since_ns = info.created_ns;
+    produce->chain.polls_ns = monotonic_ns() + CHAIN_POLL_NS;
     produce->topic_id = info.id;
     if (former_id == 0 || info.id == 0 || info.id == former_id)
         return;
@@ -81,7 +81,7 @@ int produce_open_topic(struct produce *produce)
 int produce_close_topic(struct produce *produce, int status)
 {
     topic_set_close(&produce->set);
-    name_reader_free(&produce->reader);
+    chain_free(&produce->chain);
     status = cli_close_log(produce->cli, produce->log, status);
     produce->log = NULL;
     return status;
@@ -90,12 +90,12 @@ int produce_close_topic(struct produce *produce, int status)
 /* By the last update: whether another topic has the name. With `counts_rename`, a rename is enough. */
 static bool has_lost_name(struct produce *produce, bool counts_rename)
 {
-    const struct name_holder *current = name_reader_current(&produce->reader);
+    const struct chain_link *current = chain_current(&produce->chain);
     bool has_lost = current != NULL && current->row.id != produce->topic_id;
 
-    for (struct name_holder *holder = produce->reader.holders; holder != NULL; holder = holder->next) {
-        holder->own = holder->row.id == produce->topic_id ? produce : NULL;
-        has_lost |= counts_rename && holder->own != NULL && holder->is_former;
+    for (struct chain_link *link = produce->chain.links; link != NULL; link = link->next) {
+        link->own = link->row.id == produce->topic_id ? produce : NULL;
+        has_lost |= counts_rename && link->own != NULL && link_is_former(link);
     }
     return has_lost && produce->topic_id != 0 && !produce->set.found.is_directory;
 }
@@ -104,7 +104,7 @@ static bool was_rotated_away(struct produce *produce, const struct walrus_error 
 {
     if (error->code != WALRUS_E_DELETED)
         return false;
-    (void)name_reader_update(&produce->reader, produce->log, &(struct walrus_error){0});
+    (void)chain_update(&produce->chain, produce->log, &(struct walrus_error){0});
     return has_lost_name(produce, true);
 }
 
@@ -293,7 +293,7 @@ static int notice_changes(struct produce *produce)
     if (topic_set_refresh(&produce->set, &error) != WALRUS_OK)
         return outlive_daemon(produce, &error);
     if (!produce->set.found.is_directory)
-        name_reader_poll(&produce->reader, produce->log);
+        chain_poll(&produce->chain, produce->log);
     if (has_lost_name(produce, false)) {
         int status = produce_close_topic(produce, produce_make_durable(produce));
 

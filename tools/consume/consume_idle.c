@@ -38,7 +38,7 @@ static bool watch_lanes(struct consume *consume)
         count_lanes(consume) > TOPIC_SLEEP_WATCHES_MAX)
         return false;
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
-        is_complete &= name_reader_current(topic->holder->reader) != NULL;
+        is_complete &= chain_current(topic->link->chain) != NULL;
         for (uint32_t i = 0; i < topic->set.found.count; i++)
             is_complete &= topic->set.topics[i] != NULL && topic->lanes[i].fills_until_ns == 0 &&
                            topic_sleep_watch(&consume->sleep, topic->set.topics[i]);
@@ -52,7 +52,7 @@ static bool watches_miss_nothing(const struct consume *consume)
     bool is_plain = !consume->is_replicated && !consume->acknowledges && consume->worker.busy_count == 0;
 
     for (const struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
-        is_plain &= !topic->set.found.is_directory && (!topic->holder->is_former || topic->holder->row.is_finished);
+        is_plain &= !topic->set.found.is_directory && (!link_is_former(topic->link) || topic->link->row.is_finished);
     return is_plain;
 }
 

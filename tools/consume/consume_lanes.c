@@ -22,8 +22,8 @@ static bool give_up_deleted(struct consume *consume)
         enum walrus_code code = service_topic_info(topic->set.topics[0], &info, &(struct walrus_error){0});
         if (code == WALRUS_OK ? !info.deleted : code != WALRUS_E_DELETED)
             continue;
-        (void)name_reader_update(topic->holder->reader, consume->look.log, &(struct walrus_error){0});
-        if (topic->holder->is_former && !(topic->has_reopened && topic->holder->is_listed))
+        (void)chain_update(topic->link->chain, consume->look.log, &(struct walrus_error){0});
+        if (link_is_former(topic->link) && !(topic->has_reopened && link_is_listed(topic->link)))
             is_explained = topic->must_reopen = true;
     }
     return is_explained;
@@ -180,7 +180,7 @@ int consume_close_lanes(struct consume *consume, struct consume_topic *topic, bo
         if (has_run)
             consume_note_missed(consume);
         if (consumer_close(consume->lane->consumer, &error) != WALRUS_OK && !topic->must_reopen &&
-            (!topic->holder->is_former || error.code != WALRUS_E_DELETED) && !consume_is_outage(consume, &error) &&
+            (!link_is_former(topic->link) || error.code != WALRUS_E_DELETED) && !consume_is_outage(consume, &error) &&
             (status == CLI_OK || !service_is_cut_off(consume->look.log)))
             status = cli_fail(consume->cli, &error, NULL);
         consume->lane->consumer = NULL;

@@ -74,7 +74,7 @@ static enum walrus_code begin_round(struct consume *consume, struct walrus_error
 {
     consume->round++;
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
-        if (consume_names_rests(consume, topic) || !topic->holder->is_listed)
+        if (consume_names_rests(consume, topic) || !link_is_listed(topic->link))
             continue;
         enum walrus_code code = consume_find_quiet_lanes(consume, topic, error);
 
@@ -94,11 +94,13 @@ static int look_at_empty_lanes(struct consume *consume, struct consume_topic *to
     struct walrus_error error = {0};
 
     for (struct consume_lane *lane = topic->lanes; lane < topic->lanes + topic->set.found.count; lane++) {
-        if (lane->consumer == NULL || lane->is_quiet || (is_served && topic->holder->is_former))
+        if (lane->consumer == NULL || lane->is_quiet || (is_served && link_is_former(topic->link)))
             continue;
         if (service_topic_info(lane->topic, &info, &error) != WALRUS_OK)
             return consume_fail(consume, &error);
-        if (info.deleted && name_holder_ends_name(topic->holder, consume->look.log))
+        if (info.deleted && !link_is_former(topic->link)) /* a rotation may have come before the deletion */
+            (void)chain_update(topic->link->chain, consume->look.log, &error);
+        if (info.deleted && !link_is_former(topic->link))
             return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", topic->name);
         if (!is_served)
             note_due(consume, lane);

@@ -5,16 +5,16 @@
 #include "service/base/outage.h"
 #include "tools/consume/consume_lanes.h"
 
-static void free_topic(struct consume *consume, struct consume_topic **link)
+static void free_topic(struct consume *consume, struct consume_topic **at)
 {
-    struct consume_topic *topic = *link;
+    struct consume_topic *topic = *at;
 
     for (uint32_t i = 0; consume->peek && i < PARTITIONS_MAX; i++) {
         if (topic->lanes[i].trail.steps.bytes != NULL)
             trail_free(&topic->lanes[i].trail);
     }
-    topic->holder->own = NULL;
-    *link = topic->next;
+    topic->link->own = NULL;
+    *at = topic->next;
     consume->topic = consume->topics;
     consume->lane = consume->topics != NULL ? consume->topics->lanes : NULL;
     free(topic);
@@ -25,33 +25,33 @@ void consume_names_free(struct consume *consume)
     while (consume->topics != NULL)
         free_topic(consume, &consume->topics);
     for (unsigned i = 0; consume->names != NULL && i < consume->topic_count; i++)
-        name_reader_free(&consume->names[i]);
+        chain_free(&consume->names[i]);
     free(consume->names);
 }
 
-/* Adds a closed topic for each new holder, and puts the list into the order of the holders. */
+/* Adds a closed topic for each new link, and puts the list into the order of the links. */
 static int arrange(struct consume *consume)
 {
-    struct consume_topic **link = &consume->topics;
+    struct consume_topic **at = &consume->topics;
     bool lacks_memory = false;
 
-    for (struct name_reader *reader = consume->names; reader < consume->names + consume->topic_count; reader++) {
-        for (struct name_holder *holder = reader->holders; holder != NULL; holder = holder->next) {
-            struct consume_topic *topic = holder->own;
+    for (struct name_chain *chain = consume->names; chain < consume->names + consume->topic_count; chain++) {
+        for (struct chain_link *link = chain->links; link != NULL; link = link->next) {
+            struct consume_topic *topic = link->own;
 
-            if (topic == NULL && holder->is_listed && (topic = holder->own = calloc(1, sizeof(*topic))) != NULL) {
+            if (topic == NULL && link_is_listed(link) && (topic = link->own = calloc(1, sizeof(*topic))) != NULL) {
                 topic->source = consume->source;
-                topic->source.name = topic->name = reader->name;
-                topic->holder = holder;
+                topic->source.name = topic->name = chain->name;
+                topic->link = link;
             }
-            lacks_memory |= topic == NULL && holder->is_listed;
+            lacks_memory |= topic == NULL && link_is_listed(link);
             if (topic != NULL) {
-                *link = topic;
-                link = &topic->next;
+                *at = topic;
+                at = &topic->next;
             }
         }
     }
-    *link = NULL;
+    *at = NULL;
     return lacks_memory ? cli_error(consume->cli, CLI_UNAVAILABLE, "out of memory") : CLI_OK;
 }
 
@@ -64,9 +64,9 @@ static int open_topic(struct consume *consume, struct consume_topic *topic)
 {
     struct walrus_error error = {0};
 
-    if (name_holder_open(topic->holder, &topic->set, consume->look.log, &error) != WALRUS_OK)
+    if (topic_set_open_link(&topic->set, topic->link, consume->look.log, &error) != WALRUS_OK)
         return fail(consume, &error);
-    if (topic->holder->is_gone && !topic->holder->is_former)
+    if (link_is_skipped(topic->link) && !link_is_former(topic->link))
         return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", topic->name);
     job_source_begin(&topic->source, consume->look.log);
     return CLI_OK;
@@ -77,18 +77,20 @@ int consume_names_open(struct consume *consume)
     struct walrus_error error = {0};
     int status = CLI_OK;
 
-    for (struct name_reader *reader = consume->names; reader < consume->names + consume->topic_count; reader++) {
-        if ((status = cli_check_topic_name(consume->cli, reader->name)) != CLI_OK)
+    for (struct name_chain *chain = consume->names; chain < consume->names + consume->topic_count; chain++) {
+        if ((status = cli_check_topic_name(consume->cli, chain->name)) != CLI_OK)
             return status;
-        enum walrus_code code = name_reader_update(reader, consume->look.log, &error);
-        if (code != WALRUS_OK && (code != WALRUS_E_NOT_FOUND || reader->holders == NULL))
+        enum walrus_code code = chain_update(chain, consume->look.log, &error);
+        if (code != WALRUS_OK && (code != WALRUS_E_NOT_FOUND || chain->links == NULL))
             return fail(consume, &error);
     }
     status = arrange(consume);
     for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next) {
-        topic->holder->is_gone |= topic->holder->is_tracked && !topic->holder->is_listed;
+        if (topic->link->place == LINK_FINISHED && topic->link->state == LINK_WANTED)
+            link_set_state(topic->link, LINK_DRAINED);
         topic->must_reopen = topic->has_reopened = false;
-        status = open_topic(consume, topic);
+        if (topic->link->state != LINK_DRAINED)
+            status = open_topic(consume, topic);
     }
     return status;
 }
@@ -104,21 +106,21 @@ static bool has_jobs(const struct worker *worker, const struct consume_topic *to
 
 bool consume_names_rests(const struct consume *consume, const struct consume_topic *topic)
 {
-    const struct name_holder *holder = topic->holder;
+    const struct chain_link *link = topic->link;
 
-    if (topic->set.found.count == 0 || topic->must_reopen)
+    if (topic->set.found.count == 0 || topic->must_reopen || link->state != LINK_WANTED)
         return true;
-    if (holder->is_listed && holder->is_former &&
-        (holder->row.is_finished ||
-         (consume->peek && topic->lanes[0].place.position.sequence >= holder->row.next_sequence)))
+    if (link->place == LINK_ROTATED &&
+        (link->row.is_finished ||
+         (consume->peek && topic->lanes[0].place.position.sequence >= link->row.next_sequence)))
         return true;
-    return !consume->peek && name_holder_is_behind(holder);
+    return !consume->peek && link_is_behind(link);
 }
 
 bool consume_names_wait(const struct consume *consume)
 {
     for (const struct consume_topic *topic = consume->topics; topic != NULL && !consume->peek; topic = topic->next) {
-        if (name_holder_is_behind(topic->holder))
+        if (link_is_behind(topic->link))
             return true;
     }
     return false;
@@ -126,20 +128,18 @@ bool consume_names_wait(const struct consume *consume)
 
 bool consume_names_note_turn(struct consume *consume, bool has_entries)
 {
-    struct consume_topic *topic = consume->topic;
-    struct name_holder *holder = topic->holder;
-    struct walrus_topic_info info;
+    struct chain_link *link = consume->topic->link;
 
-    if (has_entries)
-        return consume->peek || !name_holder_must_wait(holder, consume->look.log);
-    if (holder->is_listed && holder->row.comes_first && !consume->peek) {
-        holder->reader->polls_ns = 0; /* the next topic may be free now */
-    } else if (!holder->is_listed && holder->is_former) {
-        /* An entry can arrive between the read and the deletion, so one more turn must find nothing. */
-        topic->is_drained = holder->is_tracked || topic->is_deleted;
-        topic->is_deleted = !topic->is_drained && consume->lane->topic != NULL &&
-                            service_topic_info(consume->lane->topic, &info, NULL) == WALRUS_OK && info.deleted;
+    if (has_entries && consume->peek)
+        return true;
+    if (has_entries) {
+        chain_recheck(link, consume->look.log);
+        return !link_is_behind(link) && link->place != LINK_MOVED;
     }
+    if (link_is_listed(link) && link->row.comes_first && !consume->peek)
+        link->chain->polls_ns = 0; /* the next topic may be free now */
+    else if (!link_is_listed(link) && link_is_former(link) && link->state == LINK_WANTED)
+        link_set_state(link, LINK_DRAINED);
     return true;
 }
 
@@ -155,13 +155,13 @@ static int close_topic(struct consume *consume, struct consume_topic *topic)
 
 static int follow_topic(struct consume *consume, struct consume_topic *topic)
 {
-    struct name_holder *holder = topic->holder;
+    struct chain_link *link = topic->link;
     int status = CLI_OK;
 
-    topic->is_drained &= !holder->is_listed;
-    if (topic->set.found.count > 0 && (topic->is_drained || topic->must_reopen) && !has_jobs(&consume->worker, topic))
+    if (topic->set.found.count > 0 && (link->state == LINK_DRAINED || topic->must_reopen) &&
+        !has_jobs(&consume->worker, topic))
         status = close_topic(consume, topic);
-    if (status != CLI_OK || topic->set.found.count > 0 || topic->is_drained || holder->is_gone)
+    if (status != CLI_OK || topic->set.found.count > 0 || link->state != LINK_WANTED)
         return status;
     consume->round++;
     status = open_topic(consume, topic);
@@ -171,17 +171,17 @@ static int follow_topic(struct consume *consume, struct consume_topic *topic)
 int consume_names_follow(struct consume *consume)
 {
     for (unsigned i = 0; i < consume->topic_count; i++)
-        name_reader_poll(&consume->names[i], consume->look.log);
+        chain_poll(&consume->names[i], consume->look.log);
     int status = arrange(consume);
 
-    for (struct consume_topic **link = &consume->topics, *topic; status == CLI_OK && (topic = *link) != NULL;) {
+    for (struct consume_topic **at = &consume->topics, *topic; status == CLI_OK && (topic = *at) != NULL;) {
         status = follow_topic(consume, topic);
         /* Each name keeps one topic, so that the list is never empty. */
-        if (topic->set.found.count == 0 && !topic->holder->is_listed && topic->next != NULL &&
+        if (topic->set.found.count == 0 && !link_is_listed(topic->link) && topic->next != NULL &&
             topic->next->name == topic->name)
-            free_topic(consume, link);
+            free_topic(consume, at);
         else
-            link = &topic->next;
+            at = &topic->next;
     }
     return status;
 }

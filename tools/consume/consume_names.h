@@ -1,4 +1,4 @@
-/* consume_names.h - keeps a topic of consume for each holder of its names (name_reader.h). */
+/* consume_names.h - keeps a topic of consume for each link of its names (name_chain.h). */
 #ifndef WALRUS_TOOLS_CONSUME_NAMES_H
 #define WALRUS_TOOLS_CONSUME_NAMES_H
 

@@ -8,7 +8,6 @@
 #include "tools/consume/ack_input.h"
 #include "tools/consume/output_topic.h"
 #include "tools/report/look.h"
-#include "tools/report/name_reader.h"
 #include "tools/report/topic_sleep.h"
 #include "tools/report/trail.h"
 #include "tools/worker/worker.h"
@@ -40,9 +39,7 @@ struct consume_lane {
 struct consume_topic {
     struct consume_topic *next;
     const char *name;
-    struct name_holder *holder;
-    bool is_deleted;   /* it was so before its last turn */
-    bool is_drained;   /* the log has stopped listing it, and a turn has found nothing since */
+    struct chain_link *link;
     bool must_reopen;  /* its deletion has made the handles fail */
     bool has_reopened; /* likewise, before */
     struct job_source source;
@@ -107,7 +104,7 @@ struct consume {
     bool has_retired;             /* a cursor has failed while jobs ran, and the topics have stayed open */
     bool must_reopen;             /* one of them was deleted, so no job starts until they are opened again */
     bool lacks_reports;           /* the server does not report on topics, or not to this user */
-    struct name_reader *names;    /* one for each topic of the command line */
+    struct name_chain *names;     /* one for each topic of the command line */
     struct consume_topic *topics; /* a list; an earlier one has priority */
     unsigned topic_count;         /* on the command line */
     struct consume_topic *topic;  /* whose turn it is */

@@ -32,7 +32,7 @@ static bool lets_batch_fill(struct pipe_stage *stage)
     /* The first take cannot wait: it creates the cursor, and a group without one holds back all topics. */
     bool fills =
         (stage->batch_wait_ns > 0 || now_ns < stage->rests_until_ns) && consume->follow &&
-        !consume->topic->holder->is_former &&
+        !link_is_former(consume->topic->link) &&
         service_cursor_find(lane->topic, consume->group, &report, NULL) == WALRUS_OK &&
         report.cursor.lag_entries < MIN(full_entries, stage->batch_wait_ns > 0 ? UINT64_MAX : stage->most_entries) &&
         report.cursor.lag_bytes < REQUEST_TAKE_BYTES_MAX;
@@ -156,7 +156,7 @@ static void judge_failure(struct consume *consume, struct worker_slot *slot)
     worker_refuse_output(slot, why, true);
     stage->has_held_back = true;
     /* Otherwise the lane rests until it has more lines, and other partitions may have a good one. */
-    if (later_count < FAILED_LINES_MAX && !consume->topic->holder->is_former && cli_stop_signal() == 0) {
+    if (later_count < FAILED_LINES_MAX && !link_is_former(consume->topic->link) && cli_stop_signal() == 0) {
         slot->stops_worker = false;
         slot->is_split = true;
         pipe_record_failure(stage);

@@ -254,7 +254,7 @@ static enum walrus_code redo(struct pipe_stage *stage, bool *has_begun, struct w
     *has_begun |= code == WALRUS_OK;
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next) {
         for (uint32_t i = 0; code == WALRUS_OK && i < topic->set.found.count; i++) {
-            if (topic->lanes[i].consumer != NULL && !topic->holder->is_former && topic->name != stage->tick_name)
+            if (topic->lanes[i].consumer != NULL && !link_is_former(topic->link) && topic->name != stage->tick_name)
                 code = rewind_lane(consume, &topic->lanes[i], error);
         }
     }

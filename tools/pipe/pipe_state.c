@@ -23,7 +23,7 @@ static enum walrus_code add_held_in_deleted(const struct consume *consume, uint6
 
     for (const struct consume_topic *topic = consume->topics; code == WALRUS_OK && topic != NULL; topic = topic->next) {
         struct service_topic *former =
-            topic->holder->is_former && topic->set.found.count > 0 ? topic->set.topics[0] : NULL;
+            link_is_former(topic->link) && topic->set.found.count > 0 ? topic->set.topics[0] : NULL;
         struct service_cursor_report report;
         struct walrus_topic_info info;
 

@@ -48,7 +48,7 @@ enum walrus_code pipe_tick_when_due(struct consume *consume, struct walrus_error
         due_ns = now_ns + stage->tick_ns - MIN(time_since_append_ns(consume), stage->tick_ns);
     if (consume->wakes_ns <= now_ns || due_ns < consume->wakes_ns)
         consume->wakes_ns = due_ns;
-    while (ticks != NULL && (ticks->name != stage->tick_name || ticks->holder->is_former))
+    while (ticks != NULL && (ticks->name != stage->tick_name || link_is_former(ticks->link)))
         ticks = ticks->next;
     if (now_ns < due_ns || ticks == NULL || ticks->set.found.count == 0)
         return WALRUS_OK;

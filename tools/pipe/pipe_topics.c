@@ -74,7 +74,7 @@ int pipe_begin(struct consume *consume)
     /* Once the topic has been open, its rotation or deletion is for the worker to handle. */
     if (stage->has_started)
         return CLI_OK;
-    if (consume->follow && name_reader_update(consume->names, consume->look.log, &error) == WALRUS_E_NOT_FOUND) {
+    if (consume->follow && chain_update(consume->names, consume->look.log, &error) == WALRUS_E_NOT_FOUND) {
         if (!stage->awaits_input)
             cli_note(consume->cli, "waiting for the topic '%s', which does not exist yet", consume->names->name);
         stage->awaits_input = true;

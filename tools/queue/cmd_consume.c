@@ -249,7 +249,7 @@ static int list_topics(struct consume *consume)
     for (unsigned i = 0; i < consume->topic_count; i++) {
         const struct job_source source = {.name = consume->cli->arguments[i]};
 
-        consume->names[i] = (struct name_reader){.cli = consume->cli, .name = source.name, .group = consume->group};
+        consume->names[i] = cli_name_chain(consume->cli, source.name, consume->group);
         if (queue_options_have(queue, GROUP_DEAD_LETTER) && job_source_is_own(&source, queue->rules.queue.dead_letter))
             return cli_error(consume->cli, CLI_USAGE, "--dead-letter cannot be '%s', the topic that is consumed",
                              queue->rules.queue.dead_letter);

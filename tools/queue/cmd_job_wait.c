@@ -21,7 +21,6 @@
 #include "tools/cli/progress.h"
 #include "tools/cli/shared_options.h"
 #include "tools/report/look.h"
-#include "tools/report/name_reader.h"
 #include "tools/report/topic_sleep.h"
 
 #define REST_MS 10 /* between two looks, however fast the jobs finish */
@@ -32,8 +31,8 @@
 
 /* One partition, the plain topic, or a topic that had the name before. */
 struct awaited_part {
-    struct name_holder *holder;
-    uint32_t index;              /* in the holder's set */
+    struct chain_link *link;
+    uint32_t index;              /* in the link's set */
     struct service_topic *topic; /* NULL while it is closed, or not created */
     uint64_t from;               /* the awaited jobs before it are finished */
     uint64_t end;                /* of the topic at the start */
@@ -54,10 +53,10 @@ struct job_wait {
     uint64_t failures;   /* of those that are judged */
 
     struct look look;
-    struct name_reader reader; /* each holder that is awaited owns a struct topic_set */
+    struct name_chain chain; /* each link that is awaited owns a struct topic_set */
     struct topic_sleep sleep;
     struct progress progress;
-    struct awaited_part *parts; /* those of the newest holder come last */
+    struct awaited_part *parts; /* those of the newest link come last */
     uint32_t part_count;        /* at the start */
     uint32_t parts_done;
     uint64_t dead_letters; /* since the start, or else among the named jobs */
@@ -116,16 +115,16 @@ static int gives_up(struct wait_scope *scope, uint64_t silent_ms)
 
 static enum walrus_code fail_deleted(const struct job_wait *wait, struct walrus_error *error)
 {
-    return service_fail(error, WALRUS_E_DELETED, 0, "topic '%s' was deleted", wait->reader.name);
+    return service_fail(error, WALRUS_E_DELETED, 0, "topic '%s' was deleted", wait->chain.name);
 }
 
 static enum walrus_code open_part(const struct job_wait *wait, struct awaited_part *part, struct walrus_error *error)
 {
-    struct topic_set *set = part->holder->own;
+    struct topic_set *set = part->link->own;
     enum walrus_code code =
-        set->found.count == 0 ? name_holder_open(part->holder, set, wait->look.log, error) : WALRUS_OK;
+        set->found.count == 0 ? topic_set_open_link(set, part->link, wait->look.log, error) : WALRUS_OK;
 
-    if (code == WALRUS_OK && !part->holder->is_gone)
+    if (code == WALRUS_OK && !link_is_skipped(part->link))
         code = topic_set_read(set, part->index, error);
     part->topic = set->topics[part->index];
     return code;
@@ -164,8 +163,8 @@ static int judge_named(const void *any_row, void *context)
         wait->failures++;
         wait->dead_letters += row->outcome == WALRUS_BECAME_LETTER;
         progress_hide(&wait->progress);
-        cli_note(wait->cli, "job %" PRIu64 " of '%s' %s%s%.*s", *sequence, wait->reader.name,
-                 outcome_text(row->outcome), row->text.length > 0 ? ": " : "", (int)row->text.length,
+        cli_note(wait->cli, "job %" PRIu64 " of '%s' %s%s%.*s", *sequence, wait->chain.name, outcome_text(row->outcome),
+                 row->text.length > 0 ? ": " : "", (int)row->text.length,
                  row->text.length > 0 ? (const char *)row->text.data : "");
     }
     return 0;
@@ -206,8 +205,8 @@ static enum walrus_code advance(struct job_wait *wait, uint32_t index, struct wa
         code = service_topic_info(part->topic, &info, error);
     /* Workers go on with a renamed topic after its deletion, while undo has it. */
     if (code == WALRUS_OK && info.deleted)
-        (void)name_reader_update(&wait->reader, wait->look.log, &(struct walrus_error){0});
-    if (code == WALRUS_OK && info.deleted && (part->topic == NULL || !part->holder->is_listed))
+        (void)chain_update(&wait->chain, wait->look.log, &(struct walrus_error){0});
+    if (code == WALRUS_OK && info.deleted && (part->topic == NULL || !link_is_listed(part->link)))
         return fail_deleted(wait, error);
     while (code == WALRUS_OK && part->from < part->end && part->from != found &&
            (code = find_job(wait, part->topic, part->from, &found, error)) == WALRUS_OK) {
@@ -270,9 +269,9 @@ static uint64_t count_unfinished(const struct job_wait *wait)
 static void close_topic(struct job_wait *wait)
 {
     topic_sleep_unwatch_all(&wait->sleep);
-    for (struct name_holder *holder = wait->reader.holders; holder != NULL; holder = holder->next) {
-        if (holder->own != NULL)
-            topic_set_close(holder->own);
+    for (struct chain_link *link = wait->chain.links; link != NULL; link = link->next) {
+        if (link->own != NULL)
+            topic_set_close(link->own);
     }
 }
 
@@ -320,10 +319,10 @@ static int check_group(const struct job_wait *wait)
     return CLI_OK;
 }
 
-static enum walrus_code add_parts(struct job_wait *wait, struct name_holder *holder, struct walrus_error *error)
+static enum walrus_code add_parts(struct job_wait *wait, struct chain_link *link, struct walrus_error *error)
 {
-    struct topic_set *set = holder->own;
-    enum walrus_code code = name_holder_open(holder, set, wait->look.log, error);
+    struct topic_set *set = link->own;
+    enum walrus_code code = topic_set_open_link(set, link, wait->look.log, error);
     struct awaited_part *parts = reallocarray(wait->parts, wait->part_count + set->found.count + 1, sizeof(*parts));
 
     if (parts == NULL)
@@ -336,7 +335,7 @@ static enum walrus_code add_parts(struct job_wait *wait, struct name_holder *hol
         if (code == WALRUS_OK && set->topics[i] != NULL)
             code = service_topic_info(set->topics[i], &info, error);
         parts[wait->part_count++] =
-            (struct awaited_part){holder, i, set->topics[i], info.first_sequence, info.next_sequence};
+            (struct awaited_part){link, i, set->topics[i], info.first_sequence, info.next_sequence};
     }
     return code;
 }
@@ -344,22 +343,22 @@ static enum walrus_code add_parts(struct job_wait *wait, struct name_holder *hol
 /* Sequences mean the newest topic of the name. Without them, what the group has left in earlier ones counts too. */
 static enum walrus_code find_parts(struct job_wait *wait, struct walrus_error *error)
 {
-    enum walrus_code code = name_reader_update(&wait->reader, wait->look.log, error);
-    struct name_holder *holder;
+    enum walrus_code code = chain_update(&wait->chain, wait->look.log, error);
+    struct chain_link *link;
 
-    for (holder = wait->reader.holders; code == WALRUS_OK && holder != NULL; holder = holder->next) {
-        const bool is_awaited = holder->next == NULL || (wait->named_count == 0 && !holder->row.is_finished);
+    for (link = wait->chain.links; code == WALRUS_OK && link != NULL; link = link->next) {
+        const bool is_awaited = link->next == NULL || (wait->named_count == 0 && !link->row.is_finished);
 
-        if (is_awaited && (holder->own = calloc(1, sizeof(struct topic_set))) == NULL)
+        if (is_awaited && (link->own = calloc(1, sizeof(struct topic_set))) == NULL)
             code = service_fail_memory(error, "wait for jobs");
     }
     /* An open can change the order of the list. */
-    for (holder = wait->reader.holders; code == WALRUS_OK && holder != NULL;) {
-        if (holder->own == NULL || holder->is_gone || ((struct topic_set *)holder->own)->found.count > 0) {
-            holder = holder->next;
+    for (link = wait->chain.links; code == WALRUS_OK && link != NULL;) {
+        if (link->own == NULL || link_is_skipped(link) || ((struct topic_set *)link->own)->found.count > 0) {
+            link = link->next;
         } else {
-            code = add_parts(wait, holder, error);
-            holder = wait->reader.holders;
+            code = add_parts(wait, link, error);
+            link = wait->chain.links;
         }
     }
     return code == WALRUS_OK && wait->part_count == 0 ? fail_deleted(wait, error) : code;
@@ -368,13 +367,13 @@ static enum walrus_code find_parts(struct job_wait *wait, struct walrus_error *e
 /* Finds out which jobs to wait for. Returns an exit code. */
 static int begin(struct job_wait *wait)
 {
-    const char *name = wait->reader.name;
+    const char *name = wait->chain.name;
     struct walrus_error error = {0};
     enum walrus_code code = find_parts(wait, &error);
 
     if (code != WALRUS_OK || report_parts(wait, &error) != WALRUS_OK)
         return topic_set_fail(wait->cli, &error);
-    if (wait->named_count > 0 && wait->parts[0].holder->row.is_partitioned)
+    if (wait->named_count > 0 && wait->parts[0].link->row.is_partitioned)
         return cli_error(wait->cli, CLI_USAGE, "each partition of '%s' has its own sequences; name one, such as '%s/0'",
                          name, name);
     if (wait->named_count > 0 && wait->named[wait->named_count - 1] >= wait->parts[0].end)
@@ -440,7 +439,7 @@ static int await_jobs(struct job_wait *wait)
 
 static int report(const struct job_wait *wait, int status)
 {
-    const char *name = wait->reader.name;
+    const char *name = wait->chain.name;
     const uint64_t unfinished = status == CLI_OK ? 0 : MAX(count_unfinished(wait), 1);
 
     if (wait->cli->json)
@@ -458,7 +457,7 @@ static int report(const struct job_wait *wait, int status)
 
 static int wait_on_log(struct job_wait *wait)
 {
-    int status = cli_check_topic_name(wait->cli, wait->reader.name);
+    int status = cli_check_topic_name(wait->cli, wait->chain.name);
 
     if (status != CLI_OK || (status = begin(wait)) != CLI_OK)
         return status;
@@ -479,7 +478,7 @@ static int run_job_wait(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &wait);
     cli->only_reads = true;
     wait.look.cli = cli;
-    wait.reader = (struct name_reader){.name = cli->arguments[0], .group = wait.group};
+    wait.chain = (struct name_chain){.name = cli->arguments[0], .group = wait.group};
     wait.sleep.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     wait.scope.began_ms = monotonic_ms();
     (void)wait_scope_enter(&wait.scope);
@@ -490,9 +489,9 @@ static int run_job_wait(struct cli *cli, int argc, char **argv)
     (void)look_end(&wait.look, &(struct walrus_error){0});
     if (wait.sleep.wake_fd >= 0)
         close(wait.sleep.wake_fd);
-    for (struct name_holder *holder = wait.reader.holders; holder != NULL; holder = holder->next)
-        free(holder->own);
-    name_reader_free(&wait.reader);
+    for (struct chain_link *link = wait.chain.links; link != NULL; link = link->next)
+        free(link->own);
+    chain_free(&wait.chain);
     free(wait.parts);
     free(wait.named);
     return status;

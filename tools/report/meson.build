@@ -2,7 +2,6 @@ tool_sources += files(
   'deleted.c',
   'items.c',
   'look.c',
-  'name_reader.c',
   'repair.c',
   'replay.c',
   'runs.c',

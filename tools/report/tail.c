@@ -12,7 +12,6 @@
 #include <uthash.h>
 
 #include "service/base/clock.h"
-#include "tools/report/name_reader.h"
 
 #define SERVED_POLL_MS 50 /* for what no watch reports, such as a rotation */
 #define OPEN_MAX 2048U    /* a daemon limits the handles of a client; further topics are opened for each look */
@@ -35,11 +34,11 @@ struct tail_place {
 
 struct tail_topic {
     UT_hash_handle hh;
-    struct topic_set *set;      /* NULL while it is closed */
-    uint32_t open_count;        /* its share of the tail's */
-    struct name_reader *reader; /* NULL unless -f follows the name, which is an argument */
-    struct name_holder *holder; /* of that reader, once the topic has been open */
-    bool has_looked;            /* a partition that appears later is printed from its start */
+    struct topic_set *set;    /* NULL while it is closed */
+    uint32_t open_count;      /* its share of the tail's */
+    struct name_chain *chain; /* NULL unless -f follows the name, which is an argument */
+    struct chain_link *link;  /* of that chain, once the topic has been open */
+    bool has_looked;          /* a partition that appears later is printed from its start */
     bool is_deleted;
     bool is_renamed;      /* it is followed under its new name */
     bool is_refused;      /* a follower has told the user that it may not read the topic */
@@ -148,8 +147,8 @@ static uint64_t take_over(struct tail *tail, const struct tail_place *taker, con
         lose_place(tail, place);
         close_topic(tail, topic);
         topic->is_renamed = true;
-        if (topic->holder != NULL)
-            topic->holder->is_gone = true;
+        if (topic->link != NULL)
+            link_set_state(topic->link, LINK_GONE);
     }
     for (size_t i = 0; i < MIN(tail->lost_count, LOST_PLACES); i++) {
         struct lost_place *lost = &tail->lost[i];
@@ -219,17 +218,17 @@ static void confirm_trail(const struct tail *tail, struct tail_place *place, con
 
 static bool is_former(const struct tail_topic *topic)
 {
-    return topic->holder != NULL && topic->holder->is_former;
+    return topic->link != NULL && link_is_former(topic->link);
 }
 
 /* Newer entries wait for the next look, because an earlier topic of the name may have got some before them. */
 static uint64_t end_of_look(const struct tail_topic *topic, const struct walrus_topic_info *info)
 {
-    const struct name_holder *holder = topic->holder;
+    const struct chain_link *link = topic->link;
 
-    if (holder == NULL || holder == topic->reader->holders || !holder->is_listed || topic->set->found.is_directory)
+    if (link == NULL || link == topic->chain->links || !link_is_listed(link) || topic->set->found.is_directory)
         return info->next_sequence;
-    return MIN(MAX(holder->row.next_sequence, topic->places[0].sequence), info->next_sequence);
+    return MIN(MAX(link->row.next_sequence, topic->places[0].sequence), info->next_sequence);
 }
 
 /* One look at the open topic or partition: what was appended since the last one. */
@@ -274,18 +273,18 @@ static int look_at(struct tail *tail, struct tail_topic *topic, const struct top
     return status;
 }
 
-static enum walrus_code open_holder(const struct tail *tail, struct tail_topic *topic, struct walrus_error *error)
+static enum walrus_code open_link(const struct tail *tail, struct tail_topic *topic, struct walrus_error *error)
 {
-    if (topic->holder == NULL) {
-        name_reader_free(topic->reader);
-        enum walrus_code code = name_reader_update(topic->reader, tail->look.log, error);
+    if (topic->link == NULL) {
+        chain_free(topic->chain);
+        enum walrus_code code = chain_update(topic->chain, tail->look.log, error);
 
         if (code != WALRUS_OK)
             return code;
-        topic->holder = topic->reader->holders;
-        topic->holder->own = topic;
+        topic->link = topic->chain->links;
+        topic->link->own = topic;
     }
-    return name_holder_open(topic->holder, topic->set, tail->look.log, error);
+    return topic_set_open_link(topic->set, topic->link, tail->look.log, error);
 }
 
 /* After a failure that a follower outlasts, the set is empty. */
@@ -299,10 +298,10 @@ static int open_topic(struct tail *tail, struct tail_topic *topic)
     if ((topic->set = calloc(1, sizeof(*topic->set))) == NULL)
         return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
     topic->set->is_one_of_several = tail->choice.is_several;
-    if ((topic->reader != NULL
-             ? open_holder(tail, topic, &error)
+    if ((topic->chain != NULL
+             ? open_link(tail, topic, &error)
              : topic_set_open(topic->set, tail->look.log, topic->name, 0, NULL, &error)) == WALRUS_OK) {
-        topic->is_deleted = topic->holder != NULL && topic->holder->is_gone;
+        topic->is_deleted = topic->link != NULL && link_is_skipped(topic->link);
         return CLI_OK;
     }
     close_topic(tail, topic);
@@ -310,15 +309,15 @@ static int open_topic(struct tail *tail, struct tail_topic *topic)
     return topic->is_deleted ? CLI_OK : fail(tail, &error);
 }
 
-/* The log tells when a former holder has new entries, so only the last one stays open. */
+/* The log tells when a former link has new entries, so only the last one stays open. */
 static bool rests(struct tail *tail, struct tail_topic *topic)
 {
-    const struct name_holder *holder = topic->holder;
+    const struct chain_link *link = topic->link;
 
-    if (holder->is_gone || !holder->is_former || !holder->is_listed || !topic->places[0].begun ||
-        topic->places[0].sequence != holder->row.next_sequence)
-        return holder->is_gone;
-    if (holder->next != NULL && holder->next->is_former)
+    if (link_is_skipped(link) || !link_is_former(link) || !link_is_listed(link) || !topic->places[0].begun ||
+        topic->places[0].sequence != link->row.next_sequence)
+        return link_is_skipped(link);
+    if (link->next != NULL && link_is_former(link->next))
         close_topic(tail, topic);
     return true;
 }
@@ -327,7 +326,7 @@ static int look_at_topic(struct tail *tail, struct tail_topic *topic)
 {
     struct walrus_error error = {0};
 
-    if (topic->holder != NULL && rests(tail, topic))
+    if (topic->link != NULL && rests(tail, topic))
         return CLI_OK;
     int status = part_count(topic) == 0 ? open_topic(tail, topic) : CLI_OK;
 
@@ -356,9 +355,9 @@ static void drop_topic(struct tail *tail, struct tail_topic *topic)
 {
     if (tail->headed == topic)
         tail->headed = NULL;
-    if (topic->holder != NULL) {
-        topic->holder->own = NULL;
-        topic->holder->is_gone = true;
+    if (topic->link != NULL) {
+        topic->link->own = NULL;
+        link_set_state(topic->link, LINK_GONE);
     }
     lose_place(tail, &topic->places[0]);
     close_topic(tail, topic);
@@ -380,7 +379,7 @@ static void allow_all_files(void)
     }
 }
 
-static int add_topic(struct tail *tail, const char *name, struct name_reader *reader, struct name_holder *holder,
+static int add_topic(struct tail *tail, const char *name, struct name_chain *chain, struct chain_link *link,
                      bool is_later)
 {
     struct tail_topic *topic = calloc(1, sizeof(*topic) + strlen(name) + 1);
@@ -390,8 +389,8 @@ static int add_topic(struct tail *tail, const char *name, struct name_reader *re
         return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
     }
     memcpy(topic->name, name, strlen(name) + 1);
-    topic->reader = reader;
-    topic->holder = holder;
+    topic->chain = chain;
+    topic->link = link;
     topic->has_looked = is_later;
     HASH_ADD_STR(tail->topics, name, topic);
     if (topic->hh.tbl == NULL) {
@@ -400,12 +399,12 @@ static int add_topic(struct tail *tail, const char *name, struct name_reader *re
         return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
     }
     tail->found_count++;
-    if (holder != NULL)
-        holder->own = topic;
+    if (link != NULL)
+        link->own = topic;
     return CLI_OK;
 }
 
-static struct name_reader *find_reader(const struct tail *tail, const char *name)
+static struct name_chain *find_reader(const struct tail *tail, const char *name)
 {
     for (unsigned i = 0; tail->names != NULL && i < tail->cli->argument_count; i++) {
         if (strcmp(tail->names[i].name, name) == 0)
@@ -449,22 +448,22 @@ static int follow_names(struct tail *tail)
     int status = CLI_OK;
 
     for (unsigned i = 0; status == CLI_OK && tail->names != NULL && i < tail->cli->argument_count; i++) {
-        struct name_reader *reader = &tail->names[i];
+        struct name_chain *chain = &tail->names[i];
 
-        if (reader->holders == NULL)
+        if (chain->since_ns == 0)
             continue;
-        if (reader->holders->next != NULL || !look_is_served(&tail->look))
-            reader->polls_ns = 0;
-        name_reader_poll(reader, tail->look.log);
-        for (struct name_holder *holder = reader->holders; status == CLI_OK && holder != NULL; holder = holder->next) {
-            if (holder->own == NULL && holder->is_listed && !holder->is_gone)
-                status = add_topic(tail, reader->name, reader, holder, true);
+        if ((chain->links != NULL && chain->links->next != NULL) || !look_is_served(&tail->look))
+            chain->polls_ns = 0;
+        chain_poll(chain, tail->look.log);
+        for (struct chain_link *link = chain->links; status == CLI_OK && link != NULL; link = link->next) {
+            if (link->own == NULL && link_is_listed(link) && !link_is_skipped(link))
+                status = add_topic(tail, chain->name, chain, link, true);
         }
     }
     return status;
 }
 
-/* Those that are no former holders of a name. */
+/* Those that are no former links of a name. */
 static unsigned count_topics(const struct tail *tail)
 {
     unsigned count = 0;
@@ -474,18 +473,18 @@ static unsigned count_topics(const struct tail *tail)
     return count;
 }
 
-/* Call it after a look at a former holder. Tells the user if a deletion has come too early. */
+/* Call it after a look at a former link. Tells the user if a deletion has come too early. */
 static bool is_finished(const struct tail *tail, const struct tail_topic *topic)
 {
-    const struct name_holder *holder = topic->holder;
+    const struct chain_link *link = topic->link;
     const uint64_t sequence = topic->places[0].sequence;
 
-    if (!holder->is_gone && (holder->is_listed || (!holder->is_tracked && !topic->is_deleted)))
+    if (link_is_listed(link) && !link_is_skipped(link))
         return false;
     cli_set_subject(NULL);
-    if (!topic->is_renamed && sequence < holder->row.next_sequence)
+    if (!topic->is_renamed && link->place != LINK_MOVED && sequence < link->row.next_sequence)
         cli_note(tail->cli, "a former topic '%s' was deleted before its entries %" PRIu64 " to %" PRIu64 " were read",
-                 topic->name, sequence, holder->row.next_sequence - 1);
+                 topic->name, sequence, link->row.next_sequence - 1);
     return true;
 }
 
@@ -496,7 +495,7 @@ static bool has_lost_name(const struct tail *tail, const struct tail_topic *topi
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if (topic->reader != NULL || part_count(topic) == 0 || topic->set->found.is_directory || !topic->places[0].begun)
+    if (topic->chain != NULL || part_count(topic) == 0 || topic->set->found.is_directory || !topic->places[0].begun)
         return false;
     /* A topic that was split keeps its id, as partition 0. */
     bool is_other = topic_set_open(&named, tail->look.log, topic->name, 0, NULL, &error) == WALRUS_OK &&
@@ -601,7 +600,7 @@ static int look(struct tail *tail)
 
         next = topic->hh.next;
         /* Directories of logs have topics of other users, and logrotate sets the owner of a new one only later. */
-        topic->is_refused = result == CLI_PERMISSION && tail->follow && topic->reader == NULL;
+        topic->is_refused = result == CLI_PERMISSION && tail->follow && topic->chain == NULL;
         if (topic->is_refused) {
             close_topic(tail, topic);
             continue;
@@ -611,9 +610,11 @@ static int look(struct tail *tail)
                 drop_topic(tail, topic);
             continue;
         }
-        if (result == CLI_OK && topic->is_deleted && topic->holder != NULL &&
-            !name_holder_ends_name(topic->holder, tail->look.log))
-            continue;
+        if (result == CLI_OK && topic->is_deleted && topic->link != NULL) {
+            (void)chain_update(topic->chain, tail->look.log, &(struct walrus_error){0});
+            if (link_is_former(topic->link))
+                continue;
+        }
         if (is_replaced) { /* the next look opens the new topic */
             lose_place(tail, &topic->places[0]);
             close_topic(tail, topic);
@@ -716,7 +717,7 @@ int tail_begin(struct tail *tail)
     if (tail->follow && (tail->names = calloc(tail->cli->argument_count, sizeof(*tail->names))) == NULL)
         return cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory");
     for (unsigned i = 0; tail->follow && i < tail->cli->argument_count; i++)
-        tail->names[i] = (struct name_reader){.cli = tail->cli, .name = tail->cli->arguments[i]};
+        tail->names[i] = cli_name_chain(tail->cli, tail->cli->arguments[i], nullptr);
     return status == CLI_OK ? look(tail) : status;
 }
 
@@ -726,7 +727,7 @@ int tail_end(struct tail *tail, int status)
     while (tail->topics != NULL)
         drop_topic(tail, tail->topics); // NOLINT(clang-analyzer-unix.Malloc): it assumes a predecessor of the first
     for (unsigned i = 0; tail->names != NULL && i < tail->cli->argument_count; i++)
-        name_reader_free(&tail->names[i]);
+        chain_free(&tail->names[i]);
     free(tail->names);
     topic_choice_free(&tail->choice);
     buffer_free(&tail->excerpts.texts);

@@ -47,8 +47,8 @@ struct tail {
     uint64_t newest_ns;              /* when the newest topic that was looked at was created */
     uint64_t known_ns;               /* the same before this look */
     uint64_t listed_ns;              /* when the topics were last searched for; 0: they are not known yet */
-    struct name_reader *names;       /* with -f, one for each argument */
-    struct tail_topic *topics;       /* in the order in which they were found; the holders of a name share its key */
+    struct name_chain *names;        /* with -f, one for each argument */
+    struct tail_topic *topics;       /* in the order in which they were found; the links of a name share its key */
     const struct tail_topic *headed; /* named by the last heading, or NULL */
     bool has_heading;
     bool has_found;                      /* entries, in this look */

@@ -1,0 +1,447 @@
+#include "service/consumer/name_chain.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include <utlist.h>
+
+#include "service/base/clock.h"
+#include "service/base/invariant.h"
+
+constexpr uint64_t POLL_NS_MAX = 1'000'000'000;
+constexpr unsigned WORK_PER_POLL = 100; /* so that slow polls take at most a hundredth of the time */
+constexpr int OPEN_ATTEMPTS = 16;       /* while renames go on */
+
+/* ---- states ---- */
+
+void link_set_state(struct chain_link *link, enum link_state state)
+{
+    static constexpr unsigned may_follow[] = {
+        [LINK_WANTED] = 1 << LINK_DRAINED | 1 << LINK_DENIED | 1 << LINK_GONE,
+        [LINK_DRAINED] = 1 << LINK_WANTED | 1 << LINK_DENIED | 1 << LINK_GONE,
+        [LINK_DENIED] = 1 << LINK_WANTED | 1 << LINK_GONE,
+        [LINK_GONE] = 1 << LINK_WANTED,
+    };
+
+    INVARIANT(state == link->state || (may_follow[link->state] & 1U << state) != 0);
+    /* A reader that took a listed topic for drained would miss its entries in silence. */
+    INVARIANT(state != LINK_DRAINED || !link_is_listed(link));
+    /* The reader has passed a skipped topic, so its entries would come out of order. */
+    INVARIANT(state != LINK_WANTED || !link_is_skipped(link) || link->place == LINK_CURRENT);
+    link->state = state;
+}
+
+[[gnu::format(printf, 3, 4)]] static void tell(const struct name_chain *chain, enum chain_event event,
+                                               const char *format, ...)
+{
+    char text[4 * WALRUS_NAME_MAX];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    if (chain->tell != nullptr)
+        chain->tell(chain->listener, event, text);
+}
+
+void link_deny(struct chain_link *link, const char *why)
+{
+    if (link->state == LINK_WANTED && !link->row.is_finished)
+        tell(link->chain, CHAIN_DENIED, "skipping a topic that had the name '%s': %s", link->chain->name, why);
+    link_set_state(link, LINK_DENIED);
+}
+
+/* ---- asking the log ---- */
+
+struct answer {
+    struct chain_link *links;
+    bool lacks_memory;
+};
+
+/* A topic that was split keeps its id, as partition 0. A log that has gone back can give an id out again. */
+static bool is_same(const struct walrus_name_holder *known, const struct walrus_name_holder *row)
+{
+    if (row->is_partitioned)
+        return known->id == row->id || (known->is_partitioned && (known->id == 0 || row->id == 0));
+    return known->id == row->id && known->created_ns == row->created_ns;
+}
+
+/* The pointer to the link of this row, or else the null pointer that ends the list. */
+static struct chain_link **find_row(struct chain_link **at, const struct walrus_name_holder *row)
+{
+    while (*at != nullptr && !is_same(&(*at)->row, row))
+        at = &(*at)->next;
+    return at;
+}
+
+static bool has_link(const struct chain_link *rows, const struct chain_link *link)
+{
+    while (rows != nullptr && !is_same(&link->row, &rows->row))
+        rows = rows->next;
+    return rows != nullptr;
+}
+
+static void take_row(struct chain_link *link, const struct walrus_name_holder *row)
+{
+    link->row = *row;
+    (void)snprintf(link->path, sizeof link->path, "%s", row->name);
+    link->row.name = link->path;
+    link->place = row->is_current ? LINK_CURRENT : LINK_ROTATED;
+}
+
+/* A topic that has had the name twice gets its later place. */
+static int add_row(const struct walrus_name_holder *row, void *context)
+{
+    struct answer *answer = context;
+    struct chain_link **at = find_row(&answer->links, row);
+    struct chain_link *link = *at != nullptr ? *at : calloc(1, sizeof *link);
+
+    answer->lacks_memory = link == nullptr;
+    if (link == nullptr)
+        return 1;
+    *at = link->next;
+    take_row(link, row);
+    link->next = nullptr;
+    LL_APPEND(*at, link);
+    return 0;
+}
+
+static void free_links(struct chain_link *links)
+{
+    for (struct chain_link *next; links != nullptr; links = next) {
+        next = links->next;
+        free(links);
+    }
+}
+
+/* The caller closes `*first`, also after a failure. */
+static enum walrus_code open_at(struct service *log, const char *path, struct partitions *found,
+                                struct service_topic **first, struct walrus_name_holder *row,
+                                struct walrus_error *error)
+{
+    struct walrus_topic_info info = {};
+    enum walrus_code code = service_topic_open(log, path, 0, nullptr, first, error);
+
+    *found = (struct partitions){.service = log, .name = path, .count = 1};
+    if (code == WALRUS_E_NOT_TOPIC && (code = partitions_find(log, path, found, error)) == WALRUS_OK) {
+        code = partitions_open(found, 0, 0, first, error);
+        if (code == WALRUS_E_NOT_FOUND && found->is_directory)
+            code = WALRUS_OK;
+    }
+    if (code == WALRUS_OK && *first != nullptr)
+        code = service_topic_info(*first, &info, error);
+    *row = (struct walrus_name_holder){.name = path,
+                                       .id = info.id,
+                                       .created_ns = info.created_ns,
+                                       .named_ns = info.created_ns,
+                                       .next_sequence = info.next_sequence,
+                                       .is_current = true,
+                                       .is_partitioned = found->is_directory};
+    return code;
+}
+
+static enum walrus_code ask(const struct name_chain *chain, struct service *log, struct answer *answer,
+                            struct walrus_error *error)
+{
+    const uint64_t since_ns = chain->since_ns != 0 ? chain->since_ns : UINT64_MAX;
+    enum walrus_code code = service_name_holders(log, chain->name, chain->group, since_ns, add_row, answer, error);
+
+    /* An open says why the name is no topic. It also serves while a cluster is being upgraded. */
+    if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_VERSION) {
+        struct service_topic *first = nullptr;
+        struct partitions found;
+        struct walrus_name_holder row;
+
+        code = open_at(log, chain->name, &found, &first, &row, error);
+        service_topic_close(first);
+        if (code == WALRUS_OK)
+            (void)add_row(&row, answer);
+    }
+    return answer->lacks_memory ? service_fail_memory(error, "list the topics of a name") : code;
+}
+
+/* ---- topics that the log has stopped listing ---- */
+
+static struct topic_identity identity_of(const struct chain_link *link)
+{
+    return (struct topic_identity){.id = link->row.id, .created_ns = link->row.created_ns, .name = link->chain->name};
+}
+
+static void tell_moved(const struct chain_link *link, struct service *log)
+{
+    const struct name_chain *chain = link->chain;
+    struct service_topic *topic = nullptr;
+    struct service_cursor_report report;
+    struct walrus_topic_info info = {};
+    struct walrus_error ignored;
+    char entries[sizeof "18446744073709551615 unfinished entries have"] = "its entries have";
+
+    if (service_topic_open(log, link->path, 0, nullptr, &topic, &ignored) == WALRUS_OK &&
+        service_topic_info(topic, &info, &ignored) == WALRUS_OK) {
+        uint64_t count = info.next_sequence - info.first_sequence;
+
+        if (chain->group != nullptr && service_cursor_find(topic, chain->group, &report, &ignored) == WALRUS_OK)
+            count = report.cursor.lag_entries;
+        (void)snprintf(entries, sizeof entries, "%" PRIu64 "%s %s", count, chain->group != nullptr ? " unfinished" : "",
+                       count == 1 ? "entry has" : "entries have");
+    }
+    service_topic_close(topic);
+    if (link->row.is_current)
+        tell(chain, CHAIN_MOVED,
+             "topic '%s' was renamed to '%s', which is no rotation: %s moved there, and the name starts empty",
+             chain->name, link->path, entries);
+    else if (!link->row.is_finished)
+        tell(chain, CHAIN_MOVED, "a rotated topic of '%s' was renamed to '%s', which is no rotation: %s moved there",
+             chain->name, link->path, entries);
+}
+
+/* Finds out why the log no longer lists a link. A failure changes nothing. */
+static enum walrus_code judge_unlisted(struct chain_link *link, struct service *log, struct walrus_error *error)
+{
+    const struct topic_identity wanted = identity_of(link);
+    struct answer all = {};
+    char path[WALRUS_NAME_MAX + 1];
+    enum walrus_code code = service_name_holders(log, wanted.name, nullptr, 1, add_row, &all, error);
+    const struct chain_link *rotated = *find_row(&all.links, &link->row);
+    const bool is_rotated = rotated != nullptr;
+
+    if (is_rotated)
+        memcpy(link->path, rotated->path, sizeof link->path);
+    free_links(all.links);
+    if (all.lacks_memory)
+        return service_fail_memory(error, "list the topics of a name");
+    if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND && code != WALRUS_E_VERSION)
+        return code;
+    code = WALRUS_E_DELETED;
+    if (!is_rotated && !link->row.is_partitioned)
+        code = service_topic_locate(log, &wanted, path, READ_FRESH, error);
+    if (code != WALRUS_OK && code != WALRUS_E_DELETED)
+        return code;
+    if (code == WALRUS_E_DELETED || walrus_deleted_name_id(path) != 0) {
+        link->place = is_rotated || link->place == LINK_ROTATED ? LINK_FINISHED : LINK_DELETED;
+        return WALRUS_OK;
+    }
+    link->place = LINK_MOVED;
+    memcpy(link->path, path, sizeof link->path);
+    if (link->state == LINK_WANTED) {
+        link_set_state(link, LINK_DRAINED);
+        if (link->own != nullptr && link->chain->tell != nullptr)
+            tell_moved(link, log);
+    }
+    return WALRUS_OK;
+}
+
+/* ---- the chain ---- */
+
+/* Moves the known links that are listed to the end, in the order of the answer, and adds the new ones. */
+static void merge(struct name_chain *chain, struct chain_link *rows)
+{
+    struct chain_link *listed = nullptr;
+    struct chain_link **end = &listed;
+
+    for (struct chain_link *row = rows, *next; row != nullptr; row = next) {
+        struct chain_link **known = find_row(&chain->links, &row->row);
+        struct chain_link *link = *known != nullptr ? *known : row;
+
+        next = row->next;
+        if (link != row) {
+            *known = link->next;
+            take_row(link, &row->row);
+            free(row);
+        }
+        link->chain = chain;
+        if (link->state == LINK_DRAINED || (link->state == LINK_GONE && link->place == LINK_CURRENT))
+            link_set_state(link, LINK_WANTED);
+        *end = link;
+        end = &link->next;
+    }
+    *end = nullptr;
+    LL_CONCAT(chain->links, listed);
+}
+
+static struct chain_link *last_of(const struct name_chain *chain)
+{
+    struct chain_link *link = chain->links;
+
+    while (link != nullptr && link->next != nullptr)
+        link = link->next;
+    return link;
+}
+
+struct chain_link *chain_current(const struct name_chain *chain)
+{
+    struct chain_link *last = last_of(chain);
+
+    return last != nullptr && last->place == LINK_CURRENT ? last : nullptr;
+}
+
+/* `before` was the last link until this update. */
+static void tell_turn(const struct name_chain *chain, const struct chain_link *before)
+{
+    const struct chain_link *last = last_of(chain);
+    const char *name = chain->name;
+
+    if (before == nullptr && last != nullptr && last->place != LINK_CURRENT && last->path[0] != '\0')
+        tell(chain, CHAIN_TURNED, "no topic has the name '%s' now; finishing '%s', which had it last", name,
+             last->path);
+    if (before == nullptr || before == last || last->place != LINK_CURRENT)
+        return;
+    if (before->place == LINK_MOVED)
+        tell(chain, CHAIN_TURNED, "following the new '%s' from its first entry", name);
+    else if (before->place == LINK_ROTATED && !before->row.is_deleted)
+        tell(chain, CHAIN_TURNED,
+             "topic '%s' was renamed to '%s'; finishing it, and following the new '%s' from its first entry", name,
+             before->path, name);
+    else
+        tell(chain, CHAIN_TURNED, "topic '%s' was %sdeleted and created again; continuing at its first entry", name,
+             before->place == LINK_REPLACED ? "" : "renamed, ");
+}
+
+enum walrus_code chain_update(struct name_chain *chain, struct service *log, struct walrus_error *error)
+{
+    struct answer answer = {};
+    const struct chain_link *before = last_of(chain);
+    const uint64_t begun_ns = monotonic_ns();
+    const enum walrus_code found = ask(chain, log, &answer, error);
+    const uint64_t now_ns = monotonic_ns();
+    const uint64_t pause_ns = MAX((now_ns - begun_ns) * WORK_PER_POLL, CHAIN_POLL_NS);
+    enum walrus_code code = found == WALRUS_E_NOT_FOUND ? WALRUS_OK : found;
+
+    chain->update_count++;
+    chain->polls_ns = now_ns + MIN(pause_ns, POLL_NS_MAX);
+    for (struct chain_link *link = chain->links; code == WALRUS_OK && link != nullptr; link = link->next) {
+        struct walrus_error own;
+
+        if (link_is_listed(link) && !has_link(answer.links, link) &&
+            (code = judge_unlisted(link, log, &own)) != WALRUS_OK && error != nullptr)
+            *error = own;
+    }
+    if (code != WALRUS_OK) {
+        free_links(answer.links);
+        return code;
+    }
+    merge(chain, answer.links);
+
+    const struct chain_link *last = last_of(chain);
+    const bool goes_on = found == WALRUS_OK && (last->row.is_current || last->row.is_predecessor);
+    if (chain->since_ns == 0 && found == WALRUS_OK)
+        chain->since_ns = MAX(last->row.named_ns - !last->row.is_current, 1);
+    else if (chain->since_ns == 0)
+        chain->since_ns = realtime_ns();
+    for (struct chain_link *link = chain->links; link != nullptr && goes_on; link = link->next) {
+        if (link->place == LINK_DELETED)
+            link->place = LINK_REPLACED;
+    }
+    tell_turn(chain, before);
+    for (struct chain_link **at = &chain->links, *link; (link = *at) != nullptr && !link_is_listed(link);) {
+        if (link->own != nullptr) {
+            at = &link->next;
+        } else {
+            *at = link->next;
+            free(link);
+        }
+    }
+    return found;
+}
+
+struct chain_link *chain_begin_with(struct name_chain *chain, uint64_t id, uint64_t created_ns)
+{
+    const struct walrus_name_holder row = {.name = chain->name, .id = id, .created_ns = created_ns, .is_current = true};
+
+    INVARIANT(chain->links == nullptr);
+    chain->links = calloc(1, sizeof *chain->links);
+    if (chain->links != nullptr) {
+        chain->links->chain = chain;
+        take_row(chain->links, &row);
+    }
+    return chain->links;
+}
+
+void chain_poll(struct name_chain *chain, struct service *log)
+{
+    if (monotonic_ns() >= chain->polls_ns)
+        (void)chain_update(chain, log, &(struct walrus_error){});
+}
+
+void chain_recheck(struct chain_link *link, struct service *log)
+{
+    /* A topic that the group has finished is not listed, so only the absence of all former links is proof. */
+    if (link->chain->links != link || link_is_former(link))
+        (void)chain_update(link->chain, log, &(struct walrus_error){});
+}
+
+void chain_free(struct name_chain *chain)
+{
+    free_links(chain->links);
+    chain->links = nullptr;
+    chain->since_ns = chain->polls_ns = 0;
+}
+
+/* ---- one link ---- */
+
+/* WALRUS_E_NOT_FOUND if the topic is not at the link's path. */
+static enum walrus_code open_known(const struct chain_link *link, struct service *log, struct partitions *found,
+                                   struct service_topic **first, struct walrus_error *error)
+{
+    struct walrus_name_holder row;
+    enum walrus_code code =
+        link->path[0] != '\0' ? open_at(log, link->path, found, first, &row, error) : WALRUS_E_NOT_FOUND;
+
+    found->name = link->chain->name;
+    if (code == WALRUS_OK && is_same(&link->row, &row) && (!row.is_partitioned || !link_is_former(link)))
+        return WALRUS_OK;
+    service_topic_close(*first);
+    *first = nullptr;
+    found->count = 0;
+    const bool has_moved = code == WALRUS_OK || code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE;
+    return has_moved || code == WALRUS_E_DELETED ? WALRUS_E_NOT_FOUND : code;
+}
+
+/* WALRUS_E_DELETED if nothing can open the topic. */
+static enum walrus_code find_path(struct chain_link *link, struct service *log, struct walrus_error *error)
+{
+    const struct topic_identity wanted = identity_of(link);
+    enum walrus_code code = chain_update(link->chain, log, error);
+
+    if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND)
+        return code;
+    if (link_is_listed(link))
+        return link->path[0] != '\0' ? WALRUS_OK : WALRUS_E_DELETED;
+    return service_topic_locate(log, &wanted, link->path, READ_FRESH, error);
+}
+
+enum walrus_code link_open(struct chain_link *link, struct service *log, struct partitions *found,
+                           struct service_topic **first, struct walrus_error *error)
+{
+    INVARIANT(link->own != nullptr); /* or an update could free the link */
+    *found = (struct partitions){.service = log, .name = link->chain->name};
+    *first = nullptr;
+    if (link_is_skipped(link))
+        return WALRUS_OK;
+    enum walrus_code code = open_known(link, log, found, first, error);
+    for (int i = 0; code == WALRUS_E_NOT_FOUND && i < OPEN_ATTEMPTS; i++) {
+        code = find_path(link, log, error);
+        if (code == WALRUS_OK)
+            code = open_known(link, log, found, first, error);
+    }
+    if (code == WALRUS_E_NOT_FOUND)
+        return service_fail(error, code, ENOENT, "topic '%s' keeps being renamed", link->chain->name);
+    if (code == WALRUS_E_DELETED)
+        link_set_state(link, LINK_GONE);
+    else if (code == WALRUS_E_PERMISSION && link_is_former(link))
+        link_deny(link, error->message);
+    return link_is_skipped(link) ? WALRUS_OK : code;
+}
+
+bool link_is_behind(const struct chain_link *link)
+{
+    for (const struct chain_link *earlier = link->chain->links; earlier != link; earlier = earlier->next) {
+        if (earlier->place == LINK_ROTATED && earlier->state == LINK_WANTED && earlier->row.comes_first)
+            return true;
+    }
+    return false;
+}
