@@ -216,7 +216,7 @@ static enum walrus_code settle_alone(struct consume *consume, struct worker_slot
     }
     if (consume->pipe != NULL)
         consume->pipe->judge_failure(consume, slot);
-    job_errors_describe(&slot->runner.job.errors, slot->why, source->detail);
+    job_relay_describe(&slot->runner.job.errors, slot->why, source->detail);
     return consume_settle(consume, source, &slot->entries, slot->outcome, slot->why, error);
 }
 

@@ -95,7 +95,8 @@ static void split_arguments(struct consume *consume, struct argp_state *state)
 static void check_options(struct consume *consume, struct argp_state *state)
 {
     const struct queue_options *queue = &consume->source.options;
-    bool runs_jobs = job_command_is_given(&consume->worker.command);
+    const struct job_command *command = &consume->worker.command;
+    bool runs_jobs = job_command_is_given(command);
 
     if (consume->printing.count == 0)
         argp_error(state, "-n must be 1 or more");
@@ -105,8 +106,10 @@ static void check_options(struct consume *consume, struct argp_state *state)
         argp_error(state, "--output and --batch need --exec, or a command after --");
     if (consume->output.name != NULL && !consume->has_group && consume->cli->argument_count > 1)
         argp_error(state, "--output with several topics needs a group; add -g GROUP, which may be `default`");
-    if (consume->worker.batch_entries > 0 && job_command_takes_argument(&consume->worker.command))
-        argp_error(state, "--batch cannot be combined with {}: a batch is read from standard input");
+    if (consume->worker.batch_entries > 0 && command->argument_use == JOB_ARGUMENT_NEEDED)
+        argp_error(state, "--batch cannot be combined with {} or $1: a batch is read from standard input");
+    if (command->script == nullptr && command->argument_use == JOB_ARGUMENT_NEEDED && !command->keeps_input)
+        consume->worker.input_kind = JOB_INPUT_NONE;
     check_open_files(&consume->worker, state);
     if (runs_jobs && consume->has_ack && !consume->takes)
         argp_error(state, "--exec cannot be combined with --ack=auto: the command's exit code acknowledges the entry");
@@ -158,6 +161,11 @@ error_t consume_parse_option(int key, char *argument, struct argp_state *state)
     case KEY_EXEC:
         consume->worker.command.script = argument;
         return 0;
+    case 'I':
+        if (argument[0] == '\0')
+            argp_error(state, "-I needs a text, such as %%");
+        consume->worker.command.placeholder = argument;
+        return 0;
     case 'j':
         consume->worker.job_count = parse_jobs(argument, state);
         consume->has_worker_option = true;
@@ -173,6 +181,7 @@ error_t consume_parse_option(int key, char *argument, struct argp_state *state)
         consume->worker.input_kind = word_is(argument, strlen(argument), "file") ? JOB_INPUT_FILE : JOB_INPUT_PIPE;
         if (consume->worker.input_kind == JOB_INPUT_PIPE && !word_is(argument, strlen(argument), "pipe"))
             argp_error(state, "invalid value '%s' for --stdin (expected pipe or file)", argument);
+        consume->worker.command.keeps_input = true;
         consume->has_worker_option = true;
         return 0;
     case KEY_FAIL_ON:
@@ -357,9 +366,10 @@ static const struct argp_option consume_options[] = {
     SKIP_DAMAGE_OPTION,
     GROUP_OPTION,
     {"exec", KEY_EXEC, "CMD", 0,
-     "run `sh -c CMD` for each entry, with the entry on its standard input. Exit code 0 acknowledges the entry. If the "
+     "run `sh -c CMD` for each entry, with the entry on its standard input and as $1. Exit code 0 acknowledges the entry. If the "
      "job fails and there is no dead-letter topic, give the entry back and exit with code 69",
      1},
+    {"replace", 'I', "TEXT", 0, "in a command after --, TEXT stands for the entry instead of {}", 1},
     {"output", KEY_OUTPUT, "TOPIC", 0,
      "append each line that a job prints to TOPIC, in one step with the job's acknowledgement, so exactly once. A job "
      "may print up to 64 MiB. Without --group, it uses the group pipe:INPUT:TOPIC, so each filter gets every entry",
@@ -370,9 +380,9 @@ static const struct argp_option consume_options[] = {
      "until the entry at fault is alone. grep fails if nothing matches, and drops the lines around binary data, so "
      "write `grep -a PATTERN || [ $? = 1 ]`",
      1},
-    {"jobs", 'j', "N", 0, "run up to N jobs side by side (default 1)", 1},
+    {"jobs", 'j', "N", 0, "run up to N jobs side by side (default 1); their lines stay whole", 1},
     {"stdin", KEY_STDIN, "pipe|file", 0,
-     "give the job its entry through a pipe (the default), or as a file in memory, in which it can seek", 1},
+     "give the job its entry through a pipe (the default), or as a file in memory, in which it can seek. With this option, a command with a placeholder reads its entry too", 1},
     {"retries", KEY_RETRIES, "N", 0, "run a failed job up to N more times", 1},
     {"backoff", KEY_BACKOFF, "TIME", 0,
      "pause before the first retry (default 1s); it then doubles, up to 1m. If given, it also replaces the group's "
@@ -406,7 +416,10 @@ const struct command cmd_consume = {
         "Of several topics, an earlier one has priority: a later one is consumed only while the earlier ones have "
         "nothing ready.\n"
         "A COMMAND after -- works as with --exec, but runs without a shell. Each {} in an ARGUMENT is replaced by the "
-        "entry, without a byte order mark or the CR of a Windows line end, and blank lines are skipped. If a command cannot run at all, the entry is given back without counting the delivery, and the exit code "
+        "entry, as with xargs, and the command then reads /dev/null. {.} is the entry without its extension, {/} without "
+        "its directory, {/.} without both, and {//} is the directory. A blank line runs no command that has a "
+        "placeholder or $1.\n"
+        "If a command cannot run at all, the entry is given back without counting the delivery, and the exit code "
         "is 69.\n"
         "If `produce --wait` waits for a job, the command's standard output is its answer. Such a job is never part of a "
         "larger batch.\n"

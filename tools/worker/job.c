@@ -78,6 +78,8 @@ static __attribute__((noinline)) _Noreturn void become_leader(const struct job *
     }
     if ((!record->identity.own_session || setsid() >= 0) && dup2(job->input.fd, STDIN_FILENO) >= 0 &&
         (job->output.job_fd < 0 || dup2(job->output.job_fd, STDOUT_FILENO) >= 0) &&
+        (job->printed.job_fd < 0 || dup2(job->printed.job_fd, STDOUT_FILENO) >= 0) &&
+        (!job->joins_streams || dup2(STDOUT_FILENO, STDERR_FILENO) >= 0) &&
         (job->errors.job_fd < 0 || dup2(job->errors.job_fd, STDERR_FILENO) >= 0) &&
         (job->input.anchor < 0 || fcntl(job->input.anchor, F_SETFD, 0) == 0)) {
         reset_signals(&job->blocked_signals);
@@ -90,7 +92,7 @@ static __attribute__((noinline)) _Noreturn void become_leader(const struct job *
 /* With posix_spawn(), a worker that dies in the call would leave a job that its guard does not know. */
 static __attribute__((noinline)) pid_t start_leader(const struct job *job)
 {
-    pid_t leader = vfork(); // NOLINT(clang-analyzer-security.insecureAPI.vfork)
+    pid_t leader = vfork(); // NOLINT(clang-analyzer-security.insecureAPI.vfork,bugprone-unsafe-functions)
 
     if (leader == 0)
         become_leader(job); // NOLINT(clang-analyzer-unix.Vfork)
@@ -133,7 +135,7 @@ bool job_daemon_is_lost(const struct job_limits *limits)
 
 /* The first events of each poll(). Both streams are served in each wait, so that a job that cleans up does not block.
  */
-enum { AT_DAEMON, AT_OUTPUT, AT_ERRORS, COMMON_EVENTS };
+enum { AT_DAEMON, AT_OUTPUT, AT_PRINTED, AT_ERRORS, COMMON_EVENTS };
 
 /* Returns whether anything has happened. */
 static bool await_events(struct job *job, struct pollfd *events, size_t count, int ms)
@@ -142,13 +144,16 @@ static bool await_events(struct job *job, struct pollfd *events, size_t count, i
     events[AT_OUTPUT] = (struct pollfd){.fd = job->output.fd, .events = job->output.rests ? 0 : POLLIN};
     ms = job->output.rests ? MIN(ms, JOB_OUTPUT_REST_MS) : ms;
     job->output.rests = false;
-    events[AT_ERRORS] = job_errors_event(&job->errors);
+    events[AT_PRINTED] = job_relay_event(&job->printed);
+    events[AT_ERRORS] = job_relay_event(&job->errors);
     if (poll(events, count, ms) <= 0)
         return false;
     if (events[AT_OUTPUT].revents != 0)
         job_output_read(&job->output);
+    if (events[AT_PRINTED].revents != 0)
+        job_relay_move(&job->printed);
     if (events[AT_ERRORS].revents != 0)
-        job_errors_move(&job->errors);
+        job_relay_move(&job->errors);
     return true;
 }
 
@@ -279,7 +284,10 @@ static void close_streams(struct job *job)
 {
     job_input_close(&job->input);
     job_output_close(&job->output);
-    job_errors_close(&job->errors);
+    /* If the errors are in the middle of a write, the output may have to wait for them. */
+    const bool errors_come_first = job_relay_is_writing(&job->errors);
+    job_relay_close(errors_come_first ? &job->errors : &job->printed);
+    job_relay_close(errors_come_first ? &job->printed : &job->errors);
 }
 
 void job_run(struct job *job)
@@ -301,7 +309,8 @@ void job_run(struct job *job)
         return;
     }
     job_output_hand_over(&job->output);
-    job_errors_hand_over(&job->errors);
+    job_relay_hand_over(&job->printed);
+    job_relay_hand_over(&job->errors);
     struct run run = {.job = job,
                       .processes = {.identity = record->identity, .leader = leader},
                       .pidfd = (int)syscall(SYS_pidfd_open, leader, 0)};

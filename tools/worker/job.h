@@ -7,10 +7,10 @@
 #include <stdint.h>
 
 #include "tools/cli/cli.h"
-#include "tools/worker/job_errors.h"
 #include "tools/worker/job_guard.h"
 #include "tools/worker/job_input.h"
 #include "tools/worker/job_output.h"
+#include "tools/worker/job_relay.h"
 
 struct job_limits {
     uint64_t timeout_ns;    /* the job fails after this time; 0: never */
@@ -40,7 +40,9 @@ struct job {
     int last_success_code;    /* the exit codes from 0 to this one mean success */
     struct job_input input;   /* job_run() closes it */
     struct job_output output; /* likewise */
-    struct job_errors errors; /* likewise */
+    struct job_relay printed; /* likewise; the standard output, unless `output` collects it */
+    struct job_relay errors;  /* likewise */
+    bool joins_streams;       /* the standard error goes into `printed` too, which keeps the order of the lines */
     sigset_t blocked_signals;
     struct job_limits limits;
     uint64_t ends_by_ns;       /* a late start shortens the timeout, so that SIGKILL comes by then; 0: no limit */

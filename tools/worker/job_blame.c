@@ -158,7 +158,7 @@ static bool find_call(const struct job_command *command, struct shell_call *call
     if (command->script != NULL)
         return shell_find_main_call(command->script, call);
     for (unsigned i = 0; i < SHELL_CALL_WORDS; i++) {
-        bool is_fixed = i < command->word_count && !job_command_has_placeholder(command->words[i]);
+        bool is_fixed = i < command->word_count && !job_command_has_placeholder(command, command->words[i]);
 
         (void)snprintf(call->words[i], PATH_MAX, "%s", is_fixed ? command->words[i] : "");
     }

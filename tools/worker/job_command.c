@@ -1,30 +1,41 @@
 #include "tools/worker/job_command.h"
 
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 
 #include "service/base/buffer.h"
+#include "tools/worker/job_environment.h"
 #include "tools/worker/shell_text.h"
 
-#define PLACEHOLDER "{}"
 #define SCRIPT_WORDS 3
-/* A path, a URL or an option has none of these characters. Code has, and a job must never become part of code. */
-#define SIGNS_OF_CODE " \t\n'\"`$\\;|<>()[]{}"
-#define WITH_SHELL "write sh -c 'COMMAND \"$1\"' sh {}"
+#define SCRIPT_START "set -- \"$" JOB_ARGUMENT_VARIABLE "\"; unset " JOB_ARGUMENT_VARIABLE "; "
 
-bool job_command_has_placeholder(const char *word)
+enum job_part : uint8_t { PART_ALL, PART_NO_EXTENSION, PART_BASE, PART_DIRECTORY, PART_BASE_NO_EXTENSION, PART_COUNT };
+
+/* Returns the length of the placeholder with which `text` begins, or 0. */
+static size_t placeholder_at(const struct job_command *command, const char *text, enum job_part *ret_part)
 {
-    return strstr(word, PLACEHOLDER) != NULL;
+    const char *const names[PART_COUNT] = {command->placeholder != nullptr ? command->placeholder : "{}", "{.}", "{/}",
+                                           "{//}", "{/.}"};
+
+    for (enum job_part part = PART_ALL; part < PART_COUNT; part++) {
+        if (strncmp(text, names[part], strlen(names[part])) == 0) {
+            *ret_part = part;
+            return strlen(names[part]);
+        }
+    }
+    return 0;
 }
 
-static bool has_placeholder_in_code(const char *word)
+bool job_command_has_placeholder(const struct job_command *command, const char *word)
 {
-    const char *sign = strpbrk(word, SIGNS_OF_CODE);
-
-    while (sign != NULL && strncmp(sign, PLACEHOLDER, strlen(PLACEHOLDER)) == 0)
-        sign = strpbrk(sign + strlen(PLACEHOLDER), SIGNS_OF_CODE);
-    return sign != NULL && job_command_has_placeholder(word);
+    for (; !command->is_filter && *word != '\0'; word++) {
+        if (placeholder_at(command, word, &(enum job_part){}) > 0)
+            return true;
+    }
+    return false;
 }
 
 bool job_command_is_given(const struct job_command *command)
@@ -32,13 +43,32 @@ bool job_command_is_given(const struct job_command *command)
     return command->script != NULL || command->word_count > 0;
 }
 
-bool job_command_takes_argument(const struct job_command *command)
+static bool has_first_parameter(const char *script)
 {
-    for (unsigned i = 0; i < command->word_count && !command->is_filter; i++) {
-        if (job_command_has_placeholder(command->words[i]))
+    struct shell_scan scan = {};
+
+    for (const char *at; (at = shell_next_plain(script, &scan)) != nullptr;) {
+        if (*at != '$')
+            continue;
+        at += at[1] == '{' ? 2 : 1;
+        if (*at != '\0' && strchr("1@*", *at) != nullptr)
             return true;
     }
     return false;
+}
+
+static enum job_argument_use find_argument_use(const struct job_command *command)
+{
+    for (unsigned i = 0; i < command->word_count; i++) {
+        if (job_command_has_placeholder(command, command->words[i]))
+            return JOB_ARGUMENT_NEEDED;
+    }
+    if (command->script == nullptr || !has_first_parameter(command->script))
+        return JOB_ARGUMENT_UNUSED;
+    const bool may_set_its_own = strstr(command->script, "()") != nullptr ||
+                                 strstr(command->script, "set -- ") != nullptr ||
+                                 strstr(command->script, "set $") != nullptr;
+    return may_set_its_own ? JOB_ARGUMENT_NAMED : JOB_ARGUMENT_NEEDED;
 }
 
 static bool is_one_of(const char *path, const char *const *programs)
@@ -71,48 +101,62 @@ void job_command_set_filter(struct job_command *command, char *const *words, uns
     command->grep_end = first < word_count && is_one_of(words[first], greps) ? first + 1 : 0;
 }
 
-/* Whether a shell's first operand is the job. The shell would run that as code, or as the name of a script. */
-static bool gives_job_to_shell(const struct job_command *command)
+/* Returns the SCRIPT of `sh -c SCRIPT` if the word with index `at` is such a shell, and otherwise "". */
+static const char *script_of_shell(const struct job_command *command, unsigned at)
 {
-    bool is_after_shell = false;
+    bool runs_text = false;
 
+    if (!is_shell(command->words[at]))
+        return "";
+    while (++at < command->word_count) {
+        const char *word = command->words[at];
+
+        if (word[0] != '-' && word[0] != '+')
+            return runs_text ? word : "";
+        if (word[1] == '-')
+            continue;
+        runs_text |= strchr(word, 'c') != nullptr;
+        at += strpbrk(word, "oO") != nullptr; /* as in -eo pipefail */
+    }
+    return "";
+}
+
+static bool makes_job_code(const struct job_command *command)
+{
     for (unsigned i = 0; i < command->word_count; i++) {
-        const char *word = command->words[i];
-
-        if (is_after_shell && job_command_has_placeholder(word))
+        if (job_command_has_placeholder(command, script_of_shell(command, i)))
             return true;
-        bool is_option = word[0] == '-' || (i > 0 && strcmp(command->words[i - 1], "-o") == 0);
-        /* In `sh -c SCRIPT sh {}`, the second one is only a name. */
-        if (is_after_shell && !is_option)
+    }
+    return command->word_count > 0 && job_command_has_placeholder(command, command->words[0]);
+}
+
+/* The braces that follow xargs, parallel or find's -exec are theirs. */
+static bool has_unquoted_placeholder(const struct job_command *command)
+{
+    struct shell_scan scan = {};
+
+    for (const char *at; (at = shell_next_plain(command->script, &scan)) != nullptr;) {
+        if (strncmp(at, "xargs ", 6) == 0 || strncmp(at, "parallel ", 9) == 0 || strncmp(at, "-exec", 5) == 0)
             return false;
-        is_after_shell = is_after_shell || is_shell(word);
+        if (scan.quote == 0 && placeholder_at(command, at, &(enum job_part){}) > 0)
+            return true;
     }
     return false;
 }
 
-void job_command_check(const struct job_command *command, struct argp_state *state)
+void job_command_check(struct job_command *command, struct argp_state *state)
 {
-    const char *expected = command->script != NULL ? shell_find_placeholder(command->script) : NULL;
-
     if (command->script != NULL && command->word_count > 0)
         argp_error(state, "give the command either with --exec or after --, not both");
-    if (expected != NULL)
+    command->argument_use = find_argument_use(command);
+    if (command->placeholder != nullptr && (command->word_count == 0 || command->argument_use == JOB_ARGUMENT_UNUSED))
+        argp_error(state, "-I needs a command after -- that has its text, as in `-I %% TOPIC -- gzip %%`");
+    if (command->script != nullptr && has_unquoted_placeholder(command))
+        argp_error(state, "--exec does not replace {}; write \"$1\" for the job, or put the braces in quotes");
+    if (makes_job_code(command))
         argp_error(state,
-                   "--exec passes the job on standard input, not as %s; begin the command with `read -r job;` and use "
-                   "\"$job\", or write `walrus consume TOPIC -- COMMAND {}`%s",
-                   expected, expected[0] == '{' ? "; for the braces themselves, write \\{\\} or { }" : "");
-    if (command->word_count > 0 && job_command_has_placeholder(command->words[0]))
-        argp_error(state, "{} cannot be the command, because a job is data; pass it as an argument");
-    if (gives_job_to_shell(command))
-        argp_error(state, "{} cannot be in a shell's script, because a job is data; " WITH_SHELL);
-    for (unsigned i = 0; i < command->word_count; i++) {
-        if (has_placeholder_in_code(command->words[i]))
-            argp_error(
-                state,
-                "{} cannot stand for the job in '%s', which may be code; make {} an argument of its own, or " WITH_SHELL
-                "; for the braces themselves, write { }",
-                command->words[i]);
-    }
+                   "a placeholder cannot be in a shell's script or the command's name, because the job would run as "
+                   "code; write --exec 'COMMAND \"$1\"', or choose another placeholder with -I");
 }
 
 void job_command_explain_grep(const struct cli *cli, const struct job_command *command, int wait_status)
@@ -131,12 +175,38 @@ void job_command_explain_grep(const struct cli *cli, const struct job_command *c
              command->is_filter ? "sh -c" : "--exec");
 }
 
-/* Adds the word and its terminator. A NULL `job` leaves each {} as it is. */
-static void add_word(struct buffer *text, const char *word, const char *job)
+static void add_part(struct buffer *text, const char *job, enum job_part part)
 {
-    for (const char *at; job != NULL && (at = strstr(word, PLACEHOLDER)) != NULL; word = at + strlen(PLACEHOLDER))
-        buffer_printf(text, "%.*s%s", (int)(at - word), word, job);
-    buffer_append(text, word, strlen(word) + 1);
+    const char *slash = strrchr(job, '/');
+    const char *base = slash != nullptr ? slash + 1 : job;
+    const char *start = part == PART_BASE || part == PART_BASE_NO_EXTENSION ? base : job;
+    const char *dot = part == PART_NO_EXTENSION || part == PART_BASE_NO_EXTENSION ? strrchr(base, '.') : nullptr;
+
+    if (part == PART_DIRECTORY) {
+        char *copy = strdup(job);
+
+        text->failed |= copy == nullptr;
+        buffer_printf(text, "%s", dirname(copy));
+        free(copy);
+    } else {
+        buffer_append(text, start, dot != nullptr ? (size_t)(dot - start) : strlen(start));
+    }
+}
+
+/* Adds the word and its terminator. A NULL `job` leaves each placeholder as it is. */
+static void add_word(struct buffer *text, const struct job_command *command, const char *word, const char *job)
+{
+    while (*word != '\0') {
+        enum job_part part = PART_ALL;
+        const size_t length = job != nullptr ? placeholder_at(command, word, &part) : 0;
+
+        if (length > 0)
+            add_part(text, job, part);
+        else
+            buffer_append(text, word++, 1);
+        word += length;
+    }
+    buffer_append(text, "", 1);
 }
 
 char **job_command_arguments(const struct job_command *command, const char *job)
@@ -145,12 +215,12 @@ char **job_command_arguments(const struct job_command *command, const char *job)
     struct buffer text = {0};
 
     if (command->script != NULL)
-        buffer_printf(&text, JOB_SHELL "%c-c%c%s%c", '\0', '\0', command->script, '\0');
+        buffer_printf(&text, JOB_SHELL "%c-c%c" SCRIPT_START "%s%c", '\0', '\0', command->script, '\0');
     for (unsigned i = 0; i < command->word_count; i++) {
-        add_word(&text, command->words[i], job);
+        add_word(&text, command, command->words[i], job);
         /* Otherwise a zero byte or an invalid character makes grep drop matching lines. */
         if (i + 1 == command->grep_end)
-            add_word(&text, "-a", NULL);
+            add_word(&text, command, "-a", NULL);
     }
     char **arguments = text.failed ? NULL : calloc(1, list_count * sizeof(*arguments) + text.length);
     if (arguments != NULL) {

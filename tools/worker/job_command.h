@@ -6,12 +6,21 @@
 
 #define JOB_SHELL "/bin/sh"
 
+enum job_argument_use : uint8_t {
+    JOB_ARGUMENT_UNUSED,
+    JOB_ARGUMENT_NAMED,  /* the script has a $1, which may belong to a function or follow a `set` */
+    JOB_ARGUMENT_NEEDED, /* the words have a placeholder, or the script has any other $1 */
+};
+
 /* It has a script, or words, or neither. */
 struct job_command {
     const char *script; /* of --exec, for sh -c */
-    char *const *words; /* that follow `--`; each {} in them stands for the job */
+    char *const *words; /* that follow `--`; each placeholder in them stands for the job, or a part of it */
     unsigned word_count;
-    bool is_filter;    /* of `walrus pipe`, where {} is an ordinary word */
+    const char *placeholder;            /* of -I; NULL for {} */
+    bool keeps_input;                   /* --stdin was given, so a command with a placeholder also reads the job */
+    enum job_argument_use argument_use; /* set by job_command_check() */
+    bool is_filter;                     /* of `walrus pipe`, where {} is an ordinary word */
     bool seeks;        /* the filter, such as wc or tac, can handle a whole file without reading it to its end */
     unsigned grep_end; /* if the filter is grep: the number of words up to that one. Exit code 1 is then a success */
 };
@@ -20,17 +29,15 @@ void job_command_set_filter(struct job_command *command, char *const *words, uns
 
 bool job_command_is_given(const struct job_command *command);
 
-bool job_command_takes_argument(const struct job_command *command);
-
-bool job_command_has_placeholder(const char *word);
+bool job_command_has_placeholder(const struct job_command *command, const char *word);
 
 /* Exits with a usage error if the command would run a job as code, or expects it in a place where it will not be. */
-void job_command_check(const struct job_command *command, struct argp_state *state);
+void job_command_check(struct job_command *command, struct argp_state *state);
 
 /* Says once what to write, if the command seems to have failed only because grep has found nothing. */
 void job_command_explain_grep(const struct cli *cli, const struct job_command *command, int wait_status);
 
-/* The list for execve(), with `job` in place of {} unless it is NULL. The caller frees the list. NULL: no memory. */
+/* The list for execve(), with `job` for the placeholders unless it is NULL. The caller frees it. NULL: no memory. */
 char **job_command_arguments(const struct job_command *command, const char *job);
 
 #endif

@@ -100,6 +100,8 @@ static void add_facts(struct buffer *text, const struct job_facts *facts)
         buffer_printf(text, DELIVERY "%" PRIu32 "%c", facts->deliveries, '\0');
     buffer_printf(text, ATTEMPT "%" PRIu64 "%c", facts->attempt, '\0');
     buffer_printf(text, MARK "%s%c", facts->mark, '\0');
+    if (facts->argument != nullptr)
+        buffer_printf(text, JOB_ARGUMENT_VARIABLE "=%s%c", facts->argument, '\0');
     if (facts->batch_entries > 0)
         buffer_printf(text, COUNT "%zu%c", facts->batch_entries, '\0');
     else

@@ -4,13 +4,17 @@
 
 #include "tools/cli/format.h"
 
+/* It carries $1 to the shell of --exec, which removes it. Other users could read an argument with ps(1). */
+#define JOB_ARGUMENT_VARIABLE "WALRUS_ARGUMENT"
+
 struct job_facts {
     const struct entry_printer *printer; /* has the topic and the partition */
     const struct walrus_entry *entry;    /* the first of a batch */
     size_t batch_entries;                /* 0 without --batch */
     uint32_t deliveries;                 /* 0: not known */
     uint64_t attempt;
-    const char *mark; /* see job_processes.h */
+    const char *mark;     /* see job_processes.h */
+    const char *argument; /* for JOB_ARGUMENT_VARIABLE, or NULL */
 };
 
 /* Zero-initialize it, and end it with job_environment_free(). */

@@ -56,7 +56,9 @@ static int open_file(struct job_input *input, const struct buffer *bytes)
     if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && bytes->length > limit.rlim_cur)
         return EFBIG;
     input->fd = memfd_create("walrus-entry", MFD_CLOEXEC);
-    int failure = input->fd < 0 ? errno : write_until(input->fd, &(struct feed){.bytes = bytes}, bytes->length);
+    if (input->fd < 0)
+        return errno;
+    int failure = write_until(input->fd, &(struct feed){.bytes = bytes}, bytes->length);
     if (failure != 0)
         return failure;
     /* The time of access then tells whether the job has read the file at all. */
@@ -141,6 +143,10 @@ int job_input_open(struct job_input *input, enum job_input_kind kind, const stru
     *input = (struct job_input){.fd = -1, .anchor = -1};
     if (bytes->failed)
         return ENOMEM;
+    if (kind == JOB_INPUT_NONE) {
+        input->fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
+        return input->fd >= 0 ? 0 : errno;
+    }
     return kind == JOB_INPUT_FILE ? open_file(input, bytes) : open_pipe(input, &(struct feed){bytes, first_bytes, 0});
 }
 

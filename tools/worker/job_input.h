@@ -1,5 +1,6 @@
 /*
- * job_input.h - the standard input of a job: a pipe, or a file in memory. Neither makes the worker wait for the job.
+ * job_input.h - the standard input of a job: a pipe, a file in memory, or /dev/null. None makes the worker wait for the
+ * job.
  *
  * A job must never see the end of its input before the end of the entry. An entry that fits into the pipe is there
  * before the job starts. A larger one is written by a process of its own, the feeder, which outlives the worker.
@@ -17,7 +18,7 @@
 
 #include "service/base/buffer.h"
 
-enum job_input_kind { JOB_INPUT_PIPE, JOB_INPUT_FILE };
+enum job_input_kind { JOB_INPUT_PIPE, JOB_INPUT_FILE, JOB_INPUT_NONE };
 
 struct job_input {
     int fd;     /* for the job's standard input */

@@ -1,7 +1,5 @@
 #include "tools/worker/shell_text.h"
 
-#include <ctype.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,18 +22,10 @@ static bool has_word(const char *text, const char *word)
 
 /* ---- quoting ---- */
 
-/* Zero-initialize it, except for `at`. */
-struct scan {
-    const char *at;
-    char quote;      /* the open quotation mark, or 0 */
-    unsigned depth;  /* of $( ) */
-    uint64_t quoted; /* a bit for each depth: it began inside double quotes */
-};
-
 enum letter_kind { LETTER_PLAIN, LETTER_LITERAL, LETTER_SYNTAX };
 
 /* Reads one character, which must not be the end. */
-static enum letter_kind next_letter(struct scan *scan, char *letter)
+static enum letter_kind next_letter(struct shell_scan *scan, char *letter)
 {
     *letter = *scan->at++;
     if (scan->quote != 0 && *letter == scan->quote) {
@@ -66,14 +56,29 @@ static enum letter_kind next_letter(struct scan *scan, char *letter)
     return LETTER_PLAIN;
 }
 
+const char *shell_next_plain(const char *script, struct shell_scan *scan)
+{
+    char letter;
+
+    for (scan->at = scan->at != nullptr ? scan->at : script; *scan->at != '\0';) {
+        const char *at = scan->at;
+
+        if (*at == '#' && scan->quote == 0 && (at == script || strchr(BLANKS OPERATORS, at[-1]) != nullptr))
+            scan->at += strcspn(at, "\n");
+        else if (next_letter(scan, &letter) == LETTER_PLAIN)
+            return at;
+    }
+    return nullptr;
+}
+
 /* ---- the main call ---- */
 
-static bool is_in_word(const struct scan *scan)
+static bool is_in_word(const struct shell_scan *scan)
 {
     return *scan->at != '\0' && (scan->quote != 0 || scan->depth > 0 || strchr(BLANKS OPERATORS, *scan->at) == NULL);
 }
 
-static void read_word(struct scan *scan, char word[PATH_MAX])
+static void read_word(struct shell_scan *scan, char word[PATH_MAX])
 {
     const char *home = getenv("HOME");
     bool is_fixed = true;
@@ -95,7 +100,7 @@ static void read_word(struct scan *scan, char word[PATH_MAX])
     word[is_fixed ? length : 0] = '\0';
 }
 
-static bool skip_redirection(struct scan *scan)
+static bool skip_redirection(struct shell_scan *scan)
 {
     const char *sign = scan->at + strspn(scan->at, "0123456789");
     char target[PATH_MAX];
@@ -109,7 +114,7 @@ static bool skip_redirection(struct scan *scan)
 }
 
 /* Reads up to the next operator, and returns the number of words, without assignments and a leading `exec`. */
-static unsigned read_call(struct scan *scan, struct shell_call *call)
+static unsigned read_call(struct shell_scan *scan, struct shell_call *call)
 {
     char word[PATH_MAX];
     unsigned count = 0;
@@ -141,7 +146,7 @@ static bool is_beyond_us(const char *script)
 
 bool shell_find_main_call(const char *script, struct shell_call *call)
 {
-    struct scan scan = {.at = script};
+    struct shell_scan scan = {.at = script};
 
     if (is_beyond_us(script))
         return false;
@@ -161,41 +166,4 @@ bool shell_find_main_call(const char *script, struct shell_call *call)
             return false;
         scan.at += is_condition ? 2 : 1;
     }
-}
-
-/* ---- placeholders ---- */
-
-/* `text` follows a dollar sign. */
-static const char *parameter_at(const char *text)
-{
-    static const char *const parameters[] = {"$1", "$@", "$*"};
-
-    text += text[0] == '{';
-    for (size_t i = 0; i < sizeof(parameters) / sizeof(parameters[0]); i++) {
-        if (text[0] == parameters[i][1] && !isdigit((unsigned char)text[1]))
-            return parameters[i];
-    }
-    return NULL;
-}
-
-const char *shell_find_placeholder(const char *script)
-{
-    bool sets_parameters = strstr(script, "()") != NULL || strstr(script, "set -- ") != NULL ||
-                           strstr(script, "set $") != NULL || strstr(script, "<<") != NULL;
-    bool passes_braces = has_word(script, "xargs") || has_word(script, "find") || has_word(script, "parallel");
-    char letter;
-
-    if (has_word(script, "read") || strstr(script, "$(cat)") != NULL)
-        return NULL;
-    for (struct scan scan = {.at = script}; *scan.at != '\0';) {
-        bool has_braces = scan.quote != '\'' && (strncmp(scan.at, "{}", 2) == 0 || strncmp(scan.at, "'{}'", 4) == 0);
-        enum letter_kind kind = next_letter(&scan, &letter);
-
-        if (has_braces && !passes_braces)
-            return "{}";
-        if (kind == LETTER_PLAIN && letter == '$' && scan.at[-1] == '$' && !sets_parameters &&
-            parameter_at(scan.at) != NULL)
-            return parameter_at(scan.at);
-    }
-    return NULL;
 }

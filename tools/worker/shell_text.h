@@ -6,9 +6,16 @@
 #define WALRUS_TOOLS_SHELL_TEXT_H
 
 #include <limits.h>
-#include <stdbool.h>
+#include <stdint.h>
 
 #define SHELL_CALL_WORDS 2
+
+struct shell_scan {
+    const char *at;
+    char quote;      /* the open quotation mark, or 0 */
+    unsigned depth;  /* of $( ) */
+    uint64_t quoted; /* a bit for each depth: it began inside double quotes */
+};
 
 /* The first words of a simple command, without their quotes. A word is "" if it is missing or has an expansion. */
 struct shell_call {
@@ -21,7 +28,10 @@ struct shell_call {
  */
 bool shell_find_main_call(const char *script, struct shell_call *call);
 
-/* Returns "$1", "$@", "$*" or "{}" if the script seems to expect an argument in that place, and otherwise NULL. */
-const char *shell_find_placeholder(const char *script);
+/*
+ * Returns the next character of `script` that the shell interprets, beginning with the first if `*scan` is zeroed.
+ * NULL at the end. It skips comments, escaped characters and single quotes, but not double quotes.
+ */
+const char *shell_next_plain(const char *script, struct shell_scan *scan);
 
 #endif

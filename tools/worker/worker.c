@@ -27,6 +27,8 @@
 #define HOLD_CHECK_PER_JOB_NS 10000000U /* the same for each job, if there are many */
 #define SPARE_SLOTS_MAX 8U
 #define ARGUMENT_BYTES_MAX 131071U /* the kernel's limit, with pages of 4 KiB */
+/* $1 of a batch, or of a job that cannot be an argument. An empty one could name a whole directory. */
+#define NO_ARGUMENT "/dev/null/the-job-is-only-on-standard-input"
 
 int worker_open(struct worker *worker)
 {
@@ -330,7 +332,7 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
     bool was_ended = result->was_ended || (cli_stop_signal() != 0 && worker->limits.stop_ns == 0);
     bool is_success = has_success_code(job) && !(collects_output(worker, slot) && was_ended);
 
-    if (result->start_failure == E2BIG && job_command_takes_argument(&worker->command)) {
+    if (result->start_failure == E2BIG && slot->argument.length > 0) {
         explain(slot, "the job is too long for the command's arguments");
         finish_as_failed(slot);
     } else if (result->start_failure == JOB_TOO_LATE) {
@@ -349,6 +351,10 @@ static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
         finish_without_state(slot, ENOSPC);
     } else if (job->output.lost_errno != 0) {
         finish_without_output(slot, job->output.lost_errno);
+    } else if (job->printed.lost_errno != 0) {
+        (void)snprintf(slot->why, sizeof(slot->why), "cannot write the command's output: %s",
+                       strerror(job->printed.lost_errno));
+        finish_by_own_fault(slot);
     } else if (!result->timed_out && is_success && result->left_input && !worker->command.seeks &&
                (slot->entries.count > 1 || (worker->must_read && result->left_all))) {
         finish_as_unread(worker, slot);
@@ -399,22 +405,28 @@ static bool is_listed(const struct worker_slot *slot)
     return slot->origin.printer->framing == WALRUS_FRAMING_LINE && !slot->origin.printer->json;
 }
 
+/* If -f prints the key or the headers, those may be the job. Call it after fill_argument(). */
 static bool is_blank_line(const struct worker_slot *slot)
 {
     const struct walrus_entry *entry = &slot->entries.items[0];
+    const char *format = slot->origin.printer->format;
+    const bool shows_metadata =
+        format != nullptr && walrus_entry_metadata(entry).length > 0 &&
+        (strstr(format, "%k") != nullptr || strstr(format, "%h") != nullptr || strstr(format, "%{") != nullptr);
 
-    return is_listed(slot) && walrus_entry_metadata(entry).length == 0 && word_is(entry->data, entry->length, "");
+    if (!is_listed(slot) || slot->argument.failed || !word_is(entry->data, entry->length, ""))
+        return false;
+    return !shows_metadata || word_is(slot->argument.chars, slot->argument.length - 1, "");
 }
 
 /* The payload, or what -f or --json prints without its last newline. Returns why that cannot be an argument, or NULL.
  */
-static const char *fill_argument(struct worker_slot *slot)
+static const char *fill_argument(struct worker_slot *slot, size_t most_bytes)
 {
     const struct walrus_entry *entry = &slot->entries.items[0];
     struct entry_printer printer = *slot->origin.printer;
     struct buffer *text = &slot->argument;
 
-    buffer_free(text);
     printer.cleans_lines = is_listed(slot);
     if (printer.format == NULL && !printer.json) {
         const struct walrus_slice payload = printed_payload(&printer, entry);
@@ -428,8 +440,8 @@ static const char *fill_argument(struct worker_slot *slot)
     buffer_append(text, "", 1);
     if (text->failed)
         return NULL; /* the attempt reports it */
-    if (text_bytes > ARGUMENT_BYTES_MAX)
-        return "it has 128 KiB or more";
+    if (text_bytes > most_bytes)
+        return "it is too long; the limit is just under 128 KiB";
     if (strlen(text->chars) < text_bytes)
         return "it has a NUL byte; if its list is UTF-16, save that as UTF-8";
     return is_listed(slot) && strchr(text->chars, '\r') != NULL
@@ -449,7 +461,7 @@ static int open_input(const struct worker *worker, struct worker_slot *slot)
         slot->origin.input = NULL;
         return 0;
     }
-    if (!slot->origin.is_empty) {
+    if (!slot->origin.is_empty && worker->input_kind != JOB_INPUT_NONE) {
         worker_print(&bytes, slot->origin.printer, slot->entries.items, 1);
         first_bytes = bytes.length;
         worker_print(&bytes, slot->origin.printer, slot->entries.items + 1, slot->entries.count - 1);
@@ -457,6 +469,21 @@ static int open_input(const struct worker *worker, struct worker_slot *slot)
     int failure = job_input_open(input, worker->input_kind, &bytes, first_bytes);
     buffer_free(&bytes);
     return failure;
+}
+
+static void open_relays(const struct worker *worker, struct worker_slot *slot, bool is_trial)
+{
+    struct job *job = &slot->runner.job;
+    const bool keeps_tail = !is_trial && slot->origin.source->rules.dead_letter[0] != '\0';
+    const bool is_parallel = !is_trial && worker->job_count > 1;
+    const bool prints_lines = is_parallel && !collects_output(worker, slot);
+    enum job_relay_mode errors = keeps_tail ? JOB_RELAY_BYTES : JOB_RELAY_NONE;
+
+    job->joins_streams = prints_lines && !keeps_tail && job_relay_streams_are_one();
+    if (is_parallel && !job->joins_streams)
+        errors = JOB_RELAY_LINES;
+    job_relay_open(&job->printed, STDOUT_FILENO, prints_lines ? JOB_RELAY_LINES : JOB_RELAY_NONE);
+    job_relay_open(&job->errors, STDERR_FILENO, errors);
 }
 
 /* Fills the runner's job. Returns 0 or an errno. */
@@ -476,13 +503,15 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot, bool
     job->is_lost = false;
     job->last_success_code = worker->command.grep_end > 0;
     job_identify(job);
+    const char *argument = slot->argument.length > 0 ? slot->argument.chars : NO_ARGUMENT;
     const struct job_facts facts = {.printer = slot->origin.printer,
                                     .entry = &slot->entries.items[0],
                                     .batch_entries =
                                         worker->batch_entries > 0 && !slot->origin.is_empty ? slot->entries.count : 0,
                                     .deliveries = slot->deliveries,
                                     .attempt = slot->attempt,
-                                    .mark = job->record->identity.mark};
+                                    .mark = job->record->identity.mark,
+                                    .argument = worker->command.script != nullptr ? argument : nullptr};
     free(slot->arguments);
     slot->arguments = job_command_arguments(&worker->command, slot->argument.chars);
     if (slot->arguments == NULL || slot->argument.failed || job_environment_fill(&slot->environment, &facts) != 0)
@@ -494,7 +523,8 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot, bool
         job_output_close(&job->output);
     if (failure != 0)
         job_input_close(&job->input);
-    job_errors_open(&job->errors, failure == 0 && !is_trial && slot->origin.source->rules.dead_letter[0] != '\0');
+    else
+        open_relays(worker, slot, is_trial);
     return failure;
 }
 
@@ -663,6 +693,31 @@ static void separate_calls(const struct worker *worker, struct worker_slot *slot
     release_others(slot, taken, job_run_of(&slot->entries));
 }
 
+/* Returns false if it has finished the job instead, so that no command runs. */
+static bool prepare_argument(const struct worker *worker, struct worker_slot *slot)
+{
+    const struct job_command *command = &worker->command;
+    const bool is_script = command->script != nullptr;
+
+    buffer_free(&slot->argument);
+    if (worker->batch_entries > 0 || (!is_script && command->argument_use == JOB_ARGUMENT_UNUSED))
+        return true;
+    const char *problem = fill_argument(slot, ARGUMENT_BYTES_MAX - (is_script ? sizeof(JOB_ARGUMENT_VARIABLE) : 0));
+    if (command->argument_use != JOB_ARGUMENT_UNUSED && is_blank_line(slot)) {
+        buffer_clear(&slot->runner.job.output.bytes); /* it has no results */
+        finish(slot, CONSUMER_ACKNOWLEDGE);
+        return false;
+    }
+    if (problem == nullptr)
+        return true;
+    buffer_free(&slot->argument);
+    if (command->argument_use != JOB_ARGUMENT_NEEDED)
+        return true;
+    (void)snprintf(slot->why, sizeof(slot->why), "the job cannot be an argument, because %s", problem);
+    finish_as_failed(slot);
+    return false;
+}
+
 uint64_t worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries)
 {
     struct worker_slot *slot = worker->slots;
@@ -683,20 +738,11 @@ uint64_t worker_start(struct worker *worker, const struct job_origin *origin, st
     slot->deadline_ns = origin->source->deadline_ns;
     slot->pause_ns = worker->backoff_ns;
     slot->attempt = 0;
-    job_errors_open(&slot->runner.job.errors, false);
+    job_relay_open(&slot->runner.job.errors, STDERR_FILENO, JOB_RELAY_NONE);
     slot->is_stored = slot->cut_off = slot->was_taken_away = slot->is_split = slot->stops_worker = false;
     (void)job_name(job_run_of(&slot->entries), slot->name);
-    const bool is_argument = job_command_takes_argument(&worker->command);
-    const char *problem = is_argument ? fill_argument(slot) : NULL;
-    if (is_argument && is_blank_line(slot)) {
-        buffer_clear(&slot->runner.job.output.bytes); /* it has no results */
-        finish(slot, CONSUMER_ACKNOWLEDGE);
-    } else if (problem != NULL) {
-        (void)snprintf(slot->why, sizeof(slot->why), "the job cannot be an argument, because %s", problem);
-        finish_as_failed(slot);
-    } else {
+    if (prepare_argument(worker, slot))
         start_attempt(worker, slot);
-    }
     return dropped_count;
 }
 

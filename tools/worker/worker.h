@@ -51,7 +51,7 @@ struct worker_slot {
     uint64_t held_ns;     /* when the job was last known to be ours */
     struct job_runner runner;
     struct job_environment environment;
-    struct buffer argument; /* for {} */
+    struct buffer argument; /* for the placeholders or $1; empty if there is none */
     char **arguments;
 
     /* SLOT_DONE */

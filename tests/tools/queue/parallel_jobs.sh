@@ -83,6 +83,23 @@ printf '%2000000s\n' 1 2 3 4 | expect 0 "$WALRUS" produce large
 expect 0 "$WALRUS" consume -j 4 large -- wc -c
 out_is <(printf '2000001\n%.0s' 1 2 3 4)
 
+# ---- Lines stay whole on both streams, however long they are and however they are written.
+torn='for size in 1 3000 200000; do printf "%${size}s" | tr " " $1; sleep 0.05; echo $1; done'
+is_whole() { [ "$(grep -cxE '1+|2+|3+|4+' "$1")" = "$2" ] && [ "$(wc -c <"$1")" = $((203007 * $2 / 3)) ]; }
+add torn 4
+for group in apart joined joined2; do expect 0 "$WALRUS" group create $group; done
+expect 0 "$WALRUS" consume -g apart -j 4 torn --exec "$torn; $torn >&2"
+{ is_whole out 12 && is_whole err 12; } || fail "torn lines in files"
+for letters in '' --dead-letter=torn-failed; do
+    "$WALRUS" consume -g "joined${letters:+2}" -j 4 ${letters:+"$letters"} torn --exec "$torn; $torn >&2" 2>&1 | cat >out
+    is_whole out 24 || fail "torn lines in a pipe $letters"
+done
+# Output that cannot be written finishes no job.
+"$WALRUS" consume -j 2 -g default torn -- echo {} >/dev/full 2>err
+[ $? = 69 ] || fail "a full output"
+err_has "cannot write the command's output: No space"
+[ "$(left torn)" = "1 2 3 4" ] || fail "left: $(left torn)"
+
 # ---- An earlier topic comes first, with or without a command.
 expect 0 "$WALRUS" topic create --partitions 2 middle
 for command in '' '-- cat'; do

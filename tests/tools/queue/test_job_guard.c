@@ -165,7 +165,8 @@ static struct job_result run_with_end(uint64_t ends_by_ns)
 
     assert_int_equal(job_input_open(&job.input, JOB_INPUT_PIPE, &(struct buffer){0}, 0), 0);
     assert_int_equal(job_output_open(&job.output, false), 0);
-    job_errors_open(&job.errors, false);
+    job_relay_open(&job.errors, STDERR_FILENO, JOB_RELAY_NONE);
+    job_relay_open(&job.printed, STDOUT_FILENO, JOB_RELAY_NONE);
     job_identify(&job);
     job_run(&job);
     return job.result;

@@ -50,40 +50,10 @@ static void the_main_call_is_found_only_if_it_is_certain(void **state)
     }
 }
 
-static void a_placeholder_counts_only_if_nothing_fills_it(void **state)
-{
-    static const char *const rows[][2] = {
-        {"rm {}", "{}"},
-        {"rm '{}'", "{}"},
-        {"cp \"{}\" b", "{}"},
-        {"rm \"$1\"", "$1"},
-        {"set -e; x=\"$(basename \"${1%.a}\")\"", "$1"},
-        {"a \"$@\"", "$@"},
-        {"awk '{ print $1 }'", ""},
-        {"echo \"$(awk '{ print $1 }')\" \\$1 \"\\$1\"", ""},
-        {"jq '. + {}'", ""},
-        {"xargs -I{} rm {}", ""},
-        {"f() { rm \"$1\"; }; f a", ""},
-        {"set -- a; rm \"$1\"", ""},
-        {"read -r x; echo {}", ""},
-        {"echo '", ""},
-        {"echo $", ""},
-    };
-
-    (void)state;
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        const char *found = shell_find_placeholder(rows[i][0]);
-
-        if (strcmp(found != NULL ? found : "", rows[i][1]) != 0)
-            fail_msg("%s: %s", rows[i][0], found != NULL ? found : "nothing");
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_main_call_is_found_only_if_it_is_certain),
-        cmocka_unit_test(a_placeholder_counts_only_if_nothing_fills_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -74,31 +74,49 @@ fails 127 --exec './missing || exit 127'
 fails 127 --exec 'cd directory && ../exits 127'
 fails 127 --exec 'cat >/dev/null && ./made-by-the-job'
 
-# ---- --exec has no argument for the job, and refuses a command that seems to expect one.
-echo job | expect 0 "$WALRUS" produce hints
-for command in 'true {}' 'true made/{}' 'true "$1"' 'true "$@"'; do
-    expect 64 "$WALRUS" consume --exec "$command" hints
-    err_has "on standard input"
+# ---- --exec gets the job as $1 too, which other users cannot see. Only its unquoted braces are refused.
+prints() { # JOB OUTPUT ARGUMENT...
+    printf '%s\n' "$1" | expect 0 "$WALRUS" produce one
+    expect 0 "$WALRUS" consume one "${@:3}"
+    out_is <(printf '%s\n' "$2")
+}
+prints 'a "b"' '1|a "b"|a "b"' --exec 'echo "$#|$1|$(cat)"'
+prints secret 0 --exec '{ cat /proc/$$/cmdline; env; } | grep -ac "s[e]cret"; true'
+prints a '{} {} {} { }' --exec "echo '{}' \"{}\" \\{\\} { } # {}"
+prints 'a b' '<a>' --exec "awk '{ print \$1 }' | xargs -I{} echo '<{}>'"
+prints exits exits --exec 'find "$1" -exec echo {} \;'
+prints a b --exec 'f() { echo "$1"; }; f b'
+for command in 'true {}' 'read -r x; true made/{.}' 'echo "$(true {})"' 'find {} -exec true \;'; do
+    expect 64 "$WALRUS" consume --exec "$command" one
+    err_has 'write "$1" for the job'
 done
-expect 0 "$WALRUS" consume --exec 'echo \{\} { }' hints
-out_is <(echo '{} { }')
-expect 1 "$WALRUS" consume --exec "awk '{ print \$1 }' | xargs -I{} echo {}" hints
-[ ! -s err ] || fail "a needless warning: $(cat err)"
+expect 64 "$WALRUS" consume --batch 5 --exec 'true "$1"' one
+prints 'a b' b --batch 5 --exec 'while read -r line; do set -- $line; echo "$2"; : "$1"; done'
 
-# ---- After --, each {} is the job, and never code.
+# ---- After --, each placeholder is the job or a part of it, and never code.
+parts=(-- printf '%s|%s|%s|%s\n' '{.}' '{/}' '{//}' '{/.}')
+prints a.d/b.tar.gz 'a.d/b.tar|b.tar.gz|a.d|b.tar' "${parts[@]}"
+prints a.d/b 'a.d/b|b|a.d|b' "${parts[@]}"
+prints b.c 'b|b.c|.|b' "${parts[@]}"
+prints /b.c '/b|b.c|/|b' "${parts[@]}"
+prints a.b 'a.b {} a' -I @@ -- echo @@ {} '{.}'
+prints a 'My Files/a (1)' -- echo 'My Files/{} (1)'
+prints exits 1 -- grep -c sh {}
+prints a 'a|' -- sh -c 'echo "$1|$(cat)"' sh {}
+prints a 'a|a' --stdin pipe -- sh -c 'echo "$1|$(cat)"' sh {}
+prints a a -- cat
+expect 64 "$WALRUS" consume one -I @ -- echo {}
+expect 64 "$WALRUS" consume one -I @ --exec 'echo @'
+expect 64 "$WALRUS" consume one -I '' -- echo
 printf '%s\n' 'a b' '$(touch ran); "' '{}' | expect 0 "$WALRUS" produce words
-expect 64 "$WALRUS" consume words -- sh -c 'echo {}'
-expect 64 "$WALRUS" consume words -- sh {}.sh
-expect 64 "$WALRUS" consume words -- ./{}
-expect 64 "$WALRUS" consume words -- python3 -c 'print("{}")'
-err_has "may be code"
-expect 0 "$WALRUS" consume words -- sh -c 'printf "<%s|%s|%s>" "$1" "$2" "$(cat)"' sh {} --to=x/{}.{}
-out_is <(for job in 'a b' '$(touch ran); "' '{}'; do printf '<%s|--to=x/%s.%s|%s>' "$job" "$job" "$job" "$job"; done)
+expect 0 "$WALRUS" consume words -- sh -c 'printf "<%s|%s>" "$1" "$2"' sh {} --to=x/{}.{}
+out_is <(for job in 'a b' '$(touch ran); "' '{}'; do printf '<%s|--to=x/%s.%s>' "$job" "$job" "$job"; done)
 [ ! -e ran ] || fail "a job ran as code"
 echo job | expect 0 "$WALRUS" produce words
-expect 64 "$WALRUS" consume words -- {}
-expect 64 "$WALRUS" consume words -- sh -c {}
-expect 64 "$WALRUS" consume words -- env /bin/bash -e -c {}
+expect 64 "$WALRUS" consume words -- ./{}
+expect 64 "$WALRUS" consume words -- sh -c 'echo {/}'
+expect 64 "$WALRUS" consume words -I @ -- env /bin/bash --norc -eo pipefail -c 'echo @'
+err_has "would run as code"
 expect 64 "$WALRUS" consume words --exec true -- true
 expect 64 "$WALRUS" consume -- words true
 expect 0 "$WALRUS" consume --peek -- words
@@ -113,7 +131,13 @@ for options in -j1 '-f%s' '--output=list-out'; do
     [ "$options" != --output=list-out ] || expect 0 "$WALRUS" cat list-out
     out_is <(printf '<%s>\n' ann 'bob ' cy)
 done
+expect 0 "$WALRUS" produce --header from=list list list
+expect 0 "$WALRUS" consume list --exec 'echo "<$1>"'
+out_is <(printf '<%s>\n' ann 'bob ' cy)
 expect 1 "$WALRUS" peek list
+echo | expect 0 "$WALRUS" produce --entry-key k list
+expect 0 "$WALRUS" consume -f %k list -- echo {}
+out_is <(echo k)
 printf 'a\r\0\0' | expect 0 "$WALRUS" produce -0 exact
 expect 0 "$WALRUS" consume exact -- printf '<%s>' {}
 out_is <(printf '<a\r><>')
@@ -126,6 +150,13 @@ err_has "moved to 'failed': the job cannot be an argument, because it has a carr
 expect 0 "$WALRUS" consume odd -- sh -c 'echo ${#1}' sh {}
 out_is <(echo 131071)
 [ "$(grep -c "moved to 'failed': the job cannot be an argument" err)" = 2 ] || fail "said: $(cat err)"
+printf 'a\0b\n%131071s\n' x >unfit
+expect 0 "$WALRUS" produce odd unfit
+expect 0 "$WALRUS" consume odd --exec 'echo "$1"'
+[ "$(grep -c "the job cannot be an argument" err)" = 2 ] || fail "said: $(cat err)"
+expect 0 "$WALRUS" produce odd unfit
+expect 0 "$WALRUS" consume odd --exec 'eval '\''test -n "$1"'\'' && cat'
+out_is unfit
 printf '%100000s\nshort\n' x | expect 0 "$WALRUS" produce repeated
 expect 0 prlimit --stack=1048576 "$WALRUS" consume repeated -- echo {} {} {}
 out_is <(echo short short short)
