@@ -22,13 +22,15 @@ jobs:
       # The tests mount file systems and create namespaces.
       options: --privileged --init
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates bzip2 git
       - uses: actions/checkout@v7
         with:
           # Some tests build released versions.
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: tools/install-compiler
       # /tmp is on overlayfs here, which the tests of storage do not expect.
       - run: mkdir -m 1777 "$RUNNER_TEMP/tmp" && mount --bind "$RUNNER_TEMP/tmp" /tmp
       - run: .ci/run
@@ -43,11 +45,13 @@ jobs:
       options: --privileged --init
     steps:
       # The mirror has the sources of only the newest version of a library.
-      - run: apt-get update && apt-get upgrade -y && apt-get install -y --no-install-recommends ca-certificates git ccache
+      - run: apt-get update && apt-get upgrade -y && apt-get install -y --no-install-recommends ca-certificates bzip2 git ccache
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: tools/install-compiler
       - run: tools/release
       - run: tests/packaging/release.sh build-release
       - uses: actions/upload-artifact@v7

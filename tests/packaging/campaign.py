@@ -2,7 +2,7 @@
 """Builds and installs walrus on a stock Debian 12, and runs the commands of installing.md, running.md and
 cluster.md there, and the guides' units. On new machines, it then upgrades the last release while it is in use.
 
-It needs root, debootstrap, systemd-container and a Debian mirror. The commands are read from the pages, and a section
+It needs root, debootstrap, systemd-container, micromamba and a Debian mirror. The commands are read from the pages, and a section
 of the last two pages whose commands no step has run fails the campaign. The trees stay in the cache directory with
 their ccache, so a second run downloads nothing. Delete that directory to try the installation of the build's packages
 again.
@@ -42,6 +42,7 @@ def build(cache, name, commands):
     def create(tree):
         copy_tree(cache / "stock", tree)
         in_chroot(tree, "apt-get update && apt-get install -y --no-install-recommends ccache", network=True)
+        run(TOP / "tools/install-compiler", tree)
 
     tree = kept_tree(cache / name, create)
     copy_sources(tree)
@@ -60,7 +61,7 @@ def build_packages(cache):
 
 
 def install_from_source(cache):
-    tree = build(cache, "source", ["find /usr/local ! -type d -delete; rm -rf /etc/walrus",
+    tree = build(cache, "source", ["find /usr/local ! -type d -ipath '*walrus*' -delete; rm -rf /etc/walrus",
                                    *INSTALLING.blocks("From source")[0].splitlines()])
     in_chroot(tree, "walrus --version; walrusfs --version; ldconfig -p | grep libwalrus.so.1; test -d /etc/walrus; "
                     "ls /sbin/mount.walrusfs /usr/local/lib/systemd/system/walrus-node@.service "

@@ -25,6 +25,12 @@ export PATH=$root/usr/bin:$PATH WALRUS=$root/usr/bin/walrus WALRUSFS=$root/usr/b
 expect "version" "walrus $(dpkg-deb -f walrus-tools_*.deb Version)" "$(walrus --version)"
 grep -q '^Architecture:.* \(any\|i386\|armhf\)' "$top/debian/control" && fail "a package claims 32-bit architectures"
 
+# The compiler may live outside Debian's packages, so nothing may refer to its directory or its libraries.
+for file in "$root"/usr/{bin/*,libexec/walrus/*,lib/*/libwalrus.so.1}; do
+    readelf --dynamic "$file" 2>/dev/null | grep -E 'R(UN)?PATH|NEEDED.*lib(gcc_s|atomic|ssp|stdc\+\+)' &&
+        fail "${file#"$root"} needs the compiler's files"
+done
+
 examples=0
 python3 "$top/tests/docs/pages.py" "$top/README.md" 1 || examples=$?
 [ $examples = 0 ] || [ $examples = 77 ] || fail "the README's examples"

@@ -9,7 +9,6 @@
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../fs/lib.sh"
 top=$(cd "$(dirname "$0")/../.." && pwd)
-export PATH=/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 is_root || skip "chroot needs root"
 
 # The tests mount file systems and use fixed ports, so they run only in namespaces of their own.
@@ -19,6 +18,7 @@ if [ "${1-}" != --isolated ]; then
     exec "$top/tests/isolate" bash "$0" --isolated "$(realpath "${1:-$top/build-release}")" "$(readlink /proc/self/ns/mnt)"
 fi
 [ "$(readlink /proc/self/ns/mnt)" != "$3" ] || skip "this machine allows no namespaces"
+export PATH=/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 files=$2
 name=walrus-$(dpkg-parsechangelog -l "$top/debian/changelog" -S Version)-linux-$(uname -m)
 WALRUSFS=true setup

@@ -76,6 +76,8 @@ class Tree:
         self.outside("/etc/hosts").write_text("127.0.0.1 localhost\n::1 localhost\n")
         self.copy_sources()
         self.sh(f"{SOURCES}/tools/install-packages all-tests", network=True)
+        if not self.outside("/usr/local/bin/cc").exists():
+            run(TOP / "tools/install-compiler", self.root)
         self.install_cats()
         if not self.outside(f"{BUILD}/build.ninja").exists():
             self.sh(f"meson setup {BUILD} {SOURCES} --auto-features=enabled -Dwerror=true")

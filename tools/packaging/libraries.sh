@@ -1,17 +1,19 @@
 # shellcheck shell=bash disable=SC2154
 # The libraries of the static programs. tools/release sources this file.
 
+# The archives are Debian's, also where the compiler of the build has its own. Only libgcc comes from that one.
+debian_gcc=/usr/bin/gcc
 # Debian 12 has libuv's archive under another name.
 uv=uv
-[ -f "$(gcc -print-file-name=libuv.a)" ] || uv=uv_a
+[ -f "$($debian_gcc -print-file-name=libuv.a)" ] || uv=uv_a
 
 # Every package whose code is in the programs. MODULE is the name for pkg-config. The archives of a row are linked in
 # this order. A release includes the source of the rows with "source", because their licence demands that.
 # PACKAGE           MODULE         SOURCE  ARCHIVES
 libraries="
 libc6-dev           -              source  c
-libgcc-$(gcc -dumpversion)-dev -   -
-libstdc++-$(gcc -dumpversion)-dev - -
+libgcc-$($debian_gcc -dumpversion)-dev -   -
+libstdc++-$($debian_gcc -dumpversion)-dev - -
 libfuse3-dev        fuse3          source  fuse3
 libraft-dev         raft           source  raft
 libmicrohttpd-dev   libmicrohttpd  source  microhttpd
@@ -95,7 +97,7 @@ provide_archive() {
     elif [ "$1" = isal ] || [ "$1" = microhttpd ]; then
         from=$(built_archive "$1")
     else
-        from=$(gcc -print-file-name="$file")
+        from=$($debian_gcc -print-file-name="$file")
     fi
     cp "$from" "$lib/new"
     # libraft has functions of its own with three of liburing's names.
@@ -142,5 +144,7 @@ install_licences() {
         cp "/usr/share/doc/$package/copyright" "$1/${source%=*}"
         echo "${source/=/ }"
     done < <(each_library) | sort -u >"$1/VERSIONS"
+    # Its terms are those of Debian's GCC.
+    echo "libgcc $(${CC:-cc} -dumpfullversion)" >>"$1/VERSIONS"
     cp /usr/share/common-licenses/{Apache-2.0,GPL-2,GPL-3,LGPL-2,LGPL-2.1,LGPL-3} "$1/common"
 }
