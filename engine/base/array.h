@@ -34,10 +34,10 @@ __attribute__((always_inline, warn_unused_result)) static inline bool array_rese
     /* The caller's pointer has another type than void *, so only memcpy() may access it. */
     void *items;
     memcpy(&items, array, sizeof items);
-    items = realloc(items, bytes);
-    if (items == NULL)
+    void *grown = realloc(items, bytes);
+    if (grown == NULL)
         return false;
-    memcpy(array, &items, sizeof items);
+    memcpy(array, &grown, sizeof grown);
     *capacity = wanted;
     return true;
 }
