@@ -1,6 +1,7 @@
 // A worker that doubles numbers, and tries anything else again later. Usage: node worker.js mnt/.work/jobs [AT_ONCE]
-const fs = require('fs');
-const {setTimeout: sleep} = require('timers/promises');
+// It needs Node.js 26.
+import fs from 'node:fs';
+import {setTimeout as sleep} from 'node:timers/promises';
 
 async function run(job) {
     if (!/^\d+\n$/.test(job)) throw new Error('not a number');
@@ -25,7 +26,7 @@ async function take(queue, buffer) {
 
 // A descriptor holds one job, so each of the concurrent jobs has its own.
 async function work(path) {
-    const queue = await fs.promises.open(path, fs.constants.O_RDWR | fs.constants.O_NONBLOCK);
+    await using queue = await fs.promises.open(path, fs.constants.O_RDWR | fs.constants.O_NONBLOCK);
     const buffer = Buffer.alloc(65536);
     for (let job; !isStopping && (job = await take(queue, buffer)) !== null;) {
         if (job === '') {
@@ -41,7 +42,6 @@ async function work(path) {
             if (error.code !== 'ERANGE') throw error;
         });
     }
-    await queue.close();
 }
 
 // The running jobs finish first. An exit in their middle would count as a failed delivery.

@@ -17,7 +17,7 @@ import typing
 from support.checks import PATIENCE_SECONDS, Finding, expect, poll
 
 HERE = pathlib.Path(__file__).resolve().parent
-PATH = "/usr/sbin:/usr/bin:/sbin:/bin:" + os.environ["PATH"]
+PATH = os.environ["PATH"] + ":/usr/sbin:/sbin"
 OLD = 120  # the lines that a file has at first; they fill more than two pages
 
 TOPIC, ABSOLUTE, PEEK, RECORDS, STAT = "topic", ".absolute", ".peek", ".records", ".stat"

@@ -65,6 +65,10 @@ stopped() {
     eventually process_has_exited "$worker"
 }
 
+has_node() {
+    node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)' 2>/dev/null || leave_out "a part needs Node.js 26"
+}
+
 # shellcheck disable=SC2317 # `example` calls it
 one_at_once() { exec node "$examples/worker.js" "$1" 1; }
 
@@ -99,7 +103,7 @@ for language; do
         grep -q '^job 1 .* delivery 1: ' "$WORK/python.err" || fail "python: the bad job is not named"
         hanging_job
         ;;
-    node) has_tool node && example node one_at_once && several_at_once ;;
+    node) has_node && example node one_at_once && several_at_once ;;
     java) has_tool javac && example java java -XX:TieredStopAtLevel=1 "$examples/Worker.java" ;;
     go)
         has_tool go || continue
