@@ -59,9 +59,14 @@ enum walrus_code walrus_group_create_owned(struct walrus_log *log, const char *g
     return code == WALRUS_OK ? groups_create(log, group, consistency, false, owner, error) : code;
 }
 
+bool walrus_group_begins_as_reader(const char *group, bool is_temporary)
+{
+    return group_begins_as_reader(group, is_temporary);
+}
+
 #define ALL_GROUP_SETTINGS                                                                                             \
     ((unsigned)(WALRUS_SET_CONSISTENCY | WALRUS_SET_BACKOFF | WALRUS_SET_ORDERED | WALRUS_SET_PAUSED |                 \
-                WALRUS_SET_MAX_RUNNING | WALRUS_SET_RATE | WALRUS_SET_OWNER))
+                WALRUS_SET_MAX_RUNNING | WALRUS_SET_RATE | WALRUS_SET_OWNER | WALRUS_SET_READER))
 
 static enum walrus_code check_settings(const struct walrus_group_settings *settings, unsigned which,
                                        struct walrus_error *error)
@@ -80,6 +85,8 @@ static enum walrus_code follow_change(struct walrus_log *log, struct group *grou
                                       struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
+    if (which & WALRUS_SET_READER)
+        janitor_note_all(&log->janitor);
     if (which & (WALRUS_SET_MAX_RUNNING | WALRUS_SET_RATE))
         code = cursors_follow_limits(log, group, had_rate, error);
     if (code == WALRUS_OK && (which & WALRUS_SET_ORDERED) && !group_is_ordered(group))

@@ -3,6 +3,8 @@
 
 #include <inttypes.h>
 
+#include <walrus/walrus_retention.h>
+
 #include "api/api_check.h"
 #include "api/api_room.h"
 #include "store/retain/undo.h"

@@ -49,6 +49,7 @@ enum {
     FIELD_RATE = 30,
     FIELD_OWNER = 31,
     FIELD_RETENTION_DIRECTORY = 32,
+    FIELD_GROUP_KIND = 33,
     FIELD_RETENTION_BYTES = 40,
     FIELD_ANNOTATION = 41,
     FIELD_NAMESPACE_ID = 42,
@@ -149,6 +150,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
             p = put_u64(p, FIELD_RATE, record->rate);
         if (record->owner)
             p = put_u32(p, FIELD_OWNER, record->owner);
+        if (record->group_kind)
+            p = put(p, FIELD_GROUP_KIND, &record->group_kind, 1);
     }
     if (record->type == CATALOG_ENTRIES_GONE) {
         p = put_u64(p, FIELD_GAP_FIRST_SEQUENCE, record->gap.first_sequence);
@@ -251,6 +254,7 @@ static const struct tagged_member members[] = {
     [FIELD_RATE] = {NUMBER(rate)},
     [FIELD_OWNER] = {NUMBER(owner)},
     [FIELD_RETENTION_DIRECTORY] = {NUMBER(retention_directory)},
+    [FIELD_GROUP_KIND] = {NUMBER(group_kind)},
     [FIELD_RETENTION_BYTES] = {NUMBER(retention_bytes)},
     [FIELD_ANNOTATION] = {TEXT(annotation)},
     [FIELD_NAMESPACE_ID] = {NUMBER(namespace_id)},

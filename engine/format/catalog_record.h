@@ -38,6 +38,8 @@ enum catalog_record_type {
     CATALOG_ENTRIES_UNREAD = 22,  /* a group had not finished the topic, which had `name`, when it was deleted */
 };
 
+enum catalog_group_kind { CATALOG_KIND_BY_ORIGIN = 0, CATALOG_KIND_WORKER = 1, CATALOG_KIND_READER = 2 };
+
 /* Entries that a repair has given up: those from first_sequence on, and before next_sequence. */
 struct entry_gap {
     uint64_t first_sequence;
@@ -84,6 +86,7 @@ struct catalog_record {
     uint8_t is_temporary; /* group created: 1 if a commit made it, so that it can expire */
     uint8_t is_ordered; /* group changed: 1 if the jobs of a key run in order */
     uint8_t is_paused;  /* group changed: 1 if it gets no entries */
+    uint8_t group_kind; /* groups: enum catalog_group_kind */
     uint8_t held;      /* unlinked: 1 if the topic never expires */
     bool has_undo;     /* log changed: false leaves the undo settings as they are */
     uint64_t undo_ms;

@@ -256,6 +256,7 @@ static const struct row_field cursor_fields[] = {
     NUMBER(consistency.mode),
     NUMBER(consistency.interval_entries),
     FLAG(damaged),
+    FLAG(is_reader),
 };
 TABLE(cursor, 128);
 #undef STRUCT
@@ -327,6 +328,7 @@ static const struct row_field report_fields[] = {
     NUMBER(activity.moves),
     FLAG(limits.is_serial),
     FLAG(has_letters),
+    FLAG(cursor.is_reader),
 };
 TABLE(report, 512);
 #undef STRUCT

@@ -129,6 +129,21 @@ static const struct rule rows[GROUP_RULE_COUNT] = {
                     "turns this off",
             IN_ENGINE(owner, WALRUS_SET_OWNER),
         },
+    [GROUP_READER] =
+        {
+            .name = "reader",
+            .json_key = "reader",
+            .type = RULE_SWITCH,
+            MEMBER(is_reader),
+            .hides_default = true,
+            .level = LEVEL_8,
+            .action = "make a group a reader or a worker",
+            .help = "the group only reads, as a shipper does: it makes no entry expire under the default retention, "
+                    "and answers no call",
+            .opposite = "worker",
+            .opposite_help = "what the group finishes may be freed when the disk needs the room (the default)",
+            IN_ENGINE(is_reader, WALRUS_SET_READER),
+        },
 };
 
 _Static_assert(GROUP_RULE_COUNT <= RULES_MAX, "a set of rows is one word");

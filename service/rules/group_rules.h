@@ -13,6 +13,7 @@ struct group_rules {
     uint32_t max_running;
     uint64_t rate;
     uint32_t owner; /* a uid, GROUP_OWNER_CLIENTS, or 0 for a group of the log */
+    bool is_reader;
 };
 
 /* The owner of a group that a credential without a uid has created with the right to write. It serves every topic. */
@@ -30,6 +31,7 @@ enum group_rule {
     GROUP_MAX_RUNNING,
     GROUP_RATE,
     GROUP_OWNER,
+    GROUP_READER,
     GROUP_RULE_COUNT
 };
 

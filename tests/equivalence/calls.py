@@ -20,7 +20,7 @@ OPEN_FLAGS = {"append": os.O_WRONLY | os.O_APPEND | os.O_CREAT, "work": os.O_RDW
 READ_BYTES = 1 << 20
 SHARED_MEMBERS = ("topic", "group", "entries", "bytes", "mode", "uid", "partitions", "end", "delayed", "due_later",
                   "waiting_for_key", "ordered", "paused", "max_running", "rate", "sequence", "state", "key",
-                  "waits_for", "start")
+                  "waits_for", "start", "reader")
 
 
 def brief(data):

@@ -91,7 +91,7 @@ class Pair:
             for name in root.call("listing", ".consume"):
                 root.call("rmdir", f".consume/{name}")
             side.front.walrus("group", "config", "default", "consistency=log", "job-timeout=none", "dead-letter=",
-                              "backoff=none", "ordered=no", "max-running=none", "rate=none")
+                              "backoff=none", "ordered=no", "max-running=none", "rate=none", "reader=no")
             os.chmod(side.mount, 0o777)
         if self.reference.configuration.read_text():
             events.log_setting(self, "retention=default")

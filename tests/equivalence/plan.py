@@ -36,6 +36,7 @@ GROUP_SETTINGS = {"consistency": ["strict", "at-least-once:3", "log"], "job-time
                   "ordered": ["yes", "yes", "no"], "unordered": ["yes", "no"], "paused": ["no"], "resumed": ["yes"],
                   # Shards count a topic's partitions apart, so only the tour reaches a limit.
                   "max-running": ["1000", "none"], "rate": ["100000/s", "none"],
+                  "reader": ["yes", "no"], "worker": ["yes", "no"],
                   # With an owner, a group would refuse most of the topics.
                   "owner": ["none"]}
 LOG_SETTINGS = {"retention": ["default", "all", "age:30d"], "undo": ["1d", "2d"],

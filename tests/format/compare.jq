@@ -39,5 +39,5 @@ in_order("retention.command"; $stat[] | select(.type == "log") | .retention),
 in_order("retention.reader"; read("log") | .retention),
 
 sorted("groups.command"; $groups[]
-    | [.group, .id, if .consistency_inherited then "as the log" else .consistency end, .ordered]),
-sorted("groups.reader"; read("group") | [.group, .id, .consistency, .ordered // false])
+    | [.group, .id, if .consistency_inherited then "as the log" else .consistency end, .ordered, .reader]),
+sorted("groups.reader"; read("group") | [.group, .id, .consistency, .ordered // false, .reader // false])

@@ -30,6 +30,7 @@ KNOWN_FEATURES = DIRECTORIES | SHARED_BATCHES | JOURNAL | UNLINKED | METADATA | 
 NAMESPACE_CREATED, NAMESPACE_REMOVED, NODE_CHANGED, FIELD_PARTITIONS, FIELD_TEMPORARY = 3, 4, 5, 24, 25
 FIELD_ORDERED = 26
 FIELD_PAUSED = 27
+FIELD_GROUP_KIND = 33
 NOTE_TYPES = {1: "producer", 2: "replay", 3: "offset", 4: "offset twin", 5: "group used", 6: "reservation", 7: "fence",
               8: "broker", 9: "members", 10: "revocation", 11: "ids", 12: "workers", 13: "failures",
               14: "copy", 15: "era"}
@@ -965,6 +966,11 @@ class Log:
                 self.groups[node].pop(switch, None)
                 if kind == GROUP_CHANGED and fields.get(field) == b"\1":
                     self.groups[node][switch] = True
+            group = self.groups[node]
+            by_origin = group.get("temporary", False) or group["group"].startswith(("pipe:", "copy:"))
+            group.pop("reader", None)
+            if fields[FIELD_GROUP_KIND] != b"\1" if FIELD_GROUP_KIND in fields else by_origin:
+                group["reader"] = True
 
     def name_record(self, kind, node, fields):
         name = fields[FIELD_NAME].decode(errors="surrogateescape")

@@ -30,8 +30,12 @@ printf '@header\tnothing\na\tx\nb\ty\n@key =2\n\n\0\n@null\nb\t\n' | walrus -D w
 walrus -D whole consume -n 1 --exec false --dead-letter dead b 2>/dev/null
 walrus -D whole group create in-turn formerly --ordered
 walrus -D whole group config formerly --unordered
+walrus -D whole group create shipper --reader
+walrus -D whole group create pipe:a:b copy:hub
+walrus -D whole group config copy:hub --worker
 compare_metadata whole whole
 same "ordered groups" <(echo in-turn) <(jq -r 'select(.ordered) | .group' read.json)
+same "readers" <(printf '%s\n' shipper pipe:a:b) <(jq -r 'select(.reader) | .group' read.json)
 clean whole
 same "entries with a key" <(echo 34) <(jq -s 'map(select(.kind == "entry" and .key)) | length' read.json)
 

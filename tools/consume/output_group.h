@@ -14,14 +14,10 @@
 /* Different pairs get different names. */
 void pipe_name_group(char group[PIPE_GROUP_BYTES_MAX + 1], const char *from, const char *to);
 
-/* Sets *is_new if this call has created consume->group. */
+/* Sets *is_new if this call has created consume->group, which is then a reader. */
 enum walrus_code pipe_find_or_create_group(const struct consume *consume, bool *is_new, struct walrus_error *error);
 
-/*
- * Creates the group if it is missing. If the output already has entries, the filter may have run in the group
- * `default`, so a group without cursors starts where that one is. Call it once the input and the output are open.
- * Returns an exit code, having printed the reason.
- */
+/* Creates the group if it is missing. Returns an exit code, having printed the reason. */
 int output_group_prepare(struct consume *consume);
 
 #endif

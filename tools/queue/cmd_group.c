@@ -7,6 +7,8 @@
 
 #include <utlist.h>
 
+#include <walrus/walrus_directories.h>
+
 #include "service/base/shell_word.h"
 #include "service/parse/rule_text.h"
 #include "service/parse/words.h"
@@ -162,7 +164,7 @@ const struct command cmd_group_ls = {
     .arguments_max = 1,
     .doc = "Lists the consumer groups of a log with their settings.\v" CLI_LOG_HELP "\n"
            "--json: one object per group: group, id, consistency, consistency_inherited, created_ns, job_timeout_ms, "
-           "max_deliveries, dead_letter, backoff_ms, ordered, paused, max_running, rate, owner.",
+           "max_deliveries, dead_letter, backoff_ms, ordered, paused, max_running, rate, owner, reader.",
     .run = run_group_ls,
 };
 
@@ -194,10 +196,12 @@ static enum walrus_code plan(const struct groups *groups, struct service *log, c
 }
 
 /* A new group has the defaults, so only the other values are sent. */
-static enum walrus_code set_up(struct service *log, const char *name, const struct group_rules *rules,
+static enum walrus_code set_up(struct service *log, const char *name, const struct group_rules *rules, unsigned given,
                                struct walrus_error *error)
 {
     unsigned which = group_rules_with_companions(rules_not_default(&group_rule_table, rules)) & OTHER_THAN_CONSISTENCY;
+    if (walrus_group_begins_as_reader(name, false)) /* there, it is --worker that must be sent */
+        which = (which & ~RULE_BIT(GROUP_READER)) | (rules->is_reader ? 0 : given & RULE_BIT(GROUP_READER));
     unsigned order = which & RULE_BIT(GROUP_ORDERED);
     enum walrus_code code = service_group_set_rules(log, name, rules, which & ~order, error);
 
@@ -219,7 +223,7 @@ static enum walrus_code create(struct groups *groups, struct service *log, const
     if (code == WALRUS_OK)
         code = service_group_create(log, name, rules.consistency.is_own ? &rules.consistency.policy : NULL, error);
     if (code == WALRUS_OK)
-        code = set_up(log, name, &rules, error);
+        code = set_up(log, name, &rules, which, error);
     if (code == WALRUS_OK && groups->cli->json)
         out_json(&std_out, json_pack("{s:o, s:b}", "group", json_name(name), "created", 1));
     return code;

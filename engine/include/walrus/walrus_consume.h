@@ -75,6 +75,12 @@ struct walrus_group_settings {
      * hold. Watches are woken when the pause ends.
      */
     bool is_paused;
+    /*
+     * A reader holds entries back like any group. But under WALRUS_RETAIN_DEFAULT, a topic frees nothing unless a
+     * group that is no reader, a worker, also uses it. A new group is a reader if a commit of offsets has created it,
+     * or if its name starts with "pipe:" or "copy:".
+     */
+    bool is_reader;
     struct walrus_limits limits; /* deliveries that are running go on after a change */
     /* The user who may manage the group through a daemon, which then lets it serve only that user's topics. 0: none. */
     uint32_t owner;
@@ -88,7 +94,8 @@ enum walrus_group_setting {
     WALRUS_SET_PAUSED = 1 << 3,
     WALRUS_SET_MAX_RUNNING = 1 << 4,
     WALRUS_SET_RATE = 1 << 5,
-    WALRUS_SET_OWNER = 1 << 6
+    WALRUS_SET_OWNER = 1 << 6,
+    WALRUS_SET_READER = 1 << 7
 };
 
 /*
@@ -218,6 +225,7 @@ struct walrus_cursor_info {
     uint64_t checkpointed_ns;   /* when the cursor was last made durable */
     uint32_t handle_count;      /* open now */
     bool damaged;               /* the position is lost: see walrus_cursors_forget_damaged() */
+    bool is_reader;             /* as in the group's settings */
     struct walrus_consistency consistency;
     struct walrus_queue_info queue;
 };

@@ -71,12 +71,6 @@ void walrus_log_pause_retention(struct walrus_log *log, bool paused);
  */
 bool walrus_compress_new_logs(bool is_on);
 
-/*
- * Has the log call `notice` when it begins to free for room what undo keeps, and again if that happens after a day
- * without. `notice` may run in any thread, and must not call the library.
- */
-void walrus_undo_set_notice(struct walrus_log *log, void (*notice)(void));
-
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
 /*

@@ -35,6 +35,9 @@ enum walrus_code walrus_group_create_owned(struct walrus_log *log, const char *g
                                            const struct walrus_consistency *consistency, uint32_t owner,
                                            struct walrus_error *error);
 
+/* Whether a group is a reader until it is configured otherwise. */
+bool walrus_group_begins_as_reader(const char *group, bool is_temporary);
+
 #pragma GCC visibility pop
 
 #endif

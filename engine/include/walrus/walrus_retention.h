@@ -19,6 +19,12 @@ struct walrus_retention_effect {
  */
 void walrus_retention_effect_of_open(struct walrus_log *log, struct walrus_retention_effect *effect);
 
+/*
+ * Has the log call `notice` when it begins to free for room what undo keeps, and again if that happens after a day
+ * without. `notice` may run in any thread, and must not call the library.
+ */
+void walrus_undo_set_notice(struct walrus_log *log, void (*notice)(void));
+
 #pragma GCC visibility pop
 
 #endif

@@ -87,6 +87,7 @@ static void describe(struct group_cursor *cursor, struct walrus_cursor_info *inf
     info->overtaken_entries = cursor->overtaken_entries;
     info->checkpointed_ns = cursor->checkpoint.checkpointed_ns;
     info->damaged = atomic_load(&cursor->lost);
+    info->is_reader = atomic_load(&cursor->group->is_reader);
     if (!group_own_consistency(cursor->group, &info->consistency))
         info->consistency = topic->log->options.consistency;
     uint64_t now_ns = group_cursor_clock_ns(topic->log);

@@ -12,6 +12,7 @@
 #include "store/files/must.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
+#include "store/topic/retention_notes.h"
 #include "store/topic/watch.h"
 
 #define CLOCK_STEP_NS UINT64_C(1000000000)
@@ -228,7 +229,7 @@ struct queue_totals group_cursor_totals_locked(const struct group_cursor *cursor
 
 bool topic_consumed_locked(const struct walrus_topic *topic, uint64_t *sequence)
 {
-    bool any = false;
+    bool any = false, has_worker = false;
     *sequence = 0;
     /* A group that has never been used may read any topic. Undo keeps the entries for it, if undo is on. */
     const bool awaits_group = atomic_load(&log_groups(topic->log)->unused_count) > 0 && !log_undo_is_on(topic->log);
@@ -249,8 +250,9 @@ bool topic_consumed_locked(const struct walrus_topic *topic, uint64_t *sequence)
             exists ? min_u64(atomic_load(&cursor->durable_sequence), atomic_load(&cursor->kept_from)) : 0;
         *sequence = any ? min_u64(*sequence, durable) : durable;
         any = true;
+        has_worker |= !atomic_load(&cursor->group->is_reader);
     }
-    return any;
+    return has_worker || (any && !retention_is_default_locked(topic));
 }
 
 void topic_wake_passed(struct walrus_topic *topic)

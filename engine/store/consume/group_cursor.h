@@ -342,7 +342,8 @@ void topic_wake_passed(struct walrus_topic *topic);
 
 /*
  * What retention by consumption goes by: the lowest durable position of the topic's cursors; 0 where one is damaged, or
- * has an open handle and does not exist yet. False: there is none.
+ * has an open handle and does not exist yet. False: there is none, or the retention is the default and only readers
+ * have cursors.
  * Needs the topic's lock, and stays true as long as the caller holds it.
  */
 bool topic_consumed_locked(const struct walrus_topic *topic, uint64_t *sequence);

@@ -59,6 +59,29 @@ static uint64_t consistency_of_record(const struct catalog_record *record)
     }
 }
 
+/* ---- workers and readers ---- */
+
+bool group_begins_as_reader(const char *name, bool is_temporary)
+{
+    return is_temporary || strncmp(name, "pipe:", strlen("pipe:")) == 0 || strncmp(name, "copy:", strlen("copy:")) == 0;
+}
+
+/* A record has the kind only if the group's origin does not give it. */
+static uint8_t stored_kind(const struct group *group, bool is_reader)
+{
+    if (is_reader == group_begins_as_reader(group->name, group->is_temporary))
+        return CATALOG_KIND_BY_ORIGIN;
+    return is_reader ? CATALOG_KIND_READER : CATALOG_KIND_WORKER;
+}
+
+static void take_kind(struct group *group, uint8_t kind)
+{
+    const bool by_origin = group_begins_as_reader(group->name, group->is_temporary);
+    atomic_store(&group->is_reader, kind == CATALOG_KIND_BY_ORIGIN ? by_origin : kind != CATALOG_KIND_WORKER);
+}
+
+/* ---- records ---- */
+
 static void record_of_group(const struct group *group, enum catalog_record_type type, struct catalog_record *record)
 {
     struct walrus_consistency own;
@@ -69,6 +92,7 @@ static void record_of_group(const struct group *group, enum catalog_record_type 
     }
     record->has_stood = group->has_stood;
     record->owner = atomic_load(&group->owner);
+    record->group_kind = stored_kind(group, atomic_load(&group->is_reader));
     record->is_temporary = group->is_temporary && type == CATALOG_GROUP_CREATED;
     if (type == CATALOG_GROUP_CREATED)
         memcpy(record->name, group->name, strlen(group->name) + 1);
@@ -112,6 +136,7 @@ static bool has_queue_rules(const struct group *group)
 
 static void take_job_rules(struct group *group, const struct catalog_record *record)
 {
+    take_kind(group, record->group_kind);
     atomic_store(&group->owner, record->owner);
     atomic_store(&group->backoff_ms, record->backoff_ms);
     atomic_store(&group->is_ordered, record->is_ordered != 0);
@@ -355,6 +380,7 @@ static enum walrus_code take_created(struct group_table *table, const struct cat
         return no_memory(error);
     group->created_ns = record->time_ns;
     group->is_temporary = record->is_temporary != 0;
+    take_kind(group, record->group_kind);
     atomic_store(&group->owner, record->owner);
     atomic_store(&group->consistency, consistency_of_record(record));
     set_has_stood_locked(table, group, record->has_stood);
@@ -413,7 +439,8 @@ enum walrus_code group_table_emit(struct group_table *table, struct catalog *int
             *highest_id = group->id > *highest_id ? group->id : *highest_id;
             code = catalog_append(into, &record, &ticket, error);
         }
-        if (code == WALRUS_OK && (has_queue_rules(group) || (is_default && atomic_load(&group->consistency) != 0))) {
+        const bool differs = atomic_load(&group->consistency) != 0 || atomic_load(&group->is_reader);
+        if (code == WALRUS_OK && (has_queue_rules(group) || (is_default && differs))) {
             record_of_group(group, CATALOG_GROUP_CHANGED, &record);
             code = catalog_append(into, &record, &ticket, error);
         }
@@ -459,6 +486,7 @@ enum walrus_code groups_create(struct walrus_log *log, const char *name, const s
     if (code == WALRUS_OK) {
         group->pending = true;
         group->is_temporary = is_temporary;
+        take_kind(group, CATALOG_KIND_BY_ORIGIN);
         atomic_store(&group->owner, owner);
         /* Neither kind may hold back a topic on which it has no cursor. */
         set_has_stood_locked(table, group, is_temporary || owner != 0);
@@ -554,6 +582,8 @@ enum walrus_code groups_configure(struct walrus_log *log, const char *name,
     if (code == WALRUS_OK) {
         record_of_group(group, CATALOG_GROUP_CHANGED, &record);
         settings_to_record(settings, which, &record);
+        if (which & WALRUS_SET_READER)
+            record.group_kind = stored_kind(group, settings->is_reader);
         code = catalog_append(&log->catalog, &record, &ticket, error);
     }
     if (code == WALRUS_OK)
@@ -563,7 +593,7 @@ enum walrus_code groups_configure(struct walrus_log *log, const char *name,
     pthread_mutex_unlock(&table->lock);
     if (code == WALRUS_OK)
         code = SABOTAGED(group_unsynced) ? WALRUS_OK : catalog_wait(&log->catalog, ticket, error);
-    if (code == WALRUS_OK && which != WALRUS_SET_CONSISTENCY)
+    if (code == WALRUS_OK && (which & ~(unsigned)(WALRUS_SET_CONSISTENCY | WALRUS_SET_READER)) != 0)
         queue_file_keep_room(&table->queue);
     return error_prefix(error, code, "configure group '%s'", name);
 }
@@ -666,7 +696,8 @@ enum walrus_code groups_find(struct walrus_log *log, const char *name, struct wa
                                                    .is_ordered = group_is_ordered(group),
                                                    .is_paused = group_is_paused(group),
                                                    .limits = group_limits(group),
-                                                   .owner = atomic_load(&group->owner)};
+                                                   .owner = atomic_load(&group->owner),
+ .is_reader = atomic_load(&group->is_reader)};
     group_release(group);
     return WALRUS_OK;
 }

@@ -35,6 +35,7 @@ struct group {
     _Atomic uint32_t backoff_ms;  /* 0: none; changed under the table's lock */
     _Atomic bool is_ordered;      /* changed under the table's lock */
     _Atomic bool is_paused;       /* likewise */
+    _Atomic bool is_reader;       /* likewise */
     _Atomic uint32_t max_running; /* likewise; 0: no limit */
     _Atomic uint64_t rate;        /* likewise; as in a catalog record */
     _Atomic uint32_t owner;       /* likewise; 0: none */
@@ -107,6 +108,9 @@ struct group_table {
     pthread_mutex_t lease_lock;  /* over a change of the notes in kafka_brokers.c; before the groups lock */
     pthread_mutex_t create_lock; /* held while a commit creates its group; likewise */
 };
+
+/* walrus_group_begins_as_reader() */
+bool group_begins_as_reader(const char *name, bool is_temporary);
 
 /* Makes the group "default". */
 enum walrus_code group_table_init(struct group_table *table, struct walrus_error *error);

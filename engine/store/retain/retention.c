@@ -216,7 +216,9 @@ static size_t consumed_blocks_locked(const struct walrus_topic *topic, uint64_t 
 bool retention_frees_next(struct walrus_topic *topic, uint64_t sequence)
 {
     pthread_mutex_lock(&topic->lock);
-    bool frees = retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED && may_free_locked(topic);
+    uint64_t consumed;
+    bool frees = retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED && may_free_locked(topic) &&
+                 topic_consumed_locked(topic, &consumed);
     const size_t block = keep_by_sequence_locked(topic, sequence);
     /* Several workers, or two groups that run side by side, can be a block apart. */
     if (frees && block > 1)

@@ -29,7 +29,7 @@ bool undo_applies_locked(const struct walrus_topic *topic)
     struct walrus_log *log = topic->log;
     if (!log_undo_is_on(log))
         return false;
-    if (retention_follows_log_locked(topic) && log_retention_is_default(log))
+    if (retention_is_default_locked(topic))
         return true;
     /* A group that has never been used may be about to read this queue. */
     return retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED &&

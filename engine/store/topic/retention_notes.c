@@ -28,6 +28,11 @@ bool retention_follows_log_locked(const struct walrus_topic *topic)
     return topic->retention.mode == WALRUS_RETAIN_INHERIT && topic->inherited.retention.mode == WALRUS_RETAIN_INHERIT;
 }
 
+bool retention_is_default_locked(const struct walrus_topic *topic)
+{
+    return retention_follows_log_locked(topic) && log_retention_is_default(topic->log);
+}
+
 bool retention_has_filled_tail_locked(const struct walrus_topic *topic)
 {
     return topic->blocks.count > 0 &&

@@ -20,6 +20,10 @@ uint64_t retention_second_limit_locked(const struct walrus_topic *topic);
 /* True if neither the topic nor a namespace above it has a retention. */
 bool retention_follows_log_locked(const struct walrus_topic *topic);
 
+/* True if the log's retention applies and is WALRUS_RETAIN_DEFAULT, which retention_in_force_locked() gives as
+ * consumed. */
+bool retention_is_default_locked(const struct walrus_topic *topic);
+
 /* Whether the last block has entries that readers see, or saw before they were trimmed. Needs the topic's lock. */
 bool retention_has_filled_tail_locked(const struct walrus_topic *topic);
 

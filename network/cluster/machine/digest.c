@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_directories.h>
 #include <walrus/walrus_once.h>
 #include <walrus/walrus_replica.h>
 #include <walrus/walrus_undo.h>
@@ -148,6 +149,8 @@ static void add_tagged_rules(struct walk *walk, const struct walrus_group_info *
     for (unsigned tag = GROUP_FIRST_TAGGED_RULE; walk->code == WALRUS_OK && tag < GROUP_RULE_COUNT; tag++) {
         uint64_t value = 0;
         walk->code = group_rule_get(walk->log, group->name, tag, &value, walk->error);
+        if (tag == GROUP_READER) /* below level 8, only the group's origin decides */
+            value ^= walrus_group_begins_as_reader(group->name, group->is_temporary);
         if (value != 0)
             walk->sum += DIGEST_OF(group->id, tag, value);
     }

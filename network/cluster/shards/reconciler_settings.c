@@ -100,8 +100,9 @@ static enum walrus_code copy_group(struct copy *copy, const char *name, bool wri
         code = service_group_get_rules(copy->from, name, GROUP_RULES_ALL, &wanted, mode, copy->error);
     if (code != WALRUS_OK)
         return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
-    if (is_new)
-        has = (struct group_rules){.consistency = wanted.consistency}; /* as it will be once it is created */
+    if (is_new) /* as it will be once it is created */
+        has = (struct group_rules){.consistency = wanted.consistency,
+                                   .is_reader = walrus_group_begins_as_reader(name, false)};
     unsigned differing = group_rules_with_companions(rules_differing(&group_rule_table, &has, &wanted));
     if (!writes)
         return is_new || differing != 0 ? WALRUS_E_EXISTS : WALRUS_OK;

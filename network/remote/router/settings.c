@@ -190,7 +190,13 @@ enum walrus_code settings_change(struct router *router, const struct mutation *m
                                                    .has_consistency = !group.consistency_inherited,
                                                    .consistency = group.consistency},
                                  error);
-    if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND && code != WALRUS_E_EXISTS)
+    /* A temporary group is a reader by its origin, but the copies that were just created are not. */
+    if (group.is_temporary && (code == WALRUS_OK || code == WALRUS_E_EXISTS)) {
+        const struct mutation reads = {MUTATION_GROUP_SET_RULE, .name = mutation->name, .id = GROUP_READER,
+                                       .sequence = 1};
+        code = change_everywhere(router, reads, error);
+    }
+    if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND && code != WALRUS_E_VERSION)
         return code;
     return change_everywhere(router, *mutation, error);
 }

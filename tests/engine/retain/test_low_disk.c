@@ -1,4 +1,6 @@
 /* test_low_disk.c - what undo frees when less than 15 % of the disk is free. */
+#include <walrus/walrus_retention.h>
+
 #include "store/retain/undo.h"
 #include "undoing.h"
 

@@ -106,25 +106,12 @@ expect "a pipe between the same topics continues there" "" "$(w pipe shared seco
 has_results second "1 2 3 4"
 refused "needs a group" w consume --output first shared single -- cat
 
-# A filter that has run in the group `default` repeats no result.
-in=older
-w topic create --partitions 2 older
-seq 1 3 >>mnt/older/0
-seq 4 6 >>mnt/older/1
-filter 0 continued -g default -n 3
-filter 0 continued -n 1
-said "starts where 'default' is"
-filter 0 continued
+# A new filter gets every job, whatever the group `default` has taken and the output has.
+fresh older 4
+filter 0 "$out" -g default -n 2
+filter 0 "$out"
 was_silent
-has_results continued "1 2 3 4 5 6"
-fresh gapped 4
-filter 0 "$out" -g default -n 1
-w job cancel gapped 2 >/dev/null
-filter 75 "$out"
-said "add -g default"
-filter 0 "$out" -g default
-filter 1 "$out"
-has_results "$out" "1 2 4"
+has_results "$out" "1 1 2 2 3 4"
 
 # ---- a killed batch keeps its place under a backoff, also if the log dies with the worker ----
 w group create patient --backoff 1h --max-deliveries 3 --dead-letter dead
