@@ -12,10 +12,7 @@
 
 #define REQUEST_READ_BYTES_MAX ((uint64_t)1 << 20) /* payload that one read returns, unless one entry is larger */
 
-/*
- * An append or a read of a cursor may have so many entries, so that short ones fill it. A server of 0.2.6 reads fewer,
- * and its socket refuses an append of more than WALRUS_BATCH_ENTRIES_MAX.
- */
+/* An append or a read of a cursor may have so many entries, so that short ones fill it. */
 #define REQUEST_SHORT_ENTRIES_MAX 32768U
 
 /*

@@ -104,8 +104,8 @@ enum walrus_code service_directory_get_rules(struct service *service, const char
         (struct topic_rules){.sync = {length > 0 && found.sync_directory == length, found.sync, found.sync_directory},
                              .retention = {length > 0 && found.retention_directory == length, found.retention,
                                            found.retention_bytes, found.retention_directory}};
-    /* No shard has the name, or the daemon is older. */
-    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_VERSION ? WALRUS_OK : code;
+    /* No shard has the name. */
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 
 enum walrus_code service_directory_set_rules(struct service *service, const char *name, const struct topic_rules *rules,

@@ -59,7 +59,7 @@ static bool has_hung_job(const struct service_cursor_report *report)
     return report->queue.in_flight > 0 && report->queue.oldest_age_ns > patience_ns(report);
 }
 
-/* The oldest job may be one that nobody is meant to take yet. A daemon before 0.2.6 reports the age of no other. */
+/* The oldest job may be one that nobody is meant to take yet. */
 static uint64_t waited_ns(const struct service_cursor_report *report)
 {
     return report->backlog.delayed_entries > 0 ? report->ready_ns : report->backlog.lag_ns;

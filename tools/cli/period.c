@@ -12,11 +12,6 @@ static enum walrus_code seek(struct service_topic *topic, uint64_t sequence, uin
                           .position = &position};
     enum walrus_code code = service_query(topic->service, &query, READ_FRESH, error);
 
-    /* During an upgrade. A node of that version has no eras. */
-    if (code == WALRUS_E_VERSION) {
-        position.sequence = UINT64_MAX;
-        code = time_ns == UINT64_MAX ? WALRUS_OK : service_seek_time(topic, time_ns, &position, error);
-    }
     *found = MAX(position.sequence, sequence);
     return code;
 }

@@ -34,7 +34,6 @@ struct produce {
     int patience_ms;               /* before that */
     uint64_t opened_ns;
     bool has_checked_retention;
-    bool has_old_daemon; /* it refuses large batches, and runs until its restart after an upgrade */
     bool was_served;     /* by a daemon, which may be started anew */
     struct pipe_input standard_input;
     char *buffer;

@@ -222,16 +222,11 @@ static int append_to(struct produce *produce, uint32_t partition, const struct w
             status = outlive_daemon(produce, &error);
             continue;
         }
-        const bool is_limited = produce->set.is_unique || produce->has_old_daemon;
-        const size_t most = is_limited ? WALRUS_BATCH_ENTRIES_MAX : REQUEST_SHORT_ENTRIES_MAX;
+        const size_t most = produce->set.is_unique ? WALRUS_BATCH_ENTRIES_MAX : REQUEST_SHORT_ENTRIES_MAX;
         const size_t step = produce->one_by_one ? 1 : MIN(count - i, most);
         enum walrus_code code = submit(produce, produce->set.topics[partition], entries + i,
                                        metadata != NULL ? metadata + i : NULL, step, &error);
 
-        if (code == WALRUS_E_TOO_MANY && error.system_errno == E2BIG && step > WALRUS_BATCH_ENTRIES_MAX) {
-            produce->has_old_daemon = true;
-            continue;
-        }
         if (code != WALRUS_OK)
             status = outlive_append(produce, partition, entries + i, step, &error, &is_stored);
         if (!is_stored)
