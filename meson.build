@@ -8,7 +8,9 @@ project('walrus', 'c',
 cc = meson.get_compiler('c')
 if cc.version().version_compare(cc.get_id() == 'clang' ? '<22' : '<16')
   error('walrus needs GCC 16 or later, but the C compiler is @0@ @1@. '.format(cc.get_id(), cc.version()) +
-    'Put a newer cc first in PATH, or name it in CC; see docs/installing.md#the-compiler')
+    'Put a newer cc first in PATH, or name it in CC, and use a new build directory; see docs/installing.md#the-compiler')
+elif get_option('c_std') not in ['gnu2x', 'gnu23']
+  error('walrus needs c_std=gnu2x, but this build directory has @0@. Use a new one.'.format(get_option('c_std')))
 endif
 
 add_project_arguments('-D_GNU_SOURCE', '-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wvla',

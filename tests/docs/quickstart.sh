@@ -5,7 +5,7 @@ setup
 : "${WALRUS:?}"
 top=$(cd "$(dirname "$0")/../.." && pwd)
 mkdir -p "$WORK/tree/tools" "$WORK/tree/build/fs" "$WORK/tree/build/tools" "$WORK/bin"
-ln -s "$top/tools/quickstart" "$WORK/tree/tools"
+ln -s "$top/tools/quickstart" "$top/tools/toolchain.sh" "$WORK/tree/tools"
 ln -s "$WALRUSFS" "$WORK/tree/build/fs"
 ln -s "$WALRUS" "$WORK/tree/build/tools"
 touch "$WORK/tree/build/build.ninja"

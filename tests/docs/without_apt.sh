@@ -6,7 +6,7 @@ source "$(dirname "$0")/../library/lib.sh"
 top=$(cd "$(dirname "$0")/../.." && pwd)
 bin=$scratch/bin
 mkdir -p "$bin" "$scratch/tree/tools"
-cp "$top"/tools/{quickstart,install-packages} "$scratch/tree/tools"
+cp "$top"/tools/{quickstart,install-packages,toolchain.sh} "$scratch/tree/tools"
 ln -s "$(command -v dirname)" "$bin"
 
 # stand_in NAME SCRIPT

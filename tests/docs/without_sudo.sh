@@ -6,8 +6,8 @@ source "$(dirname "$0")/../library/lib.sh"
 top=$(cd "$(dirname "$0")/../.." && pwd)
 bin=$scratch/bin
 mkdir -p "$bin" "$scratch/tree/tools"
-cp "$top"/tools/{quickstart,install-packages} "$scratch/tree/tools"
-ln -s "$(command -v dirname)" "$(command -v grep)" "$bin"
+cp "$top"/tools/{quickstart,install-packages,toolchain.sh} "$scratch/tree/tools"
+ln -s "$(command -v dirname)" "$(command -v grep)" "$(command -v head)" "$bin"
 
 # stand_in NAME SCRIPT
 stand_in() {
@@ -16,6 +16,7 @@ stand_in() {
 }
 stand_in id 'echo 1000'
 stand_in meson ''
+stand_in cc '[ "$1" != --version ] || echo cc 12.2.0; [ "$MISSING" != gcc-16 ]'
 stand_in apt-get 'echo apt-get has run >&2'
 stand_in dpkg-query '[ "$4" = "$MISSING" ] || echo install ok installed'
 stand_in pkg-config '[ "$MISSING" != raft ]'
@@ -31,6 +32,8 @@ refusal='cannot install packages without root or sudo; run `tools/install-packag
 build='ninja -C build fs/walrusfs tools/walrus tools/client/walrus-cli
 exit 42'
 same 'nothing is missing' "$build" "$(quickstart '')"
+same 'an old compiler' 'walrus needs GCC 16 or later, but cc is cc 12.2.0. Put a newer cc first in PATH, or name it in CC; see docs/installing.md#the-compiler
+exit 69' "$(quickstart gcc-16)"
 same 'no sudo' "installing: meson
 $refusal
 exit 69" "$(quickstart meson)"

@@ -34,7 +34,7 @@ struct produce {
     int patience_ms;               /* before that */
     uint64_t opened_ns;
     bool has_checked_retention;
-    bool was_served;     /* by a daemon, which may be started anew */
+    bool was_served; /* by a daemon, which may be started anew */
     struct pipe_input standard_input;
     char *buffer;
     size_t capacity;
