@@ -570,12 +570,16 @@ static const char *parse_after_day_word(struct scan *scan, int days_ahead, const
 static const char *parse_after_clock(struct scan *scan, const struct time_context *context, struct typed_time *time)
 {
     int days_ahead = 0;
-    (void)take_day_word(scan, &days_ahead);
+    const bool has_day = take_day_word(scan, &days_ahead);
     (void)take_word(scan, "local");
     if (*scan->at != '\0') {
         return "a date and a zone go around the time of day, as in '2026-01-31 09:30 UTC'";
     }
-    return convert_on_local_day(scan, days_ahead, context, time);
+    const char *problem = convert_on_local_day(scan, days_ahead, context, time);
+    if (problem == nullptr && context->looks_ahead && !has_day && time->time_ns < context->now_ns) {
+        return convert_on_local_day(scan, 1, context, time);
+    }
+    return problem;
 }
 
 /* The year that puts the month into the past or the future, as the caller expects, or at most one month beyond now. */

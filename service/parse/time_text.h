@@ -17,7 +17,7 @@ const char *time_text(uint64_t time_ns, char text[TIME_TEXT_MAX]);
 /* What relative and local times depend on. */
 struct time_context {
     uint64_t now_ns;
-    bool looks_ahead; /* a date without a year is rather in the future than in the past */
+    bool looks_ahead; /* a date without a year, or a time of day alone, is rather in the future than in the past */
 };
 
 /* Why the user may have meant another time. */
@@ -59,7 +59,7 @@ extern const char time_text_invalid_tz[];
  *   Jan 31  Jan 31 12:00:00  31/Jan/2026:12:00   syslog and web servers
  *   now  +1h  -1.5h  1 month ago                 counted from now
  *   yesterday  today  tomorrow 09:00             in the local zone; a day alone is its start
- *   09:30  9pm                                   today, in the local zone
+ *   09:30  9pm                                   today, in the local zone; with `looks_ahead`, the next one
  *
  * A time without a zone, or with the zone `local`, is in the zone of this process. An abbreviation that several zones
  * share (CST, IST) is accepted only if the local zone uses it.

@@ -182,6 +182,9 @@ static void dates_are_read_as_people_type_them(void **state)
     context.looks_ahead = true;
     expect(&context, "Jan 5", "2027-01-04T23:00:00", TIME_CERTAIN);
     expect(&context, "Feb 5", "2026-02-04T23:00:00", TIME_CERTAIN);
+    expect(&context, "03:00", "2026-04-01T01:00:00", TIME_CERTAIN);
+    expect(&context, "9pm", "2026-03-31T19:00:00", TIME_CERTAIN);
+    expect(&context, "03:00 today", "2026-03-31T01:00:00", TIME_CERTAIN);
 }
 
 static void expect_zone(const char *zone, bool is_valid)
