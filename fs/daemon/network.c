@@ -100,14 +100,12 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
             settings->text.connections_max = (unsigned)(files.rlim_max / 2);
     }
     local_users_admit(rules->data_dir, option_has_fuse_flag(server->options, "allow_other"));
-    int status = local_users_open();
-    if (status != 0 && !settings->insecure && !settings->requires_credential) {
-        report("cannot ask the kernel for the users of local clients: %s; allow AF_NETLINK sockets, or use "
-               "--require-credential",
-               strerror(status));
+    const char *problem = local_users_open();
+    if (problem != nullptr && !settings->insecure && !settings->requires_credential) {
+        report("cannot tell the users of local clients: %s, or use --cluster-key and --require-credential", problem);
         return EX_UNAVAILABLE;
     }
-    status = open_port("client", "client", settings->client_address, &settings->text.fd, &is_loopback);
+    int status = open_port("client", "client", settings->client_address, &settings->text.fd, &is_loopback);
     if (status == 0)
         settings->text.twin_fd = listener_open_twin(settings->text.fd, options_extra(server->options, "client-host"));
     settings->text.key = network.key;

@@ -22,8 +22,11 @@ struct local_user {
     char refusal[200]; /* why a stranger is not admitted, and what would admit one */
 };
 
-/* Call it before the sandbox, which forbids its socket. Returns 0, or an errno after which everybody is a stranger. */
-int local_users_open(void);
+/*
+ * Call it before the sandbox, which forbids its socket. Returns NULL, or the cause and remedy of a problem after which
+ * everybody is a stranger.
+ */
+const char *local_users_open(void);
 
 /* Says whom to admit besides root and the daemon's user. `data_dir` may be NULL. */
 void local_users_admit(const char *data_dir, bool allows_others);

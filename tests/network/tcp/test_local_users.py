@@ -6,12 +6,13 @@ import pwd
 import signal
 import socket
 import struct
+import subprocess
 import sys
 import unittest
 
 from support.checks import PATIENCE_SECONDS, wait_until
 from support.nodes import Cluster
-from support.programs import run_tests
+from support.programs import WALRUS, run_tests
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "kafka"))
 from kafka_wire import Connection  # noqa: E402
@@ -143,6 +144,20 @@ class LocalUsers(unittest.TestCase):
         self.assertEqual(ask(OTHER.pw_uid, server, "REGISTER t"), "OK")
         self.assertEqual(ask(0, server, "PUT t x"), "OK")
         self.assertRegex(ask(OTHER.pw_uid - 1, server, "GET t"), "^ERR permission denied")
+
+    def test_users_outside_the_namespace_are_strangers(self):
+        server = self.cluster.prepare_single("-o", "allow_other")
+        server.enter, server.mount = ["unshare", "--map-root-user"], None
+        server.start()
+        self.assertEqual(ask(0, server, "REGISTER t"), "OK")
+        self.assertRegex(ask(1501, server, "GET t"), "^ERR permission denied .* user namespace")
+
+    def test_a_server_with_the_uid_of_unmapped_users_does_not_start(self):
+        for mapping in "--user", "--map-user=65534":
+            done = subprocess.run(["unshare", mapping, WALRUS, "serve", "-D", self.cluster.root / "data", "--port=0"],
+                                  capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+            self.assertEqual(done.returncode, 69, done.stderr)
+            self.assertRegex(done.stderr, "user namespace.*--require-credential")
 
     @unittest.skipUnless(HAS_CLUSTER, "needs clusters")
     def test_a_node_of_another_user_cannot_join(self):
