@@ -115,8 +115,9 @@ const struct command cmd_credential_create = {
     .arguments_max = 1,
     .doc = "Prints a credential. Redirect it to a file, which gets the mode 0600, and give that file to the client. No "
            "server needs to run, and none stores the credential.\v"
-           "The right read allows listing, reading and backups. The right write allows appending, consuming and "
-           "creating topics. The right admin allows deleting, settings, groups and managing the cluster. No right "
+           "The right read allows listing, reading and backups. The right write allows appending and "
+           "creating topics. Consuming needs both. The right admin allows deleting, settings, groups and managing the "
+           "cluster. No right "
            "includes another.",
     .options = create_options,
     .run = run_create,

@@ -116,6 +116,11 @@ static enum walrus_code check_rights(const struct credential *credential, unsign
     const struct operation_type *operation = operation_of(number);
     if ((operation->rights & credential->rights) == 0)
         return lacks_right(credential, operation->name, error);
+    /* A change that returns entries, such as consuming, is a read too. */
+    if ((operation->results & RESULT_ENTRIES) != 0 && (credential->rights & RIGHT_READ) == 0)
+        return service_fail(error, WALRUS_E_PERMISSION, EACCES,
+                            "the credential '%s' has no right to %s; create one with --rights read,write",
+                            credential->name, operation->name);
     const bool is_full_admin = (credential->rights & RIGHT_ADMIN) != 0 && !is_limited(credential);
     /* The time identifies a deleted topic, and one in the future would freeze the time of the namespace above. */
     if (number == MUTATION_NAMESPACE_CREATE && arguments->namespace_ns != 0 && !is_full_admin)

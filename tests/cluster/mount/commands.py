@@ -52,8 +52,8 @@ class Commands(unittest.TestCase):
         one, two, three = self.cluster.found()
         one.lead()
         credential = self.cluster.root / "credential"
-        credential.write_text(run(WALRUS, "credential", "create", "worker", "--rights", "write", "--cluster-key",
-                                  self.cluster.key()))
+        credential.write_text(run(WALRUS, "credential", "create", "worker", "--rights", "read,write",
+                                  "--cluster-key", self.cluster.key()))
         credential.chmod(0o600)
         two.walrus("group", "config", "default", "--ordered")
         two.walrus("topic", "create", "local", "remote")

@@ -51,6 +51,7 @@ class Guard:
         self.kind = kind
         self.rights = rights.split(",") if rights else []
         self.needs = needs
+        self.needs_read_too = kind in ("CURSOR_READ", "CURSOR_TAKE", "TAKE_JOBS")  # they return entries
         self.answer = answer
         self.fields = fields
 
@@ -175,7 +176,7 @@ GUARDED = [
     Guard("SEEK_OFFSET", "read", READ, topic=TOPIC, start=0),
     Guard("SEEK_TIME", "read", READ, topic=TOPIC, start=0),
     Guard("SEEK_IN_ERA", "read", READ, topic=TOPIC, start=0, count=0),
-    Guard("CURSOR_PEEK", "read,write", READ, cursor=CURSOR, flags=0, limits=ONE_ENTRY),
+    Guard("CURSOR_PEEK", "read", READ, cursor=CURSOR, flags=0, limits=ONE_ENTRY),
     Guard("CURSOR_LIST", "read", READ, topic=TOPIC),
     Guard("CURSOR_REPORTS", "read", READ, topic=TOPIC),
     Guard("OFFSETS", "read", READ, topic=TOPIC, name=GROUP),

@@ -89,6 +89,8 @@ class Credentials(Requests):
         other_rights = ",".join(right for right in RIGHTS if right not in guard.rights)
         if other_rights:
             self.expect_refused(scene, guard, self.caller(other_rights, 0), f"root with the rights {other_rights}")
+        if guard.needs_read_too:
+            self.expect_refused(scene, guard, self.caller("write,admin", 0), "root without the right read")
         for need in guard.needs & ~Need.CREDENTIAL:
             rest = ALL_BUT_ROOT & ~need
             if need == Need.NOT_STICKY:
@@ -101,7 +103,8 @@ class Credentials(Requests):
             if right != guard.rights[0] and guard.kind in CHANGES and guard.kind.startswith("GROUP_"):
                 scene = Scene(self.server)  # the same change would have no effect again
                 self.addCleanup(scene.owner.close)
-            self.expect_admitted(scene, guard, self.caller(right, uid), f"uid {uid} with {right}", needs, code)
+            rights = f"read,{right}" if guard.needs_read_too else right
+            self.expect_admitted(scene, guard, self.caller(rights, uid), f"uid {uid} with {rights}", needs, code)
 
     def test_rights_and_modes(self):
         self.check_each_guard(self.check)
