@@ -167,7 +167,7 @@ static int open_targets(struct fs *fs, struct batch_session *session, struct ser
             if (topics[i] != NULL) {
                 continue;
             }
-            int status = staged_entries_open_topic(fs, &session->caller, parser->topics[i], create != 0, &topics[i]);
+            int status = staged_entries_open_topic(fs, &session->caller, parser->topics[i], create != 0, nullptr, &topics[i]);
             if (status != 0) {
                 char reason[REPLY_LINE_MAX];
                 snprintf(reason, sizeof reason, "%.400s: %s", parser->topics[i], strerrordesc_np(status));

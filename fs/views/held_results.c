@@ -60,7 +60,7 @@ static enum walrus_code check_ids(const struct batch_parser *batch, size_t index
 
 /* As for .batch, no topic is created before all are allowed. */
 static enum walrus_code prepare_topics(struct fs *fs, const struct caller *opener, const struct batch_parser *batch,
-                                       struct walrus_error *error)
+                                       struct service_topic *queue, struct walrus_error *error)
 {
     bool lacks_some = false;
     for (int create = 0; create <= (int)lacks_some; create++) {
@@ -69,7 +69,7 @@ static enum walrus_code prepare_topics(struct fs *fs, const struct caller *opene
                 continue;
             }
             struct service_topic *topic = NULL;
-            int status = staged_entries_open_topic(fs, opener, batch->topics[i], create != 0, &topic);
+            int status = staged_entries_open_topic(fs, opener, batch->topics[i], create != 0, queue, &topic);
             if (status != 0) {
                 return service_fail(error, WALRUS_E_INVALID, status, "cannot store results in '%.200s': %s",
                                     batch->topics[i], strerrordesc_np(status));
@@ -109,9 +109,9 @@ static bool may_append_to_all(struct fs *fs, const struct caller *opener, const 
     bool may_append = true;
     for (size_t i = 0; may_append && i < batch->topic_count; i++) {
         struct service_topic *topic = NULL;
-        may_append =
-            is_answer(batch, i) || (staged_entries_open_topic(fs, opener, batch->topics[i], false, &topic) == 0 &&
-                                    topic != NULL && check_ids(batch, i, topic, NULL) == WALRUS_OK);
+        may_append = is_answer(batch, i) ||
+                     (staged_entries_open_topic(fs, opener, batch->topics[i], false, nullptr, &topic) == 0 &&
+                      topic != NULL && check_ids(batch, i, topic, NULL) == WALRUS_OK);
         service_topic_close(topic);
     }
     return may_append;
@@ -163,7 +163,7 @@ enum walrus_code held_results_store(struct fs *fs, struct open_file *file, const
                                     const struct result_parser *results, struct consumer_tally *tally,
                                     struct walrus_error *error)
 {
-    enum walrus_code code = prepare_topics(fs, opener, &results->batch, error);
+    enum walrus_code code = prepare_topics(fs, opener, &results->batch, file->topic, error);
     return code == WALRUS_OK ? store(file, &results->batch, tally, error) : code;
 }
 

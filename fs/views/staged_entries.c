@@ -44,13 +44,17 @@ static int check_path(struct fs *fs, const struct caller *caller, const char *na
 }
 
 static int create_topic(struct fs *fs, const struct caller *caller, const char *name,
-                        const struct walrus_attributes *parent, struct service_topic **topic)
+                        const struct walrus_attributes *parent, struct service_topic *source,
+                        struct service_topic **topic)
 {
     struct walrus_error error;
     struct walrus_topic_settings settings = {
         .attributes = {.mode = 0666 & ~caller->umask,
                        .uid = caller->uid,
                        .gid = (parent->mode & S_ISGID) != 0 ? parent->gid : caller->gid}};
+    if (source != nullptr && permission_limit_readers(fs->log, source, &settings.attributes, &error) != WALRUS_OK) {
+        return fs_errno(fs, &error);
+    }
     if (service_topic_open(fs->log, name, WALRUS_CREATE, &settings, topic, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
@@ -69,7 +73,7 @@ static int check_topic(struct fs *fs, const struct caller *caller, struct servic
 }
 
 int staged_entries_open_topic(struct fs *fs, const struct caller *caller, const char *name, bool create,
-                              struct service_topic **topic)
+                              struct service_topic *source, struct service_topic **topic)
 {
     struct walrus_attributes parent = {0};
     struct walrus_error error;
@@ -87,7 +91,7 @@ int staged_entries_open_topic(struct fs *fs, const struct caller *caller, const 
         if (!create) {
             return 0;
         }
-        status = create_topic(fs, caller, name, &parent, topic);
+        status = create_topic(fs, caller, name, &parent, source, topic);
     } else if (code != WALRUS_OK) {
         status = fs_errno(fs, &error);
     }

@@ -51,6 +51,34 @@ unsigned permission_on_topic(enum operation_permission permission)
     }
 }
 
+/* `right` is what others need of the node. Members of a group get only the group's rights, even if those are fewer. */
+static void limit_by(struct walrus_attributes *limited, const struct walrus_attributes *node, uint32_t right)
+{
+    const bool admits_group = (node->mode & (right << 3)) != 0;
+    if (!admits_group || (node->mode & right) == 0)
+        limited->mode &= admits_group && node->gid == limited->gid ? 0770 : 0700;
+}
+
+enum walrus_code permission_limit_readers(struct service *log, struct service_topic *source,
+                                          struct walrus_attributes *limited, struct walrus_error *error)
+{
+    char path[WALRUS_NAME_MAX + 1];
+    struct walrus_topic_info info;
+    struct walrus_node directory;
+    enum walrus_code code = service_topic_info(source, &info, error);
+    if (code != WALRUS_OK)
+        return code;
+    limit_by(limited, &info.settings.attributes, R_OK);
+    (void)snprintf(path, sizeof path, "%s", service_topic_name(source));
+    for (char *slash; (slash = strrchr(path, '/')) != nullptr;) {
+        *slash = '\0';
+        /* A credential may lack the right to look at a directory. */
+        if (service_lookup(log, path, &directory, nullptr) == WALRUS_OK)
+            limit_by(limited, &directory.attributes, X_OK);
+    }
+    return WALRUS_OK;
+}
+
 /* ---- names ---- */
 
 /* A shard also has names that the whole log does not show: transit topics, and copies that wait for their removal. */

@@ -59,6 +59,10 @@ enum walrus_code permission_may_append(struct permission_scope scope, const stru
 enum walrus_code permission_may_move(struct permission_scope scope, const struct user *user, const char *group,
                                      const char *target, bool *is_allowed, struct walrus_error *error);
 
+/* Narrows the mode of a new topic for results, so that nobody may read it who may not read `source`. */
+[[nodiscard]] enum walrus_code permission_limit_readers(struct service *log, struct service_topic *source,
+                                                        struct walrus_attributes *limited, struct walrus_error *error);
+
 /* Fails unless each topic that the results of a MUTATION_FINISH name exists, and the user may append to it. */
 enum walrus_code permission_check_results(struct permission_scope scope, const struct user *user,
                                           const struct mutation *finish, struct walrus_error *error);

@@ -7,36 +7,13 @@
 #include "service/base/array.h"
 #include "service/core/result_list.h"
 #include "service/parse/binary.h"
+#include "service/request/permission.h"
 #include "tools/cli/cli.h"
-
-/* `right` is what others need of the node. Members of a group get only the group's rights, even if those are fewer. */
-static void limit_by(struct walrus_attributes *limited, const struct walrus_attributes *node, uint32_t right)
-{
-    const bool admits_group = (node->mode & (right << 3)) != 0;
-
-    if (!admits_group || (node->mode & right) == 0)
-        limited->mode &= admits_group && node->gid == limited->gid ? 0770 : 0700;
-}
 
 enum walrus_code output_topic_limit_rights(struct output_topic *output, struct service *log,
                                            struct service_topic *input, struct walrus_error *error)
 {
-    char path[WALRUS_NAME_MAX + 1];
-    struct walrus_topic_info info;
-    struct walrus_node directory;
-    enum walrus_code code = service_topic_info(input, &info, error);
-
-    if (code != WALRUS_OK)
-        return code;
-    limit_by(&output->attributes, &info.settings.attributes, 04);
-    (void)snprintf(path, sizeof(path), "%s", service_topic_name(input));
-    for (char *slash; (slash = strrchr(path, '/')) != NULL;) {
-        *slash = '\0';
-        /* A credential may lack the right to look at a directory. */
-        if (service_lookup(log, path, &directory, NULL) == WALRUS_OK)
-            limit_by(&output->attributes, &directory.attributes, 01);
-    }
-    return WALRUS_OK;
+    return permission_limit_readers(log, input, &output->attributes, error);
 }
 
 enum walrus_code output_topic_open(struct output_topic *output, struct service *log, enum walrus_framing framing,

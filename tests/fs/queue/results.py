@@ -66,6 +66,18 @@ class Results(Worker):
         file.write(b"ack\n")
         self.expect(b"a\nc\n", [3])
 
+    def test_new_topic_is_no_more_readable_than_the_queue(self):
+        self.addCleanup(os.umask, os.umask(0o022))
+        file = self.take()
+        for index, (mode, directory_mode, expected) in enumerate([(0o644, 0o755, 0o644), (0o640, 0o755, 0o640),
+                                                                  (0o644, 0o700, 0o600)]):
+            os.chmod(self.jobs, mode)
+            os.chmod(self.name, directory_mode)
+            if index > 0:
+                file.read(100)
+            file.write(self.emit("a", f"{self.name}.{index}") + b"ack\n")
+            self.assertEqual(os.stat(f"{self.name}.{index}").st_mode & 0o777, expected)
+
     def test_other_answers_drop(self):
         run(WALRUS, "group", "create", "failing", "--dead-letter", f"{self.name}/failed")
         file = self.take(".work/@failing")
