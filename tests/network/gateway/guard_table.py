@@ -52,6 +52,7 @@ class Guard:
         self.rights = rights.split(",") if rights else []
         self.needs = needs
         self.needs_read_too = kind in ("CURSOR_READ", "CURSOR_TAKE", "TAKE_JOBS")  # they return entries
+        self.takes_a_job_first = fields.get("start") is JOB or kind == "FINISH"
         self.answer = answer
         self.fields = fields
 

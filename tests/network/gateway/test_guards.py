@@ -103,7 +103,7 @@ class Credentials(Requests):
             if right != guard.rights[0] and guard.kind in CHANGES and guard.kind.startswith("GROUP_"):
                 scene = Scene(self.server)  # the same change would have no effect again
                 self.addCleanup(scene.owner.close)
-            rights = f"read,{right}" if guard.needs_read_too else right
+            rights = f"read,{right}" if guard.needs_read_too or guard.takes_a_job_first else right
             self.expect_admitted(scene, guard, self.caller(rights, uid), f"uid {uid} with {rights}", needs, code)
 
     def test_rights_and_modes(self):
