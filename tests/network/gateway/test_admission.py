@@ -53,7 +53,9 @@ class Admission(Case):
                       writer.call(REQUEST, text("credential.revoke") + b"reader"),
                       writer.call(REQUEST, text("backup.begin"))):
             self.assertEqual(reply.code, "PERMISSION", reply)
-        self.assertEqual(writer.attempt("CURSOR_READ", cursor=cursor, flags=0, limits=row(0, 1)).code, "DELETED")
+        self.assertEqual(writer.attempt("CURSOR_SET", cursor=cursor, start=1).code, "DELETED")
+        self.assertEqual(writer.attempt("CURSOR_READ", cursor=writer.cursor(topic), flags=0, limits=row(0, 1)).code,
+                         "PERMISSION")
         with self.assertRaises(ConnectionRefusedError):
             Tls(server.port, reader.credential.replace(":read:", ":read,write:"))
         writer.session = reader.session
