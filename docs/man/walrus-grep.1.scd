@@ -21,10 +21,12 @@ behind affects only the lines of that period. While a line's time is still in th
 corrected, and a *--since* after that moment skips it. If the clock was set back by less than a minute, or to a year before 2025,
 the times go on slowly from the line before, until the clock has caught up.
 
-A topic whose name ends in _.gz_ is searched as by *zgrep*. Its lines all have the time of the compressed file's last
-change, so *--since* skips it only if it is older. *--follow* skips one that appears later, because it has seen those lines.
-With *--json* or *--format*, for other formats such as _.xz_ and _.zst_, and if retention has removed the start of the file, the
-command says that it cannot search the topic, searches the others, and exits with 65.
+A topic that holds gzip data is searched as by *zgrep*, whatever its name, and also while it grows. A gzipped line has the
+time at which it was appended, or that of the file that was compressed, if the data records one. *--until* leaves out none of
+these lines, and *--merge* puts them all at the time of the last. *--follow* skips a compressed rotation of a plain topic, such
+as a new _app.log.1.gz_, because it has seen those lines, and says so. With *--json* or *--format*, for other formats such as
+_.xz_ and _.zst_, and for gzip data that is damaged or has lost its start to retention, the command says what it cannot
+search, searches the rest, and exits with 65.
 
 *--follow* goes on after that message. It also goes on if you may not read a topic of a directory, and searches that topic
 as soon as you may. With *-q*, a selected line gives the exit code 0 even after a failure.

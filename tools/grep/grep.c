@@ -1,5 +1,6 @@
 #include "tools/grep/grep.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,9 +10,10 @@
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
+#include <walrus/walrus_names.h>
+
 #include "service/base/wire.h"
 #include "service/parse/binary.h"
-#include "tools/grep/gzip.h"
 
 /* --last searches ranges of entries from the end, each twice as long as the one before. */
 #define RANGE_ENTRIES_MIN 2048U
@@ -22,6 +24,9 @@ struct named_source {
     struct source source;
     uint64_t searched;            /* the source's line number and context are for this sequence */
     struct named_source *earlier; /* a list, with one for each piece but the last of a merged topic */
+    uint64_t probed_id;           /* the topic that the next two members describe */
+    const char *format;           /* of its compression, or NULL */
+    bool is_skipped;              /* it is compressed, and cannot or need not be searched */
     char name[];
 };
 
@@ -51,73 +56,126 @@ static struct named_source *find_source(struct grep *grep, const struct entry_pr
 static bool has_compressed_name(const char *name)
 {
     static const char *const endings[] = {".gz", ".xz", ".zst", ".bz2", ".lz4", ".lz", ".lzma", ".lzo", ".z", ".zip"};
-    const char *end = strrchr(name, '.');
+    const char *slash = strrchr(name, '/');
 
-    for (size_t i = 0; end != NULL && i < sizeof(endings) / sizeof(endings[0]); i++) {
-        if (strcasecmp(end, endings[i]) == 0)
-            return true;
+    for (const char *dot = slash != nullptr ? slash : name; (dot = strchr(dot, '.')) != nullptr; dot++) {
+        const size_t length = 1 + strcspn(dot + 1, ".-_"); /* a rotation may have added a number */
+
+        if (dot[length] != '\0' && !isdigit((unsigned char)dot[length + 1]))
+            continue;
+        for (size_t i = 0; i < sizeof(endings) / sizeof(endings[0]); i++) {
+            if (length == strlen(endings[i]) && strncasecmp(dot, endings[i], length) == 0)
+                return true;
+        }
     }
     return false;
 }
 
-/* Sets the source's `gzip_ns`. Returns the format of a compressed topic, "" if its start is gone, or else NULL. */
-static const char *find_compression(const struct tail *tail, struct source *source)
+/*
+ * Finds the format by the first entry. gzip is known under any name, and is assumed if a topic with a compressed name
+ * has lost its start. Returns false if the entry is needed and cannot be read.
+ */
+static bool find_compression(const struct tail *tail, struct named_source *named)
 {
     struct replay replay = {.cli = tail->cli, .topic = tail->replay.topic, .position = {tail->info.first_sequence}};
-    const char *format = NULL;
+    const bool has_name = has_compressed_name(named->name);
+    const bool has_bytes = tail->info.settings.framing == WALRUS_FRAMING_WRITE;
 
-    if (has_compressed_name(source->printer.topic) &&
-        replay_try_read(&replay, tail->info.next_sequence, 1, &(struct walrus_error){0}) == WALRUS_OK &&
-        replay.entries.count > 0)
-        format = binary_format_of(replay.entries.items->data, replay.entries.items->length);
-    source->gzip_ns = format != NULL ? gzip_time_ns(replay.entries.items) : 0;
-    if (format == NULL && replay.entries.count > 0 && tail->info.first_sequence > 0 &&
-        source->printer.framing == WALRUS_FRAMING_WRITE) {
-        format = "";
-        source->gzip_ns = replay.entries.items->time_ns;
-    }
+    named->format = nullptr;
+    if (!has_name && !has_bytes)
+        return tail->info.next_sequence > 0; /* the first write can still set the framing */
+    const bool is_read = replay_try_read(&replay, tail->info.next_sequence, 1, &(struct walrus_error){}) == WALRUS_OK &&
+                         replay.entries.count > 0;
+    const char *format = is_read ? binary_format_of(replay.entries.items->data, replay.entries.items->length) : nullptr;
+    if (format != nullptr && (has_name || strcmp(format, "gzip") == 0))
+        named->format = format;
+    else if (is_read && has_name && has_bytes && tail->info.first_sequence > 0)
+        named->format = "gzip";
     replay_free(&replay);
-    return format;
+    return is_read;
 }
 
-/* A compressed topic is one piece, or none. Returns an exit code. */
-static int choose_compressed(struct grep *grep, const struct source *source, const char *format)
+/* The plain topic of which this one is a compressed rotation, such as app.log for app.log.1.gz. Or NULL. */
+static const char *find_original(const struct grep *grep, const char *name)
+{
+    for (const struct named_source *other = grep->sources; other != nullptr; other = other->hh.next) {
+        const size_t length = strlen(other->name);
+
+        if (other->format == nullptr && other->name != name &&
+            (walrus_name_is_rotation(other->name, name) ||
+             (strncmp(name, other->name, length) == 0 && strcasecmp(name + length, ".gz") == 0)))
+            return other->name;
+    }
+    return nullptr;
+}
+
+/* Decides once whether a compressed topic is searched. Returns an exit code. */
+static int judge_compressed(const struct grep *grep, struct named_source *named)
 {
     const struct tail *tail = &grep->tail;
-    const struct period_piece whole = {tail->info.first_sequence, tail->info.next_sequence};
     const int refusal = tail->follow ? CLI_OK : CLI_DATA; /* new lines matter more to a follower */
-    const char *name = source->printer.topic;
+    /* A topic that was only renamed goes on where it was. */
+    const bool is_new = grep->is_following && tail->replay.position.sequence <= tail->info.first_sequence;
+    const char *original = is_new ? find_original(grep, named->name) : nullptr;
 
-    /* A file that is compressed while it is followed has been searched already. */
-    if (grep->is_following || (tail->has_since && tail->since_ns > source->gzip_ns))
+    named->is_skipped = true;
+    if (original != nullptr) {
+        cli_note(tail->cli, "skipped, because it is a compressed rotation of '%s'", original);
         return CLI_OK;
-    if (format[0] == '\0')
-        return cli_error(tail->cli, refusal,
-                         "cannot search '%s': retention or a trim has removed the start of its "
-                         "compressed data",
-                         name);
-    if (strcmp(format, "gzip") != 0 || source->printer.framing != WALRUS_FRAMING_WRITE)
+    }
+    if (strcmp(named->format, "gzip") != 0 || tail->info.settings.framing != WALRUS_FRAMING_WRITE)
         return cli_error(tail->cli, refusal, "cannot search '%s': it is compressed with %s; decompress it into grep",
-                         name, format);
+                         named->name, named->format);
     if (grep->search.selection.is_of_entries && grep->search.results.kind == RESULTS_RECORDS)
-        return cli_error(tail->cli, refusal, "cannot search '%s' with --json or --format: its lines are gzipped", name);
-    if (tail->has_since || grep->until_ns <= source->gzip_ns)
-        cli_note(tail->cli, "gzipped lines have no times, so all of them are searched");
-    buffer_append(&grep->pieces, &whole, sizeof(whole));
+        return cli_error(tail->cli, refusal, "cannot search '%s' with --json or --format: its lines are gzipped",
+                         named->name);
+    named->is_skipped = false;
+    return CLI_OK;
+}
+
+/* A compressed topic is one piece, or none. Its lines can be older than their entries, so --until leaves none out. */
+static int choose_compressed(struct grep *grep, struct named_source *named, bool is_new, uint64_t end, bool merges)
+{
+    const struct tail *tail = &grep->tail;
+    struct source *source = &named->source;
+    struct period_piece piece = {MAX(tail->replay.position.sequence, tail->info.first_sequence), end};
+    const uint64_t since_ns = tail->has_since && !grep->is_following ? tail->since_ns : 0;
+
+    source->gzip = (struct gzip){.first = tail->info.first_sequence,
+                                 .end = end,
+                                 .since_ns = since_ns,
+                                 .is_followed = tail->follow,
+                                 .reader = source->gzip.reader};
+    source->gzip_ns = merges ? MAX(gzip_last_time_ns(&source->gzip, &tail->replay), 1) : 1;
+    if (piece.from >= piece.to) {
+        named->probed_id = is_new ? 0 : named->probed_id; /* it is judged once it has something to search */
+        return CLI_OK;
+    }
+    const int status = is_new ? judge_compressed(grep, named) : CLI_OK;
+    if (named->is_skipped)
+        return status;
+    if (is_new && (since_ns > 0 || grep->until_ns != UNSET))
+        cli_note(tail->cli, "gzipped lines have no exact times, so some may lie outside the period");
+    buffer_append(&grep->pieces, &piece, sizeof(piece));
     return grep->pieces.failed ? cli_error(tail->cli, CLI_UNAVAILABLE, "out of memory") : CLI_OK;
 }
 
 /* Finds the pieces of the topic that are searched. A merge needs pieces whose times rise. Returns an exit code. */
-static int choose_pieces(struct grep *grep, struct source *source, uint64_t end, bool by_era)
+static int choose_pieces(struct grep *grep, struct named_source *named, uint64_t end, bool by_era)
 {
     const struct replay *replay = &grep->tail.replay;
     const struct period period = {grep->tail.period.since_ns, grep->until_ns, by_era};
-    const char *format = find_compression(&grep->tail, source);
+    const bool is_new = named->probed_id != grep->tail.info.id;
     struct walrus_error error = {0};
 
+    if (is_new) {
+        named->probed_id = find_compression(&grep->tail, named) ? grep->tail.info.id : 0;
+        named->source.gzip_ns = 0;
+        gzip_close(&named->source.gzip);
+    }
     buffer_clear(&grep->pieces);
-    if (format != NULL)
-        return choose_compressed(grep, source, format);
+    if (named->format != NULL)
+        return choose_compressed(grep, named, is_new, end, by_era);
     if (period_find(replay->topic, period, replay->position.sequence, end, &grep->pieces, &error) != WALRUS_OK)
         return cli_fail(replay->cli, &error, NULL);
     return CLI_OK;
@@ -131,13 +189,16 @@ static int count_range(struct grep *grep, const struct source *source, struct pe
                             .topic = grep->tail.replay.topic,
                             .skip_damage = grep->tail.replay.skip_damage,
                             .position = {.sequence = range.from}};
-    struct source sums = {.printer = source->printer, .counting = what, .gzip_ns = source->gzip_ns};
+    struct source sums = {
+        .printer = source->printer, .counting = what, .gzip_ns = source->gzip_ns, .gzip = source->gzip};
     struct results *results = &grep->search.results;
     const uint64_t selected_max = results->selected_max;
 
+    sums.gzip.reader = nullptr;
     results->selected_max = UNSET;
     const int status = range.from < range.to ? search_range(&grep->search, &sums, &replay, range.to, UNSET) : CLI_OK;
     results->selected_max = selected_max;
+    gzip_close(&sums.gzip);
     replay_free(&replay);
     *count = what == COUNTING_LINES ? sums.lines : sums.selected;
     return status;
@@ -276,7 +337,7 @@ int grep_topic(struct tail *tail, const struct topic_part *part, uint64_t end)
     const bool was_complete = results_are_complete(results, source);
     const bool merges = !grep->is_following && is_one_of_several && (grep->merges || grep->last != UNSET);
 
-    int status = choose_pieces(grep, source, end, merges);
+    int status = choose_pieces(grep, named, end, merges);
 
     if (status == CLI_OK)
         status = merges ? merge_pieces(grep, named, part->log, end) : search_pieces(grep, named, end);
@@ -394,6 +455,7 @@ bool grep_free_sources(struct grep *grep)
             earlier = named->earlier;
             has_selected |= named->source.selected > 0;
             buffer_free(&named->source.context.bytes);
+            gzip_close(&named->source.gzip);
             free(named);
         }
         named = next;

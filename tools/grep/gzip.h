@@ -1,27 +1,39 @@
-/* gzip.h - reads the text of a topic that holds a gzip file, as logrotate leaves them. */
+/*
+ * gzip.h - reads the text of a topic that holds gzip data: a file as logrotate leaves it, or a log that still grows.
+ *
+ * The data is a series of members, which can only be inflated from their start. A line belongs to the entry that
+ * completes it. So any range of entries has its own lines, and reading it begins at the member that it starts in.
+ */
 #ifndef WALRUS_GREP_GZIP_H
 #define WALRUS_GREP_GZIP_H
 
-#include <isa-l/igzip_lib.h>
-
 #include "tools/report/replay.h"
 
-/* Set the first part, zero the rest, and free `rest` at the end. */
+/* Set the first part, zero the rest, and end it with gzip_close(). */
 struct gzip {
-    struct replay *replay; /* at the first entry */
-    uint64_t to;
+    uint64_t first, end; /* the sequences of the whole topic */
+    uint64_t since_ns;   /* earlier lines count as old */
+    bool is_followed;    /* an unfinished member is no error, and an error does not end the command */
 
-    struct inflate_state state;
-    bool is_in_member; /* a file can be several, one after the other */
-    size_t next_entry;
-    struct buffer rest; /* the start of a line */
-    int status;         /* an exit code, whose reason has been printed */
+    struct gzip_reader *reader;
+    int status; /* of the present range: an exit code, whose reason has been printed */
 };
 
-/* Fills the empty buffer with the next whole lines. Returns false at the end, or after a failure. */
-bool gzip_read(struct gzip *gzip, struct buffer *text);
+enum gzip_text : uint8_t { GZIP_NO_TEXT, GZIP_OLD_TEXT, GZIP_TEXT };
 
-/* A time that no line is later than, from the first entry. */
-uint64_t gzip_time_ns(const struct walrus_entry *first);
+/* Prepares for a range that starts at the replay's position. Returns false after a failure, or in an outage. */
+[[nodiscard]] bool gzip_begin(struct gzip *gzip, const struct replay *replay);
+
+/* Fills the empty buffer with the next whole lines of the entries before `to`. After damage, the next member follows.
+ */
+enum gzip_text gzip_read(struct gzip *gzip, struct replay *replay, uint64_t to, struct buffer *text);
+
+/* Ends a range, and returns its exit code. A follower keeps the state of an unfinished member. */
+int gzip_end(struct gzip *gzip, const struct replay *replay);
+
+void gzip_close(struct gzip *gzip);
+
+/* The time of the last line, or 0 after a failure. */
+uint64_t gzip_last_time_ns(const struct gzip *gzip, const struct replay *replay);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "tools/cli/format.h"
 #include "tools/grep/chunk.h"
+#include "tools/grep/gzip.h"
 
 /* A queue of formatted records that wait to be printed. Each is a struct kept_record, and then its bytes. */
 struct kept {
@@ -29,6 +30,7 @@ struct source {
     enum counting { COUNTING_NOTHING, COUNTING_SELECTED, COUNTING_LINES } counting; /* instead of printing */
     uint64_t topic_id;
     uint64_t gzip_ns;      /* if the topic is a gzip file, the time that stands for all its lines; otherwise 0 */
+    struct gzip gzip;      /* only with `gzip_ns` */
     uint64_t lines;        /* with -n: those before the next record */
     uint64_t unwanted;     /* so many of the next selected records count as not selected */
     uint64_t selected;     /* records so far */

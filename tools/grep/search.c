@@ -2,8 +2,6 @@
 
 #include <sys/param.h>
 
-#include "tools/grep/gzip.h"
-
 #define STREAM_ENTRIES_MIN 256 /* for fewer, one read of entries is cheaper than the seeks in the stream */
 
 /* One call of search_range(). */
@@ -160,18 +158,37 @@ static bool add_entries(struct pass *pass, uint64_t to)
     return true;
 }
 
+/* Lines before --since have numbers, but are no context. */
+static void skip_lines(struct pass *pass, struct buffer *text)
+{
+    finish_chunks(pass);
+    results_drop_context(pass->source);
+    for (size_t i = 0; pass->search->results.has_numbers && i < text->length; i++)
+        pass->source->lines += text->chars[i] == '\n';
+    buffer_clear(text);
+}
+
 static void add_gzip(struct pass *pass, uint64_t to)
 {
-    struct gzip gzip = {.replay = pass->replay, .to = to};
+    struct gzip *gzip = &pass->source->gzip;
+    enum gzip_text found = gzip_begin(gzip, pass->replay) ? GZIP_TEXT : GZIP_NO_TEXT;
 
-    for (struct chunk *chunk; chunk = vacant_chunk(pass), !is_over(pass) && gzip_read(&gzip, &chunk->text);) {
+    while (found != GZIP_NO_TEXT) {
+        struct chunk *chunk = vacant_chunk(pass);
+
+        found = is_over(pass) ? GZIP_NO_TEXT : gzip_read(gzip, pass->replay, to, &chunk->text);
         chunk->kind = CHUNK_TEXT;
-        pool_add(&pass->search->pool);
+        if (found == GZIP_OLD_TEXT)
+            skip_lines(pass, &chunk->text);
+        else if (found == GZIP_TEXT)
+            pool_add(&pass->search->pool);
     }
     finish_chunks(pass);
-    buffer_free(&gzip.rest);
-    pass->replay->position = (struct walrus_position){.sequence = to};
-    pass->status = pass->status == CLI_OK ? gzip.status : pass->status;
+    const int status = gzip_end(gzip, pass->replay);
+    /* A follower goes on from the position after an outage. */
+    if (is_over(pass) || !gzip->is_followed)
+        pass->replay->position = (struct walrus_position){.sequence = to};
+    pass->status = pass->status == CLI_OK ? status : pass->status;
 }
 
 int search_range(struct search *search, struct source *source, struct replay *replay, uint64_t to, uint64_t reads_max)

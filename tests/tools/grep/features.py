@@ -9,6 +9,7 @@ import shutil
 import signal
 import subprocess
 import time
+import zlib
 
 from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
@@ -233,6 +234,44 @@ class Features(MountTest):
         self.append("logs/b", "second")
         self.assertEqual(grep.stdout.readline(), b"second\n")
 
+    def add_bytes(self, name, *writes):
+        with open(self.mnt / name, "ab", buffering=0) as topic:
+            for data in writes:
+                topic.write(data)
+
+    def test_gzip_is_known_by_its_content(self):
+        lines = [f"{number} {os.urandom(number % 50).hex()}" for number in range(3000)]
+        data = b"".join(gzip.compress("".join(f"{line}\n" for line in lines[at:at + 500]).encode()) + bytes(at % 7)
+                        for at in range(0, 3000, 500)) + bytes(600)
+        for size in 13, 1000, len(data):
+            self.add_bytes(f"web{size}", *(data[at:at + size] for at in range(0, len(data), size)))
+            self.assertTrue(self.lines("grep", "", f"web{size}") == lines, size)
+
+    def test_since_finds_the_new_lines_of_a_growing_gzip_topic(self):
+        stream = zlib.compressobj(wbits=31)
+        self.add_bytes("web", gzip.compress(b"a\n", mtime=0),
+                       stream.compress(b"b\nhalf") + stream.flush(zlib.Z_SYNC_FLUSH))
+        since = f"@{time.time():.6f}"
+        self.add_bytes("web", stream.compress(b" c\n") + stream.flush(),
+                       gzip.compress(b"old\n", mtime=time.time() - 3600) + gzip.compress(b"d\n", mtime=0))
+        self.assertEqual(self.lines("grep", "-n", "--since", since, "", "web"), ["3:half c", "5:d"])
+        self.assertEqual(self.lines("grep", "--last", "1", "--since", since, "c", "web"), ["half c"])
+
+    def test_follow_shows_new_gzipped_lines_across_a_rotation(self):
+        stream = zlib.compressobj(wbits=31)
+        self.add_bytes("logs/web.gz", gzip.compress(b"1\n"))
+        grep = self.spawn(WALRUS, "grep", "--follow", "-h", "", "logs", stdout=subprocess.PIPE)
+        self.assertEqual(grep.stdout.readline(), b"1\n")
+        for name, text, line in [("web.gz", b"2\n3", b"2\n"), ("web.gz", b"3\n4", b"33\n"),
+                                 ("web.gz.1", b"4\n", b"44\n")]:
+            if name != "web.gz":
+                os.rename(self.mnt / "logs/web.gz", self.mnt / "logs" / name)
+            self.add_bytes(f"logs/{name}", stream.compress(text) + stream.flush(zlib.Z_SYNC_FLUSH))
+            self.assertEqual(grep.stdout.readline(), line)
+        for name, line in ("web.gz.1", b"after a crash\n"), ("web.gz", b"5\n"), ("web.gz", b"6\n"):
+            self.add_bytes(f"logs/{name}", gzip.compress(line))
+            self.assertEqual(grep.stdout.readline(), line)
+
     def test_gzip_file_without_its_start(self):
         data = gzip.compress(os.urandom(3000).hex().encode())
         for name in "logs/a.gz", "logs/B.GZ":
@@ -243,6 +282,8 @@ class Features(MountTest):
         self.lines("trim", "logs/a.gz", "1")
         done = self.walrus("grep", "-c", "missing", "logs/a.gz")
         self.assertEqual((done.returncode, done.stdout, "start" in done.stderr), (65, "", True))
+        self.add_bytes("logs/a.gz", gzip.compress(b"later\n"))
+        self.assertEqual(self.lines("grep", "", "logs/a.gz", code=65), ["later"])
         self.append("logs/b", "found")
         self.lines("grep", "-q", "found")
 
