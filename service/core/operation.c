@@ -207,7 +207,7 @@ static const struct operation_type operations[OPERATIONS_END] = {
                         READ_RULES(ANYONE, SETTING)},
     READ(GROUP_LIST) = {"list groups", RIGHT_READ, 0, RESULT_ROWS, .barrier = BARRIER_NAMES, &row_group,
                         READ_RULES(ANYONE, SETTING)},
-    READ(CURSOR_PEEK) = {"peek", RIGHT_READ | RIGHT_WRITE, TAKE, RESULT_ENTRIES, READ_RULES(READ, HANDLE)},
+    READ(CURSOR_PEEK) = {"peek", RIGHT_READ, TAKE, RESULT_ENTRIES, READ_RULES(READ, HANDLE)},
     READ(CURSOR_GET) = {"locate a cursor", RIGHT_ANY, FIELD_CURSOR, RESULT_NUMBER, .barrier = BARRIER_FIGURES,
                         READ_RULES(ANYONE, HANDLE)},
     READ(CURSOR_LIST) = {"list cursors", RIGHT_READ, FIELD_TOPIC, RESULT_ROWS, .barrier = BARRIER_NAMES, &row_cursor,
