@@ -156,7 +156,9 @@ class Admission(Case):
         self.assertEqual(self.cli(server, "app", "register", "t") + self.cli(server, "app", "put", "t", "x"), "")
         self.assertIn("no right to append", self.cli(server, "reader", "put", "t", "y"))
         self.assertIn("no right to consume", self.cli(server, "reader", "get", "t"))
-        self.assertEqual(self.cli(server, "app", "get", "t"), "x\n")
+        self.assertIn("--rights read,write", self.cli(server, "app", "get", "t"))
+        self.credential("worker", "read,write")
+        self.assertEqual(self.cli(server, "worker", "get", "t"), "x\n")
 
     def test_notifications(self):
         server = self.single()
