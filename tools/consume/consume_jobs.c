@@ -12,15 +12,11 @@
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
 #include "service/base/outage.h"
-#include "service/base/shell_word.h"
 #include "service/consumer/late_take.h"
-#include "service/core/result_list.h"
-#include "tools/worker/state_file.h"
+#include "tools/consume/consume_results.h"
 
 #define PREDECESSOR_WAIT_MS 60000U /* longer than a server keeps the jobs of a silent client */
 #define PREDECESSOR_POLL_MS 5
-#define OUTPUT_WAIT_MS 3000U
-#define OUTPUT_POLL_MS 20
 #define LATE_TAKE_CHECK_MS 1000U
 
 bool consume_jobs_have_room(const struct consume *consume)
@@ -56,62 +52,6 @@ static struct worker_slot *find_success(const struct worker *worker, const struc
     return NULL;
 }
 
-/* Someone may have given the topic partitions since it was opened. Returns true if so. */
-static bool follow_split(struct output_topic *output, struct service *log)
-{
-    struct topic_set set = {0};
-    struct walrus_error error;
-    bool is_split = !output->set.found.is_directory &&
-                    topic_set_open(&set, log, output->name, 0, NULL, &error) == WALRUS_OK && set.found.is_directory;
-
-    topic_set_close(is_split ? &output->set : &set);
-    if (is_split)
-        output->set = set;
-    return is_split;
-}
-
-/* Results go to the name, which a rotation leaves free for a moment. Waits, and returns true to try again. */
-static bool awaits_output(const struct consume *consume, enum walrus_code code, uint64_t *until_ms)
-{
-    if (code != WALRUS_E_NOT_FOUND || !consume->follow)
-        return false;
-    *until_ms = *until_ms != 0 ? *until_ms : monotonic_ms() + OUTPUT_WAIT_MS;
-    return monotonic_ms() < *until_ms && out_idle(&std_out, OUTPUT_POLL_MS);
-}
-
-/* Without a daemon the log is closed instead, so that other commands can free space. */
-static bool outlasts_full_disk(struct consume *consume, enum walrus_code code, const struct walrus_error *error)
-{
-    return code != WALRUS_OK && look_is_served(&consume->look) && consume_awaits_space(consume, error) &&
-           out_idle(&std_out, CONSUME_SPACE_POLL_MS);
-}
-
-/* Stores the results and the extras. *is_certain becomes false if an earlier attempt may have stored them, or lost
- * them. */
-static enum walrus_code store_results(struct consume *consume, struct job_source *source, struct walrus_run run,
-                                      bool *is_lost, bool *is_certain, struct walrus_error *error)
-{
-    struct output_topic *output = &consume->output;
-    enum walrus_code code;
-    uint64_t until_ms = 0;
-
-    INVARIANT(output->result_count + output->extra_count <= output->result_capacity);
-    memcpy(output->results + output->result_count, output->extras, output->extra_count * sizeof(*output->extras));
-    do {
-        *is_certain = !source->is_repeat;
-        code = output_topic_route(output, error);
-        if (code == WALRUS_OK)
-            code = job_source_finish(source, run, output->results, output->result_count + output->extra_count, is_lost,
-                                     error);
-    } while (consume_repeats(consume, code, error) || awaits_output(consume, code, &until_ms) ||
-             outlasts_full_disk(consume, code, error) ||
-             (code != WALRUS_OK && output->name != NULL && !error_is_outage(error) &&
-              follow_split(output, source->service)));
-    output->extra_count = 0;
-    consume->lacks_space &= code != WALRUS_OK;
-    return code;
-}
-
 /* Neighbors that have succeeded share their syncs. Returns false if there are none, or each must be settled by itself.
  */
 static bool acknowledge_with_neighbors(struct consume *consume, const struct worker_slot *slot)
@@ -122,7 +62,7 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     struct walrus_error error;
     bool is_lost = false;
 
-    if (consume->pipe != NULL || consume->worker.busy_count == 1 || slot->is_call)
+    if (consume->worker.busy_count == 1 || slot->is_call)
         return false;
     while (run.first > 0 && (other = find_success(&consume->worker, consumer, run.first - 1)) != NULL)
         run.first = job_run_of(&other->entries).first;
@@ -135,7 +75,7 @@ static bool acknowledge_with_neighbors(struct consume *consume, const struct wor
     if (run.end - run.first == slot->entries.count)
         return false;
     if (consume->output.name != NULL
-            ? store_results(consume, slot->origin.source, run, &is_lost, &(bool){false}, &error) != WALRUS_OK
+            ? consume_store_results(consume, slot->origin.source, run, &is_lost, &(bool){false}, &error) != WALRUS_OK
             : !job_source_acknowledge_run(slot->origin.source, run.first, run.end - run.first))
         return false;
     while (run.first < run.end) {
@@ -163,36 +103,23 @@ static enum walrus_code finish_with_output(struct consume *consume, struct worke
     consume->output.result_count = 0;
     enum output_verdict verdict =
         output_topic_add(&consume->output, consume->output.name != NULL ? output : &(struct buffer){0});
-    if (verdict == OUTPUT_ADDED) {
-        bool is_lost = false;
+    bool is_lost = false;
 
-        if (has_answer(slot))
-            consume->output.extras[consume->output.extra_count++] =
-                (struct walrus_result){WALRUS_ANSWER, {output->bytes, output->length}};
-        if (consume->pipe != NULL && !consume->pipe->approve(consume, slot))
-            return WALRUS_OK;
-        enum walrus_code code =
-            store_results(consume, slot->origin.source, job_run_of(&slot->entries), &is_lost, &slot->is_stored, error);
-        slot->is_stored &= code == WALRUS_OK && !is_lost;
-        slot->cut_off = is_lost && slot->entries.count > 1;
-        if (code != WALRUS_E_TOO_LARGE && (code != WALRUS_E_TOO_MANY || error->system_errno == EDQUOT))
-            return code;
-        (void)snprintf(why, sizeof(why), "its output is too large: %.200s", error->message);
-    } else if (verdict == OUTPUT_TOO_MANY_LINES) {
-        (void)snprintf(why, sizeof(why), "the command printed more than the limit of %u lines", RESULTS_MAX);
-    } else if (verdict == OUTPUT_INVALID_KEY) {
-        (void)snprintf(why, sizeof(why), "a result cannot have its key: %.200s", consume->output.refusal.message);
-    } else if (verdict == OUTPUT_NO_MEMORY) {
+    if (verdict == OUTPUT_NO_MEMORY)
         return service_fail_memory(error, "store results");
-    } else {
-        (void)snprintf(
-            why, sizeof(why),
-            "the command printed binary data, which a topic of lines would damage; while the topic is empty, "
-            "run `walrus topic config %.300s framing=write`",
-            SHELL_OPERAND(consume->output.name));
+    if (verdict != OUTPUT_ADDED) {
+        worker_refuse_output(slot, why, consume_explain_verdict(&consume->output, verdict, why));
+        return WALRUS_OK;
     }
-    /* A command such as gzip prints its format for every job, so dead letters would not help. */
-    worker_refuse_output(slot, why, verdict == OUTPUT_BINARY_FILE);
+    if (has_answer(slot))
+        consume->output.extras[consume->output.extra_count++] =
+            (struct walrus_result){WALRUS_ANSWER, {output->bytes, output->length}};
+    enum walrus_code code =
+        consume_store_results(consume, slot->origin.source, slot->run, &is_lost, &(bool){false}, error);
+    slot->cut_off = is_lost && slot->entries.count > 1;
+    if (!consume_explain_size(code, error, why))
+        return code;
+    worker_refuse_output(slot, why, false);
     return WALRUS_OK;
 }
 
@@ -208,32 +135,22 @@ static enum walrus_code settle_alone(struct consume *consume, struct worker_slot
 
         /* It is not the job's fault, so the delivery must not count. */
         if (code != WALRUS_OK && !error_is_outage(error) && !service_is_cut_off(source->service))
-            (void)job_source_settle(source, &slot->entries, CONSUMER_RELEASE, "its output could not be stored",
+            (void)job_source_settle(source, slot->run, CONSUMER_RELEASE, "its output could not be stored",
                                     &(struct walrus_error){0});
         slot->cut_off |= code != WALRUS_OK;
         if (slot->outcome == CONSUMER_ACKNOWLEDGE)
             return code;
     }
-    if (consume->pipe != NULL)
-        consume->pipe->judge_failure(consume, slot);
     job_relay_describe(&slot->runner.job.errors, slot->why, source->detail);
-    return consume_settle(consume, source, &slot->entries, slot->outcome, slot->why, error);
+    return consume_settle(consume, source, slot->run, slot->outcome, slot->why, error);
 }
 
 static enum walrus_code settle(struct consume *consume, struct worker_slot *slot, struct walrus_error *error)
 {
-    worker_select(slot);
+    worker_select(&slot->origin);
     if (slot->outcome == CONSUMER_ACKNOWLEDGE && acknowledge_with_neighbors(consume, slot))
         return WALRUS_OK;
     enum walrus_code code = settle_alone(consume, slot, error);
-    if (consume->pipe != NULL) {
-        enum walrus_code settled =
-            consume->pipe->settled(consume, slot, code == WALRUS_OK ? error : &(struct walrus_error){0});
-
-        code = code == WALRUS_OK ? settled : code;
-    }
-    if (consume->worker.busy_count == 1) /* otherwise the file is that of the next batch */
-        state_file_remove();
     count_job(consume, slot);
     return code;
 }
@@ -302,7 +219,7 @@ void consume_jobs_await_predecessor(struct consume *consume)
     const uint64_t until_ms = monotonic_ms() + PREDECESSOR_WAIT_MS;
     uint64_t awaited = WALRUS_NO_JOB;
 
-    if (consume->output.name == NULL || consume->worker.job_count > 1)
+    if (consume->output.name == NULL || (consume->worker.job_count > 1 && consume->pipe == nullptr))
         return;
     do {
         struct service_cursor_report report;
@@ -350,12 +267,9 @@ enum walrus_code consume_jobs_start(struct consume *consume, struct walrus_error
                                 .printer = &consume->lane->printer,
                                 .subject = consume_subject(consume),
                                 .search = &consume->lane->search};
-    bool is_ready = true;
-    enum walrus_code code =
-        consume->pipe != NULL ? consume->pipe->prepare(consume, &origin, &is_ready, error) : WALRUS_OK;
 
-    if (!is_ready)
-        return code;
+    if (consume->pipe != nullptr)
+        return consume->pipe->run(consume, &origin, error);
     consume_count_entries(consume, worker_start(&consume->worker, &origin, &consume->entries));
     return settle_done(consume, false, error);
 }
@@ -370,8 +284,6 @@ enum walrus_code consume_jobs_wait(struct consume *consume, int ms, struct walru
      */
     bool takes_first = consume->topic_count == 1 && !worker_has_room(&consume->worker);
 
-    if (consume->pipe != NULL)
-        consume->pipe->while_running(consume);
     worker_wait(&consume->worker, ms);
     return settle_done(consume, !takes_first, error);
 }

@@ -139,8 +139,10 @@ static enum walrus_code peek(struct consume *consume, const struct walrus_read_l
     }
 }
 
-static uint32_t entries_of_next_job(const struct consume *consume)
+static uint32_t entries_of_next_job(struct consume *consume)
 {
+    if (consume->pipe != nullptr)
+        return consume->pipe->batch_entries(consume);
     uint32_t most = consume->lane->search.most > 0 ? consume->lane->search.most : consume->worker.batch_entries;
 
     return most > 1 ? (uint32_t)MIN(most, consume->printing.count - worker_count_entries(&consume->worker)) : 1;
@@ -318,7 +320,7 @@ enum walrus_code consume_ask(struct consume *consume, struct walrus_error *error
 
     consume->taken++;
     consume_count_outcome(consume, outcome, 1);
-    return consume_settle(consume, &consume->topic->source, &consume->entries, outcome, why, error);
+    return consume_settle(consume, &consume->topic->source, job_run_of(&consume->entries), outcome, why, error);
 }
 
 void consume_count_entries(struct consume *consume, uint64_t count)
@@ -354,17 +356,16 @@ bool consume_awaits_space(struct consume *consume, const struct walrus_error *er
     return true;
 }
 
-enum walrus_code consume_settle(struct consume *consume, struct job_source *source,
-                                const struct walrus_entries *entries, enum consumer_outcome outcome, const char *why,
-                                struct walrus_error *error)
+enum walrus_code consume_settle(struct consume *consume, struct job_source *source, struct walrus_run run,
+                                enum consumer_outcome outcome, const char *why, struct walrus_error *error)
 {
-    enum walrus_code code = job_source_settle(source, entries, outcome, why, error);
+    enum walrus_code code = job_source_settle(source, run, outcome, why, error);
 
     while (consume_repeats(consume, code, error))
-        code = job_source_settle(source, entries, outcome, why, error);
+        code = job_source_settle(source, run, outcome, why, error);
     /* On a full disk the jobs after it must go on, because only they can free space. */
     if (code != WALRUS_E_NO_SPACE || !is_disk_full(error) || outcome != CONSUMER_DEAD_LETTER ||
-        !job_source_postpone_letter(source, entries->items[0].sequence, error))
+        !job_source_postpone_letter(source, run.first, error))
         return code;
     if (!consume->follow && consume->status == CLI_OK)
         consume->status = CLI_IO;

@@ -64,14 +64,9 @@ struct consume_hooks {
     int (*open_lanes)(struct consume *consume); /* the topics and the output have been opened */
     bool (*rests)(struct consume *consume);     /* whether the lane's entries stay in the topic for now */
     enum walrus_code (*idle)(struct consume *consume, struct walrus_error *error); /* before a wait for entries */
-    /* The lane has taken entries. Unless it sets *is_ready, it has given them back. */
-    enum walrus_code (*prepare)(struct consume *consume, struct job_origin *origin, bool *is_ready,
-                                struct walrus_error *error);
-    void (*while_running)(struct consume *consume); /* before each wait for the command */
-    /* Before the results are stored. It may add extras, or change the slot's outcome and return false. */
-    bool (*approve)(struct consume *consume, struct worker_slot *slot);
-    void (*judge_failure)(struct consume *consume, struct worker_slot *slot); /* it may change the outcome */
-    enum walrus_code (*settled)(struct consume *consume, const struct worker_slot *slot, struct walrus_error *error);
+    uint32_t (*batch_entries)(struct consume *consume);                            /* for the lane's take */
+    /* The lane has taken entries. It runs the command, and settles them or gives them back. */
+    enum walrus_code (*run)(struct consume *consume, struct job_origin *origin, struct walrus_error *error);
 };
 
 struct consume {
@@ -166,8 +161,7 @@ void consume_count_outcome(struct consume *consume, enum consumer_outcome outcom
 bool consume_repeats(struct consume *consume, enum walrus_code code, const struct walrus_error *error);
 
 /* job_source_settle(), which is repeated during an outage. */
-enum walrus_code consume_settle(struct consume *consume, struct job_source *source,
-                                const struct walrus_entries *entries, enum consumer_outcome outcome, const char *why,
-                                struct walrus_error *error);
+enum walrus_code consume_settle(struct consume *consume, struct job_source *source, struct walrus_run run,
+                                enum consumer_outcome outcome, const char *why, struct walrus_error *error);
 
 #endif

@@ -6,6 +6,7 @@ tool_sources += files(
   'consume_loop.c',
   'consume_names.c',
   'consume_priority.c',
+  'consume_results.c',
   'consume_turn.c',
   'output_group.c',
   'output_topic.c',

@@ -1,20 +1,29 @@
 /* walrus pipe - its options. The worker of `walrus consume` does the work, with pipe_hooks.h. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "service/base/clock.h"
 #include "service/core/request.h"
-#include "tools/pipe/pipe_ahead.h"
 #include "tools/pipe/pipe_topics.h"
 #include "tools/pipe/pipe_hooks.h"
 #include "tools/pipe/pipe_record.h"
-#include "tools/pipe/pipe_trial.h"
 #include "tools/queue/cmd_consume.h"
 #include "tools/worker/state_file.h"
 
 #define BATCH_WAIT_LIMIT_NS (UINT64_C(24) * 3600 * 1000000000)
 #define TICK_MIN_NS UINT64_C(10000000)
 
-enum { KEY_BATCH_WAIT = KEY_CONSUME_END, KEY_STATE, KEY_SHOW_STATE, KEY_RESET_STATE, KEY_TICK, KEY_CHANGED, KEY_REDO };
+enum {
+    KEY_BATCH_WAIT = KEY_CONSUME_END,
+    KEY_STATE,
+    KEY_SHOW_STATE,
+    KEY_RESET_STATE,
+    KEY_TICK,
+    KEY_CHANGED,
+    KEY_REDO,
+    KEY_EACH_LINE,
+    KEY_COPROCESS
+};
 
 static struct pipe_stage stage;
 static struct produce_metadata metadata;
@@ -39,6 +48,13 @@ static void take_arguments(struct consume *consume, struct argp_state *state)
         argp_error(state, "--tick needs --follow or --timeout, because the pipe otherwise exits when it is idle");
     if (stage.redoes + stage.is_changed + (state_action != 0) > 1)
         argp_error(state, "give only one of --changed, --redo, --show-state and --reset-state");
+    if (stage.has_state && (consume->worker.job_count > 1 || consume->worker.is_coprocess))
+        argp_error(state,
+                   "--state cannot be combined with -j or --coprocess, because each run builds on the last one's file");
+    if (stage.tick_ns > 0 && consume->worker.is_coprocess)
+        argp_error(state, "--tick cannot be combined with --coprocess, which prints only in answer to a line");
+    consume->worker.collects_output = true;
+    consume_check_open_files(&consume->worker, state);
     consume->output.name = cli->arguments[1];
     consume->output.metadata = metadata.is_used ? &metadata : NULL;
     cli->argument_count = 1;
@@ -68,6 +84,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case KEY_REDO:
         stage.redoes = true;
+        return 0;
+    case KEY_EACH_LINE:
+        stage.has_each_line = true;
+        return 0;
+    case KEY_COPROCESS:
+        consume->worker.is_coprocess = true;
         return 0;
     case KEY_STATE:
         stage.has_state = true;
@@ -116,12 +138,14 @@ static int act_on_state(struct service *log, void *context)
 static int run_stage(struct consume *consume)
 {
     struct cli *cli = consume->cli;
+    struct job_command *command = &consume->worker.command;
 
-    stage.command = pipe_hash_command(&consume->worker.command);
-    stage.needs_trial = !stage.has_state && stage.batch_entries == 0;
-    const char *option = stage.needs_trial ? pipe_judge_grep(&consume->worker.command, &stage.needs_trial) : NULL;
-    if (option != NULL)
-        return pipe_refuse_filter(&stage, option);
+    stage.command = pipe_hash_command(command);
+    stage.proof = line_proof_of(command->words, command->word_count);
+    if (stage.proof.jq_filter > 0) {
+        command->jq_filter = stage.proof.jq_filter;
+        command->jq_end = stage.proof.program_end;
+    }
     if (stage.tick_ns > 0)
         cli->arguments[cli->argument_count++] = stage.tick_name;
     stage.input_ns = monotonic_ns();
@@ -135,7 +159,7 @@ static int run_stage(struct consume *consume)
         return stage.refusal;
     if (status != CLI_OK && status != CLI_NOTHING)
         return status;
-    return stage.has_held_back && !stage.is_proven && !consume->follow ? CLI_UNAVAILABLE : CLI_OK;
+    return stage.has_held_back && !stage.has_worked && !consume->follow ? CLI_UNAVAILABLE : CLI_OK;
 }
 
 static int run(struct cli *cli, int argc, char **argv)
@@ -144,19 +168,22 @@ static int run(struct cli *cli, int argc, char **argv)
 
     consume->pipe = &pipe_hooks;
     consume->takes = consume->source.runs_jobs = true;
+    if ((stage.typed = calloc((size_t)argc, sizeof(*argv))) == nullptr)
+        return cli_error(cli, CLI_UNAVAILABLE, "out of memory");
+    memcpy(stage.typed, argv + 1, (size_t)(argc - 1) * sizeof(*argv));
     int status = consume_parse_command(consume, cli, argc, argv);
     if (status != CLI_OK || (status = cli_check_topic_name(cli, cli->arguments[0])) != CLI_OK)
         return status;
     pipe_name_group(stage.group, cli->arguments[0], consume->output.name);
     consume->group = consume->has_group ? consume->group : stage.group;
-    consume->has_group = consume->worker.collects_output = true;
-    consume->worker.input_kind = JOB_INPUT_FILE; /* a pipe would need another process for a large batch */
+    consume->has_group = true;
     consume->worker.state = stage.has_state ? &stage.given_state : NULL;
     cli->only_reads = state_action == KEY_SHOW_STATE;
     status = state_action != 0 ? cli_on_log(cli, false, act_on_state, consume) : run_stage(consume);
     pipe_value_free(&stage.state);
     pipe_value_free(&stage.record_value);
-    pipe_ahead_free(&stage.ahead);
+    pipe_value_free(&stage.kept);
+    free(stage.typed);
     produce_metadata_free(&metadata);
     return status;
 }
@@ -168,12 +195,18 @@ static const struct argp_option options[] = {
     {"served", KEY_SERVED, NULL, 0,
      "use the log only through its daemon; with --follow, wait whenever the daemon is down", 0},
     {"group", 'g', "GROUP", 0, "use this group, and create it if it is missing (default: pipe:FROM:TO)", 0},
-    {"changed", KEY_CHANGED, NULL, 0, "go on with this command, although the pipe has run another one", 0},
+    {"changed", KEY_CHANGED, NULL, 0,
+     "go on, although the pipe has run another command, its input was redone, or TO was removed", 0},
     {"redo", KEY_REDO, NULL, 0,
-     "start again: move TO and the state into undo, and begin with the first entry of FROM; stop the pipe first", 0},
+     "start again: move TO and the state into undo, and begin with the first entry of FROM and its rotated topics; "
+     "stop the pipe first",
+     0},
+    {"each-line", KEY_EACH_LINE, NULL, 0, "promise that the output for a line never depends on other lines", 1},
+    {"coprocess", KEY_COPROCESS, NULL, 0,
+     "start the command once. It must print and flush one line for each line; an empty one stores nothing", 1},
+    {"jobs", 'j', "N", 0, "run up to N commands at a time; the results keep the order of the input", 1},
     {"batch", KEY_BATCH, "N", 0,
-     "give the command at most N entries at a time, and skip its trial (default: what it handles in about a second)",
-     1},
+     "give the command at most N entries at a time (default: what it handles in about a second)", 1},
     {"tick", KEY_TICK, "TIME", 0, "with --follow, run the command with an empty batch after each TIME without entries",
      1},
     {"batch-wait", KEY_BATCH_WAIT, "TIME", 0, "with --follow, let an entry wait up to TIME for its batch to fill", 1},
@@ -190,7 +223,8 @@ static const struct argp_option options[] = {
     {"dead-letter", KEY_DEAD_LETTER, "TOPIC", 0, "move an entry that makes the command fail to TOPIC, and go on", 3},
     {"retries", KEY_RETRIES, "N", 0, "first run the command up to N more times for that entry", 3},
     {"backoff", KEY_BACKOFF, "TIME", 0, "pause before the first retry (default 1s); it then doubles, up to 1m", 3},
-    {"job-timeout", KEY_JOB_TIMEOUT, "TIME", 0, "end a command that runs longer than TIME, and count it as failed", 3},
+    {"job-timeout", KEY_JOB_TIMEOUT, "TIME", 0,
+     "end a command that runs longer than TIME (a coprocess: for one line), and count it as failed", 3},
     {"stop-timeout", KEY_STOP_TIMEOUT, "TIME", 0,
      "on SIGTERM, SIGINT or SIGHUP, let the command go on for up to TIME (default: end it at once)", 3},
     {"kill-after", KEY_KILL_AFTER, "TIME", 0, "send SIGKILL this long after asking it to exit (default 5s)", 3},
@@ -206,19 +240,22 @@ const struct command cmd_pipe = {
     .arguments = "FROM TO COMMAND [ARGUMENT...]\n--show-state|--reset-state FROM TO",
     .arguments_min = 2,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Runs COMMAND for each batch of the topic FROM, and appends the lines that it prints to the topic TO. Each "
-           "result is stored exactly once and in order, even if the command, the pipe or the daemon is killed.\v"
-           "Example: walrus pipe --follow web errors grep ERROR\n"
-           "Options come before FROM. COMMAND runs without a shell, and reads the batch from its standard input. Each "
-           "pair of topics has its own group, so every pipe gets every entry.\n"
-           "Without --state or --batch, a new command first gets some lines several times, together and apart. If its "
-           "output depends on other lines, as that of sort or `sed 1d` does, the pipe refuses it with exit code 64. It "
-           "also refuses another command than its last one, unless that has failed.\n"
-           "If COMMAND is grep, it gets the option -a, and a batch without a match is no failure.\n"
-           "If the command fails, the pipe stores nothing, and halves the batch until the entry at fault is alone. "
-           "Without a dead-letter topic it then exits with code 69, and the next run begins with that entry. The exit "
-           "code is 0 if there is nothing to do.\n"
-           "--json: the command reads one object per entry, as `walrus cat --json` prints it.",
+    .doc =
+        "Runs COMMAND for each batch of the topic FROM, and appends the lines that it prints to the topic TO. Each "
+        "result is stored exactly once and in order, even if the command, the pipe or the daemon is killed.\v"
+        "Example: walrus pipe --follow web errors grep ERROR\n"
+        "Options come before FROM. COMMAND runs without a shell, and reads the batch from its standard input. Each "
+        "pair of topics has its own group, so every pipe gets every entry.\n"
+        "Unless something fails, the command sees each line once. Plain uses of grep, rg, cut, tr, sed, awk and jq "
+        "need "
+        "no option. Any other command needs --each-line, --coprocess, --state or --batch, or the pipe refuses it with "
+        "exit code 64. It also refuses another command than its last one, unless that has failed.\n"
+        "If COMMAND is grep, it gets the option -a, and a batch without a match is no failure. If it is a plain jq, "
+        "each line that it rejects is a failure.\n"
+        "If the command fails, the pipe stores nothing, and halves the batch until the entry at fault is alone. "
+        "Without a dead-letter topic it then exits with code 69, and the next run begins with that entry. The exit "
+        "code is 0 if there is nothing to do.\n"
+        "--json: the command reads one object per entry, as `walrus cat --json` prints it.",
     .options = options,
     .run = run,
 };

@@ -1,9 +1,9 @@
 /*
  * pipe_ahead.h - overlaps taking, running and storing.
  *
- * While a command runs, the pipe reads the entries after its batch by position, and claims them. A take would wait for
- * the group's only place. When the command has succeeded, the next one starts with the new state, and the results are
- * stored meanwhile. So commands still run one at a time, and no other copy gets a batch in between.
+ * Once all pieces have started, the pipe reads the entries after them by position, claims them, and adds them to its
+ * batch. A take would wait for the group's only place. So the next run can start while the last results are stored, and
+ * no other copy gets a batch in between.
  *
  * A claim ignores the group's rules. It is therefore used only where no rule could hold an entry back, and never on a
  * cluster or through the network, where a claim that has timed out could still be applied.
@@ -13,16 +13,23 @@
 
 #include "tools/pipe/pipe_stage.h"
 
-/* Call it before each wait for a command. */
-void pipe_ahead_read(struct pipe_stage *stage);
+/* Zero-initialize it for each batch, and free `read` at its end. */
+struct pipe_ahead {
+    bool has_looked; /* the caller clears it to look again */
+    unsigned claim_count;
+    struct walrus_entries read;
+};
 
-/* Starts the command for the batch after that of `slot`, if there is one. */
-void pipe_ahead_start(struct pipe_stage *stage, const struct worker_slot *slot);
+/* Adds a waiting piece to the list, and returns true, if more entries can be claimed. */
+bool pipe_ahead_claim(struct pipe_stage *stage, struct pipe_ahead *ahead, const struct job_origin *origin,
+                      struct piece *pieces);
 
-/* Call it when `slot` is settled. Unless its results are known to be stored, the next batch is void, and goes back. */
-enum walrus_code pipe_ahead_settle(struct pipe_stage *stage, const struct worker_slot *slot,
-                                   struct walrus_error *error);
-
-void pipe_ahead_free(struct pipe_ahead *ahead);
+/*
+ * The same for a command that has failed for all pieces, and has never succeeded. Only later lines can show whether it
+ * works. So this ignores the rules, and also tries a cluster. After an error, the cursor must be closed.
+ */
+[[nodiscard]] enum walrus_code pipe_ahead_claim_anyway(struct pipe_stage *stage, struct pipe_ahead *ahead,
+                                                       const struct job_origin *origin, struct piece *pieces,
+                                                       bool *has_claimed, struct walrus_error *error);
 
 #endif

@@ -3,11 +3,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "service/base/shell_word.h"
+#include "service/core/request.h"
 #include "tools/consume/consume_lanes.h"
 #include "tools/pipe/pipe_record.h"
-#include "tools/pipe/pipe_tick.h"
+#include "tools/pipe/pipe_redo.h"
 #include "tools/pipe/pipe_topics.h"
 
 /* The groups that have a cursor on the input. */
@@ -56,6 +58,80 @@ static bool lacks_delimiter(const struct consume *consume, struct topic_set *inp
            topic_set_learn(input, 0, &(struct walrus_error){0}) == WALRUS_OK && input->framing == WALRUS_FRAMING_WRITE;
 }
 
+static bool ends_with(const char *text, const char *end)
+{
+    return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+static int refuse_command(const struct pipe_stage *stage)
+{
+    const struct walrus_slice obstacle = stage->proof.obstacle;
+    struct buffer text = {0};
+
+    if (stage->proof.is_proved)
+        buffer_printf(&text, "its entries do not end with a newline");
+    else
+        buffer_printf(&text, "because of '%.*s'", (int)MIN(obstacle.length, 40), (const char *)obstacle.data);
+    buffer_printf(&text,
+                  "), so it has not run.\nEach batch is a new process. If the output for a line never depends on "
+                  "other lines, run `walrus pipe --each-line");
+    for (char **word = stage->typed; *word != nullptr; word++)
+        buffer_printf(&text, " %s", SHELL_WORD(*word));
+    const int status = cli_error(
+        stage->consume.cli, CLI_USAGE,
+        "cannot tell that this command handles each line by itself (%.*s`.\n"
+        "For a result for each batch, add --batch N. To remember earlier lines, use the file of --state. For example, "
+        "this drops only the first line:\n"
+        "  --state FROM TO awk 'BEGIN { f = ENVIRON[\"WALRUS_STATE\"]; getline n <f; close(f) } n++; END { print n >f "
+        "}'",
+        (int)text.length, text.chars);
+    buffer_free(&text);
+    return status;
+}
+
+/* The pipe cuts its input anywhere, so either the proof or the user must say that this changes no result. */
+static int check_command(struct pipe_stage *stage)
+{
+    const struct consume *consume = &stage->consume;
+    const char *format = consume->printing.format;
+    struct topic_set input = {0};
+
+    if (stage->has_each_line || stage->has_state || stage->batch_entries > 0 || consume->worker.is_coprocess)
+        return CLI_OK;
+    (void)topic_set_open(&input, consume->look.log, consume->names->name, 0, nullptr, &(struct walrus_error){0});
+    const bool is_one_by_one = lacks_delimiter(consume, &input);
+    const bool has_lines =
+        format != nullptr ? ends_with(format, "\\n") || ends_with(format, "\n") : input.framing != WALRUS_FRAMING_NUL;
+    topic_set_close(&input);
+    return is_one_by_one || (stage->proof.is_proved && has_lines) ? CLI_OK : refuse_command(stage);
+}
+
+int pipe_begin(struct consume *consume)
+{
+    struct pipe_stage *stage = pipe_of(consume);
+    struct service *log = consume->look.log;
+    struct walrus_error error = {0};
+
+    pipe_value_begin(&stage->record_value, log, cli_log_is_replica(consume->cli, log), consume->output.attributes);
+    /* Once the topic has been open, its rotation or deletion is for the worker to handle. */
+    if (stage->has_started)
+        return pipe_redo_check_output(stage);
+    int status = check_command(stage);
+    if (status != CLI_OK)
+        return status;
+    if (consume->follow && chain_update(consume->names, log, &error) == WALRUS_E_NOT_FOUND) {
+        if (!stage->awaits_input)
+            cli_note(consume->cli, "waiting for the topic '%s', which does not exist yet", consume->names->name);
+        stage->awaits_input = true;
+        return CONSUME_ALONE;
+    }
+    pipe_name_topics(stage, log);
+    if ((status = pipe_redo_check_output(stage)) != CLI_OK)
+        return status;
+    return stage->tick_ns == 0 || pipe_find_tick_home(stage, &error) == WALRUS_OK ? CLI_OK
+                                                                                  : consume_fail(consume, &error);
+}
+
 static int open_topic(struct pipe_stage *stage, struct consume_topic *topic, bool *is_group_new)
 {
     struct consume *consume = &stage->consume;
@@ -73,12 +149,10 @@ static int open_topic(struct pipe_stage *stage, struct consume_topic *topic, boo
     /* The copy that has created the group may not have come so far. Later, the setting is the user's to change. */
     if (code == WALRUS_OK && (is_new || (consume->group == stage->group && !readers.has_own && !stage->has_started)))
         code = run_one_at_a_time(consume, &error);
-    if (stage->batch_entries == 0 && lacks_delimiter(consume, &topic->set)) {
+    if (stage->batch_entries == 0 && lacks_delimiter(consume, &topic->set))
         stage->batch_entries = 1;
-        stage->needs_trial = false;
-    }
-    consume->worker.batch_entries = stage->batch_entries > 0 ? stage->batch_entries : PIPE_FIRST_BATCH_ENTRIES;
-    topic->source.takes_batches = consume->source.takes_batches = consume->worker.batch_entries > 1;
+    consume->worker.batch_entries = stage->batch_entries > 0 ? stage->batch_entries : REQUEST_TAKE_ENTRIES_MAX;
+    topic->source.takes_batches = consume->source.takes_batches = true;
     int status = code == WALRUS_OK ? CLI_OK : consume_fail(consume, &error);
     if (code == WALRUS_OK && is_new && had_state)
         status = cli_error(consume->cli, CLI_DATA,
@@ -107,7 +181,9 @@ int pipe_open_lanes(struct consume *consume)
 
     pipe_value_begin(&stage->state, log, is_replicated, consume->output.attributes);
     pipe_value_begin(&stage->record_value, log, is_replicated, consume->output.attributes);
-    stage->overlaps = !is_replicated && !cli_log_is_on_network(consume->cli);
+    pipe_value_begin(&stage->kept, log, is_replicated, consume->output.attributes);
+    consume->worker.delimiter = consume->output.delimiter;
+    stage->overlaps = !is_replicated && !cli_log_is_on_network(consume->cli) && !cli_goes_through_mount();
     for (struct consume_topic *topic = consume->topics; status == CLI_OK && topic != NULL; topic = topic->next)
         status = open_topic(stage, topic, &is_group_new);
     return status == CLI_OK ? pipe_record_open(stage, is_group_new) : status;

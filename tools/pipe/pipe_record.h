@@ -16,11 +16,12 @@ uint64_t pipe_hash_command(const struct job_command *command);
 
 /*
  * Call it when the lanes are open. Refuses another command than that of the record, or records it, and carries out
- * --redo. Returns an exit code, having printed the reason.
+ * --redo. Returns an exit code, having printed the reason, or CONSUME_ALONE.
  */
 int pipe_record_open(struct pipe_stage *stage, bool is_group_new);
 
-/* Call it once the lane has taken entries. Sets stage->refusal if another command has taken over. */
+/* Call it once the lane has taken entries. Sets stage->refusal if another command has taken over, or the input was
+ * redone. */
 enum walrus_code pipe_record_read(struct pipe_stage *stage, struct walrus_error *error);
 
 /* Adds the record to the results of a batch that has succeeded, unless it stays the same. */

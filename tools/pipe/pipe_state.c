@@ -85,6 +85,7 @@ bool pipe_state_collect(struct pipe_stage *stage, struct worker_slot *slot)
     char why[JOB_WHY_MAX];
     int failure = state_file_read(&stage->state.changed);
 
+    stage->given_state = (struct walrus_slice){stage->state.changed.bytes, stage->state.changed.length};
     if (failure == 0)
         return true;
     if (failure == EFBIG)

@@ -20,7 +20,8 @@ enum walrus_code pipe_state_begin(struct pipe_stage *stage, bool *is_alone, stru
 /* Returns when the group holds no entry, or the command is told to stop. */
 enum walrus_code pipe_state_await_turn(const struct pipe_stage *stage, struct walrus_error *error);
 
-/* Reads the command's file into stage->state.changed. After false, the slot's outcome stops the pipe. */
+/* Reads the command's file into stage->state.changed, for the next run too. After false, the slot's outcome stops the
+ * pipe. */
 bool pipe_state_collect(struct pipe_stage *stage, struct worker_slot *slot);
 
 #endif

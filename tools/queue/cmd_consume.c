@@ -32,7 +32,7 @@ static unsigned parse_jobs(const char *argument, struct argp_state *state)
     return (unsigned)count;
 }
 
-static void check_open_files(const struct worker *worker, struct argp_state *state)
+void consume_check_open_files(const struct worker *worker, struct argp_state *state)
 {
     unsigned needed = worker->job_count * (WORKER_FILES_PER_JOB + (worker->collects_output ? 2 : 0)) + SPARE_FILES;
     struct rlimit files;
@@ -110,7 +110,7 @@ static void check_options(struct consume *consume, struct argp_state *state)
         argp_error(state, "--batch cannot be combined with {} or $1: a batch is read from standard input");
     if (command->script == nullptr && command->argument_use == JOB_ARGUMENT_NEEDED && !command->keeps_input)
         consume->worker.input_kind = JOB_INPUT_NONE;
-    check_open_files(&consume->worker, state);
+    consume_check_open_files(&consume->worker, state);
     if (runs_jobs && consume->has_ack && !consume->takes)
         argp_error(state, "--exec cannot be combined with --ack=auto: the command's exit code acknowledges the entry");
     consume->takes = consume->takes || runs_jobs;

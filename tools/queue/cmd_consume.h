@@ -32,4 +32,7 @@ int consume_parse_command(struct consume *consume, struct cli *cli, int argc, ch
 /* Does the work of the parsed command. */
 int consume_run(struct consume *consume);
 
+/* Exits with a usage error if the process may not open enough files for its jobs. */
+void consume_check_open_files(const struct worker *worker, struct argp_state *state);
+
 #endif

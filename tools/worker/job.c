@@ -19,10 +19,14 @@
 #define POLL_MS 10         /* where nothing wakes us */
 #define SIGNAL_POLL_MS 200 /* the thread that gets a stop signal may be waiting for the log */
 
+constexpr uint64_t FLUSH_HINT_NS = 2'000'000'000;
+
 struct run {
     struct job *job;
     struct job_processes processes;
-    int pidfd; /* of the leader; -1 where the kernel has none */
+    int pidfd;         /* of the leader; -1 where the kernel has none */
+    uint64_t began_ns; /* or when a coprocess last answered, because each line has its own time */
+    uint64_t timeout_at_ns;
 };
 
 static atomic_bool interrupted_again;
@@ -47,6 +51,10 @@ void job_identify(struct job *job)
 {
     struct job_identity *identity = &job->record->identity;
 
+    if (job->coprocess.leader != 0) {
+        *identity = job->coprocess.identity;
+        return;
+    }
     (void)snprintf(identity->mark, sizeof(identity->mark), "%d-%" PRIu64, (int)getpid(), monotonic_ns());
     identity->own_session = job->limits.stop_ns > 0 || !has_terminal();
 }
@@ -112,9 +120,17 @@ static bool leader_exited(const struct run *run, bool *succeeded)
     return status != 0 || info.si_pid != 0;
 }
 
+static bool has_answered(const struct job *job)
+{
+    return job->dialog.asked > 0 && job->dialog.answered == job->dialog.asked && !job->dialog.has_excess;
+}
+
 /* After a success, the processes that the leader has left may still add to its output. */
 static bool has_finished(const struct run *run, bool *succeeded)
 {
+    *succeeded = true;
+    if (has_answered(run->job))
+        return true;
     return leader_exited(run, succeeded) && (!*succeeded || run->job->output.fd < 0);
 }
 
@@ -148,7 +164,9 @@ static bool await_events(struct job *job, struct pollfd *events, size_t count, i
     events[AT_ERRORS] = job_relay_event(&job->errors);
     if (poll(events, count, ms) <= 0)
         return false;
-    if (events[AT_OUTPUT].revents != 0)
+    if (events[AT_OUTPUT].revents != 0 && job->dialog.asked > 0)
+        (void)job_dialog_receive(&job->dialog, &job->output);
+    else if (events[AT_OUTPUT].revents != 0)
         job_output_read(&job->output);
     if (events[AT_PRINTED].revents != 0)
         job_relay_move(&job->printed);
@@ -164,18 +182,52 @@ static bool await_daemon_loss(struct job *job, int ms)
     return await_events(job, events, COMMON_EVENTS, ms) && events[AT_DAEMON].revents != 0;
 }
 
-/* Sleeps until the leader or the feeder exits, output comes, the daemon is lost, the worker wakes us, or for `ms`. */
-static void watch(const struct run *run, int ms)
+static void start_clock(struct run *run)
 {
-    enum { AT_FEEDER = COMMON_EVENTS, AT_WAKE, AT_LEADER, EVENT_COUNT };
+    const struct job *job = run->job;
+    const struct job_limits *limits = &job->limits;
+
+    run->began_ns = monotonic_ns();
+    run->timeout_at_ns = limits->timeout_ns > 0 ? later_by(run->began_ns, limits->timeout_ns) : NEVER;
+    if (job->ends_by_ns > 0)
+        run->timeout_at_ns = MIN(run->timeout_at_ns, job->ends_by_ns - limits->kill_after_ns);
+    job->record->ends_by_ns = limits->timeout_ns > 0 ? later_by(run->timeout_at_ns, limits->kill_after_ns) : 0;
+}
+
+/* A coprocess that has answered a whole job does flush. */
+static void hint_at_flush(const struct run *run)
+{
+    static atomic_flag has_told = ATOMIC_FLAG_INIT;
+    const struct job *job = run->job;
+
+    if (job->dialog.asked > 0 && !job->result.was_up && !has_answered(job) &&
+        monotonic_ns() >= MIN(run->began_ns + FLUSH_HINT_NS, run->timeout_at_ns) &&
+        job_dialog_unread_bytes(&job->dialog) == 0 && !atomic_flag_test_and_set(&has_told))
+        cli_error(job->cli, 0,
+                  "the command has read its input, but has not answered yet; it must print one line for each line, and "
+                  "flush it, as with `python3 -u`, `sed -u`, `jq --unbuffered`, or fflush() in gawk");
+}
+
+/* Sleeps until the leader or the feeder exits, output comes, the daemon is lost, the worker wakes us, or for `ms`. */
+static void watch(struct run *run, int ms)
+{
+    enum { AT_FEEDER = COMMON_EVENTS, AT_WAKE, AT_LEADER, AT_DIALOG, EVENT_COUNT };
     struct job *job = run->job;
     bool awaits_only_output = job->output.fd >= 0 && leader_exited(run, NULL);
     struct pollfd events[EVENT_COUNT] = {[AT_FEEDER] = {.fd = job->input.anchor},
                                          [AT_WAKE] = {.fd = job->wake_fd, .events = POLLIN},
                                          [AT_LEADER] = {.fd = awaits_only_output ? -1 : run->pidfd, .events = POLLIN}};
+    const size_t answered = job->dialog.answered;
 
-    if (!await_events(job, events, EVENT_COUNT, ms))
+    job_dialog_send(&job->dialog);
+    const bool sends = job->dialog.sent_bytes < job->dialog.text.length && !job->output.rests;
+    events[AT_DIALOG] = (struct pollfd){.fd = sends ? job->dialog.fd : -1, .events = POLLOUT};
+    if (!await_events(job, events, EVENT_COUNT, ms)) {
+        hint_at_flush(run);
         return;
+    }
+    if (job->dialog.answered > answered)
+        start_clock(run);
     job->result.cut_off = events[AT_DAEMON].revents != 0;
     job->result.starved = events[AT_FEEDER].revents != 0 && !job_input_complete(&job->input);
     if (events[AT_WAKE].revents != 0)
@@ -192,15 +244,16 @@ static bool may_go_on(const struct run *run)
     const struct job *job = run->job;
     bool succeeded;
 
-    return !has_finished(run, &succeeded) && !is_broken(job) && !job->is_lost && job->output.lost_errno == 0;
+    return !has_finished(run, &succeeded) && !is_broken(job) && !job->is_lost && job->output.lost_errno == 0 &&
+           !job->dialog.has_excess;
 }
 
-static void await_leader(const struct run *run, uint64_t deadline_ns, bool (*give_up)(void))
+static void await_leader(struct run *run, uint64_t stop_at_ns, bool (*give_up)(void))
 {
     uint64_t now_ns;
 
-    while (may_go_on(run) && !give_up() && (now_ns = monotonic_ns()) < deadline_ns) {
-        uint64_t left_ms = (deadline_ns - now_ns) / 1000000U + 1;
+    while (may_go_on(run) && !give_up() && (now_ns = monotonic_ns()) < MIN(stop_at_ns, run->timeout_at_ns)) {
+        uint64_t left_ms = (MIN(stop_at_ns, run->timeout_at_ns) - now_ns) / 1000000U + 1;
         uint64_t most_ms = run->pidfd >= 0 ? SIGNAL_POLL_MS : POLL_MS;
 
         watch(run, (int)MIN(left_ms, most_ms));
@@ -213,7 +266,7 @@ static void on_second_interrupt(int number)
     interrupted_again = true;
 }
 
-static void let_finish(const struct run *run, uint64_t timeout_at_ns)
+static void let_finish(struct run *run)
 {
     static atomic_flag has_told = ATOMIC_FLAG_INIT;
     const struct job *job = run->job;
@@ -225,7 +278,7 @@ static void let_finish(const struct run *run, uint64_t timeout_at_ns)
         cli_error(job->cli, 0, "stopping: waiting up to %s for the running job; press Ctrl-C to end it now",
                   duration_text(job->limits.stop_ns, time));
     }
-    await_leader(run, MIN(stop_at_ns, timeout_at_ns), is_interrupted_again);
+    await_leader(run, stop_at_ns, is_interrupted_again);
 }
 
 /* ---- ending ---- */
@@ -259,30 +312,37 @@ static void end_processes(struct run *run, int signal_number)
     }
 }
 
-static void supervise(struct run *run, uint64_t timeout_at_ns)
+static void supervise(struct run *run)
 {
     struct job *job = run->job;
     struct job_result *result = &job->result;
     bool succeeded;
 
-    await_leader(run, timeout_at_ns, is_told_to_stop);
+    await_leader(run, NEVER, is_told_to_stop);
     if (job->limits.stop_ns > 0 && is_told_to_stop() && may_go_on(run))
-        let_finish(run, timeout_at_ns);
+        let_finish(run);
     result->was_ended = !has_finished(run, &succeeded);
     if (!result->was_ended && succeeded)
         return;
+    /* What a coprocess prints after a signal is no answer. */
+    if (job->dialog.asked > 0) {
+        while (!result->was_ended && !is_told_to_stop() && job_dialog_receive(&job->dialog, &job->output))
+            continue;
+        job_output_close(&job->output);
+    }
     /* No time to clean up: the next daemon hands the entry out again as soon as it runs. */
     if (is_broken(job)) {
         job_processes_kill(&run->processes);
         return;
     }
-    result->timed_out = job->record->was_overdue || (result->was_ended && monotonic_ns() >= timeout_at_ns);
+    result->timed_out = job->record->was_overdue || (result->was_ended && monotonic_ns() >= run->timeout_at_ns);
     end_processes(run, result->was_ended && !result->timed_out && is_told_to_stop() ? cli_stop_signal() : SIGTERM);
 }
 
 static void close_streams(struct job *job)
 {
     job_input_close(&job->input);
+    job_dialog_close(&job->dialog);
     job_output_close(&job->output);
     /* If the errors are in the middle of a write, the output may have to wait for them. */
     const bool errors_come_first = job_relay_is_writing(&job->errors);
@@ -290,38 +350,88 @@ static void close_streams(struct job *job)
     job_relay_close(errors_come_first ? &job->printed : &job->errors);
 }
 
+static void reap(struct run *run)
+{
+    (void)waitpid(run->processes.leader, &run->job->result.wait_status, 0);
+    job_processes_free(&run->processes);
+    run->job->coprocess = (struct job_processes){0};
+    close_streams(run->job);
+}
+
 void job_run(struct job *job)
 {
-    const struct job_limits *limits = &job->limits;
     struct job_record *record = job->record;
-    uint64_t timeout_at_ns = limits->timeout_ns > 0 ? later_by(monotonic_ns(), limits->timeout_ns) : NEVER;
+    struct job_result *result = &job->result;
+    struct run run = {.job = job, .processes = job->coprocess};
 
-    if (job->ends_by_ns > 0)
-        timeout_at_ns = MIN(timeout_at_ns, job->ends_by_ns - limits->kill_after_ns);
-    record->ends_by_ns = limits->timeout_ns > 0 ? later_by(timeout_at_ns, limits->kill_after_ns) : 0;
+    start_clock(&run);
     record->was_overdue = false;
     record->start_failure = 0;
-    job->result = (struct job_result){.wait_status = -1};
-    pid_t leader = start_leader(job);
-    if (leader < 0) {
-        job->result.start_failure = errno;
+    record->leader = job->coprocess.leader;
+    *result = (struct job_result){.wait_status = -1, .was_up = job->coprocess.leader != 0};
+    if (result->was_up)
+        (void)job_dialog_receive(&job->dialog, &job->output); /* nothing is asked yet, so it would be excess */
+    else
+        run.processes = (struct job_processes){.identity = record->identity, .leader = start_leader(job)};
+    if (run.processes.leader < 0) {
+        result->start_failure = errno;
         close_streams(job);
         return;
     }
     job_output_hand_over(&job->output);
     job_relay_hand_over(&job->printed);
     job_relay_hand_over(&job->errors);
-    struct run run = {.job = job,
-                      .processes = {.identity = record->identity, .leader = leader},
-                      .pidfd = (int)syscall(SYS_pidfd_open, leader, 0)};
-    supervise(&run, timeout_at_ns);
-    job->result.start_failure = record->start_failure;
-    job->result.left_input = job_input_has_rest(&job->input);
-    job->result.left_all = job->result.left_input && lseek(job->input.fd, 0, SEEK_CUR) == 0;
-    record->leader = 0;
-    (void)waitpid(leader, &job->result.wait_status, 0);
+    job->output.rests = false;
+    run.pidfd = (int)syscall(SYS_pidfd_open, run.processes.leader, 0);
+    supervise(&run);
+    result->start_failure = record->start_failure;
+    if (job->dialog.asked > 0) {
+        result->left_all = job->dialog.answered == 0 && job_dialog_unread_bytes(&job->dialog) == job->dialog.sent_bytes;
+    } else {
+        result->left_input = job_input_has_rest(&job->input);
+        result->left_all = result->left_input && lseek(job->input.fd, 0, SEEK_CUR) == 0;
+    }
+    record->leader = 0; /* an idle coprocess has no entry, so it may outlive the guard */
     if (run.pidfd >= 0)
         close(run.pidfd);
-    job_processes_free(&run.processes);
-    close_streams(job);
+    if (has_answered(job) && job->output.fd >= 0)
+        job->coprocess = run.processes;
+    else
+        reap(&run);
+}
+
+/* ---- a coprocess between two jobs ---- */
+
+void job_sleep(struct job *job)
+{
+    const bool is_up = job->coprocess.leader != 0;
+    struct pollfd events[2] = {{.fd = job->wake_fd, .events = POLLIN}};
+
+    while (is_up && events[0].revents == 0) {
+        events[1] = job_relay_event(&job->errors);
+        if (poll(events, 2, -1) > 0 && events[1].revents != 0)
+            job_relay_move(&job->errors);
+    }
+    (void)eventfd_read(job->wake_fd, &(eventfd_t){0});
+}
+
+void job_dismiss(struct job *job)
+{
+    struct run run = {.job = job, .processes = job->coprocess};
+    const uint64_t until_ns = later_by(monotonic_ns(), job->limits.kill_after_ns);
+
+    if (run.processes.leader == 0)
+        return;
+    job->limits.daemon_fd = -1;
+    job->dialog.asked = 0;
+    job_dialog_close(&job->dialog);
+    while (!leader_exited(&run, nullptr) && monotonic_ns() < until_ns)
+        (void)await_daemon_loss(job, 1);
+    if (!leader_exited(&run, nullptr))
+        end_processes(&run, SIGTERM);
+    if (job->output.fd >= 0)
+        job_output_read(&job->output);
+    if (job->output.bytes.length > 0)
+        cli_error(job->cli, 0, "the command has printed more lines than it has read; the last ones were not stored");
+    reap(&run);
 }

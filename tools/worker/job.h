@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "tools/cli/cli.h"
+#include "tools/worker/job_dialog.h"
 #include "tools/worker/job_guard.h"
 #include "tools/worker/job_input.h"
 #include "tools/worker/job_output.h"
@@ -29,7 +30,8 @@ struct job_result {
     bool cut_off;    /* the daemon was lost, so another worker may get the entry */
     bool starved;    /* the feeder died before the job had the whole entry */
     bool left_input; /* see job_input_has_rest() */
-    bool left_all;   /* and it is a file of which the job has read nothing */
+    bool left_all;   /* and it is a file of which the job has read nothing; for a coprocess, without left_input */
+    bool was_up;     /* the coprocess had answered an earlier job */
 };
 
 /* While job_run() runs, other threads may only set `is_lost` and write to `wake_fd`. */
@@ -50,6 +52,10 @@ struct job {
     int wake_fd;               /* an eventfd that makes job_run() look at `is_lost` and at stop signals */
     atomic_bool is_lost;       /* the log has taken the entry away, so the command must end */
     struct job_result result;
+
+    /* A coprocess that has answered all lines stays up, with its streams, and the next job_run() goes on with it. */
+    struct job_dialog dialog;
+    struct job_processes coprocess; /* its leader is 0 unless it is up between two jobs */
 };
 
 /*
@@ -64,6 +70,12 @@ void job_identify(struct job *job);
  * its processes runs any more on return. The calling thread must have all signals blocked.
  */
 void job_run(struct job *job);
+
+/* Waits for `wake_fd`. Meanwhile it passes on the messages of a coprocess. */
+void job_sleep(struct job *job);
+
+/* If a coprocess is up, closes its input, and ends it unless it exits. Call it on the thread of job_run(). */
+void job_dismiss(struct job *job);
 
 /* Whether the connection to the daemon has ended. */
 bool job_daemon_is_lost(const struct job_limits *limits);

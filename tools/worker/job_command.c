@@ -217,7 +217,12 @@ char **job_command_arguments(const struct job_command *command, const char *job)
     if (command->script != NULL)
         buffer_printf(&text, JOB_SHELL "%c-c%c" SCRIPT_START "%s%c", '\0', '\0', command->script, '\0');
     for (unsigned i = 0; i < command->word_count; i++) {
+        /* Otherwise jq goes on after an error, and its exit code tells only about the last line. */
+        if (i > 0 && i == command->jq_filter)
+            buffer_printf(&text, "inputs | ");
         add_word(&text, command, command->words[i], job);
+        if (i + 1 == command->jq_end)
+            add_word(&text, command, "-n", nullptr);
         /* Otherwise a zero byte or an invalid character makes grep drop matching lines. */
         if (i + 1 == command->grep_end)
             add_word(&text, command, "-a", NULL);

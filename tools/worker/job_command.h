@@ -21,8 +21,10 @@ struct job_command {
     bool keeps_input;                   /* --stdin was given, so a command with a placeholder also reads the job */
     enum job_argument_use argument_use; /* set by job_command_check() */
     bool is_filter;                     /* of `walrus pipe`, where {} is an ordinary word */
-    bool seeks;        /* the filter, such as wc or tac, can handle a whole file without reading it to its end */
-    unsigned grep_end; /* if the filter is grep: the number of words up to that one. Exit code 1 is then a success */
+    bool seeks;         /* the filter, such as wc or tac, can handle a whole file without reading it to its end */
+    unsigned grep_end;  /* if the filter is grep: the number of words up to that one. Exit code 1 is then a success */
+    unsigned jq_filter; /* the index of a filter of jq that is to run as `-n 'inputs | FILTER'`, or 0 */
+    unsigned jq_end;    /* then the number of words up to jq itself */
 };
 
 void job_command_set_filter(struct job_command *command, char *const *words, unsigned word_count);

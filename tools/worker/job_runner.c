@@ -11,13 +11,14 @@ static void *run_jobs(void *context)
     struct job_runner *runner = context;
 
     while (runner->state != RUNNER_CLOSING) {
-        (void)eventfd_read(runner->job.wake_fd, &(eventfd_t){0});
+        job_sleep(&runner->job);
         if (runner->state != RUNNER_BUSY)
             continue;
         job_run(&runner->job);
         runner->state = RUNNER_IDLE;
         (void)eventfd_write(runner->ended_fd, 1);
     }
+    job_dismiss(&runner->job);
     return NULL;
 }
 

@@ -150,8 +150,8 @@ bool job_source_has_lost(const struct job_source *source, struct walrus_run run)
            service_group_find(source->service, source->group, &group, &error) == WALRUS_OK;
 }
 
-static enum walrus_code submit(const struct job_source *source, const struct walrus_entries *entries,
-                               enum consumer_outcome outcome, struct consumer_tally *tally, struct walrus_error *error)
+static enum walrus_code submit(const struct job_source *source, struct walrus_run run, enum consumer_outcome outcome,
+                               struct consumer_tally *tally, struct walrus_error *error)
 {
     bool may_move = outcome == CONSUMER_DEAD_LETTER || source->rules.max_deliveries > 0;
     const struct consumer_rules rules = {.settings = source->rules,
@@ -161,7 +161,7 @@ static enum walrus_code submit(const struct job_source *source, const struct wal
 
     if (outcome == CONSUMER_REJECT && rules.settings.max_deliveries == 0 && !rules.has_delay)
         outcome = CONSUMER_GIVE_BACK;
-    return consumer_settle_run(source->consumer, job_run_of(entries), outcome, &rules, tally, error);
+    return consumer_settle_run(source->consumer, run, outcome, &rules, tally, error);
 }
 
 bool job_source_acknowledge_run(struct job_source *source, uint64_t first, uint64_t count)
@@ -246,14 +246,13 @@ enum walrus_code job_source_finish(struct job_source *source, struct walrus_run 
     return code;
 }
 
-enum walrus_code job_source_settle(struct job_source *source, const struct walrus_entries *entries,
-                                   enum consumer_outcome outcome, const char *why, struct walrus_error *error)
+enum walrus_code job_source_settle(struct job_source *source, struct walrus_run run, enum consumer_outcome outcome,
+                                   const char *why, struct walrus_error *error)
 {
-    const struct walrus_run run = job_run_of(entries);
     struct consumer_tally tally = {0};
     if (outcome == CONSUMER_REJECT)
         choose_backoff(source, run.first);
-    enum walrus_code code = submit(source, entries, outcome, &tally, error);
+    enum walrus_code code = submit(source, run, outcome, &tally, error);
     char delay[NUMBER_TEXT_MAX];
     char name[JOB_NAME_MAX];
 

@@ -58,6 +58,14 @@ static inline struct walrus_run job_run_of(const struct walrus_entries *entries)
     return (struct walrus_run){entries->items[0].sequence, entries->items[0].sequence + entries->count};
 }
 
+/* What becomes of a single entry that has failed. CONSUMER_GIVE_BACK means that the worker must stop. */
+static inline enum consumer_outcome job_source_outcome_of_failure(const struct job_source *source)
+{
+    if (source->rules.max_deliveries > 0)
+        return CONSUMER_REJECT;
+    return source->rules.dead_letter[0] != '\0' ? CONSUMER_DEAD_LETTER : CONSUMER_GIVE_BACK;
+}
+
 #define JOB_NAME_MAX 72
 
 /* For notes: "entry 7", or "the batch of entries 7 to 9". Returns `text`. */
@@ -90,7 +98,7 @@ enum walrus_code job_source_finish(struct job_source *source, struct walrus_run 
 
 /* Ends the hold. `why` says how a job failed, for the notes. An entry that was lost meanwhile is only reported.
  * The call may be repeated after a failure. */
-enum walrus_code job_source_settle(struct job_source *source, const struct walrus_entries *entries,
-                                   enum consumer_outcome outcome, const char *why, struct walrus_error *error);
+enum walrus_code job_source_settle(struct job_source *source, struct walrus_run run, enum consumer_outcome outcome,
+                                   const char *why, struct walrus_error *error);
 
 #endif

@@ -2,6 +2,7 @@ tool_sources += files(
   'job.c',
   'job_blame.c',
   'job_command.c',
+  'job_dialog.c',
   'job_environment.c',
   'job_guard.c',
   'job_input.c',
@@ -14,4 +15,5 @@ tool_sources += files(
   'shell_text.c',
   'state_file.c',
   'worker.c',
+  'worker_slot.c',
 )

@@ -1,8 +1,6 @@
 #include "tools/worker/worker.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,9 +14,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
-#include "service/parse/rule_text.h"
 #include "service/parse/words.h"
-#include "tools/cli/child.h"
 #include "tools/worker/delivery_time.h"
 #include "tools/worker/state_file.h"
 
@@ -33,7 +29,8 @@
 int worker_open(struct worker *worker)
 {
     /* A single job is settled before the next is taken, so that a kill repeats no other. */
-    unsigned spare_count = worker->job_count > 1 ? MIN(worker->job_count, SPARE_SLOTS_MAX) : worker->command.is_filter;
+    unsigned spare_count =
+        worker->job_count > 1 && !worker->command.is_filter ? MIN(worker->job_count, SPARE_SLOTS_MAX) : 0;
 
     worker->slot_count = MIN(worker->job_count + spare_count, WORKER_JOBS_MAX);
     worker->ended_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
@@ -55,6 +52,7 @@ void worker_close(struct worker *worker)
         buffer_free(&slot->runner.job.output.bytes);
         job_environment_free(&slot->environment);
         buffer_free(&slot->argument);
+        buffer_free(&slot->answers);
         free(slot->arguments);
         walrus_entries_free(&slot->entries);
     }
@@ -102,274 +100,28 @@ bool worker_has_room(const struct worker *worker)
 {
     if (worker->busy_count == 0)
         return true;
-    /* A guard that was killed can be replaced only between jobs. A pipe fills its second slot itself. */
-    if (worker->busy_count == worker->slot_count || worker->guard.pid <= 0 || worker->command.is_filter)
+    /* A guard that was killed can be replaced only between jobs. */
+    if (worker->busy_count == worker->slot_count || worker->guard.pid <= 0)
         return false;
     return worker->busy_count - worker_count_successes(worker) < worker->job_count;
 }
 
-void worker_select(const struct worker_slot *slot)
+void worker_select(const struct job_origin *origin)
 {
-    job_source_use(slot->origin.source, slot->origin.topic, slot->origin.consumer);
-    cli_set_subject(slot->origin.subject);
+    job_source_use(origin->source, origin->topic, origin->consumer);
+    cli_set_subject(origin->subject);
 }
 
 void worker_free_slot(struct worker *worker, struct worker_slot *slot)
 {
-    INVARIANT(slot->state == SLOT_DONE);
-    slot->state = SLOT_FREE;
+    slot_set_state(slot, SLOT_FREE);
     worker->busy_count--;
-}
-
-static uint64_t sequence_of(const struct worker_slot *slot)
-{
-    return slot->entries.items[0].sequence;
-}
-
-static bool collects_output(const struct worker *worker, const struct worker_slot *slot)
-{
-    return worker->collects_output || slot->is_call;
-}
-
-/* ---- how a job ends ---- */
-
-static void finish(struct worker_slot *slot, enum consumer_outcome outcome)
-{
-    slot->outcome = outcome;
-    slot->state = SLOT_DONE;
-}
-
-static void explain(struct worker_slot *slot, const char *why)
-{
-    (void)snprintf(slot->why, sizeof(slot->why), "%s", why);
-}
-
-/* The delivery does not count, and no other job is taken. */
-static void finish_by_own_fault(struct worker_slot *slot)
-{
-    slot->stops_worker = true;
-    finish(slot, CONSUMER_RELEASE);
-}
-
-static void finish_without_start(const struct worker *worker, struct worker_slot *slot, int failure)
-{
-    if (worker->command.script != NULL)
-        (void)snprintf(slot->why, sizeof(slot->why), "cannot start the command: %s", strerror(failure));
-    else
-        (void)snprintf(slot->why, sizeof(slot->why), "cannot run '%.200s': %s", worker->command.words[0],
-                       strerror(failure));
-    finish_by_own_fault(slot);
-}
-
-static void finish_without_daemon(const struct worker *worker, struct worker_slot *slot, const char *what)
-{
-    cli_note(worker->cli, "%s: the daemon is gone, so the job %s; the %s will be delivered again", slot->name, what,
-             noun_for(slot->entries.count, "entry", "entries"));
-    explain(slot, "the daemon was lost");
-    slot->cut_off = true;
-    finish(slot, CONSUMER_RELEASE);
-}
-
-/* Settling reports the loss. */
-static void finish_as_lost(struct worker_slot *slot)
-{
-    explain(slot, "the job was taken away");
-    slot->cut_off = true;
-    finish(slot, CONSUMER_RELEASE);
-}
-
-static void finish_as_failed(struct worker_slot *slot)
-{
-    const struct walrus_queue_settings *rules = &slot->origin.source->rules;
-
-    if (slot->entries.count > 1) {
-        *slot->origin.search =
-            (struct batch_search){(uint32_t)(slot->entries.count + 1) / 2, job_run_of(&slot->entries).end};
-        slot->is_split = true;
-        finish(slot, CONSUMER_RELEASE);
-    } else if (rules->max_deliveries > 0) {
-        finish(slot, CONSUMER_REJECT);
-    } else if (rules->dead_letter[0] != '\0') {
-        finish(slot, CONSUMER_DEAD_LETTER);
-    } else {
-        slot->stops_worker = true;
-        finish(slot, CONSUMER_GIVE_BACK);
-    }
-}
-
-void worker_release(struct worker_slot *slot, const char *why)
-{
-    explain(slot, why);
-    finish(slot, CONSUMER_RELEASE);
-}
-
-void worker_refuse_output(struct worker_slot *slot, const char *why, bool is_own_fault)
-{
-    explain(slot, why);
-    if (is_own_fault)
-        finish_by_own_fault(slot);
-    else
-        finish_as_failed(slot);
-}
-
-static void retry_or_fail(const struct worker *worker, struct worker_slot *slot)
-{
-    char pause[NUMBER_TEXT_MAX];
-
-    if (slot->attempt > worker->retries || slot->entries.count > 1) {
-        finish_as_failed(slot);
-        return;
-    }
-    cli_note(worker->cli, "%s: %s; retry %" PRIu64 " of %" PRIu64 " in %s", slot->name, slot->why, slot->attempt,
-             worker->retries, duration_text(slot->pause_ns, pause));
-    slot->retry_at_ns = monotonic_ns() + slot->pause_ns;
-    slot->pause_ns = retry_pause_after(slot->pause_ns);
-    slot->state = SLOT_PAUSED;
-}
-
-/* A batch is halved as for any failure, until the job at fault is alone. */
-static void fail_for_good(struct worker_slot *slot)
-{
-    if (slot->entries.count == 1 && slot->origin.source->rules.dead_letter[0] != '\0')
-        finish(slot, CONSUMER_DEAD_LETTER);
-    else
-        finish_as_failed(slot);
-}
-
-static bool has_success_code(const struct job *job)
-{
-    return WIFEXITED(job->result.wait_status) && WEXITSTATUS(job->result.wait_status) <= job->last_success_code;
-}
-
-static void explain_failure(struct worker_slot *slot, const struct job_result *result)
-{
-    const struct group_rules rules = {.queue.job_timeout_ms = (uint32_t)(slot->timeout_ns / NS_PER_MS)};
-    char text[CHILD_END_MAX];
-    char timeout[RULE_TEXT_MAX];
-
-    if (result->timed_out)
-        (void)snprintf(slot->why, sizeof(slot->why), "the command did not finish within %s (--job-timeout)",
-                       rule_text(&group_rule_table.rows[GROUP_JOB_TIMEOUT], &rules, timeout));
-    else if (has_success_code(&slot->runner.job))
-        explain(slot, "the command was ended before its output was complete");
-    else
-        (void)snprintf(slot->why, sizeof(slot->why), "the command %s", child_end_text(result->wait_status, text));
-}
-
-static void judge_failure(const struct worker *worker, struct worker_slot *slot, const struct job_result *result)
-{
-    char why[JOB_WHY_MAX];
-
-    explain_failure(slot, result);
-    if (result->starved) {
-        explain(slot, "the process that wrote the entry to the command was killed");
-        finish_by_own_fault(slot);
-    } else if (cli_stop_signal() != 0) {
-        /* Without --stop-timeout, a Ctrl-C also reaches the job itself. */
-        bool was_stopped = !result->timed_out && (result->was_ended || worker->limits.stop_ns == 0);
-
-        finish(slot, was_stopped || slot->entries.count > 1 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK);
-    } else if (!result->was_ended && !result->timed_out && WIFEXITED(result->wait_status) &&
-               worker->fails_on[WEXITSTATUS(result->wait_status)]) {
-        fail_for_good(slot);
-    } else if (!result->was_ended && !result->timed_out &&
-               job_blame_worker(&worker->command, result->wait_status, !collects_output(worker, slot), why)) {
-        explain(slot, why);
-        finish_by_own_fault(slot);
-    } else {
-        if (worker->collects_output || worker->batch_entries > 0)
-            job_command_explain_grep(worker->cli, &worker->command, result->wait_status);
-        retry_or_fail(worker, slot);
-    }
-}
-
-static void widen_batches(const struct worker *worker, const struct worker_slot *slot)
-{
-    struct batch_search *search = slot->origin.search;
-
-    if (job_run_of(&slot->entries).end >= search->end)
-        search->most = search->most * 2 < worker->batch_entries ? search->most * 2 : 0;
-}
-
-/* Halving the batch would run its first entries again and again, so the worker stops instead. */
-static void finish_as_unread(const struct worker *worker, struct worker_slot *slot)
-{
-    if (worker->command.is_filter && slot->runner.job.result.left_all)
-        explain(slot, "the command has not read its standard input; if it does not need the lines, let a shell run "
-                      "`COMMAND && cat >/dev/null`");
-    else
-        (void)snprintf(
-            slot->why, sizeof(slot->why),
-            "the command exited without reading all entries; if it handles one job, %s; if it ignores the rest "
-            "on purpose, let a shell run `COMMAND && cat >/dev/null`",
-            worker->command.is_filter ? "add --batch 1" : "leave out --batch");
-    finish_by_own_fault(slot);
-}
-
-static void finish_without_output(struct worker_slot *slot, int failure)
-{
-    if (failure == EFBIG) {
-        (void)snprintf(slot->why, sizeof(slot->why), "the command printed more than the limit of %zu MiB",
-                       JOB_OUTPUT_BYTES_MAX >> 20);
-        finish_as_failed(slot);
-    } else {
-        (void)snprintf(slot->why, sizeof(slot->why), "cannot read the command's output: %s", strerror(failure));
-        finish_by_own_fault(slot);
-    }
-}
-
-static void finish_without_state(struct worker_slot *slot, int failure)
-{
-    (void)snprintf(slot->why, sizeof(slot->why), "cannot write the state to TMPDIR or /tmp: %s", strerror(failure));
-    finish_by_own_fault(slot);
-}
-
-static void judge_attempt(const struct worker *worker, struct worker_slot *slot)
-{
-    const struct job *job = &slot->runner.job;
-    const struct job_result *result = &job->result;
-    /* A command that was ended may exit with 0, but its output is cut short. */
-    bool was_ended = result->was_ended || (cli_stop_signal() != 0 && worker->limits.stop_ns == 0);
-    bool is_success = has_success_code(job) && !(collects_output(worker, slot) && was_ended);
-
-    if (result->start_failure == E2BIG && slot->argument.length > 0) {
-        explain(slot, "the job is too long for the command's arguments");
-        finish_as_failed(slot);
-    } else if (result->start_failure == JOB_TOO_LATE) {
-        finish_as_lost(slot);
-        explain(slot, "its time had passed before the command could start");
-    } else if (result->start_failure != 0) {
-        finish_without_start(worker, slot, result->start_failure);
-    } else if (job->is_lost) {
-        if (result->was_ended)
-            cli_note(worker->cli, "%s: ended the command, because the job was taken away", slot->name);
-        slot->was_taken_away = slot->entries.count == 1; /* the rest of a batch comes again */
-        finish_as_lost(slot);
-    } else if (result->cut_off && !is_success) {
-        finish_without_daemon(worker, slot, "was killed");
-    } else if (worker->state != NULL && state_file_lacks_space()) {
-        finish_without_state(slot, ENOSPC);
-    } else if (job->output.lost_errno != 0) {
-        finish_without_output(slot, job->output.lost_errno);
-    } else if (job->printed.lost_errno != 0) {
-        (void)snprintf(slot->why, sizeof(slot->why), "cannot write the command's output: %s",
-                       strerror(job->printed.lost_errno));
-        finish_by_own_fault(slot);
-    } else if (!result->timed_out && is_success && result->left_input && !worker->command.seeks &&
-               (slot->entries.count > 1 || (worker->must_read && result->left_all))) {
-        finish_as_unread(worker, slot);
-    } else if (!result->timed_out && is_success) {
-        widen_batches(worker, slot);
-        finish(slot, CONSUMER_ACKNOWLEDGE);
-    } else {
-        judge_failure(worker, slot, result);
-    }
 }
 
 /* ---- starting ---- */
 
 /* The usual case, in which a call for each entry would cost more than the copy. */
-static void print_lines(struct buffer *bytes, const struct walrus_entry *entries, size_t count)
+static void print_lines(struct buffer *bytes, const struct walrus_entry *entries, size_t count, size_t *ends)
 {
     size_t size = count;
 
@@ -379,23 +131,28 @@ static void print_lines(struct buffer *bytes, const struct walrus_entry *entries
     for (size_t i = 0; at != NULL && i < count; i++) {
         at = mempcpy(at, entries[i].data, entries[i].length);
         *at++ = '\n';
+        if (ends != nullptr)
+            ends[i] = (size_t)(at - bytes->chars);
     }
 }
 
 void worker_print(struct buffer *bytes, const struct entry_printer *printer, const struct walrus_entry *entries,
-                  size_t count)
+                  size_t count, size_t *ends)
 {
     static struct out printed;
 
     if (count > 0 && printer->framing == WALRUS_FRAMING_LINE && printer->format == NULL && !printer->json &&
         !printer->cleans_lines) {
-        print_lines(bytes, entries, count);
+        print_lines(bytes, entries, count, ends);
         return;
     }
     out_init(&printed, -1);
     printed.memory = bytes;
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         bytes->failed |= !print_entry(&printed, printer, &entries[i]);
+        if (ends != nullptr)
+            ends[i] = bytes->length;
+    }
     printed.memory = NULL;
 }
 
@@ -433,7 +190,7 @@ static const char *fill_argument(struct worker_slot *slot, size_t most_bytes)
 
         buffer_append(text, payload.data, MIN(payload.length, ARGUMENT_BYTES_MAX + 1));
     } else {
-        worker_print(text, &printer, entry, 1);
+        worker_print(text, &printer, entry, 1, nullptr);
         text->length -= text->length > 0 && text->chars[text->length - 1] == '\n';
     }
     const size_t text_bytes = text->length;
@@ -455,28 +212,29 @@ static int open_input(const struct worker *worker, struct worker_slot *slot)
     struct buffer bytes = {0};
     size_t first_bytes = 0;
 
-    if (slot->origin.input != NULL) {
-        *input = *slot->origin.input;
-        *slot->origin.input = (struct job_input){.fd = -1, .anchor = -1};
-        slot->origin.input = NULL;
-        return 0;
+    if (worker->is_coprocess)
+        return job_dialog_open(&slot->runner.job.dialog, input);
+    if (slot->origin.text.data != nullptr) {
+        const struct buffer text = {.chars = (char *)slot->origin.text.data, .length = slot->origin.text.length};
+
+        return job_input_open(input, JOB_INPUT_FILE, &text, 0); /* a pipe would need a feeder for a large piece */
     }
-    if (!slot->origin.is_empty && worker->input_kind != JOB_INPUT_NONE) {
-        worker_print(&bytes, slot->origin.printer, slot->entries.items, 1);
+    if (worker->input_kind != JOB_INPUT_NONE) {
+        worker_print(&bytes, slot->origin.printer, slot->entries.items, 1, nullptr);
         first_bytes = bytes.length;
-        worker_print(&bytes, slot->origin.printer, slot->entries.items + 1, slot->entries.count - 1);
+        worker_print(&bytes, slot->origin.printer, slot->entries.items + 1, slot->entries.count - 1, nullptr);
     }
     int failure = job_input_open(input, worker->input_kind, &bytes, first_bytes);
     buffer_free(&bytes);
     return failure;
 }
 
-static void open_relays(const struct worker *worker, struct worker_slot *slot, bool is_trial)
+static void open_relays(const struct worker *worker, struct worker_slot *slot)
 {
     struct job *job = &slot->runner.job;
-    const bool keeps_tail = !is_trial && slot->origin.source->rules.dead_letter[0] != '\0';
-    const bool is_parallel = !is_trial && worker->job_count > 1;
-    const bool prints_lines = is_parallel && !collects_output(worker, slot);
+    const bool keeps_tail = slot->origin.source->rules.dead_letter[0] != '\0';
+    const bool is_parallel = worker->job_count > 1;
+    const bool prints_lines = is_parallel && !slot_collects_output(worker, slot);
     enum job_relay_mode errors = keeps_tail ? JOB_RELAY_BYTES : JOB_RELAY_NONE;
 
     job->joins_streams = prints_lines && !keeps_tail && job_relay_streams_are_one();
@@ -487,7 +245,7 @@ static void open_relays(const struct worker *worker, struct worker_slot *slot, b
 }
 
 /* Fills the runner's job. Returns 0 or an errno. */
-static int prepare_attempt(struct worker *worker, struct worker_slot *slot, bool is_trial)
+static int prepare_attempt(struct worker *worker, struct worker_slot *slot)
 {
     struct job *job = &slot->runner.job;
     /* First, so that the guard inherits nothing of the input. */
@@ -503,15 +261,18 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot, bool
     job->is_lost = false;
     job->last_success_code = worker->command.grep_end > 0;
     job_identify(job);
+    if (job->coprocess.leader != 0)
+        return 0;
+    const struct walrus_entry first = {.sequence = slot->run.first};
     const char *argument = slot->argument.length > 0 ? slot->argument.chars : NO_ARGUMENT;
-    const struct job_facts facts = {.printer = slot->origin.printer,
-                                    .entry = &slot->entries.items[0],
-                                    .batch_entries =
-                                        worker->batch_entries > 0 && !slot->origin.is_empty ? slot->entries.count : 0,
-                                    .deliveries = slot->deliveries,
-                                    .attempt = slot->attempt,
-                                    .mark = job->record->identity.mark,
-                                    .argument = worker->command.script != nullptr ? argument : nullptr};
+    const struct job_facts facts = {
+        .printer = slot->origin.printer,
+        .entry = slot->entries.count > 0 ? &slot->entries.items[0] : &first,
+        .batch_entries = worker->batch_entries > 0 && !slot->origin.is_empty ? slot_count_entries(slot) : 0,
+        .deliveries = slot->deliveries,
+        .attempt = slot->attempt,
+        .mark = job->record->identity.mark,
+        .argument = worker->command.script != nullptr ? argument : nullptr};
     free(slot->arguments);
     slot->arguments = job_command_arguments(&worker->command, slot->argument.chars);
     if (slot->arguments == NULL || slot->argument.failed || job_environment_fill(&slot->environment, &facts) != 0)
@@ -519,12 +280,14 @@ static int prepare_attempt(struct worker *worker, struct worker_slot *slot, bool
     job->arguments = slot->arguments;
     job->variables = slot->environment.variables;
     failure = open_input(worker, slot);
-    if (failure == 0 && (failure = job_output_open(&job->output, collects_output(worker, slot))) != 0)
+    if (failure == 0 && (failure = job_output_open(&job->output, slot_collects_output(worker, slot))) != 0)
         job_output_close(&job->output);
-    if (failure != 0)
+    if (failure != 0) {
         job_input_close(&job->input);
-    else
-        open_relays(worker, slot, is_trial);
+        job_dialog_close(&job->dialog);
+    } else {
+        open_relays(worker, slot);
+    }
     return failure;
 }
 
@@ -541,8 +304,7 @@ static enum walrus_code secure_time(const struct worker *worker, struct worker_s
     while (slot->deadline_ns > 0 && monotonic_ms() + rest_ms > slot->deadline_ns / NS_PER_MS + DELIVERY_LATE_MS) {
         uint64_t asked_ms = monotonic_ms();
         uint32_t timeout_ms = (uint32_t)MIN(rest_ms + call_ms, UINT32_MAX);
-        enum walrus_code code =
-            job_source_extend_one(slot->origin.source, job_run_of(&slot->entries), timeout_ms, error);
+        enum walrus_code code = job_source_extend_one(slot->origin.source, slot->run, timeout_ms, error);
 
         if (code != WALRUS_OK)
             return code;
@@ -557,35 +319,44 @@ static void start_attempt(struct worker *worker, struct worker_slot *slot)
     struct walrus_error error = {0};
 
     slot->attempt++;
+    slot_set_state(slot, SLOT_STARTING);
     if (cli_stop_signal() != 0) {
-        worker_release(slot, "the worker was stopped");
+        slot_explain(slot, "the worker was stopped");
+        slot_finish(slot, CONSUMER_RELEASE);
+        return;
+    }
+    if (worker->is_coprocess &&
+        !job_dialog_ask(&slot->runner.job.dialog, slot->origin.text, slot_count_entries(slot), worker->delimiter)) {
+        slot_explain(slot,
+                     "--coprocess needs exactly one line for each entry; add --json, or a --format that gives one");
+        slot_finish_as_failed(slot);
         return;
     }
     if (job_daemon_is_lost(&worker->limits)) {
-        finish_without_daemon(worker, slot, slot->attempt > 1 ? "is not retried" : "was not started");
+        slot_finish_without_daemon(worker, slot, slot->attempt > 1 ? "is not retried" : "was not started");
         return;
     }
-    if (slot->attempt > 1 && job_source_has_lost(slot->origin.source, job_run_of(&slot->entries))) {
-        finish_as_lost(slot);
+    if (slot->attempt > 1 && job_source_has_lost(slot->origin.source, slot->run)) {
+        slot_finish_as_lost(slot);
         return;
     }
     enum walrus_code code = secure_time(worker, slot, &error);
     if (code != WALRUS_OK) {
-        finish_as_lost(slot);
+        slot_finish_as_lost(slot);
         if (code != WALRUS_E_RANGE)
             (void)snprintf(slot->why, sizeof(slot->why), "too little of its time is left: %.200s", error.message);
         return;
     }
     int failure = worker->state != NULL ? state_file_create(*worker->state) : 0;
     if (failure != 0) {
-        finish_without_state(slot, failure);
+        slot_finish_without_state(slot, failure);
         return;
     }
-    if ((failure = prepare_attempt(worker, slot, false)) != 0) {
-        finish_without_start(worker, slot, failure);
+    if ((failure = prepare_attempt(worker, slot)) != 0) {
+        slot_finish_without_start(worker, slot, failure);
         return;
     }
-    slot->state = SLOT_RUNNING;
+    slot_set_state(slot, SLOT_RUNNING);
     slot->held_ns = slot->started_ns = monotonic_ns();
     job_runner_start(&slot->runner);
 }
@@ -609,43 +380,11 @@ void worker_abandon(struct worker *worker, struct worker_slot *slot)
     if (slot->state == SLOT_RUNNING)
         end_command(slot);
     await_runner(worker, slot);
-    finish_as_lost(slot);
+    if (worker->is_coprocess)
+        slot_take_answers(slot);
+    buffer_free(&slot->answers);
+    slot_finish_as_lost(slot);
     worker_free_slot(worker, slot);
-}
-
-bool worker_try(struct worker *worker, struct worker_slot *slot, const struct buffer *input,
-                const struct buffer **output)
-{
-    struct worker_slot *spare = worker->slots + (slot == worker->slots);
-    const struct walrus_entries own = spare->entries;
-    struct job *job = &spare->runner.job;
-    struct job_input file;
-
-    INVARIANT(worker->command.is_filter && worker->busy_count == 1 && spare->state == SLOT_FREE);
-    *output = NULL;
-    if (cli_stop_signal() != 0 || secure_time(worker, slot, &(struct walrus_error){0}) != WALRUS_OK ||
-        (worker->state != NULL && state_file_create(*worker->state) != 0))
-        return false;
-    spare->origin = slot->origin;
-    spare->origin.input = &file;
-    spare->entries = slot->entries;
-    spare->deliveries = slot->deliveries;
-    spare->attempt = slot->attempt;
-    spare->timeout_ns = slot->timeout_ns;
-    spare->deadline_ns = slot->deadline_ns;
-    bool is_ready = job_input_open(&file, JOB_INPUT_FILE, input, 0) == 0 && prepare_attempt(worker, spare, true) == 0;
-    spare->entries = own;
-    job_input_close(&file);
-    if (!is_ready)
-        return false;
-    job->errors.job_fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
-    job_runner_start(&spare->runner);
-    await_runner(worker, spare);
-    if (job->result.start_failure != 0 || job->result.was_ended || job->output.lost_errno != 0 ||
-        cli_stop_signal() != 0)
-        return false;
-    *output = &job->output.bytes;
-    return has_success_code(job) && (!job->result.left_all || worker->command.seeks);
 }
 
 /* Gives back the entries of `run` that lie outside `kept`. A failure leaves them to the close of the cursor. */
@@ -668,7 +407,7 @@ static uint64_t drop_earlier_runs(struct worker *worker, const struct service_to
     for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
         if (slot->state == SLOT_FREE || slot->origin.topic != topic)
             continue;
-        const struct walrus_run run = job_run_of(&slot->entries);
+        const struct walrus_run run = slot->run;
         if (run.end <= taken.first || run.first >= taken.end)
             continue;
         worker_abandon(worker, slot);
@@ -680,17 +419,18 @@ static uint64_t drop_earlier_runs(struct worker *worker, const struct service_to
 }
 
 /* Each call needs an output of its own, so a batch ends before one, or after it if it comes first. */
-static void separate_calls(const struct worker *worker, struct worker_slot *slot)
+static void separate_calls(struct worker_slot *slot)
 {
-    const struct walrus_run taken = job_run_of(&slot->entries);
-    size_t count = worker->command.is_filter ? slot->entries.count : 0;
+    const struct walrus_run taken = slot->run;
+    size_t count = 0;
 
     while (count < slot->entries.count &&
            !walrus_entry_is_call(&slot->entries.items[count], slot->origin.source->group))
         count++;
     slot->is_call = count == 0;
     slot->entries.count = MAX(count, 1);
-    release_others(slot, taken, job_run_of(&slot->entries));
+    slot->run = job_run_of(&slot->entries);
+    release_others(slot, taken, slot->run);
 }
 
 /* Returns false if it has finished the job instead, so that no command runs. */
@@ -705,7 +445,7 @@ static bool prepare_argument(const struct worker *worker, struct worker_slot *sl
     const char *problem = fill_argument(slot, ARGUMENT_BYTES_MAX - (is_script ? sizeof(JOB_ARGUMENT_VARIABLE) : 0));
     if (command->argument_use != JOB_ARGUMENT_UNUSED && is_blank_line(slot)) {
         buffer_clear(&slot->runner.job.output.bytes); /* it has no results */
-        finish(slot, CONSUMER_ACKNOWLEDGE);
+        slot_finish(slot, CONSUMER_ACKNOWLEDGE);
         return false;
     }
     if (problem == nullptr)
@@ -714,36 +454,56 @@ static bool prepare_argument(const struct worker *worker, struct worker_slot *sl
     if (command->argument_use != JOB_ARGUMENT_NEEDED)
         return true;
     (void)snprintf(slot->why, sizeof(slot->why), "the job cannot be an argument, because %s", problem);
-    finish_as_failed(slot);
+    slot_finish_as_failed(slot);
     return false;
 }
 
-uint64_t worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries)
+static struct worker_slot *occupy_slot(struct worker *worker, const struct job_origin *origin, struct walrus_run run)
 {
     struct worker_slot *slot = worker->slots;
 
     INVARIANT(worker->busy_count < worker->slot_count);
-    uint64_t dropped_count = drop_earlier_runs(worker, origin->topic, job_run_of(entries));
     while (slot->state != SLOT_FREE)
         slot++;
-    const struct walrus_entries spare = slot->entries;
-    slot->entries = *entries;
-    *entries = spare;
+    slot_set_state(slot, SLOT_STARTING);
     worker->busy_count++;
     worker->limits.daemon_fd = service_connection_fd(origin->source->service);
     slot->origin = *origin;
-    separate_calls(worker, slot);
-    slot->deliveries = job_source_deliveries(origin->source, sequence_of(slot));
+    slot->run = run;
+    slot->deliveries = job_source_deliveries(origin->source, run.first);
     slot->timeout_ns = (uint64_t)origin->source->rules.job_timeout_ms * NS_PER_MS;
-    slot->deadline_ns = origin->source->deadline_ns;
+    /* Each line has its own time with a coprocess, so the pipe extends the hold as long as answers come. */
+    slot->deadline_ns = worker->is_coprocess ? 0 : origin->source->deadline_ns;
     slot->pause_ns = worker->backoff_ns;
     slot->attempt = 0;
-    job_relay_open(&slot->runner.job.errors, STDERR_FILENO, JOB_RELAY_NONE);
-    slot->is_stored = slot->cut_off = slot->was_taken_away = slot->is_split = slot->stops_worker = false;
-    (void)job_name(job_run_of(&slot->entries), slot->name);
+    if (slot->runner.job.coprocess.leader == 0)
+        job_relay_open(&slot->runner.job.errors, STDERR_FILENO, JOB_RELAY_NONE);
+    slot->cut_off = slot->was_taken_away = slot->is_split = slot->stops_worker = false;
+    return slot;
+}
+
+uint64_t worker_start(struct worker *worker, const struct job_origin *origin, struct walrus_entries *entries)
+{
+    const uint64_t dropped_count = drop_earlier_runs(worker, origin->topic, job_run_of(entries));
+    struct worker_slot *slot = occupy_slot(worker, origin, job_run_of(entries));
+    const struct walrus_entries spare = slot->entries;
+
+    slot->entries = *entries;
+    *entries = spare;
+    separate_calls(slot);
+    (void)job_name(slot->run, slot->name);
     if (prepare_argument(worker, slot))
         start_attempt(worker, slot);
     return dropped_count;
+}
+
+struct worker_slot *worker_start_piece(struct worker *worker, const struct job_origin *origin, struct walrus_run run)
+{
+    struct worker_slot *slot = occupy_slot(worker, origin, run);
+
+    (void)job_name(run, slot->name);
+    start_attempt(worker, slot);
+    return slot;
 }
 
 /* ---- waiting ---- */
@@ -757,19 +517,25 @@ static void check_hold(const struct worker *worker, struct worker_slot *slot)
 {
     if (monotonic_ns() < next_hold_check_ns(worker, slot))
         return;
-    bool is_lost = job_source_has_lost(slot->origin.source, job_run_of(&slot->entries));
+    bool is_lost = slot_count_entries(slot) > 0 && job_source_has_lost(slot->origin.source, slot->run);
     slot->held_ns = monotonic_ns();
     if (is_lost && slot->state == SLOT_RUNNING)
         end_command(slot);
     else if (is_lost)
-        finish_as_lost(slot);
+        slot_finish_as_lost(slot);
 }
 
 static void tend(struct worker *worker, struct worker_slot *slot)
 {
-    worker_select(slot);
-    if (slot->state == SLOT_RUNNING && !job_runner_is_busy(&slot->runner))
-        judge_attempt(worker, slot);
+    worker_select(&slot->origin);
+    const bool has_ended = slot->state == SLOT_RUNNING && !job_runner_is_busy(&slot->runner);
+
+    /* Not at once, because a command that prints too many lines is best refused before any is stored. */
+    if (worker->is_coprocess && slot->state == SLOT_RUNNING && !has_ended &&
+        monotonic_ns() - slot->started_ns >= HOLD_CHECK_NS)
+        slot_take_answers(slot);
+    if (has_ended)
+        slot_judge_attempt(worker, slot);
     else if (slot->state == SLOT_PAUSED &&
              (monotonic_ns() >= slot->retry_at_ns || cli_stop_signal() != 0 || job_daemon_is_lost(&worker->limits)))
         start_attempt(worker, slot);

@@ -20,7 +20,7 @@ class Decisions(StagedTest):
         self.succeed("topic", "create", "--partitions", "2", "split")
         self.fill("split/1", 1)
         self.fill("split/0", 1)
-        self.assertEqual(self.walrus("pipe", "split", "whole", "false").returncode, 69)
+        self.assertEqual(self.walrus("pipe", "--each-line", "split", "whole", "false").returncode, 69)
         for problem in self.problems(self.await_conditions(web="failing", app="failing", split="failing")):
             self.assertRegex(problem["reason"], "has failed; .*pipe.*restart|restart the pipe")
             self.assertRegex(paste(problem["command"], self.command), f"bad|{SECRET}")

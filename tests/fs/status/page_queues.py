@@ -28,7 +28,7 @@ class Queues(Viewer, StagedTest):
 
     def test_a_pipe_that_keeps_failing(self):
         self.fill("web", 3)
-        self.spawn(WALRUS, "pipe", "--follow", "--dead-letter", "dead", "web", "errors", "false",
+        self.spawn(WALRUS, "pipe", "--follow", "--each-line", "--dead-letter", "dead", "web", "errors", "false",
                    stderr=subprocess.DEVNULL)
         self.visit()
         self.await_notes("failing")

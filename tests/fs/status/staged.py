@@ -56,7 +56,7 @@ class StagedTest(MountTest):
 
     def fail_pipe(self, source, target, *options):
         (self.mnt / source).write_text("good\nbad\ngood\n")
-        done = self.walrus("pipe", *options, source, target, "awk", "/bad/ { exit 1 } 1")
+        done = self.walrus("pipe", "--each-line", *options, source, target, "awk", "/bad/ { exit 1 } 1")
         self.assertEqual(done.returncode, 69, done.stderr)
 
     def start_copy(self, topic):

@@ -11,6 +11,8 @@ tool_tests += {
 
 test('tools job guard', executable('test_job_guard', 'test_job_guard.c', dependencies: [tool_dep, cmocka]), suite: 'unit')
 test('tools shell text', executable('test_shell_text', 'test_shell_text.c', dependencies: [tool_dep, cmocka]), suite: 'unit')
+test('tools line proof', python, args: [files('line_proof.py'), executable('prove_lines', 'prove_lines.c', dependencies: tool_dep)],
+  env: tool_environment, suite: 'plain', timeout: 300)
 
 foreach shell : ['bash', 'zsh', 'fish']
   test('tools completion quoting in ' + shell, python, args: [files('completion_quoting.py'), shell], env: tool_environment,
@@ -18,7 +20,7 @@ foreach shell : ['bash', 'zsh', 'fish']
 endforeach
 
 if get_option('mount')
-  foreach name : ['daemon_loss', 'dead_letter_readers', 'exact_jobs', 'job_processes', 'output', 'pipe', 'pipe_command', 'pipe_filters', 'revival'] + (have_cluster ? ['outage'] : [])
+  foreach name : ['daemon_loss', 'dead_letter_readers', 'exact_jobs', 'job_processes', 'output', 'pipe', 'pipe_command', 'pipe_filters', 'pipe_parallel', 'pipe_chain', 'revival'] + (have_cluster ? ['outage'] : [])
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), depends: [walrus_tool, walrusfs],
       env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'programs', timeout: 300)
   endforeach

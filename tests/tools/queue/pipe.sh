@@ -44,8 +44,8 @@ piped 64 --show-state usage out cat
 piped 66 missing out cat
 piped 66 --show-state usage out
 expect "groups after mistakes" default "$(w group ls --json | jq -r .group | xargs)"
-piped 69 usage usage-out no-such-program
-piped 0 ./mnt/usage ./mnt/usage-out -- xargs -L 1 echo {} --follow job-timeout=1 -h
+piped 69 --each-line usage usage-out no-such-program
+piped 0 --each-line ./mnt/usage ./mnt/usage-out -- xargs -L 1 echo {} --follow job-timeout=1 -h
 has "{} --follow job-timeout=1 -h 1"
 
 # ---- each pair of topics has a group, which has a cursor from the start ----
@@ -86,18 +86,18 @@ piped 0 --changed --batch 9 grep grep-out env LC_ALL=C grep -c 2
 has "2 2 again 0"
 echo none >>mnt/grep
 piped 69 --changed grep grep-out grep '\('
-piped 69 grep grep-out false
-piped 69 grep grep-out sh -c 'grep 2'
+piped 69 --each-line grep grep-out false
+piped 69 --each-line grep grep-out sh -c 'grep 2'
 said "sh -c 'grep -a PATTERN"
-piped 69 grep grep-out nice grep 2
+piped 69 --each-line grep grep-out nice grep 2
 said "sh -c 'grep -a PATTERN"
 
 # ---- a bad line loses nothing, and stops nothing if it has a place to go ----
 fresh bad 5000
 picky=(awk '{ print } $0 == 3333 { exit 1 }')
-piped 69 bad bad-out "${picky[@]}"
+piped 69 --each-line bad bad-out "${picky[@]}"
 has "$(seq 3332 | xargs)"
-piped 0 --dead-letter bad-lines bad bad-out "${picky[@]}"
+piped 0 --each-line --dead-letter bad-lines bad bad-out "${picky[@]}"
 has "$(seq 5000 | grep -vx 3333 | xargs)"
 expect "the dead letter" 3333 "$(w cat bad-lines)"
 
@@ -109,7 +109,7 @@ expect "keys, in order" "$(seq 40 | awk '{ print ($0 % 4 ? $0 % 4 : "other"), $0
     "$(w cat -f '%k %s\n' keys-out | sort -s -k1,1)"
 expect "one partition for each key" 4 "$(w cat -f '%k %p\n' keys-out | sort -u | wc -l)"
 fresh long-key 1
-piped 69 --key-separator : long-key long-key-out sh -c 'cat >/dev/null; printf "%070000d:x\n" 1'
+piped 69 --each-line --key-separator : long-key long-key-out sh -c 'cat >/dev/null; printf "%070000d:x\n" 1'
 said "cannot have its key"
 in=raw out=raw-out
 w topic create --framing write raw

@@ -43,7 +43,7 @@ piped 0 --changed known known-out sed s/^/b/
 piped 64 known known-out sed s/^/a/
 has "a1 a2 b3"
 echo 4 >>mnt/known
-piped 69 --changed known known-out sed 's/mistyped'
+piped 69 --changed known known-out sed 's/mistyped\(//'
 piped 0 known known-out sed s/^/c/
 piped 0 -g second known known-out sed -n /1/p
 piped 0 -g second known other-out sed -n /2/p
@@ -95,7 +95,7 @@ has "a1 a2 a3"
 # ---- a wrong command finishes no line ----
 fresh unread 1
 mkdir empty
-piped 69 unread unread-out env -C empty grep -r 1
+piped 69 --each-line unread unread-out env -C empty grep -r 1
 piped 69 --batch 1 --dead-letter dead unread unread-out true
 said "has not read"
 piped 0 unread unread-out grep 1
@@ -103,13 +103,16 @@ has 1
 fresh typo 200
 piped 69 --dead-letter dead typo typo-out grep '\('
 said "has not succeeded with any line"
-piped 0 --dead-letter dead typo typo-out awk '$1 < 40 { exit 1 } { print }'
-has "$(seq 40 200 | xargs)"
-expect "only the bad lines" "$(seq 39 | xargs)" "$(xargs <mnt/dead)"
+piped 69 --each-line --dead-letter dead typo typo-out awk '$1 < 20 { exit 1 } { print }'
+expect "dead letters of a command that has never succeeded" "" "$(cat mnt/dead 2>/dev/null)"
+eval "w $(sed -n 's/.*skip the bad lines with `walrus \(.*\)`/\1/p' said)" >/dev/null 2>&1
+piped 0 --each-line --dead-letter dead typo typo-out awk '$1 < 20 { exit 1 } { print }'
+has "$(seq 20 200 | xargs)"
+expect "only the bad lines that were not skipped" "17 18 19" "$(xargs <mnt/dead)"
 fresh first 1
 picky=(awk '$1 == 1 { exit 1 } { print }')
-piped 69 --dead-letter first-dead first first-out "${picky[@]}"
-"$WALRUS" pipe --follow --dead-letter first-dead first first-out "${picky[@]}" 2>later-said &
+piped 69 --each-line --dead-letter first-dead first first-out "${picky[@]}"
+"$WALRUS" pipe --follow --each-line --dead-letter first-dead first first-out "${picky[@]}" 2>later-said &
 eventually grep -q "has not succeeded" later-said
 echo 2 >>mnt/first
 eventually is 2

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Everyday one-liners in walrus pipe: each stores what one run of it prints, or is refused.
+# Everyday one-liners in walrus pipe: each stores what one run of it prints, or is refused before it runs.
 # shellcheck source=tests/fs/lib.sh
 # shellcheck disable=SC2016 # the filters expand their own commands
 . "$(dirname "$0")/../../fs/lib.sh"
@@ -18,10 +18,10 @@ for topic in web events orders; do
     cat $topic >>mnt/$topic
 done
 
-count=0
+count=0 options=()
 pipe() {
     out=out$((++count))
-    "$WALRUS" pipe "$1" $out "${@:2}" 2>said
+    "$WALRUS" pipe "${options[@]}" "$1" $out "${@:2}" 2>said
 }
 # exact TOPIC COMMAND...
 exact() {
@@ -30,15 +30,18 @@ exact() {
     [ -s wanted ] || fail "$* prints nothing"
     same "$*" wanted mnt/$out
 }
-# stores_nothing CODE WHAT
-stores_nothing() {
-    expect "$2: exit code" 64 "$1"
-    grep -q -e --state said || fail "$2: $(cat said)"
-    expect "$2: results" "" "$(cat "mnt/$out" 2>/dev/null)"
-}
 refused() {
     pipe "$@"
-    stores_nothing $? "$*"
+    expect "$*: exit code" 64 $?
+    grep -q -e --each-line said || fail "$*: $(cat said)"
+    [ ! -e mnt/$out ] || fail "$*: it has created its output"
+}
+# promised TOPIC COMMAND...: it is refused, and the command that the message shows is exact.
+promised() {
+    refused "$@"
+    "${@:2}" <"$1" >wanted
+    eval "\"\$WALRUS\" $(tr '\n' '\1' <said | sed 's/.*run `walrus //; s/`\..*//' | tr '\1' '\n')" || fail "$*: the advice"
+    same "$*" wanted mnt/$out
 }
 
 exact web grep ' 500 '
@@ -52,13 +55,15 @@ exact web awk '{ print $1 }'
 exact web awk '$6 > 800 { print $2; print $4 }'
 exact web cut -d ' ' -f 2,5
 exact web tr '[:lower:]' '[:upper:]'
-exact web sh -c 'grep POST | cut -c 1-20'
-exact web sh -c 'grep POST'
-exact web bash -c 'while read -r address _; do echo "$address"; done'
+promised web sh -c 'grep POST | cut -c 1-20'
+promised web sh -c 'grep POST'
+promised web bash -c 'while read -r address _; do echo "$address"; done'
+exact web env LC_ALL=C /usr/bin/tr -s ' ' ,
+exact orders awk 'BEGIN { FS = ","; OFS = ";" } { $1 = toupper($1) } 1'
 exact events jq -r .user
 exact events jq -c 'select(.status == 500)'
 exact events jq -n 'inputs | {bytes}'
-exact events python3 -Sc 'import json, sys
+promised events python3 -Sc 'import json, sys
 for line in sys.stdin: print(json.loads(line)["bytes"])'
 
 refused web grep -A 5 ' 500 '
@@ -85,66 +90,33 @@ refused events jq -s 'map(.bytes) | add'
 refused orders python3 -Sc 'import csv, sys
 for row in csv.DictReader(sys.stdin): print(row.get("bytes"))'
 
-# ---- filters that never print the same twice ----
-pipe web bash -c 'while read -r line; do echo "$EPOCHREALTIME $line"; done' || fail "the time: $(cat said)"
-same "lines with the time" web <(cut -d ' ' -f 2- mnt/$out)
-pipe web bash -c 'while read -r line; do ((RANDOM % 2)) || echo "$line"; done; true' || fail "a sample: $(cat said)"
-refused web bash -c 'sed 1d | sed "s/^/$EPOCHREALTIME /"'
+refused web sh -c 'touch ran; cat'
+[ ! -e ran ] || fail "a command has run before its refusal"
 
-# ---- lines that arrive one at a time ----
-echo first >>mnt/single
-refused single sed 1d
-refused single uniq
-out=after
-for line in begin inside; do
-    echo $line >>mnt/marked
-    "$WALRUS" pipe marked $out awk '/begin/ { on = 1; next } on' 2>said
-    code=$?
-done
-stores_nothing "$code" "a line that depends on the batch before"
+# ---- the proof is for lines ----
+"$WALRUS" topic create --framing nul names
+printf 'a\0b\0' >>mnt/names
+refused names grep a
+options=(-f %s)
+refused web grep GET
+options=(-f '%s\n')
+exact web grep GET
+options=()
 
-# ---- rare matches ----
-trace=(awk '/ERROR/ { left = 3 } left-- > 0')
-# later NAME COMMAND...: the pipe has finished the lines of the topic NAME, and now gets those of standard input.
-later() {
-    "$WALRUS" pipe "$1" "$1-out" "${@:2}" </dev/null || fail "$*: the first lines"
-    cat >>"mnt/$1"
-    out=$1-out
-    "$WALRUS" pipe "$1" "$out" "${@:2}" 2>said
-}
-seq 150 >>mnt/quiet
-later quiet "${trace[@]}" <<<ERROR
-stores_nothing $? "a match whose context is yet to come"
-echo ERROR >>mnt/early
-seq 150 | later early "${trace[@]}"
-expect "the context of a first line" 64 $?
-{ seq 120; echo ERROR; } >>mnt/twice
-{ seq 9; echo ERROR; } | later twice awk '/ERROR/ && ++count == 2'
-expect "a filter that prints nothing for small batches" 64 $?
-{ echo ERROR 9; seq 150; } >>mnt/rare
-refused rare sh -c 'grep ERROR | head -n 10'
-printf 'ERROR %d\n' 2 1 | later rare sh -c 'grep ERROR | sort'
-expect "a filter that sorts rare matches" 64 $?
-cat mnt/rare >rare
-exact rare awk '/ERROR/'
+# ---- a line that jq rejects is a failure, wherever it is in its batch ----
+printf '%s\n' '{"n":1}' '{"n":"two"}' '{"n":3}' >>mnt/mixed
+pipe mixed jq -c '{twice: (.n + 1)} # a comment'
+expect "jq without a dead-letter topic" "69 1" "$? $(wc -l <mnt/$out)"
+options=(--dead-letter rejected)
+pipe mixed jq --argjson more 1 '.n + $more'
+expect "jq with one" '0 2 4 {"n":"two"}' "$? $(xargs <mnt/$out) $(cat mnt/rejected)"
+options=()
 
-# ---- the trial ends, and its user can skip it ----
-counting=(sh -c 'echo run >>runs; cat')
-exact web "${counting[@]}"
-echo more >>mnt/web
-rm runs
-"$WALRUS" pipe web $out "${counting[@]}"
-expect "runs after the trial" 1 "$(wc -l <runs)"
+# ---- a result for each batch ----
 "$WALRUS" pipe --batch 1000 web counts wc -l
-expect "a count for each batch" "1000 501" "$(xargs <mnt/counts)"
+expect "a count for each batch" "1000 500" "$(xargs <mnt/counts)"
 "$WALRUS" pipe --batch 2000 orders backwards tac
 same "a command that reads backwards" <(tac orders) mnt/backwards
-
-for line in $(seq 12); do
-    echo "$line" >>mnt/slowly
-    "$WALRUS" pipe slowly nowhere sh -c 'cat >>effects'
-done
-expect "lines that a command without output gets, with its trial" 29 "$(wc -l <effects)"
 
 # The message's own example.
 refused orders sed 1d

@@ -1,0 +1,197 @@
+#!/bin/bash
+# walrus pipe -j and --coprocess: the order of the results, and how often the command gets each line.
+# shellcheck source=tests/fs/lib.sh
+# shellcheck disable=SC2016,SC2317 # the filter expands its own command; conditions are called by name
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:=walrus}"
+setup
+cd "$WORK" || exit 99
+export WALRUS_DATA_DIR=$DATA WALRUS
+start -o transport=plain
+
+w() { "$WALRUS" "$@"; }
+# fresh NAME COUNT: the lines 1 to COUNT in the topic $in. $out does not exist yet.
+fresh() {
+    in=$1 out=$1-out group=pipe:$1:$1-out
+    rm -f began go starts bill; : >bill
+    w topic create --retention all "$in"
+    seq "$2" | w produce "$in"
+}
+# piped CODE ARGUMENT...
+piped() {
+    w pipe "${@:2}" 2>said
+    local code=$?
+    expect "${*:2}: exit code ($(cat said))" "$1" $code
+}
+said() { grep -qF -- "$1" said || fail "$in: wanted '$1', got: $(cat said)"; }
+has() { expect "$in: results" "$1" "$(w cat "$out" | xargs)"; }
+is() { [ "$(w cat "$out" 2>/dev/null | xargs)" = "$1" ]; }
+billed() { expect "$in: lines that the command got" "$1" "$(sort -n bill | xargs)"; }
+has_children() { [ "$(pgrep -c -P "$1")" = "$2" ]; }
+has_billed() { [ "$(wc -l <bill)" -ge "$1" ]; }
+stopped() {
+    kill "$1"
+    wait "$1"
+}
+
+fresh usage 1
+piped 64 -j 2 --state usage usage-out cat
+piped 64 --coprocess --state usage usage-out cat
+piped 64 --coprocess --follow --tick 1s usage usage-out cat
+piped 64 -j 2 usage usage-out sort
+
+# ---- -j ----
+# Line 1 ends only after the other commands have run, so they run beside it.
+late=(sh -c 'read -r n; echo $n >>bill; [ $n != 1 ] || until [ -e go ]; do sleep 0.02; done; [ ! -e "bad$n" ] && echo $n')
+fresh order 40
+"$WALRUS" pipe -j 3 --batch 1 order order-out "${late[@]}" &
+eventually has_billed 12
+[ "$(wc -l <bill)" -le 16 ] || fail "too many results wait for the first"
+has ""
+touch go
+wait $! || fail "the order: exit code $?"
+has "$(seq 40 | xargs)"
+billed "$(seq 40 | xargs)"
+
+fresh large 300000
+piped 0 -j 4 large large-out sed 's/$/!/'
+same "many lines" <(seq -f '%.0f!' 300000) mnt/large-out
+
+# What has succeeded beside a failure does not run again: with a dead letter, after an exit, or after a signal.
+for way in letter exit signal; do
+    fresh $way 8
+    touch bad1
+    options=(-j 2 --batch 1)
+    [ $way != letter ] || options+=(--dead-letter dead)
+    "$WALRUS" pipe "${options[@]}" $way $way-out "${late[@]}" 2>said &
+    eventually has_billed 8
+    # The command of line 8 has been reaped once the pipe has only its guard and the first command.
+    eventually has_children $! 2
+    if [ $way = signal ]; then kill $!; else touch go; fi
+    wait $!
+    code=$?
+    rm bad1
+    if [ $way = letter ]; then
+        expect "a dead letter" "0 1" "$code $(cat mnt/dead)"
+        has "$(seq 2 8 | xargs)"
+        billed "$(seq 8 | xargs)"
+    else
+        has ""
+        touch go
+        piped 0 "${options[@]}" $way $way-out "${late[@]}"
+        has "$(seq 8 | xargs)"
+        billed "1 $(seq 8 | xargs)"
+        expect "what is kept at the end" "" "$(cat "mnt/$group.kept")"
+    fi
+done
+
+# Another command does not get the results of the last one.
+fresh other 4
+touch bad1
+"$WALRUS" pipe -j 2 --batch 1 other other-out "${late[@]}" 2>said &
+eventually has_billed 4
+touch go
+wait $!
+rm bad1
+piped 0 -j 2 other other-out sed s/^/new/
+has "new1 new2 new3 new4"
+
+# ---- --coprocess ----
+cat >answer <<'END'
+#!/bin/sh
+echo start >>starts
+while read -r n; do
+    echo "$n" >>bill
+    case $n in
+    die) exit 3 ;;
+    hang) sleep 1000 ;;
+    wait) until [ -e go ]; do sleep 0.02; done; echo waited ;;
+    last) echo last; exit ;;
+    twice) printf 'one\ntwo\n' ;;
+    skip) echo ;;
+    *) echo "$n" ;;
+    esac
+done
+END
+chmod +x answer
+starts() { expect "$in: starts" "$1" "$(wc -l <starts)"; }
+
+fresh once 3000
+piped 0 --coprocess once once-out ./answer
+same "a coprocess" <(seq 3000) mnt/once-out
+starts 1
+fresh several 3000
+piped 0 --coprocess -j 3 several several-out ./answer
+same "three of them" <(seq 3000) mnt/several-out
+starts 3
+billed "$(seq 3000 | xargs)"
+
+fresh dying 0
+printf '%s\n' die 1 skip 2 die 3 >>mnt/dying
+piped 0 --coprocess --retries 1 --backoff 1ms --dead-letter died dying dying-out ./answer
+has "1 2 3"
+expect "the lines that have killed it" "die die" "$(xargs <mnt/died)"
+expect "only they are repeated" "die die 1 skip 2 die die 3" "$(xargs <bill)"
+fresh stopping 2
+printf '%s\n' die 3 >>mnt/stopping
+piped 69 --coprocess stopping stopping-out ./answer
+has "1 2"
+fresh hanging 1
+printf '%s\n' hang 2 >>mnt/hanging
+piped 0 --coprocess --job-timeout 3s --dead-letter hung hanging hanging-out ./answer
+has "1 2"
+expect "the line that has taken too long" hang "$(cat mnt/hung)"
+
+# Answers are stored while later lines are open. A process that ends between two lines makes none fail.
+fresh early 2
+printf '%s\n' wait last >>mnt/early
+"$WALRUS" pipe --follow --coprocess early early-out ./answer &
+eventually is "1 2"
+touch go
+eventually is "1 2 waited last"
+echo 3 >>mnt/early
+eventually is "1 2 waited last 3"
+stopped $!
+starts 2
+
+fresh excess 0
+echo twice >>mnt/excess
+piped 69 --coprocess --dead-letter wrong excess excess-out ./answer
+said "answers none"
+piped 69 --coprocess --dead-letter wrong excess excess-out sh -c 'echo loading; sleep 1000'
+piped 69 --coprocess --dead-letter wrong excess excess-out false
+said "has not read any input"
+piped 69 --coprocess -f '%s\n\n' excess excess-out cat
+said "exactly one line"
+expect "what these have stored" "" "$(cat mnt/excess-out mnt/wrong 2>/dev/null)"
+
+fresh buffered 3
+"$WALRUS" pipe --coprocess buffered buffered-out sed s/^/a/ 2>hint &
+eventually grep -q flush hint
+stopped $!
+
+# ---- a user who has only the mount ----
+if is_root || leave_out "another user needs root"; then
+    cp "$WALRUS" program && chmod 755 . && mkdir shared && "$WALRUSFS" -o allow_other shared.data shared
+    as() { setpriv --reuid=1001 --regid=1001 --clear-groups "$@"; }
+    install -d -o 1001 -g 1001 shared/ann
+    as sh -c 'seq 500 >>shared/ann/in'
+    as ./program -D shared pipe -j 3 --batch 7 --dead-letter ann/dead ann/in ann/out awk '$1 % 100 == 1 { exit 1 } 1' 2>said
+    same "-j through the mount: $(tail -n 3 said)" <(seq 500 | awk '$1 % 100 != 1') shared/ann/out
+    expect "its dead letters" "1 101 201 301 401" "$(xargs <shared/ann/dead)"
+    as ./program -D shared pipe -j 2 --coprocess ann/in ann/all cat 2>said
+    same "--coprocess through the mount: $(cat said)" <(seq 500) shared/ann/all
+    w umount shared
+fi
+
+# ---- without a daemon, the pipe closes the log between two lines, and the coprocess stays ----
+stop
+fresh alone 1
+"$WALRUS" pipe --follow --coprocess alone alone-out ./answer &
+eventually is 1
+add() { echo 2 | w produce alone 2>/dev/null; }
+eventually add
+eventually is "1 2"
+stopped $!
+starts 1
+finish

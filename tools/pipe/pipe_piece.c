@@ -1,0 +1,98 @@
+#include "tools/pipe/pipe_piece.h"
+
+#include <stdlib.h>
+
+#include "service/base/array.h"
+#include "service/base/invariant.h"
+
+#define TO(state) (1U << (state))
+
+static const unsigned next_states[] = {
+    /* It succeeds at once if an earlier batch has kept its output, and goes back if the batch has only a part of that.
+     */
+    [PIECE_WAITING] = TO(PIECE_RUNNING) | TO(PIECE_SUCCEEDED) | TO(PIECE_ENDS_BATCH),
+    /* It waits again if it is halved, follows the line at which a coprocess has died, or has built on a void state. */
+    [PIECE_RUNNING] = TO(PIECE_WAITING) | TO(PIECE_SUCCEEDED) | TO(PIECE_FAILED) | TO(PIECE_ENDS_BATCH),
+    /* Only if its output cannot be stored. */
+    [PIECE_SUCCEEDED] = TO(PIECE_WAITING) | TO(PIECE_FAILED) | TO(PIECE_ENDS_BATCH),
+    /* If the command has never succeeded. */
+    [PIECE_FAILED] = TO(PIECE_ENDS_BATCH),
+    [PIECE_ENDS_BATCH] = 0,
+};
+
+void piece_set_state(struct piece *piece, enum piece_state state)
+{
+    INVARIANT((next_states[piece->state] & TO(state)) != 0 && piece_count(piece) > 0);
+    INVARIANT(state != PIECE_FAILED || piece_count(piece) == 1);
+    piece->state = state;
+    piece->slot = nullptr;
+    if (state != PIECE_SUCCEEDED)
+        buffer_free(&piece->output);
+}
+
+struct piece *piece_create(uint64_t first)
+{
+    struct piece *piece = calloc(1, sizeof(*piece));
+
+    if (piece == nullptr || (piece->lines = calloc(1, sizeof(*piece->lines))) == nullptr) {
+        free(piece);
+        return nullptr;
+    }
+    piece->run = piece->lines->run = (struct walrus_run){first, first};
+    return piece;
+}
+
+bool piece_add_entries(struct piece *piece, const struct entry_printer *printer, const struct walrus_entry *entries,
+                       size_t count)
+{
+    struct pipe_lines *lines = piece->lines;
+
+    INVARIANT(count == 0 || entries[0].sequence == piece->run.end);
+    if (!ARRAY_RESERVE(&lines->ends, &lines->ends_capacity, piece_count(piece) + count))
+        return false;
+    worker_print(&lines->text, printer, entries, count, lines->ends + piece_count(piece));
+    piece->run.end = lines->run.end += count;
+    return !lines->text.failed;
+}
+
+static size_t offset_of(const struct pipe_lines *lines, uint64_t sequence)
+{
+    return sequence > lines->run.first ? lines->ends[sequence - lines->run.first - 1] : 0;
+}
+
+struct walrus_slice piece_text(const struct piece *piece)
+{
+    const size_t start = offset_of(piece->lines, piece->run.first);
+    const size_t length = offset_of(piece->lines, piece->run.end) - start;
+
+    return (struct walrus_slice){length > 0 ? piece->lines->text.chars + start : "", length};
+}
+
+bool piece_cut(struct piece *piece, uint64_t sequence)
+{
+    if (sequence == piece->run.end)
+        return true;
+    INVARIANT(sequence > piece->run.first && sequence < piece->run.end && piece->state <= PIECE_RUNNING);
+    struct piece *rest = malloc(sizeof(*rest));
+    if (rest == nullptr)
+        return false;
+    *rest = *piece;
+    rest->run.first = piece->run.end = sequence;
+    piece->next = rest;
+    return true;
+}
+
+struct piece *piece_free(struct piece *piece)
+{
+    struct piece *next = piece->next;
+
+    INVARIANT(piece->state != PIECE_RUNNING && (next == nullptr || next->run.first == piece->run.end));
+    if (piece->run.end == piece->lines->run.end) {
+        buffer_free(&piece->lines->text);
+        free(piece->lines->ends);
+        free(piece->lines);
+    }
+    buffer_free(&piece->output);
+    free(piece);
+    return next;
+}

@@ -1,0 +1,235 @@
+#include "tools/pipe/pipe_redo.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "service/base/random_id.h"
+#include "service/base/shell_word.h"
+#include "tools/consume/consume_lanes.h"
+#include "tools/pipe/pipe_topics.h"
+
+/* ---- marks ---- */
+
+enum walrus_code pipe_redo_mark_output(struct pipe_stage *stage, struct walrus_error *error)
+{
+    struct pipe_value mark = {0};
+
+    pipe_name_mark(stage, &mark, stage->consume.output.name);
+    buffer_printf(&mark.changed, "input=%" PRIu64 "\n", random_id() | 1);
+    enum walrus_code code = mark.changed.failed ? service_fail_memory(error, "mark the output")
+                                                : pipe_find_home(stage, &mark, nullptr, error);
+    if (code == WALRUS_OK && (code = pipe_value_read(&mark, error)) == WALRUS_OK)
+        code = pipe_value_write(&mark, error);
+    pipe_value_free(&mark);
+    if (code != WALRUS_E_PERMISSION)
+        return code;
+    cli_note(stage->consume.cli, "a pipe that reads '%s' cannot know that its lines come again: %s",
+             stage->consume.output.name, error->message);
+    return WALRUS_OK;
+}
+
+int pipe_redo_check_input(struct pipe_stage *stage, bool agrees)
+{
+    struct consume *consume = &stage->consume;
+    struct pipe_record *record = &stage->record;
+    struct pipe_value value = {0};
+    struct walrus_error error;
+
+    pipe_name_mark(stage, &value, consume->names->name);
+    const enum walrus_code code = pipe_value_read(&value, &error);
+    const uint64_t mark = pipe_record_parse(&value.stored).input_mark;
+    pipe_value_free(&value);
+    if (code != WALRUS_OK && code != WALRUS_E_PERMISSION)
+        return consume_fail(consume, &error);
+    if (mark == 0 || mark == record->input_mark)
+        return CLI_OK;
+    if (!agrees && (record->has_succeeded || record->result_count > 0))
+        return cli_error(consume->cli, CLI_DATA,
+                         "another pipe has made '%s' again, so '%s' would get its lines twice; add --redo to replace "
+                         "'%s' too, or --changed to append them",
+                         consume->names->name, consume->output.name, consume->output.name);
+    record->input_mark = mark;
+    return CLI_OK;
+}
+
+int pipe_redo_check_output(struct pipe_stage *stage)
+{
+    const struct consume *consume = &stage->consume;
+    struct service *log = consume->look.log;
+    struct name_chain chain = {.name = consume->output.name, .since_ns = 1};
+    struct walrus_error error;
+
+    if (stage->redoes || stage->is_changed ||
+        service_lookup(log, chain.name, &(struct walrus_node){0}, nullptr) != WALRUS_E_NOT_FOUND ||
+        service_group_find(log, consume->group, &(struct walrus_group_info){0}, nullptr) != WALRUS_OK ||
+        pipe_value_read(&stage->record_value, &error) != WALRUS_OK)
+        return CLI_OK;
+    const struct pipe_record record = pipe_record_parse(&stage->record_value.stored);
+    /* After a rotation, the log still lists a topic for the name. */
+    const bool is_removed = chain_update(&chain, log, &error) == WALRUS_E_NOT_FOUND;
+    chain_free(&chain);
+    if (!is_removed || record.result_count == 0 || record.is_redoing)
+        return CLI_OK;
+    return cli_error(consume->cli, CLI_DATA,
+                     "the output '%s' was removed with %" PRIu64 " %s; add --redo to fill it again, or --changed to go "
+                     "on with the new lines only",
+                     chain.name, record.result_count, noun_for(record.result_count, "result", "results"));
+}
+
+/* ---- --redo ---- */
+
+/* `template` gets the settings of the output. */
+static enum walrus_code describe_output(struct topic_set *set, uint64_t *entry_count, struct topic_template *template,
+                                        struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+
+    *entry_count = 0;
+    for (uint32_t i = set->found.count; code == WALRUS_OK && i-- > 0;) {
+        struct walrus_topic_info info;
+
+        if ((code = topic_set_write(set, i, error)) != WALRUS_OK ||
+            (code = service_topic_info(set->topics[i], &info, error)) != WALRUS_OK)
+            break;
+        *entry_count += info.next_sequence;
+        topic_template_from_settings(template, &info.settings, NULL);
+        code = service_topic_get_rules(set->topics[i], &info, &template->rules, error);
+    }
+    return code;
+}
+
+int pipe_redo_check(struct pipe_stage *stage, bool has_other_copy)
+{
+    struct consume *consume = &stage->consume;
+    struct walrus_error error = {0};
+    struct walrus_undo_info undo = {0};
+    struct topic_template template;
+    uint64_t entry_count;
+
+    if (cli_goes_through_mount())
+        return cli_error(consume->cli, CLI_PERMISSION,
+                         "only root and the log's owner can use --redo; to start again, remove the output and any "
+                         "state with rm, and run `walrus group rm %s`",
+                         SHELL_OPERAND(consume->group));
+    if (has_other_copy)
+        return cli_error(consume->cli, CLI_LOCKED, "the pipe is still running; stop it before --redo");
+    if (describe_output(&consume->output.set, &entry_count, &template, &error) != WALRUS_OK)
+        return consume_fail(consume, &error);
+    (void)service_undo_info(consume->look.log, &undo, NULL);
+    const bool has_others = entry_count > stage->record.result_count;
+    if (!has_others && (entry_count == 0 || !undo.configured || undo.settings.time_ms > 0))
+        return CLI_OK;
+    return cli_error(consume->cli, CLI_DATA,
+                     "--redo would remove '%s', but %s; if you do not need it, first run `walrus topic rm %s`",
+                     consume->output.name,
+                     has_others ? "it has entries that this pipe is not known to have stored"
+                                : "undo is off, so it could not be restored",
+                     SHELL_OPERAND(consume->output.name));
+}
+
+static int name_reader(const struct walrus_cursor_info *cursor, void *context)
+{
+    struct buffer *names = context;
+    const size_t start = names->length;
+
+    buffer_printf(names, ", '%s'", cursor->group);
+    if (start > 0 && !names->failed &&
+        memmem(names->chars, start, names->chars + start, names->length - start) != nullptr)
+        names->length = start; /* it has read an earlier partition too */
+    return 0;
+}
+
+static void note_readers(const struct consume *consume)
+{
+    const struct topic_set *set = &consume->output.set;
+    struct buffer names = {0};
+
+    for (uint32_t i = 0; i < set->found.count; i++)
+        (void)service_cursor_list(set->topics[i], name_reader, &names, nullptr);
+    if (names.length > 0)
+        cli_note(consume->cli,
+                 "these groups will get the lines of '%s' again: %.*s; a pipe among them refuses until it is run with "
+                 "--redo or --changed",
+                 consume->output.name, (int)names.length - 2, names.chars + 2);
+    buffer_free(&names);
+}
+
+static enum walrus_code renew_output(struct consume *consume, bool *has_begun, struct walrus_error *error)
+{
+    struct output_topic *output = &consume->output;
+    const struct partitions found = output->set.found;
+    struct topic_template template;
+    uint64_t entry_count;
+    bool is_restorable = false;
+    enum walrus_code code = describe_output(&output->set, &entry_count, &template, error);
+
+    if (code != WALRUS_OK || entry_count == 0)
+        return code;
+    note_readers(consume);
+    output_topic_close(output);
+    if ((code = partitions_unlink(found.service, output->name, &is_restorable, error)) != WALRUS_OK)
+        return code;
+    *has_begun = true;
+    if (is_restorable)
+        cli_note(consume->cli, "removed the old output; `walrus topic restore --as NAME %s` brings it back",
+                 SHELL_OPERAND(output->name));
+    code = found.is_directory ? partitions_create_from(found.service, output->name, found.count, &template, error)
+                              : service_topic_create(found.service, output->name, 0, &template, error);
+    return code == WALRUS_OK ? output_topic_open(output, found.service, WALRUS_FRAMING_LINE, error) : code;
+}
+
+static enum walrus_code rewind_topic(const struct consume *consume, struct service_topic *topic,
+                                     struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    struct service_cursor *cursor;
+    enum walrus_code code = service_topic_info(topic, &info, error);
+
+    if (code != WALRUS_OK || (code = service_cursor_open(topic, consume->group, nullptr, &cursor, error)) != WALRUS_OK)
+        return code;
+    if (info.first_sequence > 0)
+        cli_note(consume->cli, "'%s' has lost its first %" PRIu64 " %s, so the pipe begins after them",
+                 service_topic_name(topic), info.first_sequence, noun_for(info.first_sequence, "entry", "entries"));
+    code = service_cursor_set(cursor, info.first_sequence, error);
+    const enum walrus_code closed = service_cursor_close(cursor, code == WALRUS_OK ? error : &(struct walrus_error){0});
+    return code == WALRUS_OK ? closed : code;
+}
+
+/* Of the rotated topics, it covers those that the pipe has read. */
+static enum walrus_code rewind_input(const struct consume *consume, struct pipe_redo *progress,
+                                     struct walrus_error *error)
+{
+    struct name_chain chain = cli_name_chain(consume->cli, consume->names->name, nullptr);
+
+    chain.since_ns = 1;
+    enum walrus_code code = chain_update(&chain, consume->look.log, error);
+    for (struct chain_link *link = chain.links; code == WALRUS_OK && link != nullptr; link = link->next) {
+        struct topic_set set = {0};
+
+        link->own = &set;
+        code = topic_set_open_link(&set, link, consume->look.log, error);
+        for (uint32_t i = 0; code == WALRUS_OK && i < set.found.count; i++) {
+            if ((code = topic_set_read(&set, i, error)) != WALRUS_OK || set.topics[i] == nullptr ||
+                service_cursor_find(set.topics[i], consume->group, &(struct service_cursor_report){0}, nullptr) ==
+                    WALRUS_E_NOT_FOUND)
+                continue;
+            code = rewind_topic(consume, set.topics[i], error);
+            progress->has_rotated_input |= link_is_former(link);
+        }
+        topic_set_close(&set);
+    }
+    chain_free(&chain);
+    return code;
+}
+
+enum walrus_code pipe_redo_run(struct pipe_stage *stage, struct pipe_redo *progress, struct walrus_error *error)
+{
+    enum walrus_code code = renew_output(&stage->consume, &progress->has_begun, error);
+
+    if (code == WALRUS_OK)
+        code = pipe_value_reset(&stage->state, error);
+    progress->has_begun |= code == WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = pipe_redo_mark_output(stage, error);
+    return code == WALRUS_OK ? rewind_input(&stage->consume, progress, error) : code;
+}
