@@ -51,7 +51,7 @@ static bool awaits_value(const char *word)
                           : word[before_value] != '\0' && word[before_value + 1] == '\0';
 }
 
-enum tail_follows tail_arguments_read(FILE *words, bool needs_only_file)
+enum tail_follows tail_arguments_read(FILE *words, char only_file[PATH_MAX])
 {
     char *word = NULL;
     size_t capacity = 0;
@@ -65,29 +65,32 @@ enum tail_follows tail_arguments_read(FILE *words, bool needs_only_file)
         enum tail_follows by_word = has_options ? follows_by(word) : TAIL_FOLLOWS_NOTHING;
         follows = MAX(follows, by_word);
         watched_count += is_option ? strncmp(word, "--p", 3) == 0 : !is_value; /* --pid, or a file */
+        if (only_file != nullptr && !is_option && !is_value) {
+            (void)snprintf(only_file, PATH_MAX, "%s", word);
+        }
         is_value = is_option && awaits_value(word);
         has_options = has_options && strcmp(word, "--") != 0;
     }
     free(word);
-    return needs_only_file && watched_count != 1 ? TAIL_FOLLOWS_NOTHING : follows;
+    return only_file != nullptr && watched_count != 1 ? TAIL_FOLLOWS_NOTHING : follows;
 }
 
-static enum tail_follows read_command_line(pid_t thread_id, bool needs_only_file)
+static enum tail_follows read_command_line(pid_t thread_id, char only_file[PATH_MAX])
 {
     FILE *words = proc_fopen(thread_id, "cmdline");
     if (words == NULL)
         return TAIL_FOLLOWS_NOTHING;
-    enum tail_follows follows = tail_arguments_read(words, needs_only_file);
+    enum tail_follows follows = tail_arguments_read(words, only_file);
     (void)fclose(words);
     return follows;
 }
 
 enum tail_follows tail_arguments_of(pid_t thread_id)
 {
-    return read_command_line(thread_id, false);
+    return read_command_line(thread_id, nullptr);
 }
 
-enum tail_follows tail_arguments_of_only_file(pid_t thread_id)
+enum tail_follows tail_arguments_of_only_file(pid_t thread_id, char only_file[PATH_MAX])
 {
-    return read_command_line(thread_id, true);
+    return read_command_line(thread_id, only_file);
 }

@@ -1,6 +1,7 @@
 #include "fs/callers/tail_hold.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include <linux/fuse.h>
 
@@ -54,13 +55,37 @@ static void add_hold(struct open_file *file, pid_t thread_id, bool follows_name)
     }
 }
 
+/*
+ * Whether the path spells out the mount point, or at least its last component, and then the topic's name. Any other
+ * path may lead through a symbolic link.
+ */
+static bool is_direct(const char *path, const char *mountpoint, const char *name)
+{
+    char whole[PATH_MAX + WALRUS_NAME_MAX + 2];
+    const size_t whole_bytes = (size_t)snprintf(whole, sizeof whole, "%s/%s", mountpoint, name);
+    path += strncmp(path, "./", 2) == 0 ? 2 : 0;
+    const size_t bytes = strlen(path);
+    if (whole_bytes >= sizeof whole || bytes > whole_bytes || bytes <= strlen(name) + 1) {
+        return false;
+    }
+    const char *end = whole + whole_bytes - bytes;
+    return strcmp(end, path) == 0 && (end == whole || end[-1] == '/');
+}
+
 void tail_hold_open(const struct request *request, struct open_file *file)
 {
+    const struct fs_options *options = request->fs->options;
     const pid_t caller = fuse_req_ctx(request->req)->pid;
-    const enum tail_follows follows = tail_arguments_of_only_file(caller);
-    /* A remote mount may not hear that the name has another topic. A tail with threads waits for events. */
-    if (follows != TAIL_FOLLOWS_NOTHING && (follows == TAIL_FOLLOWS_FILE || !request->fs->options->is_remote) &&
-        file->tail.events == TAIL_POLLS) {
+    char path[PATH_MAX] = "";
+    const enum tail_follows follows = tail_arguments_of_only_file(caller, path);
+    /* A tail with threads waits for events. */
+    if (follows == TAIL_FOLLOWS_NOTHING || file->tail.events != TAIL_POLLS) {
+        return;
+    }
+    /* Nothing tells the daemon that a link has changed, and a remote mount may not hear that a name has. */
+    const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
+    if (follows == TAIL_FOLLOWS_FILE ||
+        (!options->is_remote && node != nullptr && is_direct(path, options->mountpoint, node->name))) {
         add_hold(file, caller, follows == TAIL_FOLLOWS_NAME);
     }
 }

@@ -7,7 +7,8 @@
  * A terminal gets each line without a flush, so there every call can wait. Tail flushes other outputs only just before
  * it sleeps, and nothing that a file system answers can skip that sleep. So there only the call after a sleep waits.
  * Tail cannot notice meanwhile that its pipe has no reader, so pipe_watch.h ends the wait. A tail that writes to a
- * socket, or has several files or --pid, never waits, because it has other things to watch.
+ * socket, or has several files or --pid, never waits, because it has other things to watch. Nor does `tail -F`
+ * of a path that may be a link.
  */
 #ifndef WALRUSFS_TAIL_HOLD_H
 #define WALRUSFS_TAIL_HOLD_H

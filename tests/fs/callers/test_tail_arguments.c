@@ -11,7 +11,7 @@
 
 static void check_with(bool needs_only_file, const char *command, enum tail_follows wanted)
 {
-    char words[100];
+    char words[100], path[PATH_MAX];
     size_t length = strlen(command) + 1;
     memcpy(words, command, length);
     for (char *space = words; (space = memchr(space, ' ', (size_t)(words + length - space))) != NULL;) {
@@ -19,7 +19,7 @@ static void check_with(bool needs_only_file, const char *command, enum tail_foll
     }
     FILE *file = fmemopen(words, length, "r");
     assert_non_null(file);
-    if (tail_arguments_read(file, needs_only_file) != wanted) {
+    if (tail_arguments_read(file, needs_only_file ? path : nullptr) != wanted) {
         fail_msg("wrong answer for: %s", command);
     }
     assert_int_equal(fclose(file), 0);

@@ -79,6 +79,17 @@ class HeldTail(MountTest):
             rotate()
             self.pass_line("new")
 
+    def test_a_link_is_followed_to_the_next_topic(self):
+        """Tail looks at the name after five calls without a change. If each of them waited, that took minutes."""
+        link = self.mnt.parent / "t"
+        link.symlink_to(self.topic)
+        (self.mnt / "next").write_text("new\n")
+        self.follow("-s", "0.05", "-F", link)
+        self.expect("old")
+        (self.mnt.parent / "link").symlink_to(self.mnt / "next")
+        (self.mnt.parent / "link").rename(link)
+        self.expect("new")
+
     def test_other_things_to_watch_are_not_neglected(self):
         (self.mnt / "other").touch()
         self.follow("-s", "0.05", "-qf", self.topic, self.mnt / "other")
