@@ -15,7 +15,7 @@
 #include "store/topic/topic.h"
 
 struct holder_copy {
-    struct walrus_name_holder shown; /* owns its name */
+    struct walrus_name_holder shown; /* owns its texts */
     struct walrus_topic *topic;      /* a reference; NULL for a partitioned topic */
     uint64_t left_ns;
     bool has_cursor;
@@ -32,8 +32,12 @@ static bool add_locked(struct copies *copies, struct walrus_topic *topic, const 
     if (!ARRAY_RESERVE(&copies->items, &copies->capacity, copies->count + 1))
         return false;
     struct holder_copy *copy = &copies->items[copies->count++];
-    *copy = (struct holder_copy){
-        .shown = {.name = strdup(name), .is_current = left_ns == UINT64_MAX}, .topic = topic, .left_ns = left_ns};
+    const char *rotation_of = topic ? former_names_rotation_of_locked(topic) : nullptr;
+    *copy = (struct holder_copy){.shown = {.name = strdup(name),
+                                           .rotation_of = strdup(rotation_of ? rotation_of : ""),
+                                           .is_current = left_ns == UINT64_MAX},
+                                 .topic = topic,
+                                 .left_ns = left_ns};
     if (topic) {
         topic_acquire(topic);
         copy->shown.id = topic->id;
@@ -41,7 +45,7 @@ static bool add_locked(struct copies *copies, struct walrus_topic *topic, const 
         copy->shown.named_ns = max_u64(topic->created_ns, topic->named_ns);
         copy->shown.is_deleted = atomic_load(&topic->deleted);
     }
-    return copy->shown.name != NULL;
+    return copy->shown.name && copy->shown.rotation_of;
 }
 
 static struct walrus_name_holder *last_of(const struct copies *copies)
@@ -155,6 +159,7 @@ enum walrus_code walrus_name_holders(struct walrus_log *log, const char *name, c
         if (copies[i].topic)
             topic_release(copies[i].topic);
         free((char *)(uintptr_t)copies[i].shown.name);
+        free((char *)(uintptr_t)copies[i].shown.rotation_of);
     }
     free(copies);
     if (group)

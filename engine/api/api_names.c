@@ -2,9 +2,11 @@
 #include <walrus/walrus.h>
 #include <walrus/walrus_undo.h>
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_names.h>
 #include <walrus/walrus_replica.h>
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -302,7 +304,8 @@ enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct
 {
     const struct walrus_topic_extras *extras = settings ? settings->extras : NULL;
     const unsigned unfinished = WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP;
-    const unsigned known = ALL_SETTINGS | unfinished | (extras ? WALRUS_SET_ANNOTATION : 0);
+    const unsigned known = ALL_SETTINGS | unfinished | (extras ? WALRUS_SET_ANNOTATION : 0) |
+                           (log_has_level(topic->log, 8) ? WALRUS_FRAMING_IS_GUESSED : 0);
     if (!settings || (which & ~known) != 0)
         return error_set(error, WALRUS_E_INVALID, 0, "the settings are NULL, or 'which' has unknown bits");
     if ((which & unfinished) == unfinished)
@@ -364,13 +367,30 @@ static enum walrus_code check_letters_stay(struct walrus_log *log, const char *n
 
 struct member_check {
     struct walrus_topic *topic;
+    bool rotates;
     struct walrus_error *error;
     enum walrus_code code;
 };
 
+/* A Kafka client knows only offsets under a name, so it cannot finish a rotated topic. */
+static int refuse_if_behind(const struct walrus_group_info *group, struct member_check *check)
+{
+    struct walrus_cursor_info cursor;
+    if (!brokers_group_is_kafkas(check->topic->log, group) ||
+        walrus_cursor_find(check->topic, group->name, &cursor, nullptr, nullptr) != WALRUS_OK || cursor.lag_entries == 0)
+        return 0;
+    check->code = error_set(check->error, WALRUS_E_BUSY, 0,
+                            "the Kafka group '%s' would miss %" PRIu64 " of its entries; let it finish, or skip them "
+                            "with 'walrus cursor set -g GROUP TOPIC end'",
+                            group->name, cursor.lag_entries);
+    return 1;
+}
+
 static int refuse_if_reserved(const struct walrus_group_info *group, void *context)
 {
     struct member_check *check = context;
+    if (check->rotates && refuse_if_behind(group, check))
+        return 1;
     if (brokers_check_group_free(check->topic->log, group->name, NULL) == WALRUS_OK ||
         walrus_cursor_find(check->topic, group->name, NULL, NULL, NULL) == WALRUS_E_NOT_FOUND)
         return 0;
@@ -381,9 +401,10 @@ static int refuse_if_reserved(const struct walrus_group_info *group, void *conte
 }
 
 /* Kafka consumers commit by name, so their offsets would land on the next topic with the old name. */
-static enum walrus_code check_no_members(struct walrus_log *log, const char *name, struct walrus_error *error)
+static enum walrus_code check_no_members(struct walrus_log *log, const char *name, bool rotates,
+                                         struct walrus_error *error)
 {
-    struct member_check check = {.error = error};
+    struct member_check check = {.rotates = rotates, .error = error};
     if (walrus_topic_open(log, name, 0, NULL, &check.topic, NULL) != WALRUS_OK)
         return WALRUS_OK;
     enum walrus_code code = walrus_group_list(log, refuse_if_reserved, &check, error);
@@ -422,9 +443,9 @@ enum walrus_code walrus_topic_rename(struct walrus_log *log, const char *name, c
         return code;
     code = check_letters_stay(log, name, new_name, error);
     if (code == WALRUS_OK)
-        code = check_no_members(log, name, error);
+        code = check_no_members(log, name, log_has_level(log, 8) && walrus_name_is_rotation(name, new_name), error);
     if (code == WALRUS_OK && mode != RENAME_REFUSES)
-        code = check_no_members(log, new_name, error);
+        code = check_no_members(log, new_name, false, error);
     if (code == WALRUS_OK)
         code = rename_with_room(log, name, new_name, mode, &kept, error);
     if (code == WALRUS_OK && restorable)

@@ -61,6 +61,8 @@ enum {
     FIELD_ENTRY_COUNT = 48,
     FIELD_GROUP_ID = 49,
     FIELD_CLOSED = 50,
+    FIELD_HAS_SETTINGS = 51,
+    FIELD_FRAMING_GUESSED = 52,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -101,8 +103,10 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
     store_le64(bytes + AT_TIME_NS, record->time_ns);
     uint8_t *p = bytes + AT_FIELDS;
     if (record->type == CATALOG_TOPIC_CREATED || record->type == CATALOG_NAMESPACE_CREATED ||
-        record->type == CATALOG_CHANGED) {
-        if (record->name[0])
+        record->type == CATALOG_CHANGED || record->has_settings) {
+        if (record->has_settings)
+            p = put(p, FIELD_HAS_SETTINGS, &record->has_settings, 1);
+        else if (record->name[0])
             p = put(p, FIELD_NAME, record->name, strlen(record->name));
         p = put_u32(p, FIELD_MODE, record->mode);
         p = put_u32(p, FIELD_UID, record->uid);
@@ -110,6 +114,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put(p, FIELD_FRAMING, &record->framing, 1);
         p = put(p, FIELD_SYNC_MODE, &record->sync_mode, 1);
         p = put_u32(p, FIELD_SYNC_INTERVAL_MS, record->sync_interval_ms);
+        if (record->is_framing_guessed)
+            p = put(p, FIELD_FRAMING_GUESSED, &record->is_framing_guessed, 1);
         if (record->drops_unfinished)
             p = put(p, FIELD_DROPS_UNFINISHED, &record->drops_unfinished, 1);
         if (record->unique_ms)
@@ -266,6 +272,8 @@ static const struct tagged_member members[] = {
     [FIELD_ENTRY_COUNT] = {NUMBER(entry_count)},
     [FIELD_GROUP_ID] = {NUMBER(group_id)},
     [FIELD_CLOSED] = {NUMBER(is_closed)},
+    [FIELD_HAS_SETTINGS] = {NUMBER(has_settings)},
+    [FIELD_FRAMING_GUESSED] = {NUMBER(is_framing_guessed)},
 };
 
 static void take_number(void *member, const uint8_t *value, size_t size)

@@ -80,7 +80,9 @@ struct catalog_record {
     uint64_t successor_ns;   /* the named_ns of that topic */
     uint64_t entry_count;    /* name left: the topic's end; unread: what the group had not finished */
     uint64_t group_id;       /* unread */
-    uint8_t is_closed;       /* name left: 1 if a later topic was deleted under the name */
+    uint8_t is_closed;       /* name left: 1 if a later topic has given the name up without a rotation */
+    uint8_t has_settings;    /* name left: 1 if it has the attributes and settings for a successor */
+    uint8_t is_framing_guessed; /* topics: 1 if the user has not chosen the framing */
     uint8_t drops_unfinished; /* topics: 1 for unfinished=drop */
     uint8_t has_stood; /* groups: 1: on a topic that it may stand on no more, so that it is not a new one */
     uint8_t is_temporary; /* group created: 1 if a commit made it, so that it can expire */

@@ -13,6 +13,7 @@
 #include "fs/views/file_append.h"
 #include "fs/views/file_requests.h"
 #include "fs/views/kinds.h"
+#include "fs/views/view.h"
 #include "fs/cache/page_cache.h"
 
 /* `refused` explains the EPERM of a file without a handler. If it is NULL, there is nothing to do for such a file. */
@@ -83,7 +84,10 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
         operation_run(request, page_cache_write);
         return;
     }
-    run_or(request, open_file_of(request)->kind->write, "cannot write this control file; append to the topic itself");
+    const struct file_kind *kind = open_file_of(request)->kind;
+    run_or(request, kind->write,
+           kind == &file_kind_topic ? "cannot overwrite: " VIEW_APPEND_ONLY
+                                    : "cannot write this control file; append to the topic itself");
 }
 
 void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info)

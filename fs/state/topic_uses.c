@@ -103,6 +103,7 @@ void topic_uses_save(const struct topic_uses *uses, struct handover *state)
         handover_put_number(state, "pid", (uint64_t)use->key.caller);
         handover_put_number(state, "made", use->key.kind == TOPIC_MADE);
         handover_put_number(state, "unlinked", use->key.kind == TOPIC_UNLINKED);
+        handover_put_number(state, "name_left", use->key.kind == TOPIC_NAME_LEFT);
         handover_put_number(state, "boot_ns", use->time_ns);
     }
 }
@@ -112,6 +113,7 @@ void topic_uses_restore(struct topic_uses *uses, const struct handover *state)
     for (const struct handover_record *saved = handover_first(state, "topic_use"); saved != NULL;
          saved = handover_next(saved)) {
         enum topic_use_kind kind = handover_number(saved, "made") != 0 ? TOPIC_MADE : TOPIC_READ;
+        kind = handover_number(saved, "name_left") != 0 ? TOPIC_NAME_LEFT : kind;
         add_at(uses, handover_number(saved, "topic_id"), handover_number(saved, "topic_created"),
                (pid_t)handover_number(saved, "pid"), handover_number(saved, "unlinked") != 0 ? TOPIC_UNLINKED : kind,
                handover_number(saved, "boot_ns"));

@@ -13,8 +13,11 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* TOPIC_UNLINKED is for a partition, and TOPIC_READ also for its directory: see partition_names.h. */
-enum topic_use_kind { TOPIC_MADE = 1, TOPIC_READ, TOPIC_UNLINKED };
+/*
+ * TOPIC_UNLINKED is for a partition, and TOPIC_READ also for its directory: see partition_names.h.
+ * TOPIC_NAME_LEFT is for a name, whose checksum stands in place of the id.
+ */
+enum topic_use_kind { TOPIC_MADE = 1, TOPIC_READ, TOPIC_UNLINKED, TOPIC_NAME_LEFT };
 
 struct handover;
 struct topic_use;

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include <walrus/walrus_names.h>
+
 #include "service/parse/binary.h"
 #include "fs/line/line.h"
 #include "fs/state/fs_state.h"
@@ -29,7 +31,11 @@ static int set_framing_write(struct binary_write *state, struct request *request
     struct walrus_error error;
     walrus_topic_settings_init(&settings);
     settings.framing = WALRUS_FRAMING_WRITE;
-    enum walrus_code code = service_topic_configure(file->topic, &settings, WALRUS_SET_FRAMING, &error);
+    enum walrus_code code =
+        service_topic_configure(file->topic, &settings, WALRUS_SET_FRAMING | WALRUS_FRAMING_IS_GUESSED, &error);
+    if (code == WALRUS_E_INVALID) { /* a cluster below level 8 */
+        code = service_topic_configure(file->topic, &settings, WALRUS_SET_FRAMING, &error);
+    }
     if (code == WALRUS_E_NOT_EMPTY) {
         return refuse_format(request, format);
     }

@@ -62,6 +62,10 @@ static const struct file_kind *kind_of_topic(const struct request *request, cons
 int view_choose_topic(const struct request *request, const struct walrus_topic_info *info,
                       const struct file_kind **kind)
 {
+    if (info->next_sequence > 0 && intent_is_to_archive(request, info)) {
+        *kind = &file_kind_topic; /* which refuses each write */
+        return 0;
+    }
     *kind = kind_of_topic(request, info);
     if (*kind == &file_kind_nonblock && view_is_read_only_for_caller(request)) {
         (void)refusal(request, NULL, EROFS,
@@ -381,14 +385,6 @@ static bool has_had_entries(struct service *log, const char *name)
     return info.next_sequence > 0;
 }
 
-static int note_predecessor(const struct walrus_name_holder *holder, void *name)
-{
-    if (holder->is_predecessor && !holder->is_deleted) {
-        (void)snprintf(name, WALRUS_NAME_MAX + 1, "%s", holder->name);
-    }
-    return 0;
-}
-
 /*
  * `perl -i.bak` first renames the topic to a backup, as a rotation does. Only the rename of its copy to the free name
  * shows the editor. An empty copy repeats nothing, and is how some loggers rotate.
@@ -397,16 +393,14 @@ static bool replaces_backup(struct request *request, const struct walrus_node *c
                             const char *new_name)
 {
     struct service *log = request->fs->log;
-    char backup[WALRUS_NAME_MAX + 1] = "";
-    struct walrus_node original;
-    (void)service_name_holders(log, new_name, NULL, 0, note_predecessor, backup, NULL);
-    if (backup[0] == '\0' || service_lookup(log, backup, &original, NULL) != WALRUS_OK ||
-        !intent_is_to_save(request, copy, &original) || !has_had_entries(log, name)) {
+    struct walrus_node present;
+    if (!intent_is_to_save_as(request, copy, new_name) ||
+        service_lookup(log, new_name, &present, nullptr) != WALRUS_E_NOT_FOUND || !has_had_entries(log, name)) {
         return false;
     }
-    (void)refusal(
-        request, request->new_name, EPERM,
-        "refused to let an edited copy replace the topic, which is now named '%.100s'; rename it back with mv", backup);
+    (void)refusal(request, request->new_name, EPERM,
+                  "refused to let an edited copy replace the topic, which is now the editor's backup; rename that "
+                  "back with mv");
     return true;
 }
 
@@ -474,6 +468,9 @@ int view_rename_topic(struct request *request, const struct node *parent, const 
         status = replace_topic(request, &node, name, new_name);
     } else if (code != WALRUS_OK) {
         status = explain_failed_rename(request, &error);
+    }
+    if (status == 0) {
+        intent_note_rename(request, &node, name);
     }
     if (status == 0 && retention_change_text(&freed, text)) {
         (void)refusal(request, request->new_name, ENODATA, "%s", text); /* so that .stat does not show an error */

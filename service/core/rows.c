@@ -218,9 +218,9 @@ TABLE(node, 56);
 static const struct row_field holder_fields[] = {
     POINTER(name),         NUMBER(id),           NUMBER(created_ns),   NUMBER(named_ns),
     NUMBER(next_sequence), FLAG(is_current),     FLAG(is_partitioned), FLAG(is_deleted),
-    FLAG(comes_first),     FLAG(is_predecessor), FLAG(is_finished),
+    FLAG(comes_first),     FLAG(is_predecessor), FLAG(is_finished),    POINTER(rotation_of),
 };
-TABLE(holder, 48);
+TABLE(holder, 56);
 #undef STRUCT
 
 #define STRUCT struct walrus_consistency

@@ -101,7 +101,8 @@ static unsigned chosen_settings(const struct walrus_topic_settings *settings, co
 
 /*
  * A topic with settings starts private, so that nobody appends before it has its framing. Any other needs no change
- * after its creation, for which the credential of a remote mount may lack the right.
+ * after its creation, for which the credential of a remote mount may lack the right. A successor gets its mode from
+ * the log, which limits it by the one that is asked for here.
  */
 static enum walrus_code create_topic(struct service *service, const char *name, unsigned flags,
                                      const struct walrus_topic_settings *settings,
@@ -119,7 +120,7 @@ static enum walrus_code create_topic(struct service *service, const char *name, 
     const unsigned chosen = settings != NULL ? chosen_settings(settings, extras) : 0;
     const mode_t mode = settings != NULL ? settings->attributes.mode : 0644;
     int fd = openat(mounted->root_fd, name, O_WRONLY | O_APPEND | O_CREAT | O_EXCL | O_CLOEXEC,
-                    chosen != 0 || has_predecessor ? 0600 : mode);
+                    chosen != 0 && !has_predecessor ? 0600 : mode);
     if (fd < 0 && (errno != EEXIST || (flags & WALRUS_EXCLUSIVE) != 0))
         return mounted_fail(mounted, errno, "create the topic", name, error);
     if (fd < 0)
@@ -442,7 +443,7 @@ static enum walrus_code greet(struct mounted *mounted, const char *root, struct 
         return service_fail(error, WALRUS_E_PERMISSION, EPERM,
                             "cannot use the mount %s: Permission denied; other users need the mount option allow_other",
                             root);
-    if (status == ENOENT && faccessat(mounted->root_fd, ".walrus/version", F_OK, 0) == 0)
+    if (status == ENOENT && mounted->root_fd >= 0 && faccessat(mounted->root_fd, ".walrus/version", F_OK, 0) == 0)
         return service_fail(error, WALRUS_E_VERSION, EPROTO,
                             "the daemon of %s is too old to take commands through its mount", root);
     return service_fail(error, WALRUS_E_NOT_FOUND, status, "no daemon serves the mount %s", root);

@@ -100,16 +100,25 @@ static void pack_sometimes(struct script *script, bool appends_wait)
         script_unexpected(script, &error);
 }
 
-/* Opens the topic, or makes it when there is none of that name. NULL: over. */
+static const struct script_turn *find_turn(const struct script *script, uint64_t topic_id, const char *name)
+{
+    for (size_t i = script->turn_count; i-- > 0;) {
+        if (script->turns[i].topic_id == topic_id && strcmp(script->turns[i].name, name) == 0)
+            return &script->turns[i];
+    }
+    abort(); /* the log names a predecessor that has never left the name */
+}
+
 static void expect_inheritance(struct script *script, struct model_topic *topic, bool has_own_sync)
 {
     struct walrus_topic *predecessor = open_predecessor(script->log, topic->name);
     struct walrus_topic_info info;
     if (predecessor && walrus_topic_info(predecessor, &info, NULL) == WALRUS_OK) {
+        const struct script_turn *turn = find_turn(script, info.id, topic->name);
         topic->follows = true;
-        topic->modes[0] = info.settings.attributes.mode;
-        if (!has_own_sync)
-            topic->sync = info.settings.sync.mode;
+        topic->modes[0] &= turn->mode;
+        if (!has_own_sync && turn->sync != WALRUS_SYNC_INHERIT)
+            topic->sync = turn->sync;
         for (size_t g = 0; g < MODEL_GROUPS; g++) {
             if (walrus_cursor_find(predecessor, script->model.groups[g].name, NULL, NULL, NULL) == WALRUS_OK)
                 model_cursor_moved(&topic->cursors[g], 0);
@@ -118,6 +127,7 @@ static void expect_inheritance(struct script *script, struct model_topic *topic,
     walrus_topic_close(predecessor);
 }
 
+/* Opens the topic, or makes it when there is none of that name. NULL: over. */
 static struct model_topic *ready_topic(struct script *script, struct model_topic *topic)
 {
     struct random_source *random = &script->random;
@@ -423,7 +433,9 @@ static void rename_topic(struct script *script)
     struct walrus_error error = {0};
     struct walrus_topic_info info;
     const bool replaces = other != topic && random_percent(&script->random, 50);
-    if (!topic || (replaces && !script_close_cursors(script, other)))
+    if (!topic || script->turn_count == sizeof script->turns / sizeof script->turns[0])
+        return;
+    if (replaces && !script_close_cursors(script, other))
         return;
     script_note(script, replaces ? "replace with topic" : "rename topic", topic->name);
     if (other->exists && !replaces) {
@@ -432,6 +444,9 @@ static void rename_topic(struct script *script)
         return;
     }
     (void)walrus_topic_info(topic->handle, &info, NULL);
+    script->turns[script->turn_count++] =
+        (struct script_turn){info.id, topic->name, info.settings.attributes.mode,
+                             info.sync_inherited ? WALRUS_SYNC_INHERIT : info.settings.sync.mode};
     model->renamed = (size_t)(topic - model->topics);
     model->renamed_to = (size_t)(other - model->topics);
     model->renamed_id = info.id;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char *const topic_names[MODEL_TOPICS] = {"a", "b", "ns/c", "ns/d", "deep/er/e", "deep/f"};
+static const char *const topic_names[MODEL_TOPICS] = {"a", "a.1", "ns/a.2", "ns/d", "deep/er/d-1", "deep/a.1.3"};
 static const char *const group_names[MODEL_GROUPS] = {"default", "billing", "audit"};
 static const char *const namespace_names[MODEL_NAMESPACES] = {"ns", "deep", "deep/er", "spare"};
 

@@ -30,6 +30,14 @@ struct script_plan {
     bool verbose; /* name every call on stderr */
 };
 
+/* What a topic had when it last left a name, which is what a successor gets. */
+struct script_turn {
+    uint64_t topic_id;
+    const char *name;
+    uint32_t mode;
+    enum walrus_sync_mode sync; /* its own, perhaps WALRUS_SYNC_INHERIT */
+};
+
 struct script {
     const struct script_plan *plan;
     struct crash_visits *visits;
@@ -47,6 +55,8 @@ struct script {
     bool is_packing;               /* the call in flight packs blocks */
     bool over;                     /* the model no longer knows; explore once more and end */
     uint64_t calls;
+    struct script_turn turns[256]; /* the oldest first */
+    size_t turn_count;
 };
 
 /* Runs one script to its end, the deadline or a finding, which then carries the line that reproduces it. */

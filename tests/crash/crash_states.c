@@ -220,7 +220,6 @@ struct continuation {
     struct random_source *random;
     struct expected_log expected;
     struct model_entry *entries[MODEL_TOPICS]; /* seen ones, then the new ones */
-    uint32_t modes[MODEL_TOPICS];              /* of the topics that it makes */
     size_t old_count[MODEL_TOPICS];
     size_t count[MODEL_TOPICS];
     struct walrus_topic *handles[MODEL_TOPICS];
@@ -229,16 +228,15 @@ struct continuation {
 
 #define MORE_MAX 12u
 
-/* It has the default mode and no cursor, unless it follows a renamed topic. */
+/* Every topic of a script has these permissions, so a successor gets them too. */
+static const struct walrus_topic_settings private_topic = {.attributes.mode = 0600};
+
+/* It has no cursor, unless it follows a rotated topic. */
 static void expect_new_topic(struct continuation *more, size_t index)
 {
     struct expected_topic *topic = &more->expected.topics[index];
     struct walrus_topic *predecessor = open_predecessor(more->log, topic->name);
-    struct walrus_topic_info info = {.settings.attributes.mode = 0644};
-    if (predecessor)
-        (void)walrus_topic_info(predecessor, &info, NULL);
-    more->modes[index] = info.settings.attributes.mode;
-    topic->modes = &more->modes[index];
+    topic->modes = &private_topic.attributes.mode;
     topic->mode_count = 1;
     for (size_t g = 0; g < MODEL_GROUPS; g++) {
         const bool exists =
@@ -259,8 +257,8 @@ static bool begin_more(struct continuation *more, size_t index)
         return true;
     if (!topic->may_exist)
         expect_new_topic(more, index);
-    if (walrus_topic_open(more->log, topic->name, WALRUS_CREATE | WALRUS_CREATE_PARENTS, NULL, &more->handles[index],
-                          &error) != WALRUS_OK) {
+    if (walrus_topic_open(more->log, topic->name, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &private_topic,
+                          &more->handles[index], &error) != WALRUS_OK) {
         finding_set(&more->visits->finding, "after recovery: open %s: %s", topic->name, error.message);
         return false;
     }

@@ -85,11 +85,20 @@ struct model_cursor {
     struct handle handles[HANDLES];
 };
 
+/* A topic has left a name by a rotation, with these settings. */
+struct model_turn {
+    uint64_t number; /* counts the rotations of the run; 0: it has not */
+    bool is_closed;
+    enum walrus_framing framing;
+    struct walrus_sync_policy sync;
+    struct walrus_retention retention;
+    struct walrus_topic_extras extras;
+};
+
 struct model_topic {
     bool exists;
     bool name_durable;
-    bool was_renamed;
-    const char *free_name;       /* its first name, from its rename until another topic takes that */
+    struct model_turn turns[NAMES]; /* by the index into topic_names */
     uint32_t partitions;         /* after a split; else 0 */
     struct walrus_topic *handle; /* NULL: not open */
     enum walrus_framing framing;
@@ -144,6 +153,7 @@ struct run {
     struct walrus_directory_settings directories[DIRECTORIES]; /* their own */
     size_t shared_count;
     struct model_shared shared[SHARED_MAX];
+    uint64_t rotation_count;
     size_t names[NAMES]; /* indexes into topic_names: one for each topic, and then the spare ones */
     struct model_topic topics[TOPICS];
 };
@@ -268,6 +278,8 @@ void add_dead_letter(struct run *run, struct model_topic *topic, struct model_to
 void rename_topic(struct run *run);
 /* Gives a topic that is about to be created what it gets from its predecessor, if it has one. */
 void inherit(struct run *run, struct model_topic *topic);
+/* The topic gives its name up without a rotation, so the next topic of that name follows none. */
+void end_name(struct run *run, const struct model_topic *topic);
 /* Checks the open handles of a topic that was just deleted or replaced, and forgets it. Its name must be free. */
 void note_deleted(struct run *run, struct model_topic *topic);
 void split_topic(struct run *run);

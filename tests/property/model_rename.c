@@ -1,7 +1,7 @@
 /*
  * model_rename.c - a topic takes another name. In the model only its name changes, so all other calls compare its
- * entries, settings, cursors and open handles as before. A later topic may get the old name,
- * and then its settings and cursors too. A topic that it replaces must behave as a deleted one.
+ * entries, settings, cursors and open handles as before. After a rotation, the next topic of the old
+ * name gets the settings of that moment, and cursors. A topic that it replaces must behave as a deleted one.
  */
 #include <walrus/walrus_daemon.h>
 #include <walrus/walrus_undo.h>
@@ -34,49 +34,59 @@ static void check_id(struct run *run, const struct model_topic *topic)
     walrus_topic_close(found);
 }
 
-/* Returns the topic that had left the name, or NULL. */
-static struct model_topic *take_name(struct run *run, const char *name)
+/* For indexes into topic_names. */
+static bool is_rotation(size_t name, size_t new_name)
 {
-    for (struct model_topic *topic = run->topics; topic < run->topics + TOPICS; topic++) {
-        if (topic->exists && topic->free_name == name) {
-            topic->free_name = NULL;
-            return topic;
-        }
-    }
-    return NULL;
+    static const bool rotations[NAMES][NAMES] = {
+        [0][1] = true, [0][2] = true, [0][5] = true, [1][5] = true, [3][4] = true};
+    return rotations[name][new_name];
 }
 
-/* The model knows the predecessor after a topic's first rename. After later ones it takes the log's word. */
-static const struct model_topic *find_predecessor(struct run *run, const char *name)
+static size_t name_index(const struct run *run, const struct model_topic *topic)
 {
-    const struct model_topic *known = take_name(run, name), *found = NULL;
-    struct walrus_topic *handle = open_predecessor(run->log, name);
-    for (const struct model_topic *topic = run->topics; handle && topic < run->topics + TOPICS; topic++) {
-        if (topic->exists && topic->was_renamed && strcmp(name_of(run, topic), walrus_topic_name(handle)) == 0)
-            found = topic;
+    return run->names[topic - run->topics];
+}
+
+void end_name(struct run *run, const struct model_topic *topic)
+{
+    for (struct model_topic *other = run->topics; other < run->topics + TOPICS; other++)
+        other->turns[name_index(run, topic)].is_closed = true;
+}
+
+static const struct model_topic *find_predecessor(struct run *run, size_t name)
+{
+    const struct model_topic *last = NULL;
+    for (const struct model_topic *topic = run->topics; topic < run->topics + TOPICS; topic++) {
+        if (topic->exists && topic->turns[name].number > (last ? last->turns[name].number : 0))
+            last = topic;
     }
-    if ((handle && !found) || (known && known != found))
-        differ(run, "%s: the predecessor is %s", name, handle ? walrus_topic_name(handle) : "missing");
+    if (last && (last->turns[name].is_closed || last->partitions != 0 || !is_rotation(name, name_index(run, last))))
+        last = NULL;
+    struct walrus_topic *handle = open_predecessor(run->log, topic_names[name]);
+    const char *found = handle ? walrus_topic_name(handle) : "missing";
+    if (strcmp(found, last ? name_of(run, last) : "missing") != 0)
+        differ(run, "%s: the predecessor is %s", topic_names[name], found);
     walrus_topic_close(handle);
-    return found;
+    return last;
 }
 
 void inherit(struct run *run, struct model_topic *topic)
 {
-    const struct model_topic *predecessor = find_predecessor(run, name_of(run, topic));
+    const struct model_topic *predecessor = find_predecessor(run, name_index(run, topic));
     if (!predecessor)
         return;
+    const struct model_turn *turn = &predecessor->turns[name_index(run, topic)];
     topic->name_durable = true;
     if (topic->framing == WALRUS_FRAMING_LINE)
-        topic->framing = predecessor->framing;
+        topic->framing = turn->framing;
     if (topic->sync.mode == WALRUS_SYNC_INHERIT)
-        topic->sync = predecessor->sync;
+        topic->sync = turn->sync;
     if (topic->retention.mode == WALRUS_RETAIN_INHERIT) {
-        topic->retention = predecessor->retention;
-        topic->extras.retention_bytes = predecessor->extras.retention_bytes;
+        topic->retention = turn->retention;
+        topic->extras.retention_bytes = turn->extras.retention_bytes;
     }
     if (topic->extras.annotation[0] == '\0')
-        memcpy(topic->extras.annotation, predecessor->extras.annotation, sizeof topic->extras.annotation);
+        memcpy(topic->extras.annotation, turn->extras.annotation, sizeof topic->extras.annotation);
     for (unsigned g = 0; g < GROUPS; g++)
         topic->cursors[g].exists = predecessor->cursors[g].exists;
 }
@@ -101,13 +111,14 @@ void rename_topic(struct run *run)
         struct walrus_node node;
         size_t former = *own;
         note_limit(run, topic); /* the policy of the old directory has held until now */
+        if (is_rotation(former, run->names[other]))
+            topic->turns[former] = (struct model_turn){++run->rotation_count, false,        topic->framing, topic->sync,
+                                                       topic->retention,      topic->extras};
+        else
+            end_name(run, topic);
         *own = run->names[other];
         run->names[other] = former;
         topic->name_durable = true;
-        (void)take_name(run, new_name);
-        if (!topic->was_renamed)
-            topic->free_name = name;
-        topic->was_renamed = true;
         if (other < TOPICS && run->topics[other].exists)
             note_deleted(run, &run->topics[other]);
         if (walrus_lookup(run->log, name, &node, NULL) != WALRUS_E_NOT_FOUND)

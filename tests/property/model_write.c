@@ -151,6 +151,8 @@ static void delete_one(struct run *run, struct model_topic *topic)
 {
     struct walrus_error error = {0};
     must(run, walrus_topic_delete(run->log, name_of(run, topic), &error), &error, "delete");
+    if (topic->partitions == 0)
+        end_name(run, topic);
     remove_split(run, topic);
     note_deleted(run, topic);
 }

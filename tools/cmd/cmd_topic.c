@@ -333,7 +333,35 @@ static void print_groups(const struct topic_report *report)
     }
 }
 
-static void print_info(const char *name, const struct topic_report *report)
+struct rotations {
+    char of[WALRUS_NAME_MAX + 1];     /* the name that the topic is a rotation of, or "" */
+    char newest[WALRUS_NAME_MAX + 1]; /* of the `count` topics that are rotations of this name */
+    uint64_t count;
+};
+
+static int note_rotation(const struct walrus_name_holder *holder, void *context)
+{
+    struct rotations *rotations = context;
+
+    if (holder->is_current) {
+        (void)snprintf(rotations->of, sizeof(rotations->of), "%s", holder->rotation_of);
+    } else if (!holder->is_deleted) {
+        (void)snprintf(rotations->newest, sizeof(rotations->newest), "%s", holder->name);
+        rotations->count++;
+    }
+    return 0;
+}
+
+static json_t *with_rotations(json_t *topic, const struct rotations *rotations)
+{
+    if (rotations->of[0] != '\0')
+        (void)json_object_set_new(topic, "rotation_of", json_name(rotations->of));
+    if (rotations->count > 0)
+        (void)json_object_set_new(topic, "rotations", json_integer((json_int_t)rotations->count));
+    return topic;
+}
+
+static void print_info(const char *name, const struct topic_report *report, const struct rotations *rotations)
 {
     const struct walrus_topic_info *info = &report->info;
     struct figures figures;
@@ -343,6 +371,10 @@ static void print_info(const char *name, const struct topic_report *report)
     out_printf(&std_out, "topic             %s\n", name);
     if (report->partitions > 0)
         out_printf(&std_out, "partitions        %" PRIu32 " (sequences and offsets are sums)\n", report->partitions);
+    if (rotations->of[0] != '\0')
+        out_printf(&std_out, "rotation of       %s\n", rotations->of);
+    if (rotations->count > 0)
+        out_printf(&std_out, "rotations         %" PRIu64 " (the newest is %s)\n", rotations->count, rotations->newest);
     figures_from_topic(&figures, info, &report->space, &report->unique, &report->rules);
     for (const struct figure *figure = figures.items; figure < figures.items + figures.count; figure++) {
         const char *value = figure->words;
@@ -401,14 +433,17 @@ static int print_topics(struct service *log, void *args)
 
     for (unsigned i = 0; status == CLI_OK && i < cli->argument_count; i++) {
         struct topic_report report;
+        struct rotations rotations = {};
 
         status = topic_report_by_name(cli, log, cli->arguments[i], &report);
+        if (status == CLI_OK)
+            (void)service_name_holders(log, cli->arguments[i], nullptr, 0, note_rotation, &rotations, nullptr);
         if (status == CLI_OK && cli->json) {
-            out_json(&std_out, topic_report_json(cli->arguments[i], &report));
+            out_json(&std_out, with_rotations(topic_report_json(cli->arguments[i], &report), &rotations));
         } else if (status == CLI_OK) {
             if (i > 0)
                 out_text(&std_out, "\n");
-            print_info(cli->arguments[i], &report);
+            print_info(cli->arguments[i], &report, &rotations);
             note_waiting_letters(cli, log, cli->arguments[i], &report);
         }
         topic_report_free(&report);

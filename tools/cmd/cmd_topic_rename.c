@@ -87,6 +87,9 @@ const struct command cmd_topic_rename = {
     .arguments_max = 2,
     .doc = "Renames a topic, atomically and durably, as mv does on a mount. Its entries, settings, cursors, jobs and "
            "open files go with it, and the old name is free.\v"
+           "If NEW adds a number or a date to the name, as app.1 does to app, the rename is a rotation: consumers of "
+           "the old name finish the topic, and the next topic of that name gets its settings and groups. A rotation "
+           "is refused while a Kafka group has entries left.\n"
            "The namespace of NEW must exist. NEW itself must not, unless you give --replace. A replaced topic can be "
            "restored with `walrus topic restore NEW --as NAME`, as after rm on a mount.\n"
            "The command refuses a namespace, a partitioned topic, a partition, a group's dead-letter topic, a topic "

@@ -75,7 +75,7 @@ bool walrus_compress_new_logs(bool is_on);
 
 /*
  * Opens the topic with this id, whatever its name is now. WALRUS_E_NOT_FOUND if no topic has the id, or if the topic
- * was deleted or unlinked. An unlinked topic is still found if it has left a name by a rename. Never waits for I/O.
+ * was deleted or unlinked. An unlinked topic is still found if it is a rotation of a name. Never waits for I/O.
  */
 enum walrus_code walrus_topic_open_by_id(struct walrus_log *log, uint64_t id, struct walrus_topic **topic,
                                          struct walrus_error *error);
@@ -388,7 +388,7 @@ enum walrus_code walrus_point_restore(const char *directory, struct walrus_slice
 /* The id in such a name, or 0 for any other name. */
 uint64_t walrus_deleted_name_id(const char *name);
 
-/* A topic that has a name, or that had it until a rename. */
+/* A topic that has a name, or that had it until a rotation (walrus_names.h). */
 struct walrus_name_holder {
     const char *name; /* opens the topic now; "": it is deleted and cannot be read. Valid during the call */
     uint64_t id;      /* of a partitioned topic: that of partition 0, or 0 */
@@ -399,8 +399,9 @@ struct walrus_name_holder {
     bool is_predecessor; /* the name is free, and its next topic follows this one */
     bool is_partitioned;
     bool is_deleted;
-    bool is_finished; /* the group has no entries left here */
-    bool comes_first; /* the group must get or finish entries here before it goes on with a later holder */
+    bool is_finished;        /* the group has no entries left here */
+    bool comes_first;        /* the group must get or finish entries here before it goes on with a later holder */
+    const char *rotation_of; /* the name that this topic is a rotation of, or "". Valid during the call */
 };
 
 /*
@@ -411,10 +412,8 @@ struct walrus_name_holder {
  * begins at the group's oldest cursor, or if there is none, at the creation of the group. It then leaves out the topics
  * that the group has finished, except for the last one that has left the name.
  *
- * A topic that is created under a name that a rename has left free gets the settings, owner and mode of the renamed
- * topic, and a cursor for each of its groups. Only a sync policy, retention or framing that is not the default stays as
- * the caller gave it. Deleting a topic starts its name anew. If a renamed topic is deleted for good,
- * walrus_cursor_missed() reports to each group what it had not finished.
+ * docs/internals/names.md says what a topic gets that is created under the name after a rotation. If a rotated topic is
+ * deleted for good, walrus_cursor_missed() reports to each group what it had not finished.
  */
 enum walrus_code walrus_name_holders(struct walrus_log *log, const char *name, const char *group, uint64_t since_ns,
                                      int (*visit)(const struct walrus_name_holder *holder, void *context),

@@ -15,6 +15,12 @@
  */
 [[nodiscard]] bool walrus_name_is_rotation(const char *name, const char *new_name);
 
+/*
+ * A flag of walrus_topic_configure() beside WALRUS_SET_FRAMING: the framing was chosen for the topic's first bytes and
+ * not by the user, so a successor does not get it. A replica before level 8 refuses the flag.
+ */
+#define WALRUS_FRAMING_IS_GUESSED (1U << 16)
+
 #pragma GCC visibility pop
 
 #endif

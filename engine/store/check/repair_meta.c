@@ -52,6 +52,7 @@ static void plan_retention(struct repair *repair)
                                            .uid = record->uid,
                                            .gid = record->gid,
                                            .framing = record->framing,
+                                           .is_framing_guessed = record->is_framing_guessed,
                                            .drops_unfinished = record->drops_unfinished,
                                            .unique_ms = record->unique_ms,
                                            .sync_mode = record->sync_mode,

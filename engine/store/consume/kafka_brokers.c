@@ -13,6 +13,8 @@
 #define NS_PER_MS UINT64_C(1000000)
 #define USE_INTERVAL_NS (UINT64_C(3600000) * NS_PER_MS)
 
+static constexpr uint64_t COMMIT_COUNTS_NS = 7 * 24 * USE_INTERVAL_NS; /* as long as Kafka keeps offsets */
+
 /* The numbers of a NOTE_RESERVATION or NOTE_BROKER. */
 enum { AT_TIME, AT_LEASE, AT_EPOCH };
 
@@ -115,6 +117,29 @@ bool brokers_note_group_use(struct walrus_log *log, const struct group *group)
     const struct note note = {.key = {NOTE_GROUP_USED, group->id}, .count = 1, .numbers = {stamp_time_ns()}};
     return distance(note.numbers[0], last_use_ns(log, group)) >= USE_INTERVAL_NS &&
            notes_put(&log->notes, &note, NULL) == WALRUS_OK;
+}
+
+static bool was_noted_within(struct walrus_log *log, uint64_t group_id, uint64_t time_ns)
+{
+    struct note note;
+    return notes_get(&log->notes, (struct note_key){NOTE_GROUP_USED, group_id}, &note, nullptr) &&
+           distance(stamp_time_ns(), note.numbers[0]) < time_ns;
+}
+
+void brokers_note_commit(struct walrus_log *log, const struct group *group)
+{
+    const struct note note = {.key = {NOTE_GROUP_USED, group->id}, .count = 1, .numbers = {stamp_time_ns()}};
+    if (group->is_temporary)
+        (void)brokers_note_group_use(log, group);
+    else if (log_has_level(log, 8) && !was_noted_within(log, group->id, USE_INTERVAL_NS))
+        (void)notes_put(&log->notes, &note, nullptr);
+}
+
+bool brokers_group_is_kafkas(struct walrus_log *log, const struct walrus_group_info *group)
+{
+    if (strncmp(group->name, "copy:", strlen("copy:")) == 0) /* a copy commits too, but it follows the name */
+        return false;
+    return group->is_temporary || was_noted_within(log, group->id, COMMIT_COUNTS_NS);
 }
 
 bool brokers_group_is_idle(struct walrus_log *log, const struct group *group, uint32_t idle_ms)

@@ -29,6 +29,12 @@ enum walrus_code brokers_check_no_handles(const struct group *group, struct walr
 /* Notes that a temporary group is in use, at most once an hour, and returns whether it did. It does not sync. */
 bool brokers_note_group_use(struct walrus_log *log, const struct group *group);
 
+/* The same for a commit, which from level 8 on also notes a group that is not temporary. */
+void brokers_note_commit(struct walrus_log *log, const struct group *group);
+
+/* Whether a Kafka client has created the group, or has committed for it within a week. */
+bool brokers_group_is_kafkas(struct walrus_log *log, const struct walrus_group_info *group);
+
 /* Whether the group is temporary, and was not used for `idle_ms`. */
 bool brokers_group_is_idle(struct walrus_log *log, const struct group *group, uint32_t idle_ms);
 

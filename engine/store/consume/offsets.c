@@ -259,7 +259,7 @@ static enum walrus_code move_all(struct committing *committing, struct walrus_er
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++)
         code = prepare(committing, &moves[i], error);
     if (code == WALRUS_OK) {
-        (void)brokers_note_group_use(log, committing->group);
+        brokers_note_commit(log, committing->group);
         code = sync_notes(committing, error);
     }
     for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++) {

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <utlist.h>
 
@@ -173,21 +174,43 @@ enum walrus_code names_create_parents_locked(struct walrus_log *log, const char 
     return code == WALRUS_OK ? parent_locked(log, name, true, attributes, parent, error) : code;
 }
 
-/* Settings that the caller has chosen stay. False when out of memory. */
-static bool inherit_locked(struct walrus_topic *topic, const struct walrus_topic *predecessor)
+/*
+ * A successor gives no permission that its creator has not asked for. So another group gets at most what was asked for
+ * others. As with chown(2), only root gives a topic away, and not one that it wants private.
+ */
+static struct walrus_attributes attributes_of_successor(struct walrus_attributes asked, struct walrus_attributes passed)
 {
-    topic->attributes = predecessor->attributes;
-    topic->drops_unfinished = predecessor->drops_unfinished;
-    atomic_store(&topic->unique.time_ms, atomic_load(&predecessor->unique.time_ms));
-    if (topic->framing == WALRUS_FRAMING_LINE)
-        topic_set_framing(topic, predecessor->framing);
-    if (topic_own_sync(topic).mode == WALRUS_SYNC_INHERIT)
-        topic_set_sync(topic, topic_own_sync(predecessor));
-    if (topic->retention.mode == WALRUS_RETAIN_INHERIT) {
-        topic->retention = predecessor->retention;
-        topic->retention_bytes = predecessor->retention_bytes;
+    const uint32_t for_group = passed.gid == asked.gid ? asked.mode & S_IRWXG : (asked.mode & S_IRWXO) << 3;
+    const bool gives_away = asked.uid == 0 && (asked.mode & (S_IRWXG | S_IRWXO)) != 0;
+    return (struct walrus_attributes){.mode = passed.mode & ((asked.mode & ~(uint32_t)S_IRWXG) | for_group),
+                                      .uid = gives_away ? passed.uid : asked.uid,
+                                      .gid = passed.gid};
+}
+
+/* Settings that the caller has chosen stay. False when out of memory. */
+static bool inherit_locked(struct walrus_topic *topic, const struct name_turn *turn)
+{
+    struct catalog_record passed;
+    former_names_settings_locked(turn, &passed);
+    const struct walrus_attributes attributes = {passed.mode, passed.uid, passed.gid};
+    topic->attributes =
+        log_has_level(topic->log, 8) ? attributes_of_successor(topic->attributes, attributes) : attributes;
+    topic->drops_unfinished = passed.drops_unfinished == 1;
+    atomic_store(&topic->unique.time_ms, passed.unique_ms);
+    if (topic->framing == WALRUS_FRAMING_LINE && passed.framing <= WALRUS_FRAMING_NUL)
+        topic_set_framing(topic, passed.framing);
+    struct walrus_sync_policy sync = topic_own_sync(topic);
+    struct walrus_retention retention = topic->retention;
+    uint64_t retention_bytes = topic->retention_bytes;
+    if (sync.mode == WALRUS_SYNC_INHERIT)
+        sync = (struct walrus_sync_policy){passed.sync_mode, passed.sync_interval_ms};
+    if (retention.mode == WALRUS_RETAIN_INHERIT) {
+        retention = (struct walrus_retention){passed.retention_mode, passed.retention_limit};
+        retention_bytes = passed.retention_bytes;
     }
-    return topic->annotation || topic_take_extras(topic, topic->retention_bytes, predecessor->annotation);
+    topic_take_settings(topic, sync, retention);
+    topic->retention_bytes = retention_bytes;
+    return topic->annotation || topic_take_extras(topic, retention_bytes, passed.annotation);
 }
 
 /*
@@ -195,14 +218,15 @@ static bool inherit_locked(struct walrus_topic *topic, const struct walrus_topic
  * has no settings. Gives up the lock meanwhile, and other changes of names wait as for a rename.
  */
 static enum walrus_code create_successor_locked(struct table_node *node, struct table_node *parent,
-                                                struct walrus_topic *predecessor, uint64_t *ticket,
+                                                const struct name_turn *turn, uint64_t *ticket,
                                                 struct walrus_error *error)
 {
+    struct walrus_topic *predecessor = turn->topic;
     struct walrus_log *log = predecessor->log;
     struct topic_table *table = &log->names;
     struct walrus_topic *topic = node->topic;
     struct catalog_record record;
-    enum walrus_code code = inherit_locked(topic, predecessor) ? WALRUS_OK : no_memory(error);
+    enum walrus_code code = inherit_locked(topic, turn) ? WALRUS_OK : no_memory(error);
     table_record(node, CATALOG_TOPIC_CREATED, &record);
     table->next_id = node->id + 1;
     table->is_renaming = true;
@@ -260,7 +284,7 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
     made->attributes = settings ? settings->attributes : stamp_attributes(0644);
     made->created_ns = made->visible.time_ns = made->writer.append_ns = stamp_time_ns();
     uint64_t ticket = 0;
-    struct walrus_topic *predecessor =
+    const struct name_turn *predecessor =
         parent->partitions == 0 ? former_names_predecessor_locked(&log->names, name, &made->attributes) : NULL;
     code = predecessor ? create_successor_locked(node, parent, predecessor, &ticket, error)
                        : create_locked(log, node, parent, &ticket, error);
@@ -409,10 +433,12 @@ void names_removal_record_locked(struct walrus_log *log, const struct table_node
 void names_drop_locked(struct walrus_log *log, struct table_node *node, bool keep)
 {
     struct walrus_topic *topic = node->topic;
-    if (keep)
+    if (keep) {
         topic_acquire(topic);
-    else if (topic)
+        former_names_note_unlinked_locked(topic);
+    } else if (topic) {
         former_names_forget_locked(topic);
+    }
     table_drop(&log->names, node);
     if (keep)
         unlinked_add_locked(topic, false);

@@ -143,6 +143,7 @@ struct node_record {
     uint8_t sync_mode;
     uint8_t retention_mode;
     uint8_t drops_unfinished;
+    uint8_t is_framing_guessed;
     uint32_t unique_ms;
     uint32_t partitions;
     uint32_t sync_interval_ms;

@@ -78,6 +78,7 @@ static bool take_settings(struct found_node *node, const struct catalog_record *
     into->uid = record->uid;
     into->gid = record->gid;
     into->framing = record->framing;
+    into->is_framing_guessed = record->is_framing_guessed;
     into->drops_unfinished = record->drops_unfinished;
     into->unique_ms = record->unique_ms;
     into->partitions = record->partitions;

@@ -99,6 +99,7 @@ static enum walrus_code find_topic(struct recovery *recovery, struct found_node 
         topic_release(topic);
         return no_memory(error);
     }
+    topic->is_framing_guessed = node->record.is_framing_guessed == 1;
     topic->drops_unfinished = node->record.drops_unfinished == 1;
     topic->unique.time_ms = node->record.unique_ms;
     topic->created_ns = node->record.time_ns;

@@ -6,7 +6,7 @@
  *
  * To replace a topic, that one record is the removal of the replaced topic, which also names its successor.
  *
- * The record of the name that the topic leaves comes before both (former_names.h).
+ * A record about the name that the topic leaves comes before both (former_names.h).
  *
  * The names lock is not held over the syncs. Lookups go on meanwhile, but other changes of names wait in
  * table_await_rename_locked(), so what was checked at the start stays true.
@@ -142,7 +142,7 @@ static enum walrus_code prepare_locked(struct walrus_log *log, struct rename *re
     if (!rename->name || !rename->to)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
     fill_record_locked(log, rename);
-    return former_names_leave_locked(rename->from->topic, rename->named_ns, error);
+    return former_names_leave_locked(rename->from->topic, new_name, rename->named_ns, error);
 }
 
 static enum walrus_code store(struct catalog *catalog, struct rename *rename, struct walrus_error *error)

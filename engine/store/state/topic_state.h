@@ -225,6 +225,7 @@ struct walrus_topic {
     uint64_t named_ns;           /* names lock; as in its catalog record */
     struct name_turn *turns;     /* names lock; its former names (topic/former_names.h) */
     atomic_bool has_turns;       /* may be read without the lock */
+    atomic_bool was_rotated; /* likewise, and only for an unlinked topic: it is a rotation that readers of a name get */
     uint64_t recovered_sequence; /* next_sequence when the log was opened */
     struct gap_list gaps;        /* entries that are gone; as it was when the log was opened */
     /* Changed under names lock and append_lock while the topic is empty, which no reader of entries finds it. */
@@ -232,6 +233,7 @@ struct walrus_topic {
     uint32_t delimiter_bytes; /* 0 or 1 */
     char delimiter;
     bool drops_unfinished; /* names lock */
+    bool is_framing_guessed; /* names lock; see WALRUS_FRAMING_IS_GUESSED */
 
     _Atomic uint32_t references;          /* handles and the table's own */
     _Atomic bool deleted;                 /* name gone */

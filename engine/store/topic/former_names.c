@@ -11,6 +11,7 @@
 #include <utlist.h>
 
 #include <walrus/walrus_daemon.h>
+#include <walrus/walrus_names.h>
 
 #include "base/bytes.h"
 #include "base/error.h"
@@ -21,6 +22,15 @@ struct name_loss {
     uint64_t topic_id;
     struct unread unread;
     struct name_loss *next;
+};
+
+/* What was set for a topic when it left a name. */
+struct turn_settings {
+    struct walrus_attributes attributes;
+    uint8_t framing, drops_unfinished, sync_mode, retention_mode;
+    uint32_t sync_interval_ms, unique_ms;
+    uint64_t retention_limit, retention_bytes;
+    char annotation[];
 };
 
 /* It exists while it has a turn or a loss. */
@@ -69,19 +79,109 @@ static enum walrus_code append(struct catalog *catalog, struct catalog_record re
 
 /* ---- turns ---- */
 
+/* NULL when out of memory. */
+static struct turn_settings *settings_from_record(const struct catalog_record *record)
+{
+    const size_t annotation_bytes = strlen(record->annotation) + 1;
+    struct turn_settings *settings = malloc(sizeof(*settings) + annotation_bytes);
+    if (!settings)
+        return nullptr;
+    *settings = (struct turn_settings){.attributes = {record->mode, record->uid, record->gid},
+                                       .framing = record->framing,
+                                       .drops_unfinished = record->drops_unfinished,
+                                       .sync_mode = record->sync_mode,
+                                       .retention_mode = record->retention_mode,
+                                       .sync_interval_ms = record->sync_interval_ms,
+                                       .unique_ms = record->unique_ms,
+                                       .retention_limit = record->retention_limit,
+                                       .retention_bytes = record->retention_bytes};
+    memcpy(settings->annotation, record->annotation, annotation_bytes);
+    return settings;
+}
+
+static void settings_to_record(const struct turn_settings *settings, struct catalog_record *record)
+{
+    record->has_settings = true;
+    record->mode = settings->attributes.mode;
+    record->uid = settings->attributes.uid;
+    record->gid = settings->attributes.gid;
+    record->framing = settings->framing;
+    record->drops_unfinished = settings->drops_unfinished;
+    record->sync_mode = settings->sync_mode;
+    record->retention_mode = settings->retention_mode;
+    record->sync_interval_ms = settings->sync_interval_ms;
+    record->unique_ms = settings->unique_ms;
+    record->retention_limit = settings->retention_limit;
+    record->retention_bytes = settings->retention_bytes;
+    (void)snprintf(record->annotation, sizeof(record->annotation), "%s", settings->annotation);
+}
+
+/* A guessed framing belongs to the topic's own bytes, so it is left out. */
+static void present_settings_to_record(const struct walrus_topic *topic, struct catalog_record *record)
+{
+    topic_settings_to_record(topic, record);
+    record->has_settings = true;
+    record->mode = topic->attributes.mode;
+    record->uid = topic->attributes.uid;
+    record->gid = topic->attributes.gid;
+    if (record->is_framing_guessed)
+        record->framing = WALRUS_FRAMING_LINE;
+    record->is_framing_guessed = false;
+}
+
+void former_names_settings_locked(const struct name_turn *turn, struct catalog_record *settings)
+{
+    *settings = (struct catalog_record){};
+    if (turn->settings)
+        settings_to_record(turn->settings, settings);
+    else
+        present_settings_to_record(turn->topic, settings);
+}
+
 static struct catalog_record record_of_turn(const struct name_turn *turn)
 {
-    return (struct catalog_record){.type = CATALOG_NAME_LEFT,
-                                   .node_id = turn->topic->id,
-                                   .time_ns = turn->left_ns,
-                                   .entry_count = turn->end_sequence,
-                                   .is_closed = turn->is_closed};
+    struct catalog_record record = {.type = CATALOG_NAME_LEFT,
+                                    .node_id = turn->topic->id,
+                                    .time_ns = turn->left_ns,
+                                    .entry_count = turn->end_sequence,
+                                    .is_closed = turn->is_closed};
+    if (turn->settings)
+        settings_to_record(turn->settings, &record);
+    return record;
+}
+
+static void free_turn(struct name_turn *turn)
+{
+    free(turn->settings);
+    free(turn);
+}
+
+/* It does not depend on the level, so a replica has the same answer after each open. */
+void former_names_note_unlinked_locked(struct walrus_topic *topic)
+{
+    const struct name_turn *turn = topic->turns;
+    while (turn && (turn->is_closed || !walrus_name_is_rotation(turn->name->text, topic->name)))
+        turn = turn->next_of_topic;
+    atomic_store(&topic->was_rotated, turn != nullptr);
+}
+
+/* Also closes all earlier turns of the name. */
+static void close_turn(struct name_turn *turn)
+{
+    for (; !turn->is_closed; turn = turn->prev) {
+        turn->is_closed = true;
+        if (turn->topic)
+            former_names_note_unlinked_locked(turn->topic);
+    }
 }
 
 /* Makes it the name's last turn. NULL when out of memory. */
 static struct name_turn *put_turn(struct former_name *name, struct name_turn **turns,
                                   const struct catalog_record *record)
 {
+    struct turn_settings *settings = record->has_settings ? settings_from_record(record) : nullptr;
+    if (record->has_settings && !settings)
+        return nullptr;
     struct name_turn *turn = *turns;
     while (turn && turn->name != name)
         turn = turn->next_of_topic;
@@ -89,8 +189,10 @@ static struct name_turn *put_turn(struct former_name *name, struct name_turn **t
         DL_DELETE(name->turns, turn);
     } else {
         turn = calloc(1, sizeof(*turn));
-        if (!turn)
+        if (!turn) {
+            free(settings);
             return NULL;
+        }
         LL_PREPEND2(*turns, turn, next_of_topic);
     }
     DL_APPEND(name->turns, turn);
@@ -98,8 +200,10 @@ static struct name_turn *put_turn(struct former_name *name, struct name_turn **t
     turn->left_ns = record->time_ns;
     turn->end_sequence = record->entry_count;
     turn->is_closed = false;
-    for (struct name_turn *earlier = turn; record->is_closed && !earlier->is_closed; earlier = earlier->prev)
-        earlier->is_closed = true;
+    free(turn->settings);
+    turn->settings = settings;
+    if (record->is_closed)
+        close_turn(turn);
     return turn;
 }
 
@@ -115,25 +219,43 @@ static bool is_followed(struct topic_table *table, const struct name_turn *turn)
     return turn->next || turn->is_closed || (holder && holder->topic != turn->topic);
 }
 
+/* Before level 8, every rename was a rotation and left a turn. And a rotated topic can get any other name later. */
+static bool is_rotation(const struct name_turn *turn)
+{
+    return !log_has_level(turn->topic->log, 8) || walrus_name_is_rotation(turn->name->text, turn->topic->name);
+}
+
 /* In a sticky directory, one user must not plant entries or an owner for another user's topic. */
 bool former_names_counts_locked(const struct name_turn *turn, const struct walrus_attributes *owner)
 {
     const struct walrus_topic *topic = turn->topic;
+    if (!is_rotation(turn))
+        return false;
     const struct table_node *above = table_above(&topic->log->names, turn->name->text);
     if (owner && owner->uid != topic->attributes.uid && (above->attributes.mode & S_ISVTX))
         return false;
     return atomic_load(&topic->deleted) ? !turn->is_closed : strcmp(topic->name, turn->name->text) != 0;
 }
 
-struct walrus_topic *former_names_predecessor_locked(struct topic_table *table, const char *name,
-                                                     const struct walrus_attributes *owner)
+const struct name_turn *former_names_predecessor_locked(struct topic_table *table, const char *name,
+                                                        const struct walrus_attributes *owner)
 {
     const struct name_turn *turns = former_names_turns_locked(table, name);
     const struct name_turn *last = turns ? turns->prev : NULL;
-    return last && !last->is_closed && former_names_counts_locked(last, owner) ? last->topic : NULL;
+    return last && !last->is_closed && former_names_counts_locked(last, owner) ? last : NULL;
 }
 
-/* As from app.1 to app.2: another topic has taken over, and this one has got no entry under its present name. */
+const char *former_names_rotation_of_locked(const struct walrus_topic *topic)
+{
+    const struct name_turn *first = nullptr;
+    for (const struct name_turn *turn = topic->turns; turn; turn = turn->next_of_topic) {
+        if (former_names_counts_locked(turn, nullptr) && (!first || turn->left_ns < first->left_ns))
+            first = turn;
+    }
+    return first ? first->name->text : nullptr;
+}
+
+/* For level 7. As from app.1 to app.2: another topic has taken over, and this one has got no entry since. */
 static bool is_only_shifted(struct walrus_topic *topic, uint64_t end_sequence)
 {
     bool has_successor = false;
@@ -147,15 +269,22 @@ static bool is_only_shifted(struct walrus_topic *topic, uint64_t end_sequence)
     return has_successor && !has_grown;
 }
 
-enum walrus_code former_names_leave_locked(struct walrus_topic *topic, uint64_t left_ns, struct walrus_error *error)
+enum walrus_code former_names_leave_locked(struct walrus_topic *topic, const char *new_name, uint64_t left_ns,
+                                           struct walrus_error *error)
 {
     struct walrus_log *log = topic->log;
     struct topic_view view;
     topic_view(topic, &view);
-    if (!log_has_level(log, 7) || is_only_shifted(topic, view.end_sequence))
-        return WALRUS_OK;
-    const struct catalog_record record =
+    struct catalog_record record =
         record_of_turn(&(struct name_turn){.topic = topic, .left_ns = left_ns, .end_sequence = view.end_sequence});
+    if (!log_has_level(log, 8)) {
+        if (!log_has_level(log, 7) || is_only_shifted(topic, view.end_sequence))
+            return WALRUS_OK;
+    } else if (walrus_name_is_rotation(topic->name, new_name)) {
+        present_settings_to_record(topic, &record);
+    } else {
+        return former_names_close_locked(topic, error);
+    }
     enum walrus_code code = append(&log->catalog, record, topic->name, error);
     if (code != WALRUS_OK)
         return code;
@@ -176,7 +305,7 @@ enum walrus_code former_names_close_locked(struct walrus_topic *topic, struct wa
     record.is_closed = true;
     enum walrus_code code = append(&topic->log->catalog, record, topic->name, error);
     if (code == WALRUS_OK)
-        (void)put_turn(last->name, &last->topic->turns, &record);
+        close_turn(last);
     return code;
 }
 
@@ -190,11 +319,12 @@ void former_names_attach(struct topic_table *table, struct name_turn *turns, str
             continue;
         DL_DELETE(turn->name->turns, turn);
         drop_if_empty(table, turn->name);
-        free(turn);
+        free_turn(turn);
     }
     if (topic) {
         topic->turns = turns;
         atomic_store(&topic->has_turns, turns != NULL);
+        former_names_note_unlinked_locked(topic);
     }
 }
 
@@ -223,7 +353,7 @@ bool former_names_alias_locked(struct walrus_topic *topic, char alias[WALRUS_NAM
     char suffix[sizeof(WALRUS_DELETED_INFIX) + 20];
     bool is_read = false;
     for (const struct name_turn *turn = topic->turns; turn; turn = turn->next_of_topic)
-        is_read |= !turn->is_closed && (is_followed(table, turn) || has_cursors(topic));
+        is_read |= !turn->is_closed && is_rotation(turn) && (is_followed(table, turn) || has_cursors(topic));
     const size_t suffix_bytes = (size_t)snprintf(suffix, sizeof(suffix), WALRUS_DELETED_INFIX "%" PRIu64, topic->id);
     const size_t kept = min_u64(strlen(name), min_u64(base + NAME_COMPONENT_MAX, NAME_MAX_BYTES) - suffix_bytes);
     (void)snprintf(alias, WALRUS_NAME_MAX + 1, "%.*s%s", (int)kept, name, suffix);
@@ -236,7 +366,10 @@ struct walrus_topic *former_names_find_id_locked(const struct topic_table *table
     struct walrus_topic *topic = table->former_names ? table->unlinked : NULL;
     while (topic && topic->id != id)
         topic = topic->undo.next;
-    return topic && topic->turns ? topic : NULL;
+    const struct name_turn *turn = topic ? topic->turns : nullptr;
+    while (turn && !is_rotation(turn))
+        turn = turn->next_of_topic;
+    return turn ? topic : nullptr;
 }
 
 uint64_t walrus_deleted_name_id(const char *name)
@@ -310,7 +443,7 @@ enum walrus_code former_names_add_loss_locked(struct walrus_topic *topic, struct
     bool best_is_followed = false;
     for (const struct name_turn *turn = topic->turns; turn; turn = turn->next_of_topic) {
         const bool has_successor = is_followed(&topic->log->names, turn);
-        if (!turn->is_closed &&
+        if (!turn->is_closed && is_rotation(turn) &&
             (!best || (has_successor != best_is_followed ? has_successor : turn->left_ns < best->left_ns))) {
             best = turn;
             best_is_followed = has_successor;
@@ -361,7 +494,7 @@ uint64_t former_names_count_lost_locked(struct walrus_topic *topic, uint64_t gro
     struct former_name *own = atomic_load(&topic->deleted) ? NULL : find(&topic->log->names, topic->name);
     uint64_t count = 0;
     for (const struct name_turn *turn = topic->turns; turn; turn = turn->next_of_topic)
-        count += turn->name != own ? count_lost(topic->log, turn->name, group_id, takes) : 0;
+        count += turn->name != own && is_rotation(turn) ? count_lost(topic->log, turn->name, group_id, takes) : 0;
     return count + (own ? count_lost(topic->log, own, group_id, takes) : 0);
 }
 
@@ -401,7 +534,7 @@ void former_names_fini(struct topic_table *table)
         struct name_turn *turn, *next_turn;
         struct name_loss *loss, *next_loss;
         DL_FOREACH_SAFE(name->turns, turn, next_turn)
-        free(turn);
+        free_turn(turn);
         LL_FOREACH_SAFE(name->losses, loss, next_loss)
         free(loss);
         next_name = name->hh.next;

@@ -1,9 +1,9 @@
 /*
  * former_names.h - which topics have had a name, and in which order. docs/internals/names.md has the rules.
  *
- * A rename leaves a *turn*: the note that this topic has had that name. The turns of a name are in the order of the
- * renames, and the topic that has the name follows the last one. A turn lasts until its topic is deleted for good. What
- * a group had not finished by then remains as a *loss*, until a consumer of that group has been told.
+ * A rotation leaves a *turn*: the note that this topic has had that name. The turns of a name are in the order of the
+ * rotations, and the topic that has the name follows the last one. A turn lasts until its topic is deleted for good.
+ * What a group had not finished by then remains as a *loss*, until a consumer of that group has been told.
  *
  * The calls that end in _locked need the names lock, and the others run before or after all other threads.
  */
@@ -17,7 +17,8 @@ struct name_turn {
     struct walrus_topic *topic; /* no reference; NULL during recovery */
     uint64_t left_ns;
     uint64_t end_sequence; /* of the topic when it left */
-    bool is_closed;        /* a later topic was deleted under the name, which starts the name anew */
+    bool is_closed;        /* a later topic has given the name up without a rotation, which starts the name anew */
+    struct turn_settings *settings; /* NULL: not recorded, as before level 8 */
     struct name_turn *prev, *next;
     struct name_turn *next_of_topic;
 };
@@ -28,12 +29,19 @@ struct name_turn *former_names_turns_locked(struct topic_table *table, const cha
 /* True if those who read the name also read the topic of this turn. `owner` is that of the name's present topic. */
 bool former_names_counts_locked(const struct name_turn *turn, const struct walrus_attributes *owner);
 
-/* The topic that a new one with this name and owner would follow, or NULL. */
-struct walrus_topic *former_names_predecessor_locked(struct topic_table *table, const char *name,
-                                                     const struct walrus_attributes *owner);
+/* The turn of the topic that a new one with this name and owner would follow, or NULL. */
+const struct name_turn *former_names_predecessor_locked(struct topic_table *table, const char *name,
+                                                        const struct walrus_attributes *owner);
+
+/* The attributes and settings that the turn passes on to a successor, as a record of the catalog has them. */
+void former_names_settings_locked(const struct name_turn *turn, struct catalog_record *settings);
+
+/* The name that the topic is a rotation of, or NULL. Of several, the one that it has left first. */
+const char *former_names_rotation_of_locked(const struct walrus_topic *topic);
 
 /* Call it before the record of a rename. The turn does no harm if the rename then fails. */
-enum walrus_code former_names_leave_locked(struct walrus_topic *topic, uint64_t left_ns, struct walrus_error *error);
+enum walrus_code former_names_leave_locked(struct walrus_topic *topic, const char *new_name, uint64_t left_ns,
+                                           struct walrus_error *error);
 
 /* Call it before the record that deletes a topic under its name. */
 enum walrus_code former_names_close_locked(struct walrus_topic *topic, struct walrus_error *error);
@@ -41,7 +49,10 @@ enum walrus_code former_names_close_locked(struct walrus_topic *topic, struct wa
 /* Call it when the topic is deleted for good. */
 void former_names_forget_locked(struct walrus_topic *topic);
 
-/* ---- unlinked topics that have a turn ---- */
+/* ---- unlinked topics that are rotations ---- */
+
+/* Call it when the topic is unlinked. It sets `was_rotated`. */
+void former_names_note_unlinked_locked(struct walrus_topic *topic);
 
 /* Writes the name that opens the topic. False if there is none, because nobody reads it by a former name. */
 bool former_names_alias_locked(struct walrus_topic *topic, char alias[WALRUS_NAME_MAX + 1]);

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_names.h>
+
 #include "base/checksum.h"
 #include "base/error.h"
 #include "base/random.h"
@@ -66,6 +68,7 @@ void topic_settings_to_record(const struct walrus_topic *topic, struct catalog_r
 {
     struct walrus_sync_policy sync = topic_own_sync(topic);
     record->framing = (uint8_t)topic->framing;
+    record->is_framing_guessed = topic->is_framing_guessed;
     record->drops_unfinished = topic->drops_unfinished;
     record->unique_ms = atomic_load(&topic->unique.time_ms);
     record->sync_mode = (uint8_t)sync.mode;
@@ -159,6 +162,9 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
         strcpy(record.annotation, extras->annotation);
     if (reframed)
         record.framing = (uint8_t)settings->framing;
+    /* A guess that changes nothing leaves the user's choice standing. */
+    if (reframed || (which & (WALRUS_SET_FRAMING | WALRUS_FRAMING_IS_GUESSED)) == WALRUS_SET_FRAMING)
+        record.is_framing_guessed = (which & WALRUS_FRAMING_IS_GUESSED) != 0;
     if (which & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP))
         record.drops_unfinished = (which & WALRUS_SET_UNFINISHED_DROP) != 0;
     char *annotation;
@@ -174,6 +180,7 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
     topic->annotation = annotation;
     topic_raise_catalog_ticket(topic, ticket);
     topic->drops_unfinished = record.drops_unfinished;
+    topic->is_framing_guessed = record.is_framing_guessed;
     if (which & WALRUS_SET_SYNC)
         topic_set_sync(topic, settings->sync);
     pthread_mutex_lock(&topic->lock);

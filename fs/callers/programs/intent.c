@@ -1,10 +1,12 @@
 #include "fs/callers/programs/intent.h"
 
+#include <fcntl.h>
 #include <string.h>
 
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "service/base/crc.h"
 
 static bool is_of_kind(const struct request *request, enum caller_kind kind)
 {
@@ -48,6 +50,39 @@ bool intent_is_to_save(const struct request *request, const struct walrus_node *
 {
     return has_used(request, copy, TOPIC_MADE) && has_used(request, original, TOPIC_READ) &&
            !has_used(request, original, TOPIC_MADE);
+}
+
+static struct walrus_node key_of_name(const char *name)
+{
+    return (struct walrus_node){.id = crc64_sum(0, name, strlen(name))};
+}
+
+void intent_note_rename(const struct request *request, const struct walrus_node *node, const char *name)
+{
+    if (has_used(request, node, TOPIC_READ) && !has_used(request, node, TOPIC_MADE)) {
+        topic_uses_add(&request->fs->uses, key_of_name(name).id, 0, fuse_req_ctx(request->req)->pid, TOPIC_NAME_LEFT);
+    }
+}
+
+bool intent_is_to_save_as(const struct request *request, const struct walrus_node *copy, const char *name)
+{
+    const struct walrus_node key = key_of_name(name);
+    return has_used(request, copy, TOPIC_MADE) && has_used(request, &key, TOPIC_NAME_LEFT);
+}
+
+/* `copytruncate` opens the live log with the same flags. It must fail at once, or it would copy all of it each day. */
+bool intent_is_to_archive(const struct request *request, const struct walrus_topic_info *info)
+{
+    if ((request->file_info.flags & (O_ACCMODE | O_NOFOLLOW | O_APPEND | O_TRUNC)) != (O_RDWR | O_NOFOLLOW)) {
+        return false;
+    }
+    const struct node *opened = node_table_find(&request->fs->nodes, request->node_id);
+    struct walrus_node node;
+    if (opened == nullptr || service_lookup(request->fs->log, opened->name, &node, nullptr) != WALRUS_OK) {
+        return false;
+    }
+    return node.changed_ns > node.created_ns || info->settings.framing == WALRUS_FRAMING_WRITE ||
+           has_used(request, &node, TOPIC_MADE);
 }
 
 bool intent_is_to_copy(const struct request *request)

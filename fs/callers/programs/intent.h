@@ -30,6 +30,18 @@ bool intent_is_to_edit(const struct request *request, const struct walrus_node *
 bool intent_is_to_save(const struct request *request, const struct walrus_node *copy,
                        const struct walrus_node *original);
 
+/* Call it after the caller has renamed this topic, which had `name`. */
+void intent_note_rename(const struct request *request, const struct walrus_node *node, const char *name);
+
+/* As intent_is_to_save(), but the caller has already renamed the original away from `name`, to a backup. */
+bool intent_is_to_save_as(const struct request *request, const struct walrus_node *copy, const char *name);
+
+/*
+ * The caller opens a finished log for reading and writing only in order to copy or compress it, as logrotate does with
+ * `renamecopy` or `shred`. May wait.
+ */
+bool intent_is_to_archive(const struct request *request, const struct walrus_topic_info *info);
+
 /* The caller writes what another program gives it, and reports a failed close. */
 bool intent_is_to_copy(const struct request *request);
 

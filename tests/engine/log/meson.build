@@ -11,6 +11,7 @@ on_backends += {
   'rename': [files('test_rename.c'), ['unit', 'threads']],
   'replace': [files('test_replace.c'), ['unit']],
   'replica': [files('test_replica.c'), ['unit']],
+  'rotation': [files('test_rotation.c'), ['unit']],
 }
 on_memory += {
   'lost_sectors': files('test_lost_sectors.c'),

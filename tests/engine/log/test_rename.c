@@ -42,8 +42,8 @@ static void everything_goes_with_the_topic(void **state)
     take_job(jobs.cursor, &no_settings, 0, 1);
     take_job(jobs.cursor, &no_settings, 1, 1);
 
-    OK(walrus_topic_rename(temp->log, "jobs", "renamed", 0, NULL, &failure));
-    assert_string_equal(walrus_topic_name(jobs.topic), "renamed");
+    OK(walrus_topic_rename(temp->log, "jobs", "jobs.1", 0, NULL, &failure));
+    assert_string_equal(walrus_topic_name(jobs.topic), "jobs.1");
     assert_string_equal(former_name, "jobs");
     assert_int_equal(id_of(temp->log, "jobs"), 0);
     OK(walrus_cursor_acknowledge(jobs.cursor, 0, 1, &failure));
@@ -59,8 +59,8 @@ static void everything_goes_with_the_topic(void **state)
     for (int round = 0; round < 2; round++) {
         temp_log_open(temp);
         assert_false(catalog_has(&temp->log->catalog, FORMAT_UNLINKED));
-        assert_int_equal(id_of(temp->log, "renamed"), id);
-        struct walrus_topic *topic = line_topic(temp, "renamed");
+        assert_int_equal(id_of(temp->log, "jobs.1"), id);
+        struct walrus_topic *topic = line_topic(temp, "jobs.1");
         struct walrus_topic *successor = line_topic(temp, "jobs");
         assert_keyed(topic, 0, 15);
         assert_int_equal(info_of(topic).settings.retention.limit, HOUR_MS);
@@ -319,11 +319,11 @@ static void an_id_leads_to_its_topic_while_that_has_a_name(void **state)
     walrus_topic_close(line_topic(temp, "a"));
     uint64_t id = id_of(temp->log, "a");
     expect_id(temp, id, "a");
-    OK(walrus_topic_rename(temp->log, "a", "b", 0, NULL, &failure));
-    expect_id(temp, id, "b");
-    assert_true(unlink_topic(temp, "b"));
-    expect_id(temp, id, "b"); /* the readers of "a" need it */
-    OK(walrus_topic_restore(temp->log, "b", 0, "c", &failure));
+    OK(walrus_topic_rename(temp->log, "a", "a.1", 0, NULL, &failure));
+    expect_id(temp, id, "a.1");
+    assert_true(unlink_topic(temp, "a.1"));
+    expect_id(temp, id, "a.1"); /* the readers of "a" need it */
+    OK(walrus_topic_restore(temp->log, "a.1", 0, "c", &failure));
     expect_id(temp, id, "c");
     OK(walrus_topic_split(temp->log, "c", 2, &failure));
     expect_id(temp, id, "c/0");

@@ -152,12 +152,12 @@ class Cases(Steps):
         self.expect("first a b c d e")
         self.assertEqual(self.readers[1].lines(), "first a b c d e".split())
 
-    def test_topics_in_between_can_have_any_names(self):
+    def test_topics_in_between_can_have_any_number_or_date(self):
         self.start_readers()
         self.each(Follower.stop)
-        self.move("", ".old")
+        self.move("", "-20270105")
         self.append("between")
-        self.move("", ".older")
+        self.move("", "_7.old")
         self.append("new")
         self.each(Follower.resume)
         self.expect("first between new")
@@ -206,7 +206,7 @@ class Cases(Steps):
         self.start_readers()
         self.rotate(0, "new")
         self.expect("first new")
-        self.move("", ".failed")
+        self.move("", ".0-failed")
         self.move(".1", "")
         for reader in self.readers:
             reader.await_that(lambda r=reader: len(r.notes()) >= 2, "notices the second rename")
@@ -401,7 +401,7 @@ class Socket(Cases, Remounts, MountTest):
         self.append("read\nleft")
         self.command("consume", "-n", 1, self.name)
         self.rotate(0, "between")
-        self.move("", "-other")
+        self.move("", "-2")
         self.remove(".1")
         run(*self.client, "backup", self.work / "backup")
         run(WALRUS, "-D", self.work / "backup", "backup", restored := self.work / "restored")

@@ -52,7 +52,7 @@ class Cases:
     def setUp(self):
         super().setUp()
         stem = f"topic{next(NUMBERS)}"
-        self.old, self.new = f"{stem}-old", f"{stem}-new"
+        self.old, self.new = stem, f"{stem}.1"
 
     def open(self, name, flags):
         return self.enterContext(open(os.open(self.there / name, flags), "rb", buffering=0)).fileno()
@@ -319,11 +319,43 @@ class Local(Cases, MountTest):
         run(WALRUS, "-D", self.mnt, "produce", "t", input="1\n")
         edit("2\n")
         self.assertEqual(sorted(os.listdir(self.mnt)), ["copy", "t.bak"])
-        self.assertIn("which is now named 't.bak'", (self.mnt / ".walrus/errors").read_text())
+        self.assertIn("which is now the editor's backup", (self.mnt / ".walrus/errors").read_text())
         os.rename(self.mnt / "t.bak", self.mnt / "t")
         (self.mnt / "copy").unlink()
         edit("")  # a rotation
         self.assertEqual(((self.mnt / "t").read_text(), (self.mnt / "t.bak").read_text()), ("", "1\n"))
+
+    @unittest.skipUnless(shutil.which("logrotate"), "logrotate is missing")
+    def test_logrotate_can_open_a_rotated_topic_for_writing_but_not_overwrite_it(self):
+        for rule in "renamecopy", "shred", "shred\ndelaycompress", "shred\nrenamecopy":
+            (directory := self.mnt / rule.replace("\n", "-")).mkdir()
+            (config := self.work / "rule").write_text(f"{directory}/app {{\nsu root root\nrotate 3\ncreate\ncompress\n{rule}\n}}\n")
+            for day in range(5):
+                append(directory / "app", f"{day}\n")
+                run("logrotate", "--force", "--state", self.work / "state", config)
+            self.assertEqual(run("zcat", "-f", *sorted(directory.iterdir())).split(), ["4", "3", "2"], rule)
+        run(WALRUS, "-D", self.mnt, "produce", "t", input="1\n")  # a process may open what it has made
+        self.assertRaises(PermissionError, os.open, self.mnt / "t", os.O_RDWR | os.O_NOFOLLOW)
+        os.rename(self.mnt / "t", self.mnt / "t.1")
+        fd = self.open("t.1", os.O_RDWR | os.O_NOFOLLOW)
+        self.assertRaises(PermissionError, os.write, fd, b"2\n")
+        self.assertRaises(PermissionError, os.ftruncate, fd, 0)
+        self.assertEqual(os.read(fd, 100), b"1\n")
+
+    def test_topic_info_shows_a_rotation(self):
+        append(self.mnt / "t", "1\n")
+        os.rename(self.mnt / "t", self.mnt / "t.1")
+        append(self.mnt / "t", "2\n")
+        self.assertRegex(self.command("topic", "info", "t.1"), r"rotation of +t\n")
+        self.assertEqual(json.loads(self.command("topic", "info", "--json", "t"))["rotations"], 1)
+        self.assertEqual(json.loads(self.command("topic", "info", "--json", "t.1"))["rotation_of"], "t")
+        os.rename(self.mnt / "t.1", self.mnt / "aside")
+        self.assertNotIn("rotation", self.command("topic", "info", "t", "aside"))
+
+    def test_a_successor_gets_no_framing_that_a_signature_has_set(self):
+        run("sh", "-c", "echo 1 | gzip >t && mv t t.1 && seq 3 >t", cwd=self.mnt)
+        self.assertEqual([json.loads(self.command("topic", "info", "--json", name))["framing"] for name in ("t.1", "t")],
+                         ["write", "line"])
 
     def test_a_descriptor_shows_its_new_name(self):
         """A log shipper finds a rotated file like this."""
@@ -410,16 +442,17 @@ class Users(MountTest):
         (self.mnt / "open").mkdir()
         append(self.mnt / "open/t", "")
         (self.mnt / ".cursor/open/t").write_text("0\n")
-        modes = {"open/unreadable": 0o622, "open/unwritable": 0o644, "private/t": 0o666, "open/ok": 0o666}
+        modes = {"open/t.1-unreadable": 0o622, "open/t.2-unwritable": 0o644, "private/t.3": 0o666, "open/t.4": 0o666}
         for name, mode in modes.items():
             append(self.mnt / "open/t", f"{name}\n")
             os.rename(self.mnt / "open/t", self.mnt / name)
             (self.mnt / name).chmod(mode)
         append(self.mnt / "open/t", "fresh\n")
+        (self.mnt / "open/t").chmod(0o666)
         cat = self.start("cat", "mnt/.drain/open/t")
-        self.assertEqual(cat.communicate(timeout=PATIENCE_SECONDS)[0], "open/ok\nfresh\n")
+        self.assertEqual(cat.communicate(timeout=PATIENCE_SECONDS)[0], "open/t.4\nfresh\n")
         self.assertIn("skipping a topic that had this name", (self.mnt / ".walrus/errors").read_text())
-        self.assertEqual((self.mnt / ".drain/open/t").read_text(), "open/unreadable\nopen/unwritable\nprivate/t\n")
+        self.assertEqual((self.mnt / ".drain/open/t").read_text(), "open/t.1-unreadable\nopen/t.2-unwritable\nprivate/t.3\n")
 
     def test_a_worker_has_no_right_to_the_former_name_of_its_topic(self):
         """A worker needs no permission for a dead-letter topic that is its own topic."""

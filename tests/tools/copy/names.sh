@@ -17,12 +17,12 @@ said() { grep -q "$1" said || fail "it did not say '$1': $(<said)"; }
 has() { expect "$1 on the hub" "$2" "$(hub cat "$1" | xargs)"; }
 lists() { expect "the topics of $1" "$2" "$(hub topic ls "$1" | sed "s|^$1/||" | xargs)"; }
 
-# ---- a rotation to any name, also into another directory
+# ---- a rotation into another directory
 mkdir -p mnt/any/2027/01
 echo 1 >>mnt/any/current
 copy any
 echo 2 >>mnt/any/current
-mv mnt/any/current mnt/any/2027/01/yesterday
+mv mnt/any/current mnt/any/2027/01/current-05
 echo 3 >>mnt/any/current
 copy any
 lists any current

@@ -107,7 +107,7 @@ done
 copy rotated
 copy rotated
 has rotated/app.log "$(seq 36 | xargs)"
-hub topic rename rotated/app.log rotated/before
+hub topic rename rotated/app.log rotated/app.log.0
 echo 37 >>mnt/rotated/app.log
 copy rotated
 has rotated/app.log 37

@@ -37,20 +37,20 @@ eventually has_cursor early 3
 has early 3 || fail "the first copy"
 grep -q "early: missed 2 entries" said || fail "it did not tell of the loss: $(<said)"
 
-# ---- a rotation to another name, whose writer keeps the old topic open
+# ---- a rotation whose writer keeps the old topic open
 exec 5>>mnt/logs/current
 freeze "$copier"
-mv mnt/logs/current mnt/logs/saved
+mv mnt/logs/current mnt/logs/current-5
 echo 3 >>mnt/logs/current
 kill -CONT "$copier"
 eventually has current "1 2 3"
 
 # ---- a kill can leave the cursor of a finished topic behind
-eventually has_cursor saved 2
+eventually has_cursor current-5 2
 { kill -9 "$copier" && wait "$copier"; } 2>/dev/null
-web cursor set -g "copy:127.0.0.1:$port" logs/saved 1 >/dev/null || fail "no cursor to move"
+web cursor set -g "copy:127.0.0.1:$port" logs/current-5 1 >/dev/null || fail "no cursor to move"
 start_copier 5>&-
-eventually has_cursor saved 2
+eventually has_cursor current-5 2
 
 # ---- the source's group means other users on the hub
 (umask 027; echo 1 >>mnt/logs/staff)
@@ -58,7 +58,7 @@ eventually has staff 1
 expect "the mode on the hub" 0600 "$(hub topic info --json logs/staff | jq -r .mode)"
 
 # ---- the hub rotates a topic whose source is quiet, so the new topic must get the place before the old one goes
-hub topic rename logs/early early-before
+hub topic rename logs/early early.1
 eventually hub topic info logs/early
 echo 4 >>mnt/logs/early
 eventually has early 4
@@ -68,7 +68,7 @@ chmod 600 mnt/logs/early
 echo 5 >>mnt/logs/early
 eventually grep -q "less private" said
 has early 4 || fail "an entry has followed the chmod"
-expect "the rotated name" "" "$(hub topic ls logs | grep saved)"
+expect "the rotated name" "" "$(hub topic ls logs | grep current-5)"
 
 # ---- each of many topics wakes it, also after a restart of the daemon; its own checks would take minutes
 mkdir mnt/logs/many
