@@ -212,6 +212,7 @@ def run_all(runner):
     run("topic create", "split", "--partitions", "2")
     run("topic grow", "split", "--partitions", "3")
     run("produce", "split", stdin=b"one\ntwo\n")
+    run("topic info", "split")
     run("job ls", "split")
     run("consume", "split", "-n", "1", "--exec", "false", "--dead-letter", "letters")
     run("job redrive", "letters")
