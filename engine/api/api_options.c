@@ -142,7 +142,7 @@ static const uint64_t time_factors[] = {1, 1000, 60000, 3600000, 86400000};
  */
 static bool read_limit_by_unit(struct value_text value, struct walrus_retention *retention)
 {
-    const uint64_t least_age_ms = 86400000;
+    const uint64_t least_age_ms = 3600000;
     const uint64_t least_bytes = 1 << 20;
     uint64_t age_ms = 0;
     uint64_t bytes = 0;

@@ -52,6 +52,8 @@ static void retentions_are_parsed(void **state)
     parse("age:6months", WALRUS_RETAIN_AGE, UINT64_C(186) * 86400000);
     parse("age:6mo", WALRUS_RETAIN_AGE, UINT64_C(186) * 86400000);
     parse("3 Months", WALRUS_RETAIN_AGE, UINT64_C(93) * 86400000);
+    parse("12h", WALRUS_RETAIN_AGE, 43200000);
+    parse("1 hour", WALRUS_RETAIN_AGE, 3600000);
     parse("1year", WALRUS_RETAIN_AGE, UINT64_C(366) * 86400000);
     parse("age:1y 1month", WALRUS_RETAIN_AGE, UINT64_C(397) * 86400000);
     static const char *const wrong[] = {"",
@@ -67,7 +69,7 @@ static void retentions_are_parsed(void **state)
                                         "10m",
                                         "6M",
                                         "30s",
-                                        "23h",
+                                        "59min",
                                         "1B",
                                         "5000k",
                                         "0days",
