@@ -8,15 +8,18 @@
 
 #include "fs/state/access.h"
 #include "fs/state/fs_state.h"
+#include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "fs/consuming/consuming_life.h"
 #include "fs/consuming/predecessors.h"
 #include "fs/views/held_results.h"
+#include "fs/views/kinds.h"
 #include "fs/views/worker_options.h"
 #include "service/base/clock.h"
 #include "service/base/outage.h"
 #include "service/base/say.h"
 #include "service/consumer/guessed_rules.h"
+#include "service/consumer/topic_users.h"
 #include "service/core/handover.h"
 #include "service/jobs/job_steer.h"
 #include "service/parse/job_answer.h"
@@ -49,6 +52,24 @@ static struct result_parser *results_of(const struct open_file *file)
     return results != NULL && result_parser_is_used(results) ? results : NULL;
 }
 
+/* 0 or an errno. */
+static int check_worker(struct request *request, struct open_file *file)
+{
+    struct walrus_error error;
+    const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
+    enum walrus_code code = WALRUS_OK;
+    if (file->kind != &file_kind_work || node == nullptr) {
+        return 0;
+    }
+    if (node->group == nullptr) {
+        code = topic_users_check_group(file->topic, "open .work/@GROUP/ with their group, or else .work/@default/", &error);
+    }
+    if (code == WALRUS_OK && (node->group == nullptr || strcmp(node->group, "default") == 0)) {
+        code = topic_users_check_cursor(file->topic, &error);
+    }
+    return code == WALRUS_OK ? 0 : refusal(request, nullptr, EBUSY, "%s", error.message);
+}
+
 int held_entries_open(struct request *request, struct open_file *file)
 {
     struct holder *holder = file->state = calloc(1, sizeof *holder);
@@ -56,7 +77,7 @@ int held_entries_open(struct request *request, struct open_file *file)
         return ENOMEM;
     }
     caller_read_umask(&holder->opener, request->req);
-    return 0;
+    return check_worker(request, file);
 }
 
 void held_entries_save(struct open_file *file, struct handover *state)

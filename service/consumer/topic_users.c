@@ -1,8 +1,12 @@
 #include "service/consumer/topic_users.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "service/base/failure.h"
+#include "service/base/shell_word.h"
 #include "service/partitions/partitions.h"
 #include "service/core/backend.h"
 
@@ -13,6 +17,16 @@ struct survey {
     struct topic_users users;
 };
 
+/* Each partition gives the same names again. */
+static void add_worker(char list[TOPIC_USERS_TEXT_BYTES], const char *group)
+{
+    char quoted[TOPIC_USERS_TEXT_BYTES];
+    const size_t length = strlen(list);
+    (void)snprintf(quoted, sizeof quoted, "'%.90s'", group);
+    if (strstr(list, quoted) == nullptr && length + strlen(", ") + strlen(quoted) < TOPIC_USERS_TEXT_BYTES)
+        (void)snprintf(list + length, TOPIC_USERS_TEXT_BYTES - length, "%s%s", length > 0 ? ", " : "", quoted);
+}
+
 static int note_cursor(const struct walrus_cursor_info *cursor, void *context)
 {
     struct survey *survey = context;
@@ -20,6 +34,8 @@ static int note_cursor(const struct walrus_cursor_info *cursor, void *context)
         survey->users.has_group = true;
     else
         (void)snprintf(survey->users.other, sizeof survey->users.other, "%s", cursor->group);
+    if (!cursor->is_reader)
+        add_worker(survey->users.workers, cursor->group);
     return survey->users.has_group;
 }
 
@@ -65,4 +81,29 @@ struct topic_users topic_users_find(struct service_topic *topic, const char *gro
     if (!survey.users.has_group)
         survey_other_partitions(topic, &survey);
     return survey.users.has_group ? (struct topic_users){.has_group = true} : survey.users;
+}
+
+enum walrus_code topic_users_check_group(struct service_topic *topic, const char *remedy, struct walrus_error *error)
+{
+    const struct topic_users users = topic_users_find(topic, "default");
+    if (!topic_users_are_others(&users) || users.workers[0] == '\0')
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_INVALID, EBUSY,
+                        "the workers of this topic are in %s, so the group 'default' would run their jobs again; %s",
+                        users.workers, remedy);
+}
+
+enum walrus_code topic_users_check_cursor(struct service_topic *topic, struct walrus_error *error)
+{
+    struct service_cursor_report report;
+    const struct service_last_consumer *reader = &report.last_consumer;
+    if (service_cursor_find(topic, "default", &report, nullptr) != WALRUS_OK || report.activity.has_had_workers ||
+        reader->time_ns == 0)
+        return WALRUS_OK;
+    return service_fail(
+        error, WALRUS_E_INVALID, EBUSY,
+        "%s has consumed jobs by reading with O_NONBLOCK; to get them, run `walrus cursor set %s %" PRIu64
+        "`, and to go on without them, set it to %" PRIu64,
+        reader->program[0] != '\0' ? SHELL_WORD(reader->program) : "a program",
+        SHELL_OPERAND(service_topic_name(topic)), reader->first_sequence, report.cursor.sequence);
 }

@@ -9,10 +9,13 @@
 
 #include "service/core/service.h"
 
+constexpr size_t TOPIC_USERS_TEXT_BYTES = 100;
+
 /* A partition stands for its whole topic. */
 struct topic_users {
     bool has_group;                            /* the group that was asked for has a cursor */
     char other[WALRUS_NAME_COMPONENT_MAX + 1]; /* without that: another group that has one, or "" */
+    char workers[TOPIC_USERS_TEXT_BYTES];      /* without that: those that are no readers, as far as they fit */
     bool has_letters; /* without that, for "default": dead letters wait there, and these are that group's jobs */
 };
 
@@ -24,5 +27,14 @@ static inline bool topic_users_are_others(const struct topic_users *users)
 {
     return !users->has_group && !users->has_letters && users->other[0] != '\0';
 }
+
+/*
+ * Call these before a worker of the group "default" opens its cursor. They return WALRUS_E_INVALID with the reason.
+ * The first is for a worker that has named no group, and refuses if the topic's workers are all in other groups.
+ * `remedy` ends its message. The second refuses the cursor's first worker if a read with O_NONBLOCK has taken jobs.
+ */
+[[nodiscard]] enum walrus_code topic_users_check_group(struct service_topic *topic, const char *remedy,
+                                                       struct walrus_error *error);
+[[nodiscard]] enum walrus_code topic_users_check_cursor(struct service_topic *topic, struct walrus_error *error);
 
 #endif

@@ -11,6 +11,7 @@
 
 #include "service/base/say.h"
 #include "service/core/holders.h"
+#include "service/core/last_consumers.h"
 #include "service/core/operation.h"
 #include "service/core/result_list.h"
 
@@ -275,7 +276,7 @@ static enum walrus_code change_cursor(struct walrus_log *log, const struct mutat
     return code;
 }
 
-enum walrus_code apply_to_cursor(struct service *service, const struct mutation *mutation, uint64_t *affected)
+static enum walrus_code change_held(struct service *service, const struct mutation *mutation, uint64_t *affected)
 {
     struct walrus_entries *entries = mutation->result.entries;
     struct holder_view holder;
@@ -291,6 +292,19 @@ enum walrus_code apply_to_cursor(struct service *service, const struct mutation 
         *mutation->result.is_searching = walrus_cursor_is_searching(holder.cursor);
     holders_leave(service->holders);
     walrus_entries_free(&unwanted);
+    return code;
+}
+
+enum walrus_code apply_to_cursor(struct service *service, const struct mutation *mutation, uint64_t *affected)
+{
+    struct holder_view holder;
+    const enum walrus_code code = change_held(service, mutation, affected);
+    /* The user has decided where the group goes on, so a reader with O_NONBLOCK no longer matters. */
+    if (code == WALRUS_OK && (mutation->kind == MUTATION_CURSOR_SET || mutation->kind == MUTATION_CURSOR_MOVE) &&
+        holders_enter(service->holders, mutation->holder, &holder, nullptr) == WALRUS_OK) {
+        last_consumers_forget(service->last_consumers, holder.topic_id, holder.group);
+        holders_leave(service->holders);
+    }
     return code;
 }
 

@@ -86,7 +86,10 @@ void last_consumers_set(struct last_consumers *table, uint64_t topic_id, const c
     if (node != NULL)
         node = find_or_add(&node->groups, group);
     if (node != NULL) {
+        const struct service_last_consumer before = node->consumer;
         node->consumer = *consumer;
+        if (before.time_ns != 0 && before.first_sequence < consumer->first_sequence)
+            node->consumer.first_sequence = before.first_sequence;
         node->consumer.program[SERVICE_PROGRAM_MAX - 1] = '\0';
     }
     pthread_mutex_unlock(&table->mutex);

@@ -10,7 +10,7 @@ struct last_consumers *last_consumers_create(void);
 /* NULL is allowed. */
 void last_consumers_destroy(struct last_consumers *table);
 
-/* Does nothing without memory. */
+/* Keeps the lowest first_sequence until the group's note is forgotten. Does nothing without memory. */
 void last_consumers_set(struct last_consumers *table, uint64_t topic_id, const char *group,
                         const struct service_last_consumer *consumer);
 

@@ -11,6 +11,7 @@
 #include "service/base/array.h"
 #include "service/base/clock.h"
 #include "service/base/outage.h"
+#include "service/base/shell_word.h"
 #include "service/base/wait_scope.h"
 #include "service/core/outcomes.h"
 #include "service/parse/binary.h"
@@ -91,6 +92,8 @@ static int note_group(const struct walrus_cursor_info *cursor, void *context)
 {
     struct group_search *search = context;
 
+    if (cursor->is_reader)
+        return 0;
     (void)snprintf(search->group[0] == '\0' ? search->group : search->other, sizeof(search->other), "%s",
                    cursor->group);
     return search->other[0] != '\0';
@@ -110,7 +113,7 @@ static enum walrus_code ask(struct produce_wait *wait, struct call_queue *queue,
         .group = group_of(wait), .answers_from = queue->answers_from, .visit = take_row, .context = queue};
 
     if (search.other[0] != '\0')
-        exit(cli_error(wait->cli, CLI_USAGE, "the groups '%s' and '%s' both use '%s'; choose one with -g%s",
+        exit(cli_error(wait->cli, CLI_USAGE, "the groups '%s' and '%s' both work on '%s'; choose one with -g%s",
                        wait->group, search.other, queue->identity.name,
                        wait->job_count > 0 ? " (the jobs were appended)" : ""));
     /* The first group may come and answer at any moment, so its answers must not be passed over. */
@@ -135,6 +138,18 @@ static bool is_queue_of(const struct call_queue *queue, const struct walrus_topi
     return queue->identity.id == info->id && queue->identity.created_ns == info->created_ns;
 }
 
+static void refuse_reader(const struct produce_wait *wait, struct service *log)
+{
+    struct group_rules rules;
+
+    if (service_group_get_rules(log, wait->group, RULE_BIT(GROUP_READER), &rules, READ_STALE, nullptr) == WALRUS_OK &&
+        rules.is_reader)
+        exit(cli_error(wait->cli, CLI_USAGE,
+                       "the group '%s' only reads, so it answers no call; name the workers' group, or run `walrus "
+                       "group config --worker %s`",
+                       wait->group, SHELL_OPERAND(wait->group)));
+}
+
 enum walrus_code produce_wait_prepare(struct produce_wait *wait, const struct topic_set *set, uint32_t partition,
                                       uint32_t *queue, struct walrus_error *error)
 {
@@ -144,6 +159,8 @@ enum walrus_code produce_wait_prepare(struct produce_wait *wait, const struct to
 
     if (code != WALRUS_OK)
         return code;
+    if (wait->queue_count == 0 && wait->group[0] != '\0')
+        refuse_reader(wait, set->found.service);
     for (*queue = 0; *queue < wait->queue_count; ++*queue) {
         if (is_queue_of(&wait->queues[*queue], &info))
             return WALRUS_OK;

@@ -2,11 +2,13 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
 #include "service/base/outage.h"
+#include "service/consumer/topic_users.h"
 #include "tools/consume/consume_jobs.h"
 
 /* Some back ends reach a deleted topic only through a handle that was opened since. True if that explains an error. */
@@ -92,6 +94,18 @@ static int fail_open(struct consume *consume, const struct walrus_error *error)
     return cli_fail_group(consume->cli, error);
 }
 
+/* Only at the first opening, so that no worker is refused after it has begun. Returns an exit code. */
+static int check_worker(const struct consume *consume)
+{
+    struct consume_lane *lane = consume->lane;
+    struct walrus_error error = {0};
+
+    if (!consume->source.runs_jobs || strcmp(consume->group, "default") != 0 || lane->topic_id != 0 ||
+        topic_users_check_cursor(lane->topic, &error) == WALRUS_OK)
+        return CLI_OK;
+    return cli_error(consume->cli, CLI_USAGE, "cannot work on '%s': %s", consume->topic->name, error.message);
+}
+
 static int open_cursor(struct consume *consume, const struct topic_part *part)
 {
     struct service *log = part->log;
@@ -115,6 +129,8 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
         return cli_error(consume->cli, CLI_USAGE,
                          "--batch needs --format or --json here, because '%s' has no delimiter between its entries",
                          consume->topic->name);
+    if (check_worker(consume) != CLI_OK)
+        return CLI_USAGE;
     if (consumer_open(&config, &consume->lane->consumer, &error) != WALRUS_OK)
         return fail_open(consume, &error);
     consume->is_turned_away = false;

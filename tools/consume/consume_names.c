@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "service/base/outage.h"
+#include "service/consumer/topic_users.h"
 #include "tools/consume/consume_lanes.h"
 
 static void free_topic(struct consume *consume, struct consume_topic **at)
@@ -72,6 +73,25 @@ static int open_topic(struct consume *consume, struct consume_topic *topic)
     return CLI_OK;
 }
 
+/* A forgotten -g must not run finished jobs again. has_group is true from the second opening on. */
+static int check_group(struct consume *consume, struct consume_topic *topic)
+{
+    struct walrus_error error = {0};
+
+    if (consume->has_group || !consume->source.runs_jobs || consume->output.name != NULL)
+        return CLI_OK;
+    /* The first partition that exists stands for the whole topic. */
+    for (uint32_t i = 0; i < topic->set.found.count && topic_set_read(&topic->set, i, &error) == WALRUS_OK; i++) {
+        if (topic->set.topics[i] == NULL)
+            continue;
+        if (topic_users_check_group(topic->set.topics[i], "add -g with their group, or else -g default", &error) ==
+            WALRUS_OK)
+            break;
+        return cli_error(consume->cli, CLI_USAGE, "cannot work on '%s': %s", topic->name, error.message);
+    }
+    return CLI_OK;
+}
+
 int consume_names_open(struct consume *consume)
 {
     struct walrus_error error = {0};
@@ -91,6 +111,8 @@ int consume_names_open(struct consume *consume)
         topic->must_reopen = topic->has_reopened = false;
         if (topic->link->state != LINK_DRAINED)
             status = open_topic(consume, topic);
+        if (status == CLI_OK && !link_is_former(topic->link))
+            status = check_group(consume, topic);
     }
     return status;
 }

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A read with O_NONBLOCK consumes, but not through a cursor that workers have used.
+# A read with O_NONBLOCK consumes, but not through a cursor that workers have used. No worker skips or repeats jobs in silence.
 # shellcheck source=tests/fs/lib.sh
 # shellcheck disable=SC2119 # start has no options here
 . "$(dirname "$0")/../lib.sh"
@@ -44,4 +44,41 @@ eventually walrus cursor rm file
 stop
 start
 expect "after the cursor was deleted" "1 2 3" "$(look file | xargs)"
+
+# The first worker after such reads is refused until the user has moved the cursor, back or to where it is.
+work() { walrus consume "$@" -- echo {} | xargs; }
+open_work() { : <>"$MNT/.work/$1"; }
+for topic in back on; do
+    seq 2 >>"$MNT/$topic"
+    look $topic >/dev/null
+    seq 3 4 >>"$MNT/$topic"
+    look $topic >/dev/null
+    echo 5 >>"$MNT/$topic"
+    refused "dd has consumed jobs" walrus consume $topic -- true
+    refused "cursor set $topic 0 " walrus consume $topic -- true
+    refused "to go on without them, set it to 4" walrus consume -g default $topic -- true
+    refused "Device or resource busy" open_work $topic
+done
+walrus cursor set back 0
+expect "after going back" "1 2 3 4 5" "$(work back)"
+echo 4 >"$MNT/.cursor/on"
+expect "after going on" 5 "$(work on)"
+
+# A worker that names no group is refused if the topic's workers all have one. Readers do not count.
+walrus group create --reader shipper
+walrus group create more
+walrus topic create --partitions 2 parts
+for topic in mail read parts/1; do seq 2 >>"$MNT/$topic"; done
+walrus consume -g shipper mail read >/dev/null
+walrus consume -g others mail parts/1 -- true
+walrus consume -g more mail -- true
+for words in "'others'" "'more'" "-g default"; do refused "$words" walrus consume mail -- true; done
+refused "are in 'others', so" walrus consume parts -- true
+refused "Device or resource busy" open_work mail
+refused "Device or resource busy" open_work parts/0
+grep -q "EBUSY.*'others'.*@default" "$MNT/.walrus/errors" || fail "no reason for the worker"
+open_work @default/mail || fail "a worker that names the default group"
+expect "beside a reader" "1 2" "$(work read)"
+expect "with -g default" 1 "$(work -g default -n 1 mail)"
+expect "once that group has a cursor" 2 "$(work mail)"
 finish

@@ -89,6 +89,14 @@ eventually has second second
 calls 64 "" job both
 said "choose one with -g"
 expect "results" first "$("$WALRUS" cat copies | head -n 1)"
+"$WALRUS" group create --reader audit
+append audited earlier
+"$WALRUS" consume -g audit audited >/dev/null
+worker audit -g audit audited
+worker audited audited --exec 'echo worker'
+calls 0 worker job audited
+calls 64 "" job -g audit audited
+said "only reads"
 caller anyone job --header walrus.call= # as for a topic that no group has used yet
 "$WALRUS" consume -g other anyone --exec 'echo second'
 "$WALRUS" consume -g g anyone --exec 'echo first'
