@@ -42,7 +42,11 @@ static enum walrus_code check_commit(const struct walrus_log *log, const struct 
                          WALRUS_COMMIT_TEXT_MAX);
     if (text->length > 0 && (!text->data || memchr(text->data, '\0', text->length)))
         return error_set(error, WALRUS_E_INVALID, 0, "the text of a commit is NULL or has a NUL byte");
-    if (atomic_load(&commit->topic->deleted))
+    /* A copy reads on in a topic that can still be restored. */
+    pthread_mutex_lock(&commit->topic->lock);
+    const bool is_kept = commit->topic->undo.since_ns != 0 && log_has_level(log, 8);
+    pthread_mutex_unlock(&commit->topic->lock);
+    if (atomic_load(&commit->topic->deleted) && !is_kept)
         return error_set(error, WALRUS_E_DELETED, 0, "cannot commit an offset: topic '%s' was deleted",
                          commit->topic->name);
     return WALRUS_OK;

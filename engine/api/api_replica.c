@@ -42,15 +42,10 @@ static enum walrus_code visit_topic(struct walrus_topic *topic, void *context, s
     if (walk->ended)
         return WALRUS_OK;
     struct walrus_expiry expiry = {.kind = WALRUS_EXPIRY_TRIM, .topic = topic->name, .topic_id = topic->id};
-    pthread_mutex_lock(&topic->lock);
-    uint64_t since_ns = topic->undo.since_ns;
-    bool is_too_large = undo_is_too_large_locked(topic);
-    pthread_mutex_unlock(&topic->lock);
     bool due;
-    if (since_ns != 0) {
+    if (atomic_load(&topic->deleted)) {
         expiry.kind = WALRUS_EXPIRY_PURGE;
-        due = (is_too_large && walk->plan.takes_too_large) ||
-              (since_ns != UNDO_HELD_NS && since_ns <= walk->plan.unlinked_ns);
+        due = undo_is_due(topic, walk->plan.unlinked_ns, walk->plan.takes_too_large);
     } else {
         expiry.sequence = retention_first_kept(topic, walk->now_ns, walk->plan.consumed_ns);
         due = expiry.sequence > atomic_load(&topic->first.sequence);

@@ -7,6 +7,7 @@
 
 #include "api/api_check.h"
 #include "api/api_room.h"
+#include "store/retain/janitor.h"
 #include "store/retain/undo.h"
 #include "store/retain/unlinked.h"
 #include "store/topic/log_settings.h"
@@ -37,9 +38,15 @@ enum walrus_code walrus_undo_info(struct walrus_log *log, struct walrus_undo_inf
     return WALRUS_OK;
 }
 
-void walrus_undo_set_notice(struct walrus_log *log, void (*notice)(void))
+void walrus_undo_set_notice(struct walrus_log *log, walrus_room_notice *notice)
 {
-    undo_set_notice(log, notice);
+    atomic_store(&log->undo.notice, notice);
+}
+
+void walrus_replica_close_finished_blocks(struct walrus_log *log)
+{
+    if (atomic_load(&log->room.tails_are_due))
+        janitor_want_room(&log->janitor, UINT64_MAX);
 }
 
 enum walrus_code walrus_topic_unlink(struct walrus_log *log, const char *name, bool *restorable,

@@ -18,6 +18,9 @@
 #define NEGATIVE_TRIES 5
 #define NEGATIVE_PAUSE_US 100
 
+/* The room on a file system that reports no size, such as ramfs. Callers can still add to it. */
+static constexpr uint64_t UNLIMITED_BYTES = UINT64_C(1) << 56;
+
 static void format_uuid(const uint8_t uuid[BTRFS_FSID_SIZE], char text[UUID_TEXT_BYTES])
 {
     for (size_t i = 0; i < BTRFS_FSID_SIZE; i++) {
@@ -65,7 +68,8 @@ static int measure_shown(int fd, uint64_t *bytes)
         if (fstatvfs(fd, &status) < 0)
             return -errno;
         if (status.f_bavail <= INT64_MAX) {
-            *bytes = (uint64_t)status.f_bavail * status.f_frsize;
+            const bool has_size = status.f_blocks > 0 || status.f_bavail > 0;
+            *bytes = has_size ? (uint64_t)status.f_bavail * status.f_frsize : UNLIMITED_BYTES;
             break;
         }
         (void)usleep(NEGATIVE_PAUSE_US);

@@ -1,5 +1,8 @@
 #include "fs/ops/fs_life.h"
 
+#include <errno.h>
+#include <unistd.h>
+
 #include "fs/cache/page_cache.h"
 #include "fs/callers/callers.h"
 #include "fs/callers/tail_events.h"
@@ -12,6 +15,14 @@
 #include "fs/consuming/consuming.h"
 #include "fs/inotify/notifier.h"
 #include "fs/views/view.h"
+#include "service/base/clock.h"
+#include "service/core/retention_change.h"
+
+/* The message is for the daemon's user, and not for the one whose append has needed the room. */
+static void note_low_disk(void *errors, const char *text)
+{
+    error_list_add(errors, realtime_ns(), 0, getuid(), ENOSPC, text);
+}
 
 #define CHANGERS_MAX 32
 #define READERS_MAX 8
@@ -47,6 +58,7 @@ int fs_init(struct fs *fs)
     durable_writes_init(&fs->durable_acks, &fs->changers);
     file_lock_table_init(&fs->locks);
     error_list_init(fs->errors);
+    retention_listen(note_low_disk, fs->errors);
     return node_table_init(&fs->nodes);
 }
 
@@ -121,5 +133,6 @@ void fs_fini(struct fs *fs)
     budget_fini(&fs->opens);
     topic_uses_fini(&fs->uses);
     change_times_fini(&fs->change_times);
+    retention_listen(nullptr, nullptr);
     error_list_fini(fs->errors);
 }

@@ -318,7 +318,9 @@ static int find_space(struct fs *fs, struct walrus_log_info *info, struct statvf
         return errno;
     }
     disk_space_correct(figures);
-    figures->f_blocks = bytes_of_log(fs->data_dir_fd) / figures->f_frsize + figures->f_bfree;
+    if (figures->f_blocks > 0) { /* a disk without a size must not look full */
+        figures->f_blocks = bytes_of_log(fs->data_dir_fd) / figures->f_frsize + figures->f_bfree;
+    }
     struct wait_optional optional; /* a shard without a node counts as nothing */
     wait_optional_begin(&optional);
     enum walrus_code code = service_log_info(fs->log, info, &error);

@@ -1,6 +1,7 @@
 #include "service/core/retention_change.h"
 
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -8,6 +9,7 @@
 
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
+#include "service/base/crc.h"
 #include "service/base/say.h"
 #include "service/core/backend.h"
 
@@ -352,11 +354,55 @@ void retention_change_report(const struct retention_change *change, const char *
         report_note("%s", text);
 }
 
-static void report_low_disk(void)
+static constexpr uint64_t NOTICE_PAUSE_MS = 3600000;
+static constexpr size_t TOLD_MAX = 1024;
+
+static struct {
+    pthread_mutex_t mutex;
+    void (*hear)(void *context, const char *text);
+    void *context;
+    struct told {
+        uint64_t name_sum, until_ms;
+    } told[TOLD_MAX]; /* a ring of the topics that were reported last */
+    size_t told_count;
+} listener = {PTHREAD_MUTEX_INITIALIZER};
+
+void retention_listen(void (*hear)(void *context, const char *text), void *context)
 {
-    report_note(
-        "the disk is low, so consumed entries and deleted topics now make room, oldest first; to keep a topic's "
-        "entries, set its retention to `all`");
+    pthread_mutex_lock(&listener.mutex);
+    listener.hear = hear;
+    listener.context = context;
+    pthread_mutex_unlock(&listener.mutex);
+}
+
+/* A busy queue gives way all the time, so each topic is reported once an hour. */
+static bool note_if_new_locked(const char *topic)
+{
+    const uint64_t name_sum = crc64_sum(0, topic, strlen(topic));
+    const uint64_t now_ms = monotonic_ms();
+    for (size_t i = 0; i < TOLD_MAX; i++) {
+        if (listener.told[i].name_sum == name_sum && now_ms < listener.told[i].until_ms)
+            return false;
+    }
+    listener.told[listener.told_count++ % TOLD_MAX] = (struct told){name_sum, now_ms + NOTICE_PAUSE_MS};
+    return true;
+}
+
+static void report_low_disk(const char *topic, bool is_deleted)
+{
+    char text[WALRUS_NAME_MAX + 200];
+    (void)snprintf(text, sizeof text,
+                   is_deleted ? "the disk is low, so the deleted topic '%s' makes room, and cannot be restored"
+                              : "the disk is low, so '%s' gives up entries that its workers have finished; to keep "
+                                "them, set its retention to `all`",
+                   topic);
+    pthread_mutex_lock(&listener.mutex);
+    if (is_deleted || note_if_new_locked(topic)) {
+        report_note("%s", text);
+        if (listener.hear != nullptr)
+            listener.hear(listener.context, text);
+    }
+    pthread_mutex_unlock(&listener.mutex);
 }
 
 void retention_report_low_disk(struct service *log)

@@ -1,4 +1,4 @@
-/* walrus_retention.h - what a retention that was given to walrus_open() frees. */
+/* walrus_retention.h - what a new retention frees, and what goes for room. */
 #ifndef WALRUS_RETENTION_H
 #define WALRUS_RETENTION_H
 
@@ -19,11 +19,19 @@ struct walrus_retention_effect {
  */
 void walrus_retention_effect_of_open(struct walrus_log *log, struct walrus_retention_effect *effect);
 
+typedef void walrus_room_notice(const char *topic, bool is_deleted);
+
 /*
- * Has the log call `notice` when it begins to free for room what undo keeps, and again if that happens after a day
- * without. `notice` may run in any thread, and must not call the library.
+ * Has the log call `notice` whenever a topic gives up for room what undo keeps. On a replica,
+ * only walrus_expiry_list() does that. `notice` may run in any thread, and must not call the library.
  */
-void walrus_undo_set_notice(struct walrus_log *log, void (*notice)(void));
+void walrus_undo_set_notice(struct walrus_log *log, walrus_room_notice *notice);
+
+/*
+ * For a replica whose disk is low. Has the janitor close each last block whose entries are all finished, so that the
+ * leader can free it.
+ */
+void walrus_replica_close_finished_blocks(struct walrus_log *log);
 
 #pragma GCC visibility pop
 

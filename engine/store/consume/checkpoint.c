@@ -117,6 +117,8 @@ static void took_effect_locked(struct group_cursor *cursor, const struct cursor_
         queue_stream_set_floor(cursor->checkpoint.stream, durable);
     atomic_store(&cursor->lost, false);
     atomic_fetch_add(&log_of(cursor)->checkpoints, 1);
+    if (!atomic_load(&log_of(cursor)->room.tails_are_due)) /* seldom, so that consumers only read its cache line */
+        atomic_store(&log_of(cursor)->room.tails_are_due, true);
     /* Retention has something to do only when a whole block lies behind. */
     struct block *block;
     uint64_t block_end;

@@ -385,6 +385,15 @@ static enum walrus_code note_if_expired(struct walrus_topic *topic, void *horizo
     return WALRUS_OK;
 }
 
+/* Frees the last blocks of finished queues, or hands them to undo. Returns whether that has made room already. */
+static bool release_last_blocks(struct janitor *janitor, uint64_t now_ns)
+{
+    const uint64_t gains = atomic_load(&janitor->log->room.gains);
+    if (retention_close_finished(janitor->log))
+        look_at_queued(janitor, now_ns, 0);
+    return atomic_load(&janitor->log->room.gains) != gains;
+}
+
 /* Frees unlinked topics that have expired, and what must give way to a low disk or an append. */
 static void release_undo(struct janitor *janitor, uint64_t now_ns, uint64_t wanted_bytes, bool due)
 {
@@ -395,11 +404,13 @@ static void release_undo(struct janitor *janitor, uint64_t now_ns, uint64_t want
     janitor->undo_due = false;
     janitor->room_wanted = 0;
     pthread_mutex_unlock(&janitor->worker.lock);
+    if (wanted_bytes > atomic_load(&log->undo.consumed_bytes) && release_last_blocks(janitor, now_ns))
+        wanted_bytes = 0; /* the append asks again if it needs more */
     if (log->is_replica)
         return;
     uint64_t purged, horizon_ns = undo_horizon_by_time(log, now_ns);
     if (due)
-        (void)unlinked_purge(log, &(struct unlinked_match){.horizon_ns = min_u64(horizon_ns, INT64_MAX)}, &purged, NULL);
+        (void)unlinked_purge(log, &(struct unlinked_match){.horizon_ns = horizon_ns}, &purged, NULL);
     const uint64_t releases = atomic_load(&log->undo.releases);
     const struct undo_plan plan = undo_plan(log, wanted_bytes);
     const struct unlinked_match match = {.horizon_ns = plan.unlinked_ns, .takes_too_large = plan.takes_too_large};
@@ -445,13 +456,23 @@ void janitor_free_now(struct janitor *janitor, const struct janitor_errand *erra
     pthread_mutex_unlock(&janitor->round_lock);
 }
 
-void janitor_ask_for_room(struct janitor *janitor, uint64_t kept_bytes)
+static void want_room(struct janitor *janitor, uint64_t kept_bytes, bool stores_cursors)
 {
     pthread_mutex_lock(&janitor->worker.lock);
-    janitor->cursors_due = true;
+    janitor->cursors_due |= stores_cursors;
     janitor->room_wanted = max_u64(janitor->room_wanted, kept_bytes);
     janitor_wake_locked(janitor);
     pthread_mutex_unlock(&janitor->worker.lock);
+}
+
+void janitor_want_room(struct janitor *janitor, uint64_t kept_bytes)
+{
+    want_room(janitor, kept_bytes, false);
+}
+
+void janitor_ask_for_room(struct janitor *janitor, uint64_t kept_bytes)
+{
+    want_room(janitor, kept_bytes, true);
 }
 
 /* The queue is read first, because work leaves it only during a round. */

@@ -44,7 +44,10 @@ struct janitor_errand {
 /* Does a round in the calling thread, which must hold no lock. */
 void janitor_free_now(struct janitor *janitor, const struct janitor_errand *errand);
 
-/* Has the thread store the cursors, and free up to `kept_bytes` of what lingers or what undo keeps. */
+/* Has the thread free up to `kept_bytes` of what lingers, of finished last blocks, or of what undo keeps. */
+void janitor_want_room(struct janitor *janitor, uint64_t kept_bytes);
+
+/* The same, after it has stored the cursors. */
 void janitor_ask_for_room(struct janitor *janitor, uint64_t kept_bytes);
 
 /* Whether work that may free space is queued or under way. It does not wait. */

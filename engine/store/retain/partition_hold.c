@@ -63,7 +63,7 @@ static bool is_named_like_partition(const struct walrus_topic *topic)
  * The answer is used later, without the names lock. So it covers only the entries that are consumed now, by the groups
  * that the walk compares. What is consumed after a cursor has come or gone needs a new answer.
  */
-static uint64_t hold_locked(struct walrus_topic *topic)
+static uint64_t hold_locked(struct walrus_topic *topic, size_t blocks_min)
 {
     struct topic_table *names = &topic->log->names;
     const char *name = topic->name;
@@ -80,7 +80,8 @@ static uint64_t hold_locked(struct walrus_topic *topic)
      */
     pthread_mutex_lock(&topic->lock);
     topic->undo.awaits_group = atomic_load(&log_groups(topic->log)->unused_count) > 0;
-    bool may_free = topic->blocks.count > 1 && retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED &&
+    bool may_free = topic->blocks.count >= blocks_min &&
+                    retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED &&
                     topic_consumed_locked(topic, &consumed) && consumed > 0 && list_groups_locked(topic, &own);
     pthread_mutex_unlock(&topic->lock);
     if (!may_free)
@@ -93,14 +94,25 @@ static uint64_t hold_locked(struct walrus_topic *topic)
     return other ? 0 : consumed;
 }
 
-uint64_t partition_hold(struct walrus_topic *topic)
+static uint64_t hold_of(struct walrus_topic *topic, size_t blocks_min)
 {
     if (!is_named_like_partition(topic))
         return UINT64_MAX;
     pthread_mutex_lock(&topic->log->names.lock);
-    uint64_t sequence = hold_locked(topic);
+    uint64_t sequence = hold_locked(topic, blocks_min);
     pthread_mutex_unlock(&topic->log->names.lock);
     return sequence;
+}
+
+/* A topic with one block frees nothing, so it saves the walk over the other partitions. */
+uint64_t partition_hold(struct walrus_topic *topic)
+{
+    return hold_of(topic, 2);
+}
+
+uint64_t partition_hold_of_last_block(struct walrus_topic *topic)
+{
+    return hold_of(topic, 1);
 }
 
 bool partition_hold_try(struct walrus_topic *topic, uint64_t *sequence)
@@ -110,7 +122,7 @@ bool partition_hold_try(struct walrus_topic *topic, uint64_t *sequence)
         return true;
     if (pthread_mutex_trylock(&topic->log->names.lock) != 0)
         return false;
-    *sequence = hold_locked(topic);
+    *sequence = hold_locked(topic, 2);
     pthread_mutex_unlock(&topic->log->names.lock);
     return true;
 }

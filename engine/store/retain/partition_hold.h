@@ -12,6 +12,9 @@
 /* The first entry that must not count as consumed, whatever the topic's own cursors say. Takes the names lock. */
 uint64_t partition_hold(struct walrus_topic *topic);
 
+/* The same, also for a topic that has only one block. */
+uint64_t partition_hold_of_last_block(struct walrus_topic *topic);
+
 /* The same for a thread that must not wait for the names lock. False if that lock is taken. */
 bool partition_hold_try(struct walrus_topic *topic, uint64_t *sequence);
 

@@ -228,6 +228,48 @@ bool retention_frees_next(struct walrus_topic *topic, uint64_t sequence)
     return frees;
 }
 
+/* Whether the last block is worth replacing by an empty one, because it has only entries that are consumed. */
+static bool has_finished_tail(struct walrus_topic *topic)
+{
+    uint64_t consumed;
+    pthread_mutex_lock(&topic->lock);
+    const bool is_finished =
+        retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED && retention_has_filled_tail_locked(topic) &&
+        topic->blocks.items[topic->blocks.count - 1]->disk_bytes > 2 * BLOCK_ALIGNMENT &&
+        topic_consumed_locked(topic, &consumed) &&
+        min_u64(consumed, letter_hold_locked(topic)) >= topic->visible.sequence;
+    pthread_mutex_unlock(&topic->lock);
+    return is_finished && !atomic_load(&topic->deleted) && !atomic_load(&topic->refuses) &&
+           !topic->log->catalog_damaged;
+}
+
+static enum walrus_code close_if_finished(struct walrus_topic *topic, void *has_closed, struct walrus_error *error)
+{
+    if (!has_finished_tail(topic) || partition_hold_of_last_block(topic) == 0)
+        return WALRUS_OK;
+    struct ballast_draw draw = {&topic->log->room.ballast, BALLAST_FOR_CONSUMER, BLOCK_ALIGNMENT, 0};
+    enum walrus_code code;
+    pthread_mutex_lock(&topic->trim_lock);
+    do
+        code = end_with_empty_block(topic, error);
+    while (ballast_retry(&draw, code == WALRUS_E_NO_SPACE));
+    pthread_mutex_unlock(&topic->trim_lock);
+    janitor_note_topic(&topic->log->janitor, topic);
+    *(bool *)has_closed |= code == WALRUS_OK;
+    return code;
+}
+
+bool retention_close_finished(struct walrus_log *log)
+{
+    bool has_closed = false;
+    atomic_store(&log->room.tails_are_due, false);
+    /* Only progress asks for another walk, or a call that cannot wait would be told to try again for ever. */
+    if (topic_table_each(&log->names, close_if_finished, &has_closed, &(struct walrus_error){0}) != WALRUS_OK &&
+        has_closed)
+        atomic_store(&log->room.tails_are_due, true);
+    return has_closed;
+}
+
 /* Returns whether undo decides what the topic keeps. */
 static bool account_locked(struct walrus_topic *topic, uint64_t since_ns, uint64_t hold)
 {
@@ -492,12 +534,6 @@ void retention_measure_open(struct walrus_log *log)
     (void)topic_table_each(&log->names, measure_topic, &now_ns, NULL);
 }
 
-/* When an unlinked topic expires. */
-static uint64_t due_by_undo_locked(const struct walrus_topic *topic)
-{
-    return topic->undo.since_ns != 0 ? undo_expiry_ns(topic->log, topic->undo.since_ns) : UINT64_MAX;
-}
-
 void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
 {
     *look_ns = UINT64_MAX;
@@ -521,7 +557,7 @@ void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
         *look_ns = by_the_clock_locked(topic, due_ns, retention.limit);
     }
     if (!topic->log->is_replica)
-        *look_ns = min_u64(*look_ns, due_by_undo_locked(topic));
+        *look_ns = min_u64(*look_ns, undo_next_look_ns_locked(topic));
     else if (may_go && *look_ns != UINT64_MAX) /* nothing can go before a trim, so there is no hurry */
         *look_ns = max_u64(*look_ns, end_of_life_ns(clock_realtime_ns(), retention.limit));
     /* Time begins to count with the next entry. */

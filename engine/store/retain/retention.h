@@ -3,7 +3,7 @@
  *
  * Whole blocks go, the oldest first, but never the tail block and never what readers do not see yet. An age limit frees
  * everything in time. A block then takes entries only for retention_grace_ns(), and a tail block whose newest entry has
- * expired gets an empty block after it. A block that was filled under another rule can span more time. Only there does
+ * expired gets an empty block after it. So does one that is consumed, if the disk needs the room. A block that was filled under another rule can span more time. Only there does
  * the head move within a block, once in each such period.
  *
  * What may have made a block free notes the topic with the janitor, which looks (retention_decide) and moves the head
@@ -36,6 +36,12 @@ uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint6
  * the oldest block, because another group or an unfinished job then keeps that block and all later ones.
  */
 bool retention_frees_next(struct walrus_topic *topic, uint64_t sequence);
+
+/*
+ * Puts an empty block after each last block that is consumed, so that the next look can free it. Returns whether there
+ * was one. The caller holds no lock of a topic.
+ */
+bool retention_close_finished(struct walrus_log *log);
 
 /* Sets expired_by_open in the topics that follow the log's retention. Call it before the janitor starts. */
 void retention_measure_open(struct walrus_log *log);

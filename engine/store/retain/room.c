@@ -193,7 +193,9 @@ void room_settle(struct walrus_log *log)
     for (size_t i = 0; log->io->ops->own_space && overwritten[i]; i++)
         log->io->ops->own_space(log->io, overwritten[i]);
     atomic_store(&log->room.is_settled, true);
-    if (groups_have_jobs(log_groups(log)) || catalog_has(&log->catalog, FORMAT_METADATA))
+    const bool has_jobs = groups_have_jobs(log_groups(log));
+    atomic_store(&log->room.tails_are_due, has_jobs);
+    if (has_jobs || catalog_has(&log->catalog, FORMAT_METADATA))
         queue_file_keep_room(&log_groups(log)->queue);
     ballast_fill(&log->room.ballast);
 }
@@ -261,7 +263,8 @@ static bool ask_janitor(struct walrus_log *log, const struct room_wanted *wanted
         janitor_ask_for_room(&log->janitor, 0);
         return true;
     }
-    bool has_kept = !over_quota && (atomic_load(&log->lingering_bytes) > 0 || log_undo_bytes(log) > 0);
+    bool has_kept = !over_quota && (atomic_load(&log->lingering_bytes) > 0 || log_undo_bytes(log) > 0 ||
+                                    atomic_load(&log->room.tails_are_due));
     if (has_kept || atomic_load(&log->room.cursors_lag)) {
         janitor_ask_for_room(&log->janitor, has_kept ? max_u64(wanted->bytes, BLOCK_ALIGNMENT) : 0);
         return true;
@@ -291,8 +294,9 @@ static bool is_worth_a_try(struct walrus_log *log, struct room_wanted *wanted)
     uint64_t releases = atomic_load(&log->undo.releases);
     bool has_gained = gains != wanted->gains && wanted->tries < TRIES_MAX;
     bool has_released = releases != wanted->releases;
-    /* This look may have been the first to find blocks consumed, and only the next one can expire them. */
-    bool may_release = log_undo_is_on(log) && wanted->tries < 2 && !(wanted->flags & WALRUS_NONBLOCK);
+    /* Only the second round frees what undo keeps, and the last blocks of queues. */
+    bool may_release = (log_undo_is_on(log) || atomic_load(&log->room.tails_are_due)) && wanted->tries < 2 &&
+                       !(wanted->flags & WALRUS_NONBLOCK);
     wanted->tries++;
     wanted->gains = gains;
     wanted->releases = releases;

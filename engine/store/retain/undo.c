@@ -1,12 +1,14 @@
 #include "store/retain/undo.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include <walrus/walrus_undo.h>
 
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "store/consume/group_cursor.h"
 #include "store/consume/group_table.h"
 #include "store/files/must.h"
 #include "store/topic/retention_notes.h"
@@ -14,7 +16,8 @@
 
 #define MS_NS UINT64_C(1000000)
 #define TIGHT_NS (60000 * MS_NS)
-#define NOTICE_PAUSE_NS (MS_NS * 1000 * 3600 * 24)
+#define AWAITED_LOOK_NS (60000 * MS_NS)
+#define AWAITED_RANK (UINT64_C(1) << 63) /* above every time */
 #define LOW_DISK_PERCENT 15U
 /* Finding a horizon visits every block, so each time frees at least this part, up to UNDO_HEADROOM_BYTES. */
 #define MARGIN_SHARE 16U
@@ -91,12 +94,57 @@ static uint64_t time_limit_ns(const struct walrus_log *log)
 uint64_t undo_horizon_by_time(const struct walrus_log *log, uint64_t now_ns)
 {
     uint64_t limit_ns = time_limit_ns(log);
-    return limit_ns == 0 ? UNDO_HELD_NS - 1 : now_ns - min_u64(now_ns, limit_ns);
+    return limit_ns == 0 ? UNDO_HELD_NS - 1 : min_u64(now_ns - min_u64(now_ns, limit_ns), AWAITED_RANK - 1);
 }
 
 uint64_t undo_expiry_ns(const struct walrus_log *log, uint64_t since_ns)
 {
     return since_ns + min_u64(time_limit_ns(log), UINT64_MAX - since_ns);
+}
+
+static bool is_awaited_locked(const struct walrus_topic *topic)
+{
+    if (topic->first.sequence >= topic->visible.sequence)
+        return false;
+    for (const struct group_cursor *cursor = topic->cursors; cursor; cursor = cursor->next) {
+        const bool follows =
+            atomic_load(&topic->was_rotated) || strncmp(cursor->group->name, "copy:", strlen("copy:")) == 0;
+        if (follows && atomic_load(&cursor->exists) && !atomic_load(&cursor->group->deleted) &&
+            atomic_load(&cursor->durable_sequence) < topic->visible.sequence)
+            return true;
+    }
+    return false;
+}
+
+/* 0 unless the topic is unlinked. */
+static uint64_t rank_locked(const struct walrus_topic *topic)
+{
+    const uint64_t since_ns = topic->undo.since_ns;
+    return since_ns != 0 && is_awaited_locked(topic) ? since_ns | AWAITED_RANK : since_ns;
+}
+
+static bool is_too_large(const struct walrus_topic *topic, uint64_t rank)
+{
+    return rank != 0 && rank < AWAITED_RANK && topic->undo.bytes > atomic_load(&topic->log->undo.bytes_max);
+}
+
+uint64_t undo_next_look_ns_locked(const struct walrus_topic *topic)
+{
+    if (topic->undo.since_ns == 0)
+        return UINT64_MAX;
+    const uint64_t expiry_ns = undo_expiry_ns(topic->log, topic->undo.since_ns);
+    if (!is_awaited_locked(topic))
+        return expiry_ns;
+    return max_u64(expiry_ns, clock_realtime_ns() + min_u64(time_limit_ns(topic->log), AWAITED_LOOK_NS));
+}
+
+bool undo_is_due(struct walrus_topic *topic, uint64_t horizon_ns, bool takes_too_large)
+{
+    pthread_mutex_lock(&topic->lock);
+    const uint64_t rank = rank_locked(topic);
+    const bool is_due = rank != 0 && (rank <= horizon_ns || (takes_too_large && is_too_large(topic, rank)));
+    pthread_mutex_unlock(&topic->lock);
+    return is_due;
 }
 
 struct kept {
@@ -114,12 +162,6 @@ struct survey {
     bool has_too_large;
 };
 
-bool undo_is_too_large_locked(const struct walrus_topic *topic)
-{
-    return topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS &&
-           topic->undo.bytes > atomic_load(&topic->log->undo.bytes_max);
-}
-
 static bool survey_add(struct survey *survey, uint64_t since_ns, uint64_t amount)
 {
     if (!ARRAY_RESERVE(&survey->items, &survey->capacity, survey->count + 1))
@@ -134,8 +176,9 @@ static enum walrus_code survey_topic(struct walrus_topic *topic, void *context, 
     bool added = true;
     pthread_mutex_lock(&topic->lock);
     if ((survey->kinds & UNLINKED) && topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS) {
-        added = survey_add(survey, topic->undo.since_ns, survey->kinds & COUNTED ? 1 : topic->undo.bytes);
-        survey->has_too_large |= !(survey->kinds & COUNTED) && undo_is_too_large_locked(topic);
+        const uint64_t rank = rank_locked(topic);
+        added = survey_add(survey, rank, survey->kinds & COUNTED ? 1 : topic->undo.bytes);
+        survey->has_too_large |= !(survey->kinds & COUNTED) && is_too_large(topic, rank);
     }
     for (size_t i = 0; added && (survey->kinds & CONSUMED) && i < topic->undo.block_count; i++)
         added = survey_add(survey, topic->blocks.items[i]->consumed_ns, topic->blocks.items[i]->disk_bytes);
@@ -217,7 +260,7 @@ bool undo_has_room_for(struct walrus_log *log, uint64_t bytes)
     if (!log_undo_is_on(log) || (undo_disk_is_tight(log) && !consumed_can_give_way(log, bytes)))
         return false;
     return log->is_replica || bytes <= atomic_load(&log->undo.bytes_max) ||
-           shortfall_bytes(log) <= surplus_of(log, &log->undo.consumed_bytes);
+           shortfall_bytes(log) <= atomic_load(&log->undo.consumed_bytes);
 }
 
 static uint64_t with_margin(const struct walrus_log *log, uint64_t bytes)
@@ -232,39 +275,48 @@ static bool plan_for_low_disk(struct walrus_log *log, struct undo_plan *plan)
         return false;
     const uint64_t step = max_u64(log_undo_bytes(log) / STEP_SHARE, UNDO_HEADROOM_BYTES);
     const uint64_t bytes = min_u64(with_margin(log, shortfall), step);
-    const uint64_t consumed = surplus_of(log, &log->undo.consumed_bytes);
+    const uint64_t deleted = surplus_of(log, &log->undo.deleted_bytes);
+    const uint64_t consumed =
+        deleted > 0 ? atomic_load(&log->undo.consumed_bytes) : surplus_of(log, &log->undo.consumed_bytes);
     if (consumed > 0)
         return plan_to_free(log, CONSUMED, min_u64(bytes, consumed), plan);
-    return plan_to_free(log, UNLINKED, min_u64(bytes, surplus_of(log, &log->undo.deleted_bytes)), plan);
+    return plan_to_free(log, UNLINKED, min_u64(bytes, deleted), plan);
 }
 
-static void note_giving_way(struct walrus_log *log)
+static bool plan_for_appends(struct walrus_log *log, uint64_t needed_bytes, struct undo_plan *plan)
 {
-    const uint64_t now_ns = clock_monotonic_ns();
-    const uint64_t before_ns = atomic_exchange(&log->undo.gave_way_ns, now_ns);
-    void (*notice)(void) = atomic_load(&log->undo.notice);
-    if (notice && (before_ns == 0 || now_ns > before_ns + NOTICE_PAUSE_NS))
-        notice();
+    const uint64_t consumed = atomic_load(&log->undo.consumed_bytes);
+    bool gives_way = consumed > 0 && plan_to_free(log, CONSUMED, with_margin(log, needed_bytes), plan);
+    if (needed_bytes > consumed && atomic_load(&log->undo.deleted_bytes) > 0)
+        gives_way |= plan_to_free(log, UNLINKED, with_margin(log, needed_bytes - consumed), plan);
+    return gives_way;
 }
 
-void undo_set_notice(struct walrus_log *log, void (*notice)(void))
+static enum walrus_code tell_if_giving_way(struct walrus_topic *topic, void *any_plan, struct walrus_error *error)
 {
-    atomic_store(&log->undo.notice, notice);
-    if (atomic_exchange(&log->undo.gave_way_ns, 0) != 0) /* the janitor starts with the open */
-        note_giving_way(log);
+    (void)error;
+    const struct undo_plan *plan = any_plan;
+    const bool is_purged = undo_is_due(topic, plan->unlinked_ns, plan->takes_too_large);
+    pthread_mutex_lock(&topic->lock);
+    const bool is_trimmed = plan->consumed_ns != 0 && undo_expired_locked(topic, plan->consumed_ns) > 0;
+    pthread_mutex_unlock(&topic->lock);
+    if (is_purged || is_trimmed)
+        atomic_load (&topic->log->undo.notice)(topic->name, is_purged);
+    return WALRUS_OK;
 }
 
 struct undo_plan undo_plan(struct walrus_log *log, uint64_t needed_bytes)
 {
     struct undo_plan plan = {0};
+    bool gives_way = plan_for_low_disk(log, &plan);
+    if (needed_bytes > 0)
+        gives_way |= plan_for_appends(log, needed_bytes, &plan);
+    if (gives_way && atomic_load(&log->undo.notice))
+        (void)topic_table_each(&log->names, tell_if_giving_way, &plan, nullptr);
+
     const uint64_t limit = max_u64(atomic_load(&log->undo.bytes_max) / BYTES_PER_UNLINKED, UNLINKED_LIMIT_MIN);
     const uint64_t count = atomic_load(&log->undo.deleted_count);
     if (count > limit)
         (void)plan_to_free(log, UNLINKED | COUNTED, count - limit + limit / MARGIN_SHARE, &plan);
-    bool gives_way = plan_for_low_disk(log, &plan);
-    if (needed_bytes > 0 && log_undo_bytes(log) > 0)
-        gives_way |= plan_to_free(log, CONSUMED | UNLINKED, with_margin(log, needed_bytes), &plan);
-    if (gives_way)
-        note_giving_way(log);
     return plan;
 }

@@ -1,13 +1,14 @@
 /*
  * undo.h - which consumed blocks and unlinked topics are kept for undo, and which go first.
  *
- * Time alone frees no consumed block, because a reader must not make a log expire. An unlinked topic goes after the
- * undo time. Otherwise both go only for room: the disk is low     consumed blocks go while they take more than
- * undo_bytes, and then unlinked topics likewise an append needs it  both go, whatever they take
+ * Time alone frees no consumed block. An unlinked topic goes after the undo time, unless it is *awaited*: a group has
+ * not finished it, and either it was rotated or the group is a copy's. Otherwise both go only for room, which is when
+ * an append needs it, or while the disk is low and one of the two kinds takes more than undo_bytes.
  *
- * Each kept thing has a time: when the block was found consumed, or when the topic was unlinked. Freeing takes
- * everything up to some time, the horizon, so the oldest goes first across all topics. But an unlinked topic that is
- * larger than undo_bytes goes before the others, or it would push them all out.
+ * For room, consumed blocks go first, then unlinked topics, and awaited ones last. Each kept thing has a rank: when the
+ * block was found consumed, or when the topic was unlinked. Freeing takes everything of a kind up to some rank, the
+ * horizon, so the oldest goes first across all topics. But an unlinked topic that is larger than undo_bytes and not
+ * awaited goes before the others, or it would push them all out.
  *
  * A block's time is not stored. After a restart it is the time of the topic's newest checkpoint, which is never too
  * early.
@@ -45,8 +46,11 @@ uint64_t undo_horizon_by_time(const struct walrus_log *log, uint64_t now_ns);
 /* When a topic that was unlinked at `since_ns` expires. */
 uint64_t undo_expiry_ns(const struct walrus_log *log, uint64_t since_ns);
 
-/* Whether the unlinked topic alone is larger than undo_bytes. Needs the topic's lock or the names lock. */
-bool undo_is_too_large_locked(const struct walrus_topic *topic);
+/* When to check whether an unlinked topic has expired. UINT64_MAX for any other topic. Needs the topic's lock. */
+uint64_t undo_next_look_ns_locked(const struct walrus_topic *topic);
+
+/* Whether the topic is unlinked and goes at this horizon. A horizon of UINT64_MAX takes all. Takes the topic's lock. */
+bool undo_is_due(struct walrus_topic *topic, uint64_t horizon_ns, bool takes_too_large);
 
 /* Whether a low disk could free something, so that somebody must watch the free space. */
 bool undo_depends_on_disk(const struct walrus_log *log);
@@ -63,8 +67,5 @@ struct undo_plan {
 
 /* `needed_bytes` is what appends lack. A plan may free only a part, so ask again after it is carried out. */
 struct undo_plan undo_plan(struct walrus_log *log, uint64_t needed_bytes);
-
-/* walrus_undo_set_notice() */
-void undo_set_notice(struct walrus_log *log, void (*notice)(void));
 
 #endif

@@ -55,12 +55,11 @@ void unlinked_sort(struct topic_table *table)
     DL_SORT2(table->unlinked, by_record, undo.prev, undo.next);
 }
 
-static bool matches_locked(const struct walrus_topic *topic, const struct unlinked_match *match)
+static bool matches_locked(struct walrus_topic *topic, const struct unlinked_match *match)
 {
-    const bool is_due =
-        topic->undo.since_ns <= match->horizon_ns || (match->takes_too_large && undo_is_too_large_locked(topic));
-    return !topic->undo.purging && is_due && (match->id == 0 || topic->id == match->id) &&
-           (!match->name || strcmp(topic->name, match->name) == 0);
+    return !topic->undo.purging && (match->id == 0 || topic->id == match->id) &&
+           (!match->name || strcmp(topic->name, match->name) == 0) &&
+           undo_is_due(topic, match->horizon_ns, match->takes_too_large);
 }
 
 static bool has_had_entries(struct walrus_topic *topic)

@@ -14,10 +14,10 @@
 
 /* Which unlinked topics a call means. */
 struct unlinked_match {
-    const char *name;     /* NULL: any */
-    uint64_t id;          /* 0: any */
-    uint64_t horizon_ns;  /* only those kept since then or longer; UINT64_MAX: any */
-    bool takes_too_large; /* whatever the horizon, also those of undo_is_too_large_locked() */
+    const char *name;    /* NULL: any */
+    uint64_t id;         /* 0: any */
+    uint64_t horizon_ns; /* this and the next are for undo_is_due(); UINT64_MAX: any */
+    bool takes_too_large;
 };
 
 /* Adds a topic whose undo.deleted_ns and undo.parent are set, and takes over a reference. Needs the names lock. */

@@ -91,8 +91,7 @@ struct log_undo {
     _Atomic uint64_t tight_until_ns; /* monotonic: see undo_disk_is_tight() */
     _Atomic uint64_t releases;       /* blocks and topics that were kept and have been freed */
     _Atomic uint64_t leaving_bytes;  /* of those, until the disk has their space back */
-    _Atomic uint64_t gave_way_ns;    /* monotonic: when something last went for room; 0: never */
-    void (*_Atomic notice)(void);    /* of walrus_undo_set_notice() */
+    void (*_Atomic notice)(const char *topic, bool is_deleted); /* of walrus_undo_set_notice() */
     /* These two are from walrus_replica_set_room(). */
     _Atomic uint64_t missing_for_appends_bytes;
     _Atomic uint64_t missing_on_a_node_bytes;
@@ -103,6 +102,7 @@ struct log_room {
     struct ballast ballast;
     atomic_bool is_settled;        /* recovery has ended, so the ballast may grow */
     atomic_bool cursors_lag;       /* a cursor may have come further than its slot since cursors_store_progress() */
+    atomic_bool tails_are_due;     /* a cursor may have finished a last block since retention_close_finished() */
     _Atomic uint64_t growth_bytes; /* of the newest block, which its topic may not have yet */
     _Atomic uint64_t id_chunks;    /* of all unique topics */
     _Atomic uint64_t ids_due_ms;   /* after this time the ids may need less ballast; 0: never */

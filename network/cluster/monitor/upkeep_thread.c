@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include <walrus/walrus_replica.h>
+#include <walrus/walrus_retention.h>
 
 #include "service/base/clock.h"
 #include "service/base/invariant.h"
@@ -100,12 +101,15 @@ static uint64_t next_lease_end_ns(struct service *service)
     return end_ns;
 }
 
-static void look_for_undo(struct service *service)
+static void look_for_undo(struct service *service, bool lacks_room)
 {
     struct walrus_undo_info undo = {0};
     points_use_log(service->points);
-    if (service->log != NULL)
+    if (service->log != NULL) {
+        if (lacks_room)
+            walrus_replica_close_finished_blocks(service->log);
         (void)walrus_undo_info(service->log, &undo, NULL);
+    }
     points_leave_log(service->points);
     if (undo.consumed_bytes + undo.deleted_bytes > 0)
         space_note_undo();
@@ -119,7 +123,7 @@ static struct upkeep_event carry_out(struct replica *replica, const struct upkee
     switch (action->kind) {
     case UPKEEP_WAIT:
         if (space_is_low(replica))
-            look_for_undo(service);
+            look_for_undo(service, replica->space.least_room_bytes < WALRUS_LOW_ROOM_BYTES);
         (void)replica_wait(replica, action->wait_ms);
         break;
     case UPKEEP_SEND:

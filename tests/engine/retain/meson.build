@@ -11,6 +11,7 @@ on_backends += {
 }
 on_memory += {
   'quota': files('test_quota.c'),
+  'room_order': files('test_room_order.c'),
   'split_crash': files('test_split_crash.c'),
   'undo_crash': files('test_undo_crash.c'),
   'way_out': files('test_way_out.c'),

@@ -209,7 +209,7 @@ static struct walrus_topic *overfill_with_undo(void **state)
         OK(append_even_batch(topic, ENTRY_BYTES, 3));
         consume_to(topic, end);
     }
-    assert_int_equal(undo_of(temp).deleted_topics, 0);
+    assert_int_equal(undo_of(temp).deleted_topics, 1); /* finished jobs have made all the room */
     return topic;
 }
 
@@ -233,7 +233,7 @@ static void a_full_disk_takes_what_undo_keeps(void **state)
     enum walrus_code code;
     while ((code = walrus_append(topic, data, sizeof(data), 0, NULL, NULL)) != WALRUS_E_NO_SPACE)
         assert_int_equal(code, WALRUS_OK);
-    assert_int_equal(undo_of(temp).consumed_bytes, 0);
+    assert_int_equal(undo_of(temp).consumed_bytes + undo_of(temp).deleted_topics, 0);
     assert_in_range(info_of(topic).first_sequence, 900 - BLOCK_ENTRIES, 900);
     walrus_topic_close(topic);
     (void)unlink_topic(temp, "t");

@@ -11,6 +11,8 @@ mount_tests += {
   'records': [[files('records.sh'), '20', '4'], 'programs', 'programs'],
   'records, many readers': [[files('records.sh'), '300', '80'], ['programs', 'extra']],
   'shippers': [files('shippers.sh'), ['programs', 'threads']],
+  'three fills': [files('three_fills.sh'), 'programs'],
+  'three fills, with Kafka': [[files('three_fills.sh'), 'kafka'], ['programs', 'extra']],
   'views': [files('views.sh'), 'programs', 'programs'],
   'work_off on ext4': [[files('work_off.sh'), 'ext4'], ['programs', 'extra']],
   'work_off on tmpfs': [[files('work_off.sh'), 'tmpfs'], 'programs'],
