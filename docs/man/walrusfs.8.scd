@@ -151,7 +151,7 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	Never spin while waiting for the next request.
 
 *-o close_waits*
-	On a remote mount before Linux 6.16, make *close*(2) append an unfinished line and return the result.
+	On a remote mount before Linux 6.16, make *close*(2) return the errors of an unfinished line.
 
 # DETAILS
 

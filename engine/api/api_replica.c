@@ -17,6 +17,7 @@
 #include "store/consume/outage.h"
 #include "store/retain/group_use.h"
 #include "store/retain/retention.h"
+#include "store/retain/room.h"
 #include "store/retain/undo.h"
 #include "store/topic/topic_table.h"
 
@@ -210,6 +211,41 @@ enum walrus_code walrus_quota_check_append(struct walrus_topic *topic, size_t en
         code = error_set(error, WALRUS_E_NO_SPACE, ENOSPC,
                          "less than %" PRIu64 " bytes of the disk would stay free; free space or lower free_bytes_min",
                          log->options.free_bytes_min);
+    return error_prefix(error, code, "append to '%s'", topic->name);
+}
+
+/* A doubt counts as room, because the caller gives up its entry after an error. */
+static enum walrus_code check_room(struct walrus_topic *topic, uint64_t need, struct walrus_error *error)
+{
+    struct walrus_log *log = topic->log;
+    struct walrus_log_info info;
+    uint64_t block_bytes;
+    if (topic_check_quota(topic, need, &block_bytes, error) != WALRUS_OK)
+        return atomic_load(&log->undo.consumed_bytes) > 0 ? WALRUS_OK : WALRUS_E_NO_SPACE;
+    if (block_bytes == 0 || walrus_log_info(log, &info, nullptr) != WALRUS_OK ||
+        missing_bytes(log, block_bytes) <= info.reserved_bytes)
+        return WALRUS_OK;
+    return error_set(error, WALRUS_E_NO_SPACE, ENOSPC, "the disk is full");
+}
+
+enum walrus_code walrus_append_check(struct walrus_topic *topic, uint64_t bytes, unsigned flags,
+                                     struct walrus_error *error)
+{
+    struct walrus_log *log = topic->log;
+    struct walrus_error own;
+    struct room_wanted wanted = {.bytes = record_bytes(min_u64(bytes, WALRUS_ENTRY_MAX))};
+    error = error != nullptr ? error : &own;
+    if (atomic_load(&topic->deleted))
+        return error_set(error, WALRUS_E_DELETED, 0, "append to '%s': the topic was deleted", topic->name);
+    if (atomic_load(&topic->refuses))
+        return error_set(error, WALRUS_E_REFUSED, 0, "append to '%s': a sync has failed", topic->name);
+    if (log->options.topic_bytes_max == 0 && missing_bytes(log, wanted.bytes + 2 * BLOCK_ALIGNMENT) == 0)
+        return WALRUS_OK;
+    if ((flags & WALRUS_NONBLOCK) != 0)
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "append to '%s' would wait", topic->name);
+    enum walrus_code code = check_room(topic, wanted.bytes, error);
+    while (code == WALRUS_E_NO_SPACE && room_make(log, &wanted, &code, error))
+        code = check_room(topic, wanted.bytes, error);
     return error_prefix(error, code, "append to '%s'", topic->name);
 }
 

@@ -21,6 +21,7 @@
 #include "fs/revive/ledger.h"
 #include "fs/daemon/server.h"
 #include "fs/views/held_entries.h"
+#include "fs/views/late_close.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/backup.h"
@@ -116,6 +117,7 @@ static void start_control(struct daemon *daemon)
         return;
     }
     data_dir_log_path(&server->options->log, directory);
+    control_server_delay_clients(late_close_await_all);
     int status =
         daemon->restoring != NULL && !mounted_is_revival(daemon->restoring)
             ? control_server_take_over(&server->control, server->service, directory, read_only, daemon->restoring)

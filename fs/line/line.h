@@ -40,7 +40,7 @@
  * PASSING A LINE ON
  *
  * Processes continue each other's lines, as in `{ printf a; /bin/echo b; } >>topic`. So a writer without a line takes
- * over a HELD or LOST line, unless that line's writer has closed. It takes over a REFUSED line only by repeating the
+ * over a HELD or LOST line, also if that line's writer has exited. It takes over a REFUSED line only by repeating the
  * file's last write after that writer has closed, as a command does that a script runs again.
  *
  * A write that a crash fails takes over nothing, because its process may be gone by then. The line is refused, but it
@@ -48,24 +48,22 @@
  *
  * ENDING A LINE
  *
- * With unfinished=append, a close by the writer ends its line, and an fsync also ends the HELD lines of others. A HELD
- * line then becomes an entry. After any other, the writer's next write begins a new line, unless it is a repeat. With
- * unfinished=drop, neither call ends a line, because a shell closes a copy of the descriptor after each command.
+ * A delimiter ends a line, and so does the last close of the file. That close appends a HELD line, unless the topic has
+ * unfinished=drop, or is unique and has got whole lines from this file. A repeat would not replace a half line there.
+ * Only the present settings may decide that. If an fsync has followed the line's start, the append is durable.
  *
- * A HELD line whose writer has closed or exited is a left line. Another writer's write, or the last close, appends or
- * drops it first, as the setting says. Only the present setting may decide about a HELD line. If the host cannot learn
- * it, the line stays and the write or fsync fails. A close fails too, and drops the line, unless the writer is exiting
- * or the last known setting is drop.
+ * No other close ends a line, because the kernel does not say which close is the last. But the last one cannot fail. So
+ * each close by the writer of a HELD line returns the error that the last close would meet, as far as the host can
+ * tell. The line is then *disowned*: it can still be continued, but the last close drops it, because its writer may
+ * repeat it.
  *
- * A cut line is dropped instead of appended, and the close fails with ECANCELED. A line is cut if a signal kills its
- * writer. It is also cut if it is the end of whole buffers (service/base/cut_line.h), as `dying | cat` writes them.
- * That is only a guess, so it needs a writer that is known to report the failure, or a unique topic.
+ * If a signal kills the writer of a HELD line, the line is dropped at once.
  *
  * LIMITS
  *
- * The host is told of each accepted byte that is not stored. A left line whose append fails is lost, because no caller
- * remains to repeat it. So is a HELD line that a crashed daemon may have appended. Beyond LINES_MAX writers, the oldest
- * line that is not HELD is forgotten, and its rest can become an entry.
+ * The host is told of each accepted byte that is not stored. A last line whose append fails is lost, because no caller
+ * remains to repeat it. So is one that a crashed daemon may have appended. Beyond LINES_MAX writers, the oldest line
+ * that is not HELD is forgotten, and its rest can become an entry.
  */
 #ifndef WALRUSFS_LINE_H
 #define WALRUSFS_LINE_H
@@ -117,7 +115,8 @@ struct line {
     bool has_closed;   /* the writer, since its last write */
     bool is_in_flight; /* the refusal is provisional */
     bool is_shared;    /* it was HELD, and a crash has failed the write of another process to it */
-    bool is_cut;       /* of a HELD line: its writer seems to have died, unless more is written */
+    bool is_disowned;  /* of a HELD line: a close has failed since its last write */
+    bool is_synced;    /* of a HELD line: an fsync has followed its start */
     struct line_writer writer;
     struct line_start start; /* empty unless HELD or REFUSED */
     struct line_refusal refusal;
@@ -129,6 +128,8 @@ struct lines {
     size_t count;            /* of lines that are not EMPTY */
     bool continued_a_line;   /* the last write */
     struct line_writer last; /* of the last write */
+    bool has_ended_line;     /* in a unique topic: a write has had a delimiter, */
+    pid_t ending_thread;     /* and this thread has made the last such write */
     struct cutter cutter;
     struct line items[LINES_MAX + 1]; /* oldest first; items[count] is for a writer without a line */
 };
@@ -141,11 +142,9 @@ enum line_event_type {
     LINE_LAST_CLOSE,
     /* After a crash, for the requests that were not answered. These events append nothing. */
     LINE_CRASHED_WRITE,         /* the write fails, and the saved lines are those before it */
-    LINE_CRASHED_BUSY_WRITE,    /* likewise, and it may have appended left lines */
     LINE_CRASHED_LATE_WRITE,    /* the write fails, and the saved lines are those after it */
     LINE_CRASHED_UNKNOWN_WRITE, /* the write has failed, and its bytes are unknown */
-    LINE_CRASHED_BUSY_CLOSE,    /* the close may have appended the writer's line */
-    LINE_CRASHED_BUSY_SYNC,     /* the fsync may have appended each HELD line */
+    LINE_CRASHED_LAST_CLOSE,    /* it may have appended each HELD line */
     LINE_CRASHED_CLOSE,         /* the close fails */
     LINE_CRASHED_EXIT,          /* the close of an exiting process is answered without being run */
 };
@@ -155,6 +154,7 @@ struct line_event {
     struct line_writer writer;
     struct walrus_slice data; /* of a write; valid until its outcome */
     int status;               /* of an outcome */
+    bool is_durable;          /* a write with O_SYNC or O_DSYNC */
 };
 
 struct line_settings {
@@ -166,23 +166,26 @@ struct line_settings {
 
 /* What the settings are needed for. */
 enum line_need {
-    LINE_NEED_HINT, /* nothing will be stored, so the last known ones will do */
-    LINE_NEED_OWN,  /* a close or fsync ends a HELD line */
-    LINE_NEED_LEFT, /* a write ends a left line */
-    LINE_NEED_LAST, /* the last close does so, and cannot fail */
+    LINE_NEED_CLOSE, /* a close checks a HELD line, and can fail */
+    LINE_NEED_LAST,  /* the last close ends it, and cannot fail */
 };
 
 enum line_notice {
     LINE_DROPPED_UNFINISHED, /* by unfinished=drop */
     LINE_DROPPED_REFUSED,    /* because another part of the line was refused */
-    LINE_LOST_IN_APPEND,     /* of a left line: append_start() has just failed */
+    LINE_DROPPED_DISOWNED,   /* because a close has failed */
+    LINE_LOST_IN_APPEND,     /* of a last line: append_start() has just failed */
     LINE_LOST_IN_CRASH,      /* the bytes may have been appended */
     /* Why the write fails; without a number of bytes. */
     LINE_NO_MEMORY,
     LINE_TOO_LONG,
     LINE_START_WAS_CUT,
     LINE_START_WAS_LOST,
+    LINE_MAY_BE_HALF, /* why the close fails in a unique topic */
 };
+
+/* Why a line that may be incomplete is dropped. */
+enum line_cut { LINE_CUT_BY_SIGNAL, LINE_CUT_IN_UNIQUE_TOPIC };
 
 /* Calls that return int give 0, an errno or LINE_WOULD_WAIT. */
 struct line_host {
@@ -194,12 +197,13 @@ struct line_host {
     /* Appends all entries of a write or none. They are valid only during the call. Can also return LINE_IN_FLIGHT. */
     int (*append)(void *context, const struct walrus_slice *entries, size_t count);
     /* Appends a line that has no delimiter. */
-    int (*append_start)(void *context, const struct line_start *start);
-    /* A close or fsync has dealt with this HELD line. An errno fails that call, and changes nothing else. */
+    int (*append_start)(void *context, const struct line_start *start, bool is_durable);
+    /* For a close: the error that append_start() would return now, if that is known. */
+    int (*check_start)(void *context, const struct line_start *start);
+    /* For a close that has passed that check. An errno fails the call, and changes nothing else. */
     int (*judge_start)(void *context, const struct line_start *start);
     void (*tell)(void *context, enum line_notice notice, size_t bytes);
-    void (*tell_cut)(void *context, const struct line_start *start);
-    bool (*is_copier)(void *context);  /* the caller of a close passes on what another program has written */
+    void (*tell_cut)(void *context, enum line_cut reason, const struct line_start *start);
     pid_t (*process_of)(pid_t thread); /* 0: unknown */
     bool (*is_exiting)(pid_t thread);
     bool (*is_dying)(pid_t thread); /* from a signal */

@@ -5,57 +5,10 @@
 
 #include "fs/line/line_state.h"
 #include "fs/line/line_writer.h"
-#include "service/base/cut_line.h"
 #include "service/base/invariant.h"
 
 /* After a close, a repeat is unlikely. The last close arrives too late to free a longer start for its writer. */
 #define CLOSED_START_BYTES_MAX ((size_t)64 << 10)
-
-/* ---- ending a HELD line ---- */
-
-static int append_start(const struct step *step, struct line *line)
-{
-    INVARIANT(line->state == LINE_HELD);
-    return step->host->append_start(step->context, &line->start);
-}
-
-static void drop_cut_line(const struct step *step, struct line *line)
-{
-    step->host->tell_cut(step->context, &line->start);
-    line->start.length = 0;
-    line_move(step, line, LINE_EMPTY);
-}
-
-static void settle_left_line(const struct step *step, struct line *line)
-{
-    if (step_settings(step).drops_unfinished) {
-        line_drop_with_notice(step, line, LINE_EMPTY, LINE_DROPPED_UNFINISHED);
-    } else if (line->is_cut && step_settings(step).is_unique) {
-        drop_cut_line(step, line);
-    } else if (append_start(step, line) != 0) {
-        line_drop_with_notice(step, line, LINE_EMPTY, LINE_LOST_IN_APPEND);
-    } else {
-        line->start.length = 0;
-        line_move(step, line, LINE_EMPTY);
-    }
-}
-
-/* The caller's own line is not left any more. After a failure, the left lines stay. */
-static int settle_left_lines(const struct step *step)
-{
-    for (size_t i = 0; i < step->lines->count; i++) {
-        struct line *line = &step->lines->items[i];
-        if (!line_is_left(line)) {
-            continue;
-        }
-        int status = step->host->learn_settings(step->context, LINE_NEED_LEFT);
-        if (status != 0) {
-            return status;
-        }
-        settle_left_line(step, line);
-    }
-    return 0;
-}
 
 /* ---- writes ---- */
 
@@ -80,9 +33,7 @@ static int refuse_misplaced(struct step *step, struct line *line)
 static void commit(struct step *step, struct line *line)
 {
     const struct cutter *cutter = &step->lines->cutter;
-    /* A single line without a delimiter is usual, whatever its size. */
-    bool follows_lines = cutter->entry_count > 0 || (line->is_cut && line->start.length > 0);
-    line->is_cut = follows_lines && is_whole_buffers(step->event->data.length);
+    line->is_synced = step->event->is_durable || (line->is_synced && cutter->entry_count == 0);
     cutter_commit(cutter, &line->start);
     line->dropped_bytes += cutter->skipped_bytes;
     if (cutter->still_skips) {
@@ -114,11 +65,7 @@ static int prepare(const struct step *step, struct line *line)
 static int try_write(const struct step *step, struct line *line)
 {
     const struct cutter *cutter = &step->lines->cutter;
-    int status = settle_left_lines(step);
-    if (status != 0) {
-        return status;
-    }
-    status = step->host->admit(step->context, !line_is_begun(line));
+    int status = step->host->admit(step->context, !line_is_begun(line));
     if (status != 0) {
         return status;
     }
@@ -126,6 +73,10 @@ static int try_write(const struct step *step, struct line *line)
     status = prepare(step, line);
     if (status != 0 || cutter->entry_count == 0) {
         return status;
+    }
+    if (step_settings(step).is_unique) {
+        step->lines->has_ended_line = true;
+        step->lines->ending_thread = step->caller.thread;
     }
     return step->host->append(step->context, cutter->entries, cutter->entry_count);
 }
@@ -187,73 +138,66 @@ static int handle_outcome(struct step *step)
 
 /* ---- close and fsync ---- */
 
-/* For a line that is not HELD. Returns the error that a crash has left for the writer. */
-static int end_broken_line(const struct step *step, struct line *line)
+/* A close or an fsync meets a line that is not HELD. Returns the error that a crash has left for the writer. */
+static int report_broken_line(const struct step *step, struct line *line)
 {
-    bool ends = !step_settings(step).drops_unfinished;
     int status = line_owes_error(line) ? EIO : 0;
     if (!line_is_refused(line)) {
-        line_move(step, line, ends ? LINE_EMPTY : LINE_SKIPPING);
+        line_move(step, line, LINE_SKIPPING);
         return status;
     }
     line->refusal.is_reported = true;
-    line->refusal.ends_line = line->refusal.ends_line || ends;
     if (line->start.length > CLOSED_START_BYTES_MAX) {
         line_drop(step, line, LINE_REFUSED_CUT);
     }
-    line_forget_needless_refusal(step, line);
     return 0;
 }
 
-/* The setting is the present one. The line stays HELD if the setting is drop, or if the append fails. */
-static int end_held_line(const struct step *step, struct line *line)
+static void drop_cut_line(const struct step *step, struct line *line, enum line_cut reason)
 {
-    bool appends = !step_settings(step).drops_unfinished;
-    int status = appends ? append_start(step, line) : 0;
+    step->host->tell_cut(step->context, reason, &line->start);
+    line->start.length = 0;
+    line_move(step, line, LINE_EMPTY);
+}
+
+static bool may_be_half(const struct step *step)
+{
+    return step_settings(step).is_unique && step->lines->has_ended_line;
+}
+
+/* Returns the error that the last close would meet, if the caller should hear of it. */
+static int check_held_line(const struct step *step, const struct line *line)
+{
+    int status = step->host->learn_settings(step->context, LINE_NEED_CLOSE);
+    if (status == LINE_WOULD_WAIT || step_settings(step).drops_unfinished) {
+        return status == LINE_WOULD_WAIT ? status : 0;
+    }
     if (status != 0) {
         return status;
     }
-    if (appends || step->event->type == LINE_CLOSE) {
-        status = step->host->judge_start(step->context, &line->start);
+    /* A command that has written only a part of a line leaves the rest to its script, and must not fail. */
+    if (may_be_half(step) && step->lines->ending_thread == line->writer.thread) {
+        step_tell(step, LINE_MAY_BE_HALF, 0);
+        return ECANCELED;
     }
-    if (appends) {
-        line->start.length = 0;
-        line_move(step, line, LINE_EMPTY);
-    }
-    return status;
-}
-
-/* Without the present settings, only a killed writer's line is sure to be dropped. */
-static bool closes_cut_line(const struct step *step, const struct line *line, bool knows_settings)
-{
-    if (step->host->is_dying(step->caller.thread)) {
-        return true;
-    }
-    return knows_settings && line->is_cut && !step_settings(step).drops_unfinished &&
-           (step_settings(step).is_unique || step->host->is_copier(step->context));
+    return step->host->check_start(step->context, &line->start);
 }
 
 static int close_held_line(const struct step *step, struct line *line)
 {
-    int status = step->host->learn_settings(step->context, LINE_NEED_OWN);
-    if (status != LINE_WOULD_WAIT && closes_cut_line(step, line, status == 0)) {
-        drop_cut_line(step, line);
+    if (step->host->is_dying(step->caller.thread)) {
+        drop_cut_line(step, line, LINE_CUT_BY_SIGNAL);
         return ECANCELED;
     }
-    if (status == 0) {
-        status = end_held_line(step, line);
-    } else if (status != LINE_WOULD_WAIT && step->host->is_exiting(step->caller.thread)) {
-        line_forget_writer(line); /* nobody would hear of a failure */
-        return 0;
-    } else if (status != LINE_WOULD_WAIT && step_settings(step).drops_unfinished) {
-        return 0;
+    int status = check_held_line(step, line);
+    if (status == LINE_WOULD_WAIT) {
+        return status;
     }
-    /* The close reports these bytes as failed, so they must not appear later. */
-    if (status > 0 && line->state == LINE_HELD && !step_settings(step).drops_unfinished) {
-        line->start.length = 0;
-        line_move(step, line, LINE_EMPTY);
+    if (status != 0 && step->host->is_exiting(step->caller.thread)) {
+        return 0; /* nobody would hear of the failure */
     }
-    return status;
+    line->is_disowned = status != 0;
+    return status != 0 ? status : step->host->judge_start(step->context, &line->start);
 }
 
 static void note_close(struct step *step, struct line *line)
@@ -274,8 +218,7 @@ static int handle_close(struct step *step)
     if (line->state == LINE_HELD) {
         status = close_held_line(step, line);
     } else if (!line->is_in_flight) {
-        (void)step->host->learn_settings(step->context, LINE_NEED_HINT);
-        status = end_broken_line(step, line);
+        status = report_broken_line(step, line);
     }
     if (status != LINE_WOULD_WAIT) {
         note_close(step, line);
@@ -286,16 +229,15 @@ static int handle_close(struct step *step)
 static int sync_line(struct step *step, struct line *line)
 {
     if (line->state == LINE_HELD) {
-        int status = step->host->learn_settings(step->context, LINE_NEED_OWN);
-        return status != 0 ? status : end_held_line(step, line);
+        line->is_synced = true;
+        return 0;
     }
     if (line->is_in_flight || !(line_is_open_to_all(line) || line_is_callers(step, line))) {
         return 0;
     }
     /* The accepted start is not durable, and never will be without a repeat. */
     bool reports = line->state == LINE_REFUSED && line->start.length > 0 && !line->refusal.is_reported;
-    (void)step->host->learn_settings(step->context, LINE_NEED_HINT);
-    int status = end_broken_line(step, line);
+    int status = report_broken_line(step, line);
     return reports ? line->refusal.status : status;
 }
 
@@ -312,40 +254,54 @@ static int handle_sync(struct step *step)
     return first_status;
 }
 
-static void handle_last_close(const struct step *step)
+/* Returns 0 or LINE_WOULD_WAIT. */
+static int end_held_line(const struct step *step, struct line *line)
+{
+    if (step_settings(step).drops_unfinished) {
+        line_drop_with_notice(step, line, LINE_EMPTY, LINE_DROPPED_UNFINISHED);
+        return 0;
+    }
+    if (may_be_half(step)) {
+        drop_cut_line(step, line, LINE_CUT_IN_UNIQUE_TOPIC);
+        return 0;
+    }
+    if (line->is_disowned) {
+        line_drop_with_notice(step, line, LINE_EMPTY, LINE_DROPPED_DISOWNED);
+        return 0;
+    }
+    const int status = step->host->append_start(step->context, &line->start, line->is_synced);
+    if (status == 0) {
+        line->start.length = 0;
+        line_move(step, line, LINE_EMPTY);
+    } else if (status != LINE_WOULD_WAIT) {
+        line_drop_with_notice(step, line, LINE_EMPTY, LINE_LOST_IN_APPEND);
+    }
+    return status == LINE_WOULD_WAIT ? status : 0;
+}
+
+static int handle_last_close(const struct step *step)
 {
     /* The program's close has succeeded. If this wait fails, the last known setting is better than a loss. */
-    if (lines_hold_start(step->lines)) {
-        (void)step->host->learn_settings(step->context, LINE_NEED_LAST);
+    if (lines_hold_start(step->lines) && step->host->learn_settings(step->context, LINE_NEED_LAST) == LINE_WOULD_WAIT) {
+        return LINE_WOULD_WAIT;
     }
     for (size_t i = 0; i < step->lines->count; i++) {
         struct line *line = &step->lines->items[i];
-        if (line->state == LINE_HELD) {
-            settle_left_line(step, line);
-        } else {
+        if (line->state != LINE_HELD) {
             line_drop(step, line, LINE_EMPTY);
+        } else if (end_held_line(step, line) == LINE_WOULD_WAIT) {
+            return LINE_WOULD_WAIT;
         }
     }
+    return 0;
 }
 
 /* ---- after a crash ---- */
-
-static void lose_left_lines(const struct step *step)
-{
-    for (size_t i = 0; i < step->lines->count; i++) {
-        if (line_is_left(&step->lines->items[i])) {
-            line_drop_with_notice(step, &step->lines->items[i], LINE_EMPTY, LINE_LOST_IN_CRASH);
-        }
-    }
-}
 
 static void fail_crashed_write(struct step *step)
 {
     enum line_event_type type = step->event->type;
     struct line *line = line_claim(step);
-    if (type == LINE_CRASHED_BUSY_WRITE) {
-        lose_left_lines(step);
-    }
     /* The write has replaced the start of its line, so a repeat cannot continue that line. */
     if (type == LINE_CRASHED_LATE_WRITE && !line_is_refused(line)) {
         line_drop(step, line, step->lines->continued_a_line ? LINE_SKIPPING : LINE_EMPTY);
@@ -363,23 +319,11 @@ static void fail_crashed_write(struct step *step)
     step->lines->last = step->caller;
 }
 
-/* With unfinished=drop the caller may go on with its line. Any other writer has not heard of the failure. */
-static void lose_held_line(struct step *step, struct line *line)
+static void lose_held_lines(const struct step *step)
 {
-    enum line_state state = LINE_UNSURE;
-    if (line_is_callers(step, line)) {
-        state = step_settings(step).drops_unfinished ? LINE_SKIPPING : LINE_EMPTY;
-    }
-    line_drop_with_notice(step, line, state, LINE_LOST_IN_CRASH);
-}
-
-static void lose_ended_lines(struct step *step)
-{
-    const struct line *own = line_find_callers(step);
     for (size_t i = 0; i < step->lines->count; i++) {
-        struct line *line = &step->lines->items[i];
-        if (line->state == LINE_HELD && (line == own || step->event->type == LINE_CRASHED_BUSY_SYNC)) {
-            lose_held_line(step, line);
+        if (step->lines->items[i].state == LINE_HELD) {
+            line_drop_with_notice(step, &step->lines->items[i], LINE_EMPTY, LINE_LOST_IN_CRASH);
         }
     }
 }
@@ -395,9 +339,9 @@ static void fail_crashed_close(struct step *step)
         return;
     }
     if (line->state != LINE_HELD) {
-        (void)end_broken_line(step, line);
-    } else if (!step_settings(step).drops_unfinished) {
-        line_drop_with_notice(step, line, LINE_EMPTY, LINE_LOST_IN_CRASH); /* else it would appear after later lines */
+        (void)report_broken_line(step, line);
+    } else {
+        line->is_disowned = true;
     }
     note_close(step, line);
 }
@@ -469,17 +413,14 @@ static int dispatch(struct step *step)
     case LINE_SYNC:
         return handle_sync(step);
     case LINE_LAST_CLOSE:
-        handle_last_close(step);
-        break;
+        return handle_last_close(step);
     case LINE_CRASHED_WRITE:
-    case LINE_CRASHED_BUSY_WRITE:
     case LINE_CRASHED_LATE_WRITE:
     case LINE_CRASHED_UNKNOWN_WRITE:
         fail_crashed_write(step);
         break;
-    case LINE_CRASHED_BUSY_CLOSE:
-    case LINE_CRASHED_BUSY_SYNC:
-        lose_ended_lines(step);
+    case LINE_CRASHED_LAST_CLOSE:
+        lose_held_lines(step);
         break;
     case LINE_CRASHED_CLOSE:
     case LINE_CRASHED_EXIT:

@@ -20,7 +20,8 @@ static void save_line(const struct line *line, const char *owner_key, size_t *ro
     handover_put_number(state, "line_process", (uint64_t)line->writer.process);
     handover_put_number(state, "line_was_left", line->has_closed);
     handover_put_number(state, "line_is_shared", line->is_shared);
-    handover_put_number(state, "line_is_cut", line->is_cut);
+    handover_put_number(state, "line_is_disowned", line->is_disowned);
+    handover_put_number(state, "line_is_synced", line->is_synced);
     handover_put_bytes(state, "line", line->start.bytes, length);
     handover_put_number(state, "line_skips", saved != LINE_HELD && saved != LINE_REFUSED);
     handover_put_number(state, "line_is_lost", saved == LINE_LOST || saved == LINE_UNSURE);
@@ -41,6 +42,10 @@ void lines_save(const struct lines *lines, struct handover *state)
     size_t saved_count = 0;
     handover_put_number(state, "continued_a_line", lines->continued_a_line);
     handover_put_number(state, "writing_thread", (uint64_t)lines->last.thread);
+    if (lines->has_ended_line) {
+        handover_put_number(state, "has_ended_line", true);
+        handover_put_number(state, "ending_thread", (uint64_t)lines->ending_thread);
+    }
     /* HELD lines come first. They need the room most. */
     for (int pass = 0; pass < 2; pass++) {
         for (size_t i = 0; i < lines->count; i++) {
@@ -94,7 +99,8 @@ static int restore_line(struct lines *lines, const struct handover_record *recor
     line->state = state;
     line->has_closed = handover_number(record, "line_was_left") != 0;
     line->is_shared = handover_number(record, "line_is_shared") != 0;
-    line->is_cut = handover_number(record, "line_is_cut") != 0;
+    line->is_disowned = handover_number(record, "line_is_disowned") != 0;
+    line->is_synced = handover_number(record, "line_is_synced") != 0;
     line->writer.lock_owner = handover_number(record, owner_key);
     line->writer.thread = (pid_t)handover_number(record, "last_thread");
     if (line->writer.lock_owner != 0) {
@@ -113,6 +119,8 @@ int lines_restore(struct lines *lines, const struct handover_record *record)
 {
     lines->continued_a_line = handover_number(record, "continued_a_line") != 0;
     lines->last.thread = (pid_t)handover_number(record, "writing_thread");
+    lines->has_ended_line = handover_number(record, "has_ended_line") != 0;
+    lines->ending_thread = (pid_t)handover_number(record, "ending_thread");
     int status = restore_line(lines, record, "last_writer");
     for (const struct handover_record *next = handover_following(record, "next_writer");
          next != NULL && status == 0 && lines->count < LINES_MAX; next = handover_following(next, "next_writer")) {

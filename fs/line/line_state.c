@@ -23,6 +23,9 @@ void line_move(const struct step *step, struct line *line, enum line_state state
     INVARIANT((allowed_moves[line->state] & (1U << state)) != 0);
     INVARIANT(state == LINE_REFUSED || (line->start.length > 0) == (state == LINE_HELD));
     line->state = state;
+    if (line->start.length == 0) {
+        line->is_synced = false;
+    }
     if (line->dropped_bytes > 0 && (state == LINE_EMPTY || state == LINE_HELD)) {
         step_tell(step, LINE_DROPPED_REFUSED, line->dropped_bytes);
         line->dropped_bytes = 0;

@@ -31,17 +31,10 @@ static inline bool line_is_begun(const struct line *line)
     return line->state != LINE_EMPTY && (line->state != LINE_REFUSED || line->start.length > 0);
 }
 
-static inline bool line_is_left(const struct line *line)
-{
-    return line->state == LINE_HELD && line->has_closed;
-}
-
 static inline bool line_is_open_to_all(const struct line *line)
 {
-    if (line->state == LINE_EMPTY || line->has_closed) {
-        return false;
-    }
-    return line->state == LINE_HELD || line->state == LINE_LOST || line->is_shared;
+    return line->state == LINE_HELD || line->state == LINE_LOST ||
+           (line->state != LINE_EMPTY && line->is_shared && !line->has_closed);
 }
 
 static inline struct line_settings step_settings(const struct step *step)

@@ -11,7 +11,7 @@ static pid_t process_of_caller(struct step *step)
 bool line_is_callers(struct step *step, const struct line *line)
 {
     const struct line_writer *writer = &line->writer;
-    bool names_owner = step->event->type != LINE_SYNC && step->event->type != LINE_CRASHED_BUSY_SYNC;
+    bool names_owner = step->event->type != LINE_SYNC;
     if (line->state == LINE_EMPTY || (names_owner && writer->lock_owner != step->caller.lock_owner)) {
         return false;
     }
@@ -58,12 +58,11 @@ void line_find_exited_writers(const struct step *step, const struct line *own)
     for (size_t i = 0; i < step->lines->count; i++) {
         struct line *line = &step->lines->items[i];
         bool may_be_unseen = line->has_closed || step_settings(step).misses_closes;
-        if (line == own || !may_be_unseen || line_is_left(line) || line->writer.process == 0) {
+        if (line == own || !may_be_unseen || line_is_open_to_all(line) || line->writer.process == 0) {
             continue;
         }
         /* A line that cannot pass to the caller only has to go before its writer's ids are used again. */
-        bool is_due = line_is_open_to_all(line) || step->caller.thread != step->lines->last.thread;
-        if (is_due && step->host->has_exited(line->writer.process)) {
+        if (step->caller.thread != step->lines->last.thread && step->host->has_exited(line->writer.process)) {
             line_forget_writer(line);
         }
     }
@@ -71,7 +70,7 @@ void line_find_exited_writers(const struct step *step, const struct line *own)
 
 static bool passes_to_caller(const struct step *step, const struct line *line)
 {
-    if (!line->has_closed) {
+    if (!line->has_closed || line_is_open_to_all(line)) {
         return line_is_open_to_all(line);
     }
     bool was_written_last = line->writer.thread == step->lines->last.thread;
@@ -94,7 +93,7 @@ static void drop_abandoned_lines(const struct step *step)
 {
     for (size_t i = 0; i < step->lines->count; i++) {
         struct line *line = &step->lines->items[i];
-        if (line->has_closed && line->writer.process == 0 && line->state != LINE_HELD) {
+        if (line->has_closed && line->writer.process == 0 && !line_is_open_to_all(line)) {
             line_drop(step, line, LINE_EMPTY);
         }
     }
@@ -114,7 +113,7 @@ struct line *line_claim(struct step *step)
     struct line *passed = line == NULL || line->state == LINE_EMPTY ? find_passed_line(step) : NULL;
     if (passed != NULL) {
         line = passed;
-        step->took_over = !line->has_closed;
+        step->took_over = line_is_open_to_all(line);
         step->giver = line->writer;
         line_drop_unless_repeated(step, line);
     } else if (line == NULL) {
@@ -123,6 +122,7 @@ struct line *line_claim(struct step *step)
     line->writer = step->caller;
     line->has_closed = false;
     line->is_shared = false;
+    line->is_disowned = false;
     drop_abandoned_lines(step);
     return line;
 }

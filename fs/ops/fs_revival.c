@@ -297,17 +297,6 @@ static void fail_append(struct fs *fs, const struct pending *request, struct ope
     file_append_note_crash(fs, file, &event);
 }
 
-/* The dead daemon was ending lines for this close or fsync. */
-static void lose_ended_lines(struct fs *fs, const struct pending *request, struct open_file *file)
-{
-    struct line_event event = event_of(request, LINE_CRASHED_BUSY_SYNC, 0);
-    if (request->header.opcode == FUSE_FLUSH) {
-        const struct fuse_flush_in *in = (const struct fuse_flush_in *)(&request->header + 1);
-        event = event_of(request, LINE_CRASHED_BUSY_CLOSE, in->lock_owner);
-    }
-    file_append_note_crash(fs, file, &event);
-}
-
 static int judge_write(struct fs *fs, struct pending *request, struct open_file *file, const struct ledger_marks *marks)
 {
     const struct fuse_write_in *in = (const struct fuse_write_in *)(&request->header + 1);
@@ -318,8 +307,7 @@ static int judge_write(struct fs *fs, struct pending *request, struct open_file 
     }
     bool may_have_begun = is_included || marks->is_busy || request->is_abandoned;
     if (file->kind == &file_kind_append && (may_have_begun || request->starts >= STARTS_MAX)) {
-        enum line_event_type type = marks->is_busy ? LINE_CRASHED_BUSY_WRITE : LINE_CRASHED_WRITE;
-        fail_append(fs, request, file, is_included ? LINE_CRASHED_LATE_WRITE : type);
+        fail_append(fs, request, file, is_included ? LINE_CRASHED_LATE_WRITE : LINE_CRASHED_WRITE);
         return EIO;
     }
     if (file->kind == &file_kind_batch && (may_have_begun || request->starts >= STARTS_MAX)) {
@@ -345,7 +333,12 @@ static int judge_on_file(struct fs *fs, struct pending *request)
     const struct ledger_block *block = ledger_find(LEDGER_FILE, handle_in(header));
     if (header->opcode == FUSE_RELEASE || header->opcode == FUSE_RELEASEDIR) {
         /* A close removes the block first. By now the handle may be another file's. */
-        return file != NULL && file->kept.marks.opened == request->subject ? PENDING_REPEAT : 0;
+        const bool is_open = file != NULL && file->kept.marks.opened == request->subject;
+        if (is_open && file->kind == &file_kind_append && request->has_changed && block != NULL &&
+            block->marks.is_busy) {
+            file_append_note_crash(fs, file, &(struct line_event){.type = LINE_CRASHED_LAST_CLOSE});
+        }
+        return is_open ? PENDING_REPEAT : 0;
     }
     if (file == NULL || block == NULL) {
         return EIO;
@@ -354,10 +347,7 @@ static int judge_on_file(struct fs *fs, struct pending *request)
         return judge_write(fs, request, file, &block->marks);
     }
     if (request->has_changed) {
-        if (file->kind == &file_kind_append && block->marks.is_busy) {
-            lose_ended_lines(fs, request, file);
-        }
-        /* An exiting process would not hear of a failure. A line that the file still has was not stored. */
+        /* An exiting process would not hear of a failure. */
         bool is_unheard =
             file->kind == &file_kind_append && header->opcode == FUSE_FLUSH && requester_is_exiting((pid_t)header->pid);
         return is_unheard ? PENDING_REPEAT : EIO;

@@ -5,7 +5,7 @@
 #include <fcntl.h>
 
 #include "fs/state/open_files.h"
-#include "fs/remote/late_close.h"
+#include "fs/views/late_close.h"
 #include "fs/ops/operations.h"
 #include "fs/callers/callers.h"
 #include "fs/state/refusal.h"
@@ -106,6 +106,7 @@ void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
         }
     }
     const struct open_file *file = open_file_of(request);
+    late_close_expect(request);
     /* A consuming reader's close only looks at the reader, so it must wait for neither the disk nor a node. */
     if (file->kind->write == NULL && file->kind->flush != NULL) {
         request->workers = &fs->cachers;
@@ -156,11 +157,14 @@ void op_ioctl(fuse_req_t req, fuse_ino_t node_id, unsigned command, void *addres
 static bool handle_release(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
+    if (!file_append_release(request, may_wait)) {
+        return false;
+    }
+    late_close_end(request);
     if (!may_wait && file->kind->close_waits != NULL && file->kind->close_waits(file)) {
         return false;
     }
     open_files_close(request->fs, file);
-    late_close_end(request);
     fuse_reply_err(request->req, 0);
     return true;
 }

@@ -17,7 +17,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/cache/page_cache.h"
-#include "fs/remote/late_close.h"
+#include "fs/views/late_close.h"
 #include "fs/remote/root_lock.h"
 #include "fs/callers/callers.h"
 #include "fs/transport/queued_calls.h"

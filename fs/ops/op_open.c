@@ -16,7 +16,7 @@
 #include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
 #include "fs/state/open_files.h"
-#include "fs/remote/late_close.h"
+#include "fs/views/late_close.h"
 #include "fs/ops/operations.h"
 #include "fs/remote/root_lock.h"
 #include "fs/callers/callers.h"

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
-#include "fs/remote/late_close.h"
+#include "fs/views/late_close.h"
 #include "fs/cache/page_cache.h"
 #include "fs/process/mounter.h"
 #include "fs/state/fs_state.h"
@@ -107,7 +107,7 @@ static void run_here(struct request *request, bool (*handler)(struct request *re
 
 void operation_run(struct request *request, bool (*handler)(struct request *request, bool may_wait))
 {
-    if (operation_is_far(request)) {
+    if (operation_is_far(request) || late_close_is_ahead(request)) {
         late_close_defer(request, handler);
     } else {
         run_here(request, handler);
@@ -116,7 +116,7 @@ void operation_run(struct request *request, bool (*handler)(struct request *requ
 
 void operation_look(struct request *request, bool (*handler)(struct request *request, bool may_wait))
 {
-    if (service_lookups_wait(request->fs->log)) {
+    if (service_lookups_wait(request->fs->log) || late_close_is_ahead(request)) {
         late_close_defer(request, handler);
     } else {
         run_here(request, handler);

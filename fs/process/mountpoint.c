@@ -1,8 +1,8 @@
 #include "fs/process/mountpoint.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fts.h>
 #include <libgen.h>
 #include <limits.h>
 #include <poll.h>
@@ -130,34 +130,28 @@ static bool is_dying(const char *path)
     return dying != 0;
 }
 
-/* Neither an empty hidden file, such as .gitkeep, nor the lost+found of a file system has lines that were meant for us. */
-static bool is_harmless(DIR *directory, const char *name)
+/*
+ * What a program has appended while nothing was mounted is in an ordinary file, which the mount would hide. Folders, empty
+ * files, hidden names and the lost+found of a file system have no lines that were meant for a topic.
+ */
+static int check_hides_nothing(char *path)
 {
-    struct stat st;
-    if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "lost+found") == 0) {
-        return true;
+    FTS *tree = fts_open((char *[]){path, nullptr}, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, nullptr);
+    int code = 0;
+    for (FTSENT *item; tree != nullptr && code == 0 && (item = fts_read(tree)) != nullptr;) {
+        const bool is_hidden = item->fts_name[0] == '.' || strcmp(item->fts_name, "lost+found") == 0;
+        if (item->fts_level > FTS_ROOTLEVEL && is_hidden) {
+            (void)fts_set(tree, item, FTS_SKIP);
+        } else if (item->fts_info == FTS_F && item->fts_statp->st_size > 0) {
+            report("cannot mount on %s: the mount would hide '%s'; move the files away, mount, and append to its topic "
+                   "each file that was written while the log was not mounted",
+                   path, item->fts_path + strlen(path) + (strcmp(path, "/") != 0));
+            code = EX_UNAVAILABLE;
+        }
     }
-    return name[0] == '.' && fstatat(dirfd(directory), name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode) &&
-           st.st_size == 0;
-}
-
-/* What a program has appended while nothing was mounted is in an ordinary file, which the mount would hide. */
-static int check_empty(const char *path)
-{
-    DIR *directory = opendir(path);
-    const struct dirent *item = NULL;
-    if (directory == NULL) {
-        return 0;
+    if (tree != nullptr) {
+        (void)fts_close(tree);
     }
-    while ((item = readdir(directory)) != NULL && is_harmless(directory, item->d_name)) {
-    }
-    int code = item != NULL ? EX_UNAVAILABLE : 0;
-    if (code != 0) {
-        report("cannot mount on %s: it is not empty, and the mount would hide '%s'; move the files away, mount, and append "
-               "to its topic each file that was written while the log was not mounted",
-               path, item->d_name);
-    }
-    closedir(directory);
     return code;
 }
 
@@ -267,7 +261,7 @@ int mountpoint_prepare(char **mountpoint, const char *data_dir, bool *dead)
                strerror(status));
         return status == EACCES || status == EPERM ? EX_NOPERM : EX_UNAVAILABLE;
     }
-    return *dead ? 0 : check_empty(path);
+    return *dead ? 0 : check_hides_nothing(path);
 }
 
 int mountpoint_is_where_it_was(const char *path)

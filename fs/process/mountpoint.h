@@ -9,7 +9,7 @@
 /*
  * Checks the mount point and makes *mountpoint absolute (the old text is freed). *dead: what lies there is a walrusfs
  * mount whose daemon has died, and which is to be taken away before mounting. Refuses any other dead mount, a place
- * where a walrusfs serves already, and a directory that is not empty. Also refuses a mount point and a data
+ * where a walrusfs serves already, and a directory with a file to hide. Also refuses a mount point and a data
  * directory that lie in one another, and a machine without /dev/fuse, or that keeps it from us. 0, or a sysexits code
  * with a message reported.
  */

@@ -73,7 +73,7 @@ struct fs_options {
     int keeper_fd; /* in the first daemon of a keeper (fs/revive/keeper.h); else -1 */
     bool no_colocation;
     bool no_busy_poll;
-    bool close_waits; /* even where that can block other processes: fs/remote/late_close.h */
+    bool close_waits; /* even where that can block other processes: fs/views/late_close.h */
     bool foreground;
     bool debug;
     bool replaces_dead_mount; /* what lies at the mount point is the mount of a daemon that has died */

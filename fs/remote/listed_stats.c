@@ -7,7 +7,7 @@
 #include <sys/param.h>
 
 #include "fs/cache/shared_node.h"
-#include "fs/remote/late_close.h"
+#include "fs/views/late_close.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"

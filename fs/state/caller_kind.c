@@ -43,8 +43,7 @@ static const struct {
      {"tar", "gzip", "gunzip", "xz", "xzcat", "unxz", "lzma", "lzcat", "unlzma"}},
     {CALLER_READS_BACKWARDS | CALLER_MAPS_FIRST, {"tac"}},
     {CALLER_NEVER_HANGS | CALLER_READS_BACKWARDS | CALLER_MAY_FOLLOW, {"tail", "gnutail", "uu-tail"}},
-    {CALLER_READS_ALL | CALLER_COPIES, {"cat", "gnucat", "uu-cat"}},
-    {CALLER_COPIES, {"tee", "gnutee", "uu-tee"}},
+    {CALLER_READS_ALL, {"cat", "gnucat", "uu-cat"}},
     {CALLER_MAPS_FIRST, {"rg"}},
     {CALLER_ONLY_LISTS, {"ls", "gnuls", "uu-ls"}},
 };

@@ -44,7 +44,7 @@ struct fs {
     uint64_t log_created_ns;  /* of its data directory */
     size_t read_bytes_max;    /* what the memory of a request can hold of a reply; set before the first read */
     size_t whole_write_bytes; /* the kernel never splits a write(2) of so much, wherever its buffer begins; likewise */
-    bool closes_late;         /* see fs/remote/late_close.h; likewise */
+    bool closes_late;         /* see fs/views/late_close.h; likewise */
     struct transport transport;
     struct sandbox sandbox;  /* constant from start to end */
     struct workers changers; /* run what may wait for a sync */

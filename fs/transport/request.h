@@ -75,7 +75,7 @@ struct request {
     bool (*handler)(struct request *request, bool may_wait);
     struct workers *workers; /* who runs it if it has to wait; the host's unless set */
 
-    /* for fs/remote/late_close.c: the closes that have begun before it, and the handler that runs after them */
+    /* for fs/views/late_close.c: the closes that have begun before it, and the handler that runs after them */
     uint64_t closes_before;
     bool (*after_closes)(struct request *request, bool may_wait);
 

@@ -13,7 +13,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "fs/callers/programs/intent.h"
 #include "fs/line/line_record.h"
 #include "fs/revive/pending.h"
 #include "fs/state/fs_state.h"
@@ -24,10 +23,11 @@
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
 #include "service/base/clock.h"
-#include "service/base/cut_line.h"
 #include "service/base/say.h"
-#include "service/base/wait_scope.h"
 #include "service/core/handover.h"
+#include "service/core/refusals.h"
+
+#define HALF_LINE "a unique topic takes no line without a newline after whole lines; end it, and write it again"
 
 /* An open makes the node current. A second barrier within this time would only slow down `printf x >>topic`. */
 #define OPEN_IS_CURRENT_MS 20U
@@ -40,6 +40,7 @@ struct appending {
     struct binary_write binary;
     /* The lock owners in `lines`, so that the close of any other process needs no mutex. The rest is 0. */
     _Atomic uint64_t writers[LINES_MAX];
+    atomic_bool holds_line; /* one of them is HELD */
     struct lines lines;
 };
 
@@ -47,7 +48,7 @@ struct appending {
 struct call {
     struct fs *fs;
     struct open_file *file;
-    struct request *request; /* NULL for the last close, and after a crash */
+    struct request *request; /* NULL when the daemon stops, and after a crash */
     bool may_wait;
     bool has_error; /* `error` says why the last call to the log has failed */
     struct walrus_error error;
@@ -84,7 +85,7 @@ bool file_append_ends_at(const struct open_file *file, uint64_t size)
 bool file_append_holds_line(const struct open_file *file)
 {
     const struct appending *appending = file->kind == &file_kind_append ? file->state : NULL;
-    return appending != NULL && lines_hold_start(&appending->lines);
+    return appending != NULL && atomic_load(&appending->holds_line);
 }
 
 bool file_append_awaits_close(const struct open_file *file, uint64_t lock_owner)
@@ -105,6 +106,7 @@ static void publish_writers(struct appending *appending)
         uint64_t lock_owner = i < lines->count ? lines->items[i].writer.lock_owner : 0;
         atomic_store_explicit(&appending->writers[i], lock_owner, memory_order_relaxed);
     }
+    atomic_store(&appending->holds_line, lines_hold_start(lines));
 }
 
 /* ---- the log ---- */
@@ -136,44 +138,23 @@ static bool open_is_current(const struct open_file *file)
     return appending->opened_ms != 0 && monotonic_ms() - appending->opened_ms < OPEN_IS_CURRENT_MS;
 }
 
-static int learn_for_own_line(struct call *call)
-{
-    struct open_file *file = call->file;
-    if (!call->may_wait && service_lookups_wait(call->fs->log)) {
-        return LINE_WOULD_WAIT;
-    }
-    pending_note_change(call->request->requester.unique);
-    /* The time is checked again, because the read may have waited for a silent node. */
-    if (open_is_current(file) && open_file_read_settings(file, call->request->read_mode, NULL) == WALRUS_OK &&
-        open_is_current(file)) {
-        return 0;
-    }
-    return status_of(call, open_file_confirm_settings(file, call->fs->options->is_remote, &call->error));
-}
-
 static int learn_settings(void *context, enum line_need need)
 {
     struct call *call = context;
-    bool is_remote = call->fs->options->is_remote;
-    struct wait_optional optional;
-    switch (need) {
-    case LINE_NEED_HINT:
-        wait_optional_begin(&optional);
-        open_file_refresh_settings(call->file, call->request->read_mode);
-        wait_optional_end(&optional);
-        return 0;
-    case LINE_NEED_OWN:
-        return learn_for_own_line(call);
-    case LINE_NEED_LEFT:
-        if (!call->may_wait) {
-            return LINE_WOULD_WAIT;
-        }
-        return status_of(call, open_file_confirm_settings(call->file, is_remote, &call->error));
-    case LINE_NEED_LAST:
-        break;
+    struct open_file *file = call->file;
+    const bool is_remote = call->fs->options->is_remote;
+    if (!call->may_wait && service_lookups_wait(call->fs->log)) {
+        return LINE_WOULD_WAIT;
     }
-    bool is_sharded = service_is_sharded(call->fs->log);
-    return status_of(call, open_file_await_settings(call->file, is_remote, is_sharded, &call->error));
+    /* The time is checked again, because the read may have waited for a silent node. */
+    if (open_is_current(file) && open_file_read_settings(file, READ_FRESH, NULL) == WALRUS_OK &&
+        open_is_current(file)) {
+        return 0;
+    }
+    if (need == LINE_NEED_CLOSE) {
+        return status_of(call, open_file_confirm_settings(file, is_remote, &call->error));
+    }
+    return status_of(call, open_file_await_settings(file, is_remote, service_is_sharded(call->fs->log), &call->error));
 }
 
 static int append_entries(void *context, const struct walrus_slice *entries, size_t count)
@@ -192,11 +173,21 @@ static int append_entries(void *context, const struct walrus_slice *entries, siz
     return code == WALRUS_OK && request->pending.waits ? LINE_IN_FLIGHT : status_of(call, code);
 }
 
-static int append_start(void *context, const struct line_start *start)
+static int append_start(void *context, const struct line_start *start, bool is_durable)
 {
     struct call *call = context;
-    unsigned flags = call->may_wait ? 0U : WALRUS_NONBLOCK;
+    const unsigned flags = (call->may_wait ? 0U : WALRUS_NONBLOCK) | (is_durable ? WALRUS_DURABLE : 0U);
+    if (call->request != NULL) { /* a revival must not append the line again */
+        pending_note_change(call->request->requester.unique);
+    }
     return status_of(call, service_append(call->file->topic, start->bytes, start->length, flags, NULL, &call->error));
+}
+
+static int check_start(void *context, const struct line_start *start)
+{
+    struct call *call = context;
+    const unsigned flags = call->may_wait ? 0U : WALRUS_NONBLOCK;
+    return status_of(call, refusals_foresee(call->file->topic, start->length, flags, &call->error));
 }
 
 /* ---- checks ---- */
@@ -293,6 +284,14 @@ static void tell(void *context, enum line_notice notice, size_t bytes)
                        topic, bytes);
         error_list_add(call->fs->errors, realtime_ns(), 0, call->file->uid, ECANCELED, text);
         break;
+    case LINE_DROPPED_DISOWNED:
+        (void)snprintf(text, sizeof text,
+                       "%.200s: dropped an unfinished last line of %zu bytes, whose close had failed", topic, bytes);
+        note_loss(call, ECANCELED, text);
+        break;
+    case LINE_MAY_BE_HALF:
+        fs_note_refusal(call->request, ECANCELED, HALF_LINE);
+        break;
     case LINE_LOST_IN_APPEND:
         (void)snprintf(text, sizeof text, "%.100s: lost %zu bytes of an unfinished line: %.230s", topic, bytes,
                        call->error.message);
@@ -321,13 +320,13 @@ static void tell(void *context, enum line_notice notice, size_t bytes)
 }
 
 /* The line may hold a program's last words. Only those who may see the topic's errors get them, not the system log. */
-static void tell_cut(void *context, const struct line_start *start)
+static void tell_cut(void *context, enum line_cut reason, const struct line_start *start)
 {
     const struct call *call = context;
     char text[ERROR_TEXT_BYTES];
-    size_t length =
-        (size_t)snprintf(text, sizeof text, "%.100s: dropped an unfinished last line of %zu bytes: " CUT_LINE_REASON,
-                         service_topic_name(call->file->topic), start->length);
+    size_t length = (size_t)snprintf(text, sizeof text, "%.100s: dropped an unfinished last line of %zu bytes: %s",
+                                     service_topic_name(call->file->topic), start->length,
+                                     reason == LINE_CUT_BY_SIGNAL ? "a signal has killed its writer" : HALF_LINE);
     report("%s", text);
     (void)snprintf(text + length, sizeof text - length, "; the line: %.*s", (int)MIN(start->length, sizeof text),
                    (const char *)start->bytes);
@@ -335,12 +334,6 @@ static void tell_cut(void *context, const struct line_start *start)
 }
 
 /* ---- events ---- */
-
-static bool is_copier(void *context)
-{
-    const struct call *call = context;
-    return intent_is_to_copy(call->request);
-}
 
 static pid_t process_of(pid_t thread)
 {
@@ -360,10 +353,10 @@ static const struct line_host host = {
     .admit = admit,
     .append = append_entries,
     .append_start = append_start,
+    .check_start = check_start,
     .judge_start = judge_start,
     .tell = tell,
     .tell_cut = tell_cut,
-    .is_copier = is_copier,
     .process_of = process_of,
     .is_exiting = requester_is_exiting,
     .is_dying = requester_is_dying,
@@ -385,9 +378,10 @@ static int send_event(struct call *call, const struct line_event *event)
 {
     struct appending *appending = call->file->state;
     bool was_idle = lines_are_idle(&appending->lines);
+    const bool had_ended_line = appending->lines.has_ended_line;
     call->file->kept.is_unchanged = true;
     int status = lines_handle(&appending->lines, event, &host, call);
-    if (!was_idle || !lines_are_idle(&appending->lines)) {
+    if (!was_idle || !lines_are_idle(&appending->lines) || appending->lines.has_ended_line != had_ended_line) {
         call->file->kept.is_unchanged = false;
         publish_writers(appending);
     }
@@ -404,7 +398,8 @@ static int send_request(struct call *call, enum line_event_type type, int outcom
         .type = type,
         .writer = {.lock_owner = request->file_info.lock_owner, .thread = fuse_req_ctx(request->req)->pid},
         .data = {.data = request->data, .length = request->size},
-        .status = outcome};
+        .status = outcome,
+        .is_durable = (request->file_info.flags & O_DSYNC) != 0};
     return send_event(call, &event);
 }
 
@@ -488,7 +483,7 @@ static bool handle_write(struct request *request, bool may_wait)
     return true;
 }
 
-static int end_lines(struct call *call, enum line_event_type type)
+static int send_locked(struct call *call, enum line_event_type type)
 {
     if (!open_file_lock(call->file, call->may_wait)) {
         return LINE_WOULD_WAIT;
@@ -506,7 +501,8 @@ static bool handle_flush(struct request *request, bool may_wait)
 {
     struct call call;
     init_call(&call, request, may_wait);
-    int status = file_append_awaits_close(call.file, request->file_info.lock_owner) ? end_lines(&call, LINE_CLOSE) : 0;
+    int status =
+        file_append_awaits_close(call.file, request->file_info.lock_owner) ? send_locked(&call, LINE_CLOSE) : 0;
     if (status == LINE_WOULD_WAIT) {
         return false;
     }
@@ -521,17 +517,19 @@ static bool handle_sync(struct request *request, bool may_wait)
         return false;
     }
     init_call(&call, request, true);
-    int status = end_lines(&call, LINE_SYNC);
-    if (!call.has_error && service_topic_sync(call.file->topic, &call.error) != WALRUS_OK) {
+    int status = send_locked(&call, LINE_SYNC);
+    if (service_topic_sync(call.file->topic, &call.error) != WALRUS_OK) {
         status = fs_errno(request->fs, &call.error);
     }
     fuse_reply_err(request->req, status);
     return true;
 }
 
-static bool close_waits(struct open_file *file)
+bool file_append_release(struct request *request, bool may_wait)
 {
-    return file_append_holds_line(file) || file_topic_close_waits(file);
+    struct call call;
+    init_call(&call, request, may_wait);
+    return !file_append_holds_line(call.file) || send_locked(&call, LINE_LAST_CLOSE) != LINE_WOULD_WAIT;
 }
 
 static void close_append(struct fs *fs, struct open_file *file)
@@ -587,7 +585,7 @@ const struct file_kind file_kind_append = {
     .flush = handle_flush,
     .sync = handle_sync,
     .punch = file_topic_punch,
-    .close_waits = close_waits,
+    .close_waits = file_topic_close_waits,
     .close = close_append,
     .save = save_append,
     .restore = restore_append,

@@ -11,15 +11,19 @@
 
 struct fs;
 struct open_file;
+struct request;
 
 /* True if the file, of any kind, was opened without O_APPEND and has written up to `size`. */
 bool file_append_ends_at(const struct open_file *file, uint64_t size);
 
-/* True if the file, of any kind, has an unfinished line. No other thread may use the file. */
+/* True if the file, of any kind, has an unfinished line. It needs no lock. */
 bool file_append_holds_line(const struct open_file *file);
 
-/* True if a close by this process may end a line of the file, which is of any kind. It needs no lock. */
+/* True if a close by this process concerns a line of the file, which is of any kind. It needs no lock. */
 bool file_append_awaits_close(const struct open_file *file, uint64_t lock_owner);
+
+/* For a RELEASE of any file, while a revival can still find it: ends its last line. False: it would have to wait. */
+[[nodiscard]] bool file_append_release(struct request *request, bool may_wait);
 
 /* For a revival: one of the LINE_CRASHED events. No other thread may use the file. */
 void file_append_note_crash(struct fs *fs, struct open_file *file, const struct line_event *event);

@@ -20,6 +20,7 @@ fs_sources += files(
   'held_entries.c',
   'held_results.c',
   'last_line.c',
+  'late_close.c',
   'log_report.c',
   'staged_entries.c',
   'topic_names.c',

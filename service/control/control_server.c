@@ -231,8 +231,18 @@ static void serve_session(int fd, void *context)
         session->next = atomic_exchange(&session->server->stopped, session);
 }
 
+static void (*_Atomic wait_before_client)(void);
+
+void control_server_delay_clients(void (*wait)(void))
+{
+    wait_before_client = wait;
+}
+
 static void serve_client(int fd, void *server)
 {
+    void (*const wait)(void) = wait_before_client;
+    if (wait != nullptr)
+        wait();
     struct control_session *session = is_allowed(server, fd) ? control_session_create(server, fd) : NULL;
     if (session != NULL)
         serve_session(fd, session);

@@ -25,6 +25,9 @@ struct handover;
  */
 int control_server_start(struct control_server *server, struct service *service, const char *directory, bool read_only);
 
+/* Has the thread of each new client call `wait` first, in every server of this process. Any thread. */
+void control_server_delay_clients(void (*wait)(void));
+
 /* Removes the socket, ends all clients, and returns when none of their calls runs any more. Nothing if it did not
  * start.
  */

@@ -8,6 +8,8 @@
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
+#include <walrus/walrus_replica.h>
+
 #include "service/base/say.h"
 
 #define FORGET_MS 300000U /* after a topic's last refusal, because its writer or the topic itself may be gone */
@@ -154,4 +156,16 @@ int refusals_errno(uint64_t topic_id)
     const int system_errno = refusal != NULL && !is_over_locked(refusal, table.clock_ms()) ? refusal->system_errno : 0;
     pthread_mutex_unlock(&table.lock);
     return system_errno;
+}
+
+enum walrus_code refusals_foresee(struct service_topic *topic, uint64_t bytes, unsigned flags,
+                                  struct walrus_error *error)
+{
+    if (!service_lookups_wait(topic->service) && topic->engine != nullptr)
+        return walrus_append_check(topic->engine, bytes, flags, error);
+    struct walrus_topic_info info;
+    const enum walrus_code code = service_topic_info_with(topic, &info, READ_NO_WAIT, nullptr);
+    if (code == WALRUS_E_DELETED || (code == WALRUS_OK && info.deleted))
+        return service_fail(error, WALRUS_E_DELETED, ESTALE, "append to '%s': the topic was deleted", topic->name);
+    return WALRUS_OK;
 }

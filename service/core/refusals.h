@@ -18,4 +18,11 @@ void refusals_note(const struct mutation *mutation, enum walrus_code code, const
 /* The errno with which the topic's appends are being refused, or 0. */
 int refusals_errno(uint64_t topic_id);
 
+/*
+ * The error that an append of one entry would meet now, if that is certain: the topic is deleted or refuses appends, or
+ * a local log has no room. `flags` is 0 or WALRUS_NONBLOCK.
+ */
+[[nodiscard]] enum walrus_code refusals_foresee(struct service_topic *topic, uint64_t bytes, unsigned flags,
+                                                struct walrus_error *error);
+
 #endif

@@ -87,6 +87,7 @@ class Calls:
             os.write(file, expanded(text))
             if sync:
                 os.fsync(file)
+        os.stat(self.at(topic))  # waits for a last line without a newline, which other machines could overtake
 
     def write(self, path, text):
         with Opened(self.at(path), os.O_WRONLY) as file:

@@ -20,12 +20,12 @@ def read(path):
 
 
 def figures(side, topic):
-    """The lines of .stat, or nothing if there is no such topic."""
+    """The lines of .stat, or nothing if there is no such topic. Each mount knows only its own readers."""
     try:
         lines = read(f"{side.mount}/.stat/{topic}").decode().splitlines()
     except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
         return {}
-    return dict(line.partition(" ")[::2] for line in lines)
+    return dict(line.partition(" ")[::2] for line in lines if not line.startswith("reader."))
 
 
 def groups_in(topic_figures):

@@ -165,7 +165,7 @@ static int refuse_second_log(const struct cli *cli, const struct walrus_options 
                          "--key would create a separate log in '%s/%s'; for a message key, write --entry-key %s, or "
                          "create that log first with `topic create --key`",
                          options->data_dir, cli->instance_key, SHELL_WORD(cli->instance_key));
-    if ((is_new || access(options->data_dir, F_OK) == 0) && cli_find_other_log(cli, is_new, other))
+    if ((is_new || access(options->data_dir, F_OK) == 0) && cli_find_other_log(cli, false, other))
         return cli_error(cli, CLI_USAGE, "no log is named; add -D %s for the one there, or -D %s %s", SHELL_WORD(other),
                          SHELL_WORD(options->data_dir), is_new ? "to create a second log" : "for the default one");
     return CLI_OK;
@@ -277,7 +277,7 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct se
     if (holder != NULL && error.code == WALRUS_E_BUSY) {
         const char *who = strstr(error.message, "held by process ");
 
-        *holder = who != NULL ? (pid_t)atoi(who + strlen("held by process ")) : 0;
+        *holder = who != NULL ? (pid_t)strtol(who + strlen("held by process "), NULL, 10) : 0;
         return CLI_LOCKED;
     }
     return fail_to_open(cli, &options, &error);

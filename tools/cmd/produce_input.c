@@ -18,7 +18,6 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
-#include "service/base/cut_line.h"
 #include "service/base/escape.h"
 #include "service/base/splitter.h"
 #include "service/parse/binary.h"
@@ -119,13 +118,6 @@ static int grow(struct produce *produce, const char *file)
     return CLI_OK;
 }
 
-static bool is_stream(int fd)
-{
-    struct stat attributes;
-
-    return fstat(fd, &attributes) == 0 && !S_ISREG(attributes.st_mode);
-}
-
 /* With another delimiter, the user knows that the input is no text. */
 static bool is_text_expected(const struct produce *produce)
 {
@@ -145,8 +137,8 @@ static int check_unfinished(struct produce *produce, const char *file, bool *dro
     const bool follows_lines = produce->fd_bytes > produce->used;
     const bool is_binary = follows_lines && is_text_expected(produce) &&
                            (produce->began_binary || binary_is_likely(produce->buffer, produce->used));
-    const bool is_cut = follows_lines && !is_binary && is_stream(produce->fd) &&
-                        (is_whole_buffers(produce->fd_bytes) || is_whole_buffers(produce->last_read_bytes));
+    /* A repeat would not replace half a line, and with --id it would keep the whole one out. */
+    const bool is_cut = follows_lines && info.is_unique;
     char start[SHOWN_BYTES];
     char shown[SHOWN_BYTES];
 
@@ -160,7 +152,9 @@ static int check_unfinished(struct produce *produce, const char *file, bool *dro
         cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes (unfinished=drop)", file,
                  produce->used);
     else if (is_cut)
-        cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes: " CUT_LINE_REASON "; the line: %s",
+        cli_note(produce->cli,
+                 "%s: dropped an unfinished last line of %zu bytes: a unique topic takes none after whole lines; end "
+                 "it, and run the command again; the line: %s",
                  file, produce->used, escape_string(start, shown, sizeof shown));
     else
         cli_note(produce->cli, "%s: binary data does not end in a newline, so one was added; " BINARY_ADVICE, file);
@@ -186,9 +180,9 @@ static int check_format(struct produce *produce, const char *file)
     return CLI_DATA;
 }
 
-static bool is_cut_with_id(const struct produce *produce, int fd)
+static bool is_cut_with_id(const struct produce *produce)
 {
-    return produce->metadata.id != NULL && produce->metadata.entry_count > 0 && !produce->whole_file && is_stream(fd);
+    return produce->metadata.id != NULL && produce->metadata.entry_count > 0 && !produce->whole_file;
 }
 
 static int produce_fd(struct produce *produce, int fd, const char *file)
@@ -224,7 +218,6 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
         if (got == 0)
             break;
         produce->used += (size_t)got;
-        produce->last_read_bytes = (size_t)got;
         produce->fd_bytes += (uint64_t)got;
         produce->read_bytes += (uint64_t)got;
         progress_update(&produce->progress, produce->read_bytes);
@@ -244,10 +237,10 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
                  produce->used);
         return CLI_OK;
     }
-    if (is_cut_with_id(produce, fd))
+    if (is_cut_with_id(produce))
         return cli_error(produce->cli, CLI_DATA,
-                         "%s: the last line has no end, so its writer may have died; it was not appended, because with "
-                         "--id it would keep the whole line out",
+                         "%s: the last line has no end, and was not appended, because with --id half a line would keep "
+                         "the whole one out; end it, and run the command again",
                          file);
     bool drops = false;
     status = produce->whole_file ? CLI_OK : check_unfinished(produce, file, &drops);

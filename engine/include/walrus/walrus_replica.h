@@ -168,6 +168,14 @@ enum walrus_code walrus_quota_check_append(struct walrus_topic *topic, size_t en
 enum walrus_code walrus_quota_check_create(struct walrus_log *log, const char *name, struct walrus_error *error);
 
 /*
+ * For a log that is no replica. Returns the error that the append of one entry of `bytes` would meet now: the topic is
+ * deleted or refuses appends, or there is no room. Like that append it may free space, but it reserves none. `flags` is
+ * 0 or WALRUS_NONBLOCK.
+ */
+enum walrus_code walrus_append_check(struct walrus_topic *topic, uint64_t bytes, unsigned flags,
+                                     struct walrus_error *error);
+
+/*
  * Gives the replica its cluster's time. Undo then counts from the latest such time instead of this machine's clock.
  * Call it after the open, and again every second or so.
  */

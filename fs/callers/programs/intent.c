@@ -85,11 +85,6 @@ bool intent_is_to_archive(const struct request *request, const struct walrus_top
            has_used(request, &node, TOPIC_MADE);
 }
 
-bool intent_is_to_copy(const struct request *request)
-{
-    return is_of_kind(request, CALLER_COPIES);
-}
-
 bool intent_needs_path(const struct request *request)
 {
     return is_of_kind(request, CALLER_NEEDS_PATH);

@@ -42,9 +42,6 @@ bool intent_is_to_save_as(const struct request *request, const struct walrus_nod
  */
 bool intent_is_to_archive(const struct request *request, const struct walrus_topic_info *info);
 
-/* The caller writes what another program gives it, and reports a failed close. */
-bool intent_is_to_copy(const struct request *request);
-
 /* The caller stops following a file when its path in /proc changes. */
 bool intent_needs_path(const struct request *request);
 

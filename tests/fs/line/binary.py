@@ -137,10 +137,9 @@ class Binary(MountTest):
     def test_an_appended_message_is_one_entry_without_its_newline_too(self):
         """A producer that repeats after an error would store it again and again."""
         messages = [b"?" + self.dice.randbytes(300).replace(b"\n", b""), b"padded".ljust(64, b"\0")]
-        with open(self.mnt / "t", "ab", buffering=0) as file:
-            file.write(messages[0])
-            os.fsync(file.fileno())
-            file.write(messages[1])
+        for message in messages:
+            with open(self.mnt / "t", "ab", buffering=0) as file:
+                file.write(message)
         self.assertEqual((self.mnt / "t").read_bytes(), b"\n".join(messages) + b"\n")
         with self.assertRaises(OSError), open(self.mnt / "t", "ab", buffering=0) as file:
             file.write(b"\n".join(messages))

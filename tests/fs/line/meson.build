@@ -2,7 +2,7 @@ mock_topic_wraps = []
 foreach name : [
   'durable_writes_add', 'error_list_add', 'fs_errno', 'fs_note_refusal', 'fuse_reply_err', 'fuse_reply_write',
   'fuse_req_ctx', 'handover_begin', 'handover_bytes', 'handover_following', 'handover_is_brief', 'handover_number',
-  'handover_put_bytes', 'handover_put_number', 'intent_is_to_copy',
+  'handover_put_bytes', 'handover_put_number', 'refusals_foresee',
   'open_file_unlock', 'refusal', 'report', 'requester_is_dying', 'requester_is_exiting', 'requester_read_state',
   'service_append', 'service_append_complete', 'service_append_start', 'service_is_sharded', 'service_lookups_wait',
   'service_topic_info_awaited', 'service_topic_info_with', 'service_topic_name', 'service_topic_sync',
@@ -37,11 +37,13 @@ line_tests = {
     'Binary.test_zeros_are_no_binary_data_where_they_delimit',
   ], 'programs'],
   'binary data, all cases': ['binary.py', [], ['programs', 'extra']],
+  'line ends': ['line_ends.py', ['Local'], 'programs'],
   'last line': ['last_line.py', [], 'programs'],
   'shared file': ['shared_file.py', ['Local'], ['programs', 'threads']],
 }
 if have_cluster
-  line_tests += {'shared file remotely': ['shared_file.py', ['Remote'], 'programs']}
+  line_tests += {'shared file remotely': ['shared_file.py', ['Remote'], 'programs'],
+                 'line ends elsewhere': ['line_ends.py', ['Remote', 'Node'], 'programs']}
 endif
 foreach name, entry : line_tests
   test('mount ' + name, python, args: ['-B', files(entry[0]), entry[1]], env: fs_environment,

@@ -6,7 +6,7 @@
 #include "service/base/invariant.h"
 
 #define RECORDS_MAX 16U
-#define FIELDS_MAX 24U
+#define FIELDS_MAX 28U
 #define BRIEF_BYTES_MAX (2 * HANDOVER_BRIEF_BYTES) /* as for a file's block of the ledger */
 #define BYTES_MAX ((size_t)1 << 20)
 

@@ -123,7 +123,20 @@ enum walrus_code __wrap_service_append(struct service_topic *topic, const void *
     if ((flags & WALRUS_NONBLOCK) != 0) {
         return WALRUS_E_WOULD_BLOCK;
     }
-    add_entry(mock.fails ? mock.refused : mock.stored, data, length);
+    if (mock.fails) {
+        return fail_log(error);
+    }
+    add_entry(mock.stored, data, length);
+    mock.was_durable = (flags & WALRUS_DURABLE) != 0;
+    return WALRUS_OK;
+}
+
+enum walrus_code __wrap_refusals_foresee(struct service_topic *topic, uint64_t bytes, unsigned flags,
+                                         struct walrus_error *error)
+{
+    if ((flags & WALRUS_NONBLOCK) != 0) {
+        return WALRUS_E_WOULD_BLOCK;
+    }
     return mock.fails ? fail_log(error) : WALRUS_OK;
 }
 
@@ -190,12 +203,6 @@ bool __wrap_requester_read_state(pid_t thread, struct requester_state *state)
     errno = mock.hides_processes ? EACCES : ENOENT;
     *state = (struct requester_state){.process = thread - thread % MOCK_THREADS};
     return !mock.hides_processes && (mock.exited & 1U << thread / MOCK_THREADS) == 0;
-}
-
-bool __wrap_intent_is_to_copy(const struct request *closing)
-{
-    (void)closing;
-    return mock.is_cat;
 }
 
 bool __wrap_requester_is_dying(pid_t thread)
@@ -290,6 +297,11 @@ void mock_open(void)
 
 void mock_last_close(void)
 {
+    begin(&request, (struct line_writer){0});
+    if (!fs.abandoning && !file_append_release(&request, false)) {
+        bool is_done = file_append_release(&request, true);
+        INVARIANT(is_done);
+    }
     file_kind_append.close(&fs, &file);
     INVARIANT(file.share.bytes == 0);
 }

@@ -25,15 +25,14 @@ struct mock_topic {
     bool fails_early;   /* each write, before it is cut */
     bool holds_outcome; /* a write on a cluster returns LINE_IN_FLIGHT; call mock_complete() or mock_revive() */
     bool hides_processes;
-    bool is_cat;
     bool is_behind; /* the node cannot confirm the settings, but its appends reach the leader */
     pid_t exiting;
     bool is_killed;  /* that thread */
     unsigned exited; /* a bit for each process id, divided by MOCK_THREADS */
     /* What has happened. */
-    bool has_failed;   /* a call to the log */
-    char stored[256];  /* each entry with a '|' after it; a long one is cut */
-    char refused[256]; /* likewise each line without a delimiter whose append has failed */
+    bool has_failed;  /* a call to the log */
+    char stored[256]; /* each entry with a '|' after it; a long one is cut */
+    bool was_durable; /* the last line without a delimiter */
     size_t longest_entry;
     unsigned note_count; /* in .walrus/errors */
     char last_note[400];

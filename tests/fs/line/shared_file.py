@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """Processes that share one descriptor of a topic, with the kernel's real lock owners and closes."""
-import contextlib
 import gzip
 import os
 import pathlib
@@ -96,48 +95,25 @@ class Local(MountTest):
 
 
 class Remote(unittest.TestCase):
-    """One writer has left half a line, so the next write needs the server, even without a newline."""
-
     def setUp(self):
         cluster = self.cluster = self.enterContext(Cluster())
         self.server = cluster.prepare_single("--cluster-key", cluster.key()).start()
         self.server.walrus("topic", "create", "t")
-        self.server.walrus("topic", "config", "t", "unfinished=drop")
-        remote = RemoteMount(cluster, url_of(self.server.port), "close_waits")
-        self.mount = remote.mount
-        descriptor = os.open(remote.mount / "t", APPEND)
-        leaver, self.first, self.second = (Writer(self, descriptor) for _ in range(3))
-        os.close(descriptor)
-        self.assertEqual(leaver.write(b"half"), "done")
-        leaver.process.communicate(timeout=PATIENCE_SECONDS)
-
-    @contextlib.contextmanager
-    def outage(self):
-        self.server.freeze()
-        try:
-            yield
-        finally:
-            self.server.process.send_signal(signal.SIGCONT)
+        self.mount = RemoteMount(cluster, url_of(self.server.port), "close_waits").mount
 
     def test_the_rest_of_a_refused_line_is_no_entry(self):
-        with self.outage():
-            self.assertEqual(self.first.write_until_interrupted(b"refund "), "failed")
-            self.assertEqual(self.second.write_until_interrupted(b"other "), "failed")
-        self.assertEqual(self.first.close_copy(), "done")
-        self.assertEqual(self.second.write(b"rest\nsecond\n"), "done")
-        self.assertEqual(self.first.write(b"order\nfirst\n"), "done")
-        self.assertEqual((self.server.mount / "t").read_text(), "second\nfirst\n")
-
-    def test_the_close_of_an_earlier_writer_ends_its_refused_line(self):
-        with self.outage():
-            self.assertEqual(self.first.write_until_interrupted(b"refund "), "failed")
-        self.assertEqual(self.second.write(b"second\n"), "done")
-        self.server.walrus("topic", "config", "t", "unfinished=append")
-        self.assertEqual(self.second.write(b"third"), "done")
-        self.assertEqual(self.second.close_copy(), "done")  # the mount has the new setting from here on
-        self.assertEqual(self.first.close_copy(), "done")
-        self.assertEqual(self.first.write(b"first\n"), "done")
-        self.assertEqual((self.server.mount / "t").read_text(), "second\nthird\nfirst\n")
+        descriptor = os.open(self.mount / "t", APPEND)
+        first, second = (Writer(self, descriptor) for _ in range(2))
+        os.close(descriptor)
+        self.server.freeze()
+        try:
+            self.assertEqual(first.write_until_interrupted(b"unsure\nrefund "), "failed")
+        finally:
+            self.server.process.send_signal(signal.SIGCONT)
+        self.assertEqual(first.close_copy(), "done")
+        self.assertEqual(second.write(b"second\n"), "done")
+        self.assertEqual(first.write(b"order\nfirst\n"), "done")
+        self.assertEqual((self.server.mount / "t").read_text().removeprefix("unsure\n"), "second\nfirst\n")
 
     def test_an_archive_is_stored_exactly(self):
         script = "for n in 1 2 3; do seq ${n}0000 | gzip | tee -a ../plain.gz >>a.gz; done; cmp ../plain.gz a.gz"

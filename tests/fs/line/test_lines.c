@@ -81,10 +81,56 @@ static void threads_and_processes_continue_a_line_without_proc(void **state)
     put((struct line_writer){.lock_owner = 1, .thread = 101}, "wo\nt");
     put(bob, "hree\nfour");
     assert_int_equal(mock_close(ann), 0);
-    assert_string_equal(mock.stored, "one|two|three|");
-    assert_int_equal(mock_close(bob), 0);
     assert_int_equal(mock.proc_reads, 0);
     close_with("one|two|three|four|");
+}
+
+static void only_the_last_close_ends_a_line(void **state)
+{
+    (void)state;
+    for (int drops = 0; drops < 2; drops++) {
+        open_with((struct mock_topic){.drops_unfinished = drops});
+        put(ann, "o");
+        assert_int_equal(mock_close(ann), 0);
+        assert_int_equal(mock_sync(ann), 0);
+        put(bob, "n");
+        mock.exiting = bob.thread;
+        assert_int_equal(mock_close(bob), 0);
+        mock_revive();
+        put(heir, "e\ntwo");
+        assert_int_equal(mock_close(heir), 0);
+        assert_string_equal(mock.stored, "one|");
+        close_with(drops ? "one|" : "one|two|");
+        assert_false(mock.was_durable);
+    }
+}
+
+static void a_last_line_that_was_synced_is_durable(void **state)
+{
+    (void)state;
+    open_with((struct mock_topic){0});
+    put(ann, "one\ntwo");
+    assert_int_equal(mock_sync(bob), 0);
+    mock_revive();
+    close_with("one|two|");
+    assert_true(mock.was_durable);
+}
+
+static void a_line_whose_close_has_failed_is_stored_only_if_it_goes_on(void **state)
+{
+    (void)state;
+    for (int goes_on = 0; goes_on < 2; goes_on++) {
+        open_with((struct mock_topic){0});
+        put(ann, "sta");
+        mock.fails = true;
+        assert_int_equal(mock_close(ann), ENOSPC);
+        mock.fails = false;
+        mock_restart();
+        if (goes_on) {
+            put(bob, "rt");
+        }
+        close_with(goes_on ? "start|" : "");
+    }
 }
 
 static void any_pieces_give_the_same_entries(void **state)
@@ -172,7 +218,7 @@ static void a_long_start_outlasts_a_late_failure(void **state)
     mock_last_close();
 }
 
-static void a_node_that_is_behind_keeps_a_left_line(void **state)
+static void a_node_that_is_behind_keeps_a_last_line(void **state)
 {
     (void)state;
     open_with((struct mock_topic){.is_cluster = true});
@@ -245,7 +291,7 @@ static void a_close_leaves_a_write_in_flight_alone(void **state)
     assert_int_equal(mock_complete(), 0);
     mock.holds_outcome = false;
     put(bob, "three\n");
-    close_with("one|two|three|");
+    close_with("one|twothree|");
 }
 
 static void a_crash_after_a_write_cannot_store_its_first_line_in_part(void **state)
@@ -273,31 +319,15 @@ static void a_crashed_write_leaves_the_line_with_its_writer(void **state)
     close_with("next|");
 }
 
-static void a_crash_in_an_fsync_tells_the_other_writer(void **state)
+static void a_crash_in_the_last_close_does_not_store_its_line_twice(void **state)
 {
     (void)state;
     open_with((struct mock_topic){0});
     put(ann, "sta");
     mock_revive();
-    mock_note_crash(LINE_CRASHED_BUSY_SYNC, (struct line_writer){.thread = bob.thread}, "");
-    put(bob, "whole\n");
-    assert_int_equal(attempt(ann, "rt\n"), EIO);
-    put(ann, "next\n");
-    close_with("whole|next|");
-}
-
-static void a_crash_in_a_close_does_not_store_its_line_twice(void **state)
-{
-    (void)state;
-    for (int drops = 0; drops < 2; drops++) {
-        open_with((struct mock_topic){.drops_unfinished = drops});
-        put(ann, "sta");
-        mock_revive();
-        mock_note_crash(LINE_CRASHED_BUSY_CLOSE, ann, "");
-        mock_note_crash(LINE_CRASHED_CLOSE, ann, "");
-        put(ann, "rt\nnext\n");
-        close_with(drops ? "next|" : "rt|next|");
-    }
+    mock_note_crash(LINE_CRASHED_LAST_CLOSE, ann, "");
+    close_with("");
+    assert_non_null(strstr(mock.last_note, "may have lost an unfinished line of 3 bytes"));
 }
 
 static void the_line_of_a_killed_writer_is_dropped(void **state)
@@ -312,52 +342,39 @@ static void the_line_of_a_killed_writer_is_dropped(void **state)
         mock.is_behind = (bits & 4) != 0; /* the line is then left for the last close */
         (void)mock_close(ann);
         mock.is_behind = false;
-        close_with(is_killed ? "one|" : "one|hal|");
+        close_with(is_killed || is_unique ? "one|" : "one|hal|");
         assert_true(!is_killed || strstr(mock.last_note, "the line: hal") != NULL);
     }
 }
 
-static void a_unique_topic_drops_the_line_that_ends_whole_buffers(void **state)
+static void a_unique_topic_drops_an_unfinished_line_after_whole_ones(void **state)
 {
-    char buffer[4096];
     (void)state;
-    memset(buffer, 'x', sizeof buffer);
-    buffer[1] = '\n';
     for (int closes_late = 0; closes_late < 2; closes_late++) {
         open_with((struct mock_topic){.is_cluster = true, .is_unique = true, .closes_late = closes_late});
-        assert_int_equal(mock_write(ann, buffer, sizeof buffer), 0);
-        mock_restart();
-        if (!closes_late) {
-            assert_int_equal(mock_close(ann), ECANCELED);
-            put(ann, "next");
-            assert_int_equal(mock_close(ann), 0);
-        }
-        close_with(closes_late ? "x|" : "x|next|");
-        assert_non_null(strstr(mock.last_note, "4094 bytes: its writer seems to have died"));
+        put(ann, "one\n");
+        mock_revive();
+        put(ann, "hal");
+        assert_int_equal(mock_close(ann), closes_late ? 0 : ECANCELED);
+        close_with("one|");
+        assert_non_null(strstr(mock.last_note, "the line: hal"));
     }
-    /* Any other topic leaves it out only for a program that reports the failure. */
-    for (int is_cat = 0; is_cat < 2; is_cat++) {
-        open_with((struct mock_topic){.is_cat = is_cat});
-        assert_int_equal(mock_write(ann, buffer, sizeof buffer), 0);
-        assert_int_equal(mock_close(ann), is_cat ? ECANCELED : 0);
-        assert_int_equal(mock.longest_entry, is_cat ? 1 : 4094);
-        mock_last_close();
-    }
-    /* Neither a line that goes on, nor a single line, is cut. */
+    /* A single line needs no end, and a command that writes a part for its script does not fail. */
     for (int is_single = 0; is_single < 2; is_single++) {
         open_with((struct mock_topic){.is_unique = true});
-        buffer[1] = is_single ? 'x' : '\n';
-        assert_int_equal(mock_write(ann, buffer, sizeof buffer), 0);
         if (!is_single) {
-            put(ann, "end");
+            put(ann, "one\n");
         }
-        assert_int_equal(mock_close(ann), 0);
-        assert_int_equal(mock.longest_entry, is_single ? 4096 : 4097);
-        mock_last_close();
+        put(bob, "two");
+        assert_int_equal(mock_close(bob), 0);
+        if (!is_single) {
+            put(ann, "\n");
+        }
+        close_with(is_single ? "two|" : "one|two|");
     }
 }
 
-static void an_exit_that_is_no_event_ends_the_line(void **state)
+static void an_exit_that_is_no_event_leaves_the_line_to_the_next_writer(void **state)
 {
     (void)state;
     open_with((struct mock_topic){.is_cluster = true, .closes_late = true});
@@ -366,7 +383,7 @@ static void an_exit_that_is_no_event_ends_the_line(void **state)
     put(ann, "line\n");
     mock.exited = 1U << bob.thread / MOCK_THREADS;
     put(ann, "next\n");
-    close_with("left|next|");
+    close_with("leftnext|");
 }
 
 static void without_proc_a_closed_line_does_not_wait_for_its_lock_owner(void **state)
@@ -436,6 +453,7 @@ static void the_records_of_0_2_4_keep_their_meaning(void **state)
     put_refusal_of_a(old);
     mock_restore(old);
     put(bob, "rest\nnext\n");
+    put(bob, "\n");
 
     old = state_of_0_2_4("", false);
     handover_put_number(old, "line_skips", true);
@@ -443,7 +461,7 @@ static void the_records_of_0_2_4_keep_their_meaning(void **state)
     mock_restore(old);
     assert_int_equal(attempt(ann, "lost"), EIO);
     put(ann, "rest\nlast\n");
-    close_with("held|start|left|next|last|");
+    close_with("held|start|next|left|last|");
 }
 
 int main(void)
@@ -456,7 +474,7 @@ int main(void)
         cmocka_unit_test(a_start_is_an_entry_of_its_own_after_a_change_to_framing_write),
         cmocka_unit_test(no_entry_exceeds_the_limit),
         cmocka_unit_test(a_long_start_outlasts_a_late_failure),
-        cmocka_unit_test(a_node_that_is_behind_keeps_a_left_line),
+        cmocka_unit_test(a_node_that_is_behind_keeps_a_last_line),
         cmocka_unit_test(a_repeat_fails_if_the_long_start_is_gone),
         cmocka_unit_test(whoever_continues_a_lost_line_is_told),
         cmocka_unit_test(a_command_that_runs_again_continues_the_line),
@@ -464,11 +482,13 @@ int main(void)
         cmocka_unit_test(a_close_leaves_a_write_in_flight_alone),
         cmocka_unit_test(a_crash_after_a_write_cannot_store_its_first_line_in_part),
         cmocka_unit_test(a_crashed_write_leaves_the_line_with_its_writer),
-        cmocka_unit_test(a_crash_in_an_fsync_tells_the_other_writer),
-        cmocka_unit_test(a_crash_in_a_close_does_not_store_its_line_twice),
+        cmocka_unit_test(only_the_last_close_ends_a_line),
+        cmocka_unit_test(a_last_line_that_was_synced_is_durable),
+        cmocka_unit_test(a_line_whose_close_has_failed_is_stored_only_if_it_goes_on),
+        cmocka_unit_test(a_crash_in_the_last_close_does_not_store_its_line_twice),
         cmocka_unit_test(the_line_of_a_killed_writer_is_dropped),
-        cmocka_unit_test(a_unique_topic_drops_the_line_that_ends_whole_buffers),
-        cmocka_unit_test(an_exit_that_is_no_event_ends_the_line),
+        cmocka_unit_test(a_unique_topic_drops_an_unfinished_line_after_whole_ones),
+        cmocka_unit_test(an_exit_that_is_no_event_leaves_the_line_to_the_next_writer),
         cmocka_unit_test(without_proc_a_closed_line_does_not_wait_for_its_lock_owner),
         cmocka_unit_test(many_refused_writers_cost_only_the_oldest),
         cmocka_unit_test(the_records_of_0_2_4_keep_their_meaning),

@@ -3,7 +3,8 @@
  *
  * Each piece of a line is a letter of its own. A model follows what the programs believe that they have written. After
  * the sequence, both finish their lines and write one more. Every entry must then be a whole line, and every line whose
- * writes have succeeded must be stored once. A process that exits is followed by one with the same lock owner.
+ * writes have succeeded must be stored once. A process that exits is followed by one with the same lock owner,
+ * and leaves its unfinished line to whoever writes next.
  *
  * The search is breadth first. It does not extend a sequence if an earlier one has reached the same state, in the model
  * and in all that the file saves, apart from the letters and the ids.
@@ -47,8 +48,10 @@ struct program {
     bool is_damaged;       /* a piece is missing */
     bool has_closed;
     bool is_owed_error;
-    bool is_shared; /* a crash has failed the other process's write to its line */
-    char failed[4]; /* its last write, if that has failed */
+    bool is_disowned; /* its last close has failed */
+    bool is_orphan;   /* the line is that of the process before it */
+    bool is_shared;   /* a crash has failed the other process's write to its line */
+    char failed[4];   /* its last write, if that has failed */
     bool failed_ends_line;
 };
 
@@ -58,7 +61,6 @@ static struct {
     pid_t last_process;
     char next_letter;
     char wanted[2 * DEPTH_MAX + 8][TEXT_BYTES];
-    bool may_be_lost[2 * DEPTH_MAX + 8];
     size_t wanted_count;
     const struct event *events;
     size_t event_count;
@@ -117,23 +119,10 @@ static bool is_between_lines(const struct program *program)
 static void end_line(struct program *program, bool is_wanted)
 {
     if (is_wanted && !program->is_damaged && program->line[0] != '\0') {
-        model.may_be_lost[model.wanted_count] = false;
         memcpy(model.wanted[model.wanted_count++], program->line, TEXT_BYTES);
     }
     program->line[0] = '\0';
     program->is_damaged = false;
-}
-
-/* Only a line that nobody can repeat may be lost, and .walrus/errors must say so. */
-static void excuse_waiting_lines(bool was_crash)
-{
-    for (size_t i = 0; i < model.wanted_count; i++) {
-        bool was_tried = was_crash || count_in(mock.refused, model.wanted[i]) > 0;
-        if (was_tried && !model.may_be_lost[i] && count_in(mock.stored, model.wanted[i]) == 0) {
-            check(mock.note_count > 0, "a line was lost in silence");
-            model.may_be_lost[i] = true;
-        }
-    }
 }
 
 static void start_process(struct program *program, uint64_t lock_owner)
@@ -164,8 +153,8 @@ static void pass_line(struct program *from, struct program *to)
 /* A write continues the open line of another process. Returns true if it does. */
 static bool take_over(struct program *program, struct program *other, const char *text)
 {
-    bool is_open = holds_line(other) || (other->is_shared && !is_between_lines(other));
-    if (!is_open || other->has_closed || !is_between_lines(program)) {
+    bool is_open = holds_line(other) || (other->is_shared && !other->has_closed && !is_between_lines(other));
+    if (!is_open || !is_between_lines(program)) {
         return false;
     }
     pass_line(other, program);
@@ -189,19 +178,6 @@ static void accept_bytes(struct program *program, const char *text)
     }
 }
 
-/* What a close or an fsync means for a line that lacks a piece. */
-static void end_broken_line(struct program *program)
-{
-    program->is_owed_error = false;
-    if (model.setup.drops) {
-        return;
-    }
-    program->failed_ends_line = true;
-    if (program->failed[0] == '\0') {
-        end_line(program, false);
-    }
-}
-
 /* ---- the events; each returns false if it is impossible, or the same as another ---- */
 
 static int crash_write(struct program *program, const char *text, enum fate fate)
@@ -216,11 +192,10 @@ static int crash_write(struct program *program, const char *text, enum fate fate
         }
         type = LINE_CRASHED_LATE_WRITE;
     } else if (fate == CRASH_DURING) {
-        type = LINE_CRASHED_BUSY_WRITE;
+        return 0; /* the same as a crash before it */
     }
     mock_revive();
     mock_note_crash(type, program->writer, text);
-    excuse_waiting_lines(type == LINE_CRASHED_BUSY_WRITE);
     return EIO;
 }
 
@@ -243,7 +218,9 @@ static bool run_write(struct program *program, struct program *other, enum actio
 {
     char text[4] = "";
     compose(program, action, text);
-    if (text[0] == '\0') {
+    /* The rule does not say which of two open lines a new process continues. */
+    if (text[0] == '\0' ||
+        (program->is_orphan && !is_between_lines(other) && (holds_line(other) || other->is_shared))) {
         return false;
     }
     int status =
@@ -251,18 +228,16 @@ static bool run_write(struct program *program, struct program *other, enum actio
     if (fate != WORKS && status == 0 && !mock.has_failed) {
         return false;
     }
-    excuse_waiting_lines(false);
-    bool learns_setting = fate == WORKS || fate == CRASH_DURING || (fate < CRASH_BEFORE && !model.setup.is_cluster);
     if (action != REPEAT) {
         give_up_failed_write(program);
     }
-    if (holds_line(other) && other->has_closed && learns_setting) {
-        end_line(other, false); /* it was left with unfinished=drop */
-    }
     bool took_over = take_over(program, other, text);
     check(fate != WORKS || status == (program->is_owed_error ? EIO : 0), "a write has the wrong result");
-    program->is_shared = false;
     program->has_closed = false;
+    program->is_disowned = false;
+    const bool keeps_writer = fate >= CRASH_BEFORE && !(fate == CRASH_DURING && model.setup.is_cluster);
+    program->is_orphan = program->is_orphan && keeps_writer;
+    program->is_shared = program->is_orphan;
     program->is_owed_error = fate == CRASH_UNKNOWN;
     program->is_damaged = program->is_damaged || fate == CRASH_UNKNOWN;
     program->failed[0] = '\0';
@@ -272,7 +247,7 @@ static bool run_write(struct program *program, struct program *other, enum actio
         memcpy(program->failed, text, sizeof text);
         program->failed_ends_line = text[strlen(text) - 1] == '\n';
     }
-    if (took_over && fate >= CRASH_BEFORE && !(fate == CRASH_DURING && model.setup.is_cluster)) {
+    if (took_over && keeps_writer) {
         pass_line(program, other);
         other->is_shared = true;
     }
@@ -294,40 +269,35 @@ static bool run_close(struct program *program, bool exits, enum fate fate)
     pid_t process = program->writer.thread - program->writer.thread % MOCK_THREADS;
     mock.exiting = exits ? process : 0;
     int status = send_close(program, exits, fate);
-    bool hears_error = program->is_owed_error && !model.setup.closes_late;
+    bool hears_error = program->is_owed_error && !model.setup.closes_late && !program->is_orphan;
     check(fate != WORKS || status == (hears_error ? EIO : 0), "a close has the wrong result");
-    if (!holds_line(program)) {
-        end_broken_line(program);
-    } else if (!model.setup.drops) {
-        end_line(program, status == 0);
+    if (!program->is_orphan && !model.setup.closes_late) {
+        program->is_owed_error = false;
+        program->has_closed = true;
+        program->is_disowned = exits && fate != WORKS ? program->is_disowned : status != 0;
     }
-    program->has_closed = true;
     if (exits) {
+        struct program left = *program;
         mock.exited |= 1U << process / MOCK_THREADS;
         start_process(program, program->writer.lock_owner);
+        if (holds_line(&left) || (left.is_shared && !left.has_closed && !is_between_lines(&left))) {
+            pass_line(&left, program);
+            program->is_orphan = true;
+        }
     }
     return fate != FAILS || mock.has_failed;
 }
 
-static bool run_sync(struct program *program, struct program *other, enum fate fate)
+static bool run_sync(struct program *program, struct program *other)
 {
     int status = mock_sync(program->writer);
-    bool ends_others = other->is_shared && !other->has_closed;
-    bool may_report = ends_others || program->is_owed_error || program->failed[0] != '\0';
-    check(status != 0 || !(mock.has_failed || program->is_owed_error), "an fsync hides a failure");
-    check(status == 0 || mock.has_failed || may_report, "an fsync fails without a reason");
-    if (!holds_line(program)) {
-        end_broken_line(program);
-    }
-    if (ends_others) {
-        end_broken_line(other);
-    }
-    for (size_t i = 0; i < 2 && !mock.has_failed && !model.setup.drops; i++) {
-        if (holds_line(&model.programs[i])) {
-            end_line(&model.programs[i], true);
-        }
-    }
-    return fate == WORKS || mock.has_failed;
+    bool reports_others = other->is_shared && !other->has_closed;
+    bool may_report = reports_others || program->is_owed_error || program->failed[0] != '\0';
+    check(status != 0 || !program->is_owed_error, "an fsync hides a failure");
+    check(status == 0 || may_report, "an fsync fails without a reason");
+    program->is_owed_error = false;
+    other->is_owed_error = other->is_owed_error && !reports_others;
+    return true;
 }
 
 static bool run_event(struct event event)
@@ -338,13 +308,12 @@ static bool run_event(struct event event)
     mock.fails_early = event.fate == FAILS_EARLY;
     mock.has_failed = false;
     mock.note_count = 0;
-    mock.refused[0] = '\0';
     switch (event.action) {
     case CLOSE:
     case EXIT:
         return run_close(program, event.action == EXIT, event.fate);
     case SYNC:
-        return run_sync(program, &model.programs[!event.writer], event.fate);
+        return run_sync(program, &model.programs[!event.writer]);
     case RESTART:
         mock_restart();
         return true;
@@ -364,7 +333,7 @@ static void check_entries(void)
     for (size_t i = 0; i < model.wanted_count; i++) {
         size_t count = count_in(mock.stored, model.wanted[i]);
         check(count <= 1, "a line is stored twice");
-        check(count == 1 || model.may_be_lost[i], "a line is lost although its writes have succeeded");
+        check(count == 1, "a line is lost although its writes have succeeded");
         found += count;
     }
     for (const char *at = mock.stored; (at = strchr(at, '|')) != NULL; at++) {
@@ -415,13 +384,10 @@ static void take_fingerprint(void)
         mix(program->has_closed);
         mix(program->is_owed_error);
         mix(program->is_shared);
+        mix(program->is_disowned);
+        mix(program->is_orphan);
         mix(strlen(program->failed));
         mix(program->failed[0] != '\0' && program->failed_ends_line);
-    }
-    for (size_t i = 0; i < model.wanted_count; i++) {
-        if (!model.may_be_lost[i] && count_in(mock.stored, model.wanted[i]) == 0) {
-            mix(2);
-        }
     }
 }
 
@@ -452,7 +418,8 @@ static bool run_sequence(const struct setup *setup, const struct event *events, 
     mock.fails = mock.fails_early = false;
     mock_last_close();
     for (size_t i = 0; i < 2; i++) {
-        end_line(&model.programs[i], holds_line(&model.programs[i]) && !setup->drops);
+        struct program *program = &model.programs[i];
+        end_line(program, holds_line(program) && !setup->drops && !program->is_disowned);
     }
     if (is_new) {
         check_entries();
@@ -476,7 +443,7 @@ static bool is_possible(const struct setup *setup, const struct event *event)
         }
         return event->fate <= FAILS || event->fate == CRASH_BEFORE;
     case SYNC:
-        return event->fate <= FAILS;
+        return event->fate == WORKS;
     case RESTART:
     case REVIVE:
         return event->writer == 0 && event->fate == WORKS;

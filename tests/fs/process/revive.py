@@ -107,7 +107,7 @@ class Revive(MountTest):
             for tail in tails:
                 tail.send_signal(signal.SIGCONT)
 
-    def test_a_line_that_a_close_has_ended_is_stored_once(self):
+    def test_a_line_outlasts_the_close_of_a_copy(self):
         self.start()
         fd = self.open("t", os.O_WRONLY | os.O_APPEND)
         os.write(fd, b"one")
@@ -117,7 +117,7 @@ class Revive(MountTest):
         os.close(os.dup(fd))
         self.crash()
         os.write(fd, b"three\n")
-        self.assertEqual((self.mnt / "t").read_text(), "one\ntwo\nthree\n")
+        self.assertEqual((self.mnt / "t").read_text(), "onetwo\nthree\n")
 
     def test_a_long_line_is_dropped_whole_with_one_error(self):
         self.start()
@@ -129,7 +129,7 @@ class Revive(MountTest):
         self.fails(errno.EIO, os.write, writes, b"middle")
         os.write(writes, b"end\nnext\n")
         self.fails(errno.EIO, os.fsync, syncs)
-        os.write(syncs, b"last\n")
+        os.write(syncs, b"end\nlast\n")
         self.assertEqual((self.mnt / "t").read_text(), "next\nlast\n")
 
     def test_fsync_does_not_end_a_dropped_line_where_it_ends_no_line(self):

@@ -1,14 +1,22 @@
 #!/usr/bin/env python3
-"""-o revive: a close that a kill interrupts neither stores its line later, nor harms the next writer's line."""
+"""-o revive: a close that a kill interrupts neither loses its line in silence, nor stores it twice or in parts."""
 import contextlib
 import itertools
 import os
 import subprocess
 import sys
 
+from support.checks import wait_until
 from support.plain_mount import MountTest, run_mount_tests
 
 KILL_AT_WORKER = os.path.abspath(sys.argv.pop(1))
+
+
+def succeeds_in_closing(descriptor):
+    with contextlib.suppress(OSError):
+        os.close(descriptor)
+        return True
+    return False
 
 
 class InterruptedClose(MountTest):
@@ -22,48 +30,43 @@ class InterruptedClose(MountTest):
             finally:
                 os._exit(0)
         os.waitpid(child, 0)
-        self.assertFalse(armed.exists(), "the daemon was not killed")
+        wait_until(lambda: not armed.exists(), "the daemon is killed")
         self.assertEqual(topic.read_text(), "last words\n")
 
-    def test_the_line_of_a_failed_close_does_not_appear_at_the_last_close(self):
-        armed, topic = self.log / ".armed", self.mnt / "t"
-        self.mount("-o", "revive", env=os.environ | {"LD_PRELOAD": KILL_AT_WORKER, "WALRUS_TEST_ARMED": str(armed)})
-        with open(topic, "ab", buffering=0) as file:
-            file.write(b"first")
-            # The log has no segment file yet, so only a worker can append the line.
-            armed.touch()
-            expected = "second\n"
-            with contextlib.suppress(OSError):
-                os.close(os.dup(file.fileno()))
-                expected = "first\nsecond\n"
-            self.assertFalse(armed.exists(), "the daemon was not killed")
-            with open(topic, "ab") as other:
-                other.write(b"second\n")
-        self.assertEqual(topic.read_text(), expected)
-
-    def test_the_next_writer_keeps_its_first_line_with_unfinished_drop(self):
-        armed, prepared, topic = self.log / ".armed", self.log / ".prepared", self.mnt / "t"
-        self.mount("-o", "revive,revive_reset=0,revive_limit=100",
+    def kill_at_each_lock(self, close):
+        """Calls `close` with a descriptor that has a line's start. Yields the topic after each kill."""
+        armed, prepared = self.log / ".armed", self.log / ".prepared"
+        self.mount("-o", "revive,revive_reset=0,revive_limit=1000",
                    env=os.environ | {"LD_PRELOAD": KILL_AT_WORKER, "WALRUS_TEST_ARMED": str(armed)})
-        topic.touch()
-        (self.mnt / ".config/t").write_text("unfinished=drop\n")
         for lock_count in itertools.count(1):
+            (topic := self.mnt / f"t{lock_count}").write_text("first\n")
             prepared.write_bytes(bytes(lock_count))
-            with open(topic, "ab", buffering=0) as file:
-                file.write(b"unfinished")
-                prepared.rename(armed)
-                with contextlib.suppress(OSError):
-                    os.close(os.dup(file.fileno()))
-                try:
-                    armed.unlink()
-                    has_survived = True
-                except FileNotFoundError:
-                    has_survived = False
-                subprocess.run(["echo", "whole"], stdout=file, check=True)
-            self.assertEqual(topic.read_text(), "whole\n" * lock_count)
-            if has_survived:
-                break
-        self.assertGreater(lock_count, 1, "the daemon was not killed")
+            os.write(descriptor := os.open(topic, os.O_WRONLY | os.O_APPEND), b"sta")
+            prepared.rename(armed)
+            status = close(descriptor)
+            os.statvfs(self.mnt)  # comes after the last close
+            try:
+                armed.unlink()
+            except FileNotFoundError:
+                yield topic, status
+                continue
+            self.assertGreater(lock_count, 1, "the daemon was not killed")
+            return
+
+    def test_the_last_line_is_stored_once_or_reported(self):
+        for topic, has_closed in self.kill_at_each_lock(succeeds_in_closing):
+            is_reported = f"{topic.name}: a crash" in (self.mnt / ".walrus/errors").read_text()
+            allowed = ["first\nsta\n"] * has_closed + ["first\n"] * (is_reported or not has_closed)
+            self.assertIn(topic.read_text(), allowed)
+
+    def test_the_close_of_a_copy_ends_no_line(self):
+        def close_copy(descriptor):
+            succeeds_in_closing(os.dup(descriptor))
+            return descriptor
+        for topic, descriptor in self.kill_at_each_lock(close_copy):
+            subprocess.run(["echo", "rt"], stdout=descriptor, check=True)
+            os.close(descriptor)
+            self.assertEqual(topic.read_text(), "first\nstart\n")
 
 
 if __name__ == "__main__":

@@ -83,9 +83,7 @@ printf 'one\ncut' >>"$MNT/lines"
 eventually grep -q "lines: dropped an unfinished last line of 3 bytes" "$MNT/.walrus/errors"
 exec 5>>"$MNT/lines"
 printf tw >&5 && printf 'o\n' >&5 # the shell goes on with its line
-env printf killed >&5             # another process does not
-echo three >&5
-for _ in {1..20}; do env printf killed && env echo again; done >&5 # even if the kernel reuses the lock owner
+env printf th >&5 && echo ree >&5  # and so does another process
 exec 5>&-
 python3 -c 'import os; os.write(1, b"fo"); os.fsync(1); os.write(1, b"ur\n")' >>"$MNT/lines"
 printf 'five\nsi' | "$WALRUS" produce lines 2>"$WORK/notes"

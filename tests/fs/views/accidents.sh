@@ -153,15 +153,14 @@ for choice in uring auto; do
     stop
 done
 
-# A killed writer's half line is no job, also if cat or tee passes it on. The errors have its text.
+# A killed writer's half line is no job. The errors have its text.
 start
 bash -c 'exec python3 -c "import os; os.write(1, b\"delete cache/17\ndelete cache\"); os.kill(os.getpid(), 9)"' >>"$MNT/half"
 printf 'delete cache/18' >>"$MNT/half"
 expect "jobs" "delete cache/17,delete cache/18" "$(paste -sd, "$MNT/half")"
 grep -q "the line: delete cache$" "$MNT/.walrus/errors" || fail "no last words: $(cat "$MNT/.walrus/errors")"
-yes job-1 | head -c 4096 >"$WORK/buffer"
-refused "Operation canceled" tee -a "$MNT/passed" <"$WORK/buffer"
-expect "lines of whole buffers" job-1 "$(uniq "$MNT/passed")"
+yes job-1 | head -c 4096 | tee -a "$MNT/passed" >/dev/null || fail "tee of 4 KiB"
+expect "the last line of 4 KiB" "job-" "$(tail -n 1 "$MNT/passed")"
 stop
 
 # A daemon that cannot read its callers' names says so once.

@@ -106,11 +106,11 @@ class LateClose(Outage):
         self.server.start()
         wait_until(lambda: (self.server.mount / "t").read_text() == "1\nhalf\n", "the line is appended")
 
-    def test_the_line_of_a_process_that_has_exited_is_not_continued(self):
+    def test_the_line_of_a_process_that_has_exited_is_continued(self):
         mount = self.mount("remote").mount
         (mount / "drops").touch()
         (mount / ".config" / "drops").write_text("unfinished=drop\n")
-        for name, wanted in ("t", "ab\nc\n"), ("drops", "c\n"):
+        for name, wanted in ("t", "abc\n"), ("drops", "abc\n"):
             writer = self.open(mount / name, APPEND)
             self.assert_ends("ok", write_from_two_threads, writer)
             os.write(writer, b"c\n")

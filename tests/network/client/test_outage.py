@@ -104,8 +104,9 @@ def despite_timeouts(function, *arguments):
 
 
 def close_within_a_line(descriptor):
-    os.write(descriptor, b"half")
-    os.close(descriptor)
+    os.write(descriptor, b"ha")
+    os.close(os.dup(descriptor))
+    os.write(descriptor, b"lf\n")
 
 
 def poll_finds_data(descriptor):

@@ -659,35 +659,13 @@ class Failover(ThreeNodes):
         writer = self.open(first.mount / "own", APPEND)
         os.write(writer, b"o")
         (first.mount / "own").write_text("0\n")
-        # A line that its writer has left outlasts the outage, also if the next writer of its file fails.
-        shared = self.open(first.mount / "shared", APPEND | os.O_CREAT)
-        leaver = self.begin_line(shared)
         with self.outage():
             self.assert_fails(errno.ETIMEDOUT, os.write, writer, b"ne\n")
-            leaver.kill()  # any earlier, the node may still trust its setting, and send the line
-            leaver.wait(PATIENCE_SECONDS)
-            self.assert_fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
-        os.write(shared, b"line\nnext\n")
-        self.assertEqual((first.mount / "shared").read_text(), "left\nnext\n")
         before = (first.mount / "own").read_text()
         os.write(writer, b"ne\n")
         self.assertEqual((first.mount / "own").read_text(), before + "one\n")
 
-    def test_a_refused_line_stays_refused_when_the_line_before_it_ends(self):
-        first = self.nodes[0]
-        first.walrus("topic", "create", "t")
-        first.walrus("topic", "config", "t", "unfinished=drop")
-        shared = self.open(first.mount / "t", APPEND)
-        leaver = self.begin_line(shared, then="os.close(os.dup(2))")
-        first.walrus("topic", "config", "t", "unfinished=append")
-        with self.outage():
-            self.assert_fails(errno.ETIMEDOUT, os.write, shared, b"refused ")
-        leaver.communicate(b"\n", PATIENCE_SECONDS)
-        self.assertEqual((first.mount / "t").read_text(), "left\n")
-        os.write(shared, b"line\nnext\n")
-        self.assertEqual((first.mount / "t").read_text(), "left\nnext\n")
-
-    def test_a_new_process_does_not_end_the_line_of_a_dead_one(self):
+    def test_the_line_of_a_killed_writer_is_dropped_in_an_outage_too(self):
         """The kernel gives the dead writer's lock owner to a new process. Each child closes its copy of the file."""
         path = self.nodes[0].mount / "t"
         shared = self.open(path, APPEND | os.O_CREAT)
@@ -698,7 +676,7 @@ class Failover(ThreeNodes):
             for _ in range(100):
                 self.start("sleep", "600")
         os.write(shared, b"next\n")
-        self.assertEqual(path.read_text(), "left\nnext\n")
+        self.assertEqual(path.read_text(), "next\n")
 
     def test_a_mount_does_not_return_to_nodes_that_were_given_up(self):
         self.check_given_up_nodes(RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes))), "a", "b")

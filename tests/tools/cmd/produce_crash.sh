@@ -43,8 +43,8 @@ exits() {
     [[ $(<said) == *"$message"* ]] || fail "$1: wanted '$message', got '$(<said)'"
 }
 
-exits 65 "the line: job-" half < <(yes job-1 | head -c 4096)
-expect "lines of a writer that has died" job-1 "$(uniq mnt/half)"
+exits 0 "" half < <(yes job-1 | head -c 4096)
+expect "the last line of 4 KiB" job- "$(tail -n 1 mnt/half)"
 exits 0 "" whole < <(printf 'one\ntwo')
 expect "a last line without its newline" "one two" "$(xargs <mnt/whole)"
 exits 65 "so one was added" wide < <(printf 'a\0\n\0')

@@ -15,9 +15,9 @@ seq -f 'charge-%04.0f 1250' 1000 >all
 
 # ---- the half line of a dead writer, through produce ----
 fresh piped
-head -c 8192 all | w produce piped 2>said
-expect "whole buffers that end within a line" 65 $?
-said "seems to have died"
+head -c 8191 all | w produce piped 2>said
+expect "input that ends within a line" 65 $?
+said "takes none after whole lines"
 w produce piped <all 2>/dev/null
 expect "after the repeat" "" "$(w cat piped | diff - all)"
 
@@ -25,14 +25,17 @@ fresh complete
 printf x | w produce complete 2>said
 expect "a single line" "0 " "$? $(cat said)"
 printf 'y\nz' | w produce complete 2>said
-expect "several lines" "0 " "$? $(cat said)"
-expect "last lines without an end" "x y z" "$(w cat complete | xargs)"
+expect "several lines" 65 $?
+expect "last lines without an end" "x y" "$(w cat complete | xargs)"
 head -c 8192 all >part
-w produce complete part
-expect "a file is complete" "$(tail -n 1 part)" "$(w cat complete | tail -n 1)"
-head -c 8192 all | w produce plain 2>said
-expect "a topic that is not unique" 65 $?
-expect "its last entry" "$(tail -n 2 part | head -n 1)" "$(w cat plain | tail -n 1)"
+fresh growing
+w produce --id monday growing part 2>said
+expect "a file that is still growing" 65 $?
+said "half a line would keep the whole one out"
+w produce --id monday growing all 2>/dev/null
+expect "after it has grown" "" "$(w cat growing | diff - all)"
+head -c 8192 all | w produce plain
+expect "a topic that is not unique" "0 $(tail -n 1 part)" "$? $(w cat plain | tail -n 1)"
 
 # ---- the same through the mount ----
 fresh appended
@@ -66,7 +69,7 @@ cp mnt/.walrus/errors said
 said "appended: dropped an unfinished last line of 15 bytes"
 printf x >>mnt/appended
 sh -c 'printf "y\nz"' >>mnt/appended
-expect "last lines without an end" "x y z" "$(tail -n 3 mnt/appended | xargs)"
+expect "last lines without an end" "x y" "$(tail -n 2 mnt/appended | xargs)"
 
 # ---- an empty id ----
 fresh ids
