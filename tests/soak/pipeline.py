@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Runs a pipeline of sed, awk, jq and awk while faults strike, and then compares each topic with what its filter gives.
+"""Runs a pipeline of six filters while faults strike, and then compares each topic with what its filter gives.
 
 A producer repeats each chunk into a unique topic until it succeeds, and sometimes after that too. On one machine the
 faults are kills and power cuts. With --cluster, three nodes have each topic on another shard. It needs root.
 
+Three stages are workers with --output, and three are pipes. A pipe with -j and one with --coprocess must keep the order.
 The last stage has state. Two copies of it number the lines, which they get from three partitions.
 
 Each fault comes just after a stage has begun a batch. It counts as a hit if a batch runs again before the next fault,
@@ -33,14 +34,21 @@ from support.checks import PATIENCE_SECONDS, await_step, expect, poll, wait_unti
 from support.nodes import Cluster
 from support.programs import SEED, WALRUS, run
 
-Stage = collections.namedtuple("Stage", "command options")
+Stage = collections.namedtuple("Stage", "command options is_pipe", defaults=[False])
+# It runs only once, so it reports one line of every other chunk as its batch.
+ANSWER = """while read -r id n; do
+    case $id in *[02468]-4) echo $STAGE 0 "${id%-4}" >>"${BEGUN:-/dev/null}" ;; esac
+    [ "$n" = 5 ] && echo || echo "$id" "$n"
+done"""
 NUMBER = """awk 'BEGIN { file = ENVIRON["WALRUS_STATE"]; getline count <file; close(file) }
                  { print ++count, $0 } END { print count >file }'"""
 STAGES = [
     Stage("sed -n '/ 0$/!s/^order //p'", ["--batch", "20"]),
+    Stage(ANSWER, ["--coprocess", "--jobs", "2", "--batch", "30"], True),
+    Stage("sed 's/^/p/'", ["--jobs", "3", "--batch", "7"], True),
     Stage("awk '{ print $1, $2 * 3; if ($2 > 7) print $1, 0 }'", ["--batch", "10", "--jobs", "2"]),
     Stage("""jq -cR 'split(" ") | {order: .[0], cents: (.[1] | tonumber)}'""", ["--batch", "200"]),
-    Stage(NUMBER, ["--batch", "50", "--state"]),
+    Stage(NUMBER, ["--batch", "50", "--state"], True),
 ]
 COPIES = [*range(len(STAGES)), len(STAGES) - 1]  # the stage of each worker
 PARTITIONS = 3  # of the last stage's input
@@ -105,8 +113,10 @@ class Pipeline(contextlib.ExitStack):
         stage, source, target = STAGES[number], *self.topics[number:number + 2]
         place = '"${WALRUS_ENTRY_PARTITION:-0}" "$WALRUS_ENTRY_SEQUENCE"'
         command = f"echo {number} {place} >>{self.begun}; exec {stage.command}"
+        if "--coprocess" in stage.options:
+            command = f"STAGE={number} BEGUN={self.begun}; {stage.command}"
         options = ["--follow", "--served", *stage.options]
-        words = (["pipe", *options, source, target, "sh", "-c", command] if "--state" in options else
+        words = (["pipe", *options, source, target, "sh", "-c", command] if stage.is_pipe else
                  ["consume", "-g", "default", *options, "--output", target, "--exec", command, source])
         return subprocess.Popen([WALRUS, "-D", random.choice(self.cluster.nodes).data, *words], stdin=subprocess.DEVNULL,
                                 stderr=self.messages, env=dict(os.environ, TMPDIR=self.cluster.root))
@@ -175,10 +185,12 @@ class Pipeline(contextlib.ExitStack):
         expect_same(self.topics[0], wanted, lines_of(self.topics[0]))
         for stage, source, target in zip(STAGES[:-1], self.topics, self.topics[1:], strict=False):
             wanted = run("sh", "-c", stage.command, input="".join(f"{line}\n" for line in wanted)).splitlines()
-            wait_until(lambda: self.follow() or not insist(node, "job", "ls", "--json", source), f"{source} is done")
+            wanted = [line for line in wanted if line]
+            listing = ["job", "ls", "--json", "-g", f"pipe:{source}:{target}" if stage.is_pipe else "default", source]
+            wait_until(lambda: self.follow() or not insist(node, *listing), f"{source} is done")
             poll(lambda: len(lines_of(target)) >= len(wanted), PATIENCE_SECONDS)  # results for another shard come later
             found = lines_of(target)
-            order = sorted if "--jobs" in stage.options or target == self.topics[-2] else list
+            order = sorted if ("--jobs" in stage.options and not stage.is_pipe) or target == self.topics[-2] else list
             expect_same(target, order(wanted), order(found))
             wanted = found
         source, target = self.topics[-2:]
