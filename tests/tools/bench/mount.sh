@@ -26,6 +26,10 @@ expect "their sides" 8 "$(wc -l <"$WORK/out")"
 "$WALRUS" --json bench mount --runs=1 --size=1K --lines="$WORK/log" --dir="$WORK" pipe pipe-state pipe-idle \
     pipe-grep pipe-awk pipe-keys >"$WORK/out" || fail "the rows of walrus pipe"
 expect "their sides" 11 "$(wc -l <"$WORK/out")"
+rows=(pipe-waiting pipe-coprocess pipe-coprocess-idle)
+command -v parallel >/dev/null && rows+=(pipe-parallel) || echo "skipped: no GNU parallel, so no row compares with it" >&2
+"$WALRUS" --json bench mount --runs=1 --size=1K --dir="$WORK" "${rows[@]}" >"$WORK/out" || fail "the rows of -j and --coprocess"
+expect "their sides" $((2 * ${#rows[@]} - 1)) "$(wc -l <"$WORK/out")"
 # This filter's output depends on its process, so the check after the run must fail.
 mkdir "$WORK/bin"
 printf '#!/bin/sh\ncat >/dev/null; echo $$\n' >"$WORK/bin/sed"

@@ -287,7 +287,7 @@ static void report_row(struct mount_bench *bench, const struct mount_row *row)
 
 static bool is_wanted(const struct mount_bench *bench, const struct mount_row *row)
 {
-    bool wanted = bench->cli->argument_count == 0 && !row->is_sustained;
+    bool wanted = bench->cli->argument_count == 0 && !row->is_sustained && !row->needs_naming;
     for (unsigned i = 0; i < bench->cli->argument_count; i++)
         wanted = wanted || strcmp(bench->cli->arguments[i], row->name) == 0;
     return wanted;
@@ -494,6 +494,9 @@ const struct command cmd_bench_mount = {
         "(with a state) compare it with the command between two plain files, on up to a million short lines. "
         "pipe-idle sends one line at a time through "
         "three stages, so its rate is the inverse of their delay.\n\n"
+        "Four more rows of walrus pipe run only when they are named. pipe-waiting compares -j 8 with -j 1 for a script that "
+        "waits 20 ms for each line. pipe-parallel compares -j 2 with GNU parallel, and pipe-coprocess --coprocess with one run "
+        "between files; both need python3. pipe-coprocess-idle sends one line at a time through a coprocess.\n\n"
         "Four rows run only when they are named: sustained-cat-in, sustained-cat-out, sustained-echo and "
         "sustained-descriptor. They use the default settings, and repeat their work for --duration. "
         "The time of sustained-cat-in includes a final sync. It needs up to 16 GiB of disk, and then goes on with an "

@@ -85,11 +85,18 @@
     "awk -v n=\"$COUNT\" 'BEGIN { for (i = 0; i < n; i++) "                                                            \
     "print \"host\" i * 7 % 5000, i % 10 ? \"INFO\" : \"ERROR\", \"request\", i, \"served\" }'"
 
+#define FILL_SHORT SHORT_LINES " | dd bs=1M iflag=fullblock status=none >>\"$F\" && sync \"$F\""
+#define RUN_PIPE(flags, command) "\"$WALRUS\" -D \"$DIR\" pipe" flags " t0 t1 " command
+
 #define PIPE_OR_FILES(row, words, flags, command)                                                                      \
     {                                                                                                                  \
-        .name = (row), .title = (words), .what = "lines", .count = 1000000,                                            \
-        .before = SHORT_LINES " | dd bs=1M iflag=fullblock status=none >>\"$F\" && sync \"$F\"",                       \
-        .after = SHORT_LINES " | WALRUS_STATE=/dev/null " command " | cmp - \"$DIR/t1\"", .side_count = 2,             \
+        .name = (row),                                                                                                 \
+        .title = (words),                                                                                              \
+        .what = "lines",                                                                                               \
+        .count = 1000000,                                                                                              \
+        .before = FILL_SHORT,                                                                                          \
+        .after = SHORT_LINES " | WALRUS_STATE=/dev/null " command " | cmp - \"$DIR/t1\"",                              \
+        .side_count = 2,                                                                                               \
         .sides = {{.name = "walrus pipe" flags,                                                                        \
                    .options = DEFAULTS,                                                                                \
                    .script = "\"$WALRUS\" -D \"$DIR\" pipe" flags " t0 t1 " command},                                  \
@@ -104,15 +111,37 @@
     "awk 'BEGIN { file = ENVIRON[\"WALRUS_STATE\"]; while ((getline <file) > 0) hits[$2] = $1; close(file) } "         \
     "{ print $1, ++hits[$1] } END { for (client in hits) print hits[client], client >file }'"
 
+#define WAITING_SCRIPT "sh -c 'while read -r line; do sleep 0.02; echo \"$line\"; done'"
+
+/* Some microseconds of work for each line. It prints the same whether it flushes or not. */
+#define PYTHON_FILTER(flush)                                                                                           \
+    "python3 -Sc 'import sys\nfor line in sys.stdin: print(sum(map(ord, line * 4)), flush=" flush ")'"
+
+#define PYTHON_ROW(row, words, flags, flush, peer, peer_script)                                                        \
+    {                                                                                                                  \
+        .name = (row),                                                                                                 \
+        .title = (words),                                                                                              \
+        .what = "lines",                                                                                               \
+        .count = 500000,                                                                                               \
+        .needs_naming = true,                                                                                          \
+        .before = FILL_SHORT,                                                                                          \
+        .after = SHORT_LINES " | " PYTHON_FILTER("False") " | cmp - \"$DIR/t1\"",                                      \
+        .side_count = 2,                                                                                               \
+        .sides = {{.name = "walrus pipe" flags, .options = DEFAULTS, .script = RUN_PIPE(flags, PYTHON_FILTER(flush))}, \
+                  {.name = (peer),                                                                                     \
+                   .server = SERVER_NONE,                                                                              \
+                   .script = peer_script PYTHON_FILTER(flush) " <\"$F\" >\"$DIR/t1\" && sync \"$DIR/t1\""}},           \
+    }
+
 #define START_STAGES                                                                                                   \
     "for n in 0 1 2 3; do \"$WALRUS\" -D \"$DIR\" topic create --retention all t$n; done; "                            \
     "for n in 0 1 2; do \"$WALRUS\" -D \"$DIR\" pipe --follow t$n t$((n + 1)) cat 2>/dev/null & echo $!; done "        \
     ">\"$DATA.pids\""
 
-/* Appends each line once the one before has come out of the third stage. */
-#define PASS_LINES(number)                                                                                             \
+/* Appends each line once the one before has come out of the last stage. */
+#define PASS_LINES(number, last)                                                                                       \
     "for ((i = 0; i < " number "; i++)); do echo $i >>\"$F\" && read -rt 60 line && [ $line = $i ] || exit; "          \
-    "done <\"$DIR/.consume/t3\""
+    "done <\"$DIR/.consume/" last "\""
 
 /* Real logs have equal lines, which a unique topic would leave out. So both sides get the lines with their numbers. */
 #define NUMBERED "\"$DATA.numbered\""
@@ -188,12 +217,41 @@ struct mount_row all_rows[] = {
     {.name = "pipe-idle",
      .title = "One line at a time through three waiting stages",
      .what = "lines",
-     .before = START_STAGES " && " PASS_LINES("110"), /* a new pipe tries its first hundred lines */
-     .script = PASS_LINES("COUNT"),
+     .before = START_STAGES " && " PASS_LINES("1", "t3"),
+     .script = PASS_LINES("COUNT", "t3"),
      .after = "kill $(cat \"$DATA.pids\")",
      .count = 100,
      .side_count = 1,
      .sides = {{.name = "walrus pipe --follow, three times", .options = DEFAULTS}}},
+    {.name = "pipe-waiting",
+     .title = "Run a script that waits 20 ms for each line",
+     .what = "lines",
+     .needs_naming = true,
+     .before = FILL_SHORT,
+     .after = "cmp \"$F\" \"$DIR/t1\"",
+     .count = 400,
+     .side_count = 2,
+     .sides = {{.name = "walrus pipe -j 8",
+                .options = DEFAULTS,
+                .script = RUN_PIPE(" --each-line -j 8", WAITING_SCRIPT)},
+               {.name = "walrus pipe -j 1", .options = DEFAULTS, .script = RUN_PIPE(" --each-line", WAITING_SCRIPT)}}},
+    PYTHON_ROW("pipe-parallel", "Run a Python filter on two cores, in order", " --each-line -j 2", "False",
+               "parallel --pipe -k -j 2 between two plain files, and a sync",
+               "parallel --will-cite --pipe -k -j 2 -q "),
+    PYTHON_ROW("pipe-coprocess", "Keep a Python filter up for a backlog", " --coprocess", "True",
+               "one run between two plain files, and a sync", ""),
+    {.name = "pipe-coprocess-idle",
+     .title = "One line at a time through a waiting coprocess",
+     .what = "lines",
+     .needs_naming = true,
+     .before = ": >>\"$F\" && : >>\"$DIR/t1\" && { " RUN_PIPE(
+         " --follow --coprocess", "cat") " 2>/dev/null & "
+                                         "echo $! >\"$DATA.pids\"; } && " PASS_LINES("1", "t1"),
+     .script = PASS_LINES("COUNT", "t1"),
+     .after = "kill $(cat \"$DATA.pids\")",
+     .count = 300,
+     .side_count = 1,
+     .sides = {{.name = "walrus pipe --follow --coprocess", .options = DEFAULTS}}},
     UNIQUE("unique-cat", "Append a large file of distinct lines", "cat", 5000000),
     UNIQUE("unique-write", "Append distinct lines, each with its own write()", "LC_ALL=C grep -a --line-buffered ''",
            200000),

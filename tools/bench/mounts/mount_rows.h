@@ -28,6 +28,7 @@ struct mount_row {
     const char *after;  /* a check of the work, after the clock stops; or NULL */
     bool takes_lines;   /* its input is the file of --lines, if there is one */
     bool is_sustained;  /* the script is repeated for --duration, and the row runs only when it is named */
+    bool needs_naming;  /* it runs only when it is named, because it needs further programs or much time */
     bool appends_input; /* a sustained script that fills the disk */
     struct mount_side sides[5];
     unsigned side_count;
