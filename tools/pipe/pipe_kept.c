@@ -5,22 +5,24 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "service/base/crc.h"
 #include "tools/pipe/pipe_topics.h"
 
-/* The value has one item for each piece: a line with these five numbers, and then the output. */
-#define HEADER_FORMAT "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %zu"
+/* The value has one item for each piece: a line with these six numbers, and then the output. */
+#define HEADER_FORMAT "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %zu"
 
 struct item {
     uint64_t command;
     uint64_t topic_id;
     struct walrus_run run;
+    uint64_t input_sum; /* after a power cut, other entries can have these sequences */
     struct walrus_slice output;
 };
 
 /* Reads the item at *offset, and moves past it. False at the end. */
 static bool read_item(const struct buffer *value, size_t *offset, struct item *item)
 {
-    char header[128] = "";
+    char header[160] = "";
     const size_t left = value->length - *offset;
     const char *end = left > 0 ? memchr(value->chars + *offset, '\n', left) : nullptr;
     const size_t header_bytes = end != nullptr ? (size_t)(end + 1 - value->chars) - *offset : sizeof(header);
@@ -30,7 +32,7 @@ static bool read_item(const struct buffer *value, size_t *offset, struct item *i
     memcpy(header, value->chars + *offset, header_bytes);
     // NOLINTNEXTLINE(cert-err34-c,bugprone-unchecked-string-to-number-conversion): the length is checked
     if (sscanf(header, HEADER_FORMAT, &item->command, &item->topic_id, &item->run.first, &item->run.end,
-               &item->output.length) != 5 ||
+               &item->input_sum, &item->output.length) != 6 ||
         item->output.length > left - header_bytes || item->run.first >= item->run.end)
         return false;
     item->output.data = end + 1;
@@ -41,8 +43,15 @@ static bool read_item(const struct buffer *value, size_t *offset, struct item *i
 static void add_item(struct buffer *value, const struct item *item)
 {
     buffer_printf(value, HEADER_FORMAT "\n", item->command, item->topic_id, item->run.first, item->run.end,
-                  item->output.length);
+                  item->input_sum, item->output.length);
     buffer_append(value, item->output.data, item->output.length);
+}
+
+static uint64_t sum_of(const struct piece *piece)
+{
+    const struct walrus_slice text = piece_text(piece);
+
+    return crc64_sum(0, text.data, text.length);
 }
 
 void pipe_kept_open(struct pipe_stage *stage, bool forgets)
@@ -79,7 +88,8 @@ void pipe_kept_apply(struct pipe_stage *stage, struct piece *piece)
             return;
         }
         buffer_append(&output, item.output.data, item.output.length);
-        if (output.failed || item.run.first != piece->run.first || !piece_cut(piece, item.run.end)) {
+        if (output.failed || item.run.first != piece->run.first || !piece_cut(piece, item.run.end) ||
+            sum_of(piece) != item.input_sum) {
             buffer_free(&output);
             return;
         }
@@ -112,8 +122,10 @@ void pipe_kept_save(struct pipe_stage *stage, const struct piece *pieces)
     buffer_free(&value->changed);
     for (const struct piece *piece = pieces; piece != nullptr && !stage->has_state; piece = piece->next) {
         if (piece->state == PIECE_SUCCEEDED && (stage->consume.worker.job_count > 1 || value->stored.length > 0))
-            add_item(&value->changed,
-                     &(struct item){stage->command, topic_id, piece->run, {piece->output.bytes, piece->output.length}});
+            add_item(
+                &value->changed,
+                &(struct item){
+                    stage->command, topic_id, piece->run, sum_of(piece), {piece->output.bytes, piece->output.length}});
     }
     for (size_t offset = 0; read_item(&value->stored, &offset, &item);) {
         if (item.command == stage->command && (item.topic_id != topic_id || item.run.first >= stage->held_end))
@@ -121,8 +133,14 @@ void pipe_kept_save(struct pipe_stage *stage, const struct piece *pieces)
     }
     if (value->changed.failed || value->changed.length + value->stored.length == 0)
         return;
-    if (pipe_find_home(stage, value, nullptr, &error) == WALRUS_OK && pipe_value_write(value, &error) == WALRUS_OK)
+    if (pipe_find_home(stage, value, nullptr, &error) == WALRUS_OK && pipe_value_write(value, &error) == WALRUS_OK) {
         pipe_value_trim(value);
-    else if (value->changed.length > 0)
+        return;
+    }
+    if (value->changed.length > 0 && !stage->consume.follow)
         cli_note(stage->consume.cli, "lines whose results could not be stored will run again: %s", error.message);
+    /* A follower still has them when the log is back. */
+    buffer_free(&value->stored);
+    value->stored = value->changed;
+    value->changed = (struct buffer){0};
 }

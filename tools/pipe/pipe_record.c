@@ -99,8 +99,8 @@ enum walrus_code pipe_record_read(struct pipe_stage *stage, struct walrus_error 
     if (code == WALRUS_OK && stage->refusal == CLI_OK &&
         stage->checked_input_id != stage->consume.topic->link->row.id &&
         stage->consume.topic->name != stage->tick_name) {
-        stage->checked_input_id = stage->consume.topic->link->row.id;
-        stage->refusal = pipe_redo_check_input(stage, false);
+        code = pipe_redo_check_input(stage, false, error);
+        stage->checked_input_id = code == WALRUS_OK ? stage->consume.topic->link->row.id : 0;
     }
     return code;
 }
@@ -153,9 +153,11 @@ int pipe_record_open(struct pipe_stage *stage, bool is_group_new)
     record->is_binding &= !is_group_new;
     if (stage->redoes && !record->is_redoing && (status = pipe_redo_check(stage, has_other_copy(consume))) != CLI_OK)
         return status;
-    status = pipe_redo_check_input(stage, stage->redoes || stage->is_changed || record->is_redoing || is_group_new);
-    if (status != CLI_OK)
-        return status;
+    const bool agrees = stage->redoes || stage->is_changed || record->is_redoing || is_group_new;
+    if (pipe_redo_check_input(stage, agrees, &error) != WALRUS_OK)
+        return consume_fail(consume, &error);
+    if (stage->refusal != CLI_OK)
+        return stage->refusal;
     if (differs && record->command != 0 && !stage->redoes && !record->is_redoing && !stage->is_changed &&
         (record->is_binding || has_other_copy(consume)))
         return cli_error(consume->cli, CLI_USAGE,

@@ -28,28 +28,27 @@ enum walrus_code pipe_redo_mark_output(struct pipe_stage *stage, struct walrus_e
     return WALRUS_OK;
 }
 
-int pipe_redo_check_input(struct pipe_stage *stage, bool agrees)
+enum walrus_code pipe_redo_check_input(struct pipe_stage *stage, bool agrees, struct walrus_error *error)
 {
-    struct consume *consume = &stage->consume;
+    const struct consume *consume = &stage->consume;
     struct pipe_record *record = &stage->record;
     struct pipe_value value = {0};
-    struct walrus_error error;
 
     pipe_name_mark(stage, &value, consume->names->name);
-    const enum walrus_code code = pipe_value_read(&value, &error);
+    const enum walrus_code code = pipe_value_read(&value, error);
     const uint64_t mark = pipe_record_parse(&value.stored).input_mark;
     pipe_value_free(&value);
-    if (code != WALRUS_OK && code != WALRUS_E_PERMISSION)
-        return consume_fail(consume, &error);
-    if (mark == 0 || mark == record->input_mark)
-        return CLI_OK;
-    if (!agrees && (record->has_succeeded || record->result_count > 0))
-        return cli_error(consume->cli, CLI_DATA,
-                         "another pipe has made '%s' again, so '%s' would get its lines twice; add --redo to replace "
-                         "'%s' too, or --changed to append them",
-                         consume->names->name, consume->output.name, consume->output.name);
-    record->input_mark = mark;
-    return CLI_OK;
+    if (code != WALRUS_OK || mark == 0 || mark == record->input_mark)
+        return code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
+    if (agrees || (!record->has_succeeded && record->result_count == 0))
+        record->input_mark = mark;
+    else
+        stage->refusal =
+            cli_error(consume->cli, CLI_DATA,
+                      "another pipe has made '%s' again, so '%s' would get its lines twice; add --redo to replace "
+                      "'%s' too, or --changed to append them",
+                      consume->names->name, consume->output.name, consume->output.name);
+    return WALRUS_OK;
 }
 
 int pipe_redo_check_output(struct pipe_stage *stage)

@@ -25,8 +25,11 @@ enum walrus_code pipe_redo_run(struct pipe_stage *stage, struct pipe_redo *progr
 
 enum walrus_code pipe_redo_mark_output(struct pipe_stage *stage, struct walrus_error *error);
 
-/* Refuses an input with another mark than that of stage->record, unless the user `agrees`. Otherwise notes the mark. */
-int pipe_redo_check_input(struct pipe_stage *stage, bool agrees);
+/*
+ * Refuses an input with another mark than that of stage->record, unless the user `agrees`. Otherwise notes the mark.
+ * A refusal sets stage->refusal.
+ */
+[[nodiscard]] enum walrus_code pipe_redo_check_input(struct pipe_stage *stage, bool agrees, struct walrus_error *error);
 
 /* Refuses to go on if the output was removed with its results. Call it before the output is opened. */
 int pipe_redo_check_output(struct pipe_stage *stage);
