@@ -17,6 +17,7 @@
 #include "fs/remote/listing_walk.h"
 #include "fs/views/view.h"
 #include "service/base/buffer.h"
+#include "service/base/own_topic.h"
 #include "service/core/handover.h"
 
 #define BRIEF_ITEMS_MAX 256
@@ -70,6 +71,7 @@ struct listing {
     struct open_directory *directory;
     const struct node *node;
     bool notes_kinds;
+    bool shows_own; /* walrus's own topics */
     bool out_of_memory;
 };
 
@@ -82,6 +84,9 @@ static int visit_node(const struct walrus_node *node, void *context)
                                      .group = listing->node->group,
                                      .group_id = listing->node->group_id};
     char joined[WALRUS_NAME_MAX + 1];
+    if (!listing->shows_own && type == S_IFREG && is_own_topic_in(listing->node->name, node->name)) {
+        return 0;
+    }
     if (listing->notes_kinds && type == S_IFDIR && name_join(listing->node, node->name, joined) == 0) {
         attributes_note_kind(joined, node->kind);
     }
@@ -116,7 +121,7 @@ static bool visit_view(unsigned number, const struct view *view, void *context)
 
 static int take_snapshot(struct fs *fs, const struct node *node, struct open_directory *directory)
 {
-    struct listing listing = {.directory = directory, .node = node, .notes_kinds = service_lookups_wait(fs->log)};
+    struct listing listing = {.directory = directory, .node = node, .notes_kinds = service_lookups_wait(fs->log), .shows_own = fs->options->show_control_files};
     struct walrus_error error;
     end_walks(directory);
     buffer_clear(&directory->items);

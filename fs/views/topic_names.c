@@ -20,6 +20,7 @@
 #include "fs/views/kinds.h"
 #include "fs/state/partition_names.h"
 #include "fs/views/view.h"
+#include "service/core/namespace_removal.h"
 #include "service/core/partition_guard.h"
 #include "service/core/retention_change.h"
 
@@ -205,7 +206,8 @@ static void note_final_deletion(struct fs *fs, const char *topic)
 static int remove_plain_namespace(struct request *request, const char *joined)
 {
     struct walrus_error error;
-    if (service_namespace_remove(request->fs->log, joined, &error) == WALRUS_OK) {
+    if (namespace_remove_with_own_topics(request->fs->log, joined, fuse_req_ctx(request->req)->uid, &error) ==
+        WALRUS_OK) {
         return 0;
     }
     int status = fs_errno(request->fs, &error);

@@ -42,4 +42,10 @@ static inline bool is_own_topic(const char *name)
     return strcmp(name, WALRUS_ANSWERS_TOPIC) == 0;
 }
 
+/* The same for a name in the listing of `directory`, which is "" for the root. */
+static inline bool is_own_topic_in(const char *directory, const char *name)
+{
+    return is_own_topic(name) && (directory[0] == '\0' || strcmp(name, WALRUS_ANSWERS_TOPIC) != 0);
+}
+
 #endif

@@ -14,6 +14,7 @@ service_sources += files(
   'last_consumers.c',
   'local.c',
   'mutation_codec.c',
+  'namespace_removal.c',
   'operation.c',
   'outcomes.c',
   'partition_guard.c',

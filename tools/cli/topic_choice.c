@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "service/base/own_topic.h"
 #include "service/report/topic_report.h"
 
 static void add_name(struct buffer *list, const char *name)
@@ -38,8 +39,10 @@ static enum walrus_code add_directory(struct topic_choice *choice, struct servic
     struct topic_names found;
     enum walrus_code code = topic_names_list(log, directory[0] != '\0' ? directory : NULL, &found, error);
 
-    for (size_t i = 0; code == WALRUS_OK && i < found.count; i++)
-        add_name(&choice->names, found.names[i]);
+    for (size_t i = 0; code == WALRUS_OK && i < found.count; i++) {
+        if (!is_own_topic(found.names[i]))
+            add_name(&choice->names, found.names[i]);
+    }
     topic_names_free(&found);
     return code;
 }

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/own_topic.h"
+#include "service/core/namespace_removal.h"
 #include "service/base/shell_word.h"
 #include "service/consumer/topic_users.h"
 #include "service/parse/topic_config.h"
@@ -22,6 +24,7 @@ struct ls {
     struct cli *cli;
     bool detailed;
     bool deleted;
+    bool shows_own;
     char *name_space; /* or NULL */
 };
 
@@ -32,11 +35,18 @@ static error_t parse_ls(int key, char *argument, struct argp_state *state)
     (void)argument;
     if (key == 'l')
         ls->detailed = true;
+    else if (key == 'a')
+        ls->shows_own = true;
     else if (key == KEY_DELETED)
         ls->deleted = true;
     else
         return ARGP_ERR_UNKNOWN;
     return 0;
+}
+
+static bool is_left_out(const struct ls *ls, const char *name)
+{
+    return !ls->shows_own && is_own_topic(name) && (ls->name_space == nullptr || strcmp(name, ls->name_space) != 0);
 }
 
 static int ls_topic(const char *name, struct topic_report *report, void *context)
@@ -49,6 +59,8 @@ static int ls_topic(const char *name, struct topic_report *report, void *context
     char last_entry[24] = "-";
     char sizes[2][SIZE_TEXT_MAX];
 
+    if (is_left_out(ls, name))
+        return 0;
     if (ls->cli->json) {
         out_json(&std_out, topic_report_json(name, report));
         return std_out.error;
@@ -70,8 +82,10 @@ static int ls_names(const struct ls *ls, struct service *log)
     enum walrus_code code = topic_names_list(log, ls->name_space, &names, &error);
     bool has_names = code == WALRUS_OK || error.system_errno == SERVICE_INCOMPLETE;
 
-    for (size_t i = 0; has_names && i < names.count && std_out.error == 0; i++)
-        out_printf(&std_out, "%s\n", names.names[i]);
+    for (size_t i = 0; has_names && i < names.count && std_out.error == 0; i++) {
+        if (!is_left_out(ls, names.names[i]))
+            out_printf(&std_out, "%s\n", names.names[i]);
+    }
     topic_names_free(&names);
     return code == WALRUS_OK ? CLI_OK : cli_fail(ls->cli, &error, NULL);
 }
@@ -122,6 +136,7 @@ static int run_topic_ls(struct cli *cli, int argc, char **argv)
 static const struct argp_option topic_ls_options[] = {
     {"long", 'l', NULL, 0,
      "also print entries, bytes, bytes on disk, the largest lag of any group, and the time of the last entry", 0},
+    {"all", 'a', nullptr, 0, "also list walrus's own topics, such as the record of a pipe and the answers of calls", 0},
     {"deleted", KEY_DELETED, NULL, 0,
      "list the deleted topics that `topic restore` can bring back, oldest first; with -l also their ids and expiry "
      "times",
@@ -507,7 +522,7 @@ static enum walrus_code remove_name(const struct cli *cli, struct service *log, 
     if (partitions_find(log, name_space, &found, error) == WALRUS_OK && found.is_directory)
         code = remove_topic(cli, log, name_space, error);
     else
-        code = service_namespace_remove(log, name_space, error);
+        code = namespace_remove_with_own_topics(log, name_space, 0, error);
     free(name_space);
     return code;
 }

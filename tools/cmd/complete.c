@@ -6,6 +6,7 @@
 
 #include <walrus/walrus_inspect.h>
 
+#include "service/base/own_topic.h"
 #include "service/base/escape.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cli/location.h"
@@ -219,7 +220,7 @@ static void offer_topics(struct offer *offer, const struct topic_names *names, b
         const char *name = names->names[i];
         size_t length = offered_length(strlen(offer->typed), name, spaces_only);
 
-        if (length == 0 || (length == last_length && strncmp(last, name, length) == 0))
+        if (length == 0 || is_own_topic(name) || (length == last_length && strncmp(last, name, length) == 0))
             continue;
         last = name;
         last_length = length;

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "service/base/own_topic.h"
 #include "service/partitions/partitions.h"
 #include "service/core/backend.h"
 #include "service/core/broker.h"
@@ -185,6 +186,8 @@ static int list_node(const struct walrus_node *node, void *context)
     /* Some clients fail on a whole reply if one name in it is not UTF-8. */
     if (length >= (int)sizeof topic.name ||
         utf8_valid_prefix((const uint8_t *)topic.name, (size_t)length) < (size_t)length)
+        return 0;
+    if (node->kind == WALRUS_NODE_TOPIC && is_own_topic(topic.name))
         return 0;
     describe(node, &topic);
     if (node->kind == WALRUS_NODE_TOPIC && node->created_ns == 0) {

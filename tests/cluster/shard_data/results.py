@@ -138,10 +138,11 @@ class OneCopy(Results):
         self.assertEqual(node.walrus("pipe", "--show-state", "uncounted", "counts"), "120\n")
         wait_until(lambda: len(insist(node, "cat", "counts").split()) == 30, "the results have arrived")
         self.assertEqual(sorted(map(int, insist(node, "cat", "counts").split())), list(range(4, 121, 4)))
-        states = sorted(path.read_text() for path in node.mount.glob("pipe:uncounted:counts.state*"))
+        states = sorted((node.mount / name).read_text() for name in node.walrus("topic", "ls", "--all").split()
+                        if name.startswith("pipe:uncounted:counts.state"))
         self.assertEqual(states, ["", "", "120\n"])
         node.walrus("pipe", "--reset-state", "uncounted", "counts")
-        self.assertNotIn("counts.state", node.walrus("topic", "ls"))
+        self.assertNotIn("counts.state", node.walrus("topic", "ls", "--all"))
 
     def test_target_is_down(self):
         """A worker that has opened its output goes on, and its results wait in transit."""

@@ -91,7 +91,7 @@ for mount in ./mnt mnt; do
         expect "walrus $command ${arguments//@/$mount}" "$code" "$(code_of walrus $command ${arguments//@/$mount})"
         grep 'read as a\|wal_files' said && fail "$command took a path for a name"
     done <<<"$TABLE"
-    expect "the topics after the rows with $mount" "back failed later pipe:t:piped.record piped results t" "$(walrus topic ls $mount | xargs)"
+    expect "the topics after the rows with $mount" "back failed later piped results t" "$(walrus topic ls $mount | xargs)"
 done
 if command -v script >/dev/null || leave_out "top, which needs script"; then
     TERM=xterm script -qec "'$WALRUS' top mnt" screen <<<q >/dev/null || grep -q 'without ncurses' screen || fail "top mnt"

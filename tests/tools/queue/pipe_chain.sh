@@ -1,5 +1,6 @@
 #!/bin/bash
-# A chain of pipes stays right when a stage is redone, a topic is rotated, or an output is removed.
+# A chain of pipes stays right when a stage is redone, a topic is rotated, or an output is removed. Its own
+# topics stay out of sight.
 # shellcheck source=tests/fs/lib.sh
 # shellcheck disable=SC2016 # the filters expand their own commands
 . "$(dirname "$0")/../../fs/lib.sh"
@@ -101,4 +102,37 @@ piped 0 web web-out cat
 has "2 3 4"
 piped 0 --redo web web-out sed s/^/a/
 has "a2 a3 a4"
+
+# ---- walrus's own topics ----
+piped 0 --state web counted sh -c 'cat; echo command= >"$WALRUS_STATE"'
+echo 1 | w produce calls
+w consume calls --exec cat >/dev/null
+w consume --follow -n 1 calls --exec 'echo command=' &
+echo 2 | w produce --wait calls >/dev/null
+wait $!
+own='^(pipe:|walrus-answers|named\.)'
+for name in pipe:web:counted.{record,state} pipe::clean.redone walrus-answers; do
+    w topic ls --all | grep -qxF "$name" || fail "topic ls --all lacks $name"
+    [ -s "mnt/$name" ] || fail "$name does not open by its name"
+done
+expect "a listing of the mount" "" "$(find mnt -printf '%P\n' | grep -E "$own")"
+expect "topic ls" "" "$(w topic ls | grep -E "$own")"
+expect "topic ls --json" "" "$(w topic ls --json | grep -E '"(pipe:[^"]*\.record|walrus-answers)"')"
+expect "a search" "" "$(w grep command= ./mnt)"
+expect "a search by name" "command=" "$(w grep command= pipe:web:counted.state)"
+w backup saved >/dev/null
+expect "a backup" "command=" "$(w -D saved pipe --show-state web counted)"
+for name in pipe.record notes.state my:tick answers; do
+    echo 1 >>"mnt/$name"
+    w topic ls | grep -qxF "$name" || fail "the user's topic $name is hidden"
+done
+
+# A pipe whose user may not write to the root keeps them beside its output.
+mkdir mnt/{one,two}
+touch mnt/{one,two}/{out,pipe:in:out.record}
+rmdir mnt/one 2>/dev/null && fail "a directory with a topic was removed"
+[ -e mnt/one/pipe:in:out.record ] || fail "a refused rmdir has removed the record"
+rm -r mnt/one || fail "rm -r"
+w topic rm two/out two >/dev/null 2>&1 || fail "topic rm of a directory"
+expect "what is left of them" "" "$(w topic ls --all | grep -E '^(one|two)/')"
 finish
