@@ -205,9 +205,6 @@ static void compare(const struct fs_options *options, const struct fs_options *f
     if (options->read_only != fresh->read_only) {
         add(changes->waiting, "ro");
     }
-    if (options->no_colocation != fresh->no_colocation) {
-        add(changes->waiting, "no_colocation");
-    }
     if (options->no_busy_poll != fresh->no_busy_poll) {
         add(changes->waiting, "no_busy_poll");
     }

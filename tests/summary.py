@@ -17,7 +17,6 @@ SUITE_PREFIX = re.compile(r"^\S+ (/ |- \w+:)")
 PARTIAL_SKIP = re.compile(r"^(skipped: |\[  SKIPPED \] |OK \(.*skipped=)")
 # The skips that --strict allows, as patterns for the test's name and for the reason that it prints.
 MAY_SKIP = [
-    ("^mount colocation", "no CPU is idle here|no colocation here"),
     ("^mount starved threads", "cannot starve"),  # needs two CPUs, SCHED_FIFO and a kernel that preempts itself
     ("^tools (peers, real|bench)", "none of the peers is installed|install-packages peers"),
     ("", r"needs Linux \d"),

@@ -144,9 +144,6 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 *-o no\_uring*
 	Never use io\_uring for the log's files.
 
-*-o no_colocation*, *colocation*=no
-	Never lower a thread's priority to share a busy caller's CPU.
-
 *-o no_busy_poll*, *busy_poll*=no
 	Never spin while waiting for the next request.
 

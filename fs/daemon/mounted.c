@@ -30,9 +30,7 @@
 
 int mounted_prepare(struct mounted *mounted, struct server *server, bool is_successor)
 {
-    *mounted = (struct mounted){.server = server,
-                                .mounter = {.fd = -1, .restore_threads = colocation_restore},
-                                .fs = {.options = server->options}};
+    *mounted = (struct mounted){.server = server, .mounter = {.fd = -1}, .fs = {.options = server->options}};
     int status = is_successor ? 0 : mounter_begin(&mounted->mounter, server->options);
     if (status != 0) {
         report("cannot start the process that mounts: %s", strerror(status));
@@ -215,13 +213,9 @@ bool mounted_run(struct mounted *mounted)
 {
     struct fs *fs = &mounted->fs;
     mount_watch_start(&mounted->watch, &fs->waitings, on_read_only, mounted->server);
-    if (!fs->options->no_colocation) {
-        colocation_start(&fs->transport.colocation, mounter_restore_threads, &mounted->mounter);
-    }
     reclaim_start(&mounted->reclaim, fs);
     int status = transport_run(&fs->transport);
     reclaim_stop(&mounted->reclaim);
-    colocation_stop(&fs->transport.colocation);
     mount_watch_stop(&mounted->watch);
     (void)judge(mounted, status);
     return status == EINTR;

@@ -19,12 +19,13 @@
 #define CONFIG_BYTES_MAX (1u << 20)
 #define OPTION_BYTES_MAX (2 * PATH_MAX)
 
-/* For mount(8) and the boot, or about things that this file system lacks: access times, links, mandatory locks. */
+/* For mount(8) and the boot, or about things that this file system lacks: access times, links, mandatory locks,
+ * and running on a caller's CPU. */
 static const char *const ignored[] = {
-    "defaults",   "auto",        "noauto",        "nofail",     "_netdev",    "user",       "nouser",
-    "users",      "owner",       "group",         "comment",    "relatime",   "norelatime", "diratime",
-    "nodiratime", "strictatime", "nostrictatime", "lazytime",   "nolazytime", "symfollow",  "nosymfollow",
-    "silent",     "loud",        "iversion",      "noiversion", "mand",       "nomand",     NULL};
+    "defaults",      "auto",     "noauto",     "nofail",     "_netdev",       "user",     "nouser",     "users",
+    "owner",         "group",    "comment",    "relatime",   "norelatime",    "diratime", "nodiratime", "strictatime",
+    "nostrictatime", "lazytime", "nolazytime", "symfollow",  "nosymfollow",   "silent",   "loud",       "iversion",
+    "noiversion",    "mand",     "nomand",     "colocation", "no_colocation", NULL};
 
 /* libfuse handles these. Its max_read would break the mount, and its io_uring would compete with our transport. */
 static const char *const for_libfuse[] = {"exec",    "suid",      "dev",        "atime",       "async",
@@ -105,7 +106,6 @@ void options_print_help(void)
           "    -o batch_io=KIND        how .batch commits are written: uring (default), or auto,\n"
           "                            which uses io_uring only where it is faster\n"
           "    -o no_uring             never use io_uring for the log's files\n"
-          "    -o no_colocation        do not serve a single busy program on that program's own CPU\n"
           "    -o no_busy_poll         never spin while waiting for the next request\n"
           "\n"
           "SIZE is like 64K or 1.5GiB, TIME like 500ms or 7d. Write a comma in a value as \\,\n"

@@ -28,13 +28,10 @@
 #define REMEMBERED_MS 3000
 #define LOOK_MS 20
 
-/* What it is told, each a byte. */
-enum order { ORDER_MOUNT, ORDER_RESTORE, ORDER_UNMOUNT, ORDER_END, ORDER_SPAWN };
+/* What it is told, each a byte. A mounter outlasts restarts, so other versions use these numbers too. */
+enum order { ORDER_MOUNT, ORDER_UNUSED, ORDER_UNMOUNT, ORDER_END, ORDER_SPAWN };
 
 #define SPAWN_FDS_MAX 3
-
-#define ANSWER_RESTORED 255 /* no exit code */
-#define RESTORE_MS 5000
 
 static bool give_order(const struct mounter *mounter, enum order order)
 {
@@ -169,7 +166,6 @@ static void see_it_die(const char *mountpoint)
 
 struct message {
     char order;
-    pid_t sender; /* as the kernel says */
     int fds[SPAWN_FDS_MAX];
     size_t fd_count;
 };
@@ -179,7 +175,7 @@ static bool receive_order(int fd, struct message *received)
 {
     union {
         struct cmsghdr header;
-        char bytes[CMSG_SPACE(sizeof(struct ucred)) + CMSG_SPACE(SPAWN_FDS_MAX * sizeof(int))];
+        char bytes[CMSG_SPACE(SPAWN_FDS_MAX * sizeof(int))];
     } control;
     struct iovec part = {&received->order, 1};
     struct msghdr message = {
@@ -189,11 +185,7 @@ static bool receive_order(int fd, struct message *received)
         return false;
     }
     for (struct cmsghdr *item = CMSG_FIRSTHDR(&message); item != NULL; item = CMSG_NXTHDR(&message, item)) {
-        if (item->cmsg_type == SCM_CREDENTIALS) {
-            struct ucred sender;
-            memcpy(&sender, CMSG_DATA(item), sizeof sender);
-            received->sender = sender.pid;
-        } else if (item->cmsg_type == SCM_RIGHTS && item->cmsg_len <= CMSG_LEN(sizeof received->fds)) {
+        if (item->cmsg_type == SCM_RIGHTS && item->cmsg_len <= CMSG_LEN(sizeof received->fds)) {
             received->fd_count = (item->cmsg_len - CMSG_LEN(0)) / sizeof(int);
             memcpy(received->fds, CMSG_DATA(item), received->fd_count * sizeof(int));
         }
@@ -205,17 +197,11 @@ static bool receive_order(int fd, struct message *received)
 static bool await_last_order(const struct mounter *mounter, const struct fs_options *options, char *order)
 {
     struct message message;
-    struct pollfd hangup = {.fd = mounter->fd};
     while (receive_order(mounter->fd, &message)) {
         *order = message.order;
         if (*order == ORDER_SPAWN) {
             spawn_successor(options, &(struct spawn_fds){message.fds[0], message.fds[1], message.fds[2]});
-        } else if (*order == ORDER_RESTORE) {
-            if (message.sender > 0 && poll(&hangup, 1, 0) == 0) { /* else the number may be somebody else's by now */
-                mounter->restore_threads(message.sender);
-            }
-            (void)answer_send(mounter->fd, ANSWER_RESTORED, -1);
-        } else {
+        } else if (*order != ORDER_UNUSED) {
             return true;
         }
         for (size_t i = 0; i < message.fd_count; i++) {
@@ -258,12 +244,11 @@ static void stand_by(const struct mounter *mounter, const struct fs_options *opt
 
 int mounter_begin(struct mounter *mounter, struct fs_options *options)
 {
-    const int on = 1;
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
         return errno;
     }
-    pid_t child = setsockopt(ends[1], SOL_SOCKET, SO_PASSCRED, &on, sizeof on) == 0 ? fork() : -1;
+    pid_t child = fork();
     if (child == 0) {
         setsid();
         signal(SIGHUP, SIG_IGN);
@@ -331,34 +316,10 @@ int mounter_mount(const struct mounter *mounter, struct fuse_session *session)
     return code == 0 && mounter_adopt(session, device_fd) != 0 ? EX_OSERR : code;
 }
 
-bool mounter_restore_threads(void *context)
-{
-    const struct mounter *mounter = context;
-    struct pollfd answer = {.fd = mounter->fd, .events = POLLIN};
-    int no_fd;
-    int ready = -1;
-    mounter->restore_threads(getpid()); /* by RLIMIT_NICE the daemon may itself */
-    if (give_order(mounter, ORDER_RESTORE)) {
-        do {
-            ready = poll(&answer, 1, RESTORE_MS); /* one that was stopped must not keep the log from being closed */
-        } while (ready < 0 && errno == EINTR);
-    }
-    return ready == 1 && answer_receive(mounter->fd, &no_fd) == ANSWER_RESTORED;
-}
-
-static bool await_unmount(const struct mounter *mounter)
-{
-    int no_fd;
-    int code;
-    do {
-        code = answer_receive(mounter->fd, &no_fd);
-    } while (code == ANSWER_RESTORED); /* which came too late */
-    return code >= 0;
-}
-
 void mounter_unmount_closed(const struct mounter *mounter)
 {
-    if (!give_order(mounter, ORDER_UNMOUNT) || !await_unmount(mounter)) {
+    int no_fd;
+    if (!give_order(mounter, ORDER_UNMOUNT) || answer_receive(mounter->fd, &no_fd) < 0) {
         report("cannot unmount: the walrus-mounter process has exited; run fusermount3 -u on the mount point");
     }
 }

@@ -4,8 +4,8 @@
  * So the daemon itself needs no right to do either: it has given up CAP_SYS_ADMIN, and is under Landlock, which forbids
  * both, before it reads the first byte of the log or of a client; and where fusermount3 does it, which is set-user-ID,
  * the daemon can do without that, too. The mounter takes single bytes, and does these two things, once each. In
- * between it gives the daemon's threads their normal priority back (colocation.h) and starts successors (spawn.h), for
- * which the daemon lacks the rights, too. A successor inherits the socket, so one mounter serves a mount for its life.
+ * between it starts successors (spawn.h), for which the daemon lacks the rights, too.
+ * A successor inherits the socket, so one mounter serves a mount for its life.
  * If the last daemon dies, the mounter ends the mount's connection (connection.h).
  */
 #ifndef WALRUSFS_MOUNTER_H
@@ -21,7 +21,6 @@
 struct mounter {
     int fd;
     pid_t process;                         /* 0 in a successor, whose child it is not */
-    void (*restore_threads)(pid_t daemon); /* gives a process's threads their normal priority back */
 };
 
 /* Gives the session the device of an existing mount. The session closes it. 0 or an errno. */
@@ -38,8 +37,8 @@ struct fuse_session *mounter_create_session(const struct fs_options *options, co
                                             void *context);
 
 /*
- * Makes the process, which may do all that the caller may now, and ends with the last daemon at the latest. Set
- * restore_threads first. options->guard is the mounter's from now on. 0 or an errno.
+ * Makes the process, which may do all that the caller may now, and ends with the last daemon at the latest.
+ * options->guard is the mounter's from now on. 0 or an errno.
  */
 int mounter_begin(struct mounter *mounter, struct fs_options *options);
 
@@ -51,9 +50,6 @@ int mounter_spawn(const struct mounter *mounter, const struct spawn_fds *fds);
 
 /* Has it mount; `session` then has the device. 0, or a sysexits code with a message reported. */
 int mounter_mount(const struct mounter *mounter, struct fuse_session *session);
-
-/* A colocation_restorer, whose context is the mounter. Between mounting and unmounting, by one thread at a time. */
-bool mounter_restore_threads(void *context);
 
 /* Closes the device, and has the mount taken away, lazily, unless the caller or the kernel says that it is gone. */
 void mounter_unmount(const struct mounter *mounter, struct fuse_session *session, bool is_gone);

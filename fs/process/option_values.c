@@ -21,7 +21,7 @@ static bool parse_flag(const char *text, void *field, struct walrus_error *error
     return walrus_boolean_parse(text, field, error) == WALRUS_OK;
 }
 
-/* For `colocation=no`, as .walrus/options shows the option no_colocation. */
+/* For `busy_poll=no`, as .walrus/options shows the option no_busy_poll. */
 static bool parse_opposite_flag(const char *text, void *field, struct walrus_error *error)
 {
     bool value = false;
@@ -230,10 +230,8 @@ static const struct option_rule {
     {"revive_limit", parse_count, AT(revive_limit)},
     {"revive_reset", parse_time_ms, AT(revive_reset_ms)},
     {"no_uring", parse_flag, AT(log.io_uring_disabled)},
-    {"no_colocation", parse_flag, AT(no_colocation)},
     {"no_busy_poll", parse_flag, AT(no_busy_poll)},
     {"close_waits", parse_flag, AT(close_waits)},
-    {"colocation", parse_opposite_flag, AT(no_colocation)},
     {"busy_poll", parse_opposite_flag, AT(no_busy_poll)},
     {"debug", parse_flag, AT(debug)},
 };

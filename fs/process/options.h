@@ -71,7 +71,6 @@ struct fs_options {
     uint64_t revive_limit; /* of crashes in a row */
     struct optional_number revive_reset_ms; /* a daemon that served for so long ends such a row */
     int keeper_fd; /* in the first daemon of a keeper (fs/revive/keeper.h); else -1 */
-    bool no_colocation;
     bool no_busy_poll;
     bool close_waits; /* even where that can block other processes: fs/views/late_close.h */
     bool foreground;

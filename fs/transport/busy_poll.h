@@ -2,8 +2,7 @@
  * busy_poll.h - the thread that reads /dev/fuse looks for the next request for a moment before it sleeps.
  *
  * A caller that comes back at once, as one does who writes or reads line after line, finds that thread asleep and its
- * CPU halted, and waking both takes several times as long as the request. Colocation (colocation.h) spares that on both
- * sides, but needs a right that ordinary users lack, and serves a lone caller only; this spares it on ours. It is what
+ * CPU halted, and waking both takes several times as long as the request. This spares it on our side. It is what
  * net.core.busy_poll does for sockets.
  *
  * Looking in vain wastes the CPU, and delays a caller who waits for that very one. So each time that nothing came,

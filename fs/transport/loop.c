@@ -42,11 +42,10 @@ static bool park(struct request *request)
 
 static void take_back(struct request *request);
 
-void loop_init(struct loop *loop, const struct request_host *host, loop_receive *receive,
-               struct colocation *colocation)
+void loop_init(struct loop *loop, const struct request_host *host, loop_receive *receive)
 {
     *loop = (struct loop){
-        .source = {host, park, take_back}, .receive = receive, .colocation = colocation, .server = {.follows = true}};
+        .source = {host, park, take_back}, .receive = receive};
     parked_init(&loop->parked);
     pthread_mutex_init(&loop->mutex, NULL);
     pthread_cond_init(&loop->returned, NULL);
@@ -145,7 +144,6 @@ static void take_back(struct request *request)
 
 static void process(struct loop *loop, struct request *request)
 {
-    colocation_note(loop->colocation, &loop->server, request->buffer.mem);
     request_note_activity(loop->source.host);
     memcpy(((struct device_request *)request)->head, request->buffer.mem, PARKED_BYTES_MAX);
     ((struct device_request *)request)->is_replayed = loop->replays;
@@ -175,8 +173,7 @@ int loop_step(struct loop *loop)
         if (loop->current == NULL) {
             loop->current = request_get(loop);
         }
-        /* Not on one CPU with the caller, who is there at once. */
-        if (loop->polls && !colocation_has_lease(&loop->server)) {
+        if (loop->polls) {
             poll_for_request(loop, device_fd);
         }
         loop->source.has_pending_ack = false;

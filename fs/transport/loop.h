@@ -10,7 +10,6 @@
 #include <stdint.h>
 
 #include "fs/transport/busy_poll.h"
-#include "fs/transport/colocation.h"
 #include "fs/transport/parked.h"
 #include "fs/transport/request.h"
 
@@ -20,7 +19,6 @@ typedef ssize_t loop_receive(int device_fd, void *buffer, size_t size);
 struct loop {
     struct request_source source; /* first */
     loop_receive *receive;
-    struct colocation *colocation;
     bool polls; /* looks for the next request for a moment before it sleeps */
     atomic_bool interrupted;
     struct parked parked;
@@ -28,7 +26,6 @@ struct loop {
     uint64_t received_count;
     struct busy_poll busy_poll;
     struct busy_poll ack_poll; /* across the sync of an `ack` */
-    struct colocation_server server;
     bool replays;                /* the next request comes from a predecessor, */
     uint64_t replayed_parked_ms; /* which parked it at this time; 0 if that is not known */
     pthread_mutex_t mutex;
@@ -40,8 +37,7 @@ struct loop {
     pthread_t thread;
 };
 
-void loop_init(struct loop *loop, const struct request_host *host, loop_receive *receive,
-               struct colocation *colocation);
+void loop_init(struct loop *loop, const struct request_host *host, loop_receive *receive);
 void loop_fini(struct loop *loop);
 
 /* Frees the requests that were taken back and are not in use again. Any thread. */

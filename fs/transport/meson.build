@@ -1,6 +1,5 @@
 fs_sources += files(
   'busy_poll.c',
-  'colocation.c',
   'expiry.c',
   'kernel_limits.c',
   'loop.c',

@@ -69,7 +69,7 @@ static loop_receive read_device;
 void transport_init(struct transport *transport, const struct request_host *host, const struct fs_options *options)
 {
     *transport = (struct transport){.host = *host, .options = options};
-    loop_init(&transport->loop, &transport->host, read_device, &transport->colocation);
+    loop_init(&transport->loop, &transport->host, read_device);
     the_transport = transport;
 }
 
@@ -92,7 +92,7 @@ int transport_prepare(struct transport *transport)
     }
     int status = EOPNOTSUPP;
     if (switched_on(transport)) {
-        status = uring_group_start(&transport->group, &transport->host, &transport->colocation);
+        status = uring_group_start(&transport->group, &transport->host);
         if (status != 0) {
             give_reason(transport, "io_uring", status);
         }

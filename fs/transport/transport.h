@@ -20,7 +20,6 @@
 #include <sys/types.h>
 
 #include "fs/process/options.h"
-#include "fs/transport/colocation.h"
 #include "fs/transport/kernel_limits.h"
 #include "fs/transport/loop.h"
 #include "fs/transport/request.h"
@@ -34,7 +33,6 @@ struct transport {
     struct request_host host;
     const struct fs_options *options;
     struct loop loop;
-    struct colocation colocation;
     bool prepared;    /* rings are there */
     bool active;      /* requests come by io_uring */
     char reason[160]; /* why they do not */

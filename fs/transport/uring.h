@@ -33,7 +33,6 @@
 #include "fs/transport/uring_answer.h"
 
 struct buffer;
-struct colocation;
 struct ring_entry;
 struct uring_nudge;
 struct uring_queue;
@@ -50,7 +49,6 @@ enum uring_stage {
 
 struct uring_group {
     struct request_source source;
-    struct colocation *colocation;
     atomic_int failure; /* errno with which the kernel refused an entry after the start; else 0 */
     struct uring_queue *queues;
     unsigned queue_count;
@@ -69,7 +67,7 @@ struct uring_group {
 };
 
 /* Makes rings and threads, and tries them. 0, or an errno with nothing left behind. */
-int uring_group_start(struct uring_group *group, const struct request_host *host, struct colocation *colocation);
+int uring_group_start(struct uring_group *group, const struct request_host *host);
 
 /*
  * Gives the kernel its first entries, and serves. To be called when INIT has been answered. An errno: no request will

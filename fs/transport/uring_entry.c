@@ -21,7 +21,6 @@ static size_t lay_out(struct ring_entry *entry)
     memcpy(&in, entry->header->in_out, sizeof in);
     size_t payload_bytes = entry->header->payload_bytes;
     size_t operation_bytes = in.len - sizeof in - payload_bytes;
-    colocation_note(entry->queue->group->colocation, &entry->queue->server, &in);
     entry->unique = in.unique;
     entry->commit_id = entry->header->commit_id;
     if (in.len < sizeof in + payload_bytes || operation_bytes > sizeof entry->header->operation ||

@@ -6,7 +6,6 @@
 
 #include <liburing.h>
 
-#include "fs/transport/colocation.h"
 #include "fs/transport/fuse_uring_abi.h"
 #include "fs/transport/request.h"
 #include "fs/transport/uring.h"
@@ -63,7 +62,6 @@ struct uring_queue {
     bool event_armed;
     bool disconnected; /* the kernel takes no entries any more */
     /* any thread */
-    struct colocation_server server;
     int event_fd;
     pthread_mutex_t mutex;
     struct ring_entry *answered; /* guarded by mutex */

@@ -160,12 +160,11 @@ static void end_threads(struct uring_group *group, unsigned started_count)
     pthread_mutex_destroy(&group->mutex);
 }
 
-int uring_group_start(struct uring_group *group, const struct request_host *host, struct colocation *colocation)
+int uring_group_start(struct uring_group *group, const struct request_host *host)
 {
     cpu_set_t mine;
     unsigned started_count = 0;
     *group = (struct uring_group){.source = {host, ring_entry_park, ring_entry_handled},
-                                  .colocation = colocation,
                                   .possible_cpus = possible_cpu_count()};
     pthread_mutex_init(&group->mutex, NULL);
     pthread_cond_init(&group->changed, NULL);

@@ -94,9 +94,6 @@ static int fill_options(struct request *request, const struct open_file *file, s
     buffer_printf(text, "nonblock=%s\n", nonblock[options->nonblock]);
     buffer_printf(text, "transport=%s\n", transports[options->transport]);
     buffer_printf(text, "transport_in_use=%s\n", transport);
-    const char *not_colocated = options->no_colocation ? "switched off" : fs->transport.colocation.reason;
-    buffer_printf(text, "colocation=%s\n", yes_or_no(not_colocated == NULL));
-    buffer_printf(text, "colocation_reason=%s\n", not_colocated != NULL ? not_colocated : "");
     buffer_printf(text, "busy_poll=%s\n", yes_or_no(!options->no_busy_poll && !fs->transport.active));
     buffer_printf(text, "close_waits=%s\n", yes_or_no(!fs->closes_late));
     buffer_printf(text, "sandbox=%s\n", sandboxes[options->sandbox]);

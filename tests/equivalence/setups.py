@@ -30,7 +30,7 @@ class Side(Cluster):
         self.configuration = self.root / "options"
         self.configuration.touch()
         self.flags += ["--cluster-key", self.key(), "--claim-timeout", "1h", "-o",
-                       f"allow_other,no_busy_poll,no_colocation,config={self.configuration}"]
+                       f"allow_other,no_busy_poll,config={self.configuration}"]
         if self.node_count:
             self.flags += sharded.FLAGS
             self.nodes = [self.prepare(number) for number in range(1, self.node_count + 1)]
@@ -90,7 +90,7 @@ class Side(Cluster):
         for name in ["root"] * self.is_remote + ["guest"] * (not self.is_reference):
             self.names += 1
             self.remotes[name] = RemoteMount(self, self.url, "allow_other", "transport=plain", "no_busy_poll",
-                                             "no_colocation", name=f"{name}-{self.names}",
+                                             name=f"{name}-{self.names}",
                                              credential_file=self.credential_of(name))
 
     def drain(self, node):

@@ -42,7 +42,7 @@ class Mount:
 
     def options(self, delay_ms):
         shape = self.shape
-        return (f"config=none,no_colocation,no_busy_poll,sync={shape.sync},undo={shape.undo},"
+        return (f"config=none,no_busy_poll,sync={shape.sync},undo={shape.undo},"
                 f"{real_disk.WAYS[shape.io]},free_bytes_min={shape.free_mib_min * MIB},"
                 f"compress={'off' if shape.compress == 'off' else 'on'},compress_delay={delay_ms}ms")
 

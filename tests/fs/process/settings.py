@@ -10,10 +10,10 @@ from support.plain_mount import MountTest, run_mount_tests
 
 # The lines of .walrus/options that describe the mount and cannot be set.
 FACTS = {"data_dir", "mountpoint", "backend_reason", "io_uring", "io_uring_reason", "batch_entries", "segment_bytes",
-         "block_bytes_max", "mark_bytes", "journal_bytes", "transport_in_use", "colocation_reason", "sandbox_in_force",
+         "block_bytes_max", "mark_bytes", "journal_bytes", "transport_in_use", "sandbox_in_force",
          "write_bytes_max"}
 UNUSUAL = ("sync=every:1.5s,consistency=at-least-once:77,retention=age:90min,undo=36h,undo_bytes=1.5M,backend=mmap,"
-           "topics_max=12,topic_bytes_max=3G,free_bytes_min=1K,nonblock=peek,no_colocation,no_busy_poll,sandbox=off,"
+           "topics_max=12,topic_bytes_max=3G,free_bytes_min=1K,nonblock=peek,no_busy_poll,sandbox=off,"
            "batch_bytes=2M,batch_io=auto,showctl,key=other")
 
 

@@ -7,7 +7,7 @@ strace -V >/dev/null 2>&1 || skip "no strace"
 # looks OPTION...: leaves in LOOKS how often the loop has looked during some writes.
 looks() {
     local i tracer
-    start -o transport=plain,no_colocation "$@"
+    start -o transport=plain "$@"
     strace -p "$(serving_process)" -e trace=poll,ppoll -o "$WORK/calls" 2>"$WORK/tracer" &
     tracer=$!
     until grep -qs attached "$WORK/tracer"; do

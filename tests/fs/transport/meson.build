@@ -8,15 +8,6 @@ mount_tests += {
 test('mount busy poll', bash, args: files('busy_poll.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=plain'],
   depends: walrusfs, suite: ['programs', 'threads'], timeout: 120)
 
-# These run alone, because they need an idle CPU.
-foreach transport : ['plain', 'uring']
-  test('mount colocation, ' + transport, bash, args: files('colocation.sh'),
-    env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=' + transport, 'WALRUS_TEST_ALONE=1'],
-    depends: walrusfs, suite: ['programs', 'threads', 'slow'], is_parallel: false, timeout: 120)
-endforeach
-
-test('mount colocation unit', executable('test_colocation', 'test_colocation.c', include_directories: test_includes,
-  dependencies: [fs_dep, cmocka]), suite: ['unit', 'threads', 'slow'], is_parallel: false, timeout: 120)
 test('mount busy poll unit', executable('test_busy_poll', 'test_busy_poll.c', '../../../fs/transport/busy_poll.c', include_directories: test_includes,
   c_args: ['-U_FORTIFY_SOURCE'], link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=poll'], dependencies: cmocka), suite: 'unit')
 test('mount kernel limits unit', executable('test_kernel_limits', 'test_kernel_limits.c', include_directories: test_includes,

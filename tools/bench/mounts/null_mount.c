@@ -155,13 +155,6 @@ static void on_ready(struct fs *fs)
     report("serving through %s", text);
 }
 
-static bool restore_threads(void *context)
-{
-    (void)context;
-    colocation_restore(getpid());
-    return true;
-}
-
 static void stop(void *transport)
 {
     transport_interrupt(transport);
@@ -172,14 +165,12 @@ static int serve_own(struct fs *fs)
     struct signal_watch watch;
     int status = signals_watch(&watch, stop, NULL, NULL, &fs->transport);
     if (status == 0) {
-        colocation_start(&fs->transport.colocation, restore_threads, NULL);
         status = transport_start(&fs->transport);
         if (status == 0) {
             on_ready(fs);
             status = transport_run(&fs->transport);
         }
         status = status == ESHUTDOWN || status == EINTR ? 0 : status;
-        colocation_stop(&fs->transport.colocation);
         transport_drain(&fs->transport);
         signals_unwatch(&watch);
     }
