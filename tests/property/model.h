@@ -120,6 +120,7 @@ struct model_group {
     bool has_stood; /* on a topic, from which it was removed */
     bool has_own;
     struct walrus_consistency own;
+    bool is_reader;
 };
 
 /* A batch over several topics that is not known durable: its parts are there, or none of them is. */

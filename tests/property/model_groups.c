@@ -181,12 +181,25 @@ static void configure_group(struct run *run, unsigned group)
     model->own = own;
 }
 
+static void change_kind(struct run *run, unsigned group)
+{
+    struct walrus_error error = {0};
+    const struct walrus_group_settings settings = {.is_reader = random_percent(&run->random, 70)};
+    if (!run->groups[group].exists)
+        return;
+    must(run, walrus_group_configure(run->log, group_names[group], &settings, WALRUS_SET_READER, &error), &error,
+         "change a group's kind");
+    run->groups[group].is_reader = settings.is_reader;
+}
+
 void change_group(struct run *run)
 {
     unsigned group = (unsigned)random_below(&run->random, GROUPS);
-    unsigned kind = (unsigned)random_below(&run->random, 10);
+    unsigned kind = (unsigned)random_below(&run->random, 14);
     note_limits(run);
-    if (kind < 6)
+    if (kind >= 10)
+        change_kind(run, group);
+    else if (kind < 6)
         make_group(run, group);
     else if (kind < 8)
         delete_group(run, group);
@@ -228,5 +241,9 @@ void check_groups(struct run *run)
     for (unsigned g = 0; g < GROUPS; g++) {
         if (listing.seen[g] != run->groups[g].exists)
             differ(run, "group '%s' is missing", group_names[g]);
+        struct walrus_group_settings settings;
+        if (walrus_group_find(run->log, group_names[g], nullptr, &settings, nullptr) == WALRUS_OK &&
+            settings.is_reader != run->groups[g].is_reader)
+            differ(run, "group '%s' is of the other kind", group_names[g]);
     }
 }

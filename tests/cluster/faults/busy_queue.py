@@ -14,7 +14,7 @@ MIB = 1 << 20
 JOB_BYTES = MIB // 4
 ROUND_JOBS = 16
 NOISE = hashlib.shake_128(b"").digest(JOB_BYTES * ROUND_JOBS).replace(b"\n", b" ")  # it does not compress
-NOTICE = "consumed entries and deleted topics now make room"
+NOTICE = "gives up entries that its workers have finished"
 
 
 @unittest.skipUnless(os.geteuid() == 0 and can_unshare("--mount"), "needs to mount file systems")
@@ -70,7 +70,14 @@ class ThreeNodes(SmallDisks):
         return cluster
 
     def test_no_append_fails(self):
-        self.run_through(self.found(100).nodes, ["jobs"], 5 * 100)
+        """Twenty queues need each other's last blocks. A log that a pipe has read keeps its lines."""
+        nodes = self.found(100).nodes
+        lines = (NOISE[:999] + b"\n") * 5000
+        with open(nodes[0].mount / "log", "ab") as log:
+            log.write(lines)
+        nodes[1].walrus("pipe", "-g", "search", "log", "hits", "sed", "d")
+        self.run_through(nodes, [f"jobs{number}" for number in range(20)], 5 * 100)
+        self.assertTrue((nodes[2].mount / "log").read_bytes() == lines, "the log has lost lines")
 
 
 class Shards(ThreeNodes):
