@@ -239,10 +239,13 @@ static void check_settings(struct run *run, const struct model_topic *topic, con
     bool inherits_retention = topic->retention.mode == WALRUS_RETAIN_INHERIT;
     const struct walrus_directory_settings wanted = settings_in_force(run, topic);
     const struct walrus_retention *retention = &wanted.retention;
+    /* A topic shows the default retention as the one that it comes to for workers. */
+    const enum walrus_retention_mode mode =
+        retention->mode == WALRUS_RETAIN_DEFAULT ? WALRUS_RETAIN_CONSUMED : retention->mode;
     if (info->sync_inherited != inherits_sync || info->retention_inherited != inherits_retention ||
         !same_sync(info->settings.sync, wanted.sync) || info->sync_directory != wanted.sync_directory ||
         info->retention_directory != wanted.retention_directory ||
-        info->settings.retention.mode != retention->mode || info->settings.retention.limit != retention->limit ||
+        info->settings.retention.mode != mode || info->settings.retention.limit != retention->limit ||
         info->settings.framing != topic->framing)
         differ(run, "%s: its settings are not those that were given", name_of(run, topic));
     struct walrus_topic_extras extras;

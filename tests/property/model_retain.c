@@ -69,6 +69,15 @@ static uint64_t consumed(const struct run *run, const struct model_topic *topic,
     return lowest == UINT64_MAX ? 0 : before_letters(topic, lowest, surely);
 }
 
+static bool has_worker(const struct run *run, const struct model_topic *topic)
+{
+    for (unsigned g = 0; g < GROUPS; g++) {
+        if (topic->cursors[g].exists && !run->groups[g].is_reader)
+            return true;
+    }
+    return false;
+}
+
 /* The last entry with at least so many bytes of the stream from its beginning to the end. */
 static uint64_t before_newest_bytes(const struct model_topic *topic, uint64_t bytes)
 {
@@ -112,6 +121,8 @@ static uint64_t policy_limit(const struct run *run, const struct model_topic *to
 {
     struct walrus_retention retention = in_force(run, topic);
     switch (retention.mode) {
+    case WALRUS_RETAIN_DEFAULT:
+        return has_worker(run, topic) ? consumed(run, topic, surely) : 0;
     case WALRUS_RETAIN_CONSUMED:
         return consumed(run, topic, surely);
     case WALRUS_RETAIN_BYTES:

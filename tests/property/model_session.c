@@ -18,6 +18,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <walrus/walrus_undo.h>
+
 #include "store/log/log.h"
 
 __attribute__((noreturn, format(printf, 2, 3))) void differ(struct run *run, const char *format, ...)
@@ -57,6 +59,7 @@ static void choose_options(struct run *run)
     static const enum walrus_sync_mode syncs[] = {WALRUS_SYNC_NONE, WALRUS_SYNC_NONE, WALRUS_SYNC_EVERY,
                                                   WALRUS_SYNC_EACH};
     static const struct walrus_retention retentions[] = {{WALRUS_RETAIN_CONSUMED, 0},
+                                                         {WALRUS_RETAIN_DEFAULT, 0},
                                                          {WALRUS_RETAIN_CONSUMED, 0},
                                                          {WALRUS_RETAIN_ALL, 0},
                                                          {WALRUS_RETAIN_BYTES, 300000},
@@ -64,7 +67,7 @@ static void choose_options(struct run *run)
     struct random_source *random = &run->random;
     run->options.sync = (struct walrus_sync_policy){syncs[random_below(random, 4)], 20};
     run->options.consistency = some_consistency(run);
-    run->options.retention = retentions[random_below(random, run->repeats ? 4 : 5)];
+    run->options.retention = retentions[random_below(random, run->repeats ? 5 : 6)];
     run->options.segment_bytes = (64u << 10) << random_below(random, 5);
     run->options.block_bytes_max = (4u << 10) << random_below(random, 5);
     run->options.mark_bytes = random_percent(random, 60) ? random_between(random, 4, 4000) << 10 : 0;
@@ -76,6 +79,9 @@ static void open_log(struct run *run)
     enum walrus_code code = run->disk ? log_open_on(memory_disk_open(run->disk), &run->options, &run->log, &error)
                                       : walrus_open(&run->options, &run->log, &error);
     must(run, code, &error, "open");
+    /* Without undo, the default retention frees at once all that a full disk could take. */
+    if (run->options.retention.mode == WALRUS_RETAIN_DEFAULT)
+        must(run, walrus_undo_configure(run->log, &(struct walrus_undo_settings){0}, &error), &error, "end undo");
 }
 
 /* ---- what an ending has left ---- */
