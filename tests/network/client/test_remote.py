@@ -632,7 +632,8 @@ class Failover(ThreeNodes):
         first, second, _ = self.nodes
         second.lead()
         remote = self.mount_with_one_address(first.port)
-        script = "import sys; f = open(sys.argv[1], 'ab', 0); f.write(b'half'); print(flush=True); input()"
+        script = ("import os, sys; f = open(sys.argv[1], 'ab', 0); f.write(b'half'); print(flush=True); "
+                  "sys.stdin.read(); os._exit(0)")
         second.walrus("topic", "create", "kept")
         second.walrus("topic", "config", "kept", "unfinished=drop")
         writers = [self.start(sys.executable, "-c", script, path, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -643,7 +644,7 @@ class Failover(ThreeNodes):
         for topic, setting in ("remote", "drop"), ("own", "drop"), ("kept", "append"):
             second.walrus("topic", "config", topic, f"unfinished={setting}")
         for writer in writers:
-            writer.kill()
+            writer.stdin.close()
         for writer in writers[:2]:
             writer.wait(PATIENCE_SECONDS)
         first.process.send_signal(signal.SIGCONT)

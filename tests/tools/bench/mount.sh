@@ -2,16 +2,16 @@
 # `walrus bench mount` runs its rows, and leaves nothing behind. What it measures is no test.
 . "$(dirname "$0")/../../fs/lib.sh"
 setup
-"$WALRUS" --json bench mount --runs=1 --duration=50ms --size=1M --dir="$WORK" --csv="$WORK/csv" write write10x1 echo colocation each10x1 \
+"$WALRUS" --json bench mount --runs=1 --duration=50ms --size=1M --dir="$WORK" --csv="$WORK/csv" write write10x1 echo busy-poll each10x1 \
     >"$WORK/out" || fail "bench mount"
-expect "rows and sides" 17 "$(wc -l <"$WORK/out")"
+expect "rows and sides" 16 "$(wc -l <"$WORK/out")"
 python3 - "$WORK/out" <<'PY' || fail "what it says"
 import json, sys
 for line in open(sys.argv[1]):
     row = json.loads(line)
     assert row['per_second'] > 0 and row['ratio'] > 0, row
 PY
-expect "rows of the CSV file" 18 "$(wc -l <"$WORK/csv")"
+expect "rows of the CSV file" 17 "$(wc -l <"$WORK/csv")"
 expect "walrus alone" 3 "$("$WALRUS" --json bench mount --peer=none --runs=1 --duration=10ms --size=1M --dir="$WORK" write each10x1 | wc -l)"
 expect "the sides that run commands" 4 "$("$WALRUS" --json bench mount --runs=1 --size=2K --dir="$WORK" commands commands-retries | wc -l)"
 seq 300 >"$WORK/lines"

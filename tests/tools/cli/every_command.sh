@@ -176,6 +176,8 @@ refused "-D mnt" walrus backup mnt copy
 
 # ---- no command guesses between two logs
 refused "add -D mnt" walrus topic create web
+mkdir apart
+expect "a folder without a mount" "0 wal_files" "$(cd apart && code_of walrus produce web </dev/null) $(cd apart && ls -d wal_*)"
 refused "--entry-key customer7" walrus -D data produce --key customer7 jobs </dev/null
 expect "stray logs" "" "$(ls -d wal_files data/customer7 2>/dev/null)"
 walrus -D data topic create --key customer7 jobs 2>/dev/null

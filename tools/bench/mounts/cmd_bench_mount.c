@@ -475,7 +475,7 @@ const struct command cmd_bench_mount = {
         "Does the same work through a walrus mount, a mount that only counts requests, and plain files. It prints the "
         "rates and their ratios.\v"
         "The rows, all by default: write, write10 and write10x1 (64-byte writes by one thread, by ten to ten topics, "
-        "by ten to one topic); echo (echo >> in a loop); colocation (one writer with other mount options); "
+        "by ten to one topic); echo (echo >> in a loop); busy-poll (one writer with and without it); "
         "each10x1 (ten "
         "writers with sync=each). These use sync=none unless they name another setting.\n\n"
         "Five more rows use the default settings: cat-drain (cat .drain against walrus consume); "
