@@ -14,7 +14,7 @@ import retention
 import rules
 import views
 import waiting_letters
-from plan import DELETING, LETTER_TOPICS, Step
+from plan import DELETING, LETTER_TOPICS, ROTATIONS, Step
 from rules import demand, has_failed
 from setups import REFERENCE, SETUPS, Side
 from support.checks import poll
@@ -189,9 +189,9 @@ class Pair:
         return result
 
     def predecessors(self, file):
-        """The topics that have lost the file's name by a rename."""
-        return [topic for topic in views.topics(self.reference)
-                if (file.opened_as, views.figures(self.reference, topic)["id"]) in self.former_names]
+        """The topics that have lost the file's name by a rotation."""
+        return [topic for topic in views.topics(self.reference) if ROTATIONS.get(file.opened_as) == topic
+                and (file.opened_as, views.figures(self.reference, topic)["id"]) in self.former_names]
 
     def grow_as_owner(self, step):
         """Checks the owner of the guest's new partitions, and then makes it that of the reference."""

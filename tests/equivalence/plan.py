@@ -16,6 +16,8 @@ Step = collections.namedtuple("Step", "kind user call arguments topic needs duri
 SUCCESS = "any success"
 
 PLAIN_TOPICS = ["a", "b", "c", "shop/x", "shop/y", "home/z"]
+ROTATIONS = {"a": "a.1", "b": "b-2027", "shop/x": "shop/x.1"}
+PLAIN_TOPICS += ROTATIONS.values()
 NAMESPACES = ["shop", "home"]
 LETTER_TOPICS = ["failed", "shop/failed", "home/failed"]
 GROUPS = ["g", "h", "k"]
@@ -513,7 +515,8 @@ def topic_rm(plan):
 
 @kind(8)
 def rename(plan):
-    words = ["topic", "rename", plan.topic(), plan.pick(PLAIN_TOPICS), *plan.pick([[], ["--replace"]])]
+    topic, other = plan.topic(), plan.pick(PLAIN_TOPICS)
+    words = ["topic", "rename", topic, plan.pick([other, ROTATIONS.get(topic, other)]), *plan.pick([[], ["--replace"]])]
     return command(plan.pick(["root", "root", "root", "guest", "app"]), words)
 
 
