@@ -43,8 +43,8 @@ int consume_fail(struct consume *consume, const struct walrus_error *error)
 {
     if (error->code == WALRUS_E_DELETED && give_up_deleted(consume))
         return CLI_OK;
-    if (error->code == WALRUS_E_DELETED && consume->has_retired && consume->lane->consumer == NULL)
-        consume->must_reopen = true;
+    if (error->code == WALRUS_E_DELETED && consume->phase == CONSUME_RETIRED && consume->lane->consumer == NULL)
+        consume_set_phase(consume, CONSUME_STALE);
     if (consume_awaits_space(consume, error))
         return CONSUME_ALONE;
     return consume_is_outage(consume, error) ? CONSUME_ALONE : cli_fail(consume->cli, error, hint_for(consume, error));
@@ -81,7 +81,7 @@ static int fail_open(struct consume *consume, const struct walrus_error *error)
     if (error->code == WALRUS_E_DELETED && give_up_deleted(consume))
         return CLI_OK;
     /* The topic has stayed open since its cursor failed, so its name may stand for a new topic by now. */
-    if (error->code == WALRUS_E_DELETED && consume->has_retired)
+    if (error->code == WALRUS_E_DELETED && consume->phase == CONSUME_RETIRED)
         return consume_fail(consume, error);
     if (error_is_outage(error) && consume_is_outage(consume, error))
         return CONSUME_ALONE;

@@ -276,7 +276,7 @@ static int outlast_outage(struct consume *consume)
 {
     struct walrus_error error = {0};
 
-    consume->has_retired = true;
+    consume_set_phase(consume, CONSUME_RETIRED);
     consume_jobs_retire_cursor(consume);
     enum walrus_code code = consume_jobs_wait(consume, CONSUME_ALONE_POLL_MS, &error);
     consume->round++;
@@ -326,7 +326,7 @@ static int take_all(struct consume *consume)
             awaits_delayed = awaits_delayed_jobs(consume);
         round = consume->round;
         status = take_or_wait(consume, awaits_delayed);
-        if (status == CONSUME_ALONE && consume->worker.busy_count > 0 && !consume->must_reopen)
+        if (status == CONSUME_ALONE && consume->worker.busy_count > 0 && consume->phase != CONSUME_STALE)
             status = outlast_outage(consume);
     }
     return status == DRAINED ? CLI_OK : status;
@@ -335,8 +335,10 @@ static int take_all(struct consume *consume)
 static int consume_all(struct consume *consume)
 {
     struct walrus_error error = {0};
-    int status = take_all(consume);
 
+    consume_set_phase(consume, CONSUME_TAKING);
+    int status = take_all(consume);
+    consume_set_phase(consume, CONSUME_FINISHING);
     /* Whatever has gone wrong, the running jobs may finish. Only the first failure is reported. */
     while (consume->worker.busy_count > 0) {
         if (consume_jobs_wait(consume, JOB_WAIT_MS, &error) != WALRUS_OK && status == CLI_OK)
@@ -406,12 +408,12 @@ static int consume_topics(struct consume *consume)
 {
     int status = CLI_OK;
 
-    consume->has_retired = consume->must_reopen = false;
     consume->is_replicated = consume->follow && cli_log_is_replica(consume->cli, consume->look.log);
     consume->on_cluster = outlasts_outages(consume) && consume->is_replicated;
     consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
     if (consume->pipe != NULL && (status = consume->pipe->begin(consume)) != CLI_OK)
         return status;
+    consume_set_phase(consume, CONSUME_OPENING);
     /* All topics first, so that a mistyped name leaves no cursor on the others. */
     status = consume_names_open(consume);
     if (status == CLI_OK && consume->output.name != NULL)
@@ -425,6 +427,7 @@ static int consume_topics(struct consume *consume)
     consume->round++;
     if (runs)
         status = consume_all(consume);
+    consume_set_phase(consume, CONSUME_CLOSED);
     for (struct consume_topic *topic = consume->topics; topic != NULL; topic = topic->next)
         status = consume_close_lanes(consume, topic, runs, status);
     worker_leave_log(&consume->worker);

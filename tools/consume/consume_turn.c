@@ -26,12 +26,33 @@
 #include <sys/param.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/outage.h"
 #include "service/core/mutation.h"
 #include "service/core/request.h"
 #include "tools/report/replay.h"
 
 #define READ_BYTES ((size_t)512 << 10)
+
+/* ---- phases ---- */
+
+#define TO(phase) (1U << (phase))
+
+static const unsigned next_phases[] = {
+    [CONSUME_CLOSED] = TO(CONSUME_OPENING),
+    [CONSUME_OPENING] = TO(CONSUME_TAKING) | TO(CONSUME_CLOSED),
+    [CONSUME_TAKING] = TO(CONSUME_RETIRED) | TO(CONSUME_FINISHING),
+    [CONSUME_RETIRED] = TO(CONSUME_RETIRED) | TO(CONSUME_STALE) | TO(CONSUME_FINISHING),
+    [CONSUME_STALE] = TO(CONSUME_FINISHING),
+    [CONSUME_FINISHING] = TO(CONSUME_CLOSED),
+};
+
+void consume_set_phase(struct consume *consume, enum consume_phase phase)
+{
+    INVARIANT((next_phases[consume->phase] & TO(phase)) != 0);
+    INVARIANT(phase != CONSUME_CLOSED || consume->worker.busy_count == 0);
+    consume->phase = phase;
+}
 
 /* ---- outages of a cluster ---- */
 
@@ -154,6 +175,7 @@ enum walrus_code consume_read(struct consume *consume, struct walrus_error *erro
     /* Each partition gets its share of -n. */
     uint64_t share = (consume->printing.count - 1) / consume->topic->set.found.count + 1;
 
+    INVARIANT(consume->phase == CONSUME_TAKING || consume->phase == CONSUME_RETIRED);
     if (share < limits.max_entries)
         limits.max_entries = (size_t)share;
     if (consume->peek)

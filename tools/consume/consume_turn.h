@@ -56,6 +56,16 @@ struct consume_limits {
     bool has_told; /* the user knows that jobs wait for the rate */
 };
 
+/* Where the loop is. The table in consume_turn.c has the changes. */
+enum consume_phase : uint8_t {
+    CONSUME_CLOSED,    /* no topic is open, so a follower may close the log and open it again */
+    CONSUME_OPENING,   /* the topics, the output and the cursors */
+    CONSUME_TAKING,    /* entries are taken, and jobs start */
+    CONSUME_RETIRED,   /* likewise, but a cursor has failed while jobs ran, and the topics have stayed open */
+    CONSUME_STALE,     /* one of them was deleted since, so no job starts until they are opened again */
+    CONSUME_FINISHING, /* the running jobs end, and are settled */
+};
+
 struct consume;
 
 /* What `walrus pipe` adds (tools/pipe), in the order of the calls. An int is an exit code, or CONSUME_ALONE. */
@@ -91,13 +101,12 @@ struct consume {
     bool has_consistency;
     struct walrus_consistency consistency;
 
+    enum consume_phase phase;
     bool on_cluster;              /* with --follow --served, a cluster node serves the log */
     bool is_replicated;           /* with --follow, the log may be a cluster's */
     bool acknowledges;            /* takes each batch, and acknowledges it once it is written */
     bool has_lost_read;           /* the daemon has died in a strict read, and may have moved the cursor */
     bool in_outage;               /* the user knows that it has no majority */
-    bool has_retired;             /* a cursor has failed while jobs ran, and the topics have stayed open */
-    bool must_reopen;             /* one of them was deleted, so no job starts until they are opened again */
     bool lacks_reports;           /* the server does not report on topics, or not to this user */
     struct name_chain *names;     /* one for each topic of the command line */
     struct consume_topic *topics; /* a list; an earlier one has priority */
@@ -123,6 +132,9 @@ struct consume {
     uint64_t taken;
     uint64_t last_ns; /* when the last entry came */
 };
+
+/* Aborts on a change that the table does not allow, or that would leave a job without its cursor. */
+void consume_set_phase(struct consume *consume, enum consume_phase phase);
 
 /* True once --timeout has passed without an entry. */
 bool consume_has_timed_out(const struct consume *consume);
