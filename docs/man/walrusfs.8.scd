@@ -97,7 +97,7 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	What reading a topic with O\_NONBLOCK does: consume (default), peek or off.
 
 *-o showctl*
-	List the control directories in the root. *grep -r* on the mount then consumes entries.
+	List the control directories in the root, and walrus's own topics. *grep -r* on the mount then consumes entries.
 
 *-o batch\_bytes*=_SIZE_
 	The largest batch (default 1G). One user may buffer this much plus 32M.

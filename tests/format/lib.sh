@@ -53,7 +53,7 @@ compare() {
     cp -r "$log" "$copy"
     # Behind what only a clean mark knows the command goes on with new entries; what is there is compared without it.
     [[ -z ${drop_mark:-} ]] || { rm "$copy/mark" && reader "$copy" --data >read.json; }
-    walrus -D "$copy" topic ls --json >listed.json
+    walrus -D "$copy" topic ls --all --json >listed.json
     # A partitioned topic is one line of that listing, while the reader names each partition.
     sed '/"partitions":/d' listed.json >topics.json
     sed -n 's/^{"topic":"\([^"]*\)".*"partitions":.*/\1/p' listed.json |

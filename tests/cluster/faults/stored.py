@@ -125,7 +125,9 @@ def steady(listed):
 
 def look(node):
     """What a node shows without changing anything."""
-    listed = steady(map(json.loads, node.walrus("topic", "ls", "--json").splitlines()))
+    # An older release lists all topics without that option.
+    options = ["--all"] if "--all" in run(node.program, "topic", "ls", "--help") else []
+    listed = steady(map(json.loads, node.walrus("topic", "ls", "--json", *options).splitlines()))
     names = sorted(name for topic in listed for name in partitions_of(topic))
     client = pathlib.Path(shutil.which(node.program)).parent / "client" / "walrus-cli"
     segments = json.loads(run(*node.enter, client, "--addr", f"127.0.0.1:{node.port}", "state", "shop/orders"))
