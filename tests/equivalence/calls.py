@@ -105,7 +105,11 @@ class Calls:
 
     def read_nonblocking(self, path):
         with Opened(self.at(path), os.O_RDONLY | os.O_NONBLOCK) as file:
-            return brief(read_to_end(file))
+            taken = read_to_end(file)
+        # Only the daemon that has served such a read refuses the first worker. A move of the cursor ends that.
+        if taken and not path.startswith("."):
+            self.write(f".cursor/{path}", "+0\n")
+        return brief(taken)
 
     def records(self, topic):
         with Opened(self.at(f".records/{topic}"), os.O_RDONLY) as file:
@@ -147,6 +151,8 @@ class Calls:
 
     def open(self, slot, view, group, topic):
         path = topic if view == "append" else view_path(view, group, topic)
+        if view == "work" and slot != 0:  # a worker that names no group may be refused
+            path = f".work/@{group}/{topic}"
         self.files[slot] = os.open(self.at(path), OPEN_FLAGS[view], 0o666)
 
     def put(self, slot, text):
