@@ -13,6 +13,7 @@
 #include "fs/transport/request.h"
 #include "fs/transport/requester.h"
 #include "fs/consuming/consuming.h"
+#include "fs/consuming/plain_readers.h"
 #include "service/base/clock.h"
 #include "service/core/handover.h"
 

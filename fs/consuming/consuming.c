@@ -10,42 +10,27 @@
 
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "fs/transport/uring_answer.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/mutation.h"
 
-static struct consumer_answer last_answer(void)
+struct service_topic *consuming_topic(const struct open_file *file)
 {
-    struct uring_answer answer = uring_last_answer();
-    return (struct consumer_answer){answer.entry, answer.number};
+    return follower_topic(file->consuming->follower);
 }
 
-static bool has_arrived(struct consumer_answer answer)
+enum walrus_code consuming_update_framing(struct open_file *file, enum read_mode mode, struct walrus_error *error)
 {
-    return uring_answer_has_arrived(&(struct uring_answer){answer.entry, answer.number});
-}
-
-static const struct consumer_transport ring_answers = {last_answer, has_arrived};
-
-struct consumer_config consuming_config(struct fs *fs, struct open_file *file, struct service_topic *topic,
-                                        uint64_t created_ns)
-{
-    return (struct consumer_config){.service = fs->log,
-                                    .topic = topic,
-                                    .topic_created_ns = fs->options->is_remote ? created_ns : 0,
-                                    .share = &file->share,
-                                    .transport = &ring_answers};
-}
-
-void consuming_close_consumer(struct fs *fs, struct open_file *file, const struct service_topic *topic)
-{
-    struct walrus_error error;
-    enum walrus_code code = (fs->abandoning ? consumer_abandon : consumer_close)(file->consuming->consumer, &error);
-    if (code != WALRUS_OK && code != WALRUS_E_DELETED) {
-        report("%s: cannot store the cursor, so entries may be delivered again: %s", service_topic_name(topic),
-               error.message);
+    struct walrus_topic_info info;
+    if (file->framing_is_final) {
+        return WALRUS_OK;
     }
+    enum walrus_code code = service_topic_info_with(consuming_topic(file), &info, mode, error);
+    /* A node describes a topic that it no longer has by its id alone. */
+    if (code == WALRUS_OK && info.created_ns != 0) {
+        open_file_keep_settings(file, &info);
+    }
+    return code;
 }
 
 void consuming_note(const struct fs *fs, const struct open_file *file, int error_number, const char *format, ...)
@@ -71,7 +56,7 @@ static void describe_missed(char text[ERROR_TEXT_BYTES], const char *group, cons
 /* Set while a file asks. The file writes that note itself, so that its opener can see it. */
 static _Thread_local bool file_asks;
 
-void consuming_note_missed(const struct fs *fs, const struct open_file *file, const struct service_topic *topic)
+void consuming_note_missed(const struct fs *fs, const struct open_file *file)
 {
     char text[ERROR_TEXT_BYTES];
     struct walrus_error error;
@@ -80,7 +65,7 @@ void consuming_note_missed(const struct fs *fs, const struct open_file *file, co
     enum walrus_code code = service_cursor_missed(consumer_cursor(file->consuming->consumer), &missed, &error);
     file_asks = false;
     if (code == WALRUS_OK && missed > 0) {
-        describe_missed(text, consumer_group(file->consuming->consumer), topic, missed);
+        describe_missed(text, consumer_group(file->consuming->consumer), consuming_topic(file), missed);
         consuming_note(fs, file, ERANGE, "%s", text);
     }
 }
@@ -140,12 +125,13 @@ static enum walrus_code peek_retained(struct open_file *file, size_t bytes, stru
 {
     const struct walrus_read_limits limits = {.max_bytes = bytes, .count_delimiters = true};
     struct consuming *consuming = file->consuming;
+    struct service_topic *topic = consuming_topic(file);
     struct walrus_position *position = &consuming->peek.position;
     struct walrus_topic_info info;
     for (;;) {
         enum walrus_code code =
-            consumer_peek(consuming->consumer, file->topic, &consuming->peek, &limits, &consuming->entries, error);
-        if (code != WALRUS_E_RANGE || service_topic_info(file->topic, &info, NULL) != WALRUS_OK ||
+            consumer_peek(consuming->consumer, topic, &consuming->peek, &limits, &consuming->entries, error);
+        if (code != WALRUS_E_RANGE || service_topic_info(topic, &info, NULL) != WALRUS_OK ||
             position->sequence >= info.first_sequence) {
             return code;
         }
@@ -164,11 +150,32 @@ static enum walrus_code read_peek(void *context, struct walrus_position *end, st
 
 enum walrus_code consuming_peek(struct open_file *file, size_t bytes, struct walrus_error *error)
 {
-    struct peek_read read = {file, bytes, file->consuming->peek};
-    enum walrus_code code =
-        topic_history_read(&file->history, file->topic, read.before.position, read_peek, &read, error);
-    if (code != WALRUS_OK) {
-        file->consuming->peek = read.before;
+    struct consuming *consuming = file->consuming;
+    for (;;) {
+        struct peek_read read = {file, bytes, consuming->peek};
+        enum walrus_code code =
+            topic_history_read(&file->history, consuming_topic(file), read.before.position, read_peek, &read, error);
+        if (code != WALRUS_OK) {
+            consuming->peek = read.before;
+        }
+        if (code != WALRUS_OK || consuming->entries.count > 0 || !follower_step(consuming->follower)) {
+            return code;
+        }
+        if ((code = consuming_begin_peek(file, error)) != WALRUS_OK) {
+            return code;
+        }
+    }
+}
+
+enum walrus_code consuming_begin_peek(struct open_file *file, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    file->consuming->peek = (struct consumer_peek){};
+    enum walrus_code code = consumer_peek_begin(file->consuming->consumer, &file->consuming->peek, error);
+    /* A turn to another topic has left the framing open. */
+    if (code == WALRUS_OK && !file->framing_is_final &&
+        (code = service_topic_info(consuming_topic(file), &info, error)) == WALRUS_OK) {
+        topic_history_begin(&file->history, &info);
     }
     return code;
 }

@@ -13,14 +13,13 @@
 #include <sys/uio.h>
 
 #include "fs/callers/consumers/take_hooks.h"
-#include "fs/consuming/plain_readers.h"
 #include "fs/consuming/read_pace.h"
-#include "service/consumer/consumer.h"
+#include "fs/state/access.h"
+#include "service/consumer/follower.h"
 
 struct fs;
 struct node;
 struct open_file;
-struct predecessors;
 struct request;
 
 /* What a file knows about the thread that read it last. Another thread starts anew, as does a new daemon. */
@@ -39,6 +38,17 @@ struct batch {
     size_t sent_bytes;
 };
 
+/* What one open file has taken from one topic (plain_readers.h). Zeroed, it has taken nothing. The file's lock guards
+ * it. */
+struct plain_reader {
+    uint64_t serial; /* a later reader has a higher one */
+    size_t place;    /* where the list had it last */
+    pid_t thread_id; /* of the first read */
+    char program[16];
+    uint64_t first; /* the lowest sequence; a job that comes again can lower it */
+    uint64_t end;   /* after the highest */
+};
+
 /* What a worker on .work has asked for; see worker_options.h. */
 struct worker_options {
     bool shows_metadata;
@@ -47,10 +57,15 @@ struct worker_options {
 };
 
 struct consuming {
-    struct predecessors *predecessors; /* NULL unless a rotation has left entries */
-    struct consumer *consumer;         /* constant without them */
-    struct walrus_entries entries;     /* the last ones that were taken */
-    size_t entries_bytes;              /* the memory of `entries` and `spare_entries`, as counted in the file's share */
+    struct fs *fs;
+    struct caller opener;          /* the kernel has checked only the file's own topic */
+    struct follower *follower;     /* of the name under which the file was opened */
+    struct consumer *consumer;     /* its active one, which a rotation changes */
+    struct group_share *waiters;   /* keeps file->waiting, if the file has joined that */
+    bool only_looks;               /* see struct consuming_use */
+    uint32_t source;               /* of its parked reads */
+    struct walrus_entries entries; /* the last ones that were taken */
+    size_t entries_bytes;          /* the memory of `entries` and `spare_entries`, as counted in the file's share */
 
     /* .consume and .drain */
     struct walrus_entries spare_entries; /* a take reads into these, so that finding none keeps the last entry */
@@ -66,6 +81,7 @@ struct consuming {
 
     struct worker_options options;
     bool take_waited;      /* the last job came after a commit or a sync */
+    bool is_known_worker;  /* the active topic has recorded a take of jobs by this file */
     uint32_t worker_pid;   /* the opener of a file that holds entries */
     uint64_t job_sequence; /* .work: of the last job that was taken; WALRUS_NO_JOB if a restart has dropped it */
 
@@ -77,12 +93,11 @@ struct consuming {
     bool piece_active;
 };
 
-/* What all consumers of the file have in common, for one on `topic`. */
-struct consumer_config consuming_config(struct fs *fs, struct open_file *file, struct service_topic *topic,
-                                        uint64_t created_ns);
+/* The topic of consuming->consumer, which is the file's own until a rotation. */
+struct service_topic *consuming_topic(const struct open_file *file);
 
-/* Closes consuming->consumer, which is of `topic`, and reports a failure. */
-void consuming_close_consumer(struct fs *fs, struct open_file *file, const struct service_topic *topic);
+/* As open_file_update_framing(), for that topic. */
+enum walrus_code consuming_update_framing(struct open_file *file, enum read_mode mode, struct walrus_error *error);
 
 /* A hook of struct file_kind. consuming_life.h has the others. */
 void consuming_unlocking(struct open_file *file);
@@ -92,7 +107,7 @@ __attribute__((format(printf, 4, 5))) void consuming_note(const struct fs *fs, c
                                                           int error_number, const char *format, ...);
 
 /* Reports entries that retention or a trim removed before the group got them. Call it after a take. May wait. */
-void consuming_note_missed(const struct fs *fs, const struct open_file *file, const struct service_topic *topic);
+void consuming_note_missed(const struct fs *fs, const struct open_file *file);
 
 /* Starts and stops noting the same for consumers outside the mount. consuming_listen() returns 0 or an errno. */
 int consuming_listen(struct fs *fs);
@@ -101,7 +116,10 @@ void consuming_unlisten(struct fs *fs);
 /* Call before taking entries. Returns ENOMEM, and notes it, if the file's user is over the buffer limit; else 0. */
 int consuming_check_share(struct fs *fs, struct open_file *file);
 
-/* As consumer_peek() at the file's place, but passes over entries that were freed. May wait. */
+/* Puts the file's place at the entry that the group gets next from the active topic. May wait. */
+enum walrus_code consuming_begin_peek(struct open_file *file, struct walrus_error *error);
+
+/* As consumer_peek() at the file's place, but passes over freed entries, and goes on to later topics. May wait. */
 enum walrus_code consuming_peek(struct open_file *file, size_t bytes, struct walrus_error *error);
 
 /* The length of `entries` with their delimiters, and a copy of these bytes. */

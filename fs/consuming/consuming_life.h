@@ -4,12 +4,22 @@
 
 #include "fs/consuming/consuming.h"
 
-/*
- * Gives the file a consumer of the group that `node` names (NULL: the default group), from `record` after a restart.
- * `worker` may be NULL. May wait. Returns 0 or an errno.
- */
-int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node, enum consumer_style style,
-                     const struct service_worker *worker, const struct handover_record *record);
+/* What a kind of file does with its consumer. */
+struct consuming_use {
+    enum consumer_style style;
+    bool waits;      /* it parks reads or polls */
+    bool only_looks; /* so the right to read a rotated topic is enough */
+    bool stays;      /* it ignores rotations */
+    struct service_worker worker;
+};
+
+/* Gives the file a follower for the group that `node` names (NULL: the default group). May wait. 0 or an errno. */
+int consuming_attach(struct request *request, struct open_file *file, const struct node *node,
+                     struct consuming_use use);
+
+/* The same from a saved record, which also has the worker. */
+int consuming_reattach(struct fs *fs, struct open_file *file, const struct node *node, struct consuming_use use,
+                       const struct handover_record *record);
 
 /* The hooks of struct file_kind for a kind that adds nothing else. */
 int consuming_open(struct request *request, struct open_file *file, const struct node *node);

@@ -4,6 +4,5 @@ fs_sources += files(
   'consuming_life.c',
   'nonblock_consumer.c',
   'plain_readers.c',
-  'predecessors.c',
   'read_pace.c',
 )

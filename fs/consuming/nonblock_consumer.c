@@ -1,5 +1,6 @@
 #include "fs/consuming/nonblock_consumer.h"
 
+#include "fs/consuming/consuming.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
@@ -13,6 +14,6 @@ void nonblock_consumer_note(const struct request *request, struct open_file *fil
     struct service_last_consumer consumer = {
         .pid = (uint32_t)fuse_req_ctx(request->req)->pid, .time_ns = realtime_ns(), .first_sequence = first_sequence};
     caller_name_of(request->req, consumer.program, sizeof consumer.program);
-    service_note_consumer(file->topic, NULL, &consumer);
+    service_note_consumer(consuming_topic(file), NULL, &consumer);
     file->consumer_is_noted = true;
 }

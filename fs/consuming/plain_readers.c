@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "fs/consuming/consuming.h"
-#include "fs/consuming/predecessors.h"
 #include "fs/state/open_file.h"
 #include "service/base/buffer.h"
 #include "service/base/escape.h"
@@ -57,7 +56,7 @@ static void publish(struct open_file *file)
     struct plain_reader *reader = &file->consuming->plain;
     pthread_mutex_lock(&list.mutex);
     if (reader->serial == 0 || list.places[reader->place].reader.serial != reader->serial) {
-        const struct topic_identity topic = predecessors_identity(file);
+        const struct topic_identity topic = follower_identity(file->consuming->follower);
         const char *group = consumer_group(file->consuming->consumer);
         reader->serial = ++list.last_serial;
         reader->place = choose_place_locked(&topic);

@@ -16,16 +16,6 @@
 struct buffer;
 struct open_file;
 
-/* What one open file has taken from one topic. Zeroed, it has taken nothing. The file's lock guards it. */
-struct plain_reader {
-    uint64_t serial; /* a later reader has a higher one */
-    size_t place;    /* where the list had it last */
-    pid_t thread_id; /* of the first read */
-    char program[16];
-    uint64_t first; /* the lowest sequence; a job that comes again can lower it */
-    uint64_t end;   /* after the highest */
-};
-
 /* A read by this thread has consumed `count` entries, which is at least one. */
 void plain_readers_took(struct open_file *file, pid_t thread_id, const struct walrus_entry *entries, size_t count);
 

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/consuming/consuming.h"
 #include "fs/callers/callers.h"
 #include "fs/ops/operations.h"
 #include "fs/state/open_files.h"
@@ -13,6 +14,7 @@
 #include "fs/views/kinds.h"
 #include "fs/inotify/notifier.h"
 #include "fs/views/view.h"
+#include "service/consumer/name_chain.h"
 #include "service/core/handover.h"
 
 static bool reply_stale(struct request *request, bool may_wait)
@@ -90,6 +92,20 @@ void fs_save_loss(bool is_directory, struct handover *state)
     }
 }
 
+/* A file that has followed a rotation goes on with its active topic, because its first one may be gone. */
+static void save_topic(const struct open_file *file, struct handover *state)
+{
+    struct topic_identity topic = {.id = file->topic_id, .created_ns = file->topic_created_ns};
+    if (file->consuming != NULL && file->consuming->follower != nullptr) {
+        topic = follower_identity(file->consuming->follower);
+    } else if (file->topic != NULL) {
+        topic.name = service_topic_name(file->topic);
+    }
+    handover_put_text(state, "topic", topic.name);
+    handover_put_number(state, "topic_id", topic.id);
+    handover_put_number(state, "topic_created", topic.created_ns);
+}
+
 void fs_save_file(struct open_file *file, bool is_lost, struct handover *state)
 {
     const char *kind = name_of_kind(file->kind);
@@ -107,11 +123,7 @@ void fs_save_file(struct open_file *file, bool is_lost, struct handover *state)
     handover_put_number(state, "uid", file->uid);
     handover_put_number(state, "writes", (file->uses & NODE_WRITES) != 0);
     handover_put_number(state, "reads", (file->uses & NODE_READS) != 0);
-    handover_put_text(state, "topic", file->topic != NULL ? service_topic_name(file->topic) : NULL);
-    handover_put_number(state, "topic_id", file->topic_id);
-    if (file->topic != NULL) {
-        handover_put_number(state, "topic_created", file->topic_created_ns);
-    }
+    save_topic(file, state);
     if ((file->uses & NODE_READS) != 0) {
         topic_history_save(&file->history, state);
         handover_put_number(state, "opener", (uint64_t)file->opener);
@@ -164,20 +176,46 @@ void fs_save(struct fs *fs, struct handover *state)
     error_list_save(fs->errors, state);
 }
 
+/* The topic that has the name, or else the one that had it last. */
+static enum walrus_code open_newest(struct fs *fs, const char *name, struct service_topic **topic,
+                                    struct walrus_error *error)
+{
+    struct name_chain chain = {.name = name, .since_ns = 1};
+    enum walrus_code code = chain_update(&chain, fs->log, error);
+    const struct chain_link *last = chain.links;
+    while (last != nullptr && last->next != nullptr) {
+        last = last->next;
+    }
+    if (code == WALRUS_OK && (last == nullptr || last->path[0] == '\0' || last->row.is_partitioned)) {
+        code = service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", name);
+    } else if (code == WALRUS_OK) {
+        code = service_topic_open(fs->log, last->path, 0, nullptr, topic, error);
+    }
+    chain_free(&chain);
+    return code;
+}
+
 /* ESTALE if the topic was deleted. */
 static int reopen_topic(struct fs *fs, struct open_file *file, const struct handover_record *record)
 {
-    const struct topic_identity wanted = {.id = handover_number(record, "topic_id"),
-                                          .created_ns = handover_number(record, "topic_created"),
-                                          .name = handover_text(record, "topic")};
+    struct topic_identity wanted = {.id = handover_number(record, "topic_id"),
+                                    .created_ns = handover_number(record, "topic_created"),
+                                    .name = handover_text(record, "topic")};
     struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     struct walrus_error error;
     if (wanted.name == NULL) {
         return 0;
     }
-    if (service_topic_reopen(fs->log, &wanted, &topic, READ_FRESH, &error) != WALRUS_OK ||
-        service_topic_info(topic, &info, &error) != WALRUS_OK) {
+    /* 0.3.0 names the topic of the saved consumer like this, and an answer must not reach another one. */
+    if (handover_number(record, "predecessor_id") != 0) {
+        wanted = (struct topic_identity){.id = handover_number(record, "predecessor_id"), .name = wanted.name};
+    }
+    enum walrus_code code = service_topic_reopen(fs->log, &wanted, &topic, READ_FRESH, &error);
+    if (code == WALRUS_E_DELETED && handover_number(record, "may_pass_deleted") != 0) {
+        code = open_newest(fs, handover_text(record, "followed_name"), &topic, &error);
+    }
+    if (code != WALRUS_OK || service_topic_info(topic, &info, &error) != WALRUS_OK) {
         service_topic_close(topic);
         return error.system_errno;
     }

@@ -121,6 +121,7 @@ struct file_key {
     uint64_t view;
     uint64_t group; /* 0: none named, else its id + 1 */
     uint64_t id;
+    uint64_t followed; /* a checksum of the followed name, or 0 */
 };
 
 /* A name that a topic got while it had nodes. Requests read it without the mutex, so it stays as long as its file. */
@@ -136,6 +137,7 @@ struct node_file {
     struct node_entry *named;   /* the one that the last lookup got, or NULL */
     struct node_entry *home;    /* the one that the name returns to, for the sake of inotify watches; or NULL */
     char *group;                /* NULL, or behind the name */
+    char *followed_name;        /* likewise */
     bool stored;                /* in the table; not once its id stands for something else */
     uint64_t created_ns;        /* of a topic; 0: unknown */
     const char *present_name;   /* `name`, or one of the later ones */

@@ -21,3 +21,8 @@ bool node_name_follow(struct fs *fs, const struct node *node, enum read_mode mod
     pthread_mutex_unlock(&table->mutex);
     return is_renamed;
 }
+
+const char *node_followed_name(const struct node *node)
+{
+    return node->file->followed_name;
+}

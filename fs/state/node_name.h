@@ -21,4 +21,10 @@ struct node;
 /* Gives the node its topic's present name. False if the topic is gone, or the log cannot tell. */
 bool node_name_follow(struct fs *fs, const struct node *node, enum read_mode mode);
 
+/*
+ * While no topic has a rotated name, a consuming view shows the last rotated topic under it. This is that name for such
+ * a node, and null for all others.
+ */
+const char *node_followed_name(const struct node *node);
+
 #endif

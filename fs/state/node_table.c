@@ -11,6 +11,7 @@
 #include "fs/revive/ledger.h"
 #include "fs/state/node_entry.h"
 #include "service/base/clock.h"
+#include "service/base/crc.h"
 
 /* Of an inode number: the view, the group, the id. */
 #define VIEW_SHIFT 56
@@ -25,8 +26,11 @@
 
 static struct file_key key_of(const struct node_place *place)
 {
-    return (struct file_key){
-        .view = place->view, .group = place->group != NULL ? place->group_id + 1 : 0, .id = place->id};
+    const char *followed = place->followed_name;
+    return (struct file_key){.view = place->view,
+                             .group = place->group != NULL ? place->group_id + 1 : 0,
+                             .id = place->id,
+                             .followed = followed != NULL ? crc64_sum(0, (const uint8_t *)followed, strlen(followed)) : 0};
 }
 
 uint64_t node_inode_number(const struct node_place *place)
@@ -91,7 +95,8 @@ static struct node_file *get_file_locked(struct node_table *table, const struct 
     }
     size_t name_size = strlen(place->name) + 1;
     size_t group_size = place->group != NULL ? strlen(place->group) + 1 : 0;
-    file = calloc(1, sizeof *file + name_size + group_size);
+    size_t followed_size = place->followed_name != NULL ? strlen(place->followed_name) + 1 : 0;
+    file = calloc(1, sizeof *file + name_size + group_size + followed_size);
     if (file == NULL) {
         return NULL;
     }
@@ -101,6 +106,9 @@ static struct node_file *get_file_locked(struct node_table *table, const struct 
     if (place->group != NULL) {
         file->group = file->name + name_size;
         memcpy(file->group, place->group, group_size);
+    }
+    if (place->followed_name != NULL) {
+        file->followed_name = memcpy(file->name + name_size + group_size, place->followed_name, followed_size);
     }
     file->stored = true;
     HASH_ADD(hh, table->files, key, sizeof file->key, file);

@@ -56,6 +56,7 @@ struct node_place {
     uint64_t id;
     uint64_t created_ns; /* of a topic; 0: unknown */
     const char *name;
+    const char *followed_name; /* see node_followed_name() */
     const char *group;
     uint64_t group_id;
     uint64_t base_offset;

@@ -26,6 +26,8 @@ struct waiting {
     struct waiting_poll *polls; /* that are to be told */
     unsigned server_count;      /* workers that serve it, with the one that `work` is queued for */
     unsigned width;             /* so many may serve at a time, and at least one */
+    uint32_t source;            /* of the first read that found the list idle */
+    bool is_mixed;              /* a read of another source has come since */
     bool is_queued;             /* `work` waits for a worker */
     uint64_t change_count;      /* goes up whenever there may be something new */
     int cancel_status;          /* 0: not cancelled */
@@ -122,10 +124,9 @@ static void add_server_locked(struct waiting *waiting)
     }
 }
 
-/* Serves the first read, with the mutex given up. False: it has found nothing, and waits on. */
-static bool serve_first_locked(struct waiting *waiting)
+/* Serves a read, with the mutex given up. False: it has found nothing, and waits on. */
+static bool serve_locked(struct waiting *waiting, struct waiting_read *read)
 {
-    struct waiting_read *read = waiting->reads;
     DL_DELETE(waiting->reads, read);
     read->queue = NULL;
     if (waiting->reads != NULL) {
@@ -140,6 +141,25 @@ static bool serve_first_locked(struct waiting *waiting)
     return !waits_on;
 }
 
+/* The first read that may find something, or null. */
+static struct waiting_read *find_hopeful_locked(const struct waiting *waiting)
+{
+    struct waiting_read *read = waiting->reads;
+    while (read != nullptr && waiting->change_count < read->empty_until) {
+        read = read->next;
+    }
+    return read;
+}
+
+static void note_empty_source_locked(struct waiting *waiting, uint32_t source, uint64_t change_count)
+{
+    for (struct waiting_read *read = waiting->reads; read != nullptr; read = read->next) {
+        if (read->source == source) {
+            read->empty_until = change_count + 1;
+        }
+    }
+}
+
 /*
  * A worker that finds nothing leaves, unless it is the last one and something has changed since it looked. Each of the
  * others makes the same check before it leaves, so no change is missed.
@@ -149,17 +169,20 @@ static void run(struct work *work)
     struct waiting *waiting = (struct waiting *)((char *)work - offsetof(struct waiting, work));
     pthread_mutex_lock(&waiting->mutex);
     waiting->is_queued = false;
-    while (waiting->reads != NULL) {
-        uint64_t change_count = waiting->change_count;
-        if (serve_first_locked(waiting)) {
+    for (struct waiting_read *read; (read = find_hopeful_locked(waiting)) != nullptr;) {
+        const uint64_t change_count = waiting->change_count;
+        const uint32_t source = read->source;
+        if (serve_locked(waiting, read)) {
             continue;
         }
         waiting->width = 0;
-        if (waiting->change_count == change_count || waiting->server_count > 1) {
+        if (waiting->is_mixed) {
+            note_empty_source_locked(waiting, source, change_count);
+        } else if (waiting->change_count == change_count || waiting->server_count > 1) {
             break;
         }
     }
-    if (waiting->reads == NULL) {
+    if (waiting->reads == NULL || waiting->is_mixed) {
         notify_polls_locked(waiting);
     }
     waiting->server_count--;
@@ -268,12 +291,8 @@ static void on_interrupt(fuse_req_t req, void *data)
     }
 }
 
-void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file)
-{
-    waiting_park_stat(waiting, request, file, &(struct stat){0});
-}
-
-void waiting_park_stat(struct waiting *waiting, struct request *request, struct open_file *file, const struct stat *st)
+static void park(struct waiting *waiting, struct request *request, struct open_file *file, const struct stat *st,
+                 uint32_t source)
 {
     struct waiting_read *read = calloc(1, sizeof *read);
     if (read == NULL || !request_park()) {
@@ -287,7 +306,8 @@ void waiting_park_stat(struct waiting *waiting, struct request *request, struct 
                                   .file = file,
                                   .offset = (uint64_t)request->offset,
                                   .size = request->size,
-                                  .stat = *st};
+                                  .stat = *st,
+                                  .source = source};
     /* Before it waits: afterwards it may be answered and gone at any moment. */
     fuse_req_interrupt_func(read->req, on_interrupt, read);
     pthread_mutex_lock(&waiting->mutex);
@@ -296,6 +316,11 @@ void waiting_park_stat(struct waiting *waiting, struct request *request, struct 
         status = EINTR;
     }
     if (status == 0) {
+        if (waiting->reads == nullptr && waiting->aside == nullptr && waiting->server_count == 0) {
+            waiting->source = source;
+            waiting->is_mixed = false;
+        }
+        waiting->is_mixed |= source != waiting->source;
         read->queue = &waiting->reads;
         DL_APPEND(waiting->reads, read);
         schedule_locked(waiting);
@@ -304,6 +329,16 @@ void waiting_park_stat(struct waiting *waiting, struct request *request, struct 
     if (status != 0) {
         waiting_answer(read, status, NULL, 0);
     }
+}
+
+void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file, uint32_t source)
+{
+    park(waiting, request, file, &(struct stat){0}, source);
+}
+
+void waiting_park_stat(struct waiting *waiting, struct request *request, struct open_file *file, const struct stat *st)
+{
+    park(waiting, request, file, st, 0);
 }
 
 void waiting_set_aside(struct waiting_read *read)

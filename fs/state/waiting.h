@@ -11,6 +11,9 @@
  * Where a take waits for a commit or a sync, several workers serve at once, so that the takes share it. Their number
  * grows with each job that is found (waiting_widen()), and falls back to one when a read finds nothing.
  *
+ * Reads that follow different names, or belong to different users, may get different entries after a rotation. They
+ * differ in their *source*, and a read that finds nothing stops only those of its own source.
+ *
  * A read that cannot use an entry for now is set aside, so that those after it get their turn.
  *
  * A read ends without being served when it is interrupted (EINTR) and when the session ends (waiting_cancel_all()).
@@ -50,6 +53,8 @@ struct waiting_read {
     struct stat stat; /* the answer, for waiting_park_stat(); else st_mode is 0 */
     /* private */
     struct waiting *waiting;
+    uint32_t source;
+    uint64_t empty_until; /* a read of its source has found nothing, which holds below this change_count */
     atomic_bool interrupted;
     struct waiting_read **queue; /* that it is in, or NULL; guarded by the waiting's mutex, as the next */
     struct waiting_read *prev;
@@ -100,7 +105,7 @@ struct fs *waiting_fs(const struct waiting *waiting);
 bool waiting_is_idle(struct waiting *waiting);
 
 /* The request, a read, will be answered by `serve`, now or later. */
-void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file);
+void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file, uint32_t source);
 
 /* The same for a GETATTR. However it ends, it gets the attributes in `stat`, because programs do not repeat stat(2). */
 void waiting_park_stat(struct waiting *waiting, struct request *request, struct open_file *file, const struct stat *st);

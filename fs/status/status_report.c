@@ -148,6 +148,7 @@ struct status_report *status_report_read(struct service *log, const atomic_bool 
     report->has_space = service_log_info_with(log, &report->info, READ_NO_WAIT, &error) == WALRUS_OK &&
                         service_space_info_with(log, &report->space, READ_NO_WAIT, &error) == WALRUS_OK;
     enum walrus_code code = topic_names_list(log, NULL, &report->names, &error);
+    topic_names_add_unfinished(log, READ_NO_WAIT, &report->names);
     report->has_left_out = code != WALRUS_OK;
     report->names.has_left_out = &report->has_left_out;
     report->topics = calloc(report->names.count + 1, sizeof *report->topics);

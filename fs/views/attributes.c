@@ -16,6 +16,7 @@
 #include "service/base/clock.h"
 #include "service/base/crc.h"
 #include "service/core/excerpts.h"
+#include "service/consumer/name_chain.h"
 
 #define PREFERRED_BYTES (128 << 10) /* where a read gives one entry, room for more only costs */
 #define NAMESPACE_TIMEOUT_S 1.0
@@ -331,6 +332,27 @@ void attributes_of_excerpt(struct fs *fs, const char *name, const struct topic_e
     fill_topic(fs, place, &info, st);
 }
 
+/*
+ * Finds a topic in which the group has entries left under a name that no topic has. `joined` gets the topic's name,
+ * and the wanted one after that.
+ */
+static int find_rotated(struct fs *fs, char joined[WALRUS_NAME_MAX + 1], struct node_place *place, struct stat *st)
+{
+    struct name_chain chain = {.name = joined, .group = place->group != NULL ? place->group : "default"};
+    const size_t wanted_size = strlen(joined) + 1;
+    (void)chain_update(&chain, fs->log, &(struct walrus_error){});
+    for (const struct chain_link *link = chain.links; link != nullptr; link = link->next) {
+        const size_t size = strlen(link->path) + 1;
+        if (!link->row.is_finished && size > 1 && size + wanted_size <= WALRUS_NAME_MAX + 1) {
+            place->followed_name = memmove(joined + size, joined, wanted_size);
+            memcpy(joined, link->path, size);
+            break;
+        }
+    }
+    chain_free(&chain);
+    return place->followed_name != nullptr ? find_in_tree(fs, NULL, place, st) : ENOENT;
+}
+
 int attributes_find(struct fs *fs, const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1],
                     struct node_place *place, struct stat *st)
 {
@@ -356,6 +378,7 @@ int attributes_find(struct fs *fs, const struct node *parent, const char *name, 
             note_bad_name(fs, name, status); /* the kernel looks a name up before it creates it, and stops here */
         }
         status = status == 0 ? find_in_tree(fs, NULL, place, st) : status;
+        status = status == ENOENT && view_of(parent)->follows_names ? find_rotated(fs, joined, place, st) : status;
     }
     return status == EINVAL ? ENOENT : status;
 }

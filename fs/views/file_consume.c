@@ -10,7 +10,6 @@
 #include "fs/state/open_files.h"
 #include "fs/consuming/nonblock_consumer.h"
 #include "fs/consuming/consuming_life.h"
-#include "fs/consuming/predecessors.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 
@@ -40,18 +39,37 @@ static void reply_piece(struct request *request, struct open_file *file)
     }
 }
 
-static enum walrus_code next_entries(struct request *request, struct open_file *file, struct walrus_error *error)
+static enum walrus_code take_fitting(void *context, bool *has_found, struct walrus_error *error)
 {
+    struct request *request = context;
+    struct open_file *file = open_file_of(request);
     struct consuming *consuming = file->consuming;
-    if (file->kind != &file_kind_nonblock) {
-        return consuming_peek(file, request->size, error);
+    enum walrus_code code = consuming_update_framing(file, READ_FRESH, error);
+    if (code != WALRUS_OK) {
+        return code;
     }
     const struct consumer_room room = {.bytes = request->size, .delimiter_length = file->delimiter_length};
-    enum walrus_code code = consumer_send_fitting(consuming->consumer, file->topic, room, &consuming->entries, error);
+    code = consumer_send_fitting(consuming->consumer, consuming_topic(file), room, &consuming->entries, error);
     if (consumer_is_sending(consuming->consumer)) {
         nonblock_consumer_note(request, file, consuming->entries.items[0].sequence);
     }
-    consuming_note_missed(request->fs, file, predecessors_topic(file));
+    consuming_note_missed(request->fs, file);
+    *has_found = consuming->entries.count > 0;
+    return code;
+}
+
+static enum walrus_code next_entries(struct request *request, struct open_file *file, struct walrus_error *error)
+{
+    const struct follower_attempt attempt = {.run = take_fitting, .context = request, .may_wait = true};
+    enum follower_result result;
+    if (file->kind != &file_kind_nonblock) {
+        enum walrus_code code = consuming_peek(file, request->size, error);
+        return code == WALRUS_OK ? consuming_update_framing(file, READ_FRESH, error) : code;
+    }
+    enum walrus_code code = follower_next(file->consuming->follower, &attempt, &result, error);
+    if (result != FOLLOWER_FOUND) {
+        file->consuming->entries.count = 0;
+    }
     return code;
 }
 
@@ -63,7 +81,7 @@ static int check_no_workers(const struct request *request, const struct open_fil
     if (file->kind != &file_kind_nonblock) {
         return 0;
     }
-    enum walrus_code code = service_cursor_find(file->topic, "default", &report, &error);
+    enum walrus_code code = service_cursor_find(consuming_topic(file), "default", &report, &error);
     if (code != WALRUS_OK) { /* the read deals with a topic that is deleted */
         return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED ? 0 : fs_errno(request->fs, &error);
     }
@@ -109,10 +127,7 @@ static bool handle_nonblock_read(struct request *request, bool may_wait)
     if (!may_wait || !open_file_lock_or_answer(request, true)) {
         return may_wait;
     }
-    struct walrus_error error;
-    if (open_file_update_framing(file, READ_FRESH, &error) != WALRUS_OK) {
-        fuse_reply_err(request->req, fs_errno(request->fs, &error));
-    } else if (file->consuming->piece_active) {
+    if (file->consuming->piece_active) {
         reply_piece(request, file);
     } else {
         reply_next(request, file);
@@ -124,12 +139,13 @@ static bool handle_nonblock_read(struct request *request, bool may_wait)
 static int open_nonblock(struct request *request, struct open_file *file, const struct node *node)
 {
     struct walrus_error error;
-    int status = consuming_open(request, file, node);
-    if (status == 0 && file->kind == &file_kind_nonblock_peek &&
-        consumer_peek_begin(file->consuming->consumer, &file->consuming->peek, &error) != WALRUS_OK) {
-        status = fs_errno(request->fs, &error);
+    const struct consuming_use use = {.style = CONSUMER_SHARES, .only_looks = file->kind == &file_kind_nonblock_peek};
+    int status = consuming_attach(request, file, node, use);
+    if (status != 0 || !use.only_looks) {
+        return status;
     }
-    return status;
+    (void)follower_rewind(file->consuming->follower);
+    return consuming_begin_peek(file, &error) == WALRUS_OK ? 0 : fs_errno(request->fs, &error);
 }
 
 const struct file_kind file_kind_nonblock = {

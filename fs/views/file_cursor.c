@@ -2,7 +2,7 @@
  * file_cursor.c - .cursor: where a group stands on a topic. Reading gives the sequence of the entry that comes next for
  * it; writing a place (offset_text.h) moves it there. +5 and -10 count from where it stands. One write(2) is one move,
  * durable when it returns, and carries its errno: ERANGE for a place before the first retained entry or behind the end,
- * never a place nearby instead.
+ * never a place nearby instead. A move to the end or to a time also passes what the group has left in rotated topics.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +14,6 @@
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/consuming/consuming_life.h"
-#include "fs/consuming/predecessors.h"
 #include "service/parse/offset_text.h"
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
@@ -47,9 +46,11 @@ static int fill_cursor(struct request *request, const struct open_file *file, st
 
 static int open_cursor(struct request *request, struct open_file *file, const struct node *node)
 {
-    int status = consuming_open(request, file, node);
+    const struct consuming_use use = {.style = CONSUMER_SHARES,
+                                      .stays = (request->file_info.flags & O_ACCMODE) == O_RDONLY};
+    int status = consuming_attach(request, file, node, use);
     /* A group with Kafka members gives out no handles, but a reader can do without one. */
-    if (status == EBUSY && (request->file_info.flags & O_ACCMODE) == O_RDONLY) {
+    if (status == EBUSY && use.stays) {
         consuming_close(request->fs, file);
         status = 0;
     }
@@ -185,6 +186,29 @@ static void note_warning(const char *text, void *request)
     fs_note_refusal(request, ECANCELED, text);
 }
 
+struct passing {
+    struct request *request;
+    struct offset offset;
+};
+
+static enum walrus_code pass_rotated(void *context, struct consumer *consumer, struct service_topic *topic,
+                                     struct walrus_error *error)
+{
+    const struct passing *passing = context;
+    struct cursor_move move = {.topic = topic, .group = consumer_group(consumer)};
+    consumer_lock(consumer);
+    enum walrus_code code = cursor_move_plan_pass(consumer_cursor(consumer), &passing->offset, &move, error);
+    const bool passes = code == WALRUS_OK && move.to > move.from;
+    if (passes) {
+        code = consumer_move_locked(consumer, &move, error);
+    }
+    consumer_unlock(consumer);
+    if (passes && code == WALRUS_OK) {
+        cursor_move_warn(&move, note_warning, passing->request);
+    }
+    return code;
+}
+
 static int move_cursor(struct request *request, struct open_file *file)
 {
     struct fs *fs = request->fs;
@@ -208,7 +232,7 @@ static int move_cursor(struct request *request, struct open_file *file)
         status = fs_errno(fs, &error);
     }
     if (status == 0) {
-        consuming_note_missed(fs, file, predecessors_topic(file));
+        consuming_note_missed(fs, file);
     }
     consumer_unlock(file->consuming->consumer);
     if (status == 0) {
@@ -216,6 +240,10 @@ static int move_cursor(struct request *request, struct open_file *file)
     }
     if (status == ERANGE) {
         note_range(request, file->topic);
+    }
+    struct passing passing = {request, offset};
+    if (status == 0 && follower_visit_rotated(file->consuming->follower, pass_rotated, &passing, &error) != WALRUS_OK) {
+        status = fs_errno(fs, &error);
     }
     return status;
 }

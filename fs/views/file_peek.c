@@ -2,8 +2,9 @@
  * file_peek.c - .peek: the entries that the group gets next. It consumes nothing.
  *
  * Usually these are all entries from one place on, and the file is a replay from there. If entries were given back,
- * held or acknowledged ones may lie in between, and entries with metadata may be due later. The file then shows one
- * window of whole entries after the other. A read before the window starts again at the group's next entry.
+ * held or acknowledged ones may lie in between, and entries with metadata may be due later. After a rotation, the
+ * entries lie in several topics. The file then shows one window of whole entries after the other. A read before the
+ * window starts again at the group's next entry.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -49,14 +50,18 @@ static int move_window(struct fs *fs, struct open_file *file, uint64_t offset)
     int status = 0;
     if (offset < window->start) {
         consuming->peek = (struct consumer_peek){0};
+        if (follower_rewind(consuming->follower) && consuming_begin_peek(file, &error) != WALRUS_OK) {
+            return fs_errno(fs, &error);
+        }
         window->start = window->length = 0;
     }
     for (bool has_more = true; status == 0 && has_more && offset - window->start >= window->length;) {
         const struct consumer_peek before = consuming->peek;
+        const struct consumer *consumer = consuming->consumer;
         window->start += window->length;
         window->length = 0;
         status = consuming_peek(file, WINDOW_BYTES, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);
-        if (status == 0 && open_file_update_framing(file, READ_FRESH, &error) != WALRUS_OK) {
+        if (status == 0 && consuming_update_framing(file, READ_FRESH, &error) != WALRUS_OK) {
             status = fs_errno(fs, &error);
         }
         has_more = consuming->entries.count > 0;
@@ -66,7 +71,7 @@ static int move_window(struct fs *fs, struct open_file *file, uint64_t offset)
         if (status == 0) {
             consuming_show_all(file, &file->consuming->entries, (char *)window->bytes);
         } else {
-            consuming->peek = before;
+            consuming->peek = consuming->consumer == consumer ? before : (struct consumer_peek){0};
         }
     }
     walrus_entries_free(&consuming->entries);
@@ -120,17 +125,22 @@ static int peek_open(struct request *request, struct open_file *file, const stru
 {
     struct walrus_error error;
     struct walrus_position position;
-    int status = consuming_open(request, file, node);
+    int status =
+        consuming_attach(request, file, node, (struct consuming_use){.style = CONSUMER_SHARES, .only_looks = true});
     if (status != 0) {
         return status;
     }
-    struct consumer_peek *peek = &file->consuming->peek;
-    if (consumer_peek_begin(file->consuming->consumer, peek, &error) != WALRUS_OK ||
-        file_topic_seek(file, peek->position.sequence, &position, &error) != WALRUS_OK) {
+    const struct consumer_peek *peek = &file->consuming->peek;
+    const bool is_one_topic =
+        !follower_rewind(file->consuming->follower) && !follower_is_in_former(file->consuming->follower);
+    if (consuming_begin_peek(file, &error) != WALRUS_OK ||
+        (is_one_topic && file_topic_seek(file, peek->position.sequence, &position, &error) != WALRUS_OK)) {
         return fs_errno(request->fs, &error);
     }
-    file->base_offset = position.offset;
-    if (peek->run.end == UINT64_MAX && !begins_with_metadata(file, position)) {
+    if (is_one_topic) {
+        file->base_offset = position.offset;
+    }
+    if (is_one_topic && peek->run.end == UINT64_MAX && !begins_with_metadata(file, position)) {
         return 0;
     }
     file->state = calloc(1, sizeof(struct window));

@@ -16,7 +16,7 @@
  * When nothing is there, .drain ends; the others wait (waiting.h), or with O_NONBLOCK say EAGAIN. A topic that is
  * deleted ends all of them, once its entries are read.
  *
- * After a rotation, what the group has left under the name comes first (predecessors.h).
+ * The file follows the name under which it was opened through rotations (service/consumer/follower.h).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -28,7 +28,6 @@
 #include "fs/state/fs_state.h"
 #include "fs/state/open_files.h"
 #include "fs/consuming/consuming_life.h"
-#include "fs/consuming/predecessors.h"
 #include "fs/views/held_entries.h"
 #include "fs/views/worker_options.h"
 #include "fs/transport/request.h"
@@ -44,9 +43,6 @@
 /* The most bytes of jobs that are copied in order to reply without the lock. */
 #define COPIED_BYTES 16384
 
-/* Of one read, from a topic to another. More would mean that the log's answers do not settle. */
-#define MOVES_MAX 1000
-
 /* What a read gets. */
 struct part {
     struct iovec parts[2];
@@ -56,18 +52,6 @@ struct part {
 /* Neither an errno nor success. */
 #define NOTHING_THERE (-1)
 #define NOT_AT_HAND (-2) /* a worker may wait for it */
-
-static int status_at_end(const struct fs *fs, const struct open_file *file, enum read_mode mode)
-{
-    struct walrus_topic_info info;
-    struct walrus_error error;
-    enum walrus_code code = service_topic_info_with(file->topic, &info, mode, &error);
-    if (code != WALRUS_OK) {
-        /* After a move of its shard or a catch-up, the handle may not find a deleted topic at all. */
-        return code == WALRUS_E_DELETED ? 0 : fs_errno(fs, &error);
-    }
-    return info.deleted ? 0 : NOTHING_THERE;
-}
 
 static bool holds_entries(const struct open_file *file)
 {
@@ -102,35 +86,21 @@ static enum walrus_code take_one(struct fs *fs, struct open_file *file, struct t
     return cat_batch_take(fs, file, read, entries, error);
 }
 
-/* As take_one(), from the topic of the name that comes first. */
-static enum walrus_code take_by_name(struct fs *fs, struct open_file *file, struct take_read read,
-                                     struct walrus_entries *entries, struct walrus_error *error)
+struct taking {
+    struct fs *fs;
+    struct open_file *file;
+    struct take_read read;
+};
+
+static enum walrus_code take_from_topic(void *context, bool *has_found, struct walrus_error *error)
 {
-    bool has_moved = true;
-    bool has_stayed = false;
-    enum walrus_code code = WALRUS_OK;
-    if (predecessors_topic(file) == file->topic) {
-        code = read.may_wait ? predecessors_advance(fs, file, &has_moved, error) : WALRUS_E_WOULD_BLOCK;
+    const struct taking *taking = context;
+    struct walrus_entries *entries = &taking->file->consuming->spare_entries;
+    enum walrus_code code = take_one(taking->fs, taking->file, taking->read, entries, error);
+    if (code == WALRUS_OK && taking->read.may_wait) {
+        consuming_note_missed(taking->fs, taking->file);
     }
-    for (int moves = 0; code == WALRUS_OK; moves++) {
-        code = take_one(fs, file, read, entries, error);
-        const bool is_exhausted = code == WALRUS_OK ? entries->count == 0 : code == WALRUS_E_DELETED;
-        if (!is_exhausted || predecessors_topic(file) == file->topic || moves == MOVES_MAX) {
-            break;
-        }
-        if (!read.may_wait) {
-            return WALRUS_E_WOULD_BLOCK;
-        }
-        /* It still comes first, though it has nothing: a later job may have to wait for one that runs there. */
-        if (has_stayed && code == WALRUS_OK) {
-            break;
-        }
-        if (code == WALRUS_E_DELETED) {
-            predecessors_leave(fs, file);
-        }
-        code = predecessors_advance(fs, file, &has_moved, error);
-        has_stayed = !has_moved;
-    }
+    *has_found = entries->count > 0;
     return code;
 }
 
@@ -142,28 +112,26 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, str
 {
     struct walrus_error error;
     struct walrus_entries *next = &file->consuming->spare_entries;
+    struct taking taking = {fs, file, read};
+    const struct follower_attempt attempt = {
+        .run = take_from_topic, .context = &taking, .may_wait = read.may_wait, .checks_end = true, .mode = read.mode};
     *taken = false;
     int status = consuming_check_share(fs, file);
     if (status != 0) {
         return status;
     }
     do {
-        enum walrus_code code = (file->consuming->predecessors != NULL ? take_by_name : take_one)(fs, file, read, next, &error);
-        if (code == WALRUS_E_DELETED && status_at_end(fs, file, read.mode) == 0) {
-            return 0; /* a cluster closes the cursors of a deleted topic */
-        }
+        enum follower_result result;
+        enum walrus_code code = follower_next(file->consuming->follower, &attempt, &result, &error);
         if (code != WALRUS_OK) {
             return code == WALRUS_E_WOULD_BLOCK && !read.may_wait ? NOT_AT_HAND : fs_errno(fs, &error);
         }
-        if (read.may_wait) {
-            consuming_note_missed(fs, file, predecessors_topic(file));
-        }
-        if (next->count == 0) {
-            return status_at_end(fs, file, read.mode);
+        if (result != FOLLOWER_FOUND) {
+            return result == FOLLOWER_ENDED ? 0 : NOTHING_THERE;
         }
         file->consuming->job_sequence = next->items[0].sequence;
-        if (!file->framing_is_final) {
-            open_file_refresh_settings(file, read.mode); /* the entry is taken, so a failure would lose it */
+        if (consuming_update_framing(file, read.mode, nullptr) != WALRUS_OK) {
+            (void)consuming_update_framing(file, READ_NO_WAIT, nullptr); /* a failure would lose the taken entry */
         }
         if (file->kind->is_stream && worker_options_join(file, next, read.size, &error) != WALRUS_OK) {
             return fs_errno(fs, &error);
@@ -327,7 +295,7 @@ static void complete_read(struct request *request)
     }
     open_file_unlock(file);
     if (status == NOTHING_THERE && may_block(request, file)) {
-        waiting_park_read(file->waiting, request, file);
+        waiting_park_read(file->waiting, request, file, file->consuming->source);
     } else if (status == NOTHING_THERE) {
         request_defer(request, handle_read);
     }
@@ -382,7 +350,7 @@ static bool handle_read(struct request *request, bool may_wait)
     open_file_unlock(file);
     if (!done && waits_for_entries) {
         /* All those that may have to wait are answered by the consumer's worker, in their order. */
-        waiting_park_read(file->waiting, request, file);
+        waiting_park_read(file->waiting, request, file, file->consuming->source);
         done = true;
     }
     return done;
@@ -404,57 +372,31 @@ static void close_waiters(void *list)
     waiting_close(list);
 }
 
-static int attach_waiting(struct fs *fs, struct open_file *file, const struct node *node,
-                          const struct service_worker *worker, const struct handover_record *record)
+static int join_waiters(struct fs *fs, struct open_file *file)
 {
     static const struct consumer_waiters waiters = {open_waiters, wake_waiters, close_waiters};
+    struct consuming *consuming = file->consuming;
     struct walrus_error error;
     void *list = NULL;
-    int status =
-        consuming_attach(fs, file, node, holds_entries(file) ? CONSUMER_HOLDS : CONSUMER_SHARES, worker, record);
-    if (status == 0 && consumer_join_waiters(file->consuming->consumer, &waiters, fs, &list, &error) != WALRUS_OK) {
-        status = fs_errno(fs, &error);
+    if (consumer_join_waiters(consuming->consumer, &waiters, fs, &list, &error) != WALRUS_OK) {
+        return fs_errno(fs, &error);
     }
     file->waiting = list;
-    return status;
+    consuming->waiters = consumer_keep_waiters(consuming->consumer);
+    follower_set_waker(consuming->follower, wake_waiters, list);
+    return 0;
 }
 
-/* Opens the file with `attach`, and gives it the predecessors of its topic. */
-static int open_by_name(struct request *request, struct open_file *file, const struct node *node,
-                        int (*attach)(struct request *request, struct open_file *file, const struct node *node))
+static struct consuming_use use_of(const struct open_file *file)
 {
-    struct predecessors *found = NULL;
-    /* It may ask for more before it acknowledges, but can hold the entries of one topic only. */
-    const bool stays = file->kind == &file_kind_hold;
-    int status = predecessors_find(request, file, node, stays ? NULL : &found);
-    if (status == 0) {
-        status = attach(request, file, node);
-    }
-    if (status == 0) {
-        file->consuming->predecessors = found;
-    } else {
-        predecessors_free(found);
-    }
-    return status;
-}
-
-static int open_drain(struct request *request, struct open_file *file, const struct node *node)
-{
-    return open_by_name(request, file, node, consuming_open);
-}
-
-static int restore_drain(struct fs *fs, struct open_file *file, const struct node *node,
-                         const struct handover_record *record)
-{
-    int status = consuming_restore(fs, file, node, record);
-    return status == 0 ? predecessors_restore(fs, file, node, record) : status;
+    return (struct consuming_use){.style = holds_entries(file) ? CONSUMER_HOLDS : CONSUMER_SHARES, .waits = true};
 }
 
 static int restore_waiting(struct fs *fs, struct open_file *file, const struct node *node,
                            const struct handover_record *record)
 {
-    int status = attach_waiting(fs, file, node, NULL, record);
-    return status == 0 ? predecessors_restore(fs, file, node, record) : status;
+    int status = consuming_reattach(fs, file, node, use_of(file), record);
+    return status == 0 ? join_waiters(fs, file) : status;
 }
 
 /* The kernel names the thread, but an operator looks for the process. */
@@ -465,43 +407,48 @@ static struct service_worker worker_of(const struct request *request)
     return service_worker_here((uint32_t)(requester_read_state(thread_id, &state) ? state.process : thread_id));
 }
 
-static int attach_opener(struct request *request, struct open_file *file, const struct node *node)
-{
-    const struct service_worker worker = holds_entries(file) ? worker_of(request) : (struct service_worker){0};
-    return attach_waiting(request->fs, file, node, &worker, NULL);
-}
-
 static int open_waiting(struct request *request, struct open_file *file, const struct node *node)
 {
-    return open_by_name(request, file, node, attach_opener);
+    struct consuming_use use = use_of(file);
+    if (holds_entries(file)) {
+        use.worker = worker_of(request);
+    }
+    int status = consuming_attach(request, file, node, use);
+    return status == 0 ? join_waiters(request->fs, file) : status;
+}
+
+static enum walrus_code look_in_topic(void *context, bool *has_found, struct walrus_error *error)
+{
+    const struct open_file *file = context;
+    return consumer_has_next(file->consuming->consumer, has_found, error);
+}
+
+/* What a read would get. An error counts as an entry, because it is for the read to report. */
+static enum follower_result foresee(struct open_file *file, bool checks_end, enum read_mode mode)
+{
+    const struct follower_attempt attempt = {
+        .run = look_in_topic, .context = file, .may_wait = true, .checks_end = checks_end, .mode = mode};
+    enum follower_result result;
+    struct walrus_error error;
+    if (atomic_load(&file->read_end) < file->consuming->last_end ||
+        follower_next(file->consuming->follower, &attempt, &result, &error) != WALRUS_OK) {
+        return FOLLOWER_FOUND;
+    }
+    return result;
 }
 
 static bool has_next(struct open_file *file)
 {
-    bool found = false;
-    if (atomic_load(&file->read_end) < file->consuming->last_end) {
-        return true;
-    }
-    enum walrus_code code = consumer_has_next(file->consuming->consumer, &found, NULL);
-    if (file->consuming->predecessors != NULL && !found) {
-        struct walrus_error error;
-        bool has_moved = false;
-        if (code != WALRUS_OK || file->waiting == NULL ||
-            predecessors_advance(waiting_fs(file->waiting), file, &has_moved, &error) != WALRUS_OK) {
-            return true; /* the read finds out */
-        }
-        code = consumer_has_next(file->consuming->consumer, &found, NULL);
-    }
-    return code == WALRUS_OK ? found : code != WALRUS_E_DELETED;
+    return foresee(file, false, READ_FRESH) == FOLLOWER_FOUND;
 }
 
-/* An error is for the read to report. */
 static bool ready(struct request *request, struct open_file *file)
 {
     if (awaits_answer(file)) {
         return held_entries_acks_on_read(file); /* a worker that polls first would never acknowledge */
     }
-    return has_next(file) || status_at_end(request->fs, file, request->read_mode) != NOTHING_THERE;
+    const enum follower_result result = foresee(file, true, request->read_mode);
+    return result == FOLLOWER_FOUND || result == FOLLOWER_ENDED;
 }
 
 static void close_plain(struct fs *fs, struct open_file *file)
@@ -514,9 +461,9 @@ static void close_plain(struct fs *fs, struct open_file *file)
 
 const struct file_kind file_kind_drain = {
     .open_waits = true,
-    .open = open_drain,
+    .open = consuming_open,
     .save = consuming_save,
-    .restore = restore_drain,
+    .restore = consuming_restore,
     .read = handle_read,
     .has_next = has_next,
     .flush = cat_batch_flush,

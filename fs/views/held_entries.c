@@ -11,7 +11,6 @@
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "fs/consuming/consuming_life.h"
-#include "fs/consuming/predecessors.h"
 #include "fs/views/held_results.h"
 #include "fs/views/kinds.h"
 #include "fs/views/worker_options.h"
@@ -28,21 +27,19 @@
 
 /* The file's state. */
 struct holder {
-    struct caller opener;
     struct result_parser *results; /* NULL until the first `emit` */
     bool is_acking;                /* an acknowledgement is between its two steps, so nothing may use the consumer */
     bool has_swallowed_ack;        /* the last write was only `ack`, but it continued the payload of a result */
-    bool is_known_worker;          /* needs_job_take() */
 };
 
 static const char *name_of(const struct open_file *file)
 {
-    return service_topic_name(predecessors_topic(file));
+    return service_topic_name(consuming_topic(file));
 }
 
 static const struct caller *opener_of(const struct open_file *file)
 {
-    return &((const struct holder *)file->state)->opener;
+    return &file->consuming->opener;
 }
 
 /* NULL if nothing was emitted since the last job ended. */
@@ -72,21 +69,13 @@ static int check_worker(struct request *request, struct open_file *file)
 
 int held_entries_open(struct request *request, struct open_file *file)
 {
-    struct holder *holder = file->state = calloc(1, sizeof *holder);
-    if (holder == NULL || caller_init(&holder->opener, request->req) != 0) {
-        return ENOMEM;
-    }
-    caller_read_umask(&holder->opener, request->req);
-    return check_worker(request, file);
+    file->state = calloc(1, sizeof(struct holder));
+    caller_read_umask(&file->consuming->opener, request->req);
+    return file->state != NULL ? check_worker(request, file) : ENOMEM;
 }
 
 void held_entries_save(struct open_file *file, struct handover *state)
 {
-    const struct caller *opener = opener_of(file);
-    handover_put_number(state, "opener_mode", 0777 & ~opener->umask);
-    handover_put_number(state, "has_opener_mode", true);
-    handover_put_number(state, "opener_gid", opener->gid);
-    handover_put_bytes(state, "opener_groups", opener->groups, (size_t)opener->group_count * sizeof(gid_t));
     handover_put_number(state, "answer_due_ms", atomic_load(&file->answer_due_ms));
     /* Also without a timeout, because `extend` can set one later. */
     handover_put_number(state, "has_job_sequence", true);
@@ -97,21 +86,10 @@ void held_entries_save(struct open_file *file, struct handover *state)
 
 int held_entries_restore(struct open_file *file, const struct handover_record *record)
 {
-    size_t length = 0;
-    const void *groups = handover_bytes(record, "opener_groups", &length);
     struct holder *holder = file->state = calloc(1, sizeof *holder);
-    if (holder == NULL || (holder->opener.groups = malloc(length + 1)) == NULL) {
+    if (holder == NULL) {
         return ENOMEM;
     }
-    struct caller *opener = &holder->opener;
-    if (length > 0) {
-        memcpy(opener->groups, groups, length);
-    }
-    opener->uid = file->uid;
-    opener->gid = (gid_t)handover_number(record, "opener_gid");
-    opener->group_count = (int)(length / sizeof(gid_t));
-    opener->umask =
-        handover_number(record, "has_opener_mode") != 0 ? 0777 & ~(mode_t)handover_number(record, "opener_mode") : 022;
     uint64_t due_ms = handover_number(record, "answer_due_ms");
     bool has_sequence = due_ms != 0 || handover_number(record, "has_job_sequence") != 0;
     file->consuming->job_sequence = has_sequence ? handover_number(record, "job_sequence") : WALRUS_NO_JOB;
@@ -131,7 +109,6 @@ void held_entries_close(struct fs *fs, struct open_file *file)
                        count, count == 1 ? "result" : "results");
     }
     held_results_destroy(holder->results);
-    caller_fini(&holder->opener);
     free(holder);
 }
 
@@ -224,7 +201,7 @@ static enum walrus_code read_rules(struct fs *fs, struct open_file *file, struct
                                    struct walrus_error *error)
 {
     const char *group = consumer_group(file->consuming->consumer);
-    return job_rules_read(fs->log, group, predecessors_topic(file), opener_of(file), rules, error);
+    return job_rules_read(fs->log, group, consuming_topic(file), opener_of(file), rules, error);
 }
 
 static void note_moved(struct fs *fs, struct open_file *file, const struct consumer_rules *rules, uint64_t moved)
@@ -240,8 +217,7 @@ static void note_moved(struct fs *fs, struct open_file *file, const struct consu
 /* The log remembers a take of jobs from the default group, and readers with O_NONBLOCK then leave the cursor alone. */
 static bool needs_job_take(const struct open_file *file)
 {
-    const struct holder *holder = file->state;
-    return !holder->is_known_worker && strcmp(consumer_group(file->consuming->consumer), "default") == 0;
+    return !file->consuming->is_known_worker && strcmp(consumer_group(file->consuming->consumer), "default") == 0;
 }
 
 struct taker {
@@ -272,7 +248,7 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, size_t
         .batch_bytes = room_bytes,
     };
     enum walrus_code code = consumer_take_by_rules(file->consuming->consumer, &source, &rules, entries, &tally, error);
-    ((struct holder *)file->state)->is_known_worker |= code == WALRUS_OK && predecessors_topic(file) == file->topic;
+    file->consuming->is_known_worker |= code == WALRUS_OK;
     file->consuming->take_waited = service_lookups_wait(fs->log) || rules.settings.max_deliveries > 0;
     expect_answer(file, code == WALRUS_OK && entries->count > 0 ? rules.settings.job_timeout_ms : 0);
     note_moved(fs, file, &rules, tally.dead_letters);
@@ -383,7 +359,7 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
     enum walrus_code code = settle_unfinished(fs, file, answer, tally, error);
     file->consuming->owes_nack = code == WALRUS_E_TIMED_OUT;
     if (code == WALRUS_OK && tally->lost + tally->dead_letters == 0 &&
-        job_outlasts_age_limit(predecessors_topic(file), answer->time_ms)) {
+        job_outlasts_age_limit(consuming_topic(file), answer->time_ms)) {
         consuming_note(fs, file, ETIME, "%s: " JOB_AGE_LIMIT_WARNING, name_of(file));
     }
     return code;
@@ -454,6 +430,24 @@ static int end_answer(struct request *request, struct open_file *file, enum job_
     return 0;
 }
 
+struct settling {
+    struct fs *fs;
+    struct open_file *file;
+    const struct job_answer *answer;
+    struct consumer_tally *tally;
+};
+
+/* A reader of .consume can hold entries on both sides of a rotation. Its results go with the first topic's answer. */
+static enum walrus_code settle_in_topic(void *context, struct walrus_error *error)
+{
+    const struct settling *settling = context;
+    enum walrus_code code = settle(settling->fs, settling->file, settling->answer, settling->tally, error);
+    if (!consumer_has_unsettled(settling->file->consuming->consumer)) {
+        drop_results(settling->file);
+    }
+    return code;
+}
+
 static int take_answer(struct request *request, struct open_file *file, const struct job_answer *answer)
 {
     struct outcome outcome = {WALRUS_OK};
@@ -461,7 +455,8 @@ static int take_answer(struct request *request, struct open_file *file, const st
         return refuse_without_job(request, job_verb_name(answer->verb));
     }
     if (answer->verb != JOB_BLANK) {
-        outcome.code = settle(request->fs, file, answer, &outcome.tally, &outcome.error);
+        struct settling settling = {request->fs, file, answer, &outcome.tally};
+        outcome.code = follower_settle_each(file->consuming->follower, settle_in_topic, &settling, &outcome.error);
     }
     return end_answer(request, file, answer->verb, &outcome);
 }

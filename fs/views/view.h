@@ -50,6 +50,7 @@ struct view {
     /* May be opened for writing, and with O_TRUNC, which has no effect by itself. Else that is EPERM. */
     bool writable;
     bool has_workers; /* many processes open one file, and each writes its answers to it */
+    bool follows_names; /* its files give what a group has left under a name, even while no topic has that name */
     bool is_absolute; /* byte 0 is stream offset 0, not the first retained entry */
     /* st_size of a topic's file, whose byte 0 is at `base_offset`. NULL: 0, as for files that are made up when read. */
     uint64_t (*size)(const struct walrus_topic_info *info, uint64_t base_offset);

@@ -8,7 +8,8 @@
  * A failed batch gives each of its PUTs the same error. So does a failed read with its GETs, because after a timeout it
  * may still consume an entry for each. A GET has consumed its entry before the reply is sent, so a client that
  * disconnects loses it. A length beyond the limit ends the connection, because the next request cannot be found. A
- * topic that was deleted while the session kept it open is looked up again by name.
+ * topic that was deleted while the session kept it open is looked up again by name. GET follows the name through
+ * rotations.
  */
 #include "network/tcp/text_protocol.h"
 
@@ -17,7 +18,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "service/consumer/consumer.h"
+#include "service/consumer/follower.h"
 #include "network/remote/gateway/access.h"
 #include "network/tcp/utf8.h"
 
@@ -27,8 +28,8 @@
 
 /* Opening a topic costs a round trip in a cluster, so a session keeps those that it used last. */
 struct kept_topic {
-    struct service_topic *topic;
-    struct consumer *consumer; /* of the default group; NULL before the first GET */
+    struct service_topic *topic; /* NULL before the first PUT */
+    struct follower *follower;   /* of the default group; NULL before the first GET */
 };
 
 struct request {
@@ -57,10 +58,6 @@ struct text_session {
     struct buffer *replies;
 };
 
-/* An action on an open topic. It writes its reply only if it succeeds. */
-typedef enum walrus_code topic_action(struct text_session *session, struct kept_topic *kept,
-                                      struct walrus_error *error);
-
 struct text_session *text_session_create(struct service *service, const struct text_reports *reports)
 {
     struct text_session *session = calloc(1, sizeof *session);
@@ -86,7 +83,7 @@ static enum walrus_code permit(const struct text_session *session, unsigned oper
 
 static void drop(struct kept_topic *kept)
 {
-    (void)consumer_close(kept->consumer, NULL);
+    follower_close(kept->follower, false);
     if (kept->topic != NULL)
         service_topic_close(kept->topic);
     *kept = (struct kept_topic){0};
@@ -146,17 +143,23 @@ static bool equals(struct walrus_slice slice, const char *text)
     return slice.length == strlen(text) && memcmp(slice.data, text, slice.length) == 0;
 }
 
+/* `text` gets one byte more than the limit, so that the engine refuses a name that is too long. */
+static enum walrus_code copy_name(struct walrus_slice name, char text[WALRUS_NAME_MAX + 2], struct walrus_error *error)
+{
+    (void)snprintf(text, WALRUS_NAME_MAX + 2, "%.*s", (int)name.length, (const char *)name.data);
+    if (memchr(name.data, '\0', name.length) != NULL)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "a topic name cannot contain a NUL byte");
+    return WALRUS_OK;
+}
+
 static enum walrus_code open_topic(struct text_session *session, struct walrus_slice name, unsigned flags,
                                    struct service_topic **topic, struct walrus_error *error)
 {
     char text[WALRUS_NAME_MAX + 2];
-    if (memchr(name.data, '\0', name.length) != NULL)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL, "a topic name cannot contain a NUL byte");
-    /* One byte more than the limit, so that the engine refuses a name that is too long. */
-    (void)snprintf(text, sizeof text, "%.*s", (int)name.length, (const char *)name.data);
     struct mutation open = {.name = text};
-    enum walrus_code code =
-        permit(session, flags != 0 ? MUTATION_TOPIC_CREATE : READ_OPERATION(QUERY_TOPIC_OPEN), &open, error);
+    enum walrus_code code = copy_name(name, text, error);
+    if (code == WALRUS_OK)
+        code = permit(session, flags != 0 ? MUTATION_TOPIC_CREATE : READ_OPERATION(QUERY_TOPIC_OPEN), &open, error);
     if (code == WALRUS_OK && session->credential != NULL && (flags & WALRUS_CREATE_PARENTS) != 0)
         code = access_create_parents(session->service, session->credential, text, error);
     if (code != WALRUS_OK)
@@ -170,80 +173,140 @@ static bool means_unknown(enum walrus_code code)
            code == WALRUS_E_INVALID || code == WALRUS_E_NAME_TOO_LONG || code == WALRUS_E_DELETED;
 }
 
-/* Runs the action, and on failure writes `requests` error replies. */
-static void on_topic(struct text_session *session, struct walrus_slice name, topic_action *action, size_t requests)
+static void reply_failure(struct text_session *session, struct walrus_slice name, enum walrus_code code,
+                          const struct walrus_error *error, size_t requests)
 {
-    struct walrus_error error = {0};
-    enum walrus_code code = WALRUS_E_DELETED;
-    struct kept_topic *kept = NULL;
-    for (unsigned i = 0; i < KEPT_TOPICS && kept == NULL; i++) {
-        if (session->kept[i].topic != NULL && equals(name, service_topic_name(session->kept[i].topic)))
-            kept = &session->kept[i];
-    }
-    if (kept == NULL)
-        kept = &session->kept[session->next_kept++ % KEPT_TOPICS];
-    else if (!service_topic_has_lost_name(kept->topic))
-        code = action(session, kept, &error);
-    if (code == WALRUS_E_DELETED) { /* not open yet, or the name may belong to a new topic now */
-        drop(kept);
-        code = open_topic(session, name, 0, &kept->topic, &error);
-        if (code == WALRUS_OK)
-            code = action(session, kept, &error);
-    }
-    for (size_t i = 0; code != WALRUS_OK && i < requests; i++) {
+    for (size_t i = 0; i < requests; i++) {
         if (means_unknown(code))
             reply(session->replies, "ERR unknown topic ", name);
         else
-            text_reply_error(session->replies, error.message);
+            text_reply_error(session->replies, error->message);
     }
 }
 
-static enum walrus_code put(struct text_session *session, struct kept_topic *kept, struct walrus_error *error)
+/* What the session keeps for this name, or else an empty place. */
+static struct kept_topic *find_kept(struct text_session *session, struct walrus_slice name)
 {
-    struct gathered *puts = &session->puts;
-    enum walrus_code code = permit(session, MUTATION_APPEND, &(struct mutation){.topic = kept->topic}, error);
-    if (code == WALRUS_OK)
-        code = service_append_batch(kept->topic, puts->payloads, puts->count, 0, NULL, error);
-    for (size_t i = 0; code == WALRUS_OK && i < puts->count; i++)
-        reply_plain(session->replies, "OK");
-    return code;
+    for (struct kept_topic *kept = session->kept; kept < session->kept + KEPT_TOPICS; kept++) {
+        if ((kept->topic != NULL && equals(name, service_topic_name(kept->topic))) ||
+            (kept->follower != NULL && equals(name, follower_name(kept->follower))))
+            return kept;
+    }
+    struct kept_topic *oldest = &session->kept[session->next_kept++ % KEPT_TOPICS];
+    drop(oldest);
+    return oldest;
+}
+
+static enum walrus_code put(struct text_session *session, struct service_topic *topic, struct walrus_error *error)
+{
+    const struct gathered *puts = &session->puts;
+    enum walrus_code code = permit(session, MUTATION_APPEND, &(struct mutation){.topic = topic}, error);
+    return code == WALRUS_OK ? service_append_batch(topic, puts->payloads, puts->count, 0, NULL, error) : code;
 }
 
 static void flush_puts(struct text_session *session)
 {
-    if (session->puts.count > 0)
-        on_topic(session, session->puts.topic, put, session->puts.count);
-    session->puts.count = 0;
+    struct gathered *puts = &session->puts;
+    struct walrus_error error = {0};
+    enum walrus_code code = WALRUS_E_DELETED;
+    if (puts->count == 0)
+        return;
+    struct kept_topic *kept = find_kept(session, puts->topic);
+    if (kept->topic != NULL && !service_topic_has_lost_name(kept->topic))
+        code = put(session, kept->topic, &error);
+    if (code == WALRUS_E_DELETED) { /* not open yet, or the name may belong to a new topic now */
+        service_topic_close(kept->topic);
+        kept->topic = NULL;
+        code = open_topic(session, puts->topic, 0, &kept->topic, &error);
+        if (code == WALRUS_OK)
+            code = put(session, kept->topic, &error);
+    }
+    for (size_t i = 0; code == WALRUS_OK && i < puts->count; i++)
+        reply_plain(session->replies, "OK");
+    if (code != WALRUS_OK)
+        reply_failure(session, puts->topic, code, &error, puts->count);
+    puts->count = 0;
 }
 
-static enum walrus_code get(struct text_session *session, struct kept_topic *kept, struct walrus_error *error)
+static enum walrus_code admit(void *session, struct service_topic *topic, struct walrus_error *error)
 {
-    const struct consumer_config config = {.service = session->service, .topic = kept->topic, .style = CONSUMER_HOLDS};
+    return permit(session, MUTATION_CURSOR_READ, &(struct mutation){.topic = topic}, error);
+}
+
+static enum walrus_code open_follower(struct text_session *session, struct walrus_slice name,
+                                      struct follower **follower, struct walrus_error *error)
+{
+    static const struct follower_hooks hooks = {.admit = admit};
+    char text[WALRUS_NAME_MAX + 2];
+    const struct follower_config config = {.consumer = {.service = session->service, .style = CONSUMER_HOLDS},
+                                           .name = text,
+                                           .hooks = &hooks,
+                                           .context = session};
+    enum walrus_code code = copy_name(name, text, error);
+    if (code == WALRUS_OK)
+        code = permit(session, READ_OPERATION(QUERY_TOPIC_OPEN), &(struct mutation){.name = text}, error);
+    return code == WALRUS_OK ? follower_open(&config, nullptr, follower, error) : code;
+}
+
+struct getting {
+    struct text_session *session;
+    struct follower *follower;
+};
+
+static enum walrus_code get_from_topic(void *context, bool *has_found, struct walrus_error *error)
+{
+    const struct getting *getting = context;
+    struct text_session *session = getting->session;
+    struct service_topic *topic = follower_topic(getting->follower);
     const size_t room = REPLY_BYTES_ENOUGH - MIN(session->replies->length, REPLY_BYTES_ENOUGH);
     const struct walrus_read_limits limits = {.max_bytes = session->equal_count > 1 ? room : 0,
                                               .max_entries = session->equal_count};
-    struct walrus_entries *entries = &session->entries;
     struct walrus_topic_info info;
-    enum walrus_code code = service_topic_info(kept->topic, &info, error);
-    if (code == WALRUS_OK && info.deleted) /* its cursor would go on reading what was there */
-        return WALRUS_E_DELETED;
+    enum walrus_code code = service_topic_info(topic, &info, error);
+    if (code == WALRUS_OK && info.deleted && !follower_is_in_former(getting->follower))
+        return WALRUS_E_DELETED; /* its cursor would go on reading what was there */
     if (code == WALRUS_OK)
-        code = permit(session, MUTATION_CURSOR_READ, &(struct mutation){.topic = kept->topic}, error);
-    if (code == WALRUS_OK && kept->consumer == NULL)
-        code = consumer_open(&config, &kept->consumer, error);
+        code = admit(session, topic, error);
     if (code == WALRUS_OK)
-        code = consumer_read(kept->consumer, &limits, 0, entries, error);
-    if (code != WALRUS_OK)
-        return code;
-    if (entries->count > 0)
-        session->answered_count = entries->count;
-    for (size_t i = 0; i < session->answered_count; i++) {
-        if (entries->count == 0)
-            reply_plain(session->replies, "EMPTY");
-        else
-            reply(session->replies, "OK ", (struct walrus_slice){entries->items[i].data, entries->items[i].length});
-    }
+        code = consumer_read(follower_consumer(getting->follower), &limits, 0, &session->entries, error);
+    *has_found = session->entries.count > 0;
     return code;
+}
+
+static enum walrus_code follow(struct text_session *session, struct follower *follower, enum follower_result *result,
+                               struct walrus_error *error)
+{
+    struct getting getting = {session, follower};
+    const struct follower_attempt attempt = {.run = get_from_topic, .context = &getting, .may_wait = true};
+    enum walrus_code code = follower_next(follower, &attempt, result, error);
+    return code == WALRUS_OK && *result == FOLLOWER_ENDED ? WALRUS_E_DELETED : code;
+}
+
+static void get(struct text_session *session, struct walrus_slice name)
+{
+    struct kept_topic *kept = find_kept(session, name);
+    const struct walrus_entries *entries = &session->entries;
+    struct walrus_error error = {0};
+    enum follower_result result = FOLLOWER_NOTHING;
+    enum walrus_code code =
+        kept->follower != NULL ? follow(session, kept->follower, &result, &error) : WALRUS_E_DELETED;
+    /* A name that nothing is left of gets the same answer as in a new session. */
+    if (code == WALRUS_E_DELETED || (code == WALRUS_OK && result == FOLLOWER_NAMELESS)) {
+        follower_close(kept->follower, false);
+        kept->follower = NULL;
+        code = open_follower(session, name, &kept->follower, &error);
+        if (code == WALRUS_OK)
+            code = follow(session, kept->follower, &result, &error);
+    }
+    session->answered_count = code == WALRUS_OK && result == FOLLOWER_FOUND ? entries->count : session->equal_count;
+    for (size_t i = 0; code == WALRUS_OK && i < session->answered_count; i++) {
+        if (result == FOLLOWER_FOUND)
+            reply(session->replies, "OK ", (struct walrus_slice){entries->items[i].data, entries->items[i].length});
+        else
+            reply_plain(session->replies, "EMPTY");
+    }
+    if (code != WALRUS_OK)
+        reply_failure(session, name, code, &error, session->equal_count);
 }
 
 /* A fresh open, because that waits for what other nodes have acknowledged. */
@@ -261,10 +324,8 @@ static void state(struct text_session *session, struct walrus_slice name)
         size_t start = begin_reply(session->replies, "");
         session->reports->state(session->reports->context, info.id, info.next_sequence, session->replies);
         end_reply(session->replies, start);
-    } else if (means_unknown(code)) {
-        reply(session->replies, "ERR unknown topic ", name);
     } else {
-        text_reply_error(session->replies, error.message);
+        reply_failure(session, name, code, &error, 1);
     }
 }
 
@@ -334,8 +395,7 @@ static void execute(struct text_session *session, const uint8_t *text, size_t si
                        (const char *)request.verb.data, request.topic.data == NULL ? "topic" : "payload");
         text_reply_error(replies, message);
     } else if (equals(request.verb, "GET")) {
-        session->answered_count = session->equal_count;
-        on_topic(session, request.topic, get, session->equal_count);
+        get(session, request.topic);
     } else if (equals(request.verb, "STATE")) {
         state(session, request.topic);
     } else {

@@ -24,6 +24,7 @@
 struct cursor_move;
 struct budget_share;
 struct consumer;
+struct group_share;
 struct handover;
 struct handover_record;
 
@@ -67,6 +68,7 @@ struct consumer_config {
     struct budget_share *share;                   /* pays for the list of held entries; NULL: no limit */
     const struct consumer_transport *transport;   /* for CONSUMER_SHARES; NULL: replies arrive at once */
     struct service_worker worker;                 /* not for CONSUMER_SHARES, whose handle serves many */
+    bool is_awaited; /* its user polls, as after consumer_join_waiters(); `topic` must then outlive it */
 };
 
 /* Fails as service_cursor_open() does. May wait for the disk. */
@@ -104,6 +106,10 @@ struct consumer_waiters {
 /* Gives the group's list, which stays valid until consumer_close(). Call it at most once for a consumer. */
 enum walrus_code consumer_join_waiters(struct consumer *consumer, const struct consumer_waiters *waiters, void *context,
                                        void **list, struct walrus_error *error);
+
+/* Keeps the list that the consumer has joined beyond its close, until the release. That takes null. */
+struct group_share *consumer_keep_waiters(struct consumer *consumer);
+void consumer_release_waiters(struct group_share *kept);
 
 /* ---- taking and settling: CONSUMER_HOLDS ------------------------------------------------------------------------- */
 

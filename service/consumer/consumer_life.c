@@ -230,6 +230,7 @@ enum walrus_code consumer_open(const struct consumer_config *config, struct cons
         return service_fail_memory(error, "consume");
     made->service = config->service;
     made->style = config->style;
+    made->awaited_topic = config->is_awaited ? config->topic : NULL;
     made->worker = config->worker;
     made->unsettled.share = config->share;
     made->terms.share = config->share;
@@ -300,6 +301,7 @@ enum walrus_code consumer_join_waiters(struct consumer *consumer, const struct c
         code = open_waiters(consumer, waiters, context, error);
     consumer->waits = code == WALRUS_OK;
     shared->waiter_count += consumer->waits;
+    consumer->awaited_topic = shared->waiter_topic;
     *list = shared->waiter_list;
     pthread_mutex_unlock(&shared->join_mutex);
     return code;
@@ -315,6 +317,27 @@ static void leave_waiters(struct group_share *shared)
         service_topic_close(shared->waiter_topic);
     }
     pthread_mutex_unlock(&shared->join_mutex);
+}
+
+struct group_share *consumer_keep_waiters(struct consumer *consumer)
+{
+    struct group_share *shared = consumer->shared;
+    assert(consumer->waits);
+    pthread_mutex_lock(&index_mutex);
+    shared->consumer_count++;
+    pthread_mutex_unlock(&index_mutex);
+    pthread_mutex_lock(&shared->join_mutex);
+    shared->waiter_count++;
+    pthread_mutex_unlock(&shared->join_mutex);
+    return shared;
+}
+
+void consumer_release_waiters(struct group_share *kept)
+{
+    if (kept != nullptr) {
+        leave_waiters(kept);
+        leave_share(kept);
+    }
 }
 
 /* ---- closing ----------------------------------------------------------------------------------------------------- */

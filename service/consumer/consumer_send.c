@@ -451,7 +451,7 @@ enum walrus_code consumer_send_claimed(struct consumer *consumer, struct walrus_
 /* Only a take arranges the wake-up for entries that are due later, so a waiter has to try one. */
 static bool must_try_a_take(const struct consumer *consumer)
 {
-    struct service_topic *topic = consumer->waits ? consumer->shared->waiter_topic : NULL;
+    struct service_topic *topic = consumer->awaited_topic;
     struct service_cursor_report report;
     if (topic == NULL || !has_unnoted_entries(consumer, topic))
         return false;

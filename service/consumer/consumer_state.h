@@ -69,7 +69,8 @@ struct consumer {
     struct group_share *shared;
     struct service_cursor *cursor; /* its own, or shared->cursor */
     enum consumer_style style;
-    bool waits; /* it has joined the waiters */
+    bool waits;                          /* it has joined the waiters */
+    struct service_topic *awaited_topic; /* see consumer_config.is_awaited */
     bool has_consistency;
     struct walrus_consistency consistency; /* known if has_consistency, and for CONSUMER_REMOTE */
 

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "service/base/clock.h"
 #include "service/core/backend.h"
 
 /* The listing reads each delayed job. */
@@ -62,6 +63,29 @@ enum walrus_code cursor_move_submit(struct service_cursor *cursor, struct cursor
     enum walrus_code code = service_submit_held(cursor, &mutation, error);
     if (code == WALRUS_OK && found == WALRUS_OK)
         compare_lags(move, &before);
+    return code;
+}
+
+enum walrus_code cursor_move_plan_pass(struct service_cursor *cursor, const struct offset *offset,
+                                       struct cursor_move *move, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    struct walrus_position place = {};
+    uint64_t time_ns = 0;
+    enum walrus_code code = service_cursor_get(cursor, &move->from, error);
+
+    move->to = move->from;
+    if (code != WALRUS_OK || (code = service_topic_info(move->topic, &info, error)) != WALRUS_OK)
+        return code;
+    if (offset->kind == OFFSET_END)
+        place.sequence = info.next_sequence;
+    else if (offset_resolve(offset, &(struct offset_origin){.now_ns = realtime_ns()}, &time_ns) == OFFSET_SEEK_TIME)
+        code = service_seek_time(move->topic, time_ns, &place, error);
+    move->is_to_end = offset->kind == OFFSET_END;
+    if (move->is_to_end)
+        move->from = info.first_sequence;
+    if (code == WALRUS_OK && place.sequence > move->to)
+        move->to = place.sequence;
     return code;
 }
 

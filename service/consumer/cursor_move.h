@@ -3,6 +3,7 @@
 #define WALRUS_SERVICE_CURSOR_MOVE_H
 
 #include "service/consumer/topic_users.h"
+#include "service/parse/offset_text.h"
 
 struct cursor_move {
     struct service_topic *topic;
@@ -23,6 +24,14 @@ struct cursor_move {
 /* As walrus_cursor_move(). */
 enum walrus_code cursor_move_submit(struct service_cursor *cursor, struct cursor_move *move,
                                     struct walrus_error *error);
+
+/*
+ * What a move of a name's cursor means in one of its rotated topics. Sets `from` and `to`, which are equal if the
+ * cursor stays. Only the end and times apply there, and only forward: a sequence belongs to the topic that has the
+ * name.
+ */
+[[nodiscard]] enum walrus_code cursor_move_plan_pass(struct service_cursor *cursor, const struct offset *offset,
+                                                     struct cursor_move *move, struct walrus_error *error);
 
 /* Passes on each warning about a move that has succeeded. The texts follow the name of the topic or file. */
 void cursor_move_warn(const struct cursor_move *move, void (*warn)(const char *text, void *context), void *context);

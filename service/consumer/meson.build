@@ -6,6 +6,7 @@ service_sources += files(
   'consumer_save.c',
   'consumer_send.c',
   'cursor_move.c',
+  'follower.c',
   'guessed_rules.c',
   'held_terms.c',
   'late_take.c',

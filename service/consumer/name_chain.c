@@ -225,6 +225,7 @@ static enum walrus_code judge_unlisted(struct chain_link *link, struct service *
         link->place = is_rotated || link->place == LINK_ROTATED ? LINK_FINISHED : LINK_DELETED;
         return WALRUS_OK;
     }
+    link->chain->starts_anew |= link->place == LINK_CURRENT;
     link->place = LINK_MOVED;
     memcpy(link->path, path, sizeof link->path);
     if (link->state == LINK_WANTED) {
@@ -285,12 +286,12 @@ static void tell_turn(const struct name_chain *chain, const struct chain_link *b
     const struct chain_link *last = last_of(chain);
     const char *name = chain->name;
 
-    if (before == nullptr && last != nullptr && last->place != LINK_CURRENT && last->path[0] != '\0')
+    if (before == nullptr && !chain->starts_anew && last != nullptr && last->place != LINK_CURRENT && last->path[0] != '\0')
         tell(chain, CHAIN_TURNED, "no topic has the name '%s' now; finishing '%s', which had it last", name,
              last->path);
-    if (before == nullptr || before == last || last->place != LINK_CURRENT)
+    if (last == nullptr || last->place != LINK_CURRENT || (!chain->starts_anew && (before == nullptr || before == last)))
         return;
-    if (before->place == LINK_MOVED)
+    if (chain->starts_anew || before->place == LINK_MOVED)
         tell(chain, CHAIN_TURNED, "following the new '%s' from its first entry", name);
     else if (before->place == LINK_ROTATED && !before->row.is_deleted)
         tell(chain, CHAIN_TURNED,
@@ -337,6 +338,7 @@ enum walrus_code chain_update(struct name_chain *chain, struct service *log, str
             link->place = LINK_REPLACED;
     }
     tell_turn(chain, before);
+    chain->starts_anew &= chain_current(chain) == nullptr;
     for (struct chain_link **at = &chain->links, *link; (link = *at) != nullptr && !link_is_listed(link);) {
         if (link->own != nullptr) {
             at = &link->next;
@@ -379,6 +381,7 @@ void chain_free(struct name_chain *chain)
     free_links(chain->links);
     chain->links = nullptr;
     chain->since_ns = chain->polls_ns = 0;
+    chain->starts_anew = false;
 }
 
 /* ---- one link ---- */

@@ -60,6 +60,7 @@ struct name_chain {
 
     struct chain_link *links; /* those that are not listed come first */
     uint64_t polls_ns;        /* on the monotonic clock; 0 makes the next poll ask */
+    bool starts_anew;         /* the last topic that had the name has moved */
     uint64_t update_count;    /* an update can change the order of the links, so a walk begins again after one */
 };
 

@@ -15,6 +15,7 @@ service_sources += files(
   'local.c',
   'mutation_codec.c',
   'namespace_removal.c',
+  'name_watch.c',
   'operation.c',
   'outcomes.c',
   'partition_guard.c',

@@ -11,6 +11,7 @@
 #include "service/core/last_consumers.h"
 #include "service/core/points.h"
 #include "service/core/rows.h"
+#include "service/core/name_watch.h"
 
 static void free_service(struct service *service)
 {
@@ -155,6 +156,8 @@ void service_tell_applied(struct service *service, const struct mutation *mutati
     const enum change_class class = operation_of(mutation->kind)->heard_as;
     if (class == CHANGE_MOVE || class == CHANGE_RELOAD)
         service->move_count++;
+    if (class == CHANGE_NAME || class == CHANGE_MOVE || class == CHANGE_RELOAD)
+        name_watches_tell(mutation, class);
     if ((service->heard_classes & class) == 0)
         return;
     /* A back end's own thread goes on applying while a front end stops listening. */

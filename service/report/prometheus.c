@@ -8,11 +8,14 @@
 #include "service/base/escape.h"
 #include "service/report/figures.h"
 #include "service/report/holds.h"
+#include "service/report/topic_names.h"
 #include "service/report/topic_trouble.h"
 
 #define TOPICS_PER_REQUEST 500
 
 struct page {
+    struct topic_names deleted; /* rotated topics in which a group has entries left */
+    bool is_deleted;            /* `topic` is one of them */
     struct service *service;
     const struct prometheus_options *options;
     struct walrus_error *error;
@@ -177,9 +180,13 @@ static void add_topic(const char *name, const struct service_topic_report *repor
     struct page *page = context;
     struct figures figures;
     struct topic_rules rules;
+    page->topic = name;
+    page->is_deleted = info->deleted;
+    if (info->deleted) { /* only its lag still counts */
+        return;
+    }
     topic_rules_from_info(&rules, info, NULL); /* no setting is a metric, so the extras are not needed */
     figures_from_topic(&figures, info, &report->space, &report->unique, &rules);
-    page->topic = name;
     add_samples(page->of_topics, &figures, name, NULL);
     const struct topic_troubles troubles = topic_troubles_of(report);
     if (topic_troubles_worst(&troubles) != TROUBLE_COUNT) {
@@ -194,7 +201,9 @@ static int add_cursor(const struct service_cursor_report *report, void *context)
     struct figures figures;
     figures_from_cursor(&figures, report);
     add_samples(page->of_cursors, &figures, page->topic, report->cursor.group);
-    holds_add_cursor(page->holds, &report->cursor);
+    if (!page->is_deleted) {
+        holds_add_cursor(page->holds, &report->cursor);
+    }
     return 0;
 }
 
@@ -251,6 +260,23 @@ static int keep_topic(const struct walrus_node *node, void *context)
     return page->code != WALRUS_OK;
 }
 
+static int keep_if_shown(const struct walrus_node *node, void *context);
+
+/* Those of the namespace page->path, which the user may see. */
+static void keep_deleted_if_shown(struct page *page)
+{
+    const size_t start = page->path[0] != '\0' ? strlen(page->path) + 1 : 0;
+    for (size_t i = 0; i < page->deleted.count; i++) {
+        const char *name = page->deleted.names[i];
+        struct walrus_node node;
+        if (topic_is_in(name, page->path) && strlen(name) > start && strchr(name + start, '/') == NULL &&
+            service_lookup_with(page->service, name, &node, page->options->mode, NULL) == WALRUS_OK) {
+            node.name = name + start;
+            (void)keep_if_shown(&node, page);
+        }
+    }
+}
+
 static int keep_if_shown(const struct walrus_node *node, void *context)
 {
     struct page *page = context;
@@ -269,6 +295,7 @@ static int keep_if_shown(const struct walrus_node *node, void *context)
         if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND) {
             page->code = code;
         }
+        keep_deleted_if_shown(page);
     }
     page->path[length] = '\0';
     return page->code != WALRUS_OK;
@@ -293,7 +320,11 @@ static enum walrus_code collect(struct page *page)
     const struct service_report_reader reader = {.topic = add_topic, .report = add_cursor, .context = page};
     struct walrus_node root;
     enum walrus_code code;
+    topic_names_add_unfinished(page->service, page->options->mode, &page->deleted);
     if (page->options->shows == NULL) {
+        for (size_t i = 0; i < page->deleted.count; i++) {
+            keep_name(page, page->deleted.names[i]);
+        }
         code = accept_incomplete(
             page, service_list_topics_with(page->service, keep_topic, page, page->options->mode, page->error));
     } else if ((code = service_lookup_with(page->service, "", &root, page->options->mode, page->error)) == WALRUS_OK) {
@@ -315,6 +346,7 @@ static enum walrus_code collect(struct page *page)
         free(names[i]);
     }
     buffer_free(&page->names);
+    topic_names_free(&page->deleted);
     return code;
 }
 

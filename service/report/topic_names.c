@@ -1,9 +1,11 @@
 #include "service/report/topic_names.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <walrus/walrus_inspect.h>
 
@@ -153,6 +155,62 @@ enum walrus_code topic_names_list(struct service *log, const char *name_space, s
         return code;
     *error = shortfall;
     return shortfall.code;
+}
+
+struct deleted_search {
+    struct topic_names candidates;
+    struct topic_names *found;
+    const char *name; /* whose cursors are being reported; null once it was found */
+};
+
+static int collect_deleted(const struct walrus_deleted_topic *topic, void *context)
+{
+    struct deleted_search *search = context;
+    char name[WALRUS_NAME_MAX + 1];
+
+    if (topic->first_sequence == topic->next_sequence)
+        return 0;
+    const char *slash = strrchr(topic->name, '/');
+    const size_t most =
+        MIN((slash != nullptr ? (size_t)(slash + 1 - topic->name) : 0) + WALRUS_NAME_COMPONENT_MAX, WALRUS_NAME_MAX);
+    const size_t added = (size_t)snprintf(nullptr, 0, WALRUS_DELETED_INFIX "%" PRIu64, topic->id);
+    (void)snprintf(name, sizeof name, "%.*s" WALRUS_DELETED_INFIX "%" PRIu64, (int)(most - added), topic->name,
+                   topic->id);
+    return topic_names_add(&search->candidates, name);
+}
+
+static void begin_deleted(const char *name, const struct service_topic_report *report, void *context)
+{
+    ((struct deleted_search *)context)->name = report->info.deleted ? name : nullptr;
+}
+
+static int keep_if_unfinished(const struct service_cursor_report *report, void *context)
+{
+    struct deleted_search *search = context;
+
+    if (search->name != nullptr && report->cursor.lag_entries > 0) {
+        (void)topic_names_add(search->found, search->name);
+        search->name = nullptr;
+    }
+    return 0;
+}
+
+void topic_names_add_unfinished(struct service *log, enum read_mode mode, struct topic_names *names)
+{
+    constexpr size_t NAMES_PER_REQUEST = 256;
+    struct deleted_search search = {.found = names};
+    const struct service_report_reader reader = {
+        .topic = begin_deleted, .report = keep_if_unfinished, .context = &search};
+    struct walrus_error ignored;
+
+    (void)service_deleted_list_with(log, collect_deleted, &search, mode, &ignored);
+    /* A deleted topic that was never rotated does not open under that name, and gets no report. */
+    for (size_t done = 0; done < search.candidates.count; done += NAMES_PER_REQUEST)
+        (void)service_topic_reports_with(log, search.candidates.names + done,
+                                         MIN(search.candidates.count - done, NAMES_PER_REQUEST), &reader, mode,
+                                         &ignored);
+    topic_names_free(&search.candidates);
+    (void)finish_names(names, WALRUS_OK, &ignored);
 }
 
 enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,

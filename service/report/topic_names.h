@@ -20,6 +20,11 @@ struct topic_names {
 /* A partitioned topic is one name. Its partitions are listed only if it is the `name_space`. */
 enum walrus_code topic_names_list(struct service *log, const char *name_space, struct topic_names *names,
                                   struct walrus_error *error);
+/*
+ * Adds the names that open the deleted rotated topics in which a group has entries left, and sorts. No listing has
+ * them, but they are a part of that group's lag. They are left out if the caller may not list deleted topics.
+ */
+void topic_names_add_unfinished(struct service *log, enum read_mode mode, struct topic_names *names);
 /* Those that begin so, from the catalogue alone: at once, and whoever has the log open. See walrus_inspect_names(). */
 enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,
                                   struct topic_names *names, struct walrus_error *error);

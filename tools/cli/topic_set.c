@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/outage.h"
 
 #define REFRESH_NS 1000000000U
 #define SPARE_FILES 256U
@@ -230,6 +231,61 @@ int topic_set_visit(struct topic_set *set, const struct cli *cli, struct service
     }
     topic_set_close(set);
     return status;
+}
+
+static struct chain_link *find_unfinished(const struct name_chain *chain)
+{
+    struct chain_link *link = chain->links;
+
+    while (link != nullptr && (link->place != LINK_ROTATED || link->state != LINK_WANTED || link->row.is_finished))
+        link = link->next;
+    return link;
+}
+
+int topic_set_visit_rotated(const struct cli *cli, struct service *log, const char *name, const char *group,
+                            int (*work)(const struct topic_part *part, void *args), void *args, bool *is_last)
+{
+    struct name_chain chain = cli_name_chain(cli, name, group);
+    struct topic_set set = {};
+    struct walrus_error error = {};
+    enum walrus_code code = chain_update(&chain, log, &error);
+    /* The open of the name says what is wrong with it. */
+    int status = code != WALRUS_OK && error_is_outage(&error) ? cli_fail(cli, &error, nullptr) : CLI_OK;
+
+    *is_last = find_unfinished(&chain) != nullptr && chain_current(&chain) == nullptr;
+    for (struct chain_link *link; status == CLI_OK && (link = find_unfinished(&chain)) != nullptr;) {
+        link->own = &set;
+        if (topic_set_open_link(&set, link, log, &error) != WALRUS_OK) {
+            status = cli_fail(cli, &error, nullptr);
+        } else if (set.found.count > 0) {
+            const struct topic_part part = {
+                .log = log, .topic = set.topics[0], .name = service_topic_name(set.topics[0]), .is_rotated = true};
+
+            status = work(&part, args);
+        }
+        topic_set_close(&set);
+        link_set_state(link, LINK_GONE);
+    }
+    chain_free(&chain);
+    return status;
+}
+
+int cli_on_name(const struct cli *cli, const char *group, int (*work)(const struct topic_part *part, void *args),
+                void *args)
+{
+    const char *name = cli->arguments[0];
+    struct service *log = NULL;
+    struct topic_set set = {0};
+    bool is_done = false;
+    int status = cli_open_log(cli, false, &log);
+
+    if (status == CLI_OK)
+        status = cli_check_topic_name(cli, name);
+    if (status == CLI_OK)
+        status = topic_set_visit_rotated(cli, log, name, group, work, args, &is_done);
+    if (status == CLI_OK && !is_done)
+        status = topic_set_visit(&set, cli, log, name, work, args);
+    return cli_close_log(cli, log, status);
 }
 
 int cli_on_topic(const struct cli *cli, const char *name, int (*work)(const struct topic_part *part, void *args),

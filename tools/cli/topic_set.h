@@ -53,6 +53,7 @@ struct topic_part {
     const char *name; /* of the whole topic */
     bool is_partition;
     bool is_one_of_several; /* of the whole topic */
+    bool is_rotated;        /* it had the name that the user gave */
     uint32_t index;
 };
 
@@ -71,6 +72,17 @@ int topic_set_fail(const struct cli *cli, const struct walrus_error *error);
 /* The part of cli_on_topic() that comes after opening the log. It opens and closes `set`. */
 int topic_set_visit(struct topic_set *set, const struct cli *cli, struct service *log, const char *name,
                     int (*work)(const struct topic_part *part, void *args), void *args);
+
+/*
+ * Runs work() for each rotated topic of the name in which the group has entries left, oldest first. Sets `*is_last` if
+ * there was one and no topic has the name now. Returns an exit code, having printed the reason.
+ */
+int topic_set_visit_rotated(const struct cli *cli, struct service *log, const char *name, const char *group,
+                            int (*work)(const struct topic_part *part, void *args), void *args, bool *is_last);
+
+/* As cli_on_topic() for the first argument, after those rotated topics. */
+int cli_on_name(const struct cli *cli, const char *group, int (*work)(const struct topic_part *part, void *args),
+                void *args);
 
 /*
  * Opens the log, and runs work() for the topic or for each of its partitions until one fails. Returns an exit code,

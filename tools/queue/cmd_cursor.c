@@ -221,6 +221,34 @@ static void print_move(const struct arguments *arguments, const struct topic_par
     out_json(&std_out, topic_part_json(part, object));
 }
 
+/* The group gets these entries first, so a move that leaves some must say so. */
+static int pass_rotated(struct arguments *arguments, const struct topic_part *part)
+{
+    struct cursor_move move = {.topic = part->topic, .group = arguments->group};
+    struct service_cursor_report report;
+    struct walrus_error error = {0};
+    struct service_cursor *cursor;
+    uint64_t old_position;
+    int status = read_cursor(arguments, part->topic, &cursor, &old_position);
+
+    if (status != CLI_OK)
+        return status;
+    enum walrus_code code = cursor_move_plan_pass(cursor, &arguments->to.at.from, &move, &error);
+    const bool passes = code == WALRUS_OK && move.to > move.from;
+    if (passes && !arguments->dry_run && (code = cursor_move_submit(cursor, &move, &error)) == WALRUS_OK)
+        note_jobs(arguments->cli, part, cursor, &move);
+    if (code != WALRUS_OK)
+        return close_cursor(arguments, cursor, cli_fail(arguments->cli, &error, NULL));
+    move.from = old_position;
+    if (passes)
+        print_move(arguments, part, &move);
+    else if (service_cursor_find(part->topic, arguments->group, &report, NULL) == WALRUS_OK)
+        cli_note(arguments->cli, "group '%s' first gets the %" PRIu64 " %s that it has left in the rotated topic '%s'",
+                 arguments->group, report.cursor.lag_entries, noun_for(report.cursor.lag_entries, "entry", "entries"),
+                 part->name);
+    return close_cursor(arguments, cursor, CLI_OK);
+}
+
 static int set(const struct topic_part *part, void *args)
 {
     struct arguments *arguments = args;
@@ -231,6 +259,8 @@ static int set(const struct topic_part *part, void *args)
     uint64_t end;
     int status;
 
+    if (part->is_rotated)
+        return pass_rotated(arguments, part);
     arguments->to.at.group = arguments->group;
     status = offset_range_resolve(arguments->cli, part, &arguments->to.at, &move.to, &end);
     if (status == CLI_OK)
@@ -275,7 +305,7 @@ static int run_cursor_set(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &arguments);
     cli->only_reads = arguments.dry_run;
     note_future_time(cli, &arguments.to.at.from);
-    return cli_on_topic(cli, cli->arguments[0], set, &arguments);
+    return cli_on_name(cli, arguments.group, set, &arguments);
 }
 
 static const struct argp_option cursor_set_options[] = {
@@ -295,6 +325,7 @@ const struct command cmd_cursor_set = {
     .doc = "Moves a group's cursor durably, to consume entries again or to skip them. OFFSET: " OFFSETS_HELP ".\v"
            "A move forward drops the unfinished jobs that it passes, and says how many. Jobs before the cursor that "
            "are held, delayed or waiting stay unfinished, unless OFFSET is the word end.\n"
+           "After a rotation, end and a date also pass what the group has left in the rotated topics.\n"
            "In a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
            "A date in the future means the position after the last entry. +1h and tomorrow are refused.\n"
            "+N and -N count from the ends of the topic. In MOUNT/.cursor/TOPIC they count from the cursor instead.\n"

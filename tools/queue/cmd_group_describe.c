@@ -8,6 +8,7 @@
 #include "service/partitions/partitions.h"
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
+#include "service/report/topic_names.h"
 #include "tools/cli/output.h"
 #include "tools/cli/cli.h"
 #include "tools/report/topics.h"
@@ -336,6 +337,23 @@ static int print_groups(struct describe *describe, struct service *service)
     return status;
 }
 
+static void pass_topic(const char *, const struct service_topic_report *, void *)
+{
+}
+
+/* The rows of all groups are added, and only those of the named groups are printed. */
+static enum walrus_code add_deleted_rows(struct service *service, struct describe *describe, struct walrus_error *error)
+{
+    const struct service_report_reader reader = {.topic = pass_topic, .report = add_row, .context = describe};
+    struct topic_names deleted = {};
+
+    topic_names_add_unfinished(service, READ_FRESH, &deleted);
+    enum walrus_code code =
+        deleted.count > 0 ? service_topic_reports(service, deleted.names, deleted.count, &reader, error) : WALRUS_OK;
+    topic_names_free(&deleted);
+    return code;
+}
+
 static int describe_log(struct service *service, void *context)
 {
     struct describe *describe = context;
@@ -344,6 +362,8 @@ static int describe_log(struct service *service, void *context)
     struct walrus_error error = {0};
     enum walrus_code code = service_cursor_reports(service, only, add_row, describe, &error);
 
+    if (code == WALRUS_OK)
+        code = add_deleted_rows(service, describe, &error);
     if (code == WALRUS_OK && describe->out_of_memory)
         code = service_fail_memory(&error, "list the cursors");
     /* print_groups() reports a group that does not exist. */

@@ -190,8 +190,9 @@ static void print_job(struct arguments *arguments, const struct topic_part *part
         out_write(&std_out, line->bytes, line->length);
 }
 
-static int list(const struct topic_part *part, struct arguments *arguments)
+static int list(const struct topic_part *part, void *args)
 {
+    struct arguments *arguments = args;
     struct walrus_error error = {0};
     struct service_job job;
     int status = read_rules(arguments, part);
@@ -220,11 +221,14 @@ static int list_topic(struct service *log, void *args)
     const uint64_t wanted = arguments->listing.count;
     struct topic_set set = {0};
     struct walrus_error error = {0};
+    bool is_done = false;
     int status = cli_check_topic_name(cli, name);
 
-    if (status != CLI_OK)
-        return status;
-    enum walrus_code code = topic_set_open(&set, log, name, 0, NULL, &error);
+    if (status == CLI_OK)
+        status = topic_set_visit_rotated(cli, log, name, arguments->group, list, arguments, &is_done);
+    if (arguments->listing.count < wanted)
+        cli_note(cli, "the first jobs are in rotated topics; to choose one by its sequence, name its topic");
+    enum walrus_code code = status == CLI_OK && !is_done ? topic_set_open(&set, log, name, 0, NULL, &error) : WALRUS_OK;
     if (code == WALRUS_E_NOT_FOUND && letter_target_is_named(log, name))
         cli_note(cli, "'%s' has no dead letters yet; the first one creates the topic", name);
     else if (code != WALRUS_OK)
@@ -442,7 +446,9 @@ static int run_steering(struct cli *cli, int argc, char **argv, enum job_action 
     struct arguments arguments = {.cli = cli, .group = "default", .steers = true, .action = action};
 
     cli_parse(cli, argc, argv, &arguments);
-    int status = cli_on_topic(cli, cli->arguments[0], steer, &arguments);
+    /* A sequence belongs to the topic that has the name. */
+    int status = cli->argument_count > 1 ? cli_on_topic(cli, cli->arguments[0], steer, &arguments)
+                                         : cli_on_name(cli, arguments.group, steer, &arguments);
     bool has_filter = arguments.filter.states != 0 || arguments.filter.key != NULL;
     /* This is no failure, because a script may repeat its command. */
     if (status == CLI_OK && arguments.changed == 0)

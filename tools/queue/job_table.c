@@ -26,13 +26,10 @@ static const struct {
     const char *heading;
     bool is_number;
 } columns[JOB_COLUMN_COUNT] = {
-    [JOB_COLUMN_PARTITION] = {"PARTITION", true},
-    [JOB_COLUMN_SEQUENCE] = {"SEQUENCE", true},
-    [JOB_COLUMN_KEY] = {"KEY", false},
-    [JOB_COLUMN_STATE] = {"STATE", false},
-    [JOB_COLUMN_DELIVERIES] = {"DELIVERIES", true},
-    [JOB_COLUMN_DETAIL] = {"DETAIL", false},
-    [JOB_COLUMN_PAYLOAD] = {"PAYLOAD", false},
+    [JOB_COLUMN_TOPIC] = {"TOPIC", false},      [JOB_COLUMN_PARTITION] = {"PARTITION", true},
+    [JOB_COLUMN_SEQUENCE] = {"SEQUENCE", true}, [JOB_COLUMN_KEY] = {"KEY", false},
+    [JOB_COLUMN_STATE] = {"STATE", false},      [JOB_COLUMN_DELIVERIES] = {"DELIVERIES", true},
+    [JOB_COLUMN_DETAIL] = {"DETAIL", false},    [JOB_COLUMN_PAYLOAD] = {"PAYLOAD", false},
 };
 
 /* ---- the text of the cells --------------------------------------------------------------------------------------- */
@@ -106,6 +103,9 @@ static void add_cell_text(struct buffer *text, enum job_column column, const str
                           const struct service_job *job)
 {
     switch (column) {
+    case JOB_COLUMN_TOPIC:
+        add_part(text, "", (struct walrus_slice){part->name, strlen(part->name)});
+        break;
     case JOB_COLUMN_PARTITION:
         buffer_add_number(text, part->index);
         break;
@@ -168,6 +168,8 @@ static size_t bytes_of_characters(const char *text, size_t count)
 
 static bool is_in_row(const struct job_table *table, const struct layout *layout, enum job_column column)
 {
+    if (column == JOB_COLUMN_TOPIC)
+        return table->has_topics;
     if (column == JOB_COLUMN_PARTITION)
         return table->has_partitions;
     return column != JOB_COLUMN_DETAIL || !layout->has_detail_below;
@@ -283,6 +285,7 @@ void job_table_add(struct job_table *table, const struct topic_part *part, const
     struct buffer text = {0};
 
     table->has_partitions = part->is_partition;
+    table->has_topics |= part->is_rotated;
     for (enum job_column column = 0; column < JOB_COLUMN_COUNT; column++) {
         add_cell_text(&text, column, part, job);
         buffer_append(&text, "", 1);

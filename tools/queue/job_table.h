@@ -6,6 +6,7 @@
 #include "tools/cli/topic_set.h"
 
 enum job_column {
+    JOB_COLUMN_TOPIC,
     JOB_COLUMN_PARTITION,
     JOB_COLUMN_SEQUENCE,
     JOB_COLUMN_KEY,
@@ -25,6 +26,7 @@ struct job_table {
     size_t widths[JOB_COLUMN_COUNT];
     bool has_heading;
     bool has_partitions;
+    bool has_topics; /* the first jobs are in a rotated topic */
 };
 
 void job_table_add(struct job_table *table, const struct topic_part *part, const struct service_job *job);

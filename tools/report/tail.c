@@ -48,6 +48,13 @@ struct tail_topic {
     char name[];
 };
 
+/* A listing finds the rotated topics of a directory, but not those that are deleted before it comes. */
+struct found_chain {
+    struct found_chain *next;
+    struct name_chain chain;
+    char name[];
+};
+
 static uint32_t part_count(const struct tail_topic *topic)
 {
     return topic->set != NULL ? topic->set->found.count : 0;
@@ -124,8 +131,30 @@ static uint64_t first_to_print(const struct tail *tail, const struct walrus_topi
     return info->next_sequence - MIN(count, entries);
 }
 
-static void lose_place(struct tail *tail, struct tail_place *place)
+/* Without memory, the name's deleted topics are missed. */
+static void add_found_chain(struct tail *tail, const char *name, uint64_t since_ns)
 {
+    struct found_chain **at = &tail->found_chains;
+
+    while (*at != nullptr && strcmp((*at)->name, name) != 0)
+        at = &(*at)->next;
+    if (*at == nullptr && (*at = calloc(1, sizeof(**at) + strlen(name) + 1)) != nullptr)
+        (*at)->chain = (struct name_chain){.name = memcpy((*at)->name, name, strlen(name) + 1), .since_ns = since_ns};
+}
+
+static void drop_found_chain(struct found_chain **at)
+{
+    struct found_chain *found = *at;
+
+    *at = found->next;
+    chain_free(&found->chain);
+    free(found);
+}
+
+static void lose_place(struct tail *tail, const struct tail_topic *topic, struct tail_place *place)
+{
+    if (place->begun && tail->follow && topic->chain == nullptr && topic->place_count == 1)
+        add_found_chain(tail, topic->name, place->created_ns);
     if (place->begun)
         tail->lost[tail->lost_count++ % LOST_PLACES] =
             (struct lost_place){place->topic_id, place->created_ns, place->sequence};
@@ -144,7 +173,7 @@ static uint64_t take_over(struct tail *tail, const struct tail_place *taker, con
         if (place == taker || !place->begun || place->topic_id != info->id || topic->place_count > 1 ||
             (topic->set != NULL && topic->set->found.is_directory))
             continue;
-        lose_place(tail, place);
+        lose_place(tail, topic, place);
         close_topic(tail, topic);
         topic->is_renamed = true;
         if (topic->link != NULL)
@@ -161,13 +190,13 @@ static uint64_t take_over(struct tail *tail, const struct tail_place *taker, con
     return 0;
 }
 
-static int begin_place(struct tail *tail, struct tail_place *place, const struct topic_part *part,
-                       const struct walrus_topic_info *info)
+static int begin_place(struct tail *tail, const struct tail_topic *topic, struct tail_place *place,
+                       const struct topic_part *part, const struct walrus_topic_info *info)
 {
     if (place->begun) {
         cli_note(tail->cli, "topic '%s' was %s and created again; continuing at its first entry", part->name,
                  tail->choice.directories.length > 0 ? "deleted or renamed," : "deleted");
-        lose_place(tail, place);
+        lose_place(tail, topic, place);
         place->sequence = info->first_sequence;
     } else {
         int refusal = replay_check_empty(tail->cli, part->topic, info);
@@ -248,7 +277,7 @@ static int look_at(struct tail *tail, struct tail_topic *topic, const struct top
     const bool seeks = is_new ? tail->has_since : place->is_early && place->sequence < info.next_sequence;
     if (seeks && service_seek_time(part->topic, tail->since_ns, &since, &error) != WALRUS_OK)
         return fail(tail, &error);
-    int status = is_new ? begin_place(tail, place, part, &info) : CLI_OK;
+    int status = is_new ? begin_place(tail, topic, place, part, &info) : CLI_OK;
     if (status != CLI_OK)
         return status;
     if (seeks) {
@@ -279,8 +308,10 @@ static enum walrus_code open_link(const struct tail *tail, struct tail_topic *to
         chain_free(topic->chain);
         enum walrus_code code = chain_update(topic->chain, tail->look.log, error);
 
-        if (code != WALRUS_OK)
+        if (code != WALRUS_OK) {
+            chain_free(topic->chain); /* it has not begun */
             return code;
+        }
         topic->link = topic->chain->links;
         topic->link->own = topic;
     }
@@ -359,7 +390,7 @@ static void drop_topic(struct tail *tail, struct tail_topic *topic)
         topic->link->own = NULL;
         link_set_state(topic->link, LINK_GONE);
     }
-    lose_place(tail, &topic->places[0]);
+    lose_place(tail, topic, &topic->places[0]);
     close_topic(tail, topic);
     for (uint32_t i = 0; i < topic->place_count; i++)
         trail_free(&topic->places[i].trail);
@@ -404,7 +435,7 @@ static int add_topic(struct tail *tail, const char *name, struct name_chain *cha
     return CLI_OK;
 }
 
-static struct name_chain *find_reader(const struct tail *tail, const char *name)
+static struct name_chain *find_chain(const struct tail *tail, const char *name)
 {
     for (unsigned i = 0; tail->names != NULL && i < tail->cli->argument_count; i++) {
         if (strcmp(tail->names[i].name, name) == 0)
@@ -433,9 +464,10 @@ static int find_topics(struct tail *tail)
         struct tail_topic *topic;
 
         HASH_FIND_STR(tail->topics, name, topic);
-        if (topic != NULL)
+        struct name_chain *chain = find_chain(tail, name);
+        if (topic != NULL || (chain != nullptr && chain->since_ns != 0)) /* follow_names() adds the later topics */
             continue;
-        int status = add_topic(tail, name, find_reader(tail, name), NULL, is_later);
+        int status = add_topic(tail, name, chain, NULL, is_later);
         if (status != CLI_OK)
             return status;
     }
@@ -459,6 +491,28 @@ static int follow_names(struct tail *tail)
             if (link->own == NULL && link_is_listed(link) && !link_is_skipped(link))
                 status = add_topic(tail, chain->name, chain, link, true);
         }
+    }
+    return status;
+}
+
+/* Adds the deleted topics of those names. take_over() says how much of each was printed already. */
+static int follow_found_chains(struct tail *tail)
+{
+    int status = CLI_OK;
+
+    for (struct found_chain **at = &tail->found_chains, *found; status == CLI_OK && (found = *at) != nullptr;) {
+        const enum walrus_code code = chain_update(&found->chain, tail->look.log, &(struct walrus_error){});
+        bool is_needed = code != WALRUS_OK && code != WALRUS_E_NOT_FOUND;
+
+        for (struct chain_link *link = found->chain.links; status == CLI_OK && link != nullptr; link = link->next) {
+            is_needed |= link_is_former(link) || link->own != nullptr;
+            if (link->own == nullptr && link->row.is_deleted && link->state == LINK_WANTED && link->path[0] != '\0')
+                status = add_topic(tail, link->path, &found->chain, link, true);
+        }
+        if (is_needed)
+            at = &found->next;
+        else
+            drop_found_chain(at);
     }
     return status;
 }
@@ -583,6 +637,8 @@ static int look(struct tail *tail)
 
     if (status != CLI_OK || (status = follow_names(tail)) != CLI_OK)
         return status;
+    if (checks_names && (status = follow_found_chains(tail)) != CLI_OK)
+        return status;
     tail->known_ns = tail->newest_ns;
     tail->has_found = false;
     begin_excerpts(tail);
@@ -616,7 +672,7 @@ static int look(struct tail *tail)
                 continue;
         }
         if (is_replaced) { /* the next look opens the new topic */
-            lose_place(tail, &topic->places[0]);
+            lose_place(tail, topic, &topic->places[0]);
             close_topic(tail, topic);
         }
         if (result == CLI_OK && tail->follow && topic->is_deleted)
@@ -729,6 +785,8 @@ int tail_end(struct tail *tail, int status)
     for (unsigned i = 0; tail->names != NULL && i < tail->cli->argument_count; i++)
         chain_free(&tail->names[i]);
     free(tail->names);
+    while (tail->found_chains != nullptr)
+        drop_found_chain(&tail->found_chains);
     topic_choice_free(&tail->choice);
     buffer_free(&tail->excerpts.texts);
     if (tail->sleep.wake_fd >= 0)

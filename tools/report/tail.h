@@ -42,14 +42,15 @@ struct tail {
     struct topic_choice choice;
     struct excerpts excerpts;
     struct topic_sleep sleep;
-    size_t found_count;              /* of topics, so far */
-    size_t open_count;               /* of topics and partitions */
-    uint64_t newest_ns;              /* when the newest topic that was looked at was created */
-    uint64_t known_ns;               /* the same before this look */
-    uint64_t listed_ns;              /* when the topics were last searched for; 0: they are not known yet */
-    struct name_chain *names;        /* with -f, one for each argument */
-    struct tail_topic *topics;       /* in the order in which they were found; the links of a name share its key */
-    const struct tail_topic *headed; /* named by the last heading, or NULL */
+    size_t found_count;               /* of topics, so far */
+    size_t open_count;                /* of topics and partitions */
+    uint64_t newest_ns;               /* when the newest topic that was looked at was created */
+    uint64_t known_ns;                /* the same before this look */
+    uint64_t listed_ns;               /* when the topics were last searched for; 0: they are not known yet */
+    struct name_chain *names;         /* with -f, one for each argument */
+    struct found_chain *found_chains; /* of the names in followed directories that may have been rotated */
+    struct tail_topic *topics;        /* in the order in which they were found; the links of a name share its key */
+    const struct tail_topic *headed;  /* named by the last heading, or NULL */
     bool has_heading;
     bool has_found;                      /* entries, in this look */
     struct lost_place lost[LOST_PLACES]; /* a ring */

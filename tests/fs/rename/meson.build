@@ -25,3 +25,13 @@ foreach name, entry : rename_tests
   test('mount ' + name, python, args: ['-B', files('rename.py'), entry[0]], env: fs_environment,
     depends: [walrusfs, walrus_tool], suite: entry[1], timeout: 400)
 endforeach
+test('rotation of open files', python, args: ['-B', files('open_files.py')], env: fs_environment,
+  depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 400)
+model_tests = {'': ['Local', 'programs']}
+if have_cluster
+  model_tests += {' remotely': ['Remote', ['programs', 'extra']], ' on a cluster': ['OnCluster', ['programs', 'extra']]}
+endif
+foreach name, entry : model_tests
+  test('model of a name' + name, python, args: ['-B', files('name_model.py'), entry[0]], env: fs_environment,
+    depends: [walrusfs, walrus_tool], suite: entry[1], timeout: 400)
+endforeach

@@ -142,10 +142,9 @@ class Cases:
         (self.here / self.new).unlink()
         self.work_off(worker, 2, "fresh")
 
-    def test_a_reader_that_acknowledges_is_told_of_the_renamed_topics(self):
+    def test_a_reader_that_acknowledges_gets_the_renamed_topics_first(self):
         self.leave_entries()
-        self.assertEqual(os.read(self.open(f".consume/{self.old}", os.O_RDWR), 100), b"fresh\n")
-        self.assertIn(f"{self.old}: group 'default' has entries left", (self.there / ".walrus/errors").read_text())
+        self.assertEqual(os.read(self.open(f".consume/{self.old}", os.O_RDWR), 100), b"2\n")
 
     def test_open_files_go_with_the_topic(self):
         append(self.here / self.old, "1\n")
@@ -157,6 +156,8 @@ class Cases:
         os.write(writer, b"\n")
         os.write(worker, b"ack\n")
         self.assertEqual([os.read(follower, 100), os.read(worker, 100)], [b"2\n"] * 2)
+        os.write(worker, b"ack\n")
+        self.assertEqual(os.read(worker, 100), b"fresh\n")
         os.write(worker, b"ack\n")
         self.assertEqual(select.select([worker], [], [], 0)[0], [])
         os.write(writer, b"3\n")
@@ -451,14 +452,14 @@ class Users(MountTest):
         (self.mnt / "open/t").chmod(0o666)
         cat = self.start("cat", "mnt/.drain/open/t")
         self.assertEqual(cat.communicate(timeout=PATIENCE_SECONDS)[0], "open/t.4\nfresh\n")
-        self.assertIn("skipping a topic that had this name", (self.mnt / ".walrus/errors").read_text())
+        self.assertIn("skipping a topic that had the name", (self.mnt / ".walrus/errors").read_text())
         self.assertEqual((self.mnt / ".drain/open/t").read_text(), "open/t.1-unreadable\nopen/t.2-unwritable\nprivate/t.3\n")
 
     def test_a_worker_has_no_right_to_the_former_name_of_its_topic(self):
         """A worker needs no permission for a dead-letter topic that is its own topic."""
         run(WALRUS, "-D", self.mnt, "group", "create", "g")
         run(WALRUS, "-D", self.mnt, "group", "config", "g", "--owner", USER)  # root's own group needs no rights
-        worker = self.start("bash", "-c", "exec 5<>mnt/.work/@g/shared/mine; echo; read; read <&5; echo nack >&5")
+        worker = self.start("bash", "-c", "exec 5<>mnt/.work/@g/shared/mine; read <&5; echo; read; echo nack >&5")
         worker.stdout.readline()
         os.rename(self.shared / "mine", self.shared / "moved")
         append(self.shared / "mine", "of root\n")
