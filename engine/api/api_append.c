@@ -1,4 +1,5 @@
 /* api_append.c - appending: the limits, then one call down. */
+#include <walrus/walrus_lines.h>
 #include <walrus/walrus_metadata.h>
 
 #include <errno.h>
@@ -160,16 +161,29 @@ static enum walrus_code check_entries(const struct walrus_log *log, const struct
     return code == WALRUS_OK ? check_bytes(bytes, error) : code;
 }
 
+/* For WALRUS_LINES. There are no more lines than bytes and slices, so the daemon's high limit spares the count. */
+static enum walrus_code check_lines(const struct walrus_log *log, const struct walrus_slice *slices, size_t count,
+                                    uint64_t bytes, struct walrus_error *error)
+{
+    size_t line_count = count;
+    for (size_t i = 0; bytes + count > log->options.batch_entries_max && i < count; i++)
+        line_count += count_delimiters(slices[i].data, slices[i].length, '\n');
+    return check_count(log, line_count, error);
+}
+
 static enum walrus_code append_entries(struct walrus_topic *topic, const struct walrus_slice *entries,
                                        const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
                                        struct walrus_pending *pending, struct walrus_receipt *receipt, struct walrus_error *error)
 {
     uint64_t bytes = 0;
-    enum walrus_code code = api_check_flags(flags, BATCH_FLAGS, error);
+    const unsigned lines = !metadata && log_has_level(topic->log, 8) ? WALRUS_LINES : 0;
+    enum walrus_code code = api_check_flags(flags, BATCH_FLAGS | lines, error);
     if (pending)
         flags |= APPEND_DEFERRED;
     if (code == WALRUS_OK)
         code = check_entries(topic->log, entries, metadata, entry_count, &bytes, error);
+    if (code == WALRUS_OK && (flags & WALRUS_LINES))
+        code = check_lines(topic->log, entries, entry_count, bytes, error);
     struct walrus_slice *unmarked = NULL;
     if (code == WALRUS_OK)
         code = leave_marks_out(&metadata, entry_count, &unmarked, error);
@@ -177,7 +191,7 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
         return code;
     struct walrus_error own;
     struct room_wanted wanted = {.bytes = bytes, .flags = flags};
-    if (entry_count == 1 && !(flags & WALRUS_USE_RING)) {
+    if (entry_count == 1 && !(flags & (WALRUS_USE_RING | WALRUS_LINES))) {
         PROBE3(append_begin, topic->id, topic->name, bytes);
         do
             code = topic_append(topic, entries[0], metadata ? metadata[0] : NO_METADATA, flags, pending, receipt, &own);

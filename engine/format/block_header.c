@@ -4,7 +4,6 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
-#include "format/record_header.h"
 
 enum {
     AT_MAGIC = 0,
@@ -67,7 +66,7 @@ static bool pack_summary_is_valid(const struct block_header *header)
     const struct pack_summary *pack = &header->pack;
     return pack->plain_bytes % BLOCK_ALIGNMENT == 0 && pack->plain_bytes <= BLOCK_BYTES_MAX && pack->frame_count > 0 &&
            pack->frame_count <= PACK_FRAMES_MAX && pack->entry_count > 0 &&
-           pack->entry_count <= pack->plain_bytes / RECORD_HEADER_BYTES && pack->stream_bytes <= pack->plain_bytes;
+           pack->entry_count <= pack->plain_bytes && pack->stream_bytes <= pack->plain_bytes;
 }
 
 bool block_header_decode(const uint8_t *bytes, size_t size, struct block_header *header)

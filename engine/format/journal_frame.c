@@ -43,7 +43,7 @@ bool journal_range_holds_records(const uint8_t *bytes, uint32_t length)
         const uint8_t *record = bytes + at;
         if (length - at < RECORD_HEADER_BYTES || !record_header_plausible(record))
             return false;
-        uint64_t words = record[RECORD_AT_EXTENSION_WORDS] | (unsigned)record[RECORD_AT_FLAGS] >> RECORD_FLAG_BITS << 8;
+        uint64_t words = record[RECORD_AT_KIND] == RECORD_RUN ? 0 : record_stored_count(record);
         uint64_t content = load_le32(record + RECORD_AT_PAYLOAD_BYTES) + words * 8;
         if (content > length - at - RECORD_HEADER_BYTES ||
             load_le32(record + RECORD_AT_PAYLOAD_CRC) != crc32c(0, record + RECORD_HEADER_BYTES, content))

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include <walrus/walrus_compress.h>
+#include <walrus/walrus_lines.h>
 #include <zstd.h>
 #include <zstd_errors.h>
 
@@ -260,36 +261,20 @@ int frame_decode(struct frame_coder *coder, const struct frame_origin *origin, c
 
 /* Decoding only the stream */
 
-/* The inner loop has a fixed length and a narrow sum, so that the compiler makes vector code of it. */
-static uint32_t count_byte(const uint8_t *bytes, size_t size, uint8_t wanted)
-{
-    enum { RUN_BYTES = 128 };
-    uint32_t count = 0;
-    for (; size >= RUN_BYTES; size -= RUN_BYTES, bytes += RUN_BYTES) {
-        uint8_t in_run = 0;
-        for (size_t i = 0; i < RUN_BYTES; i++)
-            in_run += bytes[i] == wanted;
-        count += in_run;
-    }
-    for (size_t i = 0; i < size; i++)
-        count += bytes[i] == wanted;
-    return count;
-}
-
 uint32_t frame_stream_entries_before(const struct frame_stream *stream, uint32_t size)
 {
     uint32_t rest = size % FRAME_STREAM_STEP;
     return stream->entries_before[size / FRAME_STREAM_STEP] +
-           count_byte(stream->bytes + size - rest, rest, stream->delimiter);
+           (uint32_t)count_delimiters(stream->bytes + size - rest, rest, (char)stream->delimiter);
 }
 
 /* Fills entries_before, and returns the number of delimiters. */
-static uint32_t count_delimiters(struct frame_stream *stream, uint32_t size)
+static uint32_t index_entries(struct frame_stream *stream, uint32_t size)
 {
     uint32_t count = 0;
     for (uint32_t at = 0; at <= size; at += FRAME_STREAM_STEP) {
         stream->entries_before[at / FRAME_STREAM_STEP] = count;
-        count += count_byte(stream->bytes + at, min_u64(size - at, FRAME_STREAM_STEP), stream->delimiter);
+        count += count_delimiters(stream->bytes + at, min_u64(size - at, FRAME_STREAM_STEP), (char)stream->delimiter);
     }
     return count;
 }
@@ -325,7 +310,8 @@ int frame_decode_stream(struct frame_coder *coder, const struct frame_origin *or
         return 0;
     if (!prepare_to_decode(coder))
         return -ENOMEM;
-    struct frame_sections sections = {.record_count = load_le32(stored + AT_RECORD_COUNT)};
+    struct frame_sections sections = {.record_count = load_le32(stored + AT_RECORD_COUNT),
+                                      .times_bytes = load_le32(stored + AT_TIMES_BYTES)};
     sections.data[SECTION_COLUMNS] = coder->sections;
     sections.bytes[SECTION_COLUMNS] =
         load_one_section(coder, frame, stored, SECTION_COLUMNS, coder->sections, FRAME_PLAIN_MAX);
@@ -334,7 +320,7 @@ int frame_decode_stream(struct frame_coder *coder, const struct frame_origin *or
         return 0;
     uint32_t size = load_one_section(coder, frame, stored, SECTION_STREAM, stream->bytes, capacity - sizeof(*stream));
     if (size > 0 && crc32c(0, stream->bytes, size) == load_le32(stored + AT_STREAM_CRC) &&
-        stream->bytes[size - 1] == delimiter && count_delimiters(stream, size) == stream->entry_count)
+        stream->bytes[size - 1] == delimiter && index_entries(stream, size) == stream->entry_count)
         stream->size = size;
     return 0;
 }

@@ -2,14 +2,14 @@
 
 #include <string.h>
 
-#include "format/record_header.h"
+#include "format/line_run.h"
 
 /* A record's shape is one byte. */
 #define SHAPE_KIND_MASK 0x03U /* the kind, less 1 */
 #define SHAPE_FLAGS_SHIFT 2U
 #define SHAPE_EXTENDED 0x20U /* the record has an extension */
 #define SHAPE_EXPLICIT 0x40U /* an entry's length, or a mark's batch_commit, is stored instead of computed */
-#define SHAPE_RESERVED 0x80U
+#define SHAPE_RUN 0x80U      /* of an entry without the last two bits: its number of lines is stored */
 
 #define VARINT_BYTES_MAX 10U
 #define RECORDS_MAX (SECTIONS_PLAIN_MAX / RECORD_HEADER_BYTES)
@@ -30,13 +30,13 @@ static inline void predict_after(struct prediction *next, const struct record_he
 {
     next->time_ns = header->time_ns;
     if (header->kind == RECORD_ENTRY) {
-        next->index++;
+        next->index += record_entry_count(header);
         next->stream_offset += header->payload_bytes + (delimiter != NO_DELIMITER);
     }
     if (header->kind == RECORD_ENTRY && (header->flags & RECORD_IN_BATCH)) {
-        next->batch.entry_count++;
+        next->batch.entry_count += record_entry_count(header);
         next->batch.headers_crc = crc32c_4(next->batch.headers_crc, header->header_crc);
-        next->batch.payload_bytes += header->payload_bytes;
+        next->batch.payload_bytes += header->payload_bytes - header->more_entries;
     } else {
         next->batch = (struct batch_commit){0};
     }
@@ -97,7 +97,8 @@ static bool read_record(const uint8_t *record, size_t room, uint32_t seed, struc
         return false;
     const uint8_t *body = record + RECORD_HEADER_BYTES;
     size_t body_bytes = record_extension_bytes(header) + header->payload_bytes;
-    return crc32c(0, body, body_bytes) == header->payload_crc &&
+    return (header->more_entries > 0 ? line_run_holds(header, body)
+                                     : crc32c(0, body, body_bytes) == header->payload_crc) &&
            bytes_are_zero(body + body_bytes, record_total_bytes(header) - RECORD_HEADER_BYTES - body_bytes);
 }
 
@@ -136,10 +137,16 @@ static void put_record(struct outputs *out, const struct record_header *header, 
     }
     const uint8_t *payload = body + record_extension_bytes(header);
     bool is_explicit = false;
-    if (header->kind == RECORD_ENTRY)
+    if (header->more_entries > 0) {
+        shape |= SHAPE_RUN;
+        put_varint(&out->lengths, record_entry_count(header));
+        put_bytes(&out->stream, payload, header->payload_bytes);
+        *out->stream++ = '\n';
+    } else if (header->kind == RECORD_ENTRY) {
         is_explicit = put_entry(out, payload, header->payload_bytes, origin->delimiter);
-    else if (header->kind != RECORD_DURABLE_MARK)
+    } else if (header->kind != RECORD_DURABLE_MARK) {
         is_explicit = put_commit(out, payload, header->payload_bytes, next, origin);
+    }
     *out->shapes++ = (uint8_t)(shape | (is_explicit ? SHAPE_EXPLICIT : 0));
     *out->lags++ = header->durable_lag;
     put_varint(&out->times, header->time_ns - next->time_ns);
@@ -159,7 +166,7 @@ bool sections_split(const struct record_origin *origin, const uint8_t *plain, si
 
     for (size_t at = 0; at < size; at += record_total_bytes(&header)) {
         if (!read_record(plain + at, size - at, origin->seed, &header) || header.index != next.index ||
-            header.stream_offset != next.stream_offset)
+            header.stream_offset != next.stream_offset || (header.more_entries > 0 && origin->delimiter != '\n'))
             return false;
         put_record(&out, &header, plain + at + RECORD_HEADER_BYTES, &next, origin);
         predict_after(&next, &header, origin->delimiter);
@@ -241,6 +248,29 @@ static inline bool take_entry_length(struct inputs *in, unsigned shape, int deli
     return true;
 }
 
+/* Likewise for a run. */
+static bool take_run_length(struct inputs *in, unsigned shape, int delimiter, struct record_header *header,
+                            uint64_t *length)
+{
+    struct splitter splitter =
+        splitter_of(in->stream.at, min_u64(bytes_left(&in->stream), RECORD_RUN_PAYLOAD_MAX + 1), '\n');
+    const char *end = nullptr;
+    uint64_t count = 0;
+    if ((shape & ~(RECORD_IN_BATCH << SHAPE_FLAGS_SHIFT)) != SHAPE_RUN || delimiter != '\n' ||
+        !take_varint(&in->lengths, &count) || count < 2)
+        return false;
+    for (uint64_t i = 0; i < count; i++) {
+        end = splitter_next(&splitter);
+        if (!end)
+            return false;
+    }
+    if (header->index + count > UINT32_MAX)
+        return false;
+    header->more_entries = (uint16_t)(count - 1);
+    *length = (uint64_t)((const uint8_t *)end - in->stream.at);
+    return true;
+}
+
 /* Sets the kind, the flags, the time and both lengths. */
 static inline bool take_fields(struct inputs *in, unsigned shape, int delimiter, const struct prediction *next,
                                struct record_header *header)
@@ -248,12 +278,15 @@ static inline bool take_fields(struct inputs *in, unsigned shape, int delimiter,
     uint64_t elapsed_ns = 0;
     uint64_t words = 0;
     uint64_t length = 0;
-    if ((shape & SHAPE_RESERVED) || !take_varint(&in->times, &elapsed_ns))
+    if (!take_varint(&in->times, &elapsed_ns))
         return false;
     if ((shape & SHAPE_EXTENDED) && (!take_varint(&in->lengths, &words) || words > RECORD_EXTENSION_MAX / 8))
         return false;
     header->kind = (uint8_t)((shape & SHAPE_KIND_MASK) + 1);
-    if (header->kind == RECORD_ENTRY) {
+    if (shape & SHAPE_RUN) {
+        if (!take_run_length(in, shape, delimiter, header, &length))
+            return false;
+    } else if (header->kind == RECORD_ENTRY) {
         if (!take_entry_length(in, shape, delimiter, &length))
             return false;
     } else if (header->kind == RECORD_BATCH_COMMIT) {
@@ -344,13 +377,20 @@ bool sections_join(const struct record_origin *origin, const struct frame_sectio
 uint32_t sections_count_delimited(const struct frame_sections *sections)
 {
     const uint8_t *shapes = sections->data[SECTION_COLUMNS];
-    uint32_t delimited = 0;
-    uint32_t entries = 0;
-    if (sections->record_count > sections->bytes[SECTION_COLUMNS])
+    const uint64_t before_lengths = 2 * (uint64_t)sections->record_count + sections->times_bytes;
+    if (before_lengths > sections->bytes[SECTION_COLUMNS])
         return 0;
+    struct input lengths = {shapes + before_lengths, shapes + sections->bytes[SECTION_COLUMNS]};
+    uint32_t entries = 0;
     for (uint32_t i = 0; i < sections->record_count; i++) {
-        entries += (shapes[i] & SHAPE_KIND_MASK) == RECORD_ENTRY - 1;
-        delimited += (shapes[i] & (SHAPE_KIND_MASK | SHAPE_EXPLICIT)) == RECORD_ENTRY - 1;
+        const bool is_entry = (shapes[i] & SHAPE_KIND_MASK) == RECORD_ENTRY - 1;
+        uint64_t words = 0;
+        uint64_t count = is_entry;
+        if ((is_entry && (shapes[i] & SHAPE_EXPLICIT)) ||
+            ((shapes[i] & SHAPE_EXTENDED) && !take_varint(&lengths, &words)) ||
+            ((shapes[i] & SHAPE_RUN) && (!take_varint(&lengths, &count) || count > RECORD_RUN_PAYLOAD_MAX + 1)))
+            return 0;
+        entries += (uint32_t)count;
     }
-    return delimited == entries ? entries : 0;
+    return entries;
 }

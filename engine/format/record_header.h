@@ -22,7 +22,10 @@ enum record_kind {
     RECORD_BATCH_COMMIT = 2,  /* payload: struct batch_commit */
     RECORD_DURABLE_MARK = 3,  /* no payload; every entry of the topic before it is durable */
     RECORD_SHARED_COMMIT = 4, /* payload: struct batch_commit, then struct shared_commit */
+    RECORD_RUN = 5,           /* only on disk; it is decoded as RECORD_ENTRY with more_entries (line_run.h) */
 };
+
+#define RECORD_RUN_PAYLOAD_MAX 2048u
 
 #define BATCH_COMMIT_BYTES 24u
 #define SHARED_COMMIT_BYTES (BATCH_COMMIT_BYTES + 32u)
@@ -65,6 +68,7 @@ struct record_header {
     uint8_t flags;
     uint8_t durable_lag;     /* when written, all entries up to 2^lag - 1 before this one were durable; 0xff: unknown */
     uint16_t extension_words; /* 8-byte units between header and payload */
+    uint16_t more_entries;    /* of a run: those after the first; otherwise 0 */
     uint64_t time_ns;
 };
 
@@ -89,6 +93,29 @@ static inline uint64_t record_total_bytes(const struct record_header *header)
     return record_bytes((uint64_t)record_extension_bytes(header) + header->payload_bytes);
 }
 
+/* How many entries a record has. */
+static inline uint32_t record_entry_count(const struct record_header *header)
+{
+    return header->kind == RECORD_ENTRY ? header->more_entries + 1u : 0;
+}
+
+/* The index of the record that follows. */
+static inline uint64_t record_end_index(const struct record_header *header)
+{
+    return (uint64_t)header->index + record_entry_count(header);
+}
+
+static inline bool record_has_entry(const struct record_header *header, uint64_t index)
+{
+    return index >= header->index && index < record_end_index(header);
+}
+
+/* The length of the extension, or a run's number of entries. */
+static inline uint16_t record_stored_count(const uint8_t bytes[RECORD_HEADER_BYTES])
+{
+    return (uint16_t)(bytes[RECORD_AT_EXTENSION_WORDS] | bytes[RECORD_AT_FLAGS] >> RECORD_FLAG_BITS << 8);
+}
+
 /*
  * Returns the header's checksum, which a batch's commit mark sums up. Inline, and as four aligned words that are
  * summed before they are stored: stores across cache lines, and reading back what was just stored, took longer than all
@@ -97,9 +124,10 @@ static inline uint64_t record_total_bytes(const struct record_header *header)
 static inline uint32_t record_header_encode(const struct record_header *header, uint32_t seed,
                                             uint8_t bytes[RECORD_HEADER_BYTES])
 {
-    uint32_t flags = header->flags | (uint32_t)(header->extension_words >> 8) << RECORD_FLAG_BITS;
-    uint32_t kind =
-        header->kind | flags << 8 | (uint32_t)header->durable_lag << 16 | (uint32_t)header->extension_words << 24;
+    const bool is_run = header->more_entries > 0;
+    uint32_t count = is_run ? header->more_entries + 1u : header->extension_words;
+    uint32_t flags = header->flags | (count >> 8) << RECORD_FLAG_BITS;
+    uint32_t kind = (is_run ? RECORD_RUN : header->kind) | flags << 8 | (uint32_t)header->durable_lag << 16 | count << 24;
     uint64_t second = header->payload_bytes | (uint64_t)header->index << 32;
     uint64_t third = header->stream_offset | (uint64_t)kind << 32;
     uint32_t crc = crc32c_28(seed, header->payload_crc, second, third, header->time_ns);
@@ -124,7 +152,7 @@ static inline bool record_is_blotted(const uint8_t bytes[RECORD_HEADER_BYTES])
 /* A quick look without the checksum: could these bytes be a header? For searching. */
 static inline bool record_header_plausible(const uint8_t bytes[RECORD_HEADER_BYTES])
 {
-    return bytes[20] >= RECORD_ENTRY && bytes[20] <= RECORD_SHARED_COMMIT && load_le32(bytes + 8) <= RECORD_PAYLOAD_MAX;
+    return bytes[20] >= RECORD_ENTRY && bytes[20] <= RECORD_RUN && load_le32(bytes + 8) <= RECORD_PAYLOAD_MAX;
 }
 
 /* False unless the checksum holds and every field is within its bounds. The payload is not looked at. */
@@ -144,8 +172,8 @@ static inline __attribute__((always_inline)) bool record_header_decode(const uin
     header->kind = bytes[RECORD_AT_KIND];
     header->flags = bytes[RECORD_AT_FLAGS] & RECORD_FLAG_MASK;
     header->durable_lag = bytes[RECORD_AT_DURABLE_LAG];
-    header->extension_words =
-        (uint16_t)(bytes[RECORD_AT_EXTENSION_WORDS] | bytes[RECORD_AT_FLAGS] >> RECORD_FLAG_BITS << 8);
+    header->extension_words = record_stored_count(bytes);
+    header->more_entries = 0;
     header->time_ns = load_le64(bytes + RECORD_AT_TIME_NS);
     switch (header->kind) {
     case RECORD_BATCH_COMMIT:
@@ -154,6 +182,13 @@ static inline __attribute__((always_inline)) bool record_header_decode(const uin
         return header->payload_bytes == 0;
     case RECORD_SHARED_COMMIT:
         return header->payload_bytes == SHARED_COMMIT_BYTES;
+    case RECORD_RUN:
+        header->kind = RECORD_ENTRY;
+        header->more_entries = (uint16_t)(header->extension_words - 1);
+        header->extension_words = 0;
+        return header->more_entries > 0 && header->more_entries <= header->payload_bytes &&
+               header->payload_bytes <= RECORD_RUN_PAYLOAD_MAX && (header->flags & ~RECORD_IN_BATCH) == 0 &&
+               record_end_index(header) <= UINT32_MAX;
     default:
         return true;
     }

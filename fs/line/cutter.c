@@ -5,9 +5,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/base/invariant.h"
 #include "service/base/spare.h"
-#include "service/base/splitter.h"
 #include "service/host/budget.h"
 
 #define START_KEEP_BYTES ((size_t)64 << 10)

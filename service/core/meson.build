@@ -12,6 +12,7 @@ service_sources += files(
   'handover.c',
   'holders.c',
   'last_consumers.c',
+  'lines.c',
   'local.c',
   'mutation_codec.c',
   'namespace_removal.c',

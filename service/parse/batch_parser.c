@@ -11,9 +11,10 @@
 
 #include <walrus/walrus_calls.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/base/array.h"
 #include "service/base/clock.h"
-#include "service/base/splitter.h"
 #include "service/parse/due_header.h"
 #include "service/parse/field_doubt.h"
 #include "service/parse/words.h"

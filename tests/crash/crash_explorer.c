@@ -10,13 +10,14 @@
  *   crash_explorer --script S [--operation K] [--crash C] [--kill]     one script, as a finding names it
  *
  * With --queue most calls take, acknowledge and move jobs. With --metadata half of the entries have a key and headers.
+ * With --lines batches are appended as text, which topics of lines store in runs.
  * With --renames many calls rename a topic.
  * With --reserve many calls are strict reads that store the cursor ahead of themselves.
  * With --packs compression is on, and blocks are packed after every few calls.
  * With --jobs the jobs have keys and due times, and the group is mostly ordered; the disk does not fail then.
  * With --once topics are unique, and jobs have results; the disk does not fail then either.
- * To repeat a finding add the --break, --faults, --queue, --reserve, --renames, --metadata, --packs and --atomic-sectors
- * of its run.
+ * To repeat a finding add the --break, --faults, --queue, --reserve, --renames, --metadata, --lines, --packs and
+ * --atomic-sectors of its run.
  * --keep DIR puts the log of the state
  * that --crash names into an empty directory, for a look with `walrus`.
  *
@@ -120,6 +121,7 @@ int main(int argc, char **argv)
         {"metadata", no_argument, NULL, 'm'},     {"jobs", no_argument, NULL, 'j'},
         {"renames", no_argument, NULL, 'N'},      {"once", no_argument, NULL, 'o'},
         {"reserve", no_argument, NULL, 'r'},      {"packs", no_argument, NULL, 'p'},
+        {"lines", no_argument, NULL, 'L'},
         {NULL, 0, NULL, 0},
     };
     struct script_plan plan = {.crashes_per_operation = 4, .fault_percent = 15, .states_max = 100000};
@@ -168,6 +170,9 @@ int main(int argc, char **argv)
             break;
         case 'K':
             visits.keep = optarg;
+            break;
+        case 'L':
+            payload_is_line = true;
             break;
         case 'm':
             sample_metadata_is_on = true;

@@ -34,6 +34,10 @@ foreach name, more : {'': [], ' in a work queue': ['--queue']}
   test('crash states of metadata' + name, crash_explorer, args: ['--metadata', '--states', '3000'] + more,
     env: many_opens, suite: 'plain', timeout: 300)
 endforeach
+foreach name, more : {'': ['--states', '4000'], ' in packs and a work queue': ['--packs', '--queue', '--crashes', '1', '--states', '1000']}
+  test('crash states of runs' + name, crash_explorer, args: ['--lines', '--faults', '30'] + more,
+    env: many_opens, suite: 'plain', timeout: 300)
+endforeach
 foreach name, more : {'': ['--states', '2500', '--faults', '30'], ' and metadata in a work queue': ['--queue', '--metadata', '--states', '1000']}
   test('crash states of packs' + name, crash_explorer, args: ['--packs', '--crashes', '1'] + more,
     env: many_opens, suite: 'plain', timeout: 300)

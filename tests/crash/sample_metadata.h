@@ -11,6 +11,7 @@
 
 #include <walrus/walrus_metadata.h>
 
+#include "../support/append_lines.h"
 #include "../support/payload.h"
 #include "../support/short_calls.h"
 
@@ -89,6 +90,8 @@ static inline enum walrus_code sample_append(struct walrus_topic *topic, const s
                                              struct walrus_receipt *receipt, struct walrus_error *error)
 {
     uint8_t *buffers;
+    if (payload_is_line && !sample_metadata_is_on && count > 1)
+        return append_as_lines(topic, entries, count, flags, pending, receipt, error);
     if (!sample_metadata_is_on)
         return pending != NULL ? walrus_append_start(topic, entries, count, flags, pending, receipt, error)
                                : walrus_append_batch(topic, entries, count, flags, receipt, error);

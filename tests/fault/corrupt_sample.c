@@ -8,6 +8,7 @@
 #include <walrus/walrus_compress.h>
 
 #include "store/log/log.h"
+#include "support/append_lines.h"
 #include "support/payload.h"
 #include "support/random.h"
 
@@ -46,7 +47,7 @@ static size_t fill_payload(const struct sample *sample, size_t topic, uint64_t s
         length = SAMPLE_PAYLOAD_MAX - random_below(&random, 2000); /* more than a block */
     payload_fill(bytes, length, random_next(&random));
     for (size_t i = 0; sample->has_packs && i < length; i++)
-        bytes[i] &= 0x4b; /* so that it shrinks to about half, and still has delimiters */
+        bytes[i] &= payload_is_line ? 0x47 : 0x4b; /* so that it shrinks to about half, and still has delimiters */
     return length;
 }
 
@@ -134,6 +135,26 @@ static void append_batch(struct making *making, size_t topic, bool shared)
     must(walrus_append_batch_topics(making->log, entries, count, 0, receipts, &error), &error);
     for (size_t i = 0; i < count; i++)
         keep(&making->sample->topics[of[i]], &receipts[i], entries[i].data, entries[i].length);
+}
+
+static void append_lines(struct making *making, size_t topic)
+{
+    struct sample_topic *of = &making->sample->topics[topic];
+    struct walrus_slice entries[8];
+    struct walrus_receipt receipt;
+    struct walrus_error error;
+    const size_t count = 2 + random_below(&making->random, 7);
+    if (!has_room(making, topic))
+        return;
+    for (size_t i = 0; i < count; i++) {
+        const size_t length = fill_payload(making->sample, topic, of->next + i, making->payloads[i]);
+        entries[i] = (struct walrus_slice){making->payloads[i], length};
+    }
+    must(append_as_lines(making->topics[topic], entries, count, 0, nullptr, &receipt, &error), &error);
+    for (size_t i = 0; i < count; i++) {
+        keep(of, &receipt, entries[i].data, entries[i].length);
+        receipt.offset += entries[i].length + (framings[topic] != WALRUS_FRAMING_WRITE);
+    }
 }
 
 static void consume(struct making *making, size_t topic, const char *group)
@@ -254,7 +275,11 @@ static void do_something(struct making *making)
 {
     size_t topic = random_below(&making->random, SAMPLE_TOPICS);
     unsigned what = (unsigned)random_below(&making->random, 100);
-    if (what < 60)
+    if (payload_is_line && what < 40)
+        append_lines(making, what % 4 == 0 ? topic : what % 2 * 3); /* mostly to the two topics of lines */
+    else if (payload_is_line && what < 43)
+        trim(making, what % 2 * 3);
+    else if (what < 60)
         append(making, topic);
     else if (what < 75)
         append_batch(making, topic, false);

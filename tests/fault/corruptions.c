@@ -8,6 +8,7 @@
  * It ends with the first finding, or the Nth. --killed-too: a group, topic or cursor that was there when a log was
  * closed is asked for after it was opened again and killed, too. The format of today does not keep all of that.
  * --packs: the logs have packs, and some of them lost power while they were being packed.
+ * --lines: most entries of the topics of lines are in runs.
  *
  * For each case a copy of a small log is damaged. Then
  *  - the log is opened and all of it read, past what is damaged: no entry is ever another than the one that was
@@ -37,6 +38,7 @@
 #include "corrupt_disk.h"
 #include "sample_reading.h"
 #include "support/keep_memory.h"
+#include "support/payload.h"
 #include "support/test_seed.h"
 #include "store/log/clean_mark.h"
 #include "store/check/inspect.h"
@@ -325,6 +327,7 @@ int main(int argc, char **argv)
                                             {"findings", required_argument, NULL, 'f'},
                                             {"killed-too", no_argument, NULL, 'l'},
                                             {"packs", no_argument, NULL, 'p'},
+                                            {"lines", no_argument, NULL, 'L'},
                                             {NULL, 0, NULL, 0}};
     uint64_t count = 10000, only = UINT64_MAX, findings = 0, findings_max = 1, i;
     struct run run = {.seed = test_seed()};
@@ -351,6 +354,8 @@ int main(int argc, char **argv)
             run.killed_too = true;
         else if (option == 'p')
             has_packs = true;
+        else if (option == 'L')
+            payload_is_line = true;
         else if (option == 'f')
             findings_max = number(optarg);
         else
@@ -393,8 +398,8 @@ int main(int argc, char **argv)
             run_case(&run, keep);
         if (run.found) {
             findings++;
-            printf("FINDING: %s\n  damage: %s\n  repeat: --seed %" PRIu64 " --case %" PRIu64 "%s%s%s%s\n", run.finding,
-                   run.damage, run.seed, run.number, has_packs ? " --packs" : "",
+            printf("FINDING: %s\n  damage: %s\n  repeat: --seed %" PRIu64 " --case %" PRIu64 "%s%s%s%s%s\n", run.finding,
+                   run.damage, run.seed, run.number, has_packs ? " --packs" : "", payload_is_line ? " --lines" : "",
                    run.killed_too ? " --killed-too" : "", broken ? " --break " : "",
                    broken ? broken : "");
         }

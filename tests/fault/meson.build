@@ -5,6 +5,9 @@ corruptions = executable('corruptions', corruption_sources, 'corruptions.c', inc
 corruption_objects = corruptions.extract_objects(corruption_sources)
 test('corruptions', corruptions, args: ['--count', '2000'], suite: ['plain', 'slow'], timeout: 240)
 test('corruptions, some', corruptions, args: ['--count', '250', '--seed', '2'], suite: 'unit', timeout: 240)
+foreach name, more : {'': ['--count', '200'], ' in packs': ['--packs', '--count', '60']}
+  test('corruptions of runs' + name, corruptions, args: ['--lines'] + more, env: many_opens, suite: 'plain', timeout: 240)
+endforeach
 test('corruptions of packs', corruptions, args: ['--packs', '--count', '120'], env: many_opens,
   suite: 'unit', timeout: 240)
 sabotaged_corruptions = executable('corruptions_sabotaged', 'corruptions.c', objects: corruption_objects, link_with: support,

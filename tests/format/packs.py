@@ -7,8 +7,8 @@ from checksum import TABLES, crc, u64
 
 PAGE, HEADER_MAX, FOOTER, ITEM, HEAD = 4096, 1152, 8, 32, 56
 FRAMES_MAX, PLAIN_MAX, STORED_MAX = 16384, 1 << 19, (1 << 19) + 64
-ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK = 1, 2, 3, 4
-IN_BATCH, EXTENDED, EXPLICIT, RESERVED = 1, 0x20, 0x40, 0x80
+ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK, RUN = 1, 2, 3, 4, 5
+IN_BATCH, EXTENDED, EXPLICIT, IS_RUN = 1, 0x20, 0x40, 0x80
 BAD_BYTE = b"\xa5"
 
 
@@ -87,7 +87,7 @@ def is_pack(header):
 
 def summary_is_valid(header):
     size, frames, entries, stream = struct.unpack_from("<IIII", header, 112)
-    return size % PAGE == 0 and stream <= size <= 1 << 31 and 1 <= frames <= FRAMES_MAX and 1 <= entries <= size // 32
+    return size % PAGE == 0 and stream <= size <= 1 << 31 and 1 <= frames <= FRAMES_MAX and 1 <= entries <= size
 
 
 def find_header_copy(data, end):
@@ -178,14 +178,19 @@ class Pack:
         require(stored.is_used_up() and crc(stream.data) == stream_crc)
         shapes, lags, times = columns.take(count), columns.take(count), Input(columns.take(times_bytes))
         lengths = columns  # the rest of them
-        records, batch = [], []  # batch: the header crc and the payload bytes of each entry that waits for a mark
+        records, batch = [], []  # batch: the header crc, entries and payload bytes of each record that waits for a mark
         for shape, lag in zip(shapes, lags):
             kind, flags = (shape & 3) + 1, shape >> 2 & 7
             time = (time + times.varint()) % 2**64
             words = lengths.varint() if shape & EXTENDED else 0
-            require(not shape & RESERVED and words <= 8191)
-            extension = metadata.take(8 * words)
-            if kind == ENTRY:
+            require(words <= 8191)
+            extension, lines = metadata.take(8 * words), 1
+            if shape & IS_RUN:
+                require(shape & ~(IN_BATCH << 2) == IS_RUN and self.delimiter == b"\n")
+                words = lines = lengths.varint()
+                payload = b"".join(stream.take_until(b"\n") + stream.take(1) for _ in range(lines))[:-1]
+                require(lines >= 2 and len(payload) <= 2048)
+            elif kind == ENTRY:
                 payload = stream.take(lengths.varint()) if shape & EXPLICIT else stream.take_until(self.delimiter)
                 require(stream.take(len(self.delimiter)) == self.delimiter)
             elif kind == DURABLE_MARK:
@@ -193,23 +198,24 @@ class Pack:
             else:
                 payload = metadata.take(24) if shape & EXPLICIT else self.commit_of(batch, index)
                 payload += metadata.take(32 if kind == SHARED_MARK else 0)
-            fields = struct.pack("<IIIIBBBBQ", crc(extension, payload), len(payload), index, offset, kind,
-                                 flags | words >> 8 << 3, lag, words & 255, time)
+            fields = struct.pack("<IIIIBBBBQ", crc(extension, payload), len(payload), index, offset,
+                                 RUN if shape & IS_RUN else kind, flags | words >> 8 << 3, lag, words & 255, time)
             header_crc = struct.pack("<I", crc(self.salt, fields))
             records.append(header_crc + fields + extension + payload + bytes(-len(payload) % 8))
             if kind == ENTRY:
-                index, offset = (index + 1) % 2**32, (offset + len(payload) + len(self.delimiter)) % 2**32
+                index, offset = (index + lines) % 2**32, (offset + len(payload) + len(self.delimiter)) % 2**32
             if kind == ENTRY and flags & IN_BATCH:
-                batch.append((header_crc, len(payload)))
+                batch.append((header_crc, lines, len(payload) - (lines - 1)))
             else:
                 batch = []
         require(all(part.is_used_up() for part in (stream, metadata, times, lengths)))
         return b"".join(records)
 
     def commit_of(self, batch, index):
-        return (u64((self.first_sequence + index - len(batch)) % 2**64)
-                + struct.pack("<II", len(batch), crc(*(header_crc for header_crc, _ in batch)))
-                + u64(sum(size for _, size in batch)))
+        entries = sum(lines for _, lines, _ in batch)
+        return (u64((self.first_sequence + index - entries) % 2**64)
+                + struct.pack("<II", entries, crc(*(header_crc for header_crc, _, _ in batch)))
+                + u64(sum(size for _, _, size in batch)))
 
 
 def twins_that_count(twins):

@@ -6,6 +6,7 @@ reader.py LOGDIR --topic T --raw     the stream of a topic: each payload and its
 """
 import argparse
 import base64
+import copy
 import hashlib
 import json
 import os
@@ -17,16 +18,17 @@ import packs
 from checksum import crc, u64
 
 FILE_HEADER, PAGE, SECTOR = 64, 4096, 512
-RUNS_MAX, LONG_RUN = 64, 8192
+STRETCHES_MAX, LONG_STRETCH = 64, 8192
 BLOCK_HEADER, BLOCK_MAX, NAME_MAX = 128, 1 << 31, 1023
 RECORD_HEADER, PAYLOAD_MAX, RESERVE = 32, 1 << 30, 32
-KINDS = ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK = 1, 2, 3, 4
+KINDS = ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK, RUN = 1, 2, 3, 4, 5
+RUN_PAYLOAD_MAX = 2048
 IN_BATCH, IN_SHARED_BATCH, HAS_METADATA, LAG_UNKNOWN = 1, 2, 4, 255
 EXTENSION_MAX = 65528
 SHARED_BATCHES, JOURNAL, UNLINKED, METADATA, PARTITIONS, PACKS = 1, 2, 4, 8, 16, 32  # incompatible features
 ROUNDS = 64  # likewise, and known only in a journal
-DIRECTORIES = 128
-KNOWN_FEATURES = DIRECTORIES | SHARED_BATCHES | JOURNAL | UNLINKED | METADATA | PARTITIONS | PACKS
+DIRECTORIES, RUNS = 128, 256
+KNOWN_FEATURES = RUNS | DIRECTORIES | SHARED_BATCHES | JOURNAL | UNLINKED | METADATA | PARTITIONS | PACKS
 NAMESPACE_CREATED, NAMESPACE_REMOVED, NODE_CHANGED, FIELD_PARTITIONS, FIELD_TEMPORARY = 3, 4, 5, 24, 25
 FIELD_ORDERED = 26
 FIELD_PAUSED = 27
@@ -99,18 +101,37 @@ class Record:
         self.sequence = block.first_sequence + index
         self.offset = block.first_offset + stream
         words += self.flags >> 3 << 8
+        self.count = int(self.kind == ENTRY)
+        if self.kind == RUN:
+            self.kind, self.count, words = ENTRY, words, 0
         start = place + RECORD_HEADER
         end = start + 8 * words + self.size
         self.end = up8(end)
         self.body = data[start:end]  # extension and payload
         self.payload = self.body[8 * words:]
         self.holds = self.payload_crc == (crc(self.body) if self.body else 0)
+        self.holds = self.holds and (self.count < 2 or self.payload.count(b"\n") == self.count - 1)
+
+    def lines(self):
+        """Its entries, each as a record. Only the first one has a stored crc."""
+        if self.count == 1:
+            return [self]
+        lines, offset = [], self.offset
+        for i, payload in enumerate(self.payload.split(b"\n")):
+            line = copy.copy(self)
+            line.sequence, line.offset, line.size, line.count = self.sequence + i, offset, len(payload), 1
+            line.body = line.payload = payload
+            line.stored_crc = None if i else self.stored_crc
+            lines.append(line)
+            offset += len(payload) + 1
+        return lines
 
     def fits(self, place, sequence, offset):
         """Whether it can stand where it does, behind a place where that entry was expected at that stream offset."""
         entries, size, distance = self.sequence - sequence, self.offset - offset, self.place - place
         most = size + 216 * (entries + 1) + (EXTENSION_MAX * entries if self.block.file.has_metadata else 0)
-        return entries >= 0 and size >= 0 and size + 31 * entries <= distance <= most
+        records = min(entries, 1) if self.block.file.has_runs else entries
+        return entries >= 0 and size >= 0 and size + 31 * records <= distance <= most
 
     def metadata(self):
         """Its key, headers, producer's time and null mark, with bytes in base64."""
@@ -139,7 +160,7 @@ class Record:
         """Place, sequence and stream offset of what comes next."""
         if self.kind != ENTRY:
             return self.end, self.sequence, self.offset
-        return self.end, self.sequence + 1, self.offset + self.size + len(DELIMITERS[self.block.framing])
+        return self.end, self.sequence + self.count, self.offset + self.size + len(DELIMITERS[self.block.framing])
 
     def is_of_part(self):
         return bool(self.flags & IN_SHARED_BATCH) if self.kind == ENTRY else self.kind == SHARED_MARK
@@ -211,6 +232,10 @@ class Block:
         header = self.data[place:place + RECORD_HEADER]
         size, kind, flags, words = struct.unpack_from("<8xI8xBBxB", header)
         words += flags >> 3 << 8
+        if kind == RUN:
+            if not 2 <= words <= size + 1 <= RUN_PAYLOAD_MAX + 1 or flags & (IN_SHARED_BATCH | HAS_METADATA):
+                return None
+            words = 0
         room = self.size - place - RECORD_HEADER - (0 if kind == DURABLE_MARK else RESERVE)
         if kind in KINDS and size <= PAYLOAD_MAX and up8(8 * words + size) <= room:
             if struct.unpack_from("<I", header)[0] == crc(u64(self.salt), header[4:]):
@@ -231,7 +256,7 @@ class Block:
     def follow(self, first):
         """What is expected behind a run of valid records, or behind so much of it as there need be."""
         at, record = first.behind(), self.header_at(first.end)
-        while at[0] - first.place < LONG_RUN and record and record.holds and record.sequence == at[1]:
+        while at[0] - first.place < LONG_STRETCH and record and record.holds and record.sequence == at[1]:
             at, record = record.behind(), self.header_at(record.end)
         return at
 
@@ -242,14 +267,14 @@ class Block:
                 return record
             at = record.behind()
         runs, place = [], at[0]  # [first record, what is expected behind the run, its bytes and those that can follow]
-        while len(runs) < RUNS_MAX:
+        while len(runs) < STRETCHES_MAX:
             first = next((record for record in self.valid_records(place) if record.sequence >= max(least, at[1])), None)
             if not first:
                 break
             behind = self.follow(first)
             place = behind[0]
             runs.append([first, behind, place - first.place])
-            if place - first.place >= LONG_RUN and first.fits(*at):
+            if place - first.place >= LONG_STRETCH and first.fits(*at):
                 break
         for i in reversed(range(len(runs))):
             runs[i][2] += max((run[2] for run in runs[i + 1:] if run[0].fits(*runs[i][1])), default=0)
@@ -412,8 +437,8 @@ class Topic:
             self.entries.remove(entry)
 
     def supersede(self, block, records):
-        for record in (record for record in records if record.kind == ENTRY):
-            self.find("superseded", block, record.place, record.sequence)
+        for line in (line for record in records if record.kind == ENTRY for line in record.lines()):
+            self.find("superseded", block, line.place, line.sequence)
 
     def goes_on_from_the_start(self):
         """Whether the first block begins the topic, or the lost blocks before it are damage."""
@@ -479,7 +504,11 @@ class Topic:
             if reached:
                 self.supersede(block, block.records[j:])
                 return True
-            self.take(record)
+            for line in record.lines() if record.kind == ENTRY else [record]:
+                if line.kind == ENTRY and limit is not None and line.sequence >= limit:
+                    self.supersede(block, [line])
+                elif not self.ended:
+                    self.take(line)
             if self.ended:
                 return False
             place, _, offset = record.behind()
@@ -502,8 +531,12 @@ class Topic:
             self.find("damaged" if self.gap_at(limit) is None else "gone", block, place, limit)
         return True
 
+    def first_missed(self, following):
+        """Of the entries up to `following`, those before the head are missed only if all are before it."""
+        return max(self.next_sequence, self.head) if following > self.head else self.next_sequence
+
     def pass_gone(self, block, place, following):
-        self.find("gone", block, place, self.next_sequence)
+        self.find("gone", block, place, self.first_missed(following))
         self.steps.append((self.next_sequence, following))
         self.damaged_pending = True
 
@@ -513,7 +546,8 @@ class Topic:
         in_batch = not only_mark and self.waits_durably() and self.pending[-1].time == next_time
         damaged = in_batch or self.next_sequence < proof + only_mark or not block.may_be_unfinished(place)
         verdict = "trimmed" if self.next_sequence < following <= self.head else "damaged"
-        self.find(verdict if damaged else "torn", block, place, self.next_sequence)
+        self.find(verdict if damaged else "torn", block, place,
+                  self.first_missed(following) if damaged else self.next_sequence)
         if damaged:
             self.steps.append((self.next_sequence, following))
             self.damaged_pending = True
@@ -560,7 +594,7 @@ class Topic:
         covered = [entry for entry in self.pending if entry.sequence >= first]
         missing = number - len(covered)
         exact = missing == 0 and size == sum(entry.size for entry in covered) and header_crcs == crc(
-            *(struct.pack("<I", entry.stored_crc) for entry in covered))
+            *(struct.pack("<I", entry.stored_crc) for entry in covered if entry.stored_crc is not None))
         # Where entries of it are damaged the sums cannot be made: what is left goes by the numbers.
         if first + number == record.sequence and (exact or missing > 0):
             self.commit()
@@ -757,6 +791,7 @@ class Log:
             raise Refused("catalog: no valid file header")
         self.log_id = catalog.log_id
         self.has_metadata = bool(catalog.features & METADATA)
+        self.has_runs = bool(catalog.features & RUNS)
         self.has_packs = bool(catalog.features & PACKS)
         self.read_catalog(catalog)
         self.segments = 0
@@ -1052,7 +1087,7 @@ class Log:
 
     def read_segment(self, name):
         file = File(self.directory, name, b"walrusSG", int(name[8:], 16))
-        file.has_metadata = self.has_metadata
+        file.has_metadata, file.has_runs = self.has_metadata, self.has_runs
         self.put_journaled(file)
         if file.id not in self.made and len(file.data) <= PAGE and not file.stated and file.is_torn():
             return  # what a crash may leave

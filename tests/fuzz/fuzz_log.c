@@ -4,7 +4,8 @@
  * An input is a list of changes to the files of a small log: a byte that says which file and how long (1 to 32 bytes),
  * two bytes of offset, the bytes. Its first byte says which checksums are put right afterwards, so that what lies
  * behind them is reached. FUZZ_FILE says which file the changes are mostly of: 's' segments, 'c' catalogue, 'u'
- * cursors, 'm' clean mark, 'j' journal, of which FUZZ_SAMPLE must have one, 'p' the packs of that log.
+ * cursors, 'm' clean mark, 'j' journal, of which FUZZ_SAMPLE must have one, 'p' the packs of that log, 'r' segments
+ * that have runs of lines.
  *
  * Whatever the files say: nothing is read beyond them, nothing loops, an open that succeeds can read and append, and a
  * repair that succeeds leaves a log that is clean and in which a second one finds nothing.
@@ -56,6 +57,7 @@ static struct sample *base(void)
     static struct sample sample;
     if (!sample.disk) {
         payload_shrinks = FUZZ_FILE == 'p';
+        payload_is_line = FUZZ_FILE == 'r';
         sample_make(&sample, FUZZ_SAMPLE, false);
         if (FUZZ_FILE == 'p') {
             pack(&sample);
@@ -119,6 +121,13 @@ static void read_all(struct walrus_topic *topic)
         }
     }
     walrus_entries_free(&entries);
+    char piece[700];
+    size_t got = 1;
+    for (uint64_t offset = info.first_offset; got > 0 && offset - info.first_offset < 100000; offset += got) {
+        if (walrus_read_stream(topic, &position, offset, piece, sizeof piece, &got, &error) != WALRUS_OK) {
+            break;
+        }
+    }
 }
 
 static void use(struct memory_disk *disk)

@@ -45,7 +45,7 @@ static void decode_stream(struct pack_frame frame, const uint8_t *stored, const 
     struct record_header header;
     for (size_t at = 0; plain && stream->size > 0 && at < frame.plain_bytes; at += record_total_bytes(&header)) {
         MUST(record_header_decode(plain + at, origin.seed, &header));
-        entries += header.kind == RECORD_ENTRY;
+        entries += record_entry_count(&header);
     }
     MUST(entries == 0 || entries == stream->entry_count);
     free(stream);
@@ -106,6 +106,8 @@ static void fuzz_sections(const uint8_t *data, size_t size)
         return;
     size_t plain_bytes = (data[0] + (size_t)1) * RECORD_ALIGNMENT;
     struct frame_sections sections = {.record_count = data[1], .times_bytes = data[2], .index = UINT32_MAX - 2};
+    if (data[0] % 2 != 0)
+        sections.index = 0; /* no run wraps the index around */
     sections.bytes[SECTION_COLUMNS] = data[3];
     sections.bytes[SECTION_METADATA] = data[4];
     sections.bytes[SECTION_STREAM] = (uint32_t)size - COUNTS - data[3] - data[4];
@@ -137,7 +139,7 @@ static void fuzz_plain(const uint8_t *data, size_t size)
     uint8_t *plain = copy_of(data, size);
     for (size_t at = 0; at + RECORD_HEADER_BYTES <= size && plain[at] % 2 == 0;) {
         uint8_t *record = plain + at;
-        size_t words = record[RECORD_AT_EXTENSION_WORDS] | (size_t)(record[RECORD_AT_FLAGS] >> RECORD_FLAG_BITS) << 8;
+        size_t words = record[RECORD_AT_KIND] == RECORD_RUN ? 0 : record_stored_count(record);
         size_t body_bytes = words * 8 + load_le32(record + RECORD_AT_PAYLOAD_BYTES);
         if (body_bytes <= size - at - RECORD_HEADER_BYTES)
             store_le32(record + RECORD_AT_PAYLOAD_CRC, crc32c(0, record + RECORD_HEADER_BYTES, body_bytes));

@@ -80,7 +80,7 @@ static void sum_records(uint8_t *block, uint64_t size, uint8_t which)
     uint32_t seed = record_seed(load_le64(block + BLOCK_HEADER_SALT));
     while (at + RECORD_HEADER_BYTES <= size) {
         uint8_t *record = block + at;
-        uint64_t length = load_le32(record + 8) + (uint64_t)record[23] * 8;
+        uint64_t length = load_le32(record + 8) + (record[RECORD_AT_KIND] == RECORD_RUN ? 0 : (uint64_t)record[23] * 8);
         if (!record_header_plausible(record) || length > size - at - RECORD_HEADER_BYTES) {
             break;
         }

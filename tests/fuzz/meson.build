@@ -9,6 +9,7 @@ fuzzers = {
   'mark': [fuzz_log_sources, ['-DFUZZ_FILE=\'m\'', '-DFUZZ_SAMPLE=4']],
   'journal': [fuzz_log_sources, ['-DFUZZ_FILE=\'j\'', '-DFUZZ_SAMPLE=6']],
   'packed_log': [fuzz_log_sources, ['-DFUZZ_FILE=\'p\'', '-DFUZZ_SAMPLE=4']],
+  'runs': [fuzz_log_sources, ['-DFUZZ_FILE=\'r\'', '-DFUZZ_SAMPLE=4']],
   'format': [files('fuzz_format.c'), []],
   'batch': [files('fuzz_batch.c'), []],
   'control': [files('fuzz_control.c'), []],

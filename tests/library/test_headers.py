@@ -62,7 +62,7 @@ def undocumented(text):
         depth = 0
         while True:
             depth += code[number - 1].count("{") - code[number - 1].count("}")
-            if depth == 0 and code[number - 1].rstrip().endswith(";"):
+            if depth == 0 and code[number - 1].rstrip().endswith((";", "}")):
                 break
             number += 1
         whole = "\n".join(lines[first:number])

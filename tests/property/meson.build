@@ -15,6 +15,9 @@ foreach backend : ['mmap', 'memory']
   test('model with packs on ' + backend, model_test, args: ['--packs', '--metadata', '--ops', '2000', '--backend', backend],
     suite: 'unit', timeout: 180)
 endforeach
+foreach name, more : {'': [], ' in packs': ['--packs']}
+  test('model of runs' + name, model_test, args: ['--lines', '--ops', '3000', '--backend', 'memory'] + more, suite: 'unit', timeout: 180)
+endforeach
 test('model of reserving reads among released jobs', model_test, args: ['--ops', '7000', '--backend', 'memory', '--seed', '2'],
   suite: ['unit', 'extra'], timeout: 180)
 test('model of jobs in packs', model_test, args: ['--jobs', '--packs', '--ops', '5000'], suite: 'unit', timeout: 180)

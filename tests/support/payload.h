@@ -14,6 +14,10 @@
 extern bool payload_shrinks;
 __attribute__((weak)) bool payload_shrinks;
 
+/* If a test sets this, no payload has a newline, so that batches can be appended as lines. */
+extern bool payload_is_line;
+__attribute__((weak)) bool payload_is_line;
+
 static inline void payload_fill(void *buffer, size_t length, uint64_t key)
 {
     struct random_source source = {key};
@@ -25,6 +29,8 @@ static inline void payload_fill(void *buffer, size_t length, uint64_t key)
             word = (word & UINT64_C(0x0303030303030303)) + UINT64_C(0x6161616161616161);
         size_t part = length < sizeof word ? length : sizeof word;
         memcpy(bytes, &word, part);
+        for (size_t i = 0; payload_is_line && i < part; i++)
+            bytes[i] = bytes[i] == '\n' ? ' ' : bytes[i];
         bytes += part;
         length -= part;
     }

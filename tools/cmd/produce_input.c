@@ -18,8 +18,9 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/base/escape.h"
-#include "service/base/splitter.h"
 #include "service/parse/binary.h"
 #include "tools/cli/log_notes.h"
 #include "tools/cmd/produce.h"

@@ -20,7 +20,8 @@ struct entry_walk {
     uint64_t until;
     /* Begins at the block's first record. */
     uint64_t place;
-    uint64_t sequence; /* of the next entry */
+    uint64_t sequence;    /* of the next entry, which may be in the middle of the run at `place` */
+    uint64_t passed_from; /* the sequence of the first entry that the last step passed */
     uint64_t offset;
     uint64_t time_ns; /* of the last entry */
     bool in_batch;    /* the last entry waits for its commit mark */
@@ -31,12 +32,13 @@ struct entry_walk {
 void entry_walk_begin(struct entry_walk *walk, uint64_t first_place);
 
 /*
- * Steps over the next entry. Returns 1 with its header and place; the caller checks its payload. Returns 0 at `until`
- * or at an invalid record, which `sequence` tells apart. Otherwise returns a negated errno.
+ * Steps over the next entry, or over the next lines of a run that count. Returns 1 with the record's header and place;
+ * the caller checks its payload. Returns 0 at `until` or at an invalid record, which `sequence` tells apart.
+ * Otherwise returns a negated errno.
  */
 int entry_walk_next(struct entry_walk *walk, struct record_header *header, uint64_t *place);
 
-/* Walks on while the payloads are valid too. True if it reaches `until` and no mark there is damaged. */
+/* Walks on while the payloads are valid too. True if a record ends at `until`, and no mark there is damaged. */
 bool entry_walk_verify(struct entry_walk *walk);
 
 #endif

@@ -17,6 +17,7 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "format/block_header.h"
+#include "format/line_run.h"
 #include "store/backup/merge_state.h"
 #include "store/pack/pack_builder.h"
 #include "store/files/rollback.h"
@@ -263,11 +264,27 @@ static bool becomes_pack(const struct merge *merge, const struct merge_block *do
     return merge->compresses || (merge->may_pack && merge_block_is_pack(donated));
 }
 
-/* The entry is the one that the walk has just passed. */
+/* Leaves the lines that the walk has just passed in the header, and moves *body to them. False: the run is damaged. */
+static bool clip_run(struct entry_walk *walk, uint64_t place, struct record_header *header, uint64_t *body)
+{
+    const uint8_t *payload = nullptr;
+    if (block_scan_run(&walk->scan, place, header, &payload) <= 0)
+        return false;
+    const uint8_t *lines =
+        line_run_clip(header, payload, walk->passed_from - walk->first_sequence, walk->sequence - walk->first_sequence);
+    header->payload_crc = crc32c(0, lines, header->payload_bytes);
+    *body += (uint64_t)(lines - payload);
+    return true;
+}
+
+/* The entries are those that the walk has just passed. */
 static enum walrus_code copy_entry(struct filler *filler, const struct merge_block *block, struct entry_walk *walk,
                                    struct record_header header, uint64_t place)
 {
-    uint64_t sequence = walk->sequence - 1, offset = walk->first_offset + header.stream_offset;
+    uint64_t body = place + RECORD_HEADER_BYTES;
+    if (header.more_entries > 0 && !clip_run(walk, place, &header, &body))
+        return donor_lacks(filler, block, walk->passed_from);
+    uint64_t sequence = walk->passed_from, offset = walk->first_offset + header.stream_offset;
     uint64_t left = (uint64_t)header.extension_words * 8 + header.payload_bytes;
     uint64_t padding = record_total_bytes(&header) - RECORD_HEADER_BYTES - left;
     uint8_t bytes[RECORD_HEADER_BYTES];
@@ -286,7 +303,7 @@ static enum walrus_code copy_entry(struct filler *filler, const struct merge_blo
     (void)record_header_encode(&header, filler->seed, bytes);
     if (code == WALRUS_OK)
         code = put(filler, bytes, sizeof(bytes));
-    for (uint64_t at = place + RECORD_HEADER_BYTES, part = 0; code == WALRUS_OK && left > 0; at += part, left -= part) {
+    for (uint64_t at = body, part = 0; code == WALRUS_OK && left > 0; at += part, left -= part) {
         const uint8_t *payload = NULL;
         part = min_u64(left, SCAN_WINDOW_BYTES);
         if (scan_window_look(walk->scan.window, walk->scan.file, block->segment_offset + at, part,
@@ -295,7 +312,7 @@ static enum walrus_code copy_entry(struct filler *filler, const struct merge_blo
         crc = crc32c(crc, payload, part);
         code = put(filler, payload, part);
     }
-    filler->next_sequence = sequence + 1;
+    filler->next_sequence = walk->sequence;
     if (code == WALRUS_OK && crc != header.payload_crc)
         return donor_lacks(filler, block, sequence);
     return code == WALRUS_OK ? put(filler, NULL, padding) : code;

@@ -9,6 +9,7 @@
 #include "store/block/block_scan.h"
 
 #include "base/bytes.h"
+#include "format/file_header.h"
 
 /* What an entry takes of its block beside its part of the stream, which may have a delimiter that the block has not. */
 #define BESIDE_PAYLOAD_MIN (RECORD_HEADER_BYTES - 1)
@@ -34,8 +35,10 @@ bool record_fits(const struct block_scan *scan, const struct expected_record *ex
     uint64_t entries = header->index - expected->index;
     uint64_t bytes = header->stream_offset - expected->stream_offset;
     uint64_t distance = place - expected->place;
-    uint64_t most = bytes + (entries + 1) * BESIDE_PAYLOAD_MAX + (scan->has_metadata ? entries * RECORD_EXTENSION_MAX : 0);
-    return distance >= bytes + entries * BESIDE_PAYLOAD_MIN && distance <= most;
+    uint64_t most = bytes + (entries + 1) * BESIDE_PAYLOAD_MAX +
+                    (scan->features & FORMAT_METADATA ? entries * RECORD_EXTENSION_MAX : 0);
+    uint64_t least_records = scan->features & FORMAT_RUNS ? entries > 0 : entries;
+    return distance >= bytes + least_records * BESIDE_PAYLOAD_MIN && distance <= most;
 }
 
 /* Whether what is expected stands there, whole. Below 0: negated errno. */

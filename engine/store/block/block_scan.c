@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "format/line_run.h"
 
 #define SECTOR_BYTES 512u
 /* A valid header whose payload does not hold is damage, once or twice in a block. Where there are thousands, somebody
@@ -54,13 +55,21 @@ int block_scan_header(struct block_scan *scan, uint64_t place, struct record_hea
     return record_header_decode(bytes, scan->seed, header) && place + record_total_bytes(header) <= scan->bytes;
 }
 
+int block_scan_run(struct block_scan *scan, uint64_t place, const struct record_header *run, const uint8_t **payload)
+{
+    int rc = look(scan, place + RECORD_HEADER_BYTES, run->payload_bytes, payload);
+    return rc < 0 ? rc : line_run_holds(run, *payload);
+}
+
 int block_scan_payload(struct block_scan *scan, uint64_t place, const struct record_header *header)
 {
+    const uint8_t *bytes;
+    if (header->more_entries > 0)
+        return block_scan_run(scan, place, header, &bytes);
     uint64_t at = place + RECORD_HEADER_BYTES;
     uint64_t left = (uint64_t)header->extension_words * 8 + header->payload_bytes;
     uint32_t crc = 0;
     while (left > 0) {
-        const uint8_t *bytes;
         size_t part = (size_t)min_u64(left, SCAN_WINDOW_BYTES);
         int rc = look(scan, at, part, &bytes);
         if (rc < 0)
@@ -91,7 +100,7 @@ struct expected_record block_scan_behind(const struct block_scan *scan, uint64_t
 {
     struct expected_record behind = {place + record_total_bytes(header), header->index, header->stream_offset};
     if (header->kind == RECORD_ENTRY) {
-        behind.index++;
+        behind.index += record_entry_count(header);
         behind.stream_offset += (uint64_t)header->payload_bytes + scan->delimiter_bytes;
     }
     return behind;

@@ -21,7 +21,7 @@ struct block_scan {
     uint64_t bytes;
     uint32_t seed;
     uint32_t delimiter_bytes;   /* of the topic's stream, behind each entry; set it before anything is expected */
-    bool has_metadata;          /* the log has FORMAT_METADATA; set it likewise */
+    uint32_t features;          /* the incompatible ones of the log's catalog; set them likewise */
     struct scan_window *window; /* the caller's; other scans may use it in between */
     uint64_t in_vain;           /* bytes of payloads that a search found not to hold */
     size_t read_bytes; /* so much is read at once: all of the window, unless somebody only looks here and there */
@@ -35,6 +35,10 @@ int block_scan_header(struct block_scan *scan, uint64_t place, struct record_hea
 
 /* 1: the payload's checksum holds; 0: not; below 0: negated errno. */
 int block_scan_payload(struct block_scan *scan, uint64_t place, const struct record_header *header);
+
+/* The same for a run. With 1, *payload is valid until the window is used again. */
+[[nodiscard]] int block_scan_run(struct block_scan *scan, uint64_t place, const struct record_header *run,
+                                 const uint8_t **payload);
 
 /* Copies bytes of the block; behind its end there are zeros. 0 or a negated errno. */
 int block_scan_copy(struct block_scan *scan, uint64_t place, void *bytes, size_t size);

@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
+#include "format/line_run.h"
 #include "format/metadata.h"
 #include "store/block/block_scan.h"
 #include "store/check/block_map.h"
@@ -89,7 +90,7 @@ static enum walrus_verdict verdict_of_entry(const struct placed_block *placed, u
 }
 
 /* Gives the item its payload, with its metadata before it as a read has it. */
-static int load_payload(struct inspection *inspection, struct block_scan *scan, uint64_t place,
+static int load_payload(struct inspection *inspection, struct block_scan *scan, uint64_t body_place,
                         const struct record_header *header, struct walrus_item *item)
 {
     size_t extension = record_extension_bytes(header);
@@ -97,7 +98,7 @@ static int load_payload(struct inspection *inspection, struct block_scan *scan, 
     if (!array_reserve(&inspection->payload, &inspection->payload_capacity, needed, 1))
         return -ENOMEM;
     uint8_t *payload = (uint8_t *)inspection->payload + METADATA_LENGTH_BYTES + extension;
-    int rc = block_scan_copy(scan, place + RECORD_HEADER_BYTES, payload - extension, extension + header->payload_bytes);
+    int rc = block_scan_copy(scan, body_place, payload - extension, extension + header->payload_bytes);
     if (rc < 0)
         return rc;
     (void)metadata_unpack(payload, (header->flags & RECORD_HAS_METADATA) ? extension : 0);
@@ -128,13 +129,15 @@ static void describe_mark(struct walrus_item *item, struct block_scan *scan, uin
     }
 }
 
-static int show_record(struct inspection *inspection, const struct placed_block *placed, const char *file,
-                       struct block_scan *scan, uint64_t place, const struct record_header *header)
+/* `header` describes the record, or one line of it if that is a run. */
+static int show_item(struct inspection *inspection, const struct placed_block *placed, const char *file,
+                     struct block_scan *scan, uint64_t place, const struct record_header *record,
+                     const struct record_header *header)
 {
     const struct found_block *block = placed->block;
     bool is_entry = header->kind == RECORD_ENTRY;
     uint64_t sequence = block->first_sequence + header->index;
-    const struct file_extent extent = block_map_extent(&inspection->map, place, record_total_bytes(header));
+    const struct file_extent extent = block_map_extent(&inspection->map, place, record_total_bytes(record));
     struct walrus_item item = {
         .kind = is_entry ? WALRUS_ITEM_ENTRY : WALRUS_ITEM_MARK,
         .file = file,
@@ -162,12 +165,35 @@ static int show_record(struct inspection *inspection, const struct placed_block 
     else if (item.verdict == WALRUS_VERDICT_TORN)
         inspection_note(&item, "after a torn tail");
     if (is_entry && inspection->visit) {
-        int rc = load_payload(inspection, scan, place, header, &item);
+        const uint64_t body_place = place + RECORD_HEADER_BYTES + (header->stream_offset - record->stream_offset);
+        int rc = load_payload(inspection, scan, body_place, header, &item);
         if (rc < 0)
             return rc;
     }
     inspection_show(inspection, &item);
     return 0;
+}
+
+static int show_record(struct inspection *inspection, const struct placed_block *placed, const char *file,
+                       struct block_scan *scan, uint64_t place, const struct record_header *header)
+{
+    if (header->more_entries == 0)
+        return show_item(inspection, placed, file, scan, place, header, header);
+    const uint8_t *payload = nullptr;
+    int rc = block_scan_run(scan, place, header, &payload);
+    if (rc <= 0)
+        return rc < 0 ? rc : -EIO; /* it held a moment ago */
+    struct splitter splitter = splitter_of(payload, header->payload_bytes, '\n');
+    struct record_header line = *header;
+    line.more_entries = 0;
+    for (const char *start = splitter.at; rc >= 0 && line.index < record_end_index(header); line.index++) {
+        const char *end = line.index + 1 < record_end_index(header) ? splitter_next(&splitter) : splitter.end;
+        line.payload_bytes = (uint32_t)(end - start);
+        rc = inspection->stopped ? 0 : show_item(inspection, placed, file, scan, place, header, &line);
+        line.stream_offset += line.payload_bytes + 1;
+        start = end + 1;
+    }
+    return rc;
 }
 
 /* Bytes where a record should begin. Returns 1 with the place to go on at, 0 at the end of what is in the block, or an
@@ -222,7 +248,7 @@ static int inspect_records(struct inspection *inspection, const struct placed_bl
     block_scan_init(&scan, found_block_file(block), block->segment_offset, block->bytes, block->seed,
                     &inspection->window);
     scan.delimiter_bytes = block->framing == WALRUS_FRAMING_WRITE ? 0 : 1;
-    scan.has_metadata = catalog_has(&inspection->log->catalog, FORMAT_METADATA);
+    scan.features = inspection->log->catalog.features;
     while (!inspection->stopped) {
         uint64_t place = expected.place;
         int rc = block_scan_header(&scan, place, &header);

@@ -148,7 +148,7 @@ static bool find_catalog_header(struct inspection *inspection, struct file_heade
                                .file_bytes = FILE_HEADER_BYTES,
                                .segment = WALRUS_NOWHERE};
     *header = (struct file_header){
-        .kind = FILE_CATALOG, .incompatible = FORMAT_METADATA | FORMAT_PACKS,
+        .kind = FILE_CATALOG, .incompatible = FORMAT_METADATA | FORMAT_PACKS | FORMAT_RUNS,
         .log_id = which_log_by_files(inspection->io)};
     if (header->log_id == 0)
         return false;
@@ -189,7 +189,7 @@ enum walrus_code inspect_catalog(struct inspection *inspection, struct walrus_er
         inspection->catalog_durable = catalog_changed_before(bytes, size, &header, &said);
     inspection->log->log_id = header.log_id;
     /* For the searches after damage. */
-    inspection->log->catalog.features = header.incompatible & (FORMAT_METADATA | FORMAT_PACKS);
+    inspection->log->catalog.features = header.incompatible & (FORMAT_METADATA | FORMAT_PACKS | FORMAT_RUNS);
     size = round_up(size, 8); /* as catalog_open() */
     inspection->catalog_end = FILE_HEADER_BYTES;
     inspection->catalog_number = 1;

@@ -212,7 +212,7 @@ static int walk_block(struct gap_walk *walk, size_t i)
             continue;
         }
         if (header.kind == RECORD_ENTRY) {
-            walk->sequence++;
+            walk->sequence += record_entry_count(&header);
             /* As in an open and a check, the record's own offset decides which records can follow it. */
             walk->offset =
                 block->first_offset + header.stream_offset + header.payload_bytes + node->topic->delimiter_bytes;

@@ -128,7 +128,8 @@ uint64_t repair_count_entries(struct repair *repair, const struct found_block *b
     int rc;
     recovery_scan(&repair->inspection->recovery, &scan, block);
     while ((rc = block_scan_search(&scan, place, 0, &place, &header)) > 0) {
-        count += header.kind == RECORD_ENTRY && block->first_sequence + header.index < end_sequence;
+        const uint64_t sequence = block->first_sequence + header.index;
+        count += min_u64(record_entry_count(&header), end_sequence - min_u64(sequence, end_sequence));
         place += record_total_bytes(&header);
     }
     (void)could(repair, rc, block);

@@ -355,7 +355,7 @@ static void date_by_last_entry(struct recovery *recovery, const struct found_nod
     recovery_scan(recovery, &scan, block);
     for (uint64_t at = block->first_place; block_scan_header(&scan, at, &header) > 0;
          at += record_total_bytes(&header)) {
-        if (header.kind == RECORD_ENTRY && block->first_sequence + header.index + 1 == end->at.sequence) {
+        if (header.kind == RECORD_ENTRY && block->first_sequence + record_end_index(&header) == end->at.sequence) {
             topic->visible.time_ns = header.time_ns;
             return;
         }

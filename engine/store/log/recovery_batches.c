@@ -410,7 +410,7 @@ static enum walrus_code blot_first_damaged(struct recovery *recovery, const stru
             *blotted = true;
             return blot(recovery->log->io, node, &node->blocks[at.block], at.place, error);
         }
-        at.sequence += header.kind == RECORD_ENTRY;
+        at.sequence += record_entry_count(&header);
         at.place += record_total_bytes(&header);
     }
     return WALRUS_OK;

@@ -112,7 +112,7 @@ static int search_block(struct recovery *recovery, const struct found_node *node
         uint64_t sequence = block->first_sequence + header.index;
         bool is_entry = header.kind == RECORD_ENTRY;
         place += record_total_bytes(&header);
-        if (sequence < first + !is_entry)
+        if (sequence + header.more_entries < first + !is_entry)
             continue;
         if (header.time_ns != node->lost_part_ns || !is_of_part(&header))
             return 1;

@@ -79,9 +79,9 @@ static int judge_record(struct sweep *sweep, struct search *search, const struct
         return sequence > search->sequence ? judge_mark(sweep, search, header, found) : 0;
     if (sequence == search->sequence && sequence < sweep->node->horizon)
         search->has_begun = (header->flags & RECORD_IN_SHARED_BATCH) && header->time_ns == search->time_ns;
-    if (sequence >= search->sequence && !(header->flags & RECORD_IN_BATCH))
+    if (sequence + header->more_entries >= search->sequence && !(header->flags & RECORD_IN_BATCH))
         *found = others(search);
-    search->next_sequence = sequence + 1;
+    search->next_sequence = sequence + record_entry_count(header);
     return 0;
 }
 

@@ -203,7 +203,8 @@ static int take_entry(struct walk *walk, const struct record_header *header)
         begin_or_extend_batch(walk, header);
     else
         walk->in_batch = false; /* appends follow only a batch that is complete */
-    walk->at.sequence++;
+    /* The next block may supersede the last lines of a run. */
+    walk->at.sequence = min_u64(walk->at.sequence + record_entry_count(header), limit_of(walk));
     walk->at.offset += header->payload_bytes + walk->topic->delimiter_bytes;
     walk->last_ns = header->time_ns;
     return 1;

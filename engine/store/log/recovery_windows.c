@@ -37,5 +37,5 @@ void recovery_scan(struct recovery *recovery, struct block_scan *scan, const str
     block_scan_init(scan, found_block_file(block), block->segment_offset, block->bytes, block->seed,
                     recovery_window(recovery, block->segment));
     scan->delimiter_bytes = block->framing == WALRUS_FRAMING_WRITE ? 0 : 1;
-    scan->has_metadata = catalog_has(&recovery->log->catalog, FORMAT_METADATA);
+    scan->features = recovery->log->catalog.features;
 }

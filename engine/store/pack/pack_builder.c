@@ -92,7 +92,7 @@ static int look_at_next(struct cutter *cutter, struct record_header *header)
     if (rc <= 0)
         return rc;
     if (header->index != next->index || header->stream_offset != next->stream_offset ||
-        (header->kind == RECORD_ENTRY && header->index == cutter->entry_count))
+        record_end_index(header) > cutter->entry_count)
         return 0;
     return block_scan_payload(&cutter->scan, next->place, header);
 }
@@ -293,7 +293,7 @@ int pack_builder_encode(struct pack_builder *builder, const struct pack_source *
         return rc;
     if (!block_header_decode(bytes, sizeof(bytes), header) || block_header_is_pack(header) ||
         record_seed(header->salt) != source->seed || source->end_sequence <= header->first_sequence ||
-        source->end_sequence - header->first_sequence > header->block_bytes / RECORD_HEADER_BYTES)
+        source->end_sequence - header->first_sequence > header->block_bytes)
         return PACK_UNSOUND;
     builder->origin = (struct frame_origin){source->seed, header->framing, header->first_sequence};
     int outcome = try_sample(builder);

@@ -18,7 +18,7 @@ int block_walk_begin(struct block_walk *walk, struct walrus_topic *topic, struct
     if (block->pack)
         walk->scan.read_bytes = PACK_READ_BYTES;
     walk->scan.delimiter_bytes = topic->delimiter_bytes;
-    walk->scan.has_metadata = catalog_has(&topic->log->catalog, FORMAT_METADATA);
+    walk->scan.features = topic->log->catalog.features;
     return 0;
 }
 

@@ -18,6 +18,7 @@ bool entries_reserve(struct walrus_entries *entries, size_t more_bytes)
         return true;
     if (needed < entries->buffer_capacity * 2 && entries->buffer_capacity < (4u << 20))
         needed = entries->buffer_capacity * 2;
+    needed = max_u64(needed, entries->buffer_capacity + entries->buffer_capacity / 8); /* runs add a little at a time */
     uint8_t *grown = realloc(entries->buffer, needed);
     if (!grown)
         return false;

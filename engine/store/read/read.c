@@ -5,9 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
+#include "format/line_run.h"
 #include "store/block/block_scan.h"
 #include "store/block/pack_view.h"
 #include "store/read/block_walk.h"
@@ -64,7 +66,7 @@ static int walk_to(struct walrus_topic *topic, struct entry_place *at, uint64_t 
                             block_scan_payload(&walk.scan, at->place, &header) > 0;
             break;
         }
-        if (header.index == wanted && header.kind == RECORD_ENTRY) {
+        if (record_has_entry(&header, wanted)) {
             at->place = place;
             break;
         }
@@ -253,6 +255,59 @@ __attribute__((noinline)) static size_t take_plain_entries(struct reading *readi
     return at;
 }
 
+/* A short line is copied with this many bytes, because a copy of constant size needs no call and no branch. */
+constexpr size_t SHORT_LINE_BYTES = 32;
+
+/*
+ * Takes the lines of a run that holds, as far as the limits allow, up to the sequence `limit`. Each needs the length of
+ * its metadata before it, so they are copied to the end of the buffer, which may move. False without memory.
+ */
+static bool take_run(struct reading *reading, size_t payload_at, struct record_header run, uint64_t limit)
+{
+    struct walrus_entries *entries = reading->entries;
+    const struct block *block = reading->at.block;
+    const size_t most_bytes = run.payload_bytes + record_entry_count(&run) * METADATA_LENGTH_BYTES;
+    const size_t allowed = read_limits_entries(reading->limits) - entries->count;
+    const size_t count = min_u64(limit - reading->sequence, allowed);
+    const uint64_t index = reading->sequence - block->first_sequence;
+    if (!entries_reserve(entries, SHORT_LINE_BYTES + most_bytes + SHORT_LINE_BYTES) ||
+        !ARRAY_RESERVE(&entries->items, &entries->items_capacity, entries->count + min_u64(count, run.more_entries + 1u)))
+        return false;
+    uint8_t *const buffer = entries->buffer;
+    const char *line = (const char *)line_run_clip(&run, buffer + payload_at, index, index + count);
+    struct splitter splitter = splitter_of(line, run.payload_bytes, '\n');
+    const uint32_t delimiter_bytes = reading->topic->delimiter_bytes;
+    const uint32_t counted_bytes = reading->limits->count_delimiters ? delimiter_bytes : 0;
+    const uint64_t max_bytes = reading->limits->max_bytes, end = reading->sequence + record_entry_count(&run);
+    uint64_t sequence = reading->sequence, offset = block->first_offset + run.stream_offset;
+    struct walrus_entry *const items = entries->items, *item = items + entries->count;
+    uint64_t used = item > items ? offset - items->offset - entries->count * (delimiter_bytes - counted_bytes) : 0;
+    size_t to = entries->buffer_used + SHORT_LINE_BYTES;
+    while (sequence < end) {
+        const size_t length = (size_t)((sequence + 1 < end ? splitter_next(&splitter) : splitter.end) - line);
+        used += length + counted_bytes;
+        if (used > max_bytes && item > items)
+            break;
+        store_le16(buffer + to, 0);
+        to += METADATA_LENGTH_BYTES;
+        if (length <= SHORT_LINE_BYTES)
+            memcpy(buffer + to, line, SHORT_LINE_BYTES);
+        else
+            memcpy(buffer + to, line, length);
+        *item++ = (struct walrus_entry){
+            .data = (const void *)to, .length = length, .sequence = sequence++, .offset = offset, .time_ns = run.time_ns};
+        to += length;
+        offset += length + 1;
+        line += length + 1;
+    }
+    entries->buffer_used = to;
+    entries->count = (size_t)(item - items);
+    reading->full = sequence < end || entries->count == read_limits_entries(reading->limits);
+    reading->sequence = sequence;
+    reading->offset = offset;
+    return true;
+}
+
 /*
  * Takes the records out of `size` bytes at buffer_offset. Moves reading->at.place behind what it took. *need is set to
  * the bytes of a record that does not fit the chunk. Damage is a result only when there was no entry before it.
@@ -284,17 +339,29 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
             reading->at.place += total;
             continue;
         }
-        if (block->first_sequence + header.index != reading->sequence) {
+        if (!record_has_entry(&header, reading->sequence - block->first_sequence)) {
             damage = "a different entry is in its place";
             break;
         }
-        if (!read_limits_allow(reading->limits, topic->delimiter_bytes, entries, header.payload_bytes)) {
+        const bool is_run = header.more_entries > 0;
+        if (!read_limits_allow(reading->limits, topic->delimiter_bytes, entries, is_run ? 0 : header.payload_bytes)) {
             reading->full = true;
             break;
         }
         if (total > size - at) {
             *need = total;
             break;
+        }
+        if (is_run) {
+            if (!line_run_holds(&header, bytes + RECORD_HEADER_BYTES)) {
+                damage = "its payload has a wrong checksum";
+            } else if (!take_run(reading, buffer_offset + at + RECORD_HEADER_BYTES, header, limit)) {
+                return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", topic->name);
+            } else if (reading->sequence == block->first_sequence + record_end_index(&header)) {
+                reading->at.place += total;
+                at += total;
+            }
+            continue;
         }
         size_t extension = record_extension_bytes(&header);
         if (!SABOTAGED(payloads_unchecked) &&
@@ -383,8 +450,9 @@ static enum walrus_code read_extents(struct reading *reading, struct extent *ext
     if (io_full_submit(io, requests, count) < 0)
         return WALRUS_OK;
     enum walrus_code code = WALRUS_OK;
-    size_t entries_before = entries->count;
+    size_t entries_before = entries->count, used_before = buffer_offset;
     uint64_t need = 0;
+    entries->buffer_used += size;
     for (size_t i = 0; code == WALRUS_OK && i < count; buffer_offset += extents[i++].size) {
         if (i > 0) {
             if (reading->full || reading->sequence != extents[i].at.block->first_sequence)
@@ -395,8 +463,8 @@ static enum walrus_code read_extents(struct reading *reading, struct extent *ext
         }
         code = parse_chunk(reading, buffer_offset, extents[i].size, &need, error);
     }
-    if (entries->count > entries_before)
-        entries->buffer_used += size;
+    if (entries->count == entries_before)
+        entries->buffer_used = used_before;
     return code;
 }
 
@@ -429,11 +497,12 @@ static enum walrus_code read_chunk(struct reading *reading, struct walrus_error 
                             block->segment_offset + place);
         if (rc < 0)
             return read_failed(reading->topic, block, place, reading->sequence, rc, error);
+        reading->entries->buffer_used += size;
         enum walrus_code code = parse_chunk(reading, buffer_offset, size, &at_least, error);
         if (code != WALRUS_OK)
             return code;
-        if (reading->entries->count > count_before)
-            reading->entries->buffer_used = buffer_offset + size;
+        if (reading->entries->count == count_before)
+            reading->entries->buffer_used = buffer_offset;
         /* Progress, or an end: the caller goes on. Else the record alone is larger than the chunk. */
         if (reading->at.place > place || at_least == 0)
             return WALRUS_OK;

@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
+#include "format/line_run.h"
 #include "format/record_run.h"
 #include "store/block/block_scan.h"
 #include "store/block/pack_view.h"
@@ -142,6 +143,43 @@ static enum walrus_code deliver_large(struct streaming *streaming, const struct 
 }
 
 /*
+ * Delivers from a run, up to the sequence `limit`, and moves the position to the line that comes next. `record` is NULL
+ * if the chunk lacks the run's end.
+ */
+static enum walrus_code deliver_run(struct streaming *streaming, const struct record_header *header,
+                                    const uint8_t *record, uint64_t limit, struct walrus_error *error)
+{
+    const struct block *block = streaming->at.block;
+    struct walrus_position *position = streaming->position;
+    int rc = record ? 0 : read_bytes(streaming, streaming->chunk, record_total_bytes(header), streaming->at.place);
+    if (rc < 0)
+        return failed(streaming, streaming->at.place, rc, error);
+    const uint8_t *lines = (record ? record : streaming->chunk) + RECORD_HEADER_BYTES;
+    if (!line_run_holds(header, lines))
+        return read_damaged(streaming->topic, block, streaming->at.place, position->sequence,
+                            "its payload has a wrong checksum", error);
+    struct record_header run = *header;
+    lines = line_run_clip(&run, lines, 0, limit - block->first_sequence);
+    const uint64_t start = block->first_offset + run.stream_offset;
+    const uint64_t end = start + run.payload_bytes + streaming->topic->delimiter_bytes;
+    deliver(streaming, lines, start, run.payload_bytes);
+    deliver(streaming, &streaming->topic->delimiter, start + run.payload_bytes, streaming->topic->delimiter_bytes);
+    if (streaming->offset >= end) {
+        position->sequence = block->first_sequence + record_end_index(&run);
+        position->offset = end;
+        streaming->at.place += run.more_entries == header->more_entries ? record_total_bytes(header) : 0;
+        return WALRUS_OK;
+    }
+    const uint64_t index = run.index + count_delimiters(lines, streaming->offset - start, '\n');
+    (void)line_run_clip(&run, lines, index, index + 1);
+    position->sequence = block->first_sequence + index;
+    position->offset = block->first_offset + run.stream_offset;
+    if (position->offset < streaming->offset)
+        position->entry_end = position->offset + run.payload_bytes + streaming->topic->delimiter_bytes;
+    return WALRUS_OK;
+}
+
+/*
  * The common case made short: entries that the chunk holds whole and the caller has room for, one after the other. Ends
  * before whatever is something else, or damaged, which stream_chunk() sees to. `from` and the result: places in the
  * chunk.
@@ -207,7 +245,7 @@ static enum walrus_code stream_chunk(struct streaming *streaming, struct walrus_
             at += min_u64(total, size - at);
             continue;
         }
-        if (block->first_sequence + header.index != position->sequence)
+        if (!record_has_entry(&header, position->sequence - block->first_sequence))
             return read_damaged(topic, block, streaming->at.place, position->sequence,
                                 "a different entry is in its place", error);
         uint64_t start = block->first_offset + header.stream_offset;
@@ -215,9 +253,16 @@ static enum walrus_code stream_chunk(struct streaming *streaming, struct walrus_
             return read_damaged(topic, block, streaming->at.place, position->sequence,
                                 "the bytes before it are missing", error);
         uint64_t entry_end = start + header.payload_bytes + topic->delimiter_bytes;
-        if (total > size - at) {
-            if (at > 0)
-                return WALRUS_OK;
+        if (total > size - at && at > 0)
+            return WALRUS_OK;
+        if (header.more_entries > 0) {
+            enum walrus_code code = deliver_run(streaming, &header, total <= size ? bytes : nullptr, limit, error);
+            if (code != WALRUS_OK || total > size || position->sequence >= limit || streaming->left == 0)
+                return code;
+            at += total;
+            continue;
+        }
+        if (total > size) {
             enum walrus_code code = deliver_large(streaming, &header, start, error);
             if (code != WALRUS_OK)
                 return code;

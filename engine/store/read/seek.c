@@ -6,14 +6,46 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "format/line_run.h"
 #include "store/read/block_walk.h"
 #include "store/topic/eras.h"
 
 /* An entry that a walk has found. */
 struct found_entry {
     uint64_t place;
-    struct record_header header;
+    struct record_header header; /* of a run: clipped to the line, or whole if the target is after the run */
 };
+
+/*
+ * Clips the header of a run to the line that the target means. The lines of a damaged run have no known offsets, so
+ * each gets that of the run. Returns as block_scan_run().
+ */
+static int find_line(struct block_walk *walk, const struct block_target *target, uint64_t place,
+                     struct record_header *run)
+{
+    const uint8_t *payload = nullptr;
+    const int rc = block_scan_run(&walk->scan, place, run, &payload);
+    uint64_t index = run->index;
+    if (target->key == BLOCK_BY_SEQUENCE) {
+        index = target->value - walk->block->first_sequence;
+    } else if (rc > 0) {
+        const uint64_t before = target->value - walk->block->first_offset - run->stream_offset;
+        index += count_delimiters(payload, min_u64(before, run->payload_bytes), '\n');
+    }
+    if (rc > 0)
+        (void)line_run_clip(run, payload, index, index + 1);
+    else
+        run->index = (uint32_t)index;
+    return rc;
+}
+
+static bool may_be_in_run(const struct block *block, const struct record_header *header,
+                          const struct block_target *target)
+{
+    return header->more_entries > 0 &&
+           (target->key == BLOCK_BY_OFFSET ||
+            (target->key == BLOCK_BY_SEQUENCE && record_has_entry(header, target->value - block->first_sequence)));
+}
 
 /*
  * The last entry of the block that is not behind the target. 0, -ENOENT when there is none, or a negated errno. Damage
@@ -39,6 +71,8 @@ static int find_entry(struct walrus_topic *topic, struct block *block, const str
             found = 0;
         }
     }
+    if (rc >= 0 && found == 0 && may_be_in_run(block, &entry->header, target))
+        rc = find_line(&walk, target, entry->place, &entry->header);
     block_walk_end(&walk);
     return rc < 0 ? rc : found;
 }
@@ -55,7 +89,7 @@ static struct walrus_position position_of(const struct block *block, const struc
 static struct walrus_position position_behind(const struct walrus_topic *topic, const struct block *block,
                                               const struct found_entry *entry)
 {
-    return (struct walrus_position){.sequence = block->first_sequence + entry->header.index + 1u,
+    return (struct walrus_position){.sequence = block->first_sequence + record_end_index(&entry->header),
                                     .offset = block->first_offset + entry->header.stream_offset +
                                               (uint64_t)entry->header.payload_bytes + topic->delimiter_bytes};
 }
@@ -157,6 +191,9 @@ enum walrus_code topic_seek_offset(struct walrus_topic *topic, uint64_t offset, 
         return error_set(error, WALRUS_E_DAMAGED, 0, "seek in '%s': the entry at offset %" PRIu64 " is damaged",
                          topic->name, offset);
     }
+    /* The topic may begin in the middle of a damaged run. */
+    if (found.sequence < view.first_sequence)
+        found = (struct walrus_position){.sequence = view.first_sequence, .offset = view.first_offset};
     if (code == WALRUS_OK)
         *position = found;
     return code;
@@ -169,17 +206,20 @@ enum walrus_code topic_seek_offset(struct walrus_topic *topic, uint64_t offset, 
 static int next_valid(struct walrus_topic *topic, struct entry_place *at, uint64_t sequence,
                       struct record_header *header)
 {
+    const uint64_t index = sequence - min_u64(sequence, at->block->first_sequence);
     struct block_walk walk;
     int rc = block_walk_begin(&walk, topic, at->block);
     if (rc < 0)
         return rc;
     for (;;) {
         rc = block_walk_next(&walk, &at->place, header);
-        if (rc > 0 && (header->kind != RECORD_ENTRY || at->block->first_sequence + header->index < sequence))
+        if (rc > 0 && (header->kind != RECORD_ENTRY || record_end_index(header) <= index))
             continue;
         if (rc <= 0 || (rc = block_scan_payload(&walk.scan, at->place, header)) != 0)
             break;
     }
+    if (rc > 0 && header->index < index)
+        rc = find_line(&walk, &(struct block_target){BLOCK_BY_SEQUENCE, sequence}, at->place, header);
     block_walk_end(&walk);
     return rc;
 }
@@ -247,7 +287,7 @@ int seek_newest_time(struct walrus_topic *topic, struct block *block, uint64_t e
     int rc = find_entry(topic, block, &(struct block_target){BLOCK_BY_SEQUENCE, UINT64_MAX}, &entry);
     if (rc < 0)
         return rc;
-    if (block->first_sequence + entry.header.index + 1 < end_sequence)
+    if (block->first_sequence + record_end_index(&entry.header) < end_sequence)
         return -ENOENT;
     *newest_ns = entry.header.time_ns;
     return 0;

@@ -1,5 +1,7 @@
 #include "store/write/batch.h"
 
+#include <walrus/walrus_lines.h>
+
 #include "base/error.h"
 #include "store/write/batch_plan.h"
 #include "store/state/log_state.h"
@@ -80,6 +82,8 @@ enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct wal
         return code;
 
     code = append_admit(topic, &part.turn, terms.producer, error);
+    if (code == WALRUS_OK && (flags & WALRUS_LINES))
+        code = batch_part_cut_lines(&part, flags, error);
     if (code == WALRUS_OK)
         code = batch_part_drop_repeats(&part, terms, error);
     if (code != WALRUS_OK) {

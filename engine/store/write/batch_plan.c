@@ -10,7 +10,7 @@
 #include "base/checksum.h"
 #include "base/error.h"
 #include "base/random.h"
-#include "format/record_header.h"
+#include "format/line_run.h"
 #include "format/record_run.h"
 #include "store/state/log_state.h"
 #include "store/topic/remains.h"
@@ -148,6 +148,8 @@ static enum walrus_code add_record(struct batch_plan *plan, struct batch_part *p
         .durable_lag = record_lag_encode(part->sequence, part->topic->durable_sequence),
         .time_ns = plan->time_ns,
     };
+    if (part->has_runs && kind == RECORD_ENTRY && length <= LINE_RUN_BYTES)
+        header.more_entries = (uint16_t)count_delimiters(bytes + head_bytes, length, '\n');
     uint32_t header_crc = record_header_encode(&header, block->seed, bytes);
     if (copied) {
         memset(bytes + head_bytes + length, 0, padding);
@@ -166,7 +168,7 @@ static enum walrus_code add_record(struct batch_plan *plan, struct batch_part *p
     part->remaining_bytes -= total;
     if (kind == RECORD_ENTRY) {
         part->headers_crc = crc32c_4(part->headers_crc, header_crc);
-        part->sequence++;
+        part->sequence += record_entry_count(&header);
         part->offset += length + part->topic->delimiter_bytes;
     }
     return WALRUS_OK;
@@ -213,7 +215,7 @@ static enum walrus_code add_mark(struct batch_plan *plan, struct batch_part *par
                                  struct walrus_error *error)
 {
     struct batch_commit commit = {.first_sequence = part->first_sequence,
-                                  .entry_count = (uint32_t)part->entry_count,
+                                  .entry_count = (uint32_t)(part->sequence - part->first_sequence),
                                   .headers_crc = part->headers_crc,
                                   .payload_bytes = payload_bytes};
     uint8_t mark[SHARED_COMMIT_BYTES];
@@ -277,21 +279,21 @@ static enum walrus_code lay_out_part(struct batch_plan *plan, struct batch_part 
     const size_t last = part->entry_count - 1;
     part->first_run = plan->run_count;
     for (size_t i = 0; code == WALRUS_OK && i <= last; i++) {
-        i = add_small_entries(plan, part, i, last);
+        i = part->has_runs ? i : add_small_entries(plan, part, i, last);
         /* The mark stands in the block of the last entry: a block without entries may be superseded and freed later. */
         uint64_t reserve = i == last ? record_bytes(mark_bytes(plan)) : 0;
         code = add_record(plan, part, RECORD_ENTRY, part->entries[i], part->metadata ? part->metadata[i] : NO_METADATA,
                           reserve, error);
     }
     uint64_t payload_bytes =
-        part->offset - part->first_offset - (uint64_t)part->entry_count * part->topic->delimiter_bytes;
+        part->offset - part->first_offset - (part->sequence - part->first_sequence) * part->topic->delimiter_bytes;
     return code == WALRUS_OK ? add_mark(plan, part, payload_bytes, error) : code;
 }
 
 enum walrus_code batch_part_drop_repeats(struct batch_part *part, struct append_terms terms, struct walrus_error *error)
 {
     const size_t count = part->entry_count;
-    if (!append_checks_ids(part->topic))
+    if (part->has_runs || !append_checks_ids(part->topic))
         return WALRUS_OK;
     part->is_repeat = malloc(count * sizeof(*part->is_repeat));
     if (!part->is_repeat)
@@ -320,6 +322,7 @@ enum walrus_code batch_part_drop_repeats(struct batch_part *part, struct append_
 
 void batch_part_free(struct batch_part *part)
 {
+    free(part->cut);
     free(part->is_repeat);
     free(part->kept);
 }

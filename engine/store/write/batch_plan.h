@@ -36,6 +36,9 @@ struct batch_part {
     size_t entry_count;
     struct append_turn turn;
     size_t first_index; /* of its entries among those of all parts */
+    /* set by batch_part_cut_lines(), which also replaces the entries */
+    struct walrus_slice *cut;
+    bool has_runs; /* an element of `entries` with newlines is a run */
     /* set by batch_part_drop_repeats(), which also replaces the three members above `turn` */
     bool *is_repeat; /* of each entry that the caller gave; NULL unless the topic is unique */
     size_t repeat_count;
@@ -70,6 +73,9 @@ struct batch_plan {
     size_t run_count;
     size_t run_capacity;
 };
+
+/* For WALRUS_LINES (batch_lines.c). It comes before the next call. */
+[[nodiscard]] enum walrus_code batch_part_cut_lines(struct batch_part *part, unsigned flags, struct walrus_error *error);
 
 /* Leaves the repeats out if the topic is unique. The part may then be empty. End it with batch_part_free(). */
 enum walrus_code batch_part_drop_repeats(struct batch_part *part, struct append_terms terms,

@@ -2,6 +2,7 @@ store_sources += files(
   'announce.c',
   'append.c',
   'batch.c',
+  'batch_lines.c',
   'batch_plan.c',
   'copy_place.c',
   'copy_run.c',

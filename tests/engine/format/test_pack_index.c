@@ -127,7 +127,7 @@ static void a_summary_has_limits(void **state)
     static const struct pack_summary wrong[] = {
         {4097, 1, 1, 0},    {BLOCK_BYTES_MAX + 4096, 1, 1, 0},
         {4096, 0, 1, 0},    {4096, PACK_FRAMES_MAX + 1, 1, 0},
-        {4096, 1, 0, 0},    {4096, 1, 129, 0},
+        {4096, 1, 0, 0},    {4096, 1, 4097, 0},
         {4096, 1, 1, 4097},
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {

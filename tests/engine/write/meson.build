@@ -13,5 +13,6 @@ on_memory += {
   'flusher': files('test_flusher.c'),
   'metadata': files('test_metadata.c'),
   'producers': files('test_producers.c'),
+  'runs': files('test_runs.c'),
   'unique_space': files('test_unique_space.c'),
 }

@@ -7,7 +7,8 @@
 
 #include <cmocka.h>
 
-#include "service/base/splitter.h"
+#include <walrus/walrus_lines.h>
+
 #include "support/random.h"
 
 static void check(const char *text, size_t length, char delimiter)
