@@ -9,6 +9,7 @@
 
 #include "service/base/invariant.h"
 #include "service/base/spare.h"
+#include "service/core/lines.h"
 #include "service/host/budget.h"
 
 #define START_KEEP_BYTES ((size_t)64 << 10)
@@ -89,6 +90,15 @@ static int prepare_lines(struct cutter *cutter, struct line_start *start, struct
             return ENOMEM;
         }
         at = stop + 1;
+        if (delimiter == '\n' && (size_t)(splitter.end - at) >= LINES_BYTES_MIN) {
+            stop = memrchr(at, '\n', (size_t)(splitter.end - at));
+            cutter->has_text = stop != NULL;
+            if (cutter->has_text && !add_entry(cutter, at, (size_t)(stop - at))) {
+                return ENOMEM;
+            }
+            at = cutter->has_text ? stop + 1 : at;
+            break;
+        }
     }
     cutter->tail = (struct walrus_slice){.data = at, .length = (size_t)(splitter.end - at)};
 
@@ -107,6 +117,7 @@ int cutter_prepare(struct cutter *cutter, struct line_start *start, struct walru
                    enum walrus_framing framing, bool skips)
 {
     cutter->entry_count = 0;
+    cutter->has_text = false;
     cutter->tail.length = 0;
     cutter->skipped_bytes = 0;
     cutter->still_skips = false;

@@ -28,6 +28,7 @@ struct cutter {
     struct walrus_slice *entries;
     size_t entry_count;
     size_t entry_capacity;
+    bool has_text;            /* an element of `entries` has several lines, as for service_append_lines() */
     struct walrus_slice tail; /* of the prepared write, after its last delimiter */
     size_t skipped_bytes;     /* at its beginning */
     bool still_skips;         /* it is skipped as a whole, and has no delimiter */
@@ -36,7 +37,8 @@ struct cutter {
 uint8_t cutter_delimiter(enum walrus_framing framing);
 
 /*
- * Lists the entries that `data` completes. With `skips`, the bytes up to the first delimiter are left out. Returns 0,
+ * Lists the entries that `data` completes, or leaves them together as text if they are many lines.
+ * With `skips`, the bytes up to the first delimiter are left out. Returns 0,
  * ENOMEM, or EMSGSIZE for an entry over WALRUS_ENTRY_MAX. `data` must stay valid until the commit.
  */
 int cutter_prepare(struct cutter *cutter, struct line_start *start, struct walrus_slice data,

@@ -25,6 +25,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/handover.h"
+#include "service/core/lines.h"
 #include "service/core/refusals.h"
 
 #define HALF_LINE "a unique topic takes no line without a newline after whole lines; end it, and write it again"
@@ -165,8 +166,9 @@ static int append_entries(void *context, const struct walrus_slice *entries, siz
     if ((request->file_info.flags & O_DSYNC) != 0) { /* O_SYNC and RWF_DSYNC arrive as O_DSYNC too */
         flags |= WALRUS_DURABLE;
     }
-    enum walrus_code code =
-        service_append_start(call->file->topic, entries, count, flags, &request->pending, NULL, &call->error);
+    const struct appending *appending = call->file->state;
+    enum walrus_code code = (appending->lines.cutter.has_text ? service_append_lines : service_append_start)(
+        call->file->topic, entries, count, flags, &request->pending, NULL, &call->error);
     if (code == WALRUS_E_DELETED) {
         (void)refusal(request, NULL, call->error.system_errno, "cannot append: " VIEW_DELETED);
     }

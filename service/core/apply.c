@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include <walrus/walrus_broker.h>
+#include <walrus/walrus_lines.h>
 #include <walrus/walrus_metadata.h>
 
 #include "service/base/gate.h"
@@ -22,6 +23,7 @@
 #include "service/core/copy.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
+#include "service/core/lines.h"
 #include "service/core/refusals.h"
 
 #define STACK_BATCH_ENTRIES 128 /* a larger batch over several topics allocates its list */
@@ -112,7 +114,8 @@ static enum walrus_code append(const struct mutation *mutation, struct walrus_to
     struct walrus_error *error = mutation->result.error;
     if (mutation->has_producer)
         return append_once(mutation, topic);
-    if (mutation->count == 1 && mutation->slices != NULL && mutation->pending == NULL && !mutation->has_metadata)
+    if (mutation->count == 1 && mutation->slices != NULL && mutation->pending == NULL && !mutation->has_metadata &&
+        (mutation->flags & WALRUS_LINES) == 0)
         return walrus_append(topic, mutation->slices->data, mutation->slices->length, mutation->flags,
                              mutation->result.receipts, error);
     return walrus_append_with_metadata(topic, mutation->slices, mutation->metadata, mutation->count, mutation->flags,
@@ -158,7 +161,7 @@ static enum walrus_code change_topic(struct service *service, struct mutation *m
     case MUTATION_FENCE:
         return walrus_coordinator_fence(service->log, mutation->sequence, error);
     case MUTATION_APPEND:
-        if (mutation->result.dead_letters != NULL && mutation->count > 1 && is_unique(topic))
+        if (mutation->result.dead_letters != NULL && is_unique(topic) && mutation_entry_count(mutation) > 1)
             return append_and_locate(mutation, topic);
         return append(mutation, topic);
     case MUTATION_COPY:

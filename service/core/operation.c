@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <walrus/walrus_lines.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_replica.h>
 
@@ -503,6 +504,8 @@ static struct level_need need_of_settings(const struct mutation *mutation)
         need = (struct level_need){rule->level, rule->action};
     } else if (mutation->kind == MUTATION_GROUP_CREATE && mutation->has_settings) {
         need = (struct level_need){LEVEL_7, "create a group as an ordinary user"};
+    } else if (mutation->kind == MUTATION_APPEND && (mutation->flags & WALRUS_LINES) != 0) {
+        need = (struct level_need){LEVEL_8, "append lines as text"};
     }
     if (need.action == NULL)
         need.action = mutation_name(mutation->kind);

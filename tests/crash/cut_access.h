@@ -41,6 +41,16 @@ struct cut_piece {
     uint64_t sequence; /* of the entry, or CUT_NOT_TOLD; set by the call */
 };
 
+/* Two thirds of the batches that have one topic are appended as text, and so are stored in runs. */
+static inline bool cut_goes_as_lines(const struct cut_piece *pieces, size_t count)
+{
+    for (size_t i = 1; i < count; i++) {
+        if (pieces[i].topic != pieces[0].topic)
+            return false;
+    }
+    return count % 3 != 0;
+}
+
 enum { CUT_CONSUME_STRICT = 0, CUT_CONSUME_LEAST, CUT_ACKNOWLEDGE };
 
 /* Through a mount, this consumer is a cat. A read gives it up to so many bytes, whatever `most` is. */

@@ -1,6 +1,8 @@
 /* cut_library.c - the log by the library, on real files, maybe through an I/O table that is broken on purpose. */
 #include "cut_access.h"
 
+#include "../support/append_lines.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -41,9 +43,28 @@ static bool library_append(struct cut_access *access, struct cut_piece *piece, b
     return true;
 }
 
+static bool library_lines(struct cut_access *access, struct cut_piece *pieces, size_t count, bool durable,
+                          char why[200])
+{
+    struct walrus_error error;
+    struct walrus_slice entries[CUT_PIECES_MAX] = {};
+    struct walrus_receipt receipt;
+    for (size_t i = 0; i < count; i++)
+        entries[i] = (struct walrus_slice){pieces[i].data, pieces[i].length};
+    if (!fine(append_as_lines(of(access)->topics[pieces->topic], entries, count, durable ? WALRUS_DURABLE : 0, nullptr,
+                              &receipt, &error),
+              &error, why))
+        return false;
+    for (size_t i = 0; i < count; i++)
+        pieces[i].sequence = receipt.sequence + i;
+    return true;
+}
+
 static bool library_batch(struct cut_access *access, struct cut_piece *pieces, size_t count, bool durable,
                           char why[200])
 {
+    if (cut_goes_as_lines(pieces, count))
+        return library_lines(access, pieces, count, durable, why);
     struct library *library = of(access);
     struct walrus_error error;
     struct walrus_batch_entry entries[CUT_PIECES_MAX] = {0};

@@ -72,9 +72,28 @@ static bool mount_append(struct cut_access *access, struct cut_piece *piece, boo
     return true;
 }
 
+/* One write, which is small enough for one request, and so is atomic. */
+static bool mount_lines(struct cut_access *access, const struct cut_piece *pieces, size_t count, bool durable,
+                        char why[200])
+{
+    char *text = malloc(count * (CUT_ENTRY_BYTES_MAX + 1));
+    char *at = text;
+    if (text == nullptr)
+        return failed(why, "allocate", "lines");
+    for (size_t i = 0; i < count; i++) {
+        at = mempcpy(at, pieces[i].data, pieces[i].length);
+        *at++ = '\n';
+    }
+    struct cut_piece all = {pieces->topic, text, (size_t)(at - text) - 1, CUT_NOT_TOLD};
+    const bool done = mount_append(access, &all, durable, why);
+    free(text);
+    return done;
+}
+
 static bool mount_batch(struct cut_access *access, struct cut_piece *pieces, size_t count, bool durable, char why[200])
 {
-    (void)durable;
+    if (cut_goes_as_lines(pieces, count))
+        return mount_lines(access, pieces, count, durable, why);
     char path[400];
     char *text = malloc(count * (CUT_ENTRY_BYTES_MAX + 8) + 8);
     size_t length = 0;

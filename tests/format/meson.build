@@ -3,6 +3,8 @@ if get_option('tools')
     test(name, bash, args: files('test_' + name + '.sh'), depends: walrus_tool, timeout: 240,
       suite: ['plain'] + (name in ['format', 'fixtures'] ? [] : ['extra']), env: {'WALRUS': walrus_tool.full_path()})
   endforeach
+  test('format of runs', bash, args: files('test_runs.sh'), suite: ['plain', 'extra'], depends: walrus_tool, timeout: 240,
+    env: {'WALRUS': walrus_tool.full_path()})
   test('format with damage', bash, args: [files('test_format.sh'), 'damage'], suite: ['plain', 'extra'], depends: walrus_tool,
     timeout: 180, env: {'WALRUS': walrus_tool.full_path()})
   journaled_log = executable('journaled_log', 'journaled_log.c', dependencies: [walrus_dep])

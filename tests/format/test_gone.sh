@@ -8,7 +8,10 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 # The damage is planted in plain blocks. test_packs.sh has packs.
-seq 200 | sed 's/^/a line of some length, number /' | plain_log whole produce a
+# A batch of less than 1 KiB has a record for each line. test_runs.sh has runs.
+for first in $(seq 1 25 200); do
+    seq -f 'a line of some length, number %.0f' "$first" $((first + 24)) | plain_log whole produce a
+done
 for number in 1 2 3 4; do printf 'a\tpart %s\nb\tone %s\nb\ttwo\n' "$number" "$number" | walrus -D whole batch; done
 seq 100 | walrus -D whole produce b
 walrus -D whole consume a -n 20 >/dev/null

@@ -6,6 +6,7 @@
 
 #include "service/base/clock.h"
 #include "service/core/entry_ids.h"
+#include "service/core/lines.h"
 #include "service/core/request.h"
 #include "tools/cli/time_options.h"
 #include "tools/cmd/produce.h"
@@ -169,6 +170,21 @@ static enum walrus_code prepare_append(struct produce *produce, uint32_t partiti
     return code;
 }
 
+/* The entries as one text, if they are lines that still stand as they were read. Otherwise it is empty. */
+static struct walrus_slice as_text(const struct produce *produce, const struct walrus_slice *entries, size_t count)
+{
+    const char *start = entries->data;
+    const char *end = start + entries->length;
+
+    if (produce->whole_file || produce->delimiter != '\n' || count == 1)
+        return (struct walrus_slice){};
+    for (size_t i = 1; i < count; end += 1 + entries[i++].length) {
+        if (entries[i].data != end + 1 || *end != '\n')
+            return (struct walrus_slice){};
+    }
+    return (struct walrus_slice){start, (size_t)(end - start)};
+}
+
 /* Only a receipt for each entry tells which were repeats. Other topics get the plain call, which is faster. */
 static enum walrus_code submit(struct produce *produce, struct service_topic *topic, const struct walrus_slice *entries,
                                const struct walrus_slice *metadata, size_t count, struct walrus_error *error)
@@ -177,6 +193,12 @@ static enum walrus_code submit(struct produce *produce, struct service_topic *to
     const bool is_far_call = produce->waits && service_lookups_wait(produce->log);
     unsigned flags = produce->sync == PRODUCE_SYNC_EACH || is_far_call ? WALRUS_DURABLE : 0;
 
+    if (!produce->set.is_unique && metadata == NULL) {
+        const struct walrus_slice text = as_text(produce, entries, count);
+
+        if (text.length >= LINES_BYTES_MIN)
+            return service_append_lines(topic, &text, 1, flags, nullptr, produce->receipts, error);
+    }
     if (!produce->set.is_unique)
         return service_append_with_metadata(topic, entries, metadata, count, flags, produce->receipts, error);
     for (size_t i = 0; i < count; i++)

@@ -9,6 +9,7 @@
 #include "service/base/invariant.h"
 #include "service/core/holders.h"
 #include "service/core/local.h"
+#include "service/core/lines.h"
 #include "service/core/mutation_codec.h"
 #include "network/cluster/machine/digest.h"
 #include "network/remote/protocol/revocations.h"
@@ -128,7 +129,7 @@ static enum walrus_code apply_append(struct step *step, struct mutation *mutatio
     enum walrus_code code = apply_with_number(step->machine, mutation, &is_repeat);
     mutation->result.dead_letters = NULL;
     if (code == WALRUS_OK && !several && !is_repeat && receipts->sequence != WALRUS_REPEATED)
-        code = note_appended(step, mutation->topic->id, receipts->sequence, mutation->count);
+        code = note_appended(step, mutation->topic->id, receipts->sequence, mutation_entry_count(mutation));
     for (size_t i = 0; several && code == WALRUS_OK && i < mutation->count; i++) {
         if (receipts[i].sequence != WALRUS_REPEATED)
             code = note_appended(step, mutation->batch[i].topic->id, receipts[i].sequence, 1);

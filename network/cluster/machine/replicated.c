@@ -14,6 +14,7 @@
 #include "service/core/empty_id.h"
 #include "service/core/holders.h"
 #include "service/core/local.h"
+#include "service/core/lines.h"
 #include "service/core/mutation_codec.h"
 #include "service/core/points.h"
 #include "service/core/result_list.h"
@@ -174,7 +175,7 @@ static enum walrus_code check_quotas(struct service *service, const struct mutat
     if (mutation->kind == MUTATION_APPEND) {
         for (size_t i = 0; i < mutation->count; i++)
             bytes += mutation->slices[i].length + metadata_bytes(mutation, i);
-        code = check_room(mutation->topic, mutation->count, bytes, error);
+        code = check_room(mutation->topic, mutation_entry_count(mutation), bytes, error);
     } else if (mutation->kind == MUTATION_APPEND_TOPICS) {
         for (size_t i = 0, first = 0; code == WALRUS_OK && i < mutation->count; i++) {
             bytes += mutation->batch[i].length + metadata_bytes(mutation, i);
@@ -202,7 +203,7 @@ static enum walrus_code check_quotas(struct service *service, const struct mutat
 static enum walrus_code check_space(struct service *service, const struct mutation *mutation, size_t encoded_bytes)
 {
     const struct replicated_config *config = config_of(service);
-    uint64_t count = mutation->kind == MUTATION_FINISH ? count_results(mutation) : mutation->count;
+    uint64_t count = mutation->kind == MUTATION_FINISH ? count_results(mutation) : mutation_entry_count(mutation);
     uint64_t stored_bytes = encoded_bytes;
     if (mutation->kind == MUTATION_COPY)
         copy_measure(mutation, &count, &stored_bytes);

@@ -5,7 +5,11 @@ export WALRUS_RETENTION=all
 setup
 start -o compress_delay=1d # the entry must still be in a plain block when it is damaged
 cd "$MNT" || exit 99
-seq -f 'entry number %g' 1000 >>topic
+# The entry is in a write of its own, so that it shares its record with no other.
+for range in '1 499' '500 500' '501 1000'; do
+    # shellcheck disable=SC2086
+    seq -f 'entry number %g' $range >>topic
+done
 seq -f 'entry number %g' 1000 >"$WORK/wanted"
 echo fine >>other
 cd / && stop

@@ -54,32 +54,36 @@ else
     echo "skipped: a read-only file system needs the right to mount" >&2
 fi
 
-# ---- a byte in the middle, among entries appended one by one and among those of a batch
+# ---- a byte in the middle, among entries appended one by one and in a run of lines
 for how in "--each" ""; do
     rm -rf "$WALRUS_DATA_DIR"
     # shellcheck disable=SC2086
     expect 0 plain "$WALRUS" produce t $how "$tmp/lines"
     expect 0 "$WALRUS" check
     read -r file offset bytes < <(place 500)
+    "$WALRUS" dump --json --topic t | grep '"kind":"entry"' | grep "\"file_offset\":$offset," >"$tmp/shared"
+    first=$(sed -n '1s/.*"sequence":\([0-9]*\).*/\1/p' "$tmp/shared")
+    count=$(wc -l <"$tmp/shared")
+    [ "$((count == 1))" = "$((${#how} > 0))" ] || fail "with '$how', the record has $count entries"
     complement "$file" $((offset + bytes / 2)) 1
 
     expect 65 "$WALRUS" check
     out_has "$file:$offset"
     out_has "'t'"
-    out_has "sequence 500"
+    out_has "sequence $first"
     expect 65 "$WALRUS" check --json
-    json "[(i['file'], i['file_offset'], i['sequence'], i['topic']) for i in o if i.get('verdict') == 'damaged'] == [('$file', $offset, 500, 't')]"
+    json "[(i['file'], i['file_offset'], i['sequence'], i['topic']) for i in o if i.get('verdict') == 'damaged'] == [('$file', $offset, $first, 't')]"
     json 'o[-1]["clean"] is False and o[-1]["damaged"] == 1'
 
-    head -n 500 "$tmp/lines" >"$tmp/before"
-    sed 501d "$tmp/lines" >"$tmp/without"
+    head -n "$first" "$tmp/lines" >"$tmp/before"
+    sed "$((first + 1)),$((first + count))d" "$tmp/lines" >"$tmp/without"
     expect 65 "$WALRUS" cat t
     out_is "$tmp/before"
     err_has "skip-damage"
     expect 0 "$WALRUS" cat t --skip-damage
     out_is "$tmp/without"
-    expect 0 "$WALRUS" cat t -o 501
-    tail -n +502 "$tmp/lines" >"$tmp/wanted"
+    expect 0 "$WALRUS" cat t -o $((first + count))
+    tail -n +$((first + count + 1)) "$tmp/lines" >"$tmp/wanted"
     out_is "$tmp/wanted"
     expect 65 "$WALRUS" consume t
     out_is "$tmp/before"
@@ -87,7 +91,7 @@ for how in "--each" ""; do
     [ ! -s "$tmp/out" ] || fail "consume went past the damage by itself"
     expect 0 "$WALRUS" consume t --skip-damage
     out_is "$tmp/wanted"
-    err_has "skipped 1 entry:"
+    err_has "skipped $count entr"
     expect 1 "$WALRUS" consume t --skip-damage
     expect 65 "$WALRUS" check
     # the same in at-least-once mode, and appends go on

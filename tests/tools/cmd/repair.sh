@@ -35,7 +35,7 @@ repaired() {
 }
 
 lines 1000 >"$tmp/lines"
-expect 0 plain "$WALRUS" produce t "$tmp/lines"
+expect 0 plain "$WALRUS" produce t --each "$tmp/lines" # so that damage costs one entry
 seq 100 | expect 0 "$WALRUS" produce u
 expect 0 "$WALRUS" group create g
 expect 0 "$WALRUS" consume -g g u -n 30
