@@ -327,6 +327,10 @@ static enum walrus_code settle_failure(struct batch *batch, struct walrus_error 
     struct job_source *source = batch->origin.source;
     const struct piece *piece = batch->pieces;
 
+    if (piece->why[0] == '\0') { /* nothing has failed; the next batch has its kept output */
+        batch->is_over = true;
+        return WALRUS_OK;
+    }
     source->has_delay = false;
     (void)snprintf(source->detail, sizeof(source->detail), "%s", piece->detail);
     enum walrus_code code = consume_settle(batch->consume, source, piece->run, piece->outcome, piece->why, error);

@@ -2,11 +2,13 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "service/base/shell_word.h"
 #include "service/core/request.h"
+#include "tools/cli/remote_log.h"
 #include "tools/consume/consume_lanes.h"
 #include "tools/pipe/pipe_record.h"
 #include "tools/pipe/pipe_redo.h"
@@ -63,6 +65,17 @@ static bool ends_with(const char *text, const char *end)
     return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
 }
 
+/* An option of the log may have come before the word `pipe`, and is then not among the typed words. */
+static void add_log_option(const struct pipe_stage *stage, struct buffer *text, const char *option, const char *value)
+{
+    for (char **word = stage->typed; value != nullptr && *word != nullptr; word++) {
+        if (value >= *word && value <= *word + strlen(*word))
+            return;
+    }
+    if (value != nullptr)
+        buffer_printf(text, " %s %s", option, SHELL_WORD(value));
+}
+
 static int refuse_command(const struct pipe_stage *stage)
 {
     const struct walrus_slice obstacle = stage->proof.obstacle;
@@ -75,6 +88,10 @@ static int refuse_command(const struct pipe_stage *stage)
     buffer_printf(&text,
                   "), so it has not run.\nEach batch is a new process. If the output for a line never depends on "
                   "other lines, run `walrus pipe --each-line");
+    add_log_option(stage, &text, "-D", stage->consume.cli->data_dir);
+    add_log_option(stage, &text, "-k", stage->consume.cli->instance_key);
+    if (remote_log_credential() != getenv("WALRUS_CREDENTIAL"))
+        add_log_option(stage, &text, "--credential", remote_log_credential());
     for (char **word = stage->typed; *word != nullptr; word++)
         buffer_printf(&text, " %s", SHELL_WORD(*word));
     const int status = cli_error(

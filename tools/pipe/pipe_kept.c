@@ -82,7 +82,6 @@ void pipe_kept_apply(struct pipe_stage *stage, struct piece *piece)
             if (item.run.first == piece->run.first && item.run.first > piece->lines->run.first) {
                 piece_set_state(piece, PIECE_ENDS_BATCH);
                 piece->outcome = CONSUMER_RELEASE;
-                (void)snprintf(piece->why, sizeof(piece->why), "the next batch has its results");
                 stage->held_end = item.run.first;
             }
             return;

@@ -21,7 +21,7 @@ done
 count=0 options=()
 pipe() {
     out=out$((++count))
-    "$WALRUS" pipe "${options[@]}" "$1" $out "${@:2}" 2>said
+    "$WALRUS" -D "$DATA" pipe "${options[@]}" "$1" $out "${@:2}" 2>said
 }
 # exact TOPIC COMMAND...
 exact() {
@@ -40,7 +40,7 @@ refused() {
 promised() {
     refused "$@"
     "${@:2}" <"$1" >wanted
-    eval "\"\$WALRUS\" $(tr '\n' '\1' <said | sed 's/.*run `walrus //; s/`\..*//' | tr '\1' '\n')" || fail "$*: the advice"
+    eval "WALRUS_DATA_DIR=nowhere \"\$WALRUS\" $(tr '\n' '\1' <said | sed 's/.*run `walrus //; s/`\..*//' | tr '\1' '\n')" || fail "$*: the advice"
     same "$*" wanted mnt/$out
 }
 

@@ -85,6 +85,16 @@ for way in letter exit signal; do
     fi
 done
 
+# Batches of the pipe's own size are cut differently in the next run.
+fresh sized 5000
+touch bad
+picky=(sh -c 'while read -r n; do echo $n >>bill; [ $n != 1500 ] || [ ! -e bad ] || exit 1; echo $n; done')
+piped 69 -j 4 --each-line sized sized-out "${picky[@]}"
+rm bad
+piped 0 -j 4 --each-line sized sized-out "${picky[@]}"
+same "results after a failure" <(seq 5000) mnt/sized-out
+expect "the last line that was repeated" 1500 "$(sort -n bill | uniq -d | tail -n 1)"
+
 # Another command does not get the results of the last one.
 fresh other 4
 touch bad1
