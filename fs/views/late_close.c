@@ -176,14 +176,14 @@ bool late_close_is_ahead(const struct request *request)
 }
 
 /*
- * Only an outage makes this wait long. The handler then meets the same timeout or signal, and fails in its own way. A
- * RELEASE has no caller, so it waits for its turn without a limit.
+ * An outage or a slow disk makes this wait long. The handler then meets the same timeout or signal, and fails in its
+ * own way. A RELEASE has no caller, so it waits for its turn without a limit.
  */
 static bool gives_up(const struct request *request, uint64_t topic_id, uint64_t waited_ms)
 {
-    const struct wait_scope *scope = wait_scope_current();
+    const struct wait_scope *scope = wait_scope_current(); /* a local log has none */
     return request->opcode != FUSE_RELEASE && waited_ms >= WAIT_LOOK_MS &&
-           ((scope->timeout_ms != 0 && waited_ms >= scope->timeout_ms) ||
+           ((scope != nullptr && scope->timeout_ms != 0 && waited_ms >= scope->timeout_ms) ||
             (topic_id == ALL_TOPICS && waited_ms >= ALL_TOPICS_MS) || requester_interruption(&request->requester) != 0);
 }
 

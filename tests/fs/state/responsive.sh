@@ -204,4 +204,19 @@ PY
     wait "${pids[@]}"
     cd / && stop
 done
+
+# A reader waits for a last line without a newline, which the last close appends. It looks several times whether to give up.
+LD_PRELOAD="$WORK/slow.so" start -o sync=each,no_uring,revive=no
+echo first >"$MNT/late"
+exec 9>"$SLOW_DISK"
+flock 9
+printf last >>"$MNT/late"
+cat "$MNT/late" >"$WORK/seen" &
+reader=$!
+sleep 0.3
+blocked $reader
+flock -u 9
+wait $reader
+expect "a last line on a slow disk" "first last" "$(xargs <"$WORK/seen")"
+stop
 finish
