@@ -100,7 +100,7 @@ static int check_worker(const struct consume *consume)
     struct consume_lane *lane = consume->lane;
     struct walrus_error error = {0};
 
-    if (!consume->source.runs_jobs || strcmp(consume->group, "default") != 0 || lane->topic_id != 0 ||
+    if (!consume->takes || strcmp(consume->group, "default") != 0 || lane->topic_id != 0 ||
         topic_users_check_cursor(lane->topic, &error) == WALRUS_OK)
         return CLI_OK;
     return cli_error(consume->cli, CLI_USAGE, "cannot work on '%s': %s", consume->topic->name, error.message);

@@ -78,7 +78,7 @@ static int check_group(struct consume *consume, struct consume_topic *topic)
 {
     struct walrus_error error = {0};
 
-    if (consume->has_group || !consume->source.runs_jobs || consume->output.name != NULL)
+    if (consume->has_group || !consume->takes || consume->output.name != NULL)
         return CLI_OK;
     /* The first partition that exists stands for the whole topic. */
     for (uint32_t i = 0; i < topic->set.found.count && topic_set_read(&topic->set, i, &error) == WALRUS_OK; i++) {

@@ -57,6 +57,7 @@ for topic in back on; do
     refused "dd has consumed jobs" walrus consume $topic -- true
     refused "cursor set $topic 0 " walrus consume $topic -- true
     refused "to go on without them, set it to 4" walrus consume -g default $topic -- true
+    refused "dd has consumed jobs" walrus consume --ack=manual $topic </dev/null
     refused "Device or resource busy" open_work $topic
 done
 walrus cursor set back 0
@@ -73,6 +74,7 @@ walrus consume -g shipper mail read >/dev/null
 walrus consume -g others mail parts/1 -- true
 walrus consume -g more mail -- true
 for words in "'others'" "'more'" "-g default"; do refused "$words" walrus consume mail -- true; done
+refused "-g default" walrus consume --ack=manual mail </dev/null
 refused "are in 'others', so" walrus consume parts -- true
 refused "Device or resource busy" open_work mail
 refused "Device or resource busy" open_work parts/0
