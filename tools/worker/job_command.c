@@ -1,5 +1,6 @@
 #include "tools/worker/job_command.h"
 
+#include <fnmatch.h>
 #include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
@@ -82,11 +83,6 @@ static bool is_one_of(const char *path, const char *const *programs)
     return false;
 }
 
-static bool is_shell(const char *path)
-{
-    return is_one_of(path, (const char *const[]){"sh", "ash", "bash", "dash", "fish", "ksh", "zsh", NULL});
-}
-
 void job_command_set_filter(struct job_command *command, char *const *words, unsigned word_count)
 {
     static const char *const greps[] = {"grep", "egrep", "fgrep", "rg", NULL};
@@ -101,22 +97,39 @@ void job_command_set_filter(struct job_command *command, char *const *words, uns
     command->grep_end = first < word_count && is_one_of(words[first], greps) ? first + 1 : 0;
 }
 
-/* Returns the SCRIPT of `sh -c SCRIPT` if the word with index `at` is such a shell, and otherwise "". */
-static const char *script_of_shell(const struct job_command *command, unsigned at)
-{
-    bool runs_text = false;
+/* Programs whose first operand can be code. */
+static const struct interpreter {
+    const char *names;         /* for fnmatch(3) */
+    const char *code_options;  /* one of them makes it code; "": it is code without an option */
+    const char *value_options; /* the next word belongs to these, as in -eo pipefail */
+} interpreters[] = {
+    {"@(sh|ash|bash|dash|fish|ksh|zsh)", "c", "oO"},
+    {"python*([0-9.])", "c", ""},
+    {"@(perl|ruby|node)", "eE", ""},
+    {"?([gm])awk", "", "vF"},
+    {"jq", "", ""},
+};
 
-    if (!is_shell(command->words[at]))
-        return "";
+/* Returns the SCRIPT of `sh -c SCRIPT` or the like, if the word with index `at` is its program, and otherwise "". */
+static const char *script_of(const struct job_command *command, unsigned at)
+{
+    const char *slash = strrchr(command->words[at], '/');
+    const struct interpreter *kind = interpreters;
+
+    while (fnmatch(kind->names, slash != nullptr ? slash + 1 : command->words[at], FNM_EXTMATCH) != 0) {
+        if (++kind == interpreters + sizeof(interpreters) / sizeof(*interpreters))
+            return "";
+    }
+    bool is_code = kind->code_options[0] == '\0' && at == 0; /* a later jq may be a mere argument */
     while (++at < command->word_count) {
         const char *word = command->words[at];
 
         if (word[0] != '-' && word[0] != '+')
-            return runs_text ? word : "";
+            return is_code ? word : "";
         if (word[1] == '-')
             continue;
-        runs_text |= strchr(word, 'c') != nullptr;
-        at += strpbrk(word, "oO") != nullptr; /* as in -eo pipefail */
+        is_code |= strpbrk(word, kind->code_options) != nullptr;
+        at += strchr(kind->value_options, word[strlen(word) - 1]) != nullptr;
     }
     return "";
 }
@@ -124,7 +137,7 @@ static const char *script_of_shell(const struct job_command *command, unsigned a
 static bool makes_job_code(const struct job_command *command)
 {
     for (unsigned i = 0; i < command->word_count; i++) {
-        if (job_command_has_placeholder(command, script_of_shell(command, i)))
+        if (job_command_has_placeholder(command, script_of(command, i)))
             return true;
     }
     return command->word_count > 0 && job_command_has_placeholder(command, command->words[0]);
@@ -155,8 +168,8 @@ void job_command_check(struct job_command *command, struct argp_state *state)
         argp_error(state, "--exec does not replace {}; write \"$1\" for the job, or put the braces in quotes");
     if (makes_job_code(command))
         argp_error(state,
-                   "a placeholder cannot be in a shell's script or the command's name, because the job would run as "
-                   "code; write --exec 'COMMAND \"$1\"', or choose another placeholder with -I");
+                   "a placeholder cannot be in a script or the command's name, because the job would run as code; use "
+                   "--exec, which leaves braces in quotes alone, and has the job on standard input and as \"$1\"");
 }
 
 void job_command_explain_grep(const struct cli *cli, const struct job_command *command, int wait_status)
@@ -175,22 +188,25 @@ void job_command_explain_grep(const struct cli *cli, const struct job_command *c
              command->is_filter ? "sh -c" : "--exec");
 }
 
+/* No part of a job is empty, because dir/{/} would then name the whole directory. */
 static void add_part(struct buffer *text, const char *job, enum job_part part)
 {
-    const char *slash = strrchr(job, '/');
-    const char *base = slash != nullptr ? slash + 1 : job;
-    const char *start = part == PART_BASE || part == PART_BASE_NO_EXTENSION ? base : job;
-    const char *dot = part == PART_NO_EXTENSION || part == PART_BASE_NO_EXTENSION ? strrchr(base, '.') : nullptr;
-
-    if (part == PART_DIRECTORY) {
-        char *copy = strdup(job);
-
-        text->failed |= copy == nullptr;
-        buffer_printf(text, "%s", dirname(copy));
-        free(copy);
-    } else {
-        buffer_append(text, start, dot != nullptr ? (size_t)(dot - start) : strlen(start));
+    if (part == PART_ALL || job[0] == '\0') {
+        buffer_append(text, job, strlen(job));
+        return;
     }
+    char *copy = strdup(job);
+    if (copy == nullptr) {
+        text->failed = true;
+        return;
+    }
+    char *name = part == PART_DIRECTORY ? dirname(copy) : basename(copy); /* which cuts off slashes at the end */
+    char *dot = strrchr(name + strspn(name, "."), '.');
+
+    if (dot != nullptr && (part == PART_NO_EXTENSION || part == PART_BASE_NO_EXTENSION))
+        *dot = '\0';
+    buffer_printf(text, "%s", part == PART_NO_EXTENSION ? copy : name);
+    free(copy);
 }
 
 /* Adds the word and its terminator. A NULL `job` leaves each placeholder as it is. */

@@ -99,6 +99,9 @@ prints a.d/b.tar.gz 'a.d/b.tar|b.tar.gz|a.d|b.tar' "${parts[@]}"
 prints a.d/b 'a.d/b|b|a.d|b' "${parts[@]}"
 prints b.c 'b|b.c|.|b' "${parts[@]}"
 prints /b.c '/b|b.c|/|b' "${parts[@]}"
+prints a/b.d// 'a/b|b.d|a|b' "${parts[@]}" # an empty part would name the directory around it
+prints a/.b 'a/.b|.b|a|.b' "${parts[@]}"
+prints / '/|/|/|/' "${parts[@]}"
 prints a.b 'a.b {} a' -I @@ -- echo @@ {} '{.}'
 prints a 'My Files/a (1)' -- echo 'My Files/{} (1)'
 prints exits 1 -- grep -c sh {}
@@ -117,6 +120,15 @@ expect 64 "$WALRUS" consume words -- ./{}
 expect 64 "$WALRUS" consume words -- sh -c 'echo {/}'
 expect 64 "$WALRUS" consume words -I @ -- env /bin/bash --norc -eo pipefail -c 'echo @'
 err_has "would run as code"
+# Such braces are usually the script's own. It would get no input, and exit with 0.
+for command in 'jq -c .a//{}' 'awk -F , {}END{print}' '/usr/bin/python3.13 -u -c d={}' 'env perl -lne $h={}' 'node -e d={}'; do
+    read -ra words <<<"$command"
+    expect 64 "$WALRUS" consume words -- "${words[@]}"
+    err_has "would run as code"
+done
+prints a a -- awk -v job={} 'BEGIN { print job }'
+prints a a -- python3 -c 'import sys; print(sys.argv[1])' {}
+prints a 'jq a' -- echo jq {}
 expect 64 "$WALRUS" consume words --exec true -- true
 expect 64 "$WALRUS" consume -- words true
 expect 0 "$WALRUS" consume --peek -- words
