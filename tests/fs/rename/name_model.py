@@ -399,6 +399,13 @@ class Remote(Scenario, unittest.TestCase):
         self.mnt.rmdir()
         self.remote = RemoteMount(self.cluster, url_of(self.server.port))
 
+    def test_a_name_that_was_never_rotated_costs_only_the_take_and_the_answer(self):
+        jobs = 100
+        (self.mnt / NAME).write_text("job\n" * jobs)
+        before = self.remote.figure("requests")
+        self.assertEqual(len(next(each for each in self.pullers if isinstance(each, Work)).read(jobs)), jobs)
+        self.assertLess(self.remote.figure("requests") - before, 2.5 * jobs)
+
 
 class OnCluster(Scenario, unittest.TestCase):
     def setUp(self):
