@@ -11,6 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <walrus/walrus_names.h>
+
 #include "fs/callers/programs/intent.h"
 #include "fs/state/access.h"
 #include "fs/state/fs_state.h"
@@ -389,14 +391,15 @@ static bool has_had_entries(struct service *log, const char *name)
 
 /*
  * `perl -i.bak` first renames the topic to a backup, as a rotation does. Only the rename of its copy to the free name
- * shows the editor. An empty copy repeats nothing, and is how some loggers rotate.
+ * shows the editor. An empty copy repeats nothing, and is how some loggers rotate. Nor is a rotation a saved copy, even
+ * if a shift has just freed its new name.
  */
 static bool replaces_backup(struct request *request, const struct walrus_node *copy, const char *name,
                             const char *new_name)
 {
     struct service *log = request->fs->log;
     struct walrus_node present;
-    if (!intent_is_to_save_as(request, copy, new_name) ||
+    if (walrus_name_is_rotation(name, new_name) || !intent_is_to_save_as(request, copy, new_name) ||
         service_lookup(log, new_name, &present, nullptr) != WALRUS_E_NOT_FOUND || !has_had_entries(log, name)) {
         return false;
     }

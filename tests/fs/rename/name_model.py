@@ -282,7 +282,7 @@ class Scenario:
             self.append_to(former[-1])
 
     def rename(self, topic, name):
-        run("mv", self.mnt / topic.name, self.mnt / name)
+        os.rename(self.mnt / topic.name, self.mnt / name)
         topic.name = name
 
     def rotate(self):
