@@ -82,6 +82,9 @@ static bool copy_holders_locked(struct topic_table *table, const char *name, str
     }
     if (!node && former_names_predecessor_locked(table, name, NULL))
         last_of(copies)->is_predecessor = true;
+    struct walrus_topic *deleted = node ? nullptr : former_names_find_alias_locked(table, name);
+    if (deleted)
+        return add_locked(copies, deleted, name, UINT64_MAX);
     if (node && node->topic)
         return add_locked(copies, node->topic, name, UINT64_MAX);
     return !node || node->partitions == 0 || add_partitioned_locked(table, node, copies);

@@ -19,6 +19,7 @@
 #include "base/error.h"
 #include "base/stamp.h"
 #include "format/name.h"
+#include "store/consume/group_cursor.h"
 #include "store/consume/cursor_table.h"
 #include "store/log/names.h"
 #include "store/consume/successor.h"
@@ -327,6 +328,20 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
     return code;
 }
 
+/* A copy finishes a deleted topic. Any other handle on one ends, unless the topic is read under a former name. */
+static struct walrus_topic *find_copied_locked(struct walrus_log *log, uint64_t id)
+{
+    struct walrus_topic *topic = log_has_level(log, 8) ? former_names_find_unlinked_locked(&log->names, id) : nullptr;
+    bool is_copied = false;
+    if (!topic)
+        return nullptr;
+    pthread_mutex_lock(&topic->lock);
+    for (const struct group_cursor *cursor = topic->cursors; cursor; cursor = cursor->next)
+        is_copied |= atomic_load(&cursor->exists) && strncmp(cursor->group->name, "copy:", strlen("copy:")) == 0;
+    pthread_mutex_unlock(&topic->lock);
+    return is_copied ? topic : nullptr;
+}
+
 enum walrus_code names_open_topic_by_id(struct walrus_log *log, uint64_t id, struct walrus_topic **topic,
                                         struct walrus_error *error)
 {
@@ -335,6 +350,8 @@ enum walrus_code names_open_topic_by_id(struct walrus_log *log, uint64_t id, str
     bool has_index = table_find_id(&log->names, id, &found);
     if (!found)
         found = former_names_find_id_locked(&log->names, id);
+    if (!found)
+        found = find_copied_locked(log, id);
     if (found)
         topic_acquire(found);
     pthread_mutex_unlock(&log->names.lock);

@@ -345,27 +345,38 @@ static bool has_cursors(struct walrus_topic *topic)
 }
 
 /* The alias lies in the topic's last namespace, so it admits nobody whom that name did not. */
-bool former_names_alias_locked(struct walrus_topic *topic, char alias[WALRUS_NAME_MAX + 1])
+static bool write_alias_locked(const struct walrus_topic *topic, char alias[WALRUS_NAME_MAX + 1])
 {
     struct topic_table *table = &topic->log->names;
     const char *name = topic->name, *slash = strrchr(name, '/');
     const size_t base = slash ? (size_t)(slash - name) + 1 : 0;
     char suffix[sizeof(WALRUS_DELETED_INFIX) + 20];
-    bool is_read = false;
-    for (const struct name_turn *turn = topic->turns; turn; turn = turn->next_of_topic)
-        is_read |= !turn->is_closed && is_rotation(turn) && (is_followed(table, turn) || has_cursors(topic));
     const size_t suffix_bytes = (size_t)snprintf(suffix, sizeof(suffix), WALRUS_DELETED_INFIX "%" PRIu64, topic->id);
     const size_t kept = min_u64(strlen(name), min_u64(base + NAME_COMPONENT_MAX, NAME_MAX_BYTES) - suffix_bytes);
     (void)snprintf(alias, WALRUS_NAME_MAX + 1, "%.*s%s", (int)kept, name, suffix);
-    return is_read && kept > base && table_find(table, name, base > 0 ? base - 1 : 0) &&
-           !table_find(table, alias, strlen(alias));
+    return kept > base && table_find(table, name, base > 0 ? base - 1 : 0) && !table_find(table, alias, strlen(alias));
+}
+
+bool former_names_alias_locked(struct walrus_topic *topic, char alias[WALRUS_NAME_MAX + 1])
+{
+    bool is_read = false;
+    for (const struct name_turn *turn = topic->turns; turn; turn = turn->next_of_topic)
+        is_read |=
+            !turn->is_closed && is_rotation(turn) && (is_followed(&topic->log->names, turn) || has_cursors(topic));
+    return is_read && write_alias_locked(topic, alias);
+}
+
+struct walrus_topic *former_names_find_unlinked_locked(const struct topic_table *table, uint64_t id)
+{
+    struct walrus_topic *topic = table->unlinked;
+    while (topic && topic->id != id)
+        topic = topic->undo.next;
+    return topic;
 }
 
 struct walrus_topic *former_names_find_id_locked(const struct topic_table *table, uint64_t id)
 {
-    struct walrus_topic *topic = table->former_names ? table->unlinked : NULL;
-    while (topic && topic->id != id)
-        topic = topic->undo.next;
+    struct walrus_topic *topic = former_names_find_unlinked_locked(table, id);
     const struct name_turn *turn = topic ? topic->turns : nullptr;
     while (turn && !is_rotation(turn))
         turn = turn->next_of_topic;
@@ -386,8 +397,12 @@ struct walrus_topic *former_names_find_alias_locked(struct topic_table *table, c
 {
     char own[WALRUS_NAME_MAX + 1];
     const uint64_t id = walrus_deleted_name_id(alias);
-    struct walrus_topic *topic = id != 0 ? former_names_find_id_locked(table, id) : NULL;
-    return topic && former_names_alias_locked(topic, own) && strcmp(own, alias) == 0 ? topic : NULL;
+    struct walrus_topic *topic = id != 0 ? former_names_find_unlinked_locked(table, id) : NULL;
+    if (!topic)
+        return NULL;
+    const bool opens =
+        log_has_level(topic->log, 8) ? write_alias_locked(topic, own) : former_names_alias_locked(topic, own);
+    return opens && strcmp(own, alias) == 0 ? topic : NULL;
 }
 
 /* ---- losses ---- */

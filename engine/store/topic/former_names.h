@@ -57,9 +57,12 @@ void former_names_note_unlinked_locked(struct walrus_topic *topic);
 /* Writes the name that opens the topic. False if there is none, because nobody reads it by a former name. */
 bool former_names_alias_locked(struct walrus_topic *topic, char alias[WALRUS_NAME_MAX + 1]);
 
-/* NULL if there is none. */
+/* NULL if there is none. From level 8 on, every unlinked topic has such a name, so that a copy can finish it. */
 struct walrus_topic *former_names_find_alias_locked(struct topic_table *table, const char *alias);
 struct walrus_topic *former_names_find_id_locked(const struct topic_table *table, uint64_t id);
+
+/* Likewise, but also one without a turn. */
+struct walrus_topic *former_names_find_unlinked_locked(const struct topic_table *table, uint64_t id);
 
 /* ---- losses ---- */
 
