@@ -2,7 +2,7 @@ walrus-copy(1)
 
 # NAME
 
-walrus-copy - copy topics to another log, exactly once
+walrus-copy - copy topics or log files to another log, exactly once
 
 # DESCRIPTION
 
@@ -17,44 +17,73 @@ A new topic gets the source's framing and partitions, and the target's retention
 neither are deletions. An entry that is up to a minute older than the one before it in the target gets that one's time, and so
 does an older one from before 2025.
 
+*--exclude* leaves out what a directory or a pattern would include. A GLOB without a slash is compared with each component of a
+name, and any other with the start of the name or of a file's path. The rotations of an excluded log are left out too.
+
+If lines are gone before they were copied, the command says where, and how many if the source knows. It goes on, and a single run
+exits with 65.
+
+# PLAIN FILES
+
+With *--files*, a file goes to the topic with its base name, and the files of a directory keep their paths below it. Quote a
+pattern, so that it also finds later files. Hidden files and links to directories are left out. Two files that would share a topic
+are refused. A file that is unreadable or binary is named once, and the others go on.
+
+The copy begins with each file's first line. With *--from-end*, it leaves out the lines that are there when an argument is first
+used for this target. Each line gets the time at which it was read. Half a line waits for its newline, unless its file is rotated
+and has not been written for a second. Zeros before a line are dropped, and a line of more than 16 MiB becomes several entries.
+
+A log's rotated files go to its topic too, oldest first, also if they are gzipped. These are the files that have the log's name with
+a number or a date at its end, such as _app.log.1_ and _app.log-20270105.gz_. Names such as _app-20270105.log_ and _old/app.log.1_,
+and the targets of a link, count once the copy has found its last file under such a name; until then they are logs of their own.
+Rotated files from before the first start are copied only if an argument matches them.
+
+The command knows a file by its first line and by the bytes before its position, under any name. So it cannot notice that a file
+was truncated and then filled beyond that position with the same lines. It cannot read archives of xz, zstd or bzip2. Of a file
+that was removed while the command was down, it learns only if an argument names it or another file has taken its name.
+
+The command syncs a file before it sends its lines. With *--follow*, it keeps a deleted file open until it has rested for ten
+seconds, or for ten minutes while the target is down. Where inotify reports nothing, as on NFS, it looks every two seconds.
+
 # FOLLOWING
 
 With *--follow*, the source's daemon wakes the command for each append and each new topic. A source that is a server
 does so for appends to 1,000 topics. The command looks for any other change four times a second, or less often among
-many thousand topics, and so it does for a user who has only the mount. It waits for a log that is down, and reconnects
-to a server that has been silent for 30 seconds, or for *--remote-timeout*. A topic that fails is reported once and
-tried again, while the others go on.
+many thousand topics, and so it does for a user who has only the mount. It says at once when a log refuses the connection, waits
+for it, and reconnects to a server that has been silent for 30 seconds, or for *--remote-timeout*. A topic that fails is reported
+once and tried again, while the others go on.
 
 The source's group _copy:LOG:DIRECTORY_ has a cursor after the entries that are durable in the target, so *walrus top*, the status
-page and the metrics show the lag, also before the target has ever answered. Like any group it keeps unfinished entries from the
-retentions _default_ and _consumed_. Remove it with *walrus group rm* when you end the copy for good. A user who has only the
+page and the metrics show the lag, also before the target has ever answered. The group keeps unsent entries from the
+retentions _default_ and _consumed_, and keeps a deleted topic while the disk has room. Remove it with *walrus group rm* when you end the copy for good. A user who has only the
 mount gets no such group.
 
 A log without a daemon is opened twice a second. Other commands wait for it meanwhile, so mount or serve a log that has writers.
 
-If the source has freed entries before they were copied, the command says how many, and goes on.
+The target has a hidden topic for each source, _DIRECTORY/copy:source.record_, or without *--into* _copy:HOST.record_. Its last entry
+says when the source was last heard from: a follower adds one every ten seconds, and a single run with *--into* adds one. Remove
+the topic when you retire a source. It also remembers the first start, and which archives are dealt with.
 
 # ROTATION
 
-All topics that have had a name go to the one topic of that name in the target, oldest first. That includes what a late writer
-adds to any of the last twelve, and a topic that logrotate has compressed and deleted, as long as it can be restored.
+A topic and its rotations go to the one topic of that name in the target, oldest first. That includes what a late writer adds to
+any of the last twelve, and a deleted topic, as long as it can be restored. A topic that gets any other name is copied anew under
+that, and its old copy stays.
 
-In a directory, the older parts of a copied log are therefore left out:
+In a directory, the command leaves out two more kinds of topics, and says so. Name such a topic to copy it anyway.
 
-- a renamed topic whose old name has a successor, unless the rename only dropped an ending, as from _app.tmp_ to _app_;
-- a topic that was renamed from _app.log_ to a name such as _app.log.1_, _app-20270105.log_ or _old/app.log.1_;
-- an archive with a number or a date, such as _app.log.2.gz_ beside _app.log_.
+- An archive that has replaced a topic whose lines are copied: _app.log.1.gz_, if _app.log.1_ was there while it was written and
+  was then deleted. Once the source has forgotten that topic, an archive that the copy has not seen yet is copied as it is.
+- A copy whose lines have come from the target, so two logs can copy to each other.
 
-Any other renamed topic is copied anew under its new name, and its old copy stays. With *--follow*, that begins after two seconds.
-
-If the target's topic is renamed, a new one continues the copy. If it is deleted, the copy starts again with the source's first
+If the target's topic is rotated, a new one continues the copy. If it gets another name or is deleted, the copy starts again with the source's first
 entry.
 
 # CONFLICTS
 
 The command leaves a topic alone, says why, and exits with 65 in these cases:
 
-- The target's topic has entries of its own, or is the copy of another log or name. Choose another *--into*.
+- The target's topic has entries of its own, or is the copy of another log, name, machine or file. Choose another *--into*.
 - The source lacks entries that were copied, because it was restored from a backup or is a clone of another machine. Rename the
   target's topic. It keeps the old history, and a new topic gets all that the source has.
 
@@ -64,11 +93,12 @@ If another writer appends to a copy, the command says so and goes on after those
 
 # PERMISSIONS
 
-A copy admits nobody whom its source, or a directory above that, keeps out. If root copies between two logs of one machine, the
+A copy admits nobody whom its source, or a directory above that, keeps out. If root copies within one machine, the
 owner and group stay. Otherwise the copy belongs to the user of the credential or of the command, and its group gets no more than
 everybody. A credential without a uid stands for root.
 
-You can give a copy further permissions. When the source loses one, the copy loses it too. That needs the right _admin_ on a
+You can give a copy further permissions. When the source loses one, the copy loses it too, unless the source is a new log
+that is still empty. That needs the right _admin_ on a
 server; without it, the topic waits until you have changed its mode there.
 
 # COMMANDS
@@ -85,7 +115,7 @@ walrus -D /backups/main copy --to mnt orders
 # FILES
 
 _walrus-copy@NAME.service_
-	runs *--follow* for the log in _/var/lib/walrus/NAME_, with the words of WALRUS_COPY_OPTIONS and the credential
+	runs *--follow* for the log in _/var/lib/walrus/NAME_ or for *--files*, with the words of WALRUS_COPY_OPTIONS and the credential
 	_/etc/walrus/NAME-copy.credential_.
 
 # SEE ALSO

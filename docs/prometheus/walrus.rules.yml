@@ -125,6 +125,13 @@ groups:
         annotations:
           summary: "Jobs in {{ $labels.topic }} wait for a first worker. 'walrus job ls TOPIC' lists them."
 
+      - alert: WalrusSourceSilent
+        expr: walrus_topic_attention{reason="silent"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The source of {{ $labels.topic }} has stopped copying. Check that machine and its walrus copy."
+
       - alert: WalrusDamage
         expr: walrus_topic_damages > 0 or walrus_damaged_cursors > 0 or walrus_lost_cursors > 0
         labels: {severity: critical}

@@ -7,7 +7,7 @@ const OLD_MS = 20000; // older figures get a notice
 const POINTS = 60;
 const SVG = 'http://www.w3.org/2000/svg';
 const TONES = {working: 'good', behind: 'warn', paused: 'warn', 'no workers': 'bad', stuck: 'bad', failing: 'bad',
-  damaged: 'bad', 'refuses appends': 'bad', 'many ids': 'warn', 'dead letters': 'warn', 'no worker yet': 'bad'};
+  damaged: 'bad', 'refuses appends': 'bad', 'many ids': 'warn', 'dead letters': 'warn', 'no worker yet': 'bad', silent: 'bad'};
 
 const $ = (selector) => document.querySelector(selector);
 
@@ -239,6 +239,15 @@ function nodeRow(node) {
       number(node.answers ? bytes(node.room_bytes) : '–'));
 }
 
+// The logs and machines that copy into this log.
+function showSources({count: all, rows}) {
+  const row = ({source, age_ms: age}) => keyed('tr', source, cell(name(source)), number(`${duration(age)} ago`));
+  rows.sort((a, b) => a.source.localeCompare(b.source, 'en', {numeric: true}));
+  $('#sources').hidden = all === 0;
+  updateList($('#sources tbody'), rows.map(row));
+  setText('#sources .more', all > rows.length ? `And ${(all - rows.length).toLocaleString()} more. Search to find them.` : '');
+}
+
 // The daemon chooses the rows by importance. The best matches come first, and then all go by name, to keep their place.
 function showTable(selector, {count: all, found}, isComplete, makeRow, noun, choice) {
   const byName = (a, b) => b.match - a.match || a.topic.localeCompare(b.topic, 'en', {numeric: true}) ||
@@ -263,6 +272,7 @@ function show(status) {
   updateList($('#nodes tbody'), status.nodes.map(nodeRow));
   if (!log) return;
   showTotals(log);
+  showSources(log.sources);
   showTable('#queues', log.queues, log.complete, (queue) => queueRow(queue, log.taken_ms), 'queue', 'most urgent');
   showTable('#topics', log.topics, log.complete, (topic) => topicRow(topic, log.taken_ms), 'topic', 'most recently written');
   [series, shownSeries] = [shownSeries, new Map()];

@@ -62,7 +62,7 @@ static bool is_unread(const char *name, const struct topic_report *topic)
         (strcmp(name, WALRUS_ANSWERS_TOPIC) == 0 || strstr(name, ".record") != NULL || strstr(name, ".state") != NULL);
 
     return topic->group_count == 0 && topic->info.next_sequence > topic->info.first_sequence && !is_helper &&
-           !topic->troubles.has[TROUBLE_DEAD_LETTERS];
+           !topic->troubles.has[TROUBLE_DEAD_LETTERS] && topic->troubles.heard_ns == 0;
 }
 
 static int add_topic(const char *name, struct topic_report *topic, void *context)
@@ -387,6 +387,24 @@ static json_t *topics_json(const struct status_report *report, const struct stat
                      "found", found_json(&found), "attention", list_json(&troubled));
 }
 
+static json_t *sources_json(const struct status_report *report, const struct status_query *query)
+{
+    struct list sources = {json_array(), ROWS_MAX};
+    const uint64_t now_ns = realtime_ns();
+    char source[WALRUS_NAME_MAX + 1];
+
+    for (const struct topic_row *topic = report->topics; topic < report->topics + report->topic_count; topic++) {
+        const uint64_t heard_ns = topic->troubles.heard_ns;
+
+        if (heard_ns != 0 && match_of(source_of_record(topic->name, source), query) != MATCH_NONE &&
+            has_room(&sources)) {
+            json_array_append_new(sources.rows, json_pack("{s:o, s:o}", "source", json_name(source), "age_ms",
+                                                          json_u64((now_ns - MIN(heard_ns, now_ns)) / 1'000'000)));
+        }
+    }
+    return list_json(&sources);
+}
+
 static json_t *queues_json(const struct status_report *report, const struct status_query *query)
 {
     struct found found = {0};
@@ -467,8 +485,8 @@ static json_t *disk_json(const struct status_report *report)
 
 json_t *status_report_json(const struct status_report *report, const struct status_query *query)
 {
-    return json_pack("{s:o, s:o, s:b, s:o, s:o, s:o, s:o}", "taken_ms", json_u64(report->taken_ms), "age_ms",
+    return json_pack("{s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o}", "taken_ms", json_u64(report->taken_ms), "age_ms",
                      json_u64(monotonic_ms() - report->taken_ms), "complete", (int)!report->has_left_out, "disk",
                      disk_json(report), "topics", topics_json(report, query), "queues", queues_json(report, query),
-                     "unused_groups", unused_groups_json(report, query));
+                     "unused_groups", unused_groups_json(report, query), "sources", sources_json(report, query));
 }

@@ -1,11 +1,12 @@
 #include "service/core/copy.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <zstd.h>
 
-#include <walrus/walrus_metadata.h>
-
+#include "service/base/clock.h"
 #include "service/base/wire.h"
 #include "service/core/backend.h"
 
@@ -23,9 +24,8 @@ void copy_load_clear(struct copy_load *load)
     buffer_clear(&load->bytes);
 }
 
-void copy_load_add(struct copy_load *load, const struct walrus_entry *entry)
+void copy_load_add(struct copy_load *load, const struct walrus_entry *entry, struct walrus_slice metadata)
 {
-    const struct walrus_slice metadata = walrus_entry_metadata(entry);
     wire_put_varint(&load->times, entry->time_ns - load->last_ns);
     wire_put_varint(&load->lengths, 2 * (uint64_t)entry->length + (metadata.length > 0));
     if (metadata.length > 0) {
@@ -103,6 +103,40 @@ enum walrus_code service_copy_append(struct service_topic *topic, uint64_t versi
 {
     return submit(topic, version, copied, load->flags, (struct walrus_slice){load->slice.bytes, load->slice.length},
                   error);
+}
+
+/* ---- how a copy is ---- */
+
+static const char *const state_words[COPIER_STATE_COUNT] = {[COPIER_FAILS] = "fails ",
+                                                            [COPIER_CONFLICT] = "conflict ",
+                                                            [COPIER_UNREACHABLE] = "unreachable ",
+                                                            [COPIER_STOPPED] = "stopped "};
+
+const char *copier_state_write(enum copier_state state, char text[COPIER_STATE_TEXT_BYTES])
+{
+    if (state == COPIER_RUNS)
+        return "";
+    (void)snprintf(text, COPIER_STATE_TEXT_BYTES, "%s%" PRIu64, state_words[state], realtime_ns());
+    return text;
+}
+
+enum copier_state copier_state_read(const char *text)
+{
+    for (enum copier_state state = COPIER_RUNS + 1; state < COPIER_STATE_COUNT; state++) {
+        const size_t bytes = strlen(state_words[state]);
+
+        if (strncmp(text, state_words[state], bytes) == 0)
+            return strtoull(text + bytes, nullptr, 10) > realtime_ns() - COPIER_STATE_NS ? state : COPIER_STOPPED;
+    }
+    return COPIER_RUNS;
+}
+
+bool copy_is_record(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+
+    return dot != nullptr && strcmp(dot, COPY_RECORD_SUFFIX) == 0 &&
+           strncmp(basename(name), COPY_RECORD_PREFIX, strlen(COPY_RECORD_PREFIX)) == 0;
 }
 
 /* ---- the log ---- */

@@ -32,7 +32,7 @@ struct copy_load {
 };
 
 void copy_load_clear(struct copy_load *load);
-void copy_load_add(struct copy_load *load, const struct walrus_entry *entry);
+void copy_load_add(struct copy_load *load, const struct walrus_entry *entry, struct walrus_slice metadata);
 
 /* Turns the entries into a request. `packs` is for a log on another machine. */
 enum walrus_code copy_load_seal(struct copy_load *load, bool packs, struct walrus_error *error);
@@ -46,6 +46,35 @@ enum walrus_code service_copy_move(struct service_topic *topic, uint64_t version
 /* The load must be sealed. */
 enum walrus_code service_copy_append(struct service_topic *topic, uint64_t version, uint64_t copied,
                                      const struct copy_load *load, struct walrus_error *error);
+
+/* ---- how a copy is ---- */
+
+/* A copy commits this as the text of its cursors in the source, and again before COPIER_STATE_NS have passed. */
+enum copier_state : uint8_t {
+    COPIER_RUNS,
+    COPIER_FAILS,
+    COPIER_CONFLICT,
+    COPIER_UNREACHABLE,
+    COPIER_STOPPED,
+    COPIER_STATE_COUNT
+};
+
+constexpr size_t COPIER_STATE_TEXT_BYTES = sizeof "unreachable 18446744073709551615";
+constexpr uint64_t COPIER_STATE_NS = 45'000'000'000;
+
+/* Returns `text`, which has the present time, or is "" for COPIER_RUNS. */
+const char *copier_state_write(enum copier_state state, char text[COPIER_STATE_TEXT_BYTES]);
+
+/* An old text means that the copy has stopped. */
+enum copier_state copier_state_read(const char *text);
+
+/* A target has a topic for each source, to which the copy appends every ten seconds: DIRECTORY/copy:NAME.record. */
+#define COPY_RECORD_PREFIX "copy:"
+#define COPY_RECORD_SUFFIX ".record"
+
+bool copy_is_record(const char *name);
+
+/* ---- for the log ---- */
 
 /* How many entries and bytes the mutation would store, at most. */
 void copy_measure(const struct mutation *copy, uint64_t *entry_count, uint64_t *bytes);

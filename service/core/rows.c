@@ -329,6 +329,7 @@ static const struct row_field report_fields[] = {
     FLAG(limits.is_serial),
     FLAG(has_letters),
     FLAG(cursor.is_reader),
+    NUMBER(copier_state),
 };
 TABLE(report, 512);
 #undef STRUCT

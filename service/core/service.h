@@ -537,7 +537,8 @@ struct service_cursor_report {
     uint64_t held_sequence;            /* of the earliest job that is held */
     struct service_worker held_worker; /* pid 0: no job is held, or its worker is unknown */
     bool is_paused;
-    bool has_letters; /* its jobs are dead letters that wait for a redrive or a cancel */
+    bool has_letters;      /* its jobs are dead letters that wait for a redrive or a cancel */
+    uint32_t copier_state; /* enum copier_state, for the group of a copy */
     struct walrus_activity_info activity;
     uint64_t ready_ns;                /* as backlog.lag_ns, but without delayed jobs */
     struct walrus_limits_info limits; /* likewise */

@@ -3,9 +3,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
 #include "service/base/clock.h"
+#include "service/core/copy.h"
 
 #define LOOK_STEPS 256U   /* for walrus_job_filter.limit, because every report pays for the look */
 #define LATER_STEPS 4096U /* a look that ends at the first ready job is seldom long */
@@ -111,6 +113,18 @@ static uint64_t find_ready_ns(struct walrus_topic *topic, const struct service_c
     return now_ns - MIN(ready_since_ns, now_ns);
 }
 
+/* The engine's quiet time begins only with the first report, while each commit of a copy is a checkpoint. */
+static void describe_copy(struct walrus_topic *topic, struct service_cursor_report *report)
+{
+    const uint64_t now_ns = realtime_ns();
+    struct walrus_offset offset;
+
+    if (walrus_offset_find(topic, report->cursor.group, &offset, nullptr) == WALRUS_OK)
+        report->copier_state = copier_state_read(offset.text);
+    if (report->cursor.checkpointed_ns != 0)
+        report->activity.quiet_ns = now_ns - MIN(report->cursor.checkpointed_ns, now_ns);
+}
+
 void waiting_complete_report(struct walrus_topic *topic, struct service_cursor_report *report)
 {
     const char *group = report->cursor.group;
@@ -124,4 +138,6 @@ void waiting_complete_report(struct walrus_topic *topic, struct service_cursor_r
                               walrus_topic_info(topic, &info, NULL) == WALRUS_OK && waiting_letters(topic, &info) > 0;
     }
     report->ready_ns = find_ready_ns(topic, report);
+    if (strncmp(group, "copy:", strlen("copy:")) == 0)
+        describe_copy(topic, report);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/clock.h"
 #include "service/base/escape.h"
 #include "service/report/figures.h"
 #include "service/report/holds.h"
@@ -30,6 +31,7 @@ struct page {
     struct buffer of_cursors[FIGURES_MAX];
     struct buffer of_troubles;
     struct buffer of_letters;
+    struct buffer of_sources;
     struct buffer of_shard_partitions;
 
     struct holds *holds;
@@ -174,6 +176,21 @@ static void add_troubles(struct page *page, const char *name, const struct topic
     buffer_free(&labels);
 }
 
+static void add_source(struct page *page, const char *record, uint64_t heard_ns)
+{
+    const uint64_t now_ns = realtime_ns();
+    const struct figure figure = {.kind = FIGURE_DURATION,
+                                  .number = now_ns > heard_ns ? now_ns - heard_ns : 0,
+                                  .metric = "walrus_source_last_heard_seconds",
+                                  .help = "Time since a copy into this log has last reported."};
+    char source[WALRUS_NAME_MAX + 1];
+    struct buffer labels = {0};
+    add_label(&labels, "{source", source_of_record(record, source));
+    buffer_append(&labels, "}", 1);
+    add_to_lines(&page->of_sources, &figure, &labels);
+    buffer_free(&labels);
+}
+
 static void add_topic(const char *name, const struct service_topic_report *report, void *context)
 {
     const struct walrus_topic_info *info = &report->info;
@@ -188,7 +205,11 @@ static void add_topic(const char *name, const struct service_topic_report *repor
     topic_rules_from_info(&rules, info, NULL); /* no setting is a metric, so the extras are not needed */
     figures_from_topic(&figures, info, &report->space, &report->unique, &rules);
     add_samples(page->of_topics, &figures, name, NULL);
-    const struct topic_troubles troubles = topic_troubles_of(report);
+    struct topic_troubles troubles = topic_troubles_of(report);
+    topic_troubles_add_source(&troubles, name, info);
+    if (troubles.heard_ns != 0) {
+        add_source(page, name, troubles.heard_ns);
+    }
     if (topic_troubles_worst(&troubles) != TROUBLE_COUNT) {
         add_troubles(page, name, &troubles);
     }
@@ -384,6 +405,7 @@ enum walrus_code prometheus_add_all(struct buffer *text, struct service *service
     move_lines(page.of_topics, text);
     move_text(&page.of_troubles, text);
     move_text(&page.of_letters, text);
+    move_text(&page.of_sources, text);
     move_lines(page.of_cursors, text);
     move_text(&page.of_shard_partitions, text);
     return code == WALRUS_OK && text->failed ? service_fail_memory(error, "format the metrics") : code;

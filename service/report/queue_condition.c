@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "service/base/shell_word.h"
+#include "service/core/copy.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 #define STUCK_AFTER_NS (30 * SECOND_NS)
@@ -117,9 +118,11 @@ static bool has_just_worked(const struct walrus_activity_info *activity)
 /* A copy has no handle, and takes entries whatever their due time. It commits its progress about once a second. */
 static enum queue_condition condition_of_copy(const struct service_cursor_report *report)
 {
+    if (report->copier_state == COPIER_CONFLICT || report->copier_state == COPIER_FAILS)
+        return QUEUE_FAILING;
     if (report->cursor.lag_entries == 0)
         return QUEUE_IDLE;
-    if (MIN(report->activity.quiet_ns, report->backlog.lag_ns) > STUCK_AFTER_NS)
+    if (report->copier_state != COPIER_RUNS || MIN(report->activity.quiet_ns, report->backlog.lag_ns) > STUCK_AFTER_NS)
         return QUEUE_STUCK;
     return report->backlog.lag_ns > 2 * STUCK_AFTER_NS ? QUEUE_BEHIND : QUEUE_WORKING;
 }
@@ -192,10 +195,16 @@ static void explain_stuck(struct buffer *text, const struct service_cursor_repor
 static void explain_copy(struct buffer *text, enum queue_condition condition,
                          const struct service_cursor_report *report)
 {
-    if (condition == QUEUE_STUCK) {
-        buffer_printf(text, "the copy has not advanced for ");
-        add_time(text, MIN(report->activity.quiet_ns, report->backlog.lag_ns));
-        buffer_printf(text, "; start walrus copy again, or read in its messages why it cannot reach its target");
+    if (condition == QUEUE_FAILING && report->copier_state == COPIER_CONFLICT) {
+        buffer_printf(text,
+                      "the copy has a conflict: the target's topic has other entries, or the source was restored; "
+                      "its messages name the remedy");
+    } else if (condition == QUEUE_FAILING) {
+        buffer_printf(text, "the copy reaches its target, but this topic fails; its messages say why");
+    } else if (condition == QUEUE_STUCK) {
+        buffer_printf(text, report->copier_state == COPIER_UNREACHABLE
+                                ? "the copy runs, but cannot reach its target; check that log and the link to it"
+                                : "the copy has stopped; start walrus copy again");
     } else if (condition == QUEUE_BEHIND) {
         buffer_printf(text, "the copy has not caught up; if the lag grows, its link or its target is too slow");
     } else {
@@ -279,7 +288,10 @@ void queue_advise(struct buffer *text, enum queue_condition condition, const str
 {
     const char *group = report->cursor.group;
 
-    if (condition == QUEUE_STUCK && report->queue.in_flight > 0) {
+    if (queue_kind_of(report) == QUEUE_OF_COPY && queue_needs_attention(condition)) {
+        buffer_printf(text, " group describe");
+        advice_add_operand(text, group);
+    } else if (condition == QUEUE_STUCK && report->queue.in_flight > 0) {
         advice_add_job_list(text, may_be_pipe(report) ? " -n 10 --state held" : " --state held", group, report->topic);
     } else if (condition == QUEUE_NO_WORKERS || (condition == QUEUE_FAILING && report->cursor.lag_entries > 0)) {
         advice_add_job_list(text, may_be_pipe(report) ? " -n 10" : "", group, report->topic);

@@ -42,6 +42,7 @@ static int take_group(const struct service_cursor_report *cursor, void *context)
     group->is_limited = cursor->limits.is_limited;
     group->is_serial = cursor->limits.is_serial;
     group->has_letters = cursor->has_letters;
+    group->copier_state = cursor->copier_state;
     group->condition = queue_condition_of(cursor);
     group->is_paused = cursor->is_paused;
     snprintf(group->name, sizeof(group->name), "%s", cursor->cursor.group);
@@ -142,6 +143,7 @@ static void add_group(struct group_report *sum, const struct group_report *group
     sum->is_limited |= group->is_limited;
     sum->is_serial |= group->is_serial;
     sum->has_letters |= group->has_letters;
+    sum->copier_state = MAX(sum->copier_state, group->copier_state);
     sum->schedule.due_later += group->schedule.due_later;
     sum->schedule.is_at_limit |= group->schedule.is_at_limit;
 }
@@ -251,8 +253,8 @@ static void take_troubles(const char *name, const struct service_topic_report *r
 {
     struct topic_report *topic = context;
 
-    (void)name;
     topic->troubles = topic_troubles_of(report);
+    topic_troubles_add_source(&topic->troubles, name, &report->info);
     topic->info.refuses_appends = topic->troubles.has[TROUBLE_REFUSING];
 }
 
@@ -475,6 +477,7 @@ struct service_cursor_report group_report_as_cursor(const struct group_report *g
                                            .activity = group->activity,
                                            .ready_ns = group->ready_ns,
                                            .has_letters = group->has_letters,
+                                           .copier_state = group->copier_state,
                                            .limits = {.is_limited = group->is_limited, .is_serial = group->is_serial}};
 
     report.cursor.group = group->name;

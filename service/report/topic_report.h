@@ -28,6 +28,7 @@ struct topic_report {
         bool is_limited;
         bool is_serial;
         bool has_letters;
+        uint32_t copier_state;
         enum queue_condition condition;
         bool is_paused;
         struct topic_extent {

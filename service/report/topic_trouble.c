@@ -2,11 +2,17 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
+#include "service/base/clock.h"
+#include "service/core/copy.h"
 #include "service/report/queue_condition.h"
 
 #define MANY_IDS ((uint64_t)WALRUS_UNIQUE_IDS_MAX / 10 * 8)
+
+constexpr uint64_t SILENT_AFTER_NS = 60'000'000'000;
 
 void topic_troubles_merge(struct topic_troubles *sum, const struct topic_troubles *partition)
 {
@@ -15,6 +21,7 @@ void topic_troubles_merge(struct topic_troubles *sum, const struct topic_trouble
     if (partition->refusal_errno != 0)
         sum->refusal_errno = partition->refusal_errno;
     sum->ids = MAX(sum->ids, partition->ids);
+    sum->heard_ns = MAX(sum->heard_ns, partition->heard_ns);
     sum->letters += partition->letters;
 }
 
@@ -33,6 +40,25 @@ struct topic_troubles topic_troubles_of(const struct service_topic_report *repor
         .letters = report->waiting_letters};
 }
 
+/* A single run appends an empty entry, and promises no other. */
+void topic_troubles_add_source(struct topic_troubles *troubles, const char *name, const struct walrus_topic_info *info)
+{
+    if (info->next_sequence == 0 || !copy_is_record(name))
+        return;
+    troubles->heard_ns = info->appended_ns;
+    troubles->has[TROUBLE_SILENT] = info->next_offset > 0 && info->appended_ns + SILENT_AFTER_NS < realtime_ns();
+}
+
+const char *source_of_record(const char *name, char source[WALRUS_NAME_MAX + 1])
+{
+    const char *slash = strrchr(name, '/');
+    const char *start = slash != nullptr ? name : name + strlen(COPY_RECORD_PREFIX);
+
+    (void)snprintf(source, WALRUS_NAME_MAX + 1, "%.*s", (int)((slash != nullptr ? slash : strrchr(name, '.')) - start),
+                   start);
+    return source;
+}
+
 enum topic_trouble topic_troubles_worst(const struct topic_troubles *troubles)
 {
     enum topic_trouble trouble = 0;
@@ -44,11 +70,10 @@ enum topic_trouble topic_troubles_worst(const struct topic_troubles *troubles)
 
 const char *topic_trouble_name(enum topic_trouble trouble)
 {
-    static const char *const names[TROUBLE_COUNT] = {[TROUBLE_DAMAGED] = "damaged",
-                                                     [TROUBLE_REFUSING] = "refuses appends",
-                                                     [TROUBLE_MANY_IDS] = "many ids",
-                                                     [TROUBLE_DEAD_LETTERS] = "dead letters",
-                                                     [TROUBLE_NO_WORKER] = "no worker yet"};
+    static const char *const names[TROUBLE_COUNT] = {
+        [TROUBLE_DAMAGED] = "damaged",         [TROUBLE_REFUSING] = "refuses appends",
+        [TROUBLE_MANY_IDS] = "many ids",       [TROUBLE_DEAD_LETTERS] = "dead letters",
+        [TROUBLE_NO_WORKER] = "no worker yet", [TROUBLE_SILENT] = "silent"};
 
     return names[trouble];
 }
@@ -74,6 +99,11 @@ void topic_trouble_explain(struct buffer *text, enum topic_trouble trouble, cons
                       troubles->ids * 100 / WALRUS_UNIQUE_IDS_MAX);
     else if (trouble == TROUBLE_NO_WORKER)
         buffer_printf(text, "has jobs that wait for a first worker; start the program that works on them");
+    else if (trouble == TROUBLE_SILENT)
+        buffer_printf(text,
+                      "has not heard from its source for %" PRIu64
+                      " min; check that machine and its walrus copy, or remove this topic if it is retired",
+                      (realtime_ns() - troubles->heard_ns) / SILENT_AFTER_NS);
     else
         buffer_printf(text, "has %" PRIu64 " dead %s; redrive or cancel %s", troubles->letters,
                       troubles->letters == 1 ? "letter" : "letters", troubles->letters == 1 ? "it" : "them");

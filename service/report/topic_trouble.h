@@ -12,6 +12,7 @@ enum topic_trouble {
     TROUBLE_MANY_IDS,
     TROUBLE_DEAD_LETTERS,
     TROUBLE_NO_WORKER,
+    TROUBLE_SILENT, /* the record of a copy's source (service/core/copy.h) */
     TROUBLE_COUNT
 };
 
@@ -21,10 +22,18 @@ struct topic_troubles {
     int refusal_errno;
     uint64_t ids; /* of the fullest partition, because the limit applies to each */
     uint64_t letters;
+    uint64_t heard_ns; /* when the source of such a record was last heard from; otherwise 0 */
 };
 
 /* Of a plain topic or a partition. */
 struct topic_troubles topic_troubles_of(const struct service_topic_report *report);
+
+/* Adds what applies if the topic is such a record. */
+void topic_troubles_add_source(struct topic_troubles *troubles, const char *name, const struct walrus_topic_info *info);
+
+/* The directory of a record, or if it has none, the machine that it names. Returns `source`. */
+const char *source_of_record(const char *name, char source[WALRUS_NAME_MAX + 1]);
+
 void topic_troubles_merge(struct topic_troubles *sum, const struct topic_troubles *partition);
 
 /* TROUBLE_COUNT if there is none. */

@@ -43,6 +43,15 @@ const char *remote_log_timeout(void)
     return NULL;
 }
 
+void remote_log_give_up_early(void)
+{
+}
+
+bool remote_log_has_outage(void)
+{
+    return false;
+}
+
 enum url_suspicion remote_log_suspicion(void)
 {
     return SUSPECT_LOG;

@@ -14,6 +14,8 @@
 static const char *credential_path;
 static const char *timeout_text;
 static int (*pending_stop)(void);
+static bool gives_up_early;
+static _Atomic bool has_outage;
 /* They last as long as the process, which uses two logs at most. */
 static struct {
     const char *path;
@@ -53,9 +55,28 @@ const char *remote_log_timeout(void)
     return option_or_variable(timeout_text, "WALRUS_REMOTE_TIMEOUT");
 }
 
+void remote_log_give_up_early(void)
+{
+    gives_up_early = true;
+}
+
+bool remote_log_has_outage(void)
+{
+    return has_outage;
+}
+
+/* One shard that is down leaves the others to work. */
+static void note_outage(void *, uint64_t shard, uint64_t since_ns, const char *)
+{
+    if (shard == 0)
+        has_outage = since_ns != 0;
+}
+
 static int gives_up(void *context, uint64_t waited_ms, bool is_connected)
 {
     (void)context;
+    if (gives_up_early && has_outage && !is_connected)
+        return EHOSTUNREACH;
     return pending_stop() != 0 && (!is_connected || waited_ms > STOP_GRACE_MS) ? EINTR : 0;
 }
 
@@ -85,6 +106,8 @@ enum walrus_code remote_log_open(const struct walrus_options *options, int (*sto
     const struct client_config config = {.url = options->data_dir,
                                          .key = loaded[slot].key,
                                          .timeout_ms = timeout_ns / 1000000 + (timeout_ns % 1000000 != 0),
-                                         .gives_up = gives_up};
+                                         .gives_up = gives_up,
+                                         .tell_outage = note_outage};
+    has_outage = false;
     return service_open_client(&config, log, error);
 }

@@ -20,6 +20,13 @@ const char *remote_log_timeout(void);
 enum walrus_code remote_log_open(const struct walrus_options *options, int (*stop_signal)(void), struct service **log,
                                  struct walrus_error *error);
 
+/*
+ * For a command that reconnects by itself: from now on, a call fails as soon as no address of its log answers.
+ * remote_log_has_outage() says whether that is so now, for any log.
+ */
+void remote_log_give_up_early(void);
+bool remote_log_has_outage(void);
+
 /* How much the credential, if there is one, suggests that -D means a server. */
 enum url_suspicion remote_log_suspicion(void);
 

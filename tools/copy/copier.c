@@ -1,48 +1,103 @@
 #include "tools/copy/copier.h"
 
-#include "service/base/array.h"
+#include <sys/stat.h>
 
-static void remove_holder(struct holder_list *list, size_t index)
+#include "service/base/array.h"
+#include "service/base/clock.h"
+
+struct route *copier_route(struct copier *copier, const char *name)
 {
-    free((char *)list->items[index].name);
-    memmove(list->items + index, list->items + index + 1, (--list->count - index) * sizeof *list->items);
+    struct route *route = NULL;
+
+    HASH_FIND_STR(copier->routes, name, route);
+    if (route == NULL && (route = calloc(1, sizeof *route + strlen(name) + 1)) != NULL) {
+        route->copier = copier;
+        route->found_ms = route->settled_ms = monotonic_ms();
+        route->is_due = true;
+        memcpy(route->name, name, strlen(name));
+        HASH_ADD_KEYPTR(hh, copier->routes, route->name, strlen(name), route);
+    }
+    return route;
 }
 
-static int add_holder(const struct walrus_name_holder *holder, void *context)
+enum walrus_code copy_fail_changed(struct walrus_error *error)
 {
-    struct holder_list *list = context;
+    return service_fail(error, WALRUS_E_RANGE, EAGAIN, "the source or the target keeps changing");
+}
 
-    /* Each partition is copied under its own name. */
-    if (holder->is_partitioned)
-        return 0;
-    /* A topic can get a name back. */
-    for (size_t i = list->count; i-- > 0;) {
-        if (list->items[i].id == holder->id)
-            remove_holder(list, i);
-    }
-    char *name = ARRAY_RESERVE(&list->items, &list->capacity, list->count + 1) ? strdup(holder->name) : NULL;
-    list->has_failed = name == NULL;
-    if (name != NULL) {
-        list->items[list->count] = *holder;
-        list->items[list->count++].name = name;
-    }
-    return list->has_failed;
+struct walrus_attributes attributes_within(struct walrus_attributes directory, struct walrus_attributes own)
+{
+    const bool admits_all = (directory.mode & S_IXGRP) != 0 && (directory.mode & S_IXOTH) != 0;
+
+    own.mode &= ACCESSPERMS;
+    if (!admits_all)
+        own.mode &= (directory.mode & S_IXGRP) != 0 && directory.gid == own.gid ? S_IRWXU | S_IRWXG : S_IRWXU;
+    return own;
+}
+
+static bool insert(struct holder_list *list, size_t index, const struct walrus_name_holder *holder)
+{
+    if (!ARRAY_RESERVE(&list->items, &list->capacity, list->count + 1))
+        return false;
+    memmove(list->items + index + 1, list->items + index, (list->count++ - index) * sizeof *list->items);
+    list->items[index] = *holder;
+    return true;
 }
 
 enum walrus_code holder_list_read(struct holder_list *list, struct service *log, const char *name,
                                   struct walrus_error *error)
 {
-    holder_list_free(list);
-    enum walrus_code code = service_name_holders(log, name, NULL, 1, add_holder, list, error);
-    if (list->has_failed)
-        return service_fail_memory(error, "list the topics of a name");
-    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    chain_free(&list->chain);
+    list->chain = (struct name_chain){.name = name, .since_ns = 1};
+    list->count = 0;
+    const enum walrus_code code = chain_update(&list->chain, log, error);
+    for (struct chain_link *link = list->chain.links; link != nullptr; link = link->next) {
+        link->own = list;
+        /* Each partition is copied under its own name. */
+        if (!link->row.is_partitioned && !insert(list, list->count, &link->row))
+            return service_fail_memory(error, "list the topics of a name");
+    }
+    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE ? WALRUS_OK
+                                                                                                      : code;
+}
+
+bool holder_list_add(struct holder_list *list, const struct walrus_name_holder *holder)
+{
+    size_t index = 0;
+
+    for (size_t i = 0; i < list->count; i++) {
+        if (list->items[i].id == holder->id) {
+            list->items[i].name = holder->name;
+            return true;
+        }
+        if (list->items[i].created_ns < holder->created_ns && !list->items[i].is_current)
+            index = i + 1;
+    }
+    return insert(list, index, holder);
+}
+
+enum walrus_code holder_list_open(struct holder_list *list, size_t index, struct service *log,
+                                  struct service_topic **topic, struct walrus_error *error)
+{
+    const struct walrus_name_holder *holder = &list->items[index];
+    struct chain_link *link = list->chain.links;
+    struct partitions found;
+
+    while (link != nullptr && link->path != holder->name)
+        link = link->next;
+    const enum walrus_code code = link != nullptr ? link_open(link, log, &found, topic, error)
+                                                  : service_topic_open(log, holder->name, 0, nullptr, topic, error);
+    /* A copy never passes a topic that it may not read. */
+    if (link != nullptr && link->state == LINK_DENIED)
+        return WALRUS_E_PERMISSION;
+    if (code == WALRUS_E_NOT_FOUND || (code == WALRUS_OK && *topic == nullptr))
+        return service_fail(error, WALRUS_E_DELETED, ENOENT, "the topic keeps changing in the source");
+    return code;
 }
 
 void holder_list_free(struct holder_list *list)
 {
-    while (list->count > 0)
-        remove_holder(list, list->count - 1);
+    chain_free(&list->chain);
     free(list->items);
     *list = (struct holder_list){0};
 }

@@ -4,7 +4,7 @@
 
 static bool has_group(const struct copier *copier)
 {
-    return copier->follows && service_is_remote(copier->source);
+    return copier->follows && copier->source != nullptr && service_is_remote(copier->source);
 }
 
 static int note_offset(const struct service_offset *row, void *offset)
@@ -50,16 +50,21 @@ void copy_lag_store(struct copier *copier)
     }
 }
 
-void copy_lag_set(struct copier *copier, struct service_topic *topic, uint64_t sequence)
+static void add_commit(struct copier *copier, struct service_commit commit)
 {
     if (copier->commit_count == COPY_COMMITS_MAX)
         copy_lag_store(copier);
-    const size_t i = index_of(copier, topic);
-    if (i == copier->commit_count && (!has_group(copier) || stored_offset(copier, topic) == (int64_t)sequence))
-        return;
+    const size_t i = index_of(copier, commit.topic);
     copier->commit_count += i == copier->commit_count;
-    copier->commits[i] = (struct service_commit){topic, (int64_t)sequence};
+    copier->commits[i] = commit;
     copier->closes_after_commit[i] = false;
+}
+
+void copy_lag_set(struct copier *copier, struct service_topic *topic, uint64_t sequence)
+{
+    if (index_of(copier, topic) < copier->commit_count ||
+        (has_group(copier) && stored_offset(copier, topic) != (int64_t)sequence))
+        add_commit(copier, (struct service_commit){topic, (int64_t)sequence});
 }
 
 void copy_lag_close(struct copier *copier, struct service_topic *topic)
@@ -70,6 +75,75 @@ void copy_lag_close(struct copier *copier, struct service_topic *topic)
         copier->closes_after_commit[i] = true;
     else
         service_topic_close(topic);
+}
+
+void copy_lag_drop(struct copier *copier, struct service_topic *topic)
+{
+    struct walrus_topic_info info;
+    struct walrus_error error;
+
+    /* Only an owner may delete a cursor, but moving it needs no more than the copy has. */
+    if (has_group(copier) && stored_offset(copier, topic) >= 0 &&
+        service_cursor_delete(topic, copier->group, &error) != WALRUS_OK &&
+        service_topic_info(topic, &info, &error) == WALRUS_OK)
+        copy_lag_set(copier, topic, info.next_sequence);
+}
+
+bool copy_lag_has_cursor(struct copier *copier, const char *name)
+{
+    struct service_topic *topic = nullptr;
+    const bool is_so =
+        service_topic_open(copier->source, name, 0, nullptr, &topic, &(struct walrus_error){}) == WALRUS_OK &&
+        stored_offset(copier, topic) >= 0;
+
+    service_topic_close(topic);
+    return is_so;
+}
+
+uint64_t copy_lag_take_missed(struct copier *copier, struct service_topic *topic)
+{
+    struct service_cursor *cursor = nullptr;
+    struct walrus_error error;
+    uint64_t missed = 0;
+
+    if (has_group(copier) && stored_offset(copier, topic) >= 0 &&
+        service_cursor_open(topic, copier->group, nullptr, &cursor, &error) == WALRUS_OK) {
+        (void)service_cursor_missed(cursor, &missed, &error);
+        (void)service_cursor_close(cursor, &error);
+    }
+    return missed;
+}
+
+void copy_lag_show(struct copier *copier, enum copier_state state, bool renews)
+{
+    char texts[COPIER_STATE_COUNT][COPIER_STATE_TEXT_BYTES];
+    struct walrus_error error;
+
+    copy_lag_store(copier);
+    for (struct route *route = copier->routes; route != nullptr && has_group(copier); route = route->hh.next) {
+        const enum copier_state own = state != COPIER_RUNS ? state : route->state;
+        struct name_chain chain = {.name = route->name, .group = copier->group};
+
+        if (route->is_rotation || (own == route->shown && (own == COPIER_RUNS || !renews)))
+            continue;
+        /* Where the target has all entries, only the route's own failure is news. */
+        const bool needs_lag =
+            route->state == COPIER_RUNS && (route->shown == COPIER_RUNS || route->shown >= COPIER_UNREACHABLE);
+        route->shown = own;
+        (void)chain_update(&chain, copier->source, &error);
+        for (const struct chain_link *link = chain.links; link != nullptr; link = link->next) {
+            struct service_topic *topic = nullptr;
+            int64_t offset = -1;
+
+            if (!(needs_lag && link->row.is_finished) &&
+                service_topic_open(copier->source, link->path, 0, nullptr, &topic, &error) == WALRUS_OK &&
+                (offset = stored_offset(copier, topic)) >= 0)
+                add_commit(copier, (struct service_commit){topic, offset, copier_state_write(own, texts[own])});
+            copy_lag_close(copier, topic);
+        }
+        chain_free(&chain);
+    }
+    copy_lag_store(copier);
 }
 
 void copy_lag_begin(struct copier *copier)

@@ -4,14 +4,17 @@
 #include <sys/eventfd.h>
 #include <sys/param.h>
 
+#include <walrus/walrus_metadata.h>
+
 #include "service/base/clock.h"
+#include "service/base/crc.h"
 #include "service/base/parallel.h"
 #include "service/control/log_changes.h"
+#include "tools/copy/copy_choice.h"
 #include "tools/copy/copy_lag.h"
 #include "tools/copy/copy_target.h"
+#include "tools/copy/file_route.h"
 
-#define LOAD_BYTES ((size_t)1 << 20)
-#define LOADS_PER_VISIT 16U /* so that one backlog does not hold up the other topics */
 #define NEW_TOPIC_MS 1000U
 #define ATTEMPTS_MAX 8U /* of a visit, while the logs change under it */
 
@@ -36,7 +39,6 @@ static void close_source(struct route *route)
 {
     if (route->watch != NULL)
         service_watch_destroy(route->watch);
-    route->copier->open_count -= route->from != NULL;
     copy_lag_close(route->copier, route->from);
     free(route->info);
     route->watch = NULL;
@@ -51,17 +53,13 @@ void route_close(struct route *route)
     route->to = NULL;
 }
 
-/* What has changed under a visit makes it start again, with this code. */
-static enum walrus_code fail_changed(struct walrus_error *error)
-{
-    return service_fail(error, WALRUS_E_RANGE, EAGAIN, "the topic keeps changing in one of the logs");
-}
-
 enum walrus_code route_settle(struct route *route, struct walrus_error *error)
 {
     struct walrus_copy_place stored;
     enum walrus_code code;
 
+    if (route->file != nullptr)
+        return file_route_settle(route, error);
     if (!route->is_unsettled || route->to == NULL || route->from == NULL)
         return WALRUS_OK;
     if ((code = service_topic_sync(route->to, error)) != WALRUS_OK ||
@@ -69,20 +67,20 @@ enum walrus_code route_settle(struct route *route, struct walrus_error *error)
         return code;
     /* A power cut may have taken entries before the sync. */
     if (stored.version != route->version || stored.copied != route->copied)
-        return fail_changed(error);
+        return copy_fail_changed(error);
     route->is_unsettled = false;
     route->settled_ms = monotonic_ms();
     const struct walrus_name_holder open = {.id = route->info->id, .created_ns = route->info->created_ns};
     const struct copy_mark *mark = copy_place_mark_of(&route->place, &open);
-    if (mark != NULL && !route->info->deleted)
+    if (mark != NULL)
         copy_lag_set(route->copier, route->from, mark->next_sequence);
     return WALRUS_OK;
 }
 
 /* Makes route->from this topic, and route->info what it is now. */
-static enum walrus_code use_holder(struct route *route, const struct walrus_name_holder *holder,
-                                   struct walrus_error *error)
+static enum walrus_code use_holder(struct route *route, size_t index, struct walrus_error *error)
 {
+    const struct walrus_name_holder *holder = &route->copier->holders.items[index];
     enum walrus_code code = WALRUS_OK;
 
     if (route->from == NULL || route->info->id != holder->id) {
@@ -93,14 +91,13 @@ static enum walrus_code use_holder(struct route *route, const struct walrus_name
         route->info = calloc(1, sizeof *route->info);
         if (route->info == NULL)
             return service_fail_memory(error, "open a topic");
-        code = service_topic_open(route->copier->source, holder->name, 0, NULL, &route->from, error);
-        route->copier->open_count += code == WALRUS_OK;
+        code = holder_list_open(&route->copier->holders, index, route->copier->source, &route->from, error);
     }
     if (code == WALRUS_OK)
         code = service_topic_info(route->from, route->info, error);
     if (code == WALRUS_E_NOT_FOUND ||
         (code == WALRUS_OK && (route->info->id != holder->id || route->info->created_ns != holder->created_ns)))
-        return fail_changed(error);
+        return copy_fail_changed(error);
     return code;
 }
 
@@ -156,13 +153,9 @@ static enum walrus_code turn_to(struct route *route, size_t index, uint64_t sequ
         return WALRUS_OK;
     copy_place_turn_to(place, copier->holders.items, copier->holders.count, index, sequence);
     copy_place_write(place, text);
-    enum walrus_code code = service_copy_move(route->to, route->version, route->copied, text, error);
+    const enum walrus_code code = copy_target_move(route, text, error);
     if (code != WALRUS_OK)
         return code;
-    route->version++;
-    route->copied = 0;
-    route->is_open = route->is_unsettled = true;
-    route->is_inherited = false;
     *(is_damage ? &copier->damaged_entries : &copier->missed_entries) += missed;
     if (missed > 0)
         cli_note(copier->cli, "%s: missed %" PRIu64 " %s that %s", route->name, missed,
@@ -193,14 +186,15 @@ static enum walrus_code fill_load(struct shipment *shipment, struct walrus_error
     struct walrus_entries *entries = &route->copier->entries;
 
     copy_load_clear(load);
-    while (position->sequence < end && load->bytes.length < LOAD_BYTES &&
+    while (position->sequence < end && load->bytes.length < COPY_LOAD_BYTES &&
            load->count + WALRUS_BATCH_ENTRIES_MAX <= COPY_ENTRIES_MAX) {
-        const struct walrus_read_limits limits = {LOAD_BYTES, MIN(end - position->sequence, WALRUS_BATCH_ENTRIES_MAX)};
+        const struct walrus_read_limits limits = {COPY_LOAD_BYTES,
+                                                  MIN(end - position->sequence, WALRUS_BATCH_ENTRIES_MAX)};
         struct walrus_position after = *position;
         enum walrus_code code = service_read_entries(route->from, &after, &limits, entries, error);
 
         /* What follows a gap needs a place of its own. So does a huge entry, which must fit a request. */
-        if (load->count > 0 && (code != WALRUS_OK || entries->count == 0 || entries->items->length > LOAD_BYTES ||
+        if (load->count > 0 && (code != WALRUS_OK || entries->count == 0 || entries->items->length > COPY_LOAD_BYTES ||
                                 entries->items->sequence != position->sequence))
             return WALRUS_OK;
         if (code == WALRUS_E_DAMAGED) {
@@ -208,7 +202,7 @@ static enum walrus_code fill_load(struct shipment *shipment, struct walrus_error
             code = service_skip_damage(route->from, &after, &(uint64_t){0}, error);
         }
         if (code != WALRUS_OK || after.sequence == position->sequence)
-            return code != WALRUS_OK ? code : fail_changed(error);
+            return code != WALRUS_OK ? code : copy_fail_changed(error);
         if (load->count == 0)
             shipment->first = entries->count > 0 ? entries->items->sequence : after.sequence;
         *position = after;
@@ -216,7 +210,7 @@ static enum walrus_code fill_load(struct shipment *shipment, struct walrus_error
             return WALRUS_OK;
         walrus_entries_hide_redrive(entries);
         for (size_t i = 0; i < entries->count; i++)
-            copy_load_add(load, &entries->items[i]);
+            copy_load_add(load, &entries->items[i], walrus_entry_metadata(&entries->items[i]));
     }
     return WALRUS_OK;
 }
@@ -224,16 +218,11 @@ static enum walrus_code fill_load(struct shipment *shipment, struct walrus_error
 static enum walrus_code send_load(struct route *route, const struct copy_load *load, struct walrus_error *error)
 {
     struct copy_mark *mark = &route->place.marks[route->place.active];
-    enum walrus_code code = service_copy_append(route->to, route->version, route->copied, load, error);
+    const enum walrus_code code = copy_target_send(route, load, error);
 
-    if (code != WALRUS_OK)
-        return code;
-    route->copied += load->count;
-    route->is_unsettled = true;
-    route->used_ms = monotonic_ms();
-    route->copier->copied_entries += load->count;
-    *mark = (struct copy_mark){mark->id, mark->created_ns, mark->next_sequence + load->count, load->last_ns};
-    return WALRUS_OK;
+    if (code == WALRUS_OK)
+        *mark = (struct copy_mark){mark->id, mark->created_ns, mark->next_sequence + load->count, load->last_ns};
+    return code;
 }
 
 /* Filling uses only the source, and sending only the target. */
@@ -296,7 +285,7 @@ static enum walrus_code copy_holder(struct route *route, size_t index, unsigned 
 
     if (mark != NULL && mark->next_sequence > end)
         return fail_restored(route, error);
-    if (holder->name[0] != '\0' && (code = use_holder(route, holder, error)) == WALRUS_OK)
+    if (holder->name[0] != '\0' && (code = use_holder(route, index, error)) == WALRUS_OK)
         code = resume(route, mark, &position, error);
     if (code == WALRUS_OK && (mark == NULL || mark->next_sequence < end || !route->is_open))
         code = turn_to(route, index, position.sequence, false, error);
@@ -317,32 +306,104 @@ static size_t first_to_copy(struct route *route)
     return 0;
 }
 
+/*
+ * A topic that was deleted under the name counts if the copy has seen it, or if it came and went since the last visit.
+ * One that was deleted before the copy began does not.
+ */
+static bool is_wanted(struct route *route, const struct walrus_name_holder *holder)
+{
+    struct copy_place *place = &route->place;
+
+    if (!holder->is_deleted || !holder->is_finished || copy_place_mark_of(place, holder) != NULL)
+        return true;
+    return place->count > 0 && holder->created_ns > place->marks[place->count - 1].created_ns;
+}
+
 static bool has_news(struct route *route, size_t index)
 {
     const struct holder_list *holders = &route->copier->holders;
     const struct copy_mark *mark = copy_place_mark_of(&route->place, &holders->items[index]);
 
     return mark != NULL ? mark->next_sequence != holders->items[index].next_sequence
-                        : holders->items[index].next_sequence > 0 || index + 1 == holders->count;
+                        : is_wanted(route, &holders->items[index]) &&
+                              (holders->items[index].next_sequence > 0 || index + 1 == holders->count);
+}
+
+static bool has_mark(struct route *route, const struct copy_mark *mark)
+{
+    const struct holder_list *holders = &route->copier->holders;
+
+    for (size_t i = 0; i < holders->count; i++) {
+        const struct copy_mark *found = copy_place_mark_of(&route->place, &holders->items[i]);
+
+        if (found != NULL && (mark == NULL || found == mark))
+            return true;
+    }
+    return false;
+}
+
+/* Says what has become of the topic that was copied last, which no longer belongs to the name. */
+static void tell_gone(struct route *route, const struct copy_mark *mark)
+{
+    struct copier *copier = route->copier;
+    const struct topic_identity wanted = {mark->id, mark->created_ns, route->name};
+    char name[WALRUS_NAME_MAX + 1];
+    const bool is_renamed =
+        service_topic_locate(copier->source, &wanted, name, READ_FRESH, &(struct walrus_error){}) == WALRUS_OK;
+    const uint64_t missed = is_renamed ? 0 : copy_lag_take_missed(copier, route->from);
+
+    if (is_renamed && copy_choice_has(copier, name))
+        return;
+    if (!is_renamed && copy_choice_has_archive(route)) {
+        cli_note(copier->cli,
+                 "%s: the source has deleted the topic for good; any entries after its first %" PRIu64
+                 " arrive only in its archive",
+                 route->name, mark->next_sequence);
+        return;
+    }
+    if (missed > 0)
+        cli_note(copier->cli, "%s: missed %" PRIu64 " %s that the source has deleted for good", route->name, missed,
+                 missed == 1 ? "entry" : "entries");
+    else if (is_renamed)
+        cli_note(copier->cli,
+                 "%s: the topic was renamed to '%s', which is no rotation; missed any entries after its first %" PRIu64,
+                 route->name, name, mark->next_sequence);
+    else
+        cli_note(copier->cli,
+                 "%s: the source has deleted the topic for good; missed any entries after its first %" PRIu64,
+                 route->name, mark->next_sequence);
+    copier->missed_entries += missed;
+    copier->has_lost = true;
 }
 
 /* Looks at a source that no longer has the topic which was copied last. */
 static enum walrus_code check_succession(struct route *route, struct walrus_error *error)
 {
-    const struct holder_list *holders = &route->copier->holders;
+    struct copier *copier = route->copier;
+    const struct holder_list *holders = &copier->holders;
     const struct copy_mark *active = &route->place.marks[route->place.active];
+    const uint64_t listing = copier->listing;
 
-    for (size_t i = 0; i < holders->count; i++) {
-        if (copy_place_mark_of(&route->place, &holders->items[i]) == active)
-            return WALRUS_OK;
-    }
-    if (route->place.count == 0)
+    if (route->place.count == 0 || has_mark(route, active))
         return WALRUS_OK;
+    /* It may have been deleted since the last scan. */
+    if (route->listing != listing) {
+        const enum walrus_code code = copy_choice_list_deleted(copier, error);
+
+        route->listing = copier->listing;
+        return code == WALRUS_OK ? copy_fail_changed(error) : code;
+    }
     if (route->place.active + 1 == route->place.count &&
         holders->items[holders->count - 1].named_ns < active->created_ns)
         return fail_restored(route, error);
-    cli_note(route->copier->cli, "%s: the source has deleted the topic; missed any entries after its first %" PRIu64,
-             route->name, active->next_sequence);
+    /* A backup brings back a topic from before all marks, and a rotation does not make its entries new. */
+    for (size_t i = 0; i < holders->count && !has_mark(route, NULL); i++) {
+        const struct walrus_name_holder *holder = &holders->items[i];
+
+        if (!holder->is_current && !holder->is_deleted && holder->created_ns < route->place.marks->created_ns)
+            return fail_restored(route, error);
+    }
+    tell_gone(route, active);
     route->is_open = false;
     return WALRUS_OK;
 }
@@ -350,14 +411,15 @@ static enum walrus_code check_succession(struct route *route, struct walrus_erro
 static enum walrus_code copy_holders(struct route *route, bool is_first, struct walrus_error *error)
 {
     const struct holder_list *holders = &route->copier->holders;
-    unsigned loads_left = LOADS_PER_VISIT;
+    unsigned loads_left = COPY_LOADS_PER_VISIT;
     enum walrus_code code = check_succession(route, error);
 
     for (size_t i = first_to_copy(route); code == WALRUS_OK && i < holders->count && loads_left > 0; i++) {
         /* The cursor of a finished topic may have stayed behind, if the last run was killed. */
         const bool is_checked = is_first && copy_place_mark_of(&route->place, &holders->items[i]) != NULL;
 
-        if (has_news(route, i) || is_checked || ((is_first || !route->is_open) && i + 1 == holders->count))
+        if (has_news(route, i) || is_checked ||
+            ((is_first || !route->is_open) && i + 1 == holders->count && is_wanted(route, &holders->items[i])))
             code = copy_holder(route, i, &loads_left, error);
     }
     route->is_behind = loads_left == 0;
@@ -366,15 +428,50 @@ static enum walrus_code copy_holders(struct route *route, bool is_first, struct 
     return code;
 }
 
+/*
+ * Opens the target for the newest topic, route->from. This also brings the mode up to date, so that no entry follows a
+ * chmod unprotected.
+ */
+static enum walrus_code open_target(struct route *route, const struct walrus_name_holder *newest,
+                                    struct walrus_error *error)
+{
+    const bool is_young = route->copier->follows && monotonic_ms() < route->found_ms + NEW_TOPIC_MS;
+    struct walrus_copy_place source = {};
+    bool creates = false;
+    enum walrus_code code = WALRUS_OK;
+
+    route->attributes = attributes_within(route->above, route->info->settings.attributes);
+    route->framing = route->info->settings.framing;
+    /* A copied topic gets its place before its first entry. */
+    const bool is_new = !route->has_place || route->place.count == 0 || route->place.marks->next_sequence == 0;
+    if (is_new && (code = service_copy_find(route->from, &source, error)) == WALRUS_OK)
+        route->origin = crc64_sum(source.log_id, route->name, strlen(route->name));
+    if (code == WALRUS_OK)
+        code = copy_choice_decide(route, newest, is_new ? &source : nullptr, &creates, error);
+    if (code != WALRUS_OK || route->waits || (code = copy_target_open(route, creates, error)) != WALRUS_OK)
+        return code == WALRUS_E_NOT_FOUND && !creates ? WALRUS_OK : code;
+    if (is_new)
+        route->is_open &= !copy_place_add_source(&route->place, &source);
+    /* logrotate gives a new log its mode in a second step. The target could not take the first one back. */
+    if (newest->next_sequence == 0 && route->place.count > 0)
+        return WALRUS_OK;
+    if (is_young && copy_target_would_lose(route)) {
+        route->is_due = route->waits = true;
+        return WALRUS_OK;
+    }
+    route->has_new_mode = false;
+    return copy_target_protect(route, error);
+}
+
 static enum walrus_code try_visit(struct route *route, struct walrus_error *error)
 {
     struct holder_list *holders = &route->copier->holders;
     const bool is_first = !route->has_place;
     bool has_work = is_first || route->has_new_mode;
-    enum walrus_code code = holder_list_read(holders, route->copier->source, route->name, error);
+    enum walrus_code code = copy_choice_holders(route, error);
 
     route->seen_id = 0;
-    route->is_behind = false;
+    route->is_behind = route->waits = false;
     for (size_t i = 0; i < COPY_MARKS_MAX; i++)
         route->change_bits[i] = i < holders->count ? log_change_of_topic(holders->items[holders->count - 1 - i].id) : 0;
     /* A topic that cannot be read counts as missed once another one follows it. */
@@ -393,23 +490,18 @@ static enum walrus_code try_visit(struct route *route, struct walrus_error *erro
     for (size_t i = first_to_copy(route); i < holders->count; i++)
         has_work |= has_news(route, i);
     if (has_work) {
-        /* This also brings the mode up to date, so that no entry follows a chmod unprotected. */
-        const bool uses_newest = route->from == NULL || route->info->id == newest->id;
-
-        if ((uses_newest && (code = use_holder(route, newest, error)) != WALRUS_OK) ||
-            (code = copy_target_open(route, error)) != WALRUS_OK ||
-            (code = copy_target_protect(route, error)) != WALRUS_OK)
+        if ((code = use_holder(route, count - 1, error)) != WALRUS_OK ||
+            (code = open_target(route, newest, error)) != WALRUS_OK || route->to == nullptr || route->waits)
             return code;
-        route->has_new_mode = false;
         code = copy_holders(route, is_first, error);
         /* A restored source mixes with nothing in a target that was rotated since. */
         if (code == WALRUS_E_EXISTS && route->is_inherited) {
-            route->place = (struct copy_place){route->place.origin, route->place.mode};
+            route->place.count = route->place.active = route->place.has_dropped = 0;
             code = copy_holders(route, is_first, error);
         }
     }
     if (code == WALRUS_OK && !route->is_behind && route->from != NULL && route->info->id != newest->id)
-        code = use_holder(route, newest, error);
+        code = use_holder(route, count - 1, error);
     if (code == WALRUS_OK && holders->count == 1) {
         route->seen_id = newest->id;
         route->seen_sequence = newest->next_sequence;
@@ -419,12 +511,14 @@ static enum walrus_code try_visit(struct route *route, struct walrus_error *erro
 
 enum walrus_code route_visit(struct route *route, struct walrus_error *error)
 {
-    enum walrus_code code = try_visit(route, error);
+    enum walrus_code (*const visit)(struct route *, struct walrus_error *) =
+        route->file != nullptr ? file_route_visit : try_visit;
+    enum walrus_code code = visit(route, error);
 
     for (unsigned i = 1; i < ATTEMPTS_MAX && (code == WALRUS_E_RANGE || code == WALRUS_E_DELETED); i++) {
         route_close(route);
         route->has_place = false;
-        code = try_visit(route, error);
+        code = visit(route, error);
     }
     return code;
 }

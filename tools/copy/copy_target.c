@@ -1,11 +1,11 @@
 #include "tools/copy/copy_target.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "service/base/crc.h"
 
 #define LOOK_MS 100U /* between two looks for a rotation of the target */
 
@@ -30,15 +30,6 @@ static struct walrus_attributes attributes_for(const struct copier *copier, stru
                                       copier->packs ? 0 : getegid()};
 }
 
-/* The last scan knows the directories, and route->info is newer. */
-static struct walrus_attributes present_attributes(const struct route *route)
-{
-    struct walrus_attributes attributes = route->attributes;
-
-    attributes.mode &= route->info->settings.attributes.mode;
-    return attributes;
-}
-
 /* Makes the directory that ends at `slash` of the target's name like the source's. */
 static enum walrus_code make_directory(const struct copier *copier, const char *name, const char *slash,
                                        struct walrus_error *error)
@@ -51,7 +42,7 @@ static enum walrus_code make_directory(const struct copier *copier, const char *
     enum walrus_code code = WALRUS_OK;
 
     (void)snprintf(path, sizeof path, "%.*s", (int)(slash - name), name);
-    if (strlen(path) > into_bytes) {
+    if (strlen(path) > into_bytes && !copier->has_files) {
         if ((code = service_lookup(copier->source, path + into_bytes + (into_bytes > 0), &like, error)) != WALRUS_OK)
             return code;
         attributes = attributes_for(copier, like.attributes, S_IRWXU);
@@ -66,22 +57,29 @@ static enum walrus_code make_directory(const struct copier *copier, const char *
     return code == WALRUS_E_EXISTS ? WALRUS_OK : code;
 }
 
-static enum walrus_code open_or_create(struct route *route, const char *name, struct walrus_error *error)
+enum walrus_code copy_target_create(const struct copier *copier, const char *name,
+                                    struct walrus_topic_settings *settings, struct service_topic **topic,
+                                    struct walrus_error *error)
 {
-    const struct copier *copier = route->copier;
-    struct walrus_topic_settings settings;
-    enum walrus_code code = service_topic_open(copier->target, name, 0, NULL, &route->to, error);
+    enum walrus_code code = WALRUS_OK;
 
-    if (code != WALRUS_E_NOT_FOUND)
-        return code;
-    code = WALRUS_OK;
     for (const char *slash = strchr(name, '/'); code == WALRUS_OK && slash != NULL; slash = strchr(slash + 1, '/'))
         code = make_directory(copier, name, slash, error);
+    settings->attributes = attributes_for(copier, settings->attributes, S_IRUSR | S_IWUSR);
+    return code == WALRUS_OK ? service_topic_open(copier->target, name, WALRUS_CREATE, settings, topic, error) : code;
+}
+
+static enum walrus_code open_or_create(struct route *route, const char *name, bool creates, struct walrus_error *error)
+{
+    struct walrus_topic_settings settings;
+    const enum walrus_code code = service_topic_open(route->copier->target, name, 0, NULL, &route->to, error);
+
+    if (code != WALRUS_E_NOT_FOUND || !creates)
+        return code;
     walrus_topic_settings_init(&settings);
-    settings.attributes = attributes_for(copier, present_attributes(route), S_IRUSR | S_IWUSR);
-    settings.framing = route->info->settings.framing;
-    return code == WALRUS_OK ? service_topic_open(copier->target, name, WALRUS_CREATE, &settings, &route->to, error)
-                             : code;
+    settings.attributes = route->attributes;
+    settings.framing = route->framing;
+    return copy_target_create(route->copier, name, &settings, &route->to, error);
 }
 
 /* After a rotation of the target, the copy goes on from the last place under that name. */
@@ -96,7 +94,7 @@ static enum walrus_code inherit_place(struct route *route, const char *name, str
 
         if (former.items[i].is_current || former.items[i].name[0] == '\0')
             continue;
-        code = service_topic_open(route->copier->target, former.items[i].name, 0, NULL, &topic, error);
+        code = holder_list_open(&former, i, route->copier->target, &topic, error);
         if (code == WALRUS_OK)
             code = service_copy_find(topic, stored, error);
         service_topic_close(topic);
@@ -105,15 +103,31 @@ static enum walrus_code inherit_place(struct route *route, const char *name, str
     return code;
 }
 
+/* A file that the place has marked is the same source, also under another path or in a container of another name. */
+static bool take_place(struct route *route, const struct walrus_copy_place *stored)
+{
+    struct file_place *place = route->file != nullptr ? &route->file->place : nullptr;
+    struct file_part live;
+
+    if (place == nullptr)
+        return copy_place_read(&route->place, stored) && route->place.origin == route->origin;
+    const bool is_plain = file_place_read(&route->place, place, stored);
+    if (is_plain && route->place.origin != route->origin && place->count > 0 &&
+        file_part_stat(&live, AT_FDCWD, route->file->path) == 0 && live.id == place->marks[place->count - 1].id)
+        route->place.origin = route->origin;
+    if (is_plain && route->place.origin == route->origin)
+        return true;
+    *place = (struct file_place){};
+    return false;
+}
+
 static enum walrus_code read_place(struct route *route, const char *name, struct walrus_error *error)
 {
-    struct walrus_copy_place source;
     struct walrus_copy_place stored;
     struct walrus_topic_info info;
     enum walrus_code code;
 
-    if ((code = service_copy_find(route->from, &source, error)) != WALRUS_OK ||
-        (code = service_topic_info(route->to, &info, error)) != WALRUS_OK ||
+    if ((code = service_topic_info(route->to, &info, error)) != WALRUS_OK ||
         (code = service_copy_find(route->to, &stored, error)) != WALRUS_OK)
         return code;
     route->to_id = info.id;
@@ -123,16 +137,15 @@ static enum walrus_code read_place(struct route *route, const char *name, struct
     if (route->version == 0 && (code = inherit_place(route, name, &stored, error)) != WALRUS_OK)
         return code;
 
-    const uint64_t origin = crc64_sum(source.log_id, route->name, strlen(route->name));
-    const bool is_ours = copy_place_read(&route->place, &stored) && route->place.origin == origin;
+    const bool is_ours = take_place(route, &stored);
     route->is_inherited = is_ours && route->version == 0;
     route->has_place = is_ours || (route->version == 0 && info.next_sequence == 0);
     if (!is_ours)
-        route->place = (struct copy_place){.origin = origin, .mode = ACCESSPERMS};
+        route->place = (struct copy_place){.origin = route->origin, .mode = ACCESSPERMS};
     if (!route->has_place)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST, "'%s' in the target %s; choose another --into", name,
                             route->version != 0 ? "is the copy of another source" : "has entries of its own");
-    if (info.settings.framing != route->info->settings.framing && !is_ours)
+    if (info.settings.framing != route->framing && !is_ours)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST, "'%s' in the target has another framing", name);
     if (route->version != 0 && !route->is_open)
         cli_note(route->copier->cli, "%s: another writer has appended to '%s' in the target; the copy goes on after it",
@@ -140,7 +153,7 @@ static enum walrus_code read_place(struct route *route, const char *name, struct
     return WALRUS_OK;
 }
 
-enum walrus_code copy_target_open(struct route *route, struct walrus_error *error)
+enum walrus_code copy_target_open(struct route *route, bool creates, struct walrus_error *error)
 {
     char name[WALRUS_NAME_MAX + 2];
     struct walrus_node node = {0};
@@ -157,15 +170,52 @@ enum walrus_code copy_target_open(struct route *route, struct walrus_error *erro
         service_topic_close(route->to);
         route->to = NULL;
     }
-    enum walrus_code code = open_or_create(route, name, error);
+    enum walrus_code code = open_or_create(route, name, creates, error);
     return code == WALRUS_OK ? read_place(route, name, error) : code;
+}
+
+enum walrus_code copy_target_move(struct route *route, const char *text, struct walrus_error *error)
+{
+    const enum walrus_code code = service_copy_move(route->to, route->version, route->copied, text, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    route->version++;
+    route->copied = 0;
+    route->is_open = route->is_unsettled = true;
+    route->is_inherited = false;
+    return WALRUS_OK;
+}
+
+enum walrus_code copy_target_send(struct route *route, const struct copy_load *load, struct walrus_error *error)
+{
+    const enum walrus_code code = service_copy_append(route->to, route->version, route->copied, load, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    route->copied += load->count;
+    route->is_unsettled = true;
+    route->used_ms = monotonic_ms();
+    route->copier->copied_entries += load->count;
+    return WALRUS_OK;
+}
+
+static uint32_t lost_permissions(const struct route *route)
+{
+    return (uint32_t)route->place.mode & ~attributes_for(route->copier, route->attributes, S_IRWXU).mode &
+           (S_IRWXG | S_IRWXO);
+}
+
+bool copy_target_would_lose(const struct route *route)
+{
+    return route->place.count > 0 && lost_permissions(route) != 0;
 }
 
 /* Permissions that somebody has added in the target stay, unless the source loses them later. */
 enum walrus_code copy_target_protect(struct route *route, struct walrus_error *error)
 {
-    const uint32_t mode = attributes_for(route->copier, present_attributes(route), S_IRWXU).mode;
-    const uint32_t lost = (uint32_t)route->place.mode & ~mode & (S_IRWXG | S_IRWXO);
+    const uint32_t mode = attributes_for(route->copier, route->attributes, S_IRWXU).mode;
+    const uint32_t lost = lost_permissions(route);
     char name[WALRUS_NAME_MAX + 2];
     struct walrus_topic_info info;
     enum walrus_code code = lost != 0 ? service_topic_info(route->to, &info, error) : WALRUS_OK;

@@ -7,11 +7,25 @@
 /* Returns `name`, which is no valid name if it would be too long. */
 const char *copy_target_name(const struct copier *copier, const char *source_name, char name[WALRUS_NAME_MAX + 2]);
 
+/* Creates a topic of the target, and the directories above it. `settings` have the attributes of the source. */
+enum walrus_code copy_target_create(const struct copier *copier, const char *name,
+                                    struct walrus_topic_settings *settings, struct service_topic **topic,
+                                    struct walrus_error *error);
+
 /*
  * Makes route->to the topic that has the target's name, and reads its place if that is another handle than before.
- * Needs route->from. WALRUS_E_EXISTS if the topic has entries from somewhere else.
+ * WALRUS_E_EXISTS if the topic has entries from somewhere else, and WALRUS_E_NOT_FOUND if there is none,
+ * unless it `creates`.
  */
-enum walrus_code copy_target_open(struct route *route, struct walrus_error *error);
+enum walrus_code copy_target_open(struct route *route, bool creates, struct walrus_error *error);
+
+/* Stores a place, which the next entries follow. */
+[[nodiscard]] enum walrus_code copy_target_move(struct route *route, const char *text, struct walrus_error *error);
+[[nodiscard]] enum walrus_code copy_target_send(struct route *route, const struct copy_load *load,
+                                                struct walrus_error *error);
+
+/* Whether copy_target_protect() would take a permission away. */
+bool copy_target_would_lose(const struct route *route);
 
 /* Takes from the open target the permissions that the source has lost, and updates route->place.mode. */
 enum walrus_code copy_target_protect(struct route *route, struct walrus_error *error);

@@ -1,9 +1,17 @@
 tool_sources += files(
   'cmd_copy.c',
   'copier.c',
+  'copy_choice.c',
   'copy_lag.c',
+  'copy_loop.c',
+  'copy_names.c',
   'copy_place.c',
+  'copy_record.c',
   'copy_route.c',
   'copy_scan.c',
   'copy_target.c',
+  'file_log.c',
+  'file_reader.c',
+  'file_route.c',
+  'file_scan.c',
 )

@@ -41,6 +41,7 @@ ALERTS = {
     "WalrusManyIds": ({'walrus_topic_attention{reason="many ids"}': "1x90"}, {REFUSING: "1x90"}),
     "WalrusDeadLettersWaiting": ({LETTERS: "1x90"}, {LETTERS: "_x88 1x2"}),
     "WalrusNoWorkerYet": ({'walrus_topic_attention{reason="no worker yet"}': "1x90"}, {LETTERS: "1x90"}),
+    "WalrusSourceSilent": ({'walrus_topic_attention{reason="silent"}': "1x90"}, {LETTERS: "1x90"}),
     "WalrusSyncFailed": ({"walrus_sync_failures_total": "0x89 1"}, {"walrus_sync_failures_total": "0x90"}),
     "WalrusAppendsRefused": ({"walrus_topic_refuses_appends": "0x89 1"}, {"walrus_topic_refuses_appends": "0x90"}),
     "WalrusDamage": ({"walrus_damaged_cursors": "1x90"}, {"walrus_topic_damages": "0x90"}),

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "service/core/copy.h"
 #include "service/report/queue_condition.h"
 
 #define SECONDS(count) ((uint64_t)(count)*1000000000U)
@@ -115,6 +116,14 @@ static void test_a_copy_needs_no_worker(void **state)
     EXPECT("working", COPY, LAGS(59, 1));
     EXPECT("behind", COPY, LAGS(61, 1));
     EXPECT("stuck", COPY, LAGS(31, 31), .backlog.delayed_entries = 1);
+    EXPECT("stuck", COPY, LAGS(1, 1), .copier_state = COPIER_UNREACHABLE);
+    EXPECT("idle", COPY, .copier_state = COPIER_UNREACHABLE);
+    EXPECT("failing", COPY, .copier_state = COPIER_CONFLICT);
+
+    char text[COPIER_STATE_TEXT_BYTES];
+    assert_int_equal(copier_state_read(copier_state_write(COPIER_CONFLICT, text)), COPIER_CONFLICT);
+    assert_int_equal(copier_state_read("unreachable 1"), COPIER_STOPPED);
+    assert_int_equal(copier_state_read("of a Kafka client"), COPIER_RUNS);
 }
 
 static void test_dead_letters_need_no_worker(void **state)

@@ -1,7 +1,11 @@
 if get_option('mount')
-  foreach name, suite : {'once': 'programs', 'names': 'programs'} + (with_network ? {'follow': 'programs', 'waiting': ['programs', 'extra']} : {}) \
+  foreach name, suite : {'once': 'programs', 'names': 'programs', 'files': 'programs'} + (with_network ? {'follow': 'programs', 'waiting': ['programs', 'extra'], 'states': ['programs', 'extra']} : {}) \
       + (have_cluster ? {'cluster': ['programs', 'extra']} : {})
     test('tools copy ' + name, bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
       suite: suite, timeout: 300)
   endforeach
+  if with_network
+    test('tools copy files model', python, args: files('files_model.py'), env: manual_environment,
+      depends: mounting_programs, suite: ['programs', 'extra'], timeout: 300)
+  endif
 endif

@@ -44,18 +44,84 @@ for name in a b c; do echo $name >>mnt/circle/$name; done
 copy circle
 expect "the lines of a circle" "a b c" "$(hub cat circle | sort -u | xargs)"
 
-# ---- an archive stays out after its topic is deleted for good, but another log's archive is copied
+# ---- an archive stays out if it has replaced a copied topic, also once the source has forgotten that
 mkdir mnt/zipped
-echo 1 >>mnt/zipped/app.log
+echo 1 | tee -a mnt/zipped/day-1 >>mnt/zipped/app.log
 copy zipped
+echo 2 | tee -a mnt/zipped/day-1 >>mnt/zipped/app.log
 mv mnt/zipped/app.log mnt/zipped/app.log.1
-echo 2 >>mnt/zipped/app.log
-gzip mnt/zipped/app.log.1
-echo other | gzip >mnt/zipped/app-errors.log.gz
+echo 3 >>mnt/zipped/app.log
+gzip mnt/zipped/app.log.1 mnt/zipped/day-1
+echo other | gzip >mnt/zipped/app.log-20270105.gz
+echo 1 >>mnt/zipped/scratch.tmp
+copy zipped --exclude '*.tmp'
+said "app.log.1.gz: left out, because its lines are copied from 'zipped/app.log.1'"
 web topic purge --all >/dev/null
-copy zipped
-lists zipped "app-errors.log.gz app.log"
-has zipped/app.log "1 2"
+mv mnt/zipped/app.log.1.gz mnt/zipped/app.log.2.gz
+copy zipped --exclude '*.tmp'
+lists zipped "app.log app.log-20270105.gz day-1"
+has zipped/app.log "1 2 3"
+has zipped/day-1 "1 2"
+
+# ---- an archive whose topic is gone before the copy has seen both is sent as it is
+echo 4 >>mnt/zipped/app.log
+mv mnt/zipped/app.log mnt/zipped/app.log.1
+echo 5 >>mnt/zipped/app.log
+gzip mnt/zipped/app.log.1
+web topic purge --all >/dev/null
+copy zipped --exclude '*.tmp'
+said "only in its archive"
+lists zipped "app.log app.log-20270105.gz app.log.1.gz day-1"
+
+# ---- a removed log is finished, unless it went before the copy began or is gone for good
+mkdir mnt/removed
+echo 1 | tee -a mnt/removed/{early,ended,again} >>mnt/removed/purged
+rm mnt/removed/early
+copy removed
+echo 2 | tee -a mnt/removed/{ended,again} >>mnt/removed/purged
+rm mnt/removed/*
+web topic purge removed/purged >/dev/null
+echo 3 | tee -a mnt/removed/again >>mnt/removed/purged
+expect "a loss" 65 "$(code_of web copy --to hub removed)"
+said "removed/purged: the source has deleted the topic for good; missed any entries after its first 1"
+copy removed
+lists removed "again ended purged"
+has removed/ended "1 2"
+has removed/again "1 2 3"
+
+# ---- three logs in a ring
+for log in a b c; do echo $log | "$WALRUS" -D ring-$log produce logs/own 2>/dev/null; done
+for _ in 1 2 3 4; do
+    for pair in a:b b:c c:a; do
+        "$WALRUS" -D "ring-${pair%:*}" copy --to "ring-${pair#*:}" --into "logs/${pair%:*}" logs 2>said || fail "$pair: $(<said)"
+    done
+done
+said "its lines came from the target"
+for log in a b c; do expect "the lines of $log" "a b c" "$("$WALRUS" -D ring-$log grep -hx '[abc]' | sort | xargs)"; done
+
+# ---- a new log is private for an instant
+mkdir mnt/created
+echo 1 >>mnt/created/app
+copy created
+mv mnt/created/app mnt/created/app.1
+(umask 077; : >>mnt/created/app)
+copy created
+chmod 644 mnt/created/app
+echo 2 >>mnt/created/app
+copy created
+expect "the mode of its copy" 0644 "$(hub topic info --json created/app | jq -r .mode)"
+
+# ---- a backup from before all marks, and then a rotation
+mkdir mnt/restored
+echo 0 >>mnt/restored/app
+web backup saved >/dev/null 2>&1
+for i in {1..13}; do mv mnt/restored/app "mnt/restored/app.$i"; echo "$i" >>mnt/restored/app; done
+copy restored
+"$WALRUS" -D saved topic rename restored/app restored/app.1 >/dev/null
+echo new | "$WALRUS" -D saved produce restored/app
+expect "a restored source" 65 "$(code_of "$WALRUS" -D saved copy --to hub restored)"
+said "was restored"
+has restored/app "$(seq 0 13 | xargs)"
 
 # ---- the source has a directory with the name of --into
 mkdir -p mnt/sites/shop

@@ -71,7 +71,7 @@ seq 3 >>mnt/short
 copy short
 seq 4 9 >>mnt/short
 web trim short 7 >/dev/null
-copy --json short
+expect "a loss" 65 "$(code_of web copy --to hub --json short)"
 said "missed 4 entries"
 expect "the report of a loss" 4 "$(jq .missed out)"
 has short "1 2 3 8 9"

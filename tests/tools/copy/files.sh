@@ -1,0 +1,167 @@
+#!/bin/bash
+# walrus copy --files in single runs: which files it takes, each kind of rotation, and what it says of lines that are gone.
+# shellcheck source=tests/fs/lib.sh
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:?}"
+setup
+cd "$WORK" || exit 99
+umask 022
+chmod 755 .
+unset WALRUS_DATA_DIR
+
+hub() { "$WALRUS" -D hub "$@"; }
+# ends CODE ARGUMENT...: runs the copy into the directory $into.
+ends() {
+    "$WALRUS" copy --files --to hub --into "$into" "${@:2}" >out 2>said
+    local code=$?
+    expect "copy ${*:2} into $into: $(<said)" "$1" $code
+}
+copy() { ends 0 "$@"; }
+said() { grep -q "$1" said || fail "it did not say '$1': $(<said)"; }
+has() { expect "$into/$1 on the hub" "$2" "$(hub cat "$into/$1" | xargs)"; }
+lists() { expect "the topics of $into" "$1" "$(hub topic ls "$into" | sed "s|^$into/||" | xargs)"; }
+begin() { into=$1; mkdir -p "$1"; }
+mode_of() { hub topic info --json "$into/$1" | jq -r .mode; }
+# add FILE LINE...: the file gets a later time than all before it, also where the clock ticks slowly.
+clock=$(date +%s)
+add() { printf '%s\n' "${@:2}" >>"$1"; touch -d "@$((clock += 100))" "$1"; }
+
+# ---- names: a file, a pattern, a directory, and what is left out
+begin names
+mkdir -p names/site/deep names/other
+for file in one.log one-2.log two.txt .hidden site/a site/deep/b site/b.tmp other/one.log; do add names/$file "$file"; done
+copy 'names/*.log' names/two.txt names/site --exclude '*.tmp'
+lists "a deep/b one-2.log one.log two.txt"
+has one.log one.log
+add names/three.log later
+copy --json 'names/*.log' "$PWD/names/./two.txt"
+expect "what a second run adds" 1 "$(jq .copied out)"
+ends 64 names/one.log names/other/one.log
+said "would share the topic 'one.log'"
+ends 65 names/other/one.log
+said "copy of another source"
+ends 66 names/none names/two.txt
+said "no file matches 'names/none'"
+"$WALRUS" copy --files --to never names/none 2>/dev/null
+[ -e never ] && fail "a failed copy has created its target"
+
+# ---- bytes: half a line, empty lines, CRLF, zeros, a line beyond the limit, and what is not text
+begin bytes
+printf 'a\r\n\n\xff\nhal' >bytes/odd
+{ head -c 3000000 /dev/zero; echo after; head -c 5000 /dev/zero; echo again; } >bytes/holes
+{ head -c 17000000 /dev/zero | tr '\0' x; printf '\nnext\n'; } >bytes/long
+cp "$WALRUS" bytes/program
+mkfifo bytes/fifo
+ends 65 bytes
+said "bytes/program' is left out, because it is binary"
+said "long: a line of more than 16 MiB"
+lists "holes long odd"
+expect "whole lines" "$(head -n 3 bytes/odd | cksum)" "$(hub cat bytes/odd | cksum)"
+has holes "after again"
+expect "the long line" "16777216 222784 4" "$(hub cat bytes/long | awk '{ print length }' | xargs)"
+echo f >>bytes/odd
+copy bytes --exclude program
+expect "the finished line" "$(cksum <bytes/odd)" "$(hub cat bytes/odd | cksum)"
+
+# ---- each kind of rotation, three times between two runs, in files that all begin alike
+rename() { mv "$1/app.log" "$1/app.log.$2"; }
+packed() { rename "$@"; gzip "$1/app.log.$2"; }
+truncated() { cp -p "$1/app.log" "$1/app.log.$2"; : >"$1/app.log"; }
+dated() { mv "$1/app.log" "$1/app-2026-01-0$2.log"; gzip "$1/app-2026-01-0$2.log"; }
+olddir() { mkdir -p "$1/old"; mv "$1/app.log" "$1/old/app.log.$2"; [ "$argument" = '' ] || : >"$1/app.log"; }
+link() { : >"$1.days/$2.log"; ln -sf "../$1.days/$2.log" "$1/app.log"; }
+for kind in rename packed truncated dated olddir link; do
+    for argument in app.log '*.log' ''; do
+        begin "$kind${#argument}"
+        [ $kind != link ] || { mkdir "$into.days"; link "$into" 0; }
+        for round in 1 2 3 4 5 6 7; do
+            add "$into/app.log" banner $round
+            ((round % 3 != 1)) || copy "$into/$argument"
+            $kind "$into" $round
+        done
+        copy "$into/$argument"
+        has app.log "$(printf 'banner %s\n' 1 2 3 4 5 6 7 | xargs)"
+        lists app.log
+    done
+done
+
+# ---- more rotations than a place has marks; a late writer; a half line that nobody finishes
+begin many
+add many/app.log 0
+copy many/app.log
+for i in {1..20}; do rename many "$i"; add many/app.log "$i"; done
+copy many/app.log
+add many/app.log.20 late
+printf half >>many/app.log
+touch -d "@$((clock += 100))" many/app.log
+rename many 21
+add many/app.log 21
+copy many/app.log
+copy many/app.log
+has app.log "$(seq 0 20 | xargs) late half 21"
+
+# ---- rotations from before the first start count only if an argument matches them
+mkdir before
+echo 1 | gzip >before/app.log.2.gz
+echo 2 >before/app.log.1
+touch -d '2 days ago' before/app.log.2.gz
+touch -d '1 day ago' before/app.log.1
+echo 3 >before/app.log
+into=only; copy before/app.log; has app.log 3
+into=all; copy before; has app.log "1 2 3"; lists app.log
+
+# ---- a copy beside the file, and a file that rsync has replaced, repeat nothing
+begin same
+seq 1000 >same/app.log
+copy same
+cp same/app.log same/app.log.1
+copy same
+seq 1001 >same/.new
+rm same/app.log.1
+mv same/.new same/app.log
+copy same
+has app.log "$(seq 1001 | xargs)"
+
+# ---- lines that are gone are told once
+begin gone
+add gone/app.log 1 2
+copy gone
+rm gone/app.log
+add gone/app.log 1 3 4
+ends 65 gone
+said "after byte 4 of the file that was '$PWD/gone/app.log'"
+copy gone
+echo 5 >gone/app.log
+ends 65 gone
+has app.log "1 2 1 3 4 5"
+
+# ---- --from-end is for the first start only
+begin end
+printf 'old\nhal' >end/a.log
+copy --from-end 'end/*.log'
+add end/a.log f
+add end/b.log first
+copy --from-end 'end/*.log'
+has a.log half
+has b.log first
+
+# ---- a topic is no more readable than its file, and an unreadable file stops no other
+begin modes
+mkdir -m 700 modes/closed
+for file in open private closed/inside; do add modes/$file 1; done
+chmod 600 modes/private
+copy modes
+expect "the modes" "0644 0600 0600" "$(mode_of open) $(mode_of private) $(mode_of closed/inside)"
+if is_root || leave_out "another user needs root"; then
+    mkdir -m 777 theirs
+    cp "$WALRUS" walrus
+    setpriv --reuid 1001 --regid 1001 --clear-groups ./walrus copy --files --to theirs/log modes 2>said
+    expect "another user" 77 $?
+    said "cannot read '$PWD/modes/private'"
+    said "closed/: left out"
+    expect "what it got" open:1 "$("$WALRUS" -D theirs/log grep -H 1)"
+fi
+chmod 600 modes/open
+copy modes
+expect "a later chmod" 0600 "$(mode_of open)"
+finish

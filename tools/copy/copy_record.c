@@ -1,0 +1,118 @@
+#include "tools/copy/copy_record.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "service/base/crc.h"
+#include "tools/copy/copy_target.h"
+
+constexpr size_t KEY_BYTES = sizeof "01234567:" - 1;
+constexpr size_t SLOT_BYTES = sizeof "01234567:0123456789abcdef " - 1;
+constexpr unsigned WRITES_MAX = 8; /* while other copies of this source write too */
+constexpr uint64_t KEPT_BYTES = 4096;
+
+static enum walrus_code open_record(struct copier *copier, struct walrus_error *error)
+{
+    char host[HOST_NAME_MAX + 1] = "";
+    char name[WALRUS_NAME_MAX + 2];
+    struct walrus_topic_settings settings;
+
+    if (copier->record != nullptr)
+        return WALRUS_OK;
+    /* With --into, the directory names the source. A container may get another host name at each start. */
+    (void)gethostname(host, sizeof host - 1);
+    (void)snprintf(name, sizeof name, "%s%s" COPY_RECORD_PREFIX "%s" COPY_RECORD_SUFFIX, copier->into,
+                   copier->into[0] != '\0' ? "/" : "", copier->into[0] != '\0' ? "source" : host);
+    walrus_topic_settings_init(&settings);
+    settings.attributes.mode = 0644;
+    settings.framing = WALRUS_FRAMING_WRITE;
+    settings.retention = (struct walrus_retention){WALRUS_RETAIN_BYTES, KEPT_BYTES};
+    const enum walrus_code code = service_topic_open(copier->target, name, 0, nullptr, &copier->record, error);
+    return code == WALRUS_E_NOT_FOUND ? copy_target_create(copier, name, &settings, &copier->record, error) : code;
+}
+
+static bool has_worked(struct copier *copier, enum walrus_code code, const struct walrus_error *error)
+{
+    if (code == WALRUS_OK)
+        return true;
+    if (!copier->has_told_of_record && code != WALRUS_E_TIMED_OUT && code != WALRUS_E_IO && code != WALRUS_E_DELETED) {
+        cli_note(copier->cli, "the target will not show when it has last heard from this source: %s", error->message);
+        copier->has_told_of_record = true;
+    }
+    service_topic_close(copier->record);
+    copier->record = nullptr;
+    return false;
+}
+
+/* Topics and files have different times, and another --exclude leaves out other archives. */
+static const char *key_of(const struct copier *copier, unsigned argument, char key[KEY_BYTES + 1])
+{
+    const char *text = copier->cli->arguments[argument];
+    const uint32_t sum = copier->has_files ? 1 : crc32_sum(0, copier->excluded.bytes, copier->excluded.length);
+
+    (void)snprintf(key, KEY_BYTES + 1, "%08" PRIx32 ":", crc32_sum(sum, text, strlen(text)));
+    return key;
+}
+
+static enum walrus_code find_place(struct copier *copier, struct walrus_copy_place *place, struct walrus_error *error)
+{
+    const enum walrus_code code = open_record(copier, error);
+
+    return code == WALRUS_OK ? service_copy_find(copier->record, place, error) : code;
+}
+
+void copy_record_write(struct copier *copier, unsigned argument, uint64_t time_ns)
+{
+    struct walrus_error error;
+    enum walrus_code code = WALRUS_E_RANGE;
+
+    copier->arguments[argument].since_ns = time_ns;
+    for (unsigned i = 0; i < WRITES_MAX && code == WALRUS_E_RANGE; i++) {
+        struct walrus_copy_place place;
+        char text[WALRUS_COPY_TEXT_MAX / SLOT_BYTES * SLOT_BYTES + 1];
+        char key[KEY_BYTES + 1];
+
+        if ((code = find_place(copier, &place, &error)) != WALRUS_OK)
+            break;
+        char *old = strstr(place.text, key_of(copier, argument, key));
+        if (old != nullptr && strlen(old) >= SLOT_BYTES)
+            memmove(old, old + SLOT_BYTES, strlen(old + SLOT_BYTES) + 1);
+        (void)snprintf(text, sizeof text, "%s%016" PRIx64 " %.*s", key, time_ns, (int)(sizeof text - 1 - SLOT_BYTES),
+                       place.text);
+        code = service_copy_move(copier->record, place.version, place.copied, text, &error);
+    }
+    (void)has_worked(copier, code, &error);
+}
+
+bool copy_record_read(struct copier *copier, struct walrus_error *error)
+{
+    struct walrus_copy_place place;
+    char key[KEY_BYTES + 1];
+
+    if (copier->target_id != 0 || copier->has_told_of_record)
+        return true;
+    if (!has_worked(copier, find_place(copier, &place, error), error))
+        return copier->has_told_of_record;
+    copier->target_id = place.log_id;
+    for (unsigned i = 0; i < copier->cli->argument_count; i++) {
+        struct copy_argument *argument = &copier->arguments[i];
+        const char *slot = strstr(place.text, key_of(copier, i, key));
+
+        if (slot != nullptr)
+            *argument = (struct copy_argument){.since_ns = strtoull(slot + KEY_BYTES, nullptr, 16)};
+        else if (copier->has_files && !argument->is_file)
+            copy_record_write(copier, i, argument->since_ns);
+    }
+    return true;
+}
+
+bool copy_record_greet(struct copier *copier, struct walrus_error *error)
+{
+    enum walrus_code code = open_record(copier, error);
+
+    /* Only a follower's entries have bytes, so the target knows whether it may expect more. */
+    if (code == WALRUS_OK)
+        code = service_append(copier->record, "follows", copier->follows ? strlen("follows") : 0, 0, nullptr, error);
+    return has_worked(copier, code, error);
+}

@@ -1,0 +1,420 @@
+#include "tools/copy/file_log.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <walrus/walrus_names.h>
+
+#include "service/base/array.h"
+#include "service/base/clock.h"
+#include "service/base/crc.h"
+#include "tools/copy/copy_names.h"
+
+constexpr uint64_t SECOND_NS = 1'000'000'000;
+constexpr unsigned LOOKS_MAX = 8;
+
+/* ---- single files ---- */
+
+static uint64_t ns_of(struct statx_timestamp time)
+{
+    return time.tv_sec > 0 ? (uint64_t)time.tv_sec * SECOND_NS + time.tv_nsec : 1;
+}
+
+int file_part_stat(struct file_part *part, int fd, const char *path)
+{
+    struct statx status;
+
+    *part = (struct file_part){.fd = -1};
+    if (statx(fd, path, AT_EMPTY_PATH, STATX_BASIC_STATS | STATX_BTIME, &status) != 0)
+        return errno;
+    part->born_ns = (status.stx_mask & STATX_BTIME) != 0 ? ns_of(status.stx_btime) : 0;
+    /* A device can have another number after a reboot, so that is left out. */
+    part->id = crc64_sum(status.stx_ino, &part->born_ns, sizeof part->born_ns);
+    part->size = status.stx_size;
+    part->modified_ns = ns_of(status.stx_mtime);
+    part->changed_ns = ns_of(status.stx_ctime);
+    part->attributes = (struct walrus_attributes){status.stx_mode & DEFFILEMODE, status.stx_uid, status.stx_gid};
+    return S_ISREG(status.stx_mode) ? 0 : S_ISDIR(status.stx_mode) ? EISDIR : ENODEV;
+}
+
+bool file_part_open(struct file_part *part)
+{
+    struct file_part now;
+
+    if (part->fd < 0 && part->reader.error == 0) {
+        part->fd = open(part->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+        if (part->fd < 0)
+            part->reader.error = errno == ENOENT ? ESTALE : errno;
+        else if (file_part_stat(&now, part->fd, "") != 0 || now.id != part->id)
+            part->reader.error = ESTALE;
+        else
+            file_reader_init(&part->reader, part->fd, part->size);
+    }
+    return part->reader.error == 0;
+}
+
+void file_part_close(struct file_part *part)
+{
+    file_reader_free(&part->reader);
+    if (part->fd >= 0)
+        close(part->fd);
+}
+
+/* Many logs share a directory, so the last listing is kept. A change within one tick would not alter the time. */
+int file_list(const char *directory, struct buffer *names)
+{
+    static struct {
+        struct stat status;
+        struct buffer names;
+    } last;
+    struct stat status;
+
+    if (stat(directory, &status) != 0)
+        return errno;
+    if (status.st_ino != last.status.st_ino || status.st_dev != last.status.st_dev ||
+        memcmp(&status.st_ctim, &last.status.st_ctim, sizeof status.st_ctim) != 0) {
+        DIR *stream = opendir(directory);
+
+        if (stream == nullptr)
+            return errno;
+        last.status = status.st_ctim.tv_sec + 1 < time(nullptr) ? status : (struct stat){};
+        buffer_clear(&last.names);
+        for (const struct dirent *entry; (entry = readdir(stream)) != nullptr;) {
+            buffer_append(&last.names, &entry->d_type, 1);
+            buffer_append(&last.names, entry->d_name, strlen(entry->d_name) + 1);
+        }
+        closedir(stream);
+    }
+    buffer_append(names, last.names.bytes, last.names.length);
+    return last.names.failed || names->failed ? ENOMEM : 0;
+}
+
+/* ---- finding the parts ---- */
+
+struct look {
+    struct file_log *log;
+    struct file_parts *parts;
+    char real[PATH_MAX]; /* where a link at the log's path points, or "" */
+    bool is_wide;        /* it includes strangers */
+};
+
+static struct file_part *find_id(const struct file_parts *parts, uint64_t id)
+{
+    for (size_t i = 0; i < parts->count; i++) {
+        if (parts->items[i].id == id)
+            return &parts->items[i];
+    }
+    return nullptr;
+}
+
+/* With `fd`, the path is only for messages. */
+static void add_part(struct file_parts *parts, int fd, const char *path, enum part_role role, bool has_rotated_name)
+{
+    struct file_part part;
+    const int error = file_part_stat(&part, fd, fd == AT_FDCWD ? path : "");
+
+    if (error == ENOENT && role == PART_ROTATED && faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) != 0)
+        parts->error = ESTALE;
+    if (error != 0 && error != ENOENT && role == PART_LIVE)
+        parts->error = error;
+    if (error != 0 || find_id(parts, part.id) != nullptr)
+        return;
+    if (!ARRAY_RESERVE(&parts->items, &parts->capacity, parts->count + 1) || (part.path = strdup(path)) == nullptr) {
+        parts->error = ENOMEM;
+        return;
+    }
+    part.role = role;
+    part.has_rotated_name = has_rotated_name;
+    if (fd != AT_FDCWD && (part.fd = fcntl(fd, F_DUPFD_CLOEXEC, 0)) < 0)
+        parts->error = errno;
+    else if (fd != AT_FDCWD)
+        file_reader_init(&part.reader, part.fd, part.size);
+    parts->items[parts->count++] = part;
+}
+
+bool file_log_has(const struct file_log *log, const char *path)
+{
+    return name_extends(log->path, path) || (log->place.shape != 0 && name_shape(path) == log->place.shape);
+}
+
+static bool may_be_rotation(const struct look *look, const char *name)
+{
+    char unpacked[NAME_MAX + 1];
+
+    (void)snprintf(unpacked, sizeof unpacked, "%.*s", (int)name_unpacked_bytes(name), name);
+    return walrus_name_is_rotation(look->log->path, unpacked) ||
+           (look->real[0] != '\0' &&
+            (walrus_name_is_rotation(look->real, unpacked) || name_shape(basename(look->real)) == name_shape(name)));
+}
+
+/* `directory` ends with a slash. With `below`, it also looks at the directories in it, such as logrotate's olddir. */
+static void add_directory(struct look *look, const char *directory, size_t directory_bytes,
+                          bool below) // NOLINT(misc-no-recursion)
+{
+    const struct file_log *log = look->log;
+    const bool is_link = look->real[0] != '\0';
+    const char *own = basename(log->path);
+    struct buffer names = {};
+    char path[PATH_MAX + NAME_MAX + 2];
+
+    (void)snprintf(path, sizeof path, "%.*s", (int)directory_bytes, directory);
+    const int error = file_list(path, &names);
+    if (error != 0 && error != ENOENT && error != ENOTDIR && error != EACCES)
+        look->parts->error = error;
+    for (size_t at = 0; error == 0 && at < names.length; at += strlen(names.chars + at + 1) + 2) {
+        const char *name = names.chars + at + 1;
+        const size_t bytes = strlen(name);
+
+        if (!look->is_wide && !is_link && strncmp(name, own, strcspn(own, ".")) != 0)
+            continue;
+        if (name_unpacked_bytes(name) != bytes && strcmp(name + bytes - 3, ".gz") != 0)
+            continue;
+        memcpy(path + directory_bytes, name, bytes + 1);
+        if (file_log_has(log, path) || (is_link && name_extends(look->real, path)))
+            add_part(look->parts, AT_FDCWD, path, PART_ROTATED, true);
+        else if (look->is_wide && names.chars[at] != DT_DIR)
+            add_part(look->parts, AT_FDCWD, path, PART_STRANGER, may_be_rotation(look, name));
+        else if (below && name[0] != '.')
+            add_directory(look, strcat(path, "/"), directory_bytes + bytes + 1, false); // NOLINT(*.strcpy)
+    }
+    buffer_free(&names);
+}
+
+static int compare_numbers(uint64_t left, uint64_t right)
+{
+    return (left > right) - (left < right);
+}
+
+/* Files with equal times go by their names: dates rise, while logrotate's short numbers fall. */
+static int compare_parts(const void *a, const void *b)
+{
+    const struct file_part *left = a;
+    const struct file_part *right = b;
+    const char *number = left->path + name_next_number(left->path, 0) + 1;
+    int order = compare_numbers(left->role == PART_LIVE, right->role == PART_LIVE);
+
+    order = order != 0 ? order : compare_numbers(left->number - 1, right->number - 1);
+    order = order != 0 ? order : compare_numbers(left->modified_ns, right->modified_ns);
+    return order != 0 ? order : strverscmp(left->path, right->path) * (strspn(number, "0123456789") < 4 ? -1 : 1);
+}
+
+static void sort_parts(struct file_parts *parts)
+{
+    if (parts->count > 1)
+        qsort(parts->items, parts->count, sizeof *parts->items, compare_parts);
+}
+
+/* The live file is measured first. So whatever was written to an older part before its lines is counted too. */
+static void find_parts(struct look *look)
+{
+    const struct file_log *log = look->log;
+    char *real = look->real;
+    struct stat status;
+
+    add_part(look->parts, AT_FDCWD, log->path, PART_LIVE, false);
+    if (lstat(log->path, &status) != 0 || !S_ISLNK(status.st_mode) || realpath(log->path, real) == nullptr)
+        real[0] = '\0';
+    add_directory(look, log->path, (size_t)(basename(log->path) - log->path), look->is_wide);
+    if (real[0] != '\0')
+        add_directory(look, real, (size_t)(basename(real) - real), false);
+    if (log->place.directory[0] != '\0')
+        add_directory(look, log->place.directory, strlen(log->place.directory), false);
+    for (unsigned i = 0; i < log->held_count; i++)
+        add_part(look->parts, log->held[i].fd, log->path, PART_HELD, false);
+    sort_parts(look->parts);
+}
+
+/* ---- giving the marks to the parts ---- */
+
+static bool is_free(const struct file_part *part)
+{
+    return part->number == 0 && !part->is_twin;
+}
+
+static enum file_fit compare(struct file_part *part, struct file_mark *mark, uint64_t lines)
+{
+    /* logrotate keeps a new file private for an instant, so an empty one is never opened. */
+    if (mark->first_bytes == 0 || part->size == 0)
+        return mark->first_bytes == 0 ? FILE_FITS : FILE_DIFFERS;
+    return file_part_open(part) ? file_find_mark(&part->reader, mark, lines) : FILE_DIFFERS;
+}
+
+/* gzip has not removed its input yet, or copytruncate has not truncated the live file yet. */
+static bool is_twin(const struct file_parts *parts, struct file_part *part, uint64_t floor_ns)
+{
+    struct file_part *live = &parts->items[parts->count - 1];
+    const size_t bytes = name_unpacked_bytes(part->path);
+    struct file_mark end = {};
+
+    for (const struct file_part *other = parts->items; part->path[bytes] != '\0' && other <= live; other++) {
+        if (other->role != PART_HELD && strlen(other->path) == bytes && memcmp(other->path, part->path, bytes) == 0 &&
+            other->modified_ns <= part->modified_ns)
+            return true;
+    }
+    if (live->role != PART_LIVE || part->size == 0 || part->modified_ns <= floor_ns ||
+        part->modified_ns <= live->born_ns || !file_part_open(part) ||
+        file_mark_start(&part->reader, &end, true) != FILE_IS_TEXT || compare(live, &end, 0) != FILE_FITS)
+        return false;
+    file_mark_end(&part->reader, &end, true);
+    return compare(live, &end, 0) == FILE_FITS;
+}
+
+/* The ways in which a part can have a mark's file, in the order in which they are tried. */
+enum match : uint8_t {
+    MATCH_RENAMED,
+    MATCH_COPIED,    /* by gzip or copytruncate */
+    MATCH_OVERTAKEN, /* likewise, but we have read lines that were written to the original afterwards */
+    MATCH_LIVE,      /* also with another inode, as after rsync or a restore, if enough bytes agree */
+    MATCH_HELD,
+    MATCH_OLD, /* an archive that was last modified before the floor */
+    MATCH_COUNT
+};
+
+static bool may_match(const struct look *look, enum match match, const struct file_part *part,
+                      const struct file_mark *mark)
+{
+    const bool is_new = part->modified_ns > look->log->place.floor_ns;
+
+    /* The mark of a file without a line has only its id. Among the strangers, an archive is not a log of its own. */
+    if (mark->first_bytes == 0 && part->id != mark->id)
+        return match == MATCH_OLD && is_new && part->has_rotated_name &&
+               part->path[name_unpacked_bytes(part->path)] != '\0';
+    switch (match) {
+    case MATCH_RENAMED:
+        return part->id == mark->id && part->role < PART_HELD;
+    case MATCH_COPIED:
+        return part->has_rotated_name && is_new;
+    case MATCH_OVERTAKEN:
+        return part->has_rotated_name && is_new && find_id(look->parts, mark->id) != nullptr;
+    case MATCH_LIVE:
+        return part->role == PART_LIVE &&
+               (part->id == mark->id || (mark->done_bytes == 0 && mark->offset - mark->start >= FILE_SUM_BYTES));
+    case MATCH_HELD:
+        return part->id == mark->id;
+    default:
+        return part->has_rotated_name && !is_new;
+    }
+}
+
+static void match_mark(const struct look *look, enum match match, unsigned index)
+{
+    const struct file_place *place = &look->log->place;
+    const struct file_parts *parts = look->parts;
+
+    for (size_t i = 0; i < parts->count; i++) {
+        if (parts->items[i].number == index + 1)
+            return;
+    }
+    for (size_t i = 0; i < parts->count; i++) {
+        struct file_part *part =
+            &parts->items[match == MATCH_OLD && place->marks[index].first_bytes > 0 ? parts->count - 1 - i : i];
+        struct file_mark mark = place->marks[index];
+
+        if (!is_free(part) || !may_match(look, match, part, &mark))
+            continue;
+        /* This spares us from unpacking each archive at each look. */
+        const bool is_done = match == MATCH_RENAMED && mark.done_bytes == part->size && part->size > 0;
+        const enum file_fit fit =
+            is_done ? FILE_FITS : compare(part, &mark, index == place->active ? place->uncounted : 0);
+
+        if (fit != (match == MATCH_OVERTAKEN ? FILE_IS_SHORT : FILE_FITS))
+            continue;
+        if (match == MATCH_OVERTAKEN && file_mark_start(&part->reader, &mark, true) == FILE_IS_TEXT)
+            file_mark_end(&part->reader, &mark, true);
+        mark.id = part->id;
+        part->mark = mark;
+        part->number = index + 1;
+        return;
+    }
+}
+
+/* Returns true if the file of an unfinished mark may lie among the strangers. */
+static bool match_marks(struct look *look)
+{
+    const struct file_place *place = &look->log->place;
+    struct file_parts *parts = look->parts;
+    unsigned found = 0;
+    unsigned in_sight = 0;
+
+    for (enum match match = 0; match < MATCH_COUNT; match++) {
+        for (unsigned i = 0; i < place->count; i++)
+            match_mark(look, match, i);
+        for (struct file_part *part = parts->items; match == MATCH_RENAMED && part < parts->items + parts->count;
+             part++)
+            part->is_twin = part->has_rotated_name && is_free(part) && is_twin(parts, part, place->floor_ns);
+    }
+    for (const struct file_part *part = parts->items; part < parts->items + parts->count; part++) {
+        found |= 1U << part->number;
+        in_sight |= part->role != PART_HELD ? 1U << part->number : 0;
+        /* A file that may not be read is reported later. Any other failure would make a mark look lost. */
+        if (part->reader.error != 0 && part->reader.error != EBADMSG &&
+            (part->reader.error != EACCES || part->role == PART_LIVE))
+            parts->error = part->reader.error;
+    }
+    bool needs_more = false;
+    for (unsigned i = 0; i < place->count; i++) {
+        needs_more |= place->marks[i].done_bytes == 0 && (in_sight & 2U << i) == 0;
+        if (place->marks[i].done_bytes == 0 && place->marks[i].first_bytes > 0 && (found & 2U << i) == 0)
+            parts->lost = &place->marks[i];
+    }
+    parts->has_lost_all = place->count > 0 && found < 2;
+    return needs_more;
+}
+
+/* ---- the whole ---- */
+
+void file_parts_free(struct file_parts *parts)
+{
+    for (struct file_part *part = parts->items; parts->count > 0; part++, parts->count--) {
+        file_part_close(part);
+        free(part->path);
+    }
+    free(parts->items);
+    *parts = (struct file_parts){};
+}
+
+static bool look_once(struct look *look, bool is_wide)
+{
+    file_parts_free(look->parts);
+    look->is_wide = is_wide;
+    find_parts(look);
+    return look->parts->error == 0 && match_marks(look) && look->parts->error == 0;
+}
+
+/* A mark that is found under a rotated name shows what the log's other rotations are called. Sums up the result. */
+static uint64_t learn_shape(struct file_place *place, const struct file_parts *parts)
+{
+    uint64_t sum = 1;
+
+    for (const struct file_part *part = parts->items; part < parts->items + parts->count; part++) {
+        if (part->role == PART_STRANGER && part->number == 0)
+            continue;
+        if (part->role == PART_STRANGER && part->has_rotated_name)
+            place->shape = name_shape(part->path);
+        sum += crc64_sum(part->id, (uint8_t[]){part->role, part->is_twin, (uint8_t)part->number}, 3);
+    }
+    return sum;
+}
+
+/* A rotation is many steps, and so is a look. So any news counts only once two looks in a row have the same result. */
+void file_log_look(struct file_log *log, struct file_parts *parts)
+{
+    struct look look = {log, parts};
+
+    for (unsigned i = 0; i < LOOKS_MAX; i++) {
+        if (look_once(&look, false))
+            (void)look_once(&look, true);
+        if (parts->error == ESTALE)
+            continue;
+        const uint64_t before = log->look_sum;
+        log->look_sum = learn_shape(&log->place, parts);
+        sort_parts(parts);
+        if (parts->error != 0 || log->look_sum == before)
+            return;
+    }
+    parts->error = ESTALE;
+}

@@ -1,0 +1,92 @@
+/*
+ * file_log.h - a plain log: the file that has its path now, and the files into which it was rotated.
+ *
+ * file_log_look() finds these *parts*, and gives each mark of the place to the part that has its bytes. It changes
+ * nothing but the log's shape, so a look that has met a rotation halfway is simply repeated. docs/internals/copy.md has
+ * the rules.
+ */
+#ifndef WALRUS_TOOLS_FILE_LOG_H
+#define WALRUS_TOOLS_FILE_LOG_H
+
+#include "tools/copy/file_reader.h"
+
+constexpr unsigned FILE_HELD_MAX = 4;
+
+struct file_log {
+    struct file_place place;
+    /* Files that stay open, so that they can be read to their end after a deletion or a move to anywhere. */
+    struct held_file {
+        bool is_live;
+        int fd;
+    } held[FILE_HELD_MAX];
+    unsigned held_count;
+    uint64_t look_sum;    /* of the last look's result */
+    uint64_t told_sum;    /* of the parts that could not be read at the last visit */
+    uint64_t looked_scan; /* the last scan before that visit */
+    uint64_t waits_ms;    /* since when a half line holds up the next part, or 0 */
+    bool has_half_line;   /* at the end of a part that the writer has left */
+
+    /* From the scans. */
+    struct file_mark first_end; /* where the file ended when the first scan found it */
+    uint64_t scan_sum;          /* of the names, sizes and times that may belong to the log */
+    uint64_t last_scan_sum;
+    uint64_t changed_scan;
+    uint64_t packed_ns;    /* when PATH.gz was modified, or 0 */
+    unsigned argument;     /* that has found it */
+    bool is_early;         /* the first scan has found it */
+    bool has_named_parts;  /* an argument also matches a rotated file */
+    bool has_told_of_twin; /* another file would share its topic */
+    char *path;            /* absolute */
+};
+
+enum part_role : uint8_t {
+    PART_ROTATED,
+    PART_STRANGER, /* its name does not make it a part, but it may have a mark's bytes */
+    PART_HELD,     /* it was deleted, or moved out of sight */
+    PART_LIVE,     /* it has the log's path */
+};
+
+struct file_part {
+    char *path;
+    uint64_t id; /* as in a mark */
+    uint64_t size;
+    uint64_t born_ns; /* 0: unknown */
+    uint64_t modified_ns;
+    uint64_t changed_ns;
+    struct walrus_attributes attributes;
+    enum part_role role;
+    bool has_rotated_name;
+    bool is_twin;    /* another part has all its lines: it is a copy or an archive whose original is still there */
+    unsigned number; /* 1 and up for a part with a mark, in the order of the place */
+    struct file_mark mark;
+    int fd; /* -1 until it is needed */
+    struct file_reader reader;
+};
+
+/* Zero it. */
+struct file_parts {
+    struct file_part *items; /* in the order in which their lines were written */
+    size_t count, capacity;
+    const struct file_mark *lost; /* a mark of the place whose file is gone, although it may have had more lines */
+    bool has_lost_all;            /* no file of any mark is left */
+    int error;                    /* an errno; ESTALE if a file has changed under the look */
+};
+
+/* Reads what is known of a regular file: the one at `path`, or with "" the open one. Returns 0 or an errno. */
+int file_part_stat(struct file_part *part, int fd, const char *path);
+
+/* Prepares part->reader. Returns false if that has an error. */
+bool file_part_open(struct file_part *part);
+void file_part_close(struct file_part *part);
+
+/* Adds the directory's names to the buffer, each as its d_type, its bytes and a NUL. Returns 0 or an errno. */
+int file_list(const char *directory, struct buffer *names);
+
+void file_log_look(struct file_log *log, struct file_parts *parts);
+
+/* Whether the file at `path` is a part of this log by its name. */
+bool file_log_has(const struct file_log *log, const char *path);
+
+void file_parts_free(struct file_parts *parts);
+
+#endif
