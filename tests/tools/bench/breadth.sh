@@ -8,7 +8,7 @@ few=(--runs=1 --lines=2000 --dir="$tmp/bench" --json)
 
 expect 0 "$WALRUS" bench breadth "${few[@]}"
 json '{row["interface"] for row in o} == {"mount", "daemon", "direct", "url", "remote", "cluster"}'
-json 'all(row["walrus_kb" if row["row"] == "copy-bytes" else "walrus_ms"] > 0 and row["ratio"] > 0 for row in o)'
+json 'all(row["walrus_kb" if row["row"] in ("copy-bytes", "copy-files-memory") else "walrus_ms"] > 0 and row["ratio"] > 0 for row in o)'
 "$WALRUS" bench breadth --help | tr -s ' \n' ' ' >"$tmp/help"
 json "all(row['row'] in open('$tmp/help').read() for row in o)"
 

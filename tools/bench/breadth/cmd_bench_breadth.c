@@ -196,7 +196,7 @@ static int run_row(struct breadth *breadth, const struct breadth_row *row, enum 
     double ratio = bench_median(ratios, breadth->runs, &low, &high);
     double ours = bench_median(ours_ms, breadth->runs, NULL, NULL);
     double theirs = bench_median(theirs_ms, breadth->runs, NULL, NULL);
-    const bool is_size = row->sizes != NULL;
+    const bool is_size = row->sizes != NULL && !row->has_own_times;
     const char *unit = is_size ? "kB" : "ms";
     if (breadth->bench.cli->json)
         out_json(&std_out, json_pack("{s:s, s:s, s:s, s:i, s:f, s:f, s:f, s:f, s:f}", "row", row->name, "interface",
@@ -408,7 +408,9 @@ const struct command cmd_bench_breadth = {
            "pipe, grep, grep-merge, cat-many, tail-many, grep-many, topic-ls, follow and command. The row get sends "
            "pipelined GETs to the port.\n\n"
            "copy-backlog, copy-bytes and copy-follow copy from a mount to a server (url). The backlog has a fifth of "
-           "--lines. copy-bytes counts all traffic on loopback, so it needs an idle machine.\n\n"
+           "--lines. copy-bytes counts all traffic on loopback, so it needs an idle machine. copy-files-backlog and "
+           "copy-files-follow do the same for a plain file. copy-files-idle and copy-files-memory measure a copy that "
+           "follows one idle file for each 1,000 lines.\n\n"
            "tail-f (on a terminal), follow and copy-follow pass 20 lines one at a time. Into a pipe, tail-f-pipe "
            "passes one line right after another, and tail-f-quiet one after a quiet second. "
            "command starts the program 20 times.",

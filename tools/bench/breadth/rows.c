@@ -62,6 +62,11 @@ const char breadth_functions[] =
     "backlog() { machine; perl -ne 'syswrite STDOUT, $_ or die $!' log >>$T.mnt/$T;"
     " walrus -D $T.mnt compress $T; }\n"
     "copy() { walrus -D $T.mnt copy --to $WALRUS_DATA_DIR $T; }\n"
+    "copy_files() { exec walrus copy --files --to $WALRUS_DATA_DIR \"$@\"; }\n"
+    /* A follower of $N / 1000 files that has sent all their lines, and its processor time in microseconds. */
+    "idle() { copy_files -f --into $T many & PIDS+=\" $!\"; until [ \"$(walrus cat $T | wc -l)\" = $((N / 10)) ];"
+    " do kill -0 $!; sleep 0.1; done; sleep 3; }\n"
+    "used_us() { cat /proc/$1/task/*/schedstat | awk '{ ns += $1 } END { printf \"%d\", ns / 1000 }'; }\n"
     "on_loopback() { awk -F '[: ]+' '/ lo:/ { print $3 }' /proc/net/dev; }\n"
     /* Both ends of rsyslog get large batches, and neither syncs. */
     "syslog() { mkdir $T.$1; echo \"global(workDirectory=\\\"$PWD/$T.$1\\\" maxMessageSize=\\\"64k\\\""
@@ -152,6 +157,19 @@ const struct breadth_row breadth_rows[] = {
      " PIDS+=\" $!\"; exec 4< <(exec walrus tail -f $T); PIDS+=\" $!\"; exec 5< <(exec tail -f plain/$T);"
      " PIDS+=\" $!\"; read -ru 4; read -ru 5; exec 6>>$T.mnt/$T 7>>plain/$T; pass 6 4; pass 7 5",
      "repeat 20 pass 6 4", "repeat 20 pass 7 5", "stored plain/$T"},
+    {"copy-files-backlog", 1U << VIA_URL, "rsyslog with imfile and RELP", "cp log $T; sync $T; relp_hub",
+     "(copy_files $T)", "relp", "stored log; [ $(wc -l <$T.arrived) = $n ]"},
+    {"copy-files-follow", 1U << VIA_URL, "tail -f on a file",
+     "echo first | tee plain/$T >$T; (copy_files $T); copy_files -f $T & PIDS+=\" $!\"; exec 4< <(exec walrus tail -f "
+     "$T);"
+     " PIDS+=\" $!\"; exec 5< <(exec tail -f plain/$T); PIDS+=\" $!\"; read -ru 4; read -ru 5; exec 6>>$T 7>>plain/$T;"
+     " pass 6 4; pass 7 5",
+     "repeat 20 pass 6 4", "repeat 20 pass 7 5", "stored plain/$T"},
+    {"copy-files-idle", 1U << VIA_URL, "1% of a core", "idle",
+     "us=$(used_us $!); sleep $((N / 100000)).1; us=$(($(used_us $!) - us + 1))", ":", ":", "$us $((N / 10 + 1000))",
+     true},
+    {"copy-files-memory", 1U << VIA_URL, "30 MiB", "idle", "kb=$(awk '/^VmHWM/ { print $2 }' /proc/$!/status)", ":",
+     ":", "$((kb * 1024)) $((30 << 20))"},
     {"command", COMMANDS, "Redis: redis-cli", "walrus produce $T <<<line; redis rpush $T line",
      "repeat 20 walrus tail -n 1 $T", "repeat 20 redis lindex $T -1", NULL},
     {"get", PORTS, "Redis LPOP",

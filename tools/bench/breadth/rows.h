@@ -17,8 +17,9 @@ struct breadth_row {
     const char *before;  /* not timed; may be NULL */
     const char *ours;
     const char *theirs;
-    const char *check; /* that the work was done; NULL: both commands print the same */
-    const char *sizes; /* if not NULL, two words with bytes, which the row compares instead of the times */
+    const char *check;  /* that the work was done; NULL: both commands print the same */
+    const char *sizes;  /* if not NULL, two words with bytes, which the row compares instead of the times */
+    bool has_own_times; /* those words are microseconds instead */
 };
 
 extern const struct breadth_row breadth_rows[];
