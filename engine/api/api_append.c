@@ -262,7 +262,8 @@ static enum walrus_code check_numbered(const struct walrus_log *log, const struc
 }
 
 /* The metadata of all entries, with the producer's field in the first. End it with free(). NULL without memory. */
-static struct walrus_slice *metadata_with_producer(const struct walrus_numbered_batch *batch, bool keeps_marks)
+static struct walrus_slice *metadata_with_producer(const struct walrus_numbered_batch *batch, size_t entry_count,
+                                                   bool keeps_marks)
 {
     struct walrus_slice first = batch->metadata ? batch->metadata[0] : NO_METADATA;
     size_t list_bytes = batch->entry_count * sizeof(struct walrus_slice);
@@ -277,7 +278,7 @@ static struct walrus_slice *metadata_with_producer(const struct walrus_numbered_
     if (!keeps_marks)
         remove_marks(list, batch->entry_count);
     first = list[0];
-    metadata_put_producer(&batch->producer, (uint32_t)batch->entry_count, bytes);
+    metadata_put_producer(&batch->producer, (uint32_t)entry_count, bytes);
     if (first.length > 0)
         memcpy(bytes + METADATA_PRODUCER_BYTES, first.data, first.length);
     list[0] = (struct walrus_slice){bytes, METADATA_PRODUCER_BYTES + first.length};
@@ -292,17 +293,23 @@ enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_nu
         return error_set(error, WALRUS_E_INVALID, 0, "the argument 'batch' is NULL");
     struct room_wanted wanted = {.flags = flags};
     const unsigned redriven = log_steers_jobs(topic->log) ? WALRUS_REDRIVEN : 0;
-    enum walrus_code code = api_check_flags(flags, WALRUS_DURABLE | WALRUS_KEEP_REPEATS | redriven, error);
+    const unsigned lines = !batch->metadata && log_has_level(topic->log, 8) ? WALRUS_LINES : 0;
+    enum walrus_code code = api_check_flags(flags, WALRUS_DURABLE | WALRUS_KEEP_REPEATS | redriven | lines, error);
     if (code == WALRUS_OK)
         code = check_numbered(topic->log, batch, &wanted.bytes, error);
     if (code != WALRUS_OK)
         return code;
-    struct walrus_slice *metadata = metadata_with_producer(batch, (flags & WALRUS_REDRIVEN) != 0);
+    size_t entry_count = batch->entry_count;
+    for (size_t i = 0; (flags & WALRUS_LINES) && i < batch->entry_count; i++)
+        entry_count += count_delimiters(batch->entries[i].data, batch->entries[i].length, '\n');
+    if ((code = check_count(topic->log, entry_count, error)) != WALRUS_OK)
+        return code;
+    struct walrus_slice *metadata = metadata_with_producer(batch, entry_count, (flags & WALRUS_REDRIVEN) != 0);
     const bool is_letter = (flags & (WALRUS_REDRIVEN | WALRUS_KEEP_REPEATS)) != 0;
     flags &= ~(WALRUS_REDRIVEN | WALRUS_KEEP_REPEATS);
     if (!metadata)
         return error_system(error, -ENOMEM, "append to '%s'", topic->name);
-    struct producer_turn turn = {batch->producer, (uint32_t)batch->entry_count, is_letter};
+    struct producer_turn turn = {batch->producer, (uint32_t)entry_count, is_letter};
     struct walrus_pending got = {0}, *later = pending ? &got : NULL;
     struct walrus_error own;
     flags |= pending ? APPEND_DEFERRED : 0;

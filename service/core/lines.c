@@ -2,8 +2,6 @@
 
 #include <stdlib.h>
 
-#include <walrus/walrus_lines.h>
-
 #include "service/core/backend.h"
 
 static size_t count_lines(const struct walrus_slice *slices, size_t slice_count)
@@ -20,34 +18,63 @@ uint64_t mutation_entry_count(const struct mutation *mutation)
     return has_lines ? count_lines(mutation->slices, mutation->count) : mutation->count;
 }
 
-static enum walrus_code append(struct service_topic *topic, const struct walrus_slice *slices, size_t count,
-                               unsigned flags, struct walrus_pending *pending, struct walrus_receipt *receipt,
-                               struct walrus_error *error)
+/* A version that does not know WALRUS_LINES and a level that lacks it both refuse at once, and store nothing. */
+static bool may_lack_lines(enum walrus_code code)
 {
-    return pending != nullptr ? service_append_start(topic, slices, count, flags, pending, receipt, error)
-                              : service_append_with_metadata(topic, slices, nullptr, count, flags, receipt, error);
+    return code == WALRUS_E_INVALID || code == WALRUS_E_VERSION;
+}
+
+/* Returns a slice for each line, or NULL without memory. End it with free(). */
+static struct walrus_slice *split_lines(const struct walrus_slice *slices, size_t slice_count, size_t *count)
+{
+    struct walrus_slice *entries = calloc(count_lines(slices, slice_count) + 1, sizeof *entries);
+    *count = 0;
+    for (size_t i = 0; entries != nullptr && i < slice_count; i++) {
+        struct splitter splitter = splitter_of(slices[i].data, slices[i].length, '\n');
+        const char *start = splitter.at;
+        for (const char *end; (end = splitter_next(&splitter)) != nullptr; start = end + 1)
+            entries[(*count)++] = (struct walrus_slice){start, (size_t)(end - start)};
+        entries[(*count)++] = (struct walrus_slice){start, (size_t)(splitter.end - start)};
+    }
+    return entries;
 }
 
 enum walrus_code service_append_lines(struct service_topic *topic, const struct walrus_slice *slices,
                                       size_t slice_count, unsigned flags, struct walrus_pending *pending,
                                       struct walrus_receipt *receipt, struct walrus_error *error)
 {
-    enum walrus_code code = append(topic, slices, slice_count, flags | WALRUS_LINES, pending, receipt, error);
-    /* A version that does not know the flag and a level that lacks it both refuse at once, and store nothing. */
-    if (code != WALRUS_E_INVALID && code != WALRUS_E_VERSION)
+    enum walrus_code code =
+        service_append_start(topic, slices, slice_count, flags | WALRUS_LINES, pending, receipt, error);
+    if (!may_lack_lines(code))
         return code;
-    struct walrus_slice *entries = calloc(count_lines(slices, slice_count) + 1, sizeof *entries);
+    size_t count;
+    struct walrus_slice *entries = split_lines(slices, slice_count, &count);
     if (entries == nullptr)
         return service_fail_memory(error, "append");
-    size_t count = 0;
-    for (size_t i = 0; i < slice_count; i++) {
-        struct splitter splitter = splitter_of(slices[i].data, slices[i].length, '\n');
-        const char *start = splitter.at;
-        for (const char *end; (end = splitter_next(&splitter)) != nullptr; start = end + 1)
-            entries[count++] = (struct walrus_slice){start, (size_t)(end - start)};
-        entries[count++] = (struct walrus_slice){start, (size_t)(splitter.end - start)};
-    }
-    code = append(topic, entries, count, flags, pending, receipt, error);
+    code = service_append_start(topic, entries, count, flags, pending, receipt, error);
+    free(entries);
+    return code;
+}
+
+static enum walrus_code start_and_complete(struct service_batch *batch, struct walrus_error *error)
+{
+    const enum walrus_code code = service_batch_start(batch, error);
+    return code == WALRUS_OK ? service_batch_complete(batch, error) : code;
+}
+
+enum walrus_code service_batch_append(struct service_batch *batch, struct walrus_error *error)
+{
+    enum walrus_code code = start_and_complete(batch, error);
+    if ((batch->flags & WALRUS_LINES) == 0 || !may_lack_lines(code))
+        return code;
+    struct service_batch single = *batch;
+    struct walrus_slice *entries = split_lines(batch->entries, batch->count, &single.count);
+    if (entries == nullptr)
+        return service_fail_memory(error, "append");
+    single.entries = entries;
+    single.flags &= ~WALRUS_LINES;
+    code = start_and_complete(&single, error);
+    batch->receipt = single.receipt;
     free(entries);
     return code;
 }

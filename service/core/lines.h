@@ -2,18 +2,24 @@
 #ifndef WALRUS_SERVICE_LINES_H
 #define WALRUS_SERVICE_LINES_H
 
+#include <walrus/walrus_lines.h>
+
+#include "service/core/broker.h"
 #include "service/core/mutation.h"
 
 /* Less text is better appended line by line: it gains no time, and damage then costs fewer entries. */
 constexpr size_t LINES_BYTES_MIN = 1024;
 
 /*
- * As service_append_start(), but each slice is one or more entries, as with WALRUS_LINES. Without `pending` it waits
- * for the outcome. A daemon of 0.3.0, and a cluster below level 8, get the lines as single entries.
+ * As service_append_start(), but each slice is one or more entries, as with WALRUS_LINES.
+ * A daemon of 0.3.0, and a cluster below level 8, get the lines as single entries.
  */
 [[nodiscard]] enum walrus_code service_append_lines(struct service_topic *topic, const struct walrus_slice *slices,
                                                     size_t slice_count, unsigned flags, struct walrus_pending *pending,
                                                     struct walrus_receipt *receipt, struct walrus_error *error);
+
+/* Starts and completes the batch. Its flags may have WALRUS_LINES, which then works as in the call above. */
+[[nodiscard]] enum walrus_code service_batch_append(struct service_batch *batch, struct walrus_error *error);
 
 /* The number of entries of a MUTATION_APPEND. Any other kind gives its count. */
 uint64_t mutation_entry_count(const struct mutation *mutation);

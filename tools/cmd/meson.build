@@ -20,7 +20,6 @@ tool_sources += files(
   'commands.c',
   'complete.c',
   'produce_append.c',
-  'produce_doubt.c',
   'produce_input.c',
   'produce_route.c',
   'produce_wait.c',

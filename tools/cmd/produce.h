@@ -2,6 +2,7 @@
 #ifndef WALRUS_TOOLS_PRODUCE_H
 #define WALRUS_TOOLS_PRODUCE_H
 
+#include "service/core/broker.h"
 #include "tools/cli/pipe_input.h"
 #include "tools/cli/progress.h"
 #include "tools/cmd/produce_route.h"
@@ -30,8 +31,8 @@ struct produce {
     uint64_t topic_id; /* of the topic that was opened last; 0: none was, or it is partitioned */
     bool is_partitioned;
     struct produce_route route;
-    uint64_t ends[PARTITIONS_MAX]; /* that each partition has had since the open; WALRUS_NOWHERE: not asked yet */
-    int patience_ms;               /* before that */
+    struct service_producer producer; /* each append has an epoch of its own; 0: there is no id yet */
+    int patience_ms;                  /* without input, before the log is let go */
     uint64_t opened_ns;
     bool has_checked_retention;
     bool was_served; /* by a daemon, which may be started anew */

@@ -10,7 +10,6 @@
 #include "service/core/request.h"
 #include "tools/cli/time_options.h"
 #include "tools/cmd/produce.h"
-#include "tools/cmd/produce_doubt.h"
 
 #define IDLE_MS 200        /* without input, and then the log is free */
 #define OWN_NS 1000000000u /* at a time, of a log that a daemon served before */
@@ -67,8 +66,6 @@ int produce_open_topic(struct produce *produce)
         status = cli_fail(cli, &error, NULL);
     if (status == CLI_OK)
         note_holder(produce);
-    for (size_t i = 0; i < PARTITIONS_MAX; i++)
-        produce->ends[i] = WALRUS_NOWHERE;
     produce->is_partitioned = produce->set.found.is_directory;
     produce->was_served = produce->was_served || (status == CLI_OK && service_is_remote(produce->log));
     produce->opened_ns = monotonic_ns();
@@ -122,51 +119,38 @@ static int outlive_daemon(struct produce *produce, const struct walrus_error *er
 }
 
 /*
- * As outlive_daemon(), after a failed append. A daemon that has received it may have stored it before it crashed, and
- * `*is_stored` then says so. A unique topic leaves out a repeat by itself.
+ * As outlive_daemon(), after a failed append. A daemon that has received it may have stored it before it crashed. The
+ * topic then recognizes the repeat by the producer's epoch, or by its ids, but another topic cannot.
  */
-static int outlive_append(struct produce *produce, uint32_t partition, const struct walrus_slice *entries, size_t count,
-                          const struct walrus_error *error, bool *is_stored)
+static int outlive_append(struct produce *produce, size_t count, const struct walrus_error *error)
 {
-    const bool is_in_doubt =
-        service_is_cut_off(produce->log) && !service_lost_request(produce->log, error) && !produce->set.is_unique;
+    const bool is_in_doubt = service_is_cut_off(produce->log) && !service_lost_request(produce->log, error);
     const uint64_t topic_id = produce->topic_id;
-    uint64_t sequence = produce->ends[partition];
-    enum append_fate fate = APPEND_IS_UNKNOWN;
-    int status = outlive_daemon(produce, error);
+    const int status = outlive_daemon(produce, error);
 
-    *is_stored = false;
-    if (!is_in_doubt)
-        return status;
-    if (status == CLI_OK && produce->topic_id == topic_id &&
-        topic_set_write(&produce->set, partition, &(struct walrus_error){0}) == WALRUS_OK)
-        fate = produce_doubt_resolve(produce->set.topics[partition], entries, count, &sequence);
-    *is_stored = fate == APPEND_IS_STORED;
-    produce->receipts[0].sequence = sequence;
-    if (fate == APPEND_IS_LOST)
+    if (!is_in_doubt || (status == CLI_OK && produce->topic_id == topic_id))
         return status;
     progress_hide(&produce->progress);
     cli_note(produce->cli, "the daemon ended during the append of %zu %s after the first %" PRIu64 "; %s", count,
              noun_for(count, "entry", "entries"), produce->entries,
-             *is_stored         ? "the topic has that append"
-             : status == CLI_OK ? "it is repeated, and may then be stored twice"
-                                : "it may or may not be stored");
+             status == CLI_OK ? "it is repeated in the new topic, and the old one may have it too"
+                              : "it may or may not be stored");
     return status;
 }
 
-/* Learns where outlive_append() would have to look. Only a daemon can crash without this process. */
+/* Gives the next append a number of its own, which its repeats keep. */
+static enum walrus_code number_append(struct service_producer *producer, struct walrus_error *error)
+{
+    producer->epoch = producer->epoch % INT32_MAX + 1;
+    return producer->epoch == 1 ? service_producer_id(&producer->id, error) : WALRUS_OK;
+}
+
 static enum walrus_code prepare_append(struct produce *produce, uint32_t partition, struct walrus_error *error)
 {
-    struct walrus_topic_info info = {0};
     enum walrus_code code = topic_set_write(&produce->set, partition, error);
 
     if (code == WALRUS_OK && produce->waits)
         code = produce_wait_prepare(&produce->wait, &produce->set, partition, &produce->wait_queue, error);
-    if (code != WALRUS_OK || produce->ends[partition] != WALRUS_NOWHERE || !service_is_remote(produce->log))
-        return code;
-    code = service_topic_info(produce->set.topics[partition], &info, error);
-    if (code == WALRUS_OK)
-        produce->ends[partition] = info.next_sequence;
     return code;
 }
 
@@ -193,14 +177,22 @@ static enum walrus_code submit(struct produce *produce, struct service_topic *to
     const bool is_far_call = produce->waits && service_lookups_wait(produce->log);
     unsigned flags = produce->sync == PRODUCE_SYNC_EACH || is_far_call ? WALRUS_DURABLE : 0;
 
-    if (!produce->set.is_unique && metadata == NULL) {
-        const struct walrus_slice text = as_text(produce, entries, count);
+    if (!produce->set.is_unique) {
+        const struct walrus_slice text = metadata == NULL ? as_text(produce, entries, count) : (struct walrus_slice){};
+        const bool is_text = text.length >= LINES_BYTES_MIN;
+        /* Only a daemon can crash without this process. */
+        struct service_batch batch = {topic,
+                                      is_text ? &text : entries,
+                                      metadata,
+                                      is_text ? 1 : count,
+                                      is_text ? flags | WALRUS_LINES : flags,
+                                      service_is_remote(produce->log),
+                                      produce->producer};
+        const enum walrus_code code = service_batch_append(&batch, error);
 
-        if (text.length >= LINES_BYTES_MIN)
-            return service_append_lines(topic, &text, 1, flags, nullptr, produce->receipts, error);
+        produce->receipts[0] = batch.receipt;
+        return code;
     }
-    if (!produce->set.is_unique)
-        return service_append_with_metadata(topic, entries, metadata, count, flags, produce->receipts, error);
     for (size_t i = 0; i < count; i++)
         produce->listed[i] = (struct service_batch_entry){topic, entries[i].data, entries[i].length};
     return service_append_topics_with_metadata(produce->log, produce->listed, metadata, count, flags, produce->receipts,
@@ -236,10 +228,12 @@ static int append_to(struct produce *produce, uint32_t partition, const struct w
 {
     struct walrus_error error = {0};
     int status = CLI_OK;
+    bool is_repeat = false;
 
     for (size_t i = 0; status == CLI_OK && i < count;) {
-        bool is_stored = true;
-
+        if (!is_repeat && number_append(&produce->producer, &error) != WALRUS_OK)
+            return produce_fail(produce, &error);
+        is_repeat = true;
         if (prepare_append(produce, partition, &error) != WALRUS_OK) {
             status = outlive_daemon(produce, &error);
             continue;
@@ -249,14 +243,12 @@ static int append_to(struct produce *produce, uint32_t partition, const struct w
         enum walrus_code code = submit(produce, produce->set.topics[partition], entries + i,
                                        metadata != NULL ? metadata + i : NULL, step, &error);
 
-        if (code != WALRUS_OK)
-            status = outlive_append(produce, partition, entries + i, step, &error, &is_stored);
-        if (!is_stored)
+        if (code != WALRUS_OK) {
+            status = outlive_append(produce, step, &error);
             continue;
+        }
+        is_repeat = false;
         count_appended(produce, partition, entries + i, step);
-        if (!produce->set.is_unique && produce->receipts[0].sequence != WALRUS_REPEATED &&
-            produce->receipts[0].sequence != WALRUS_NOWHERE)
-            produce->ends[partition] = produce->receipts[0].sequence + step;
         i += step;
         /* Partitions take a batch out of order, so input that is saved halfway through has all of it. */
         if (!produce->is_partitioned)

@@ -103,7 +103,7 @@ enum walrus_code topic_append_some(struct walrus_topic *topic, const struct walr
                                    unsigned flags, struct walrus_pending *pending, struct walrus_receipt *receipt,
                                    struct walrus_error *error)
 {
-    if (entry_count > 1)
+    if (entry_count > 1 || (flags & WALRUS_LINES))
         return topic_append_batch(topic, entries, metadata, entry_count, terms, flags, pending, receipt, error);
     return topic_append_on_terms(topic, entries[0], metadata ? metadata[0] : NO_METADATA, terms, flags, pending,
                                  receipt, error);

@@ -31,7 +31,8 @@ enum walrus_code batch_part_cut_lines(struct batch_part *part, unsigned flags, s
         return code;
     for (size_t i = 0; i < part->entry_count; i++) {
         for (struct walrus_slice rest = part->entries[i];;) {
-            const size_t length = part->has_runs ? line_run_first_bytes(rest) : first_line_bytes(rest);
+            const bool may_be_run = part->has_runs && (count > 0 || !part->metadata);
+            const size_t length = may_be_run ? line_run_first_bytes(rest) : first_line_bytes(rest);
             if (!ARRAY_RESERVE(&part->cut, &capacity, count + 1))
                 return error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
             part->cut[count++] = (struct walrus_slice){rest.data, length};
@@ -39,6 +40,14 @@ enum walrus_code batch_part_cut_lines(struct batch_part *part, unsigned flags, s
                 break;
             rest = (struct walrus_slice){(const uint8_t *)rest.data + length + 1, rest.length - length - 1};
         }
+    }
+    /* The only metadata is a producer's numbers, which belong to the first line. A run has none. */
+    if (part->metadata) {
+        if (!ARRAY_RESERVE(&part->cut, &capacity, 2 * count))
+            return error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
+        memset(part->cut + count, 0, count * sizeof *part->cut);
+        part->cut[count] = part->metadata[0];
+        part->metadata = part->cut + count;
     }
     part->entries = part->cut;
     part->entry_count = count;

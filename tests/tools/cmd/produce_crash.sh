@@ -27,12 +27,23 @@ crash_at() {
 
 seq 20 | sed 'p;p;p' >lines
 crash_at fdatasync stored
-grep -q "the topic has that append" said || fail "the append was not found: $(<said)"
+expect "what it says after a crash that it has outlived" "" "$(grep 'daemon ended' said)"
 same "order" lines mnt/stored
 crash_at pwritev,pwrite64,pwritev2 lost lines
 same "order" lines mnt/lost
 "$WALRUS" topic create parts --partitions 2 >/dev/null
 crash_at fdatasync parts
+
+# Four writers add the same line, so the topic's content cannot tell whose append the crash has lost.
+yes same | head -n 60 >same
+daemon=$(serving_process)
+strace -f -p "$daemon" -o /dev/null -e trace=pwritev,pwrite64,pwritev2 -e inject=pwritev,pwrite64,pwritev2:signal=KILL:when=30 2>tracer &
+tracer=$!
+eventually grep -q attached tracer
+printf '%s\n' same same same same | xargs -n 1 -P 4 "$WALRUS" produce --each equal || fail "four writers"
+eventually process_has_exited "$daemon" || kill "$tracer"
+wait "$tracer"
+expect "equal lines of four writers" 240 "$(wc -l <mnt/equal)"
 
 # exits CODE MESSAGE TOPIC [ARGUMENT...]
 exits() {
