@@ -44,7 +44,7 @@ int main(void)
 {
     static const struct request_host host;
     static struct uring_group group;
-    int status = uring_group_start(&group, &host, NULL);
+    int status = uring_group_start(&group, &host);
     if (status != 0) {
         printf("skipped: no FUSE-over-io_uring here: %s\n", strerror(status));
         return 77;

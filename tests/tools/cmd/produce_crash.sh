@@ -35,7 +35,7 @@ same "order" lines mnt/lost
 crash_at fdatasync parts
 
 # Four writers add the same line, so the topic's content cannot tell whose append the crash has lost.
-yes same | head -n 60 >same
+yes equal | head -n 60 >same
 daemon=$(serving_process)
 strace -f -p "$daemon" -o /dev/null -e trace=pwritev,pwrite64,pwritev2 -e inject=pwritev,pwrite64,pwritev2:signal=KILL:when=30 2>tracer &
 tracer=$!
