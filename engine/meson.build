@@ -55,6 +55,7 @@ api_sources = files(
   'api/api_log.c',
   'api/api_metadata.c',
   'api/api_names.c',
+  'api/api_nonblock.c',
   'api/api_once.c',
   'api/api_calls.c',
   'api/api_options.c',

@@ -13,21 +13,22 @@
 
 /* The comments give the two words of the key, and then the numbers and the text. */
 enum note_kind {
-    NOTE_PRODUCER = 1, /* topic, producer: epoch, use, time, and three numbers for each batch */
-    NOTE_REPLAY,       /* topic: the sequence from which the notes may lack batches and ids */
-    NOTE_OFFSET,       /* group, topic: generation, the cursor's sequence, the offset; the text */
-    NOTE_OFFSET_TWIN,  /* likewise; a commit writes the one of the two that does not count */
-    NOTE_GROUP_USED,   /* group: the time */
-    NOTE_RESERVATION,  /* two hashes of the name: the time, the lease */
-    NOTE_FENCE,        /* the highest epoch of a coordinator */
-    NOTE_BROKER,       /* node: the time, the lease, its epoch as the coordinator or 0; the address */
-    NOTE_MEMBERS,      /* index of a piece: the size and the checksum of the whole; the piece */
-    NOTE_REVOCATION,   /* the name's checksum, its rank among the names with that checksum: 0; the name */
-    NOTE_IDS,          /* topic, chunk: the base of its times, the topic's end; the ids */
-    NOTE_WORKERS,      /* group, topic: 0 */
-    NOTE_FAILURES,     /* group, topic: 0; the runs of jobs that were no success */
-    NOTE_COPY = 14,    /* topic: its creation time, the version, the start, the end, the floor; the place */
-    NOTE_ERA = 15,     /* topic, the stored time at which an era begins: the clock's time, the sequence */
+    NOTE_PRODUCER = 1,  /* topic, producer: epoch, use, time, and three numbers for each batch */
+    NOTE_REPLAY,        /* topic: the sequence from which the notes may lack batches and ids */
+    NOTE_OFFSET,        /* group, topic: generation, the cursor's sequence, the offset; the text */
+    NOTE_OFFSET_TWIN,   /* likewise; a commit writes the one of the two that does not count */
+    NOTE_GROUP_USED,    /* group: the time */
+    NOTE_RESERVATION,   /* two hashes of the name: the time, the lease */
+    NOTE_FENCE,         /* the highest epoch of a coordinator */
+    NOTE_BROKER,        /* node: the time, the lease, its epoch as the coordinator or 0; the address */
+    NOTE_MEMBERS,       /* index of a piece: the size and the checksum of the whole; the piece */
+    NOTE_REVOCATION,    /* the name's checksum, its rank among the names with that checksum: 0; the name */
+    NOTE_IDS,           /* topic, chunk: the base of its times, the topic's end; the ids */
+    NOTE_WORKERS,       /* group, topic: 0 */
+    NOTE_FAILURES,      /* group, topic: 0; the runs of jobs that were no success */
+    NOTE_COPY = 14,     /* topic: its creation time, the version, the start, the end, the floor; the place */
+    NOTE_ERA = 15,      /* topic, the stored time at which an era begins: the clock's time, the sequence */
+    NOTE_NONBLOCK = 16, /* group, topic: the first sequence, the time, the process; the program */
 };
 
 struct note_key {

@@ -22,7 +22,6 @@
 #include "service/core/apply_cursor.h"
 #include "service/core/copy.h"
 #include "service/core/holders.h"
-#include "service/core/last_consumers.h"
 #include "service/core/lines.h"
 #include "service/core/refusals.h"
 
@@ -396,7 +395,6 @@ static enum walrus_code change_node(struct walrus_log *log, const struct mutatio
 
 static void forget_deleted(struct service *service, uint64_t topic_id, const char *group)
 {
-    last_consumers_forget(service->last_consumers, topic_id, group);
     /* A replica that restarts cannot open these handles again, so no replica keeps them. */
     if (!service->backend->applies_inline)
         holders_close_deleted(service->holders, topic_id, group);
@@ -552,8 +550,6 @@ static enum walrus_code execute_and_tidy(struct service *service, struct mutatio
         return code;
     if (mutation->kind == MUTATION_GROUP_DELETE)
         forget_deleted(service, 0, mutation->name);
-    else if (mutation->kind == MUTATION_CURSOR_DELETE)
-        last_consumers_forget(service->last_consumers, mutation->topic->id, mutation->name);
     return WALRUS_OK;
 }
 

@@ -8,10 +8,10 @@
 #include <string.h>
 
 #include <walrus/walrus_calls.h>
+#include <walrus/walrus_nonblock.h>
 
 #include "service/base/say.h"
 #include "service/core/holders.h"
-#include "service/core/last_consumers.h"
 #include "service/core/operation.h"
 #include "service/core/result_list.h"
 
@@ -302,7 +302,7 @@ enum walrus_code apply_to_cursor(struct service *service, const struct mutation 
     /* The user has decided where the group goes on, so a reader with O_NONBLOCK no longer matters. */
     if (code == WALRUS_OK && (mutation->kind == MUTATION_CURSOR_SET || mutation->kind == MUTATION_CURSOR_MOVE) &&
         holders_enter(service->holders, mutation->holder, &holder, nullptr) == WALRUS_OK) {
-        last_consumers_forget(service->last_consumers, holder.topic_id, holder.group);
+        walrus_nonblock_forget(service->log, holder.topic_id, holder.group);
         holders_leave(service->holders);
     }
     return code;

@@ -131,7 +131,6 @@ struct service {
     _Atomic uint64_t session;
     _Atomic uint64_t last_holder_number;
     struct holder_table *holders;
-    struct last_consumers *last_consumers;
     _Atomic uint64_t move_count;    /* of the changes after which a topic may have another name */
     _Atomic unsigned heard_classes; /* of all listeners together */
     pthread_mutex_t listen_mutex;   /* held to change listeners, and to call them unless the back end is inline */

@@ -15,6 +15,7 @@
 #include <walrus/walrus_era.h>
 #include <walrus/walrus_group_topics.h>
 #include <walrus/walrus_metadata.h>
+#include <walrus/walrus_nonblock.h>
 
 #include "service/base/clock.h"
 #include "service/base/disk_space.h"
@@ -23,7 +24,6 @@
 #include "service/core/outcomes.h"
 #include "service/core/frames.h"
 #include "service/core/holders.h"
-#include "service/core/last_consumers.h"
 #include "service/core/refusals.h"
 #include "service/core/waiting_jobs.h"
 
@@ -419,7 +419,10 @@ static int report_cursor(const struct walrus_cursor_info *cursor, void *context)
     find_held_job(walk->topic, report);
     (void)walrus_group_find(walk->service->log, cursor->group, NULL, &settings, NULL);
     report->is_paused = settings.is_paused;
-    walk->report.last_consumer = last_consumers_get(walk->service->last_consumers, walk->topic_id, cursor->group);
+    const struct walrus_nonblock_reader last = walrus_nonblock_find(walk->service->log, walk->topic_id, cursor->group);
+    report->last_consumer = (struct service_last_consumer){"", last.pid, last.time_ns, last.first_sequence};
+    static_assert(sizeof last.program == SERVICE_PROGRAM_MAX);
+    memcpy(report->last_consumer.program, last.program, sizeof last.program);
     walk->ended = walk->query->visit(&walk->report, walk->query->context) != 0;
     return walk->ended;
 }

@@ -11,7 +11,6 @@ service_sources += files(
   'frames.c',
   'handover.c',
   'holders.c',
-  'last_consumers.c',
   'lines.c',
   'local.c',
   'mutation_codec.c',

@@ -510,7 +510,7 @@ enum walrus_code service_cursor_missed(struct service_cursor *cursor, uint64_t *
 
 #define SERVICE_PROGRAM_MAX 64 /* bytes of a program's name, with its NUL */
 
-/* The last process that consumed by reading a topic file with O_NONBLOCK. All zero: none since the log was opened. */
+/* The last process that consumed by reading a topic file with O_NONBLOCK. All zero: none since the last move. */
 struct service_last_consumer {
     char program[SERVICE_PROGRAM_MAX]; /* empty if unknown; not escaped */
     uint32_t pid;
@@ -519,8 +519,8 @@ struct service_last_consumer {
 };
 
 /*
- * Remembers `consumer` for the topic and group (NULL: "default"), in this process's memory. Takes one short mutex and
- * never waits for I/O. Without memory the note is dropped. A remote service does not pass it on.
+ * Stores `consumer` for the topic and group (NULL: "default"), as walrus_nonblock.h says. It may wait for a sync.
+ * A remote service does not pass it on.
  */
 void service_note_consumer(struct service_topic *topic, const char *group,
                            const struct service_last_consumer *consumer);

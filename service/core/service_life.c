@@ -6,9 +6,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <walrus/walrus_nonblock.h>
+
 #include "service/base/gate.h"
 #include "service/core/holders.h"
-#include "service/core/last_consumers.h"
 #include "service/core/points.h"
 #include "service/core/rows.h"
 #include "service/core/name_watch.h"
@@ -21,7 +22,6 @@ static void free_service(struct service *service)
         free(node);
     }
     holders_destroy(service->holders);
-    last_consumers_destroy(service->last_consumers);
     if (service->directory_fd >= 0)
         close(service->directory_fd);
     gate_destroy(service->gate);
@@ -43,10 +43,9 @@ enum walrus_code service_create(const struct service_backend *backend, void *own
     atomic_init(&made->session, session);
     pthread_mutex_init(&made->listen_mutex, NULL);
     made->holders = holders_create();
-    made->last_consumers = last_consumers_create();
     made->gate = gate_create();
     made->points = points_create();
-    if (made->gate == NULL || made->points == NULL || made->holders == NULL || made->last_consumers == NULL) {
+    if (made->gate == NULL || made->points == NULL || made->holders == NULL) {
         free_service(made);
         return service_fail_memory(error, "open the log");
     }
@@ -87,10 +86,12 @@ void service_resume(struct service *service)
 void service_note_consumer(struct service_topic *topic, const char *group, const struct service_last_consumer *consumer)
 {
     struct service *service = topic->service;
+    struct walrus_nonblock_reader reader = {"", consumer->pid, consumer->time_ns, consumer->first_sequence};
+    memcpy(reader.program, consumer->program, sizeof reader.program);
     if (service->backend->note_consumer != NULL)
         service->backend->note_consumer(topic, group, consumer);
-    else
-        last_consumers_set(service->last_consumers, topic->id, group != NULL ? group : "default", consumer);
+    else if (service->log != nullptr)
+        walrus_nonblock_note(service->log, topic->id, group != NULL ? group : "default", &reader);
 }
 
 /* ---- listeners --------------------------------------------------------------------------------------------------- */

@@ -35,7 +35,7 @@ FIELD_PAUSED = 27
 FIELD_GROUP_KIND = 33
 NOTE_TYPES = {1: "producer", 2: "replay", 3: "offset", 4: "offset twin", 5: "group used", 6: "reservation", 7: "fence",
               8: "broker", 9: "members", 10: "revocation", 11: "ids", 12: "workers", 13: "failures",
-              14: "copy", 15: "era"}
+              14: "copy", 15: "era", 16: "nonblock"}
 NOTE_IDS, ID_BYTES = 11, 20
 FRAME_HEADER, FRAME_MAX, RANGE_HEADER, BLOT = 32, 1 << 17, 16, b"\xff" * 32
 TOPIC_CREATED, TOPIC_DELETED, TOPIC_TRIMMED, GROUP_CREATED, GROUP_DELETED, GROUP_CHANGED = 1, 2, 16, 9, 10, 11

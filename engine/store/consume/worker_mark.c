@@ -31,5 +31,9 @@ bool worker_mark_is_set(const struct group_cursor *cursor)
 
 bool worker_mark_clear(const struct group_cursor *cursor)
 {
-    return is_of_default_group(cursor) && notes_remove(&cursor->topic->log->notes, key_of(cursor));
+    struct notes *notes = &cursor->topic->log->notes;
+    if (!is_of_default_group(cursor))
+        return false;
+    const bool had_reader = notes_remove(notes, (struct note_key){NOTE_NONBLOCK, cursor->group->id, cursor->topic->id});
+    return notes_remove(notes, key_of(cursor)) || had_reader;
 }

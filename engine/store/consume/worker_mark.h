@@ -12,7 +12,7 @@ void worker_mark_set(const struct group_cursor *cursor, bool may_wait);
 
 bool worker_mark_is_set(const struct group_cursor *cursor);
 
-/* Does no I/O. The next sync of the notes makes it durable. Returns whether there was a mark. */
+/* Also forgets a reader of walrus_nonblock.h. Does no I/O. Returns whether the notes need a sync. */
 bool worker_mark_clear(const struct group_cursor *cursor);
 
 #endif

@@ -54,6 +54,14 @@ for topic in back on; do
     seq 3 4 >>"$MNT/$topic"
     look $topic >/dev/null
     echo 5 >>"$MNT/$topic"
+done
+seq 2 >>"$MNT/removed"
+look removed >/dev/null
+eventually walrus cursor rm removed
+expect "after the reader's cursor was deleted" "1 2" "$(work removed)"
+crash
+start
+for topic in back on; do
     refused "dd has consumed jobs" walrus consume $topic -- true
     refused "cursor set $topic 0 " walrus consume $topic -- true
     refused "to go on without them, set it to 4" walrus consume -g default $topic -- true
@@ -61,6 +69,8 @@ for topic in back on; do
     refused "Device or resource busy" open_work $topic
 done
 walrus cursor set back 0
+crash
+start
 expect "after going back" "1 2 3 4 5" "$(work back)"
 echo 4 >"$MNT/.cursor/on"
 expect "after going on" 5 "$(work on)"
