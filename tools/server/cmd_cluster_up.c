@@ -1,4 +1,5 @@
 /* walrus cluster up and down - nodes with their mounts on this machine, for trying out and testing. */
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -104,6 +105,22 @@ static int prepare_key(struct up *up, bool is_new)
     return status;
 }
 
+/* Nodes cannot share a port, so each adds its index to that of the option `metrics`. The caller frees the result. */
+static char *with_own_metrics_port(const char *argument, unsigned index)
+{
+    const char *option = strstr(argument, "metrics=");
+    const char *end = option != nullptr ? strchrnul(option, ',') : argument;
+    const char *digits = end;
+    char *own;
+
+    while (digits > argument && isdigit((unsigned char)digits[-1]))
+        digits--;
+    if (digits == end || (digits[-1] != ':' && digits[-1] != '='))
+        return strdup(argument);
+    const unsigned long port = strtoul(digits, nullptr, 10) + index;
+    return asprintf(&own, "%.*s%lu%s", (int)(digits - argument), argument, port, end) >= 0 ? own : nullptr;
+}
+
 /*
  * In a new cluster node 1 is the founder and the others join it. Later each node names all others, so that a node
  * whose data was deleted never founds a second cluster.
@@ -135,15 +152,21 @@ static int start_node(struct up *up, unsigned index, bool is_new)
         argv[count++] = "--cluster-key";
         argv[count++] = up->key_path;
     }
-    memcpy(argv + count, up->cli->arguments + 1, extra * sizeof *argv);
+    bool has_memory = true;
+    for (unsigned i = 0; i < extra; i++) {
+        argv[count + i] = with_own_metrics_port(up->cli->arguments[1 + i], index);
+        has_memory = has_memory && argv[count + i] != nullptr;
+    }
 
     struct stat log;
     up->log_start[index] = stat(node->log_file, &log) == 0 ? log.st_size : 0;
-    pid_t child = local_node_start(node, argv);
+    pid_t child = has_memory ? local_node_start(node, argv) : -1;
     int status = child > 0 ? CLI_OK
                            : cli_error(up->cli, CLI_IO, "cannot start node %u with its messages in '%s': %s", node->id,
                                        node->log_file, strerror(errno));
     up->started[index] = child > 0 ? child : 0;
+    for (unsigned i = 0; i < extra; i++)
+        free(argv[count + i]);
     free(argv);
     return status;
 }
@@ -373,7 +396,8 @@ const struct command cmd_cluster_up = {
            " and a credential with all rights, DIR/" CREDENTIAL_NAME ".\v"
            "The nodes use free ports on 127.0.0.1, which are saved in DIR/ports. They admit the users that the mounts "
            "admit, and clients with a credential. "
-           "Options after -- go to `walrus serve` for each node that is started; they are not saved. One machine gives "
+           "Options after -- go to `walrus serve` for each node that is started; they are not saved. With "
+           "-o metrics=HOST:PORT, node N serves its status page on PORT + N - 1. One machine gives "
            "no protection against losing that machine, so use this for trying out and testing.\n"
            "--json prints one object per node: node, pid, data_dir, mount, client_port, raft_port.",
     .options = up_options,

@@ -6,7 +6,7 @@
 setup
 cd "$WORK" || exit 99
 dir="it's a,cluster"
-trap '{ "$WALRUS" cluster down "$dir"; "$WALRUS" cluster down other; } >/dev/null 2>&1; cleanup' EXIT
+trap '{ "$WALRUS" cluster down "$dir"; "$WALRUS" cluster down other; "$WALRUS" cluster down pages; } >/dev/null 2>&1; cleanup' EXIT
 
 up() { "$WALRUS" cluster up "$@" "$dir" -- --election-timeout=500ms; }
 pids() { up --json | jq .pid | xargs; }
@@ -55,7 +55,7 @@ expect "a second down" 0 "$(code_of cluster down "$dir")"
 refused "No such file" tee -a "$dir/mnt1/orders" <<<late
 
 mkdir -p "$dir/mnt2" && echo stray >"$dir/mnt2/orders"
-refused "mnt2: it is not empty" up
+refused "mnt2: the mount would hide" up
 rm "$dir/mnt2/orders"
 up >/dev/null || fail "resume"
 expect "ports" "$ports" "$(cat "$dir/ports")"
@@ -77,6 +77,16 @@ grep -q "was removed" said || fail "no reason: $(cat said)"
 rm -r "$dir/data1"
 up >/dev/null || fail "up after the removal"
 expect "entries on the replaced node" "hello again" "$(xargs <"$dir/mnt1/orders")"
+
+# Each node serves its own status page. The port is free, because the first cluster has only 20000 and above.
+if "$WALRUSFS" --help 2>&1 | grep -q 'metrics='; then
+    "$WALRUS" cluster up --nodes 2 pages -- -o metrics=127.0.0.1:19464,sync=each >/dev/null || fail "up with metrics"
+    for node in 1 2; do
+        expect "the page of node $node" $node \
+            "$(curl -s "http://127.0.0.1:$((19463 + node))/status.json" | jq '.nodes[] | select(.is_self).id')"
+    done
+    "$WALRUS" cluster down pages >/dev/null
+fi
 
 # A new cluster that cannot start leaves nothing running.
 mkdir other && cp "$dir/ports" other/
