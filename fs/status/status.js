@@ -5,6 +5,7 @@ const REFRESH_MS = 2000;
 const TIMEOUT_MS = 5000;
 const OLD_MS = 20000; // older figures get a notice
 const POINTS = 60;
+const NOTES_ON_A_PHONE = 3; // more would push the search out of sight
 const SVG = 'http://www.w3.org/2000/svg';
 const TONES = {working: 'good', behind: 'warn', paused: 'warn', 'no workers': 'bad', stuck: 'bad', failing: 'bad',
   damaged: 'bad', 'refuses appends': 'bad', 'many ids': 'warn', 'dead letters': 'warn', 'no worker yet': 'bad', silent: 'bad'};
@@ -156,7 +157,8 @@ function problemOfQueue(queue) {
   return problem(queue.condition, TONES[queue.condition], subject, sentence(queue.reason) + lag, queue.command);
 }
 
-function problemOfGroup({group, unread, command}) {
+function problemOfGroup({group, unread, paused, command}) {
+  if (paused) return problem('paused', 'warn', ['Group ', name(group)], 'is paused, so its first worker will get no job.', command);
   const others = unread.count - unread.rows.length;
   const topics = unread.rows.join(', ') + (others > 0 ? ` and ${others.toLocaleString()} more` : '');
   const reason = `has never had a worker${unread.count > 0 ? `, and no group reads ${topics}` : ''}. ` +
@@ -168,10 +170,17 @@ function showAttention(status) {
   const log = status.log;
   const kinds = log ? [[log.topics.attention, problemOfTopic], [log.queues.attention, problemOfQueue],
     [log.unused_groups, problemOfGroup]] : [];
-  const list = [...problemsOfDaemon(status), ...kinds.flatMap(([{rows}, describe]) => rows.map(describe))];
-  const leftOut = kinds.reduce((sum, [{count: all, rows}]) => sum + all - rows.length, 0);
-  const total = list.length + leftOut;
+  const isWarning = (note) => note.firstChild.classList.contains('warn');
+  const known = [...problemsOfDaemon(status), ...kinds.flatMap(([{rows}, describe]) => rows.map(describe))]
+      .sort((a, b) => isWarning(a) - isWarning(b));
+  const total = known.length + kinds.reduce((sum, [{count: all, rows}]) => sum + all - rows.length, 0);
+  const list = wantsAllNotes || !matchMedia('(max-width: 40rem)').matches ? known : known.slice(0, NOTES_ON_A_PHONE);
+  const leftOut = total - list.length;
+  const before = new Set($('#attention ul').children);
   updateList($('#attention ul'), list, true);
+  // The button is about to go, so the keyboard continues at the first note that it has added.
+  if (wantsAllNotes && document.activeElement === $('#all-notes'))
+    [...$('#attention ul').children].find((note) => !before.has(note))?.querySelector('[tabindex]')?.focus();
   setText('#all-notes', `Show ${leftOut.toLocaleString()} more`);
   $('#all-notes').hidden = leftOut === 0 || wantsAllNotes;
   setText('#attention .more', leftOut > 0 && wantsAllNotes ? `And ${leftOut.toLocaleString()} more. Search to find them.` : '');
@@ -210,7 +219,8 @@ function queueRow(queue, time) {
   const key = JSON.stringify([queue.topic, queue.group]);
   return keyed('tr', key,
       cell(name(queue.topic), ' ', element('small', '', name(queue.group))),
-      cell(badge(queue.condition, TONES[queue.condition])),
+      cell(badge(queue.condition, TONES[queue.condition]),
+          element('small', 'reason', queue.condition === 'limited' ? sentence(queue.reason) : '')),
       wideNumber(['Kafka', 'copy'].includes(queue.kind) ? queue.kind : `${queue.busy_workers} of ${queue.workers}`),
       number(count(queue.lag)),
       element('td', 'wide', chart(track(`lag ${key}`, time, queue.lag, false))),
@@ -319,7 +329,12 @@ async function refresh() {
   show(status);
 }
 
-$('#find').addEventListener('input', refresh);
+// The address keeps the search, for a reload or a bookmark.
+$('#find').value = new URLSearchParams(location.hash.slice(1)).get('find') ?? '';
+$('#find').addEventListener('input', ({target: {value: find}}) => {
+  history.replaceState(null, '', find ? `#${new URLSearchParams({find})}` : location.pathname);
+  refresh();
+});
 $('#all-notes').addEventListener('click', () => {
   wantsAllNotes = true;
   refresh();

@@ -161,7 +161,7 @@ struct status_report *status_report_read(struct service *log, const atomic_bool 
         topic_reports_visit(log, &report->names, add_topic, report, &error) != WALRUS_OK) {
         report->has_left_out = true;
     }
-    unused_groups_end(&report->unused);
+    unused_groups_end(&report->unused, log);
     qsort(report->topics, report->topic_count, sizeof *report->topics, compare_topics);
     if (report->queue_count > 0) {
         qsort(report->queues, report->queue_count, sizeof *report->queues, compare_queues);
@@ -266,6 +266,16 @@ static const char *match_at(const char *name, const struct status_query *query)
 
 enum match { MATCH_NONE, MATCH_PART, MATCH_LAST_COMPONENT, MATCH_WHOLE };
 
+/* Whether the wanted text is a path that ends with the name, as mnt/orders does with orders. */
+static bool is_path_of(const char *name, const struct status_query *query)
+{
+    const size_t length = strlen(name);
+    const size_t wanted_length = strlen(query->wanted);
+
+    return wanted_length > length && query->wanted[wanted_length - length - 1] == '/' &&
+           strcmp(query->wanted + wanted_length - length, name) == 0;
+}
+
 static enum match match_of(const char *name, const struct status_query *query)
 {
     enum match best = MATCH_NONE;
@@ -281,7 +291,7 @@ static enum match match_of(const char *name, const struct status_query *query)
         }
         best = end != NULL ? MATCH_PART : best;
     }
-    return best;
+    return is_path_of(name, query) ? MATCH_LAST_COMPONENT : best;
 }
 
 /* ---- lists ---- */
@@ -455,20 +465,25 @@ static json_t *unused_groups_json(const struct status_report *report, const stru
 
     for (size_t i = 0; i < count_unused_groups(report); i++) {
         const char *group = report->unused.items[i].name;
+        const bool is_paused = report->unused.items[i].is_paused;
         struct buffer command = {0};
 
         if (!has_room(&unused)) {
             continue;
         }
         buffer_printf(&command, "%s", query->program);
-        if (topic != NULL) {
+        if (is_paused) {
+            buffer_printf(&command, " group resume");
+            advice_add_operand(&command, group);
+        } else if (topic != NULL) {
             advice_add_job_list(&command, " -n 10", group, topic->name);
         } else {
             buffer_printf(&command,
                           json_array_size(json_object_get(unread, "rows")) > 0 ? " topic ls -l" : " group ls");
         }
-        json_array_append_new(unused.rows, json_pack("{s:o, s:O, s:o}", "group", json_name(group), "unread", unread,
-                                                     "command", json_of_buffer(&command)));
+        json_array_append_new(unused.rows,
+                              json_pack("{s:o, s:O, s:b, s:o}", "group", json_name(group), "unread", unread, "paused",
+                                        (int)is_paused, "command", json_of_buffer(&command)));
     }
     json_decref(unread);
     return list_json(&unused);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "service/base/array.h"
+#include "service/rules/group_rules.h"
 
 static int add_group(const struct walrus_group_info *info, void *context)
 {
@@ -44,13 +45,23 @@ void unused_groups_note(struct unused_groups *groups, const struct topic_report 
     }
 }
 
-void unused_groups_end(struct unused_groups *groups)
+static bool is_paused(struct service *log, const char *group)
+{
+    struct group_rules rules;
+
+    return service_group_get_rules(log, group, RULE_BIT(GROUP_PAUSED), &rules, READ_FRESH, nullptr) == WALRUS_OK &&
+           rules.is_paused;
+}
+
+void unused_groups_end(struct unused_groups *groups, struct service *log)
 {
     size_t kept = 0;
 
     for (size_t i = 0; i < groups->count; i++) {
-        if (!groups->items[i].has_cursor)
-            groups->items[kept++] = groups->items[i];
+        if (groups->items[i].has_cursor)
+            continue;
+        groups->items[i].is_paused = is_paused(log, groups->items[i].name);
+        groups->items[kept++] = groups->items[i];
     }
     groups->count = kept;
 }

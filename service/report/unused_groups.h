@@ -9,6 +9,7 @@ struct unused_groups {
     struct listed_group {
         char name[WALRUS_NAME_COMPONENT_MAX + 1];
         bool has_cursor;
+        bool is_paused; /* set by unused_groups_end() */
     } * items;
     size_t count;
     size_t capacity;
@@ -21,7 +22,7 @@ void unused_groups_begin(struct unused_groups *groups, struct service *log);
 void unused_groups_note(struct unused_groups *groups, const struct topic_report *topic);
 
 /* Keeps only those without a cursor. */
-void unused_groups_end(struct unused_groups *groups);
+void unused_groups_end(struct unused_groups *groups, struct service *log);
 
 void unused_groups_free(struct unused_groups *groups);
 

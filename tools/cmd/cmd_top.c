@@ -62,7 +62,7 @@ static void find_unused_groups(struct top *top)
         unused_groups_begin(&top->unused, top->look.log);
     for (size_t i = 0; i < top->now.topic_count; i++)
         unused_groups_note(&top->unused, &top->now.topics[i].report);
-    unused_groups_end(&top->unused);
+    unused_groups_end(&top->unused, top->look.log);
 }
 
 /* What cannot be had is said on the screen, beside the figures of the last time, and tried again. */
@@ -140,8 +140,9 @@ static void draw_conditions(const struct top *top)
         start = ",";
     }
     for (size_t i = 0; i < top->unused.count && text.length < (size_t)COLS; i++)
-        buffer_printf(&text, "%s%s %s", i == 0 && text.length > 0 ? "; " : "", i == 0 ? "no worker yet in group" : ",",
-                      top->unused.items[i].name);
+        buffer_printf(&text, "%s%s %s%s", i == 0 && text.length > 0 ? "; " : "",
+                      i == 0 ? "no worker yet in group" : ",", top->unused.items[i].name,
+                      top->unused.items[i].is_paused ? " (paused)" : "");
     if (text.length > 0)
         top_line(2, "%.*s", (int)text.length, text.chars);
     buffer_free(&text);

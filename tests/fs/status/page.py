@@ -13,7 +13,7 @@ from support.programs import WALRUS
 from viewer import Viewer
 
 MARKUP = "<img src=x onerror=\"document.title='ran'\"><b>  &amp;"
-TAB = 9
+TAB, ENTER = 9, 13
 
 
 class Page(Viewer, StagedTest):
@@ -42,7 +42,7 @@ class Page(Viewer, StagedTest):
         browser.press("Tab", TAB)
         self.fill("lonely", 2000)
         browser.await_text("#attention", "Lag: 2.0k")
-        self.assertEqual(browser.value("String(getSelection())"), f"walrus -D {self.log} job ls failed")
+        self.assertEqual(browser.value("String(getSelection())"), f"walrus -D {self.log} group describe default")
         self.assert_clean()
 
     def test_names_stay_text(self):
@@ -95,9 +95,30 @@ class Page(Viewer, StagedTest):
         self.add_lonely_queues(31)
         self.visit()
         self.browser.await_text("#all-notes", "Show 11 more")
-        self.browser.value("document.querySelector('#all-notes').click()")
+        self.browser.resize(360, 800)
+        self.browser.await_text("#all-notes", "Show 28 more")
+        self.assertLess(self.browser.value("document.querySelector('#find').getBoundingClientRect().bottom"), 1200)
+        self.browser.value("document.querySelector('#all-notes').focus()")
+        self.browser.press("\r", ENTER)
         self.assertEqual(len({note["command"] for note in self.await_notes(*["no workers"] * 31)}), 31)
         self.assertEqual(self.browser.text("#all-notes"), "")
+        self.assertTrue(self.browser.value("document.activeElement.matches('#attention li:nth-child(4) code')"))
+
+    def test_red_notes_come_before_yellow_ones(self):
+        self.stage()
+        self.visit()
+        self.browser.await_text("#health", "4 things need attention")
+        tones = self.browser.value("[...document.querySelectorAll('#attention .badge')].map((b) => b.classList[1])")
+        self.assertEqual(tones, sorted(tones))
+        self.assertEqual(set(tones), {"bad", "warn"})
+
+    def test_a_group_that_is_paused_before_its_first_worker(self):
+        self.succeed("group", "create", "mailers")
+        self.succeed("group", "pause", "mailers")
+        self.visit()
+        note, = self.await_notes("paused")
+        paste(note["command"], self.command)
+        self.await_notes("no worker yet")
 
     def test_the_search_prefers_the_whole_name_in_any_case(self):
         self.succeed("topic", "create", "Übung", "a-customer-7", *(f"customer-{number}" for number in range(1, 2001)))
@@ -108,6 +129,11 @@ class Page(Viewer, StagedTest):
         self.assertEqual(self.column("#topics", 0)[0], "customer-7")
         self.search("übung")
         self.await_column("#topics", 0, ["Übung"])
+        self.search("mnt/customer-70")
+        self.await_column("#topics", 0, ["customer-70"])
+        self.browser.value("window.isOld = true; location.reload()")
+        wait_until(lambda: self.browser.value("!window.isOld"), "the page has reloaded")
+        self.await_column("#topics", 0, ["customer-70"])
 
     def test_a_silent_daemon_is_named(self):
         self.visit()
