@@ -278,18 +278,20 @@ static bool may_match(const struct look *look, enum match match, const struct fi
                       const struct file_mark *mark)
 {
     const bool is_new = part->modified_ns > look->log->place.floor_ns;
+    const struct file_part *original = find_id(look->parts, mark->id);
 
-    /* The mark of a file without a line has only its id. Among the strangers, an archive is not a log of its own. */
-    if (mark->first_bytes == 0 && part->id != mark->id)
-        return match == MATCH_OLD && is_new && part->has_rotated_name &&
-               part->path[name_unpacked_bytes(part->path)] != '\0';
+    /* The mark of a file without a line has only its id. Once that file is out of sight, the next archive has it. */
+    if (mark->first_bytes == 0 && part != original)
+        return match == MATCH_COPIED && is_new && part->has_rotated_name &&
+               part->path[name_unpacked_bytes(part->path)] != '\0' &&
+               (original == nullptr || original->role == PART_HELD);
     switch (match) {
     case MATCH_RENAMED:
         return part->id == mark->id && part->role < PART_HELD;
     case MATCH_COPIED:
         return part->has_rotated_name && is_new;
     case MATCH_OVERTAKEN:
-        return part->has_rotated_name && is_new && find_id(look->parts, mark->id) != nullptr;
+        return part->has_rotated_name && is_new && original != nullptr;
     case MATCH_LIVE:
         return part->role == PART_LIVE &&
                (part->id == mark->id || (mark->done_bytes == 0 && mark->offset - mark->start >= FILE_SUM_BYTES));
@@ -310,8 +312,7 @@ static void match_mark(const struct look *look, enum match match, unsigned index
             return;
     }
     for (size_t i = 0; i < parts->count; i++) {
-        struct file_part *part =
-            &parts->items[match == MATCH_OLD && place->marks[index].first_bytes > 0 ? parts->count - 1 - i : i];
+        struct file_part *part = &parts->items[match == MATCH_OLD ? parts->count - 1 - i : i];
         struct file_mark mark = place->marks[index];
 
         if (!is_free(part) || !may_match(look, match, part, &mark))

@@ -145,6 +145,30 @@ copy --from-end 'end/*.log'
 has a.log half
 has b.log first
 
+# ---- a follower reads a deleted file to its end, but not also its archive
+begin held
+: >held/packed.log
+echo 1 >held/removed.log
+"$WALRUS" copy --files --follow --to hub --into held held 2>said & copier=$!
+trap 'kill -9 $copier 2>/dev/null; cleanup' EXIT
+# shellcheck disable=SC2317 # it is called by name
+arrived() { [ "$(hub cat "held/$1" 2>/dev/null | xargs)" = "$2" ]; }
+eventually hub topic info held/packed.log
+echo 2 >>held/removed.log
+eventually arrived removed.log "1 2"
+freeze $copier
+echo 3 | tee -a held/removed.log >>held/packed.log
+rm held/removed.log
+mv held/packed.log held/packed.log.1
+gzip held/packed.log.1
+echo 4 >held/packed.log
+kill -CONT $copier
+eventually arrived removed.log "1 2 3"
+eventually arrived packed.log "3 4"
+kill $copier
+wait $copier
+expect "what the follower said" "" "$(<said)"
+
 # ---- a topic is no more readable than its file, and an unreadable file stops no other
 begin modes
 mkdir -m 700 modes/closed
