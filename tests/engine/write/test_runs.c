@@ -280,6 +280,32 @@ static void test_other_topics_get_single_entries(void **state)
     walrus_topic_close(unique);
 }
 
+static void append_numbered(struct temp_log *temp, void *is_repeat)
+{
+    const struct walrus_slice lines = {text.bytes, text.starts[LINES] - 1};
+    struct walrus_numbered_batch batch = {.producer = {.id = 7, .epoch = 1}, .entries = &lines, .entry_count = 1};
+    struct walrus_topic *topic = line_topic(temp, "t");
+    struct walrus_receipt receipt;
+    OK(walrus_append_once(topic, &batch, WALRUS_LINES | WALRUS_DURABLE, nullptr, &receipt, &failure));
+    assert_int_equal(batch.is_repeat, *(bool *)is_repeat);
+    assert_int_equal(receipt.sequence, 0);
+    assert_int_equal(info_of(topic).next_sequence, LINES);
+    assert_all_reads(topic);
+    walrus_topic_close(topic);
+}
+
+static void test_numbered_lines_are_stored_once_through_a_crash(void **state)
+{
+    struct temp_log *temp = *state;
+    in_child(temp, append_numbered, &(bool){false});
+    temp_log_open(temp);
+    append_numbered(temp, &(bool){true});
+    temp_log_close(temp);
+    check_log(temp, &checked);
+    assert_false(share_record(0, 1));
+    assert_true(share_record(1, 2));
+}
+
 static void test_refusals(void **state)
 {
     struct temp_log *temp = *state;
@@ -333,6 +359,7 @@ int main(void)
         LOG_TEST(test_a_time_finds_the_end_of_a_write),
         LOG_TEST(test_damage_costs_one_run),
         LOG_TEST(test_other_topics_get_single_entries),
+        LOG_TEST(test_numbered_lines_are_stored_once_through_a_crash),
         LOG_TEST(test_refusals),
         cmocka_unit_test(test_bytes_of_a_run),
         cmocka_unit_test(test_a_run_has_few_lines),
