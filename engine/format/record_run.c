@@ -123,30 +123,45 @@ BY_64 FLAT static size_t decode_by_64(struct record_run *run, const uint8_t *fro
 }
 #endif
 
-FLAT size_t record_run_encode(struct record_run *run, struct record_run_batch *batch,
-                              const struct walrus_slice *entries, size_t count, uint8_t *to, uint64_t room)
+/* These two are functions of their own, because a flat function may not call one for another processor. */
+FLAT static size_t encode_portably(struct record_run *run, struct record_run_batch *batch,
+                                   const struct walrus_slice *entries, size_t count, uint8_t *to, uint64_t room)
 {
-#ifdef CHECKSUM_HAS_FOLD_STEPS
-    if (!run->portable && works_by_64())
-        return encode_by_64(run, batch, entries, count, to, room);
-#endif
     if (batch->metadata)
         return encode(run, batch, entries, batch->metadata, count, to, room, copy_portably);
     return encode(run, batch, entries, NULL, count, to, room, copy_portably);
 }
 
-FLAT static size_t decode_plain(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
-                                uint8_t delimiter, uint8_t *to, size_t room)
+FLAT static size_t decode_portably(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
+                                   uint8_t delimiter, uint8_t *to, size_t room, bool extended)
+{
+    if (extended)
+        return decode(run, from, size, count, delimiter, to, room, copy_portably, true);
+    return decode(run, from, size, count, delimiter, to, room, copy_portably, false);
+}
+
+size_t record_run_encode(struct record_run *run, struct record_run_batch *batch, const struct walrus_slice *entries,
+                         size_t count, uint8_t *to, uint64_t room)
+{
+#ifdef CHECKSUM_HAS_FOLD_STEPS
+    if (!run->portable && works_by_64())
+        return encode_by_64(run, batch, entries, count, to, room);
+#endif
+    return encode_portably(run, batch, entries, count, to, room);
+}
+
+static size_t decode_plain(struct record_run *run, const uint8_t *from, size_t size, uint64_t count, uint8_t delimiter,
+                           uint8_t *to, size_t room)
 {
 #ifdef CHECKSUM_HAS_FOLD_STEPS
     if (!run->portable && works_by_64())
         return decode_by_64(run, from, size, count, delimiter, to, room);
 #endif
-    return decode(run, from, size, count, delimiter, to, room, copy_portably, false);
+    return decode_portably(run, from, size, count, delimiter, to, room, false);
 }
 
-FLAT size_t record_run_decode(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
-                              uint8_t delimiter, uint8_t *to, size_t room)
+size_t record_run_decode(struct record_run *run, const uint8_t *from, size_t size, uint64_t count, uint8_t delimiter,
+                         uint8_t *to, size_t room)
 {
     const struct record_run first = *run;
     size_t taken = decode_plain(run, from, size, count, delimiter, to, room);
@@ -154,6 +169,6 @@ FLAT size_t record_run_decode(struct record_run *run, const uint8_t *from, size_
         record_header_is_plain_entry(from + taken))
         return taken;
     size_t shown = (size_t)(run->stream_offset - first.stream_offset);
-    return taken + decode(run, from + taken, size - taken, count - (run->index - first.index), delimiter, to + shown,
-                          room - shown, copy_portably, true);
+    return taken + decode_portably(run, from + taken, size - taken, count - (run->index - first.index), delimiter,
+                                   to + shown, room - shown, true);
 }
