@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "api/api_consume.h"
 #include "api/api_room.h"
 #include "base/array.h"
@@ -393,19 +395,41 @@ enum walrus_code walrus_cursor_finish_complete(struct walrus_cursor *cursor, str
     return complete_started(started, error);
 }
 
-enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
-                                      const struct walrus_result *results, size_t result_count,
-                                      struct walrus_error *error)
+/* A replica would have to cut the text for other shards. */
+static enum walrus_code check_lines(const struct walrus_log *log, const struct walrus_result *results, size_t count,
+                                    struct walrus_error *error)
+{
+    bool is_valid = !log->is_replica && count > 0 && results->topic;
+    size_t line_count = count;
+    for (const struct walrus_result *result = results; is_valid && result < results + count; result++) {
+        if (!names_target(result, &(struct target){.name = results->topic}))
+            continue;
+        is_valid = result->metadata.length == 0;
+        line_count += count_delimiters(result->payload.data, result->payload.length, '\n');
+    }
+    if (!is_valid)
+        return error_set(error, WALRUS_E_INVALID, 0, "these results cannot be stored as text");
+    if (line_count > log->options.batch_entries_max)
+        return error_set(error, WALRUS_E_TOO_MANY, 0, "%zu results are over the limit of %u", line_count,
+                         log->options.batch_entries_max);
+    return WALRUS_OK;
+}
+
+static enum walrus_code finish(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
+                               const struct walrus_result *results, size_t result_count, bool has_lines,
+                               struct walrus_error *error)
 {
     struct finishing finishing = {cursor->shared->topic, results, result_count};
     struct walrus_log *log = finishing.source->log;
     uint64_t bytes = 0;
     struct walrus_error own;
     enum walrus_code code = check_finish(log, runs, run_count, results, result_count, &bytes, error);
+    if (code == WALRUS_OK && has_lines)
+        code = check_lines(log, results, result_count, error);
     if (code != WALRUS_OK)
         return code;
     struct started_finish *started = atomic_exchange(&cursor->started_finish, NULL);
-    if (started && is_started_call(started, runs, run_count, results, result_count))
+    if (started && !has_lines && is_started_call(started, runs, run_count, results, result_count))
         return complete_started(started, error);
     end_started(started);
     code = log_check_writable(log, error);
@@ -414,8 +438,23 @@ enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct
 
     code = list_entries(&finishing, &own);
     struct job_results call = call_of(&finishing, cursor, runs, run_count);
+    call.has_lines = has_lines;
     if (code == WALRUS_OK)
         code = commit_with_room(&finishing, &call, bytes, &own);
     end_finishing(&finishing);
     return topic_note_fault(finishing.source, code, &own, error);
+}
+
+enum walrus_code walrus_cursor_finish(struct walrus_cursor *cursor, const struct walrus_run *runs, size_t run_count,
+                                      const struct walrus_result *results, size_t result_count,
+                                      struct walrus_error *error)
+{
+    return finish(cursor, runs, run_count, results, result_count, false, error);
+}
+
+enum walrus_code walrus_cursor_finish_lines(struct walrus_cursor *cursor, const struct walrus_run *runs,
+                                            size_t run_count, const struct walrus_result *results, size_t result_count,
+                                            struct walrus_error *error)
+{
+    return finish(cursor, runs, run_count, results, result_count, true, error);
 }

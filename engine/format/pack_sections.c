@@ -256,8 +256,8 @@ static bool take_run_length(struct inputs *in, unsigned shape, int delimiter, st
         splitter_of(in->stream.at, min_u64(bytes_left(&in->stream), RECORD_RUN_PAYLOAD_MAX + 1), '\n');
     const char *end = nullptr;
     uint64_t count = 0;
-    if ((shape & ~(RECORD_IN_BATCH << SHAPE_FLAGS_SHIFT)) != SHAPE_RUN || delimiter != '\n' ||
-        !take_varint(&in->lengths, &count) || count < 2)
+    if ((shape & ~((RECORD_IN_BATCH | RECORD_IN_SHARED_BATCH) << SHAPE_FLAGS_SHIFT)) != SHAPE_RUN ||
+        delimiter != '\n' || !take_varint(&in->lengths, &count) || count < 2)
         return false;
     for (uint64_t i = 0; i < count; i++) {
         end = splitter_next(&splitter);

@@ -187,7 +187,7 @@ static inline __attribute__((always_inline)) bool record_header_decode(const uin
         header->more_entries = (uint16_t)(header->extension_words - 1);
         header->extension_words = 0;
         return header->more_entries > 0 && header->more_entries <= header->payload_bytes &&
-               header->payload_bytes <= RECORD_RUN_PAYLOAD_MAX && (header->flags & ~RECORD_IN_BATCH) == 0 &&
+               header->payload_bytes <= RECORD_RUN_PAYLOAD_MAX && !(header->flags & RECORD_HAS_METADATA) &&
                record_end_index(header) <= UINT32_MAX;
     default:
         return true;

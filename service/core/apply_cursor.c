@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_lines.h>
 #include <walrus/walrus_calls.h>
 #include <walrus/walrus_nonblock.h>
 
@@ -174,8 +175,8 @@ static enum walrus_code finish_listed(struct walrus_log *log, const struct mutat
         return service_fail_memory(mutation->result.error, mutation_name(mutation->kind));
     for (size_t i = 0; i < noted_count; i++)
         before[i] = end_of(log, list->topics[i]);
-    enum walrus_code code = walrus_cursor_finish(cursor, list->runs, list->run_count, list->results, list->result_count,
-                                                 mutation->result.error);
+    enum walrus_code code = (list->has_text ? walrus_cursor_finish_lines : walrus_cursor_finish)(
+        cursor, list->runs, list->run_count, list->results, list->result_count, mutation->result.error);
     for (size_t i = 0; code == WALRUS_OK && i < noted_count; i++) {
         const uint64_t count = end_of(log, list->topics[i]).sequence - before[i].sequence;
         if (count > 0)
@@ -205,7 +206,7 @@ static enum walrus_code start_finishing(const struct mutation *mutation, struct 
     struct result_list list;
     void *labels = NULL;
     enum walrus_code code = get_results(mutation, cursor, &list, &labels);
-    assert(code != WALRUS_OK || list.run_count == 1);
+    assert(code != WALRUS_OK || (list.run_count == 1 && !list.has_text));
     if (code == WALRUS_OK)
         code = walrus_cursor_finish_start(cursor, list.runs[0], list.results, list.result_count, error);
     result_list_free(&list);

@@ -12,6 +12,9 @@
 #define SHORT_HEAD_BYTES 3U
 #define SHORT_PAYLOAD_MAX 0x7fU
 
+static const char text_mark;
+const struct walrus_slice results_are_text = {&text_mark, 0};
+
 static void put_short(struct buffer *to, struct walrus_slice payload)
 {
     uint8_t *at = buffer_extend(to, SHORT_HEAD_BYTES + payload.length);
@@ -65,6 +68,8 @@ void result_list_put(struct buffer *to, const struct walrus_run *runs, size_t ru
         put_slice(to, results[i].metadata);
         put_slice(to, results[i].payload);
     }
+    if (result_count > 0 && results->metadata.data == results_are_text.data)
+        wire_put_varint(to, 1);
 }
 
 static struct walrus_slice get_slice(struct wire_reader *from)
@@ -139,7 +144,8 @@ static enum walrus_code get_results(struct wire_reader *from, bool keeps_results
         if (keeps_results)
             list->results[list->result_count] = result;
     }
-    return from->failed || from->left != 0 ? refuse(error) : WALRUS_OK;
+    list->has_text = !from->failed && from->left == 1 && *from->at == 1;
+    return from->failed || from->left != list->has_text ? refuse(error) : WALRUS_OK;
 }
 
 static enum walrus_code get_list(const struct mutation *finish, bool keeps_results, struct result_list *list,

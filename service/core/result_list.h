@@ -4,7 +4,7 @@
  * Results name their topics, as dead letters do, because a topic may be on another shard than the cursor. All numbers
  * are varints. The list has the number of runs, each run's first sequence and length, the number of results, and each
  * result. That is 1 and a name with its zero byte, or 0 for the name before; then the metadata and the payload, each
- * after its length.
+ * after its length. A last byte 1 says that the results for the first topic are text, which older versions refuse.
  */
 #ifndef WALRUS_SERVICE_RESULT_LIST_H
 #define WALRUS_SERVICE_RESULT_LIST_H
@@ -14,6 +14,9 @@
 
 #define RESULT_RUNS_MAX (1U << 20) /* a run takes eight times as many bytes in memory as in the list */
 #define RESULTS_MAX (1U << 20)     /* as in a write to a mount. Before cluster level 6, WALRUS_BATCH_ENTRIES_MAX */
+
+/* As the metadata of the first result, this asks for walrus_cursor_finish_lines(). Only a local log can do that. */
+extern const struct walrus_slice results_are_text;
 
 void result_list_put(struct buffer *to, const struct walrus_run *runs, size_t run_count,
                      const struct walrus_result *results, size_t result_count);
@@ -27,6 +30,7 @@ struct result_list {
     const char **topics; /* each name once */
     size_t topic_count;
     bool has_metadata; /* any result */
+    bool has_text;
 };
 
 /* Takes any bytes. End the list with result_list_free(), also after a failure. */

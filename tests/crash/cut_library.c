@@ -1,7 +1,7 @@
 /* cut_library.c - the log by the library, on real files, maybe through an I/O table that is broken on purpose. */
 #include "cut_access.h"
 
-#include "../support/append_lines.h"
+#include "append_lines.h"
 
 #include <errno.h>
 #include <stdio.h>

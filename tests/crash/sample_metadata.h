@@ -11,7 +11,7 @@
 
 #include <walrus/walrus_metadata.h>
 
-#include "../support/append_lines.h"
+#include "append_lines.h"
 #include "../support/payload.h"
 #include "../support/short_calls.h"
 
@@ -120,6 +120,8 @@ static inline enum walrus_code sample_append_topics(struct walrus_log *log, cons
                                                     struct walrus_error *error)
 {
     uint8_t *buffers;
+    if (payload_is_line && !sample_metadata_is_on && count > 1 && receipts != NULL)
+        return append_topics_as_lines(log, entries, count, flags, receipts, error);
     if (!sample_metadata_is_on)
         return walrus_append_batch_topics(log, entries, count, flags, receipts, error);
     struct walrus_slice *metadata = sample_metadata_list(count, &buffers);

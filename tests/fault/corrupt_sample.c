@@ -8,7 +8,7 @@
 #include <walrus/walrus_compress.h>
 
 #include "store/log/log.h"
-#include "support/append_lines.h"
+#include "crash/append_lines.h"
 #include "support/payload.h"
 #include "support/random.h"
 
@@ -127,12 +127,16 @@ static void append_batch(struct making *making, size_t topic, bool shared)
         next[i] = making->sample->topics[i].next;
     for (size_t i = 0; i < count; i++) {
         of[i] = shared ? random_below(&making->random, SAMPLE_TOPICS) : topic;
+        if (payload_is_line && i % 2 == 0)
+            of[i] = topic % 2 * 3;
         if (!has_room(making, of[i]))
             return;
         size_t length = fill_payload(making->sample, of[i], next[of[i]]++, making->payloads[i]);
         entries[i] = (struct walrus_batch_entry){making->topics[of[i]], making->payloads[i], length};
     }
-    must(walrus_append_batch_topics(making->log, entries, count, 0, receipts, &error), &error);
+    must((payload_is_line ? append_topics_as_lines : walrus_append_batch_topics)(making->log, entries, count, 0,
+                                                                                 receipts, &error),
+         &error);
     for (size_t i = 0; i < count; i++)
         keep(&making->sample->topics[of[i]], &receipts[i], entries[i].data, entries[i].length);
 }

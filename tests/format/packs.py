@@ -186,7 +186,7 @@ class Pack:
             require(words <= 8191)
             extension, lines = metadata.take(8 * words), 1
             if shape & IS_RUN:
-                require(shape & ~(IN_BATCH << 2) == IS_RUN and self.delimiter == b"\n")
+                require(shape & ~0x0c == IS_RUN and self.delimiter == b"\n")
                 words = lines = lengths.varint()
                 payload = b"".join(stream.take_until(b"\n") + stream.take(1) for _ in range(lines))[:-1]
                 require(lines >= 2 and len(payload) <= 2048)

@@ -233,7 +233,7 @@ class Block:
         size, kind, flags, words = struct.unpack_from("<8xI8xBBxB", header)
         words += flags >> 3 << 8
         if kind == RUN:
-            if not 2 <= words <= size + 1 <= RUN_PAYLOAD_MAX + 1 or flags & (IN_SHARED_BATCH | HAS_METADATA):
+            if not 2 <= words <= size + 1 <= RUN_PAYLOAD_MAX + 1 or flags & HAS_METADATA:
                 return None
             words = 0
         room = self.size - place - RECORD_HEADER - (0 if kind == DURABLE_MARK else RESERVE)
@@ -353,10 +353,10 @@ class Topic:
     def end_of_lost_part(self):
         """The sequence after the last valid record of the part."""
         end, time = self.lost_part
-        for record in [record for record in self.remains() if record.sequence >= end + (record.kind != ENTRY)]:
+        for record in [record for record in self.remains() if record.sequence + record.count > end]:
             if record.time != time or not record.is_of_part():
                 break
-            end = record.sequence + (record.kind == ENTRY)
+            end = record.sequence + record.count
             if record.kind != ENTRY:
                 break
         return end

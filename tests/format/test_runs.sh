@@ -16,6 +16,15 @@ entry() { place whole ".kind == \"entry\" and .sequence == $1"; }
 checks=$((checks + 1))
 [[ $(entry 40) == "$(entry 60)" ]] || fail "the lines share no record"
 
+# The output of a pipe shares its batch with the pipe's record.
+cp -r whole piped
+walrus -D piped pipe t out -- cat
+compare whole piped out
+same "the output of the pipe" stream.reader <(cat lines; echo single; cat lines)
+checks=$((checks + 1))
+[[ $(walrus -D piped dump --json --topic out | jq 'select(.kind == "entry") | .file_offset' | uniq | wc -l) -lt 30 ]] ||
+    fail "the output of the pipe is not in runs"
+
 cp -r whole packed
 walrus -D packed compress --on >/dev/null
 walrus -D packed compress >/dev/null

@@ -43,6 +43,13 @@ static bool outlasts_full_disk(struct consume *consume, enum walrus_code code, c
            out_idle(&std_out, CONSUME_SPACE_POLL_MS);
 }
 
+/* A daemon of 0.3.0 and a cluster refuse text, and store nothing. Returns true to try again. */
+static bool gives_up_text(struct output_topic *output, enum walrus_code code)
+{
+    return code == WALRUS_E_INVALID && output->result_count > 0 && output->more_lines > 0 &&
+           output_topic_cut_text(output);
+}
+
 enum walrus_code consume_store_results(struct consume *consume, struct job_source *source, struct walrus_run run,
                                        bool *is_lost, bool *is_certain, struct walrus_error *error)
 {
@@ -50,16 +57,16 @@ enum walrus_code consume_store_results(struct consume *consume, struct job_sourc
     enum walrus_code code;
     uint64_t until_ms = 0;
 
-    INVARIANT(output->result_count + output->extra_count <= output->result_capacity);
-    memcpy(output->results + output->result_count, output->extras, output->extra_count * sizeof(*output->extras));
     do {
         *is_certain = !source->is_repeat;
         code = output_topic_route(output, error);
+        INVARIANT(output->result_count + output->extra_count <= output->result_capacity);
+        memcpy(output->results + output->result_count, output->extras, output->extra_count * sizeof(*output->extras));
         if (code == WALRUS_OK)
             code = job_source_finish(source, run, output->results, output->result_count + output->extra_count, is_lost,
                                      error);
     } while (consume_repeats(consume, code, error) || awaits_output(consume, code, &until_ms) ||
-             outlasts_full_disk(consume, code, error) ||
+             outlasts_full_disk(consume, code, error) || gives_up_text(output, code) ||
              (code != WALRUS_OK && output->name != NULL && !error_is_outage(error) &&
               follow_split(output, source->service)));
     output->extra_count = 0;

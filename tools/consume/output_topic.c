@@ -4,7 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "service/base/array.h"
+#include "service/core/lines.h"
 #include "service/core/result_list.h"
 #include "service/parse/binary.h"
 #include "service/request/permission.h"
@@ -29,6 +32,8 @@ enum walrus_code output_topic_open(struct output_topic *output, struct service *
     output->turn = topic_set_any(set);
     code = topic_set_learn(set, output->turn, error);
     output->delimiter = set->framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
+    output->may_have_text =
+        set->framing == WALRUS_FRAMING_LINE && !set->found.is_directory && !service_lookups_wait(log);
     return code;
 }
 
@@ -53,6 +58,45 @@ static bool add_fields(struct output_topic *output, struct walrus_result *result
     return true;
 }
 
+static enum output_verdict add_text(struct output_topic *output, struct walrus_slice text)
+{
+    const size_t more_lines = output->more_lines + count_delimiters(text.data, text.length, '\n');
+
+    if (output->result_count + more_lines >= RESULTS_MAX)
+        return OUTPUT_TOO_MANY_LINES;
+    if (!ARRAY_RESERVE(&output->results, &output->result_capacity, output->result_count + 1 + OUTPUT_EXTRAS_MAX))
+        return OUTPUT_NO_MEMORY;
+    output->results[output->result_count++] = (struct walrus_result){.payload = text};
+    output->more_lines = more_lines;
+    return OUTPUT_ADDED;
+}
+
+bool output_topic_cut_text(struct output_topic *output)
+{
+    const size_t capacity = output->result_count + output->more_lines + OUTPUT_EXTRAS_MAX;
+    struct walrus_result *results = calloc(capacity, sizeof(*results));
+    size_t count = 0;
+
+    if (results == nullptr)
+        return false;
+    for (size_t i = 0; i < output->result_count; i++) {
+        struct splitter splitter =
+            splitter_of(output->results[i].payload.data, output->results[i].payload.length, '\n');
+        const char *start = splitter.at;
+
+        for (const char *end; (end = splitter_next(&splitter)) != nullptr; start = end + 1)
+            results[count++].payload = (struct walrus_slice){start, (size_t)(end - start)};
+        results[count++].payload = (struct walrus_slice){start, (size_t)(splitter.end - start)};
+    }
+    free(output->results);
+    output->results = results;
+    output->result_capacity = capacity;
+    output->result_count = count;
+    output->more_lines = 0;
+    output->may_have_text = false;
+    return true;
+}
+
 enum output_verdict output_topic_add(struct output_topic *output, const struct buffer *lines)
 {
     size_t count = output->result_count;
@@ -67,13 +111,17 @@ enum output_verdict output_topic_add(struct output_topic *output, const struct b
 
     if (is_binary && !is_raw)
         return is_file ? OUTPUT_BINARY_FILE : OUTPUT_BINARY;
-    if (count == 0)
+    if (count == 0) {
         buffer_clear(&output->fields);
+        output->more_lines = 0;
+    }
+    if (output->may_have_text && output->metadata == NULL && lines->length >= LINES_BYTES_MIN)
+        return add_text(output, (struct walrus_slice){lines->bytes, lines->length - !is_open});
     for (size_t start = 0, length; start < lines->length; start += length) {
         const char *line = lines->chars + start;
         const char *end = is_binary ? NULL : memchr(line, output->delimiter, lines->length - start);
 
-        if (count == RESULTS_MAX)
+        if (count + output->more_lines == RESULTS_MAX)
             return OUTPUT_TOO_MANY_LINES;
         if (!ARRAY_RESERVE(&output->results, &output->result_capacity, count + 1))
             return OUTPUT_NO_MEMORY;
@@ -95,6 +143,8 @@ enum walrus_code output_topic_route(struct output_topic *output, struct walrus_e
     if (output->result_count == 0)
         return WALRUS_OK;
     enum walrus_code code = topic_set_refresh(set, error);
+    if (output->more_lines > 0 && set->found.is_directory && !output_topic_cut_text(output))
+        return service_fail_memory(error, "store results");
     output->turn = (output->turn + 1) % set->found.count;
     if (code == WALRUS_OK && set->found.is_directory)
         code = topic_set_learn(set, output->turn, error);
@@ -109,5 +159,7 @@ enum walrus_code output_topic_route(struct output_topic *output, struct walrus_e
         code = topic_set_write(set, index, error);
         result->topic = code == WALRUS_OK ? service_topic_name(set->topics[index]) : NULL;
     }
+    if (output->more_lines > 0)
+        output->results->metadata = results_are_text;
     return code;
 }

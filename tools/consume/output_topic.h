@@ -20,6 +20,8 @@ struct output_topic {
     /* They point into the output of their jobs. */
     struct walrus_result *results;
     size_t result_count, result_capacity;
+    size_t more_lines;                              /* that the results have beyond one each, because some are text */
+    bool may_have_text;                             /* see results_are_text */
     struct walrus_result extras[OUTPUT_EXTRAS_MAX]; /* for other topics, such as a pipe's state */
     size_t extra_count;
     struct buffer fields;        /* their metadata */
@@ -49,6 +51,9 @@ enum output_verdict {
  * result.
  */
 enum output_verdict output_topic_add(struct output_topic *output, const struct buffer *lines);
+
+/* Gives each line of a text its own result, from now on. False: no memory. */
+[[nodiscard]] bool output_topic_cut_text(struct output_topic *output);
 
 /* Gives each result its topic or partition. */
 enum walrus_code output_topic_route(struct output_topic *output, struct walrus_error *error);

@@ -62,7 +62,7 @@ void pipe_record_offer(struct pipe_stage *stage)
 {
     struct output_topic *output = &stage->consume.output;
 
-    stage->record.result_count += output->result_count;
+    stage->record.result_count += output->result_count + output->more_lines;
     pipe_record_print(&stage->record, &stage->record_value.changed);
     if (!stage->lacks_record)
         output->extra_count += pipe_value_offer(&stage->record_value, &output->extras[output->extra_count]);

@@ -7,6 +7,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include <walrus/walrus_once.h>
+
 #ifdef __SSE2__
 #include <emmintrin.h>
 #endif
@@ -20,6 +22,14 @@
  * (docs/internals/format.md). A replica below level 8 refuses the flag.
  */
 #define WALRUS_LINES (1U << 23)
+
+/*
+ * As walrus_cursor_finish(), but the results for the topic of the first one are text as with WALRUS_LINES, and have no
+ * metadata. A replica refuses it with WALRUS_E_INVALID.
+ */
+enum walrus_code walrus_cursor_finish_lines(struct walrus_cursor *cursor, const struct walrus_run *runs,
+                                            size_t run_count, const struct walrus_result *results, size_t result_count,
+                                            struct walrus_error *error);
 
 /* How often the delimiter is in the text. */
 static inline size_t count_delimiters(const void *text, size_t length, char delimiter)

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "base/array.h"
 #include "base/error.h"
 #include "store/consume/acknowledge.h"
@@ -41,6 +43,7 @@ struct round {
     struct walrus_slice *joined_metadata;
     size_t entry_count;
     bool may_draw;
+    bool has_lines;
     const struct queue_stream *stream;
     struct queue_records records; /* a QUEUE_MOVING for each run of neighbors */
     enum move_state state;
@@ -235,7 +238,9 @@ static enum walrus_code append_results(struct round *round, struct walrus_error 
     queue_file_await_compaction(file_of(round));
     if (code == WALRUS_OK)
         code = log_append_batch(log, round->entries, round->metadata, round->entry_count, &witness,
-                                WALRUS_DURABLE | (round->may_draw ? APPEND_MAY_DRAW : 0), NULL, error);
+                                WALRUS_DURABLE | (round->may_draw ? APPEND_MAY_DRAW : 0) |
+                                    (round->has_lines ? WALRUS_LINES : 0),
+                                NULL, error);
     queue_round_end(&round->sync);
     if (code == WALRUS_OK && !log->is_replica)
         note_durable_targets(round);
@@ -313,6 +318,7 @@ static enum walrus_code gather_locked(struct round *round, struct job_results *f
     if (first->next == end) {
         first->code = hold_locked(round, first);
         round->may_draw = first->may_draw;
+        round->has_lines = first->has_lines;
         round->entries = first->entries;
         round->metadata = first->metadata;
         round->entry_count = first->code == WALRUS_OK ? first->entry_count : 0;
@@ -381,7 +387,8 @@ static bool run_round_locked(struct group_cursor *cursor, struct job_results *fi
 static struct job_results *end_of_batch(struct job_results *first, size_t entries_max)
 {
     struct job_results *end = first->next;
-    for (size_t count = first->entry_count; end && count + end->entry_count <= entries_max; end = end->next)
+    for (size_t count = first->entry_count;
+         end && !first->has_lines && !end->has_lines && count + end->entry_count <= entries_max; end = end->next)
         count += end->entry_count;
     return end;
 }

@@ -25,6 +25,7 @@ struct job_results {
     size_t entry_count;
     struct queued_ack *started; /* NULL unless it was only started */
     bool may_draw;              /* the results may take their space from the ballast */
+    bool has_lines;             /* as WALRUS_LINES for log_append_batch(); the call then gets a round of its own */
     bool is_passenger;          /* a plain acknowledgement, which its caller tries again if the batch fails */
     /* the round's */
     struct job_results *prev, *next;

@@ -116,7 +116,7 @@ static int search_block(struct recovery *recovery, const struct found_node *node
             continue;
         if (header.time_ns != node->lost_part_ns || !is_of_part(&header))
             return 1;
-        *end = max_u64(*end, sequence + is_entry);
+        *end = max_u64(*end, sequence + record_entry_count(&header));
         if (!is_entry)
             return 1;
     }

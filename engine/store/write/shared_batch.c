@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <walrus/walrus_lines.h>
+
 #include "base/bytes.h"
 #include "base/error.h"
 #include "format/record_header.h"
@@ -34,6 +36,7 @@ struct shared_batch {
     struct need *needs; /* each segment once */
     size_t need_count;
     uint64_t catalog_ticket;
+    const struct walrus_topic *lines_topic; /* whose entries are text, or NULL */
 };
 
 static enum walrus_code out_of_memory(struct walrus_error *error)
@@ -210,12 +213,14 @@ static void set_empty_parts_aside(struct shared_batch *batch)
  * A part with only repeats has no mark that could tie it to the batch. So if the batch is to be durable, the first
  * entries with those ids become durable before it is written.
  */
-static enum walrus_code drop_repeats(struct shared_batch *batch, bool waits, struct walrus_error *error)
+static enum walrus_code drop_repeats(struct shared_batch *batch, unsigned flags, bool waits, struct walrus_error *error)
 {
     bool has_empty_part = false;
     for (size_t p = 0; p < batch->part_count; p++) {
         struct batch_part *part = &batch->parts[p];
-        enum walrus_code code = batch_part_drop_repeats(part, (struct append_terms){.witness = batch->witness}, error);
+        enum walrus_code code = part->topic == batch->lines_topic ? batch_part_cut_lines(part, flags, error) : WALRUS_OK;
+        if (code == WALRUS_OK)
+            code = batch_part_drop_repeats(part, (struct append_terms){.witness = batch->witness}, error);
         if (code == WALRUS_OK && part->entry_count == 0 && waits)
             code = topic_await_writes(part->topic, NULL, 0, error);
         if (code != WALRUS_OK)
@@ -498,7 +503,7 @@ static enum walrus_code append_parts(struct shared_batch *batch, unsigned flags,
         wait = wait || batch->parts[p].turn.wait_durable;
         wake_flusher = wake_flusher || batch->parts[p].turn.wake_flusher;
     }
-    code = drop_repeats(batch, wait, error);
+    code = drop_repeats(batch, flags, wait, error);
     plan.part_count = batch->part_count;
     if (code == WALRUS_OK && batch->part_count == 0) {
         report_success(batch, receipts);
@@ -539,7 +544,7 @@ static enum walrus_code append_one_topic(struct shared_batch *batch, size_t coun
     struct walrus_topic *topic = batch->parts[0].topic;
     const struct append_terms terms = {.witness = batch->witness};
     struct walrus_receipt first;
-    enum walrus_code code = ((flags & WALRUS_USE_RING) ? topic_append_batch : topic_append_some)(
+    enum walrus_code code = ((flags & (WALRUS_USE_RING | WALRUS_LINES)) ? topic_append_batch : topic_append_some)(
         topic, batch->slices, batch->parts[0].metadata, count, terms, flags, NULL, &first, error);
     if (code != WALRUS_OK || !receipts)
         return code;
@@ -558,6 +563,8 @@ enum walrus_code log_append_batch(struct walrus_log *log, const struct walrus_ba
 {
     struct shared_batch batch = {.log = log, .witness = witness};
     enum walrus_code code;
+    batch.lines_topic = flags & WALRUS_LINES ? entries->topic : nullptr;
+    MUST(!batch.lines_topic || !receipts);
     if (!prepare(&batch, entries, metadata, entry_count)) {
         code = out_of_memory(error);
     } else if (batch.part_count == 1 && !(receipts && entry_count > 1 && append_checks_ids(entries->topic))) {

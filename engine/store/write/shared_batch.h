@@ -30,7 +30,7 @@
 
 /*
  * All topics are of `log`; limits were checked. Entries of one topic only are appended as an ordinary batch. `witness`
- * may be NULL.
+ * may be NULL. WALRUS_LINES applies to the topic of the first entry, and allows no receipts.
  */
 enum walrus_code log_append_batch(struct walrus_log *log, const struct walrus_batch_entry *entries,
                                   const struct walrus_slice *metadata, size_t entry_count,

@@ -306,6 +306,39 @@ static void test_numbered_lines_are_stored_once_through_a_crash(void **state)
     assert_true(share_record(1, 2));
 }
 
+/* Only the results for the first topic are text, so a state with a newline stays one entry. */
+static void test_results_as_text(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_run job = {0, 1};
+    struct walrus_result results[] = {
+        {"t", {text.bytes, text.starts[200] - 1}},
+        {"state", {"a\nb", 3}},
+        {"t", {text.bytes + text.starts[200], text.starts[LINES] - text.starts[200] - 1}}};
+    struct walrus_cursor *cursor = nullptr;
+    struct walrus_entries taken = {};
+    temp->options.batch_entries_max = LINES + 1;
+    temp_log_open(temp);
+    struct walrus_topic *topics[] = {line_topic(temp, "state"), line_topic(temp, "t"), line_topic(temp, "jobs")};
+    append_keyed(topics[2], 10, 1);
+    OK(walrus_cursor_open(topics[2], nullptr, nullptr, &cursor, &failure));
+    OK(walrus_cursor_take(cursor, &(struct walrus_read_limits){}, 0, 0, &taken, &failure));
+    results[2].payload.length++;
+    FAILS(WALRUS_E_TOO_MANY, walrus_cursor_finish_lines(cursor, &job, 1, results, 3, &failure));
+    results[2].payload.length--;
+    OK(walrus_cursor_finish_lines(cursor, &job, 1, results, 3, &failure));
+    assert_int_equal(info_of(topics[0]).next_sequence, 1);
+    assert_int_equal(info_of(topics[1]).next_sequence, LINES);
+    assert_all_reads(topics[1]);
+    walrus_entries_free(&taken);
+    OK(walrus_cursor_close(cursor, &failure));
+    for (size_t i = 0; i < 3; i++)
+        walrus_topic_close(topics[i]);
+    temp_log_close(temp);
+    check_log(temp, &checked);
+    assert_true(share_record(2, 3));
+}
+
 static void test_refusals(void **state)
 {
     struct temp_log *temp = *state;
@@ -344,7 +377,7 @@ static void test_bytes_of_a_run(void **state)
     assert_false(line_run_holds(&decoded, payload));
     wrong[0].more_entries++;
     wrong[1].payload_bytes = RECORD_RUN_PAYLOAD_MAX + 1;
-    wrong[2].flags |= RECORD_IN_SHARED_BATCH;
+    wrong[2].flags |= RECORD_HAS_METADATA;
     wrong[3].index = UINT32_MAX - 299;
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
         record_header_encode(&wrong[i], 1, record);
@@ -363,6 +396,7 @@ int main(void)
         LOG_TEST(test_refusals),
         cmocka_unit_test(test_bytes_of_a_run),
         cmocka_unit_test(test_a_run_has_few_lines),
+        LOG_TEST(test_results_as_text),
     };
     make_text();
     return cmocka_run_group_tests(tests, nullptr, nullptr);

@@ -112,7 +112,7 @@ class Compress(MountTest):
         self.pack_only_on_request()
         self.tool("produce", "t", given=LINES)
         self.flip_bit("segment-*", max(self.log.glob("segment-*")).read_bytes().index(b"item/10000 "))
-        self.assertRegex(self.tool("compress").stdout, r"^the log now takes .*\n.*M bytes stay uncompressed")
+        self.assertRegex(self.tool("compress").stdout, r"^the log now takes .*\n5\d\dK bytes stay uncompressed")
 
     def test_a_wrong_bit_in_a_pack_is_told_as_harmless(self):
         self.pack_only_on_request()
