@@ -11,7 +11,7 @@ expect 0 "$WALRUS" bench space "${few[@]}" --repeat=2 "$tmp/lines"
 err_has "smaller than a frame"
 json '[row["what"] for row in o] == (["size, bulk", "size, Kafka port", "size, line by line", "size, many topics"] +
     [work + figure for work in ("appends", "durable appends", "jobs") for figure in (", rate", ", p99", ", packed")] +
-    ["cat against zcat", "cat against unpacked", "walrus cat of a range"] +
+    ["cat against zcat", "cat against unpacked", "a second cat", "a third cat", "sed", "walrus cat of a range"] +
     ["random read of 4 KiB", "memory, few topics", "memory, many topics"] +
     [load + figure for load in ("steady", "overload") for figure in (", appended", ", not yet packed")] +
     ["quiet, " + load for load in ("many topics", "30 lines a write", "a line a minute", "no daemon")] +
@@ -22,7 +22,7 @@ gzip_bytes=$({ cat "$tmp/lines" && echo && cat "$tmp/lines" && echo; } | gzip -6
 json "all(row['detail'].split()[3] == '$gzip_bytes;' for row in o[:3])"
 json "all(abs(row['value'] * $gzip_bytes / int(row['detail'].split()[0]) - 1) < 1e-3 for row in o[:3])"
 json "int(o[0]['detail'].split()[0]) < 2 * $(wc -c <"$tmp/lines")"
-json 'o[16]["value"] in (1, 2)'
+json 'o[19]["value"] in (1, 2)'
 
 # Only one row needs librdkafka.
 : >"$tmp/broken/librdkafka.so.1"

@@ -31,6 +31,8 @@ enum { PLAIN, PACKED, FILES };
 #define OR_NONE " || [ $? = 1 ]"
 #define CAT_TOPIC "exec cat" TOPIC_FILE " >/dev/null"
 #define GREP_TOPIC "grep" PHRASE TOPIC_FILE OR_NONE
+#define CAT_FILE "exec cat" PLAIN_FILE " >/dev/null"
+#define SED "LC_ALL=C exec sed -n '/Connection reset by peer/=' >/dev/null"
 #define WALRUS_GREP "\"$3\" grep"
 
 struct cat_times {
@@ -61,16 +63,19 @@ static double cpu_seconds(const struct server *server)
            (double)(ended.ru_utime.tv_usec + ended.ru_stime.tv_usec) / 1e6 + (double)daemon.tv_nsec / 1e9;
 }
 
-static int time_side(struct space *space, unsigned side, const char *script, struct cat_times *times, unsigned run)
+static int time_side(struct space *space, unsigned side, const char *script, unsigned warm_ups, struct cat_times *times,
+                     unsigned run)
 {
     struct server *server = &space->servers.list[side];
     int status = side == FILES ? CLI_OK : space_mount(space, server, side == PACKED);
-    double before_s = cpu_seconds(server);
 
-    if (status == CLI_OK)
+    for (unsigned i = 0; status == CLI_OK && i <= warm_ups; i++) {
+        double before_s = cpu_seconds(server);
+
         status = clients_run(&space->bench, script, (const char *[4]){server->mount, server->dir, space->walrus},
                              &times->elapsed_s[run]);
-    times->cpu_s[run] = cpu_seconds(server) - before_s;
+        times->cpu_s[run] = cpu_seconds(server) - before_s;
+    }
     return status == CLI_OK && side != FILES ? space_stop(space, server) : status;
 }
 
@@ -111,6 +116,7 @@ struct contest {
     unsigned other_side;
     const char *other_script;
     const char *needs; /* without this program it is skipped */
+    unsigned warm_ups; /* each side runs its script so often before the run that counts */
 };
 
 static int run_contest(struct space *space, const struct contest *contest, double megabytes)
@@ -125,9 +131,9 @@ static int run_contest(struct space *space, const struct contest *contest, doubl
         return CLI_OK;
     }
     for (unsigned run = 0; status == CLI_OK && run < space->options.runs; run++) {
-        status = time_side(space, PACKED, contest->script, &own, run);
+        status = time_side(space, PACKED, contest->script, contest->warm_ups, &own, run);
         if (status == CLI_OK)
-            status = time_side(space, contest->other_side, contest->other_script, &other, run);
+            status = time_side(space, contest->other_side, contest->other_script, contest->warm_ups, &other, run);
     }
     if (status == CLI_OK)
         report_cat(space, contest->name, contest->unit, &own, &other, megabytes);
@@ -150,10 +156,13 @@ static int run_contests(struct space *space, const char *compressor, const struc
 int space_row_cat(struct space *space)
 {
     static const struct contest contests[] = {
-        {"cat against zcat", "x zcat", CAT_TOPIC, FILES, "exec gzip -dc" PACKED_FILE " >/dev/null", NULL},
-        {"cat against unpacked", "x unpacked", CAT_TOPIC, PLAIN, CAT_TOPIC, NULL},
+        {"cat against zcat", "x zcat", CAT_TOPIC, FILES, "exec gzip -dc" PACKED_FILE " >/dev/null", NULL, 0},
+        {"cat against unpacked", "x unpacked", CAT_TOPIC, PLAIN, CAT_TOPIC, NULL, 0},
+        {"a second cat", "x plain file", CAT_TOPIC, FILES, CAT_FILE, NULL, 1},
+        {"a third cat", "x plain file", CAT_TOPIC, FILES, CAT_FILE, NULL, 2},
+        {"sed", "x plain file", SED TOPIC_FILE, FILES, SED PLAIN_FILE, NULL, 0},
         {"walrus cat of a range", "x whole topic", "\"$3\" cat -o -1h" TOPIC_NAME " >/dev/null", PACKED,
-         "\"$3\" cat" TOPIC_NAME " >/dev/null", NULL},
+         "\"$3\" cat" TOPIC_NAME " >/dev/null", NULL, 0},
         {0},
     };
 
@@ -165,13 +174,14 @@ int space_row_grep(struct space *space)
     static const char phrase[] = WALRUS_GREP PHRASE TOPIC_NAME OR_NONE;
     static const struct contest contests[] = {
         {"grep against zstdcat", "x zstdcat | grep", GREP_TOPIC, FILES,
-         "zstd -dc <" PACKED_FILE " | grep" PHRASE OR_NONE, NULL},
-        {"grep against unpacked", "x unpacked", GREP_TOPIC, PLAIN, GREP_TOPIC, NULL},
-        {"walrus grep, a phrase", "x grep on a file", phrase, FILES, "LC_ALL=C grep" PHRASE PLAIN_FILE OR_NONE, NULL},
+         "zstd -dc <" PACKED_FILE " | grep" PHRASE OR_NONE, NULL, 0},
+        {"grep against unpacked", "x unpacked", GREP_TOPIC, PLAIN, GREP_TOPIC, NULL, 0},
+        {"walrus grep, a phrase", "x grep on a file", phrase, FILES, "LC_ALL=C grep" PHRASE PLAIN_FILE OR_NONE, NULL,
+         0},
         {"walrus grep, an expression", "x grep on a file", WALRUS_GREP EXPRESSION TOPIC_NAME OR_NONE, FILES,
-         "LC_ALL=C grep" EXPRESSION PLAIN_FILE OR_NONE, NULL},
-        {"walrus grep against rg", "x rg on a file", phrase, FILES, "rg" PHRASE PLAIN_FILE OR_NONE, "rg"},
-        {"walrus grep against rg -z", "x rg -z", phrase, FILES, "rg -z" PHRASE PACKED_FILE ".zst" OR_NONE, "rg"},
+         "LC_ALL=C grep" EXPRESSION PLAIN_FILE OR_NONE, NULL, 0},
+        {"walrus grep against rg", "x rg on a file", phrase, FILES, "rg" PHRASE PLAIN_FILE OR_NONE, "rg", 0},
+        {"walrus grep against rg -z", "x rg -z", phrase, FILES, "rg -z" PHRASE PACKED_FILE ".zst" OR_NONE, "rg", 0},
         {0},
     };
     char path[PATH_MAX];
