@@ -1,6 +1,7 @@
 #!/bin/bash
 # walrus copy --files in single runs: which files it takes, each kind of rotation, and what it says of lines that are gone.
 # shellcheck source=tests/fs/lib.sh
+# shellcheck disable=SC2317 # rotations and conditions are called by name
 . "$(dirname "$0")/../../fs/lib.sh"
 : "${WALRUS:?}"
 setup
@@ -151,7 +152,6 @@ begin held
 echo 1 >held/removed.log
 "$WALRUS" copy --files --follow --to hub --into held held 2>said & copier=$!
 trap 'kill -9 $copier 2>/dev/null; cleanup' EXIT
-# shellcheck disable=SC2317 # it is called by name
 arrived() { [ "$(hub cat "held/$1" 2>/dev/null | xargs)" = "$2" ]; }
 eventually hub topic info held/packed.log
 echo 2 >>held/removed.log

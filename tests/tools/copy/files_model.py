@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""walrus copy --files --follow against a model: random writes, rotations of each kind, and kills of the copy and the hub.
+"""walrus copy --files --follow against a model: random writes, rotations of each kind, and kills of both ends.
 
 The model is the list of the lines that were written. WALRUS_TEST_STEPS sets the length of the run.
 """
@@ -111,7 +111,8 @@ def run(chance, processes):
                            check=True, stdout=credential)
     argument = chance.choice(("var", "var/*.log"))
     commands = {"hub": ["serve", "-D", "hub", "--cluster-key", "key", "--port", str(port)],
-                "copy": ["copy", "--files", "--follow", "--to", url, "--credential", "write", "--into", "web1", argument]}
+                "copy": ["copy", "--files", "--follow", "--to", url, "--credential", "write", "--into", "web1",
+                         argument]}
 
     def toggle(name):
         if name in processes:
@@ -123,7 +124,8 @@ def run(chance, processes):
             processes[name] = subprocess.Popen([WALRUS, *commands[name]], stderr=said)
 
     def on_hub(*words):
-        return subprocess.run([WALRUS, "-D", url, "--credential", "read", *words], capture_output=True, check=False).stdout
+        return subprocess.run([WALRUS, "-D", url, "--credential", "read", *words], capture_output=True,
+                              check=False).stdout
 
     def settle():
         for name in commands.keys() - processes.keys():
@@ -134,7 +136,8 @@ def run(chance, processes):
             def arrived(log=log, whole=whole):
                 got = on_hub("cat", f"web1/{log.path.name}")
                 same = len(os.path.commonprefix([got, whole]))
-                assert same == len(got), (f"{log.kind} has {got[same - 20:same + 40]} for {whole[same - 20:same + 40]}: "
+                near = slice(max(same - 20, 0), same + 40)
+                assert same == len(got), (f"{log.kind} has {got[near]} for {whole[near]}: "
                                           + Path("copy.said").read_text("utf-8"))
                 return got == whole
 
