@@ -10,6 +10,7 @@
 /* This header is not installed; see walrus_daemon.h. */
 #pragma GCC visibility push(hidden)
 
+/* A program that has consumed entries by reading with O_NONBLOCK. */
 struct walrus_nonblock_reader {
     char program[64];
     uint32_t pid;

@@ -19,6 +19,7 @@ struct walrus_retention_effect {
  */
 void walrus_retention_effect_of_open(struct walrus_log *log, struct walrus_retention_effect *effect);
 
+/* `is_deleted`: the topic was a deleted one. Otherwise it has given up finished jobs. */
 typedef void walrus_room_notice(const char *topic, bool is_deleted);
 
 /*
