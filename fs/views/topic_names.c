@@ -389,17 +389,30 @@ static bool has_had_entries(struct service *log, const char *name)
     return info.next_sequence > 0;
 }
 
+/* True for two rotations of one name, such as app.1 and app.2, and for a name and its rotation. */
+static bool is_rotation_or_shift(const char *name, const char *new_name)
+{
+    char stem[WALRUS_NAME_MAX + 1];
+    for (size_t length = 1; name[length - 1] != '\0' && name[length - 1] == new_name[length - 1]; length++) {
+        (void)snprintf(stem, sizeof stem, "%.*s", (int)length, name);
+        if (name[length] != '\0' && walrus_name_is_rotation(stem, name) && walrus_name_is_rotation(stem, new_name)) {
+            return true;
+        }
+    }
+    return walrus_name_is_rotation(name, new_name);
+}
+
 /*
  * `perl -i.bak` first renames the topic to a backup, as a rotation does. Only the rename of its copy to the free name
- * shows the editor. An empty copy repeats nothing, and is how some loggers rotate. Nor is a rotation a saved copy, even
- * if a shift has just freed its new name.
+ * shows the editor. An empty copy repeats nothing, and is how some loggers rotate. Nor is a rotation or a shift a saved
+ * copy, although the shift before it has just freed its new name.
  */
 static bool replaces_backup(struct request *request, const struct walrus_node *copy, const char *name,
                             const char *new_name)
 {
     struct service *log = request->fs->log;
     struct walrus_node present;
-    if (walrus_name_is_rotation(name, new_name) || !intent_is_to_save_as(request, copy, new_name) ||
+    if (!intent_is_to_save_as(request, copy, new_name) || is_rotation_or_shift(name, new_name) ||
         service_lookup(log, new_name, &present, nullptr) != WALRUS_E_NOT_FOUND || !has_had_entries(log, name)) {
         return false;
     }
