@@ -171,7 +171,7 @@ static struct topic_identity identity_of(const struct chain_link *link)
     return (struct topic_identity){.id = link->row.id, .created_ns = link->row.created_ns, .name = link->chain->name};
 }
 
-static void tell_moved(const struct chain_link *link, struct service *log)
+static void tell_moved(struct chain_link *link, struct service *log)
 {
     const struct name_chain *chain = link->chain;
     struct service_topic *topic = nullptr;
@@ -184,6 +184,7 @@ static void tell_moved(const struct chain_link *link, struct service *log)
         service_topic_info(topic, &info, &ignored) == WALRUS_OK) {
         uint64_t count = info.next_sequence - info.first_sequence;
 
+        link->row.next_sequence = info.next_sequence; /* what comes later does not belong to the name */
         if (chain->group != nullptr && service_cursor_find(topic, chain->group, &report, &ignored) == WALRUS_OK)
             count = report.cursor.lag_entries;
         (void)snprintf(entries, sizeof entries, "%" PRIu64 "%s %s", count, chain->group != nullptr ? " unfinished" : "",

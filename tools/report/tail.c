@@ -255,7 +255,8 @@ static uint64_t end_of_look(const struct tail_topic *topic, const struct walrus_
 {
     const struct chain_link *link = topic->link;
 
-    if (link == NULL || link == topic->chain->links || !link_is_listed(link) || topic->set->found.is_directory)
+    if (link == NULL || topic->set->found.is_directory ||
+        (link->place != LINK_MOVED && (link == topic->chain->links || !link_is_listed(link))))
         return info->next_sequence;
     return MIN(MAX(link->row.next_sequence, topic->places[0].sequence), info->next_sequence);
 }
