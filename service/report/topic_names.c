@@ -10,6 +10,7 @@
 #include <walrus/walrus_inspect.h>
 
 #include "service/base/array.h"
+#include "service/core/backend.h"
 #include "service/partitions/partitions.h"
 
 bool topic_is_in(const char *name, const char *name_space)
@@ -195,20 +196,76 @@ static int keep_if_unfinished(const struct service_cursor_report *report, void *
     return 0;
 }
 
+struct alias_search {
+    const char *alias;
+    bool is_listed;
+};
+
+static int note_alias(const void *row, void *context)
+{
+    struct alias_search *search = context;
+
+    search->is_listed |= strcmp(((const struct walrus_name_holder *)row)->name, search->alias) == 0;
+    return 0;
+}
+
+/* Asks the log about `name` in its own directory, and in each one above it. */
+static void ask_upward(struct service *log, enum read_mode mode, char *name, struct alias_search *search)
+{
+    for (;;) {
+        struct query query = {QUERY_NAME_HOLDERS, .name = name, .start = 1, .visit = note_alias, .context = search};
+        char *slash = strrchr(name, '/');
+
+        (void)service_query(log, &query, mode, &(struct walrus_error){});
+        if (search->is_listed || slash == nullptr)
+            return;
+        char *above = memrchr(name, '/', (size_t)(slash - name));
+        memmove(above != nullptr ? above + 1 : name, slash + 1, strlen(slash + 1) + 1);
+    }
+}
+
+/* True if the log lists the deleted topic under a name of which it could be a rotation. */
+static bool find_former_name(struct service *log, enum read_mode mode, const char *alias)
+{
+    struct alias_search search = {.alias = alias};
+    const char *slash = strrchr(alias, '/');
+    const char *end = strrchr(alias, '.'); /* of the topic's last name */
+
+    for (const char *number = slash != nullptr ? slash + 1 : alias; number < end && !search.is_listed; number++) {
+        if (strchr(".-_", *number) == nullptr || number[1] < '0' || number[1] > '9')
+            continue;
+        /* Each `rest` is an extension that may have followed the number, or else the end. */
+        for (const char *rest = number + 1; rest <= end && !search.is_listed; rest++) {
+            char name[WALRUS_NAME_MAX + 1];
+
+            if (*rest != '.')
+                continue;
+            (void)snprintf(name, sizeof name, "%.*s%.*s", (int)(number - alias), alias, (int)(end - rest), rest);
+            ask_upward(log, mode, name, &search);
+        }
+    }
+    return search.is_listed;
+}
+
 void topic_names_add_unfinished(struct service *log, enum read_mode mode, struct topic_names *names)
 {
     constexpr size_t NAMES_PER_REQUEST = 256;
-    struct deleted_search search = {.found = names};
+    struct topic_names unfinished = {};
+    struct deleted_search search = {.found = &unfinished};
     const struct service_report_reader reader = {
         .topic = begin_deleted, .report = keep_if_unfinished, .context = &search};
     struct walrus_error ignored;
 
     (void)service_deleted_list_with(log, collect_deleted, &search, mode, &ignored);
-    /* A deleted topic that was never rotated does not open under that name, and gets no report. */
     for (size_t done = 0; done < search.candidates.count; done += NAMES_PER_REQUEST)
         (void)service_topic_reports_with(log, search.candidates.names + done,
                                          MIN(search.candidates.count - done, NAMES_PER_REQUEST), &reader, mode,
                                          &ignored);
+    for (size_t i = 0; i < unfinished.count; i++) {
+        if (find_former_name(log, mode, unfinished.names[i]))
+            (void)topic_names_add(names, unfinished.names[i]);
+    }
+    topic_names_free(&unfinished);
     topic_names_free(&search.candidates);
     (void)finish_names(names, WALRUS_OK, &ignored);
 }
