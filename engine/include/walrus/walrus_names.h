@@ -13,7 +13,7 @@
  *
  * Only the last components count. The names need not be valid, so they can also be the paths of plain files.
  */
-[[nodiscard]] bool walrus_name_is_rotation(const char *name, const char *new_name);
+bool walrus_name_is_rotation(const char *name, const char *new_name);
 
 /*
  * A flag of walrus_topic_configure() beside WALRUS_SET_FRAMING: the framing was chosen for the topic's first bytes and
