@@ -35,17 +35,22 @@ static const char *last_component(const char *name)
     return slash ? slash + 1 : name;
 }
 
-static bool begins_number(const char *text)
+static bool is_digit(char byte)
 {
-    return (text[0] == '.' || text[0] == '-' || text[0] == '_') && text[1] >= '0' && text[1] <= '9';
+    return byte >= '0' && byte <= '9';
 }
 
-/* A later rotation may have added a number after the extension. */
+static bool begins_number(const char *text)
+{
+    return (text[0] == '.' || text[0] == '-' || text[0] == '_') && is_digit(text[1]);
+}
+
+/* A later rotation may have added a number after the extension. So does logback before it compresses, with no dot. */
 static bool ends_with_extension(const char *text, const char *extension)
 {
     const size_t bytes = strlen(extension);
     for (; (text = strstr(text, extension)); text++) {
-        if (text[bytes] == '\0' || begins_number(text + bytes))
+        if (text[bytes] == '\0' || is_digit(text[bytes]) || begins_number(text + bytes))
             return true;
     }
     return false;

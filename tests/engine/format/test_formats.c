@@ -528,6 +528,7 @@ static void a_rotation_adds_a_number_or_a_date(void **state)
         {"app.log", "app-2027-01-05T10-00-00.000.log"},
         {"app.log", "app-1.log.2"},
         {"app.log", "app-1.logs.log"},
+        {"app.log", "app.2027-01-05.log81234567890.tmp"}, /* logback, before it compresses */
         {"web/app.log", "old/app-2027-01-05T10.log"},
         {"/var/log/syslog", "/var/log/syslog.1"},
         {"app.json.gz", "app-1.json.gz"},
