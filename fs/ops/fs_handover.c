@@ -176,20 +176,20 @@ void fs_save(struct fs *fs, struct handover *state)
     error_list_save(fs->errors, state);
 }
 
-/* The topic that has the name, or else the one that had it last. */
-static enum walrus_code open_newest(struct fs *fs, const char *name, struct service_topic **topic,
+/* Opens the name's rotated topic with this id, even if it is deleted. With the id 0, opens the name's newest topic. */
+static enum walrus_code open_holder(struct fs *fs, const char *name, uint64_t id, struct service_topic **topic,
                                     struct walrus_error *error)
 {
     struct name_chain chain = {.name = name, .since_ns = 1};
     enum walrus_code code = chain_update(&chain, fs->log, error);
-    const struct chain_link *last = chain.links;
-    while (last != nullptr && last->next != nullptr) {
-        last = last->next;
+    const struct chain_link *link = chain.links;
+    while (link != nullptr && (id != 0 ? link->row.id != id || link->place != LINK_ROTATED : link->next != nullptr)) {
+        link = link->next;
     }
-    if (code == WALRUS_OK && (last == nullptr || last->path[0] == '\0' || last->row.is_partitioned)) {
+    if (code == WALRUS_OK && (link == nullptr || link->path[0] == '\0' || link->row.is_partitioned)) {
         code = service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", name);
     } else if (code == WALRUS_OK) {
-        code = service_topic_open(fs->log, last->path, 0, nullptr, topic, error);
+        code = service_topic_open(fs->log, link->path, 0, nullptr, topic, error);
     }
     chain_free(&chain);
     return code;
@@ -212,8 +212,10 @@ static int reopen_topic(struct fs *fs, struct open_file *file, const struct hand
         wanted = (struct topic_identity){.id = handover_number(record, "predecessor_id"), .name = wanted.name};
     }
     enum walrus_code code = service_topic_reopen(fs->log, &wanted, &topic, READ_FRESH, &error);
-    if (code == WALRUS_E_DELETED && handover_number(record, "may_pass_deleted") != 0) {
-        code = open_newest(fs, handover_text(record, "followed_name"), &topic, &error);
+    const char *followed_name = handover_text(record, "followed_name");
+    if (code == WALRUS_E_DELETED && followed_name != nullptr) {
+        const bool may_pass = handover_number(record, "may_pass_deleted") != 0;
+        code = open_holder(fs, followed_name, may_pass ? 0 : wanted.id, &topic, &error);
     }
     if (code != WALRUS_OK || service_topic_info(topic, &info, &error) != WALRUS_OK) {
         service_topic_close(topic);

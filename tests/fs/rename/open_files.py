@@ -130,6 +130,20 @@ class Names(MountTest):
         self.rotate("fourth\n")
         self.assertEqual([self.finish(worker), self.finish(worker)], [b"third\n", b"fourth\n"])
 
+    def test_a_job_of_a_deleted_rotation_is_held_through_a_restart(self):
+        self.append("t", "first\nsecond\nthird\n")
+        worker = self.open(".work/t")
+        self.assertEqual(os.read(worker, 100), b"first\n")
+        self.rotate("fourth\n")
+        (self.mnt / "t.1").unlink()
+        for job in b"second\n", b"third\n":
+            self.restart()
+            os.write(worker, b"ack\n")
+            self.assertEqual(os.read(worker, 100), job)
+        os.write(worker, b"ack\n")
+        self.assertEqual(self.finish(worker), b"fourth\n")
+        self.assertEqual((self.mnt / ".peek/t").read_text(), "")
+
     def test_a_worker_gets_a_new_topic_only_once_its_user_may_consume_it(self):
         if os.geteuid() != 0:
             self.skipTest("needs root")
