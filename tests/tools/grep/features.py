@@ -123,7 +123,7 @@ class Features(MountTest):
         self.lines("umount", "mnt")
         pack, = (path for path in self.log.glob("segment-*") if path.read_bytes()[16] & 32)
         with open(pack, "r+b") as file:
-            file.seek(200000)
+            file.seek(300000)  # in the second of three frames
             file.write(b"damage")
         for options, code in ([], 65), (["--skip-damage"], 0):
             cat, grep = self.walrus("cat", *options, "web"), self.walrus("grep", *options, "line", "web")
