@@ -7,7 +7,6 @@
 
 #include <linux/fuse.h>
 
-#include "fs/cache/cached_reads.h"
 #include "fs/cache/shared_node.h"
 #include "fs/helpers/notify_process.h"
 #include "fs/line/cutter.h"
@@ -344,9 +343,6 @@ bool page_cache_tell_size(struct request *request, const struct node *node, stru
     }
     struct size_delivery delivery;
     const enum size_question question = question_of(request);
-    if (question == SIZE_FOR_TOUCH) {
-        st->st_size = (off_t)cached_reads_size_for_touch(node, (uint64_t)st->st_size);
-    }
     const enum size_answer answer = node_size_tell(&request->fs->nodes, node->node_id, (uint64_t)st->st_size, question,
                                                    caller_of(request), may_wait, &delivery);
     if (answer == SIZE_MUST_WAIT) {
