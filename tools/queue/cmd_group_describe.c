@@ -337,14 +337,31 @@ static int print_groups(struct describe *describe, struct service *service)
     return status;
 }
 
-static void pass_topic(const char *, const struct service_topic_report *, void *)
+struct deleted_rows {
+    struct describe *describe;
+    const char *alias;
+};
+
+static void begin_deleted(const char *name, const struct service_topic_report *, void *rows)
 {
+    ((struct deleted_rows *)rows)->alias = name;
+}
+
+/* The report has the topic's last name, which another topic may have by now. */
+static int add_deleted_row(const struct service_cursor_report *report, void *context)
+{
+    const struct deleted_rows *rows = context;
+    struct service_cursor_report renamed = *report;
+
+    renamed.topic = rows->alias;
+    return add_row(&renamed, rows->describe);
 }
 
 /* The rows of all groups are added, and only those of the named groups are printed. */
 static enum walrus_code add_deleted_rows(struct service *service, struct describe *describe, struct walrus_error *error)
 {
-    const struct service_report_reader reader = {.topic = pass_topic, .report = add_row, .context = describe};
+    struct deleted_rows rows = {.describe = describe};
+    const struct service_report_reader reader = {.topic = begin_deleted, .report = add_deleted_row, .context = &rows};
     struct topic_names deleted = {};
 
     topic_names_add_unfinished(service, READ_FRESH, &deleted);
