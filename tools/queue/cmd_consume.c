@@ -324,7 +324,8 @@ int consume_run(struct consume *consume)
         status = list_topics(consume);
     if (status == CLI_OK)
         status = consume_log(consume);
-    worker_close(&consume->worker);
+    if (!worker_close(&consume->worker))
+        status = CLI_UNAVAILABLE;
     consume_names_free(consume);
     return status;
 }

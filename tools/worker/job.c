@@ -20,6 +20,7 @@
 #define SIGNAL_POLL_MS 200 /* the thread that gets a stop signal may be waiting for the log */
 
 constexpr uint64_t FLUSH_HINT_NS = 2'000'000'000;
+constexpr int FIRST_READ_POLL_MS = 2; /* no event tells that a coprocess has read its first byte */
 
 struct run {
     struct job *job;
@@ -219,8 +220,8 @@ static void watch(struct run *run, int ms)
                                          [AT_LEADER] = {.fd = awaits_only_output ? -1 : run->pidfd, .events = POLLIN}};
     const size_t answered = job->dialog.answered;
 
-    job_dialog_send(&job->dialog);
-    const bool sends = job->dialog.sent_bytes < job->dialog.text.length && !job->output.rests;
+    const bool sends = job_dialog_send(&job->dialog, &job->output) && !job->output.rests;
+    ms = job->dialog.phase == DIALOG_FIRST_BYTE ? MIN(ms, FIRST_READ_POLL_MS) : ms;
     events[AT_DIALOG] = (struct pollfd){.fd = sends ? job->dialog.fd : -1, .events = POLLOUT};
     if (!await_events(job, events, EVENT_COUNT, ms)) {
         hint_at_flush(run);
@@ -431,7 +432,6 @@ void job_dismiss(struct job *job)
         end_processes(&run, SIGTERM);
     if (job->output.fd >= 0)
         job_output_read(&job->output);
-    if (job->output.bytes.length > 0)
-        cli_error(job->cli, 0, "the command has printed more lines than it has read; the last ones were not stored");
+    job->has_late_output = job->output.bytes.length > 0;
     reap(&run);
 }

@@ -56,6 +56,7 @@ struct job {
     /* A coprocess that has answered all lines stays up, with its streams, and the next job_run() goes on with it. */
     struct job_dialog dialog;
     struct job_processes coprocess; /* its leader is 0 unless it is up between two jobs */
+    bool has_late_output;
 };
 
 /*
@@ -74,7 +75,10 @@ void job_run(struct job *job);
 /* Waits for `wake_fd`. Meanwhile it passes on the messages of a coprocess. */
 void job_sleep(struct job *job);
 
-/* If a coprocess is up, closes its input, and ends it unless it exits. Call it on the thread of job_run(). */
+/*
+ * If a coprocess is up, closes its input, and ends it unless it exits. Call it on the thread of job_run(). Sets
+ * `has_late_output` if it has printed anything after its last answer.
+ */
 void job_dismiss(struct job *job);
 
 /* Whether the connection to the daemon has ended. */

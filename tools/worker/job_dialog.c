@@ -19,6 +19,7 @@ int job_dialog_open(struct job_dialog *dialog, struct job_input *input)
     input->fd = ends[0];
     dialog->fd = ends[1];
     dialog->is_open = true;
+    dialog->phase = DIALOG_FIRST_BYTE;
     (void)fcntl(dialog->fd, F_SETPIPE_SZ, PIPE_BYTES);
     (void)fcntl(dialog->fd, F_SETFL, O_NONBLOCK);
     return 0;
@@ -54,12 +55,27 @@ bool job_dialog_ask(struct job_dialog *dialog, struct walrus_slice text, size_t 
     return count_lines(&at, end, delimiter) == count && at == end;
 }
 
-void job_dialog_send(struct job_dialog *dialog)
+bool job_dialog_send(struct job_dialog *dialog, struct job_output *output)
 {
-    const size_t left = dialog->text.length - dialog->sent_bytes;
-    const ssize_t count = left > 0 ? write(dialog->fd, (const char *)dialog->text.data + dialog->sent_bytes, left) : 0;
+    const char *text = dialog->text.data;
+    size_t end = dialog->text.length;
 
-    dialog->sent_bytes += count > 0 ? (size_t)count : 0;
+    if (dialog->asked == 0)
+        return false;
+    if (dialog->phase == DIALOG_FIRST_BYTE &&
+        (text[0] == dialog->delimiter || (dialog->sent_bytes > 0 && job_dialog_unread_bytes(dialog) == 0))) {
+        (void)job_dialog_receive(dialog, output);
+        dialog->phase = DIALOG_FIRST_LINE;
+    }
+    if (dialog->phase != DIALOG_FLOWING)
+        end =
+            dialog->phase == DIALOG_FIRST_BYTE ? 1 : (size_t)((char *)memchr(text, dialog->delimiter, end) - text) + 1;
+    if (end > dialog->sent_bytes && !dialog->has_excess) {
+        const ssize_t count = write(dialog->fd, text + dialog->sent_bytes, end - dialog->sent_bytes);
+
+        dialog->sent_bytes += count > 0 ? (size_t)count : 0;
+    }
+    return end > dialog->sent_bytes;
 }
 
 size_t job_dialog_unread_bytes(const struct job_dialog *dialog)
@@ -85,7 +101,12 @@ bool job_dialog_receive(struct job_dialog *dialog, struct job_output *output)
         dialog->answered += count;
         if (count > 0)
             dialog->answer_bytes = (size_t)(at - output->bytes.chars);
-        dialog->has_excess |= is_unasked || dialog->answered + (at < end) > dialog->asked;
+        /* A filter such as tr may pass on the first byte. */
+        const size_t most = dialog->phase == DIALOG_FLOWING ? dialog->asked : 1;
+        dialog->has_excess |=
+            is_unasked || dialog->answered + (at < end) > most || (dialog->phase == DIALOG_FIRST_BYTE && count > 0);
+        if (count > 0)
+            dialog->phase = DIALOG_FLOWING;
     }
     pthread_mutex_unlock(&dialog->lock);
     return has_read;

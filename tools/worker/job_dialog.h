@@ -15,11 +15,23 @@
 #include "tools/worker/job_input.h"
 #include "tools/worker/job_output.h"
 
+#define COPROCESS_EXCESS                                                                                               \
+    "the command has printed a line that answers none; with --coprocess it must print exactly one for each, and "      \
+    "anything else to standard error. If that line has shifted results that are stored, repair them with --redo"
+
+/* A new process gets its first line in steps, so that a greeting cannot pass for the answer and shift all others. */
+enum dialog_phase : uint8_t {
+    DIALOG_FLOWING,
+    DIALOG_FIRST_BYTE, /* what it has printed by the time that it has read this byte answers no line */
+    DIALOG_FIRST_LINE  /* a greeting that it has not flushed comes together with this answer */
+};
+
 /* Zero-initialize. */
 struct job_dialog {
     bool is_open;
     int fd; /* to the command's standard input */
     char delimiter;
+    enum dialog_phase phase;
     struct walrus_slice text; /* of this job */
     size_t sent_bytes;
     size_t asked;         /* its lines; 0 for a command that is no coprocess */
@@ -39,8 +51,8 @@ void job_dialog_close(struct job_dialog *dialog);
 /* For each job, on the worker's thread. False if the text does not have `count` whole lines. */
 [[nodiscard]] bool job_dialog_ask(struct job_dialog *dialog, struct walrus_slice text, size_t count, char delimiter);
 
-/* Writes as much as the pipe takes. */
-void job_dialog_send(struct job_dialog *dialog);
+/* Writes as much as the phase allows and the pipe takes. Returns whether more waits for room in the pipe. */
+bool job_dialog_send(struct job_dialog *dialog, struct job_output *output);
 
 /* Reads what the command has printed. Returns whether there was anything. */
 bool job_dialog_receive(struct job_dialog *dialog, struct job_output *output);

@@ -43,12 +43,15 @@ int worker_open(struct worker *worker)
     return ENOMEM;
 }
 
-void worker_close(struct worker *worker)
+bool worker_close(struct worker *worker)
 {
+    bool has_excess = false;
+
     if (worker->slots == NULL)
-        return;
+        return true;
     for (struct worker_slot *slot = worker->slots; slot < worker->slots + worker->slot_count; slot++) {
         job_runner_close(&slot->runner);
+        has_excess |= slot->runner.job.has_late_output;
         buffer_free(&slot->runner.job.output.bytes);
         job_environment_free(&slot->environment);
         buffer_free(&slot->argument);
@@ -59,6 +62,9 @@ void worker_close(struct worker *worker)
     free(worker->slots);
     worker->slots = NULL;
     close(worker->ended_fd);
+    if (has_excess)
+        cli_error(worker->cli, 0, COPROCESS_EXCESS);
+    return !has_excess;
 }
 
 void worker_reap(struct worker *worker)

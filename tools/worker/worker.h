@@ -11,7 +11,9 @@
 
 /* Returns 0 or an errno. */
 int worker_open(struct worker *worker);
-void worker_close(struct worker *worker);
+
+/* Returns false, after a message, if a coprocess has printed something after its last answer. */
+bool worker_close(struct worker *worker);
 
 bool worker_has_room(const struct worker *worker);
 

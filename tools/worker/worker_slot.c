@@ -230,10 +230,7 @@ static bool judge_answers(const struct worker *worker, struct worker_slot *slot)
 
     slot_take_answers(slot);
     if (job->dialog.has_excess || slot->answers.failed) {
-        slot_explain(slot, slot->answers.failed
-                               ? "out of memory"
-                               : "the command has printed a line that answers none; with --coprocess it "
-                                 "must print exactly one for each, and anything else to standard error");
+        slot_explain(slot, slot->answers.failed ? "out of memory" : COPROCESS_EXCESS);
         finish_by_own_fault(slot);
     } else if (slot_count_entries(slot) == 0) {
         widen_batches(worker, slot);

@@ -173,7 +173,20 @@ piped 69 --coprocess --dead-letter wrong excess excess-out false
 said "has not read any input"
 piped 69 --coprocess -f '%s\n\n' excess excess-out cat
 said "exactly one line"
+# A slow filter's greeting must not pass for its first answer, whether it is flushed at once or with that answer.
+echo 2 >>mnt/excess
+piped 69 --coprocess excess excess-out sh -c 'echo loading; while read -r n; do sleep 0.3; echo $n; done'
+piped 69 --coprocess excess excess-out sh -c 'read -r n; printf "loading\n%s\n" $n; sleep 0.3; cat'
 expect "what these have stored" "" "$(cat mnt/excess-out mnt/wrong 2>/dev/null)"
+
+# The last answer comes only after the pipe has counted enough.
+fresh shifted 2
+piped 69 --coprocess shifted shifted-out sh -c 'read -r n; echo $n; read -r n; echo warning; read -r _; echo $n'
+said --redo
+fresh blank 0
+printf '\n1\n' >>mnt/blank
+piped 0 --coprocess blank blank-out sed -u s/^/a/
+has "a a1"
 
 fresh buffered 3
 "$WALRUS" pipe --coprocess buffered buffered-out sed s/^/a/ 2>hint &
