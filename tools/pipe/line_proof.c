@@ -128,7 +128,7 @@ static const char *check_jq(struct reading *reading)
 
 #define GREP_OPTIONS                                                                                                   \
     " regexp:e file:f fixed-strings:- ignore-case:- invert-match:- word-regexp:- line-regexp:- only-matching:- text:-" \
-    " no-filename:- no-messages:- line-buffered:- color=never:- "
+    " no-filename:- no-messages:- line-buffered:- color=never:- color=auto:- "
 
 static const struct tool tools[] = {
     {" grep egrep fgrep ", "aEFGPiovwxhHs", "ef", GREP_OPTIONS "extended-regexp:- basic-regexp:- perl-regexp:- ",
@@ -220,6 +220,17 @@ static bool is_program(const char *word, const char *names)
     return line_list_has(names, word, strlen(word));
 }
 
+/* With -n or -s, the filter of jq runs once, so the exit code tells of each error. */
+static bool runs_filter_once(char *const *words, unsigned word_count)
+{
+    for (char *const *word = words; word < words + word_count; word++) {
+        if (line_list_has(" --null-input --slurp ", *word, strlen(*word)) ||
+            ((*word)[0] == '-' && (*word)[1] != '-' && strpbrk(*word, "ns") != nullptr))
+            return true;
+    }
+    return false;
+}
+
 struct line_proof line_proof_of(char *const *words, unsigned word_count)
 {
     struct reading reading = {.words = words, .word_count = word_count};
@@ -234,9 +245,11 @@ struct line_proof line_proof_of(char *const *words, unsigned word_count)
         if (is_program(words[first], tool->names))
             obstacle = read_words(tool, &reading);
     }
+    const bool is_jq = is_program(words[first], " jq ");
     if (obstacle != nullptr)
-        return (struct line_proof){.obstacle = {obstacle, strcspn(obstacle, " \n")}};
-    const bool skips_errors = is_program(words[first], " jq ") && !reading.has['n'];
+        return (struct line_proof){.obstacle = {obstacle, strcspn(obstacle, " \n")},
+                                   .hides_errors = is_jq && !runs_filter_once(words, word_count)};
+    const bool skips_errors = is_jq && !reading.has['n'];
     return (struct line_proof){
         .is_proved = true, .program_end = first + 1, .jq_filter = skips_errors ? reading.operands[0] : 0};
 }

@@ -12,6 +12,7 @@
 struct line_proof {
     bool is_proved;
     struct walrus_slice obstacle; /* otherwise the part of a word at which the proof has ended */
+    bool hides_errors;            /* it is not proved, and is a jq that would skip a line after an error */
     unsigned program_end;         /* the number of words up to the program, which may follow env */
     unsigned jq_filter;           /* the index of the filter of a jq that would skip a line after an error, or 0 */
 };

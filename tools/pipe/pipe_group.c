@@ -113,7 +113,13 @@ static int check_command(struct pipe_stage *stage)
     const char *format = consume->printing.format;
     struct topic_set input = {0};
 
-    if (stage->has_each_line || stage->has_state || stage->batch_entries > 0 || consume->worker.is_coprocess)
+    const bool has_own_batches = stage->has_state || stage->batch_entries > 0;
+    const bool has_letters = (consume->source.options.given & RULE_BIT(GROUP_DEAD_LETTER)) != 0;
+    if (stage->proof.hides_errors && stage->batch_entries != 1 && (!has_own_batches || has_letters))
+        return cli_error(consume->cli, CLI_USAGE,
+                         "this jq would drop the lines that it rejects, so it has not run. Give it -n, and begin its "
+                         "filter with `inputs |`, as in `walrus pipe --each-line FROM TO jq -n 'inputs | FILTER'`");
+    if (has_own_batches || stage->has_each_line || consume->worker.is_coprocess)
         return CLI_OK;
     (void)topic_set_open(&input, consume->look.log, consume->names->name, 0, nullptr, &(struct walrus_error){0});
     const bool is_one_by_one = lacks_delimiter(consume, &input);

@@ -239,9 +239,13 @@ char **job_command_arguments(const struct job_command *command, const char *job)
         add_word(&text, command, command->words[i], job);
         if (i + 1 == command->jq_end)
             add_word(&text, command, "-n", nullptr);
-        /* Otherwise a zero byte or an invalid character makes grep drop matching lines. */
+        /*
+         * Otherwise a zero byte or an invalid character makes grep drop matching lines, and rg decodes a batch by the
+         * byte order mark with which it happens to begin.
+         */
         if (i + 1 == command->grep_end)
-            add_word(&text, command, "-a", NULL);
+            add_word(&text, command, is_one_of(command->words[i], (const char *const[]){"rg", NULL}) ? "-aEnone" : "-a",
+                     NULL);
     }
     char **arguments = text.failed ? NULL : calloc(1, list_count * sizeof(*arguments) + text.length);
     if (arguments != NULL) {

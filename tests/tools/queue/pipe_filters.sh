@@ -110,7 +110,22 @@ expect "jq without a dead-letter topic" "69 1" "$? $(wc -l <mnt/$out)"
 options=(--dead-letter rejected)
 pipe mixed jq --argjson more 1 '.n + $more'
 expect "jq with one" '0 2 4 {"n":"two"}' "$? $(xargs <mnt/$out) $(cat mnt/rejected)"
+# The pipe cannot rewrite a jq that it has not proved.
+echo '.n + 1' >plus.jq
+for option in --each-line --coprocess --batch=5; do
+    options=("$option" --dead-letter from-file)
+    refused mixed jq -f plus.jq
+done
+echo 'inputs | .n + 1' >plus.jq
+pipe mixed jq -cn -f plus.jq
+expect "the spelling that works" '0 2 4 {"n":"two"}' "$? $(xargs <mnt/$out) $(cat mnt/from-file)"
 options=()
+
+if command -v rg >/dev/null || leave_out "rg is not installed"; then
+    printf '\xef\xbb\xbfid\n%.0s' 1 2 3 >>mnt/marked
+    pipe marked rg id
+    same "a byte order mark at the start of a batch" mnt/marked mnt/$out
+fi
 
 # ---- a result for each batch ----
 "$WALRUS" pipe --batch 1000 web counts wc -l
