@@ -4,11 +4,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include <walrus/walrus_calls.h>
-
 #include "service/base/array.h"
 #include "service/base/clock.h"
 #include "service/base/escape.h"
+#include "service/base/own_topic.h"
 #include "service/report/unused_groups.h"
 
 #define ROWS_MAX 100U
@@ -58,8 +57,7 @@ struct status_report {
 static bool is_unread(const char *name, const struct topic_report *topic)
 {
     const bool is_helper =
-        topic->info.settings.framing == WALRUS_FRAMING_WRITE &&
-        (strcmp(name, WALRUS_ANSWERS_TOPIC) == 0 || strstr(name, ".record") != NULL || strstr(name, ".state") != NULL);
+        is_own_topic(name) || (topic->info.settings.framing == WALRUS_FRAMING_WRITE && strstr(name, ".state") != NULL);
 
     return topic->group_count == 0 && topic->info.next_sequence > topic->info.first_sequence && !is_helper &&
            !topic->troubles.has[TROUBLE_DEAD_LETTERS] && topic->troubles.heard_ns == 0;
@@ -380,7 +378,8 @@ static json_t *topics_json(const struct status_report *report, const struct stat
     uint64_t appended = 0;
 
     for (const struct topic_row *topic = report->topics; topic < report->topics + report->topic_count; topic++) {
-        json_t *place = found_place(&found, match_of(topic->name, query));
+        const bool is_hidden = query->wanted[0] == '\0' && is_own_topic(topic->name);
+        json_t *place = is_hidden ? NULL : found_place(&found, match_of(topic->name, query));
 
         appended += topic->appended;
         if (place != NULL) {

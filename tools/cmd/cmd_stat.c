@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/own_topic.h"
 #include "service/base/shell_word.h"
 #include "service/core/retention_change.h"
 #include "tools/cmd/commands.h"
@@ -239,6 +240,8 @@ static void print_topic(const struct stat_command *stat, const struct snapshot_t
     char lag[24] = "-";
     char partitions[32] = "";
 
+    if (is_own_topic(topic->name) && info->damages == 0 && !info->refuses_appends)
+        return;
     if (last != NULL)
         snprintf(lag, sizeof(lag), "%" PRIu64, last->cursor.lag_entries);
     if (stat->interval_ns > 0) {

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/own_topic.h"
+
 const char *const top_column_names[TOP_COLUMNS] = {
     [TOP_NAME] = "name",         [TOP_IN] = "in",     [TOP_BYTES] = "bytes", [TOP_OUT] = "out", [TOP_LAG] = "lag",
     [TOP_UNSYNCED] = "unsynced", [TOP_DISK] = "disk", [TOP_AGE] = "age", [TOP_WAITING] = "waiting",
@@ -140,6 +142,8 @@ size_t top_rows_make(const struct snapshot *before, const struct snapshot *now, 
     for (size_t i = 0; topics != NULL && i < now->topic_count; i++) {
         const struct snapshot_topic *topic = &now->topics[i];
 
+        if (order->filter[0] == '\0' && is_own_topic(topic->name))
+            continue;
         if (matches(topic->name, order) || any_group_matches(&topic->report, order))
             topics[topic_count++] = row_of_topic(before, now, topic);
     }

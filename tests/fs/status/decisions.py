@@ -34,6 +34,13 @@ class Decisions(StagedTest):
         self.assertEqual(queue["kind"], "copy")
         self.assertIn(queue["condition"], ("working", "stuck"))
 
+    def test_own_topics_show_only_in_a_search(self):
+        def topics(log):
+            return sorted(row["topic"] for row in log["topics"]["found"]["rows"])
+        self.use_helper_topics()
+        self.await_log(lambda log: topics(log) == ["walrus-answers"], "?find=answers")
+        self.assertEqual(topics(self.status()["log"]), ["calc", "errors", "web"])
+
     def test_a_first_worker(self):
         self.use_helper_topics()
         self.succeed("topic", "rm", "errors")

@@ -73,8 +73,7 @@ class Queues(Viewer, StagedTest):
     def test_helper_topics_need_nothing(self):
         self.use_helper_topics()
         self.visit()
-        self.browser.await_text("#topics", "walrus-answers")
-        self.browser.await_text("#topics", ".record")
+        self.browser.await_text("#topics", "calc")
         self.browser.await_text("#health", "All is well")
 
     def test_a_job_for_tomorrow(self):

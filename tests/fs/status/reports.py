@@ -233,6 +233,14 @@ class Top(StagedTest):
         command = re.search(r"(?s)\ntry: (.*?)\n\n", self.tmux("capture-pane", "-p"))[1].replace("\n", "")
         self.assertIn("bad", paste(command, self.command))
 
+    def test_own_topics_show_only_in_a_search(self):
+        self.use_helper_topics()
+        self.start_top()
+        self.shows(r" web$")
+        self.assertNotRegex(self.tmux("capture-pane", "-p"), r"walrus-answers|\.record")
+        self.tmux("send-keys", "-l", "/answers")
+        self.shows(r" walrus-answers$")
+
     def test_conditions_and_one_queue(self):
         self.stage()
         self.start_top()

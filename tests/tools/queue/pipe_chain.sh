@@ -118,6 +118,8 @@ done
 expect "a listing of the mount" "" "$(find mnt -printf '%P\n' | grep -E "$own")"
 expect "topic ls" "" "$(w topic ls | grep -E "$own")"
 expect "topic ls --json" "" "$(w topic ls --json | grep -E '"(pipe:[^"]*\.record|walrus-answers)"')"
+expect "stat" "" "$(w stat | grep -E '\.record|walrus-answers')"
+w stat --space | grep -q walrus-answers || fail "stat --space lacks the answers"
 expect "a search" "" "$(w grep command= ./mnt)"
 expect "a search by name" "command=" "$(w grep command= pipe:web:counted.state)"
 w backup saved >/dev/null
