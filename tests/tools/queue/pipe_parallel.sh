@@ -106,6 +106,17 @@ rm bad1
 piped 0 -j 2 other other-out sed s/^/new/
 has "new1 new2 new3 new4"
 
+# Nor does the same command, if it now gets other text for those entries.
+fresh reworded 4
+touch bad1
+"$WALRUS" pipe -j 2 --batch 1 reworded reworded-out "${late[@]}" 2>said &
+eventually has_billed 4
+touch go
+wait $!
+rm bad1
+piped 0 -j 2 --batch 1 -f 'x%s\n' reworded reworded-out "${late[@]}"
+has "x1 x2 x3 x4"
+
 # ---- --coprocess ----
 cat >answer <<'END'
 #!/bin/sh
@@ -151,6 +162,12 @@ printf '%s\n' hang 2 >>mnt/hanging
 piped 0 --coprocess --job-timeout 3s --dead-letter hung hanging hanging-out ./answer
 has "1 2"
 expect "the line that has taken too long" hang "$(cat mnt/hung)"
+# Each line has its own time, and the pipe holds the batch for as long as answers come.
+fresh steady 25
+piped 0 --coprocess --job-timeout 4s --kill-after 100ms steady steady-out \
+    sh -c 'echo >>starts; while read -r n; do sleep 0.25; echo $n; done'
+has "$(seq 25 | xargs)"
+starts 1
 
 # Answers are stored while later lines are open. A process that ends between two lines makes none fail.
 fresh early 2
@@ -204,6 +221,15 @@ if is_root || leave_out "another user needs root"; then
     expect "its dead letters" "1 101 201 301 401" "$(xargs <shared/ann/dead)"
     as ./program -D shared pipe -j 2 --coprocess ann/in ann/all cat 2>said
     same "--coprocess through the mount: $(cat said)" <(seq 500) shared/ann/all
+    # A first line that fails alone loses nothing, and the advice gets past it.
+    for line in bad 1; do
+        as sh -c "echo $line >>shared/ann/lone"
+        as ./program -D shared pipe --each-line --dead-letter ann/lone-dead ann/lone ann/good sh -c 'sed /bad/Q1' 2>said
+        expect "a bad first line through the mount" 69 $?
+    done
+    eval "as ./program -D shared $(sed -n 's/.*`walrus \(cursor set .*\)`/\1/p' said)" >/dev/null || fail "the advice"
+    as ./program -D shared pipe ann/lone ann/good cat
+    expect "the line after it" 1 "$(cat shared/ann/good)"
     w umount shared
 fi
 
