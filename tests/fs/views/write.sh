@@ -85,7 +85,7 @@ done
 seq 200000 >>numbers
 seq 200000 | cmp -s - numbers || fail "seq, which splits lines at 4 KiB"
 
-# --- what ends a partial line: see SPEC 3.2 ---
+# --- what ends a partial line ---
 python3 - "$MNT" <<'PY' || fail "partial lines"
 import os, subprocess, sys
 os.chdir(sys.argv[1])
@@ -148,6 +148,19 @@ f = os.open('sync', os.O_WRONLY | os.O_APPEND | os.O_NONBLOCK)
 expect('O_NONBLOCK writer', 2, os.write(f, b'e\n'))
 sys.exit(bad)
 PY
+
+# --- the next command sees a last line, also if it comes from another CPU, and so through another ring ---
+python3 - "$MNT/overtaken" <<'PY' || fail "a reader has overtaken the last close"
+import os, sys
+cpus = sorted(os.sched_getaffinity(0))
+for number in range(200):
+    f = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+    os.write(f, b'x')
+    os.close(f)
+    os.sched_setaffinity(0, [cpus[number % len(cpus)]])
+    assert os.stat(sys.argv[1]).st_size == 2 * (number + 1), number
+PY
+rm overtaken
 
 # --- everything is still there after a clean remount ---
 find . -type f -exec sha256sum {} + | sort -k2 >"$WORK/before"
