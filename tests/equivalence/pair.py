@@ -259,7 +259,9 @@ class Pair:
         file = self.files.get((step.user, step.arguments[0])) if step.call in ("put", "get") else None
         if file and file.is_lost:
             got = self.tested.user(step.user).call(step.call, *step.arguments)
-            demand(has_failed(got) or got == "" or "\n" not in str(step.arguments[-1]) and step.call == "put",
+            # The start of a line and the options of a worker stay in the open file.
+            needs_no_topic = step.call == "put" and re.fullmatch(r"[^\n]*|(ack-on-read\n|batch \d+\n)+", str(step.arguments[-1]))
+            demand(has_failed(got) or got == "" or needs_no_topic,
                    "a file outlives its topic", f"a restore has removed {file.topic}, but the call gives {got!r}")
             return got
         if file and step.kind == "answer":
