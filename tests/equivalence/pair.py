@@ -260,7 +260,8 @@ class Pair:
         if file and file.is_lost:
             got = self.tested.user(step.user).call(step.call, *step.arguments)
             # The start of a line and the options of a worker stay in the open file.
-            needs_no_topic = step.call == "put" and re.fullmatch(r"[^\n]*|(ack-on-read\n|batch \d+\n)+", str(step.arguments[-1]))
+            own_text = r"[^\n]*|(ack-on-read\n|batch \d+\n)+"
+            needs_no_topic = step.call == "put" and re.fullmatch(own_text, str(step.arguments[-1]))
             demand(has_failed(got) or got == "" or needs_no_topic,
                    "a file outlives its topic", f"a restore has removed {file.topic}, but the call gives {got!r}")
             return got
