@@ -196,55 +196,23 @@ static int keep_if_unfinished(const struct service_cursor_report *report, void *
     return 0;
 }
 
-struct alias_search {
-    const char *alias;
-    bool is_listed;
-};
-
-static int note_alias(const void *row, void *context)
+static int note_rotation(const void *row, void *result)
 {
-    struct alias_search *search = context;
+    const char *base = ((const struct walrus_name_holder *)row)->rotation_of;
 
-    search->is_listed |= strcmp(((const struct walrus_name_holder *)row)->name, search->alias) == 0;
+    *(bool *)result = base != nullptr && base[0] != '\0';
     return 0;
 }
 
-/* Asks the log about `name` in its own directory, and in each one above it. */
-static void ask_upward(struct service *log, enum read_mode mode, char *name, struct alias_search *search)
+/* No reader of a name finishes any other deleted topic. */
+static bool is_rotation(struct service *log, enum read_mode mode, const char *alias)
 {
-    for (;;) {
-        struct query query = {QUERY_NAME_HOLDERS, .name = name, .start = 1, .visit = note_alias, .context = search};
-        char *slash = strrchr(name, '/');
+    bool result = false;
+    struct query query = {QUERY_NAME_HOLDERS, .name = alias, .start = UINT64_MAX, .visit = note_rotation,
+                          .context = &result};
 
-        (void)service_query(log, &query, mode, &(struct walrus_error){});
-        if (search->is_listed || slash == nullptr)
-            return;
-        char *above = memrchr(name, '/', (size_t)(slash - name));
-        memmove(above != nullptr ? above + 1 : name, slash + 1, strlen(slash + 1) + 1);
-    }
-}
-
-/* True if the log lists the deleted topic under a name of which it could be a rotation. */
-static bool find_former_name(struct service *log, enum read_mode mode, const char *alias)
-{
-    struct alias_search search = {.alias = alias};
-    const char *slash = strrchr(alias, '/');
-    const char *end = strrchr(alias, '.'); /* of the topic's last name */
-
-    for (const char *number = slash != nullptr ? slash + 1 : alias; number < end && !search.is_listed; number++) {
-        if (strchr(".-_", *number) == nullptr || number[1] < '0' || number[1] > '9')
-            continue;
-        /* Each `rest` is an extension that may have followed the number, or else the end. */
-        for (const char *rest = number + 1; rest <= end && !search.is_listed; rest++) {
-            char name[WALRUS_NAME_MAX + 1];
-
-            if (*rest != '.')
-                continue;
-            (void)snprintf(name, sizeof name, "%.*s%.*s", (int)(number - alias), alias, (int)(end - rest), rest);
-            ask_upward(log, mode, name, &search);
-        }
-    }
-    return search.is_listed;
+    (void)service_query(log, &query, mode, &(struct walrus_error){});
+    return result;
 }
 
 void topic_names_add_unfinished(struct service *log, enum read_mode mode, struct topic_names *names)
@@ -262,7 +230,7 @@ void topic_names_add_unfinished(struct service *log, enum read_mode mode, struct
                                          MIN(search.candidates.count - done, NAMES_PER_REQUEST), &reader, mode,
                                          &ignored);
     for (size_t i = 0; i < unfinished.count; i++) {
-        if (find_former_name(log, mode, unfinished.names[i]))
+        if (is_rotation(log, mode, unfinished.names[i]))
             (void)topic_names_add(names, unfinished.names[i]);
     }
     topic_names_free(&unfinished);

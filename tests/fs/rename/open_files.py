@@ -117,6 +117,14 @@ class Names(MountTest):
         self.assertEqual(job.result(PATIENCE_SECONDS), b"new\n")
         self.assertEqual((self.mnt / ".drain/mail").read_text(), "moved\nmoved\n")
 
+    def test_an_answer_reaches_a_held_entry_that_has_moved_away(self):
+        self.append("t", "held\nmoved\n")
+        reader = self.open(".consume/t")
+        self.assertEqual(os.read(reader, len("held\n")), b"held\n")
+        self.rotate("new\n", to="mail")
+        self.assertEqual(self.finish(reader), b"new\n")
+        self.assertEqual((self.mnt / ".drain/mail").read_text(), "moved\n")
+
     def test_a_worker_outlives_its_first_topic_and_a_restart(self):
         self.append("t", "first\n")
         worker = self.open(".work/t")
@@ -143,6 +151,16 @@ class Names(MountTest):
         os.write(worker, b"ack\n")
         self.assertEqual(self.finish(worker), b"fourth\n")
         self.assertEqual((self.mnt / ".peek/t").read_text(), "")
+
+    def test_a_look_into_the_new_topic_does_not_cost_the_held_entry_at_a_restart(self):
+        self.append("t", "held\n")
+        reader = self.open(".consume/t", os.O_RDWR | os.O_NONBLOCK)
+        self.assertEqual(os.read(reader, 100), b"held\n")
+        self.rotate("")
+        self.assertRaises(BlockingIOError, os.read, reader, 100)
+        self.restart()
+        os.write(reader, b"ack\n")
+        self.assertEqual(self.command("job", "ls", "--json", "t"), "")
 
     def test_a_worker_gets_a_new_topic_only_once_its_user_may_consume_it(self):
         if os.geteuid() != 0:
@@ -204,6 +222,17 @@ class Names(MountTest):
         self.command("consume", "t")
         self.assertEqual(lags(), {"t": 0})
 
+    def test_a_deleted_topic_has_a_lag_if_it_was_rotated_to_any_place(self):
+        for directory in "logs", "old":
+            (self.mnt / directory).mkdir()
+        for name, last in {"logs/a": "old/a.1", "b.log": "b.2027.log123.tmp", "c.1": "c.1", "d": "d.old"}.items():
+            self.append(name, "1\n2\n")
+            self.command("consume", "-n", 1, name)
+            os.rename(self.mnt / name, self.mnt / last)
+            (self.mnt / last).unlink()
+        rows = map(json.loads, self.command("group", "describe", "--json", "default").splitlines())
+        self.assertCountEqual([row["topic"].split(".deleted")[0] for row in rows], ["old/a.1", "b.2027.log123.tmp"])
+
     def test_a_follower_of_a_directory_reads_topics_that_were_deleted_before_it_listed_them(self):
         (self.mnt / "logs").mkdir()
         self.append("logs/t", "line 0\n")
@@ -218,6 +247,17 @@ class Names(MountTest):
         lines = [f"line {number}" for number in range(6)]
         wait_until(lambda: set(lines) <= set(found.read_text().splitlines()), "grep finds all lines")
         self.assertCountEqual(found.read_text().splitlines(), lines)
+
+    def test_a_command_gets_a_late_entry_before_the_next_one_of_the_new_topic(self):
+        self.append("t", "first\n")
+        reader = self.spawn(WALRUS, "-D", self.log, "consume", "--follow", "t", stdout=subprocess.PIPE,
+                            stderr=subprocess.DEVNULL)
+        self.assertEqual(reader.stdout.readline(), b"first\n")
+        self.rotate("")
+        for _ in range(10):
+            self.append("t.1", "late\n")
+            self.append("t", "new\n")
+            self.assertEqual([reader.stdout.readline(), reader.stdout.readline()], [b"late\n", b"new\n"])
 
     def test_a_busy_worker_outlives_two_rotations_onto_one_name(self):
         self.append("t", "one\n")
