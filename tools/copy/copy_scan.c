@@ -187,6 +187,21 @@ void copy_scan_check_some(struct copier *copier)
     }
 }
 
+static int note_predecessor(const struct walrus_name_holder *row, void *is_found)
+{
+    *(bool *)is_found |= row->is_predecessor;
+    return 0;
+}
+
+/* True between a rotation and the next write. */
+static bool awaits_successor(struct copier *copier, const char *name)
+{
+    bool is_found = false;
+
+    (void)service_name_holders(copier->source, name, nullptr, 1, note_predecessor, &is_found, &(struct walrus_error){});
+    return is_found;
+}
+
 enum walrus_code copy_scan(struct copier *copier, struct walrus_error *error)
 {
     const struct cli *cli = copier->cli;
@@ -202,6 +217,8 @@ enum walrus_code copy_scan(struct copier *copier, struct walrus_error *error)
         struct route *deleted = nullptr;
 
         code = add_argument(copier, i, error);
+        if (code == WALRUS_E_NOT_FOUND && awaits_successor(copier, cli->arguments[i]))
+            code = add_unlisted(copier, cli->arguments[i], error);
         HASH_FIND_STR(copier->routes, cli->arguments[i], deleted);
         if (code == WALRUS_E_NOT_FOUND && copier->follows && copier->scan == 1)
             cli_note(cli, "waiting for '%s'", cli->arguments[i]);

@@ -3,6 +3,7 @@
 
 A *puller* reads when the test tells it to, so it must get exactly what the model has next for its group. A *view*
 shows those entries without taking them. A *follower* runs all the time, so only the order within each topic is fixed.
+A *copy* of the name must get all entries in the order of a puller.
 """
 import dataclasses
 import gzip
@@ -22,7 +23,7 @@ from support.remote_mount import RemoteMount, url_of
 
 NAME = "app"
 STEPS = int(os.environ.get("WALRUS_TEST_STEPS", 150))
-NOTHING, NO_INPUT = 1, 66
+NOTHING, MISSED, NO_INPUT = 1, 65, 66
 
 
 @dataclasses.dataclass(eq=False)
@@ -229,6 +230,12 @@ class Scenario:
         for puller in self.random.sample(self.pullers, 3):
             self.pull(puller, self.random.choice([1, 2, 5, 100]))
 
+    def check_copy(self, code=0):
+        hub, expected = self.work / "hub", self.model.left("copy")
+        self.command("copy", "--to", hub, NAME, accepted=(code,))
+        self.assertEqual(run(WALRUS, "-D", hub, "consume", NAME, accepted=(0, NOTHING)).split(), expected, "the copy")
+        self.model.done["copy"].update(expected)
+
     def check_views(self):
         puller = self.random.choice(self.pullers)
         left = self.model.left(group := puller.group)
@@ -305,14 +312,16 @@ class Scenario:
         """A name that starts anew forgets its deleted topics, so the groups finish those first."""
         self.append()
         self.await_followers()
+        self.check_copy()
         deleted = [topic for topic in self.model.topics if topic.name is None]
         for puller in self.pullers:
             while self.model.left(puller.group, deleted):
                 self.pull(puller, 1)
 
-    def start_name(self):
+    def start_name(self, copy_code=0):
         """A new topic has no cursors, so each group reads up to its first entry before it can be rotated."""
         self.append()
+        self.check_copy(copy_code)
         for puller in self.pullers:
             self.pull(puller, self.model.left(puller.group).index(self.model.current.entries[0]) + 1)
 
@@ -323,7 +332,7 @@ class Scenario:
             follower.await_that(lambda f=follower: f"renamed to '{moved.name}'" in f.err.read_text(), "tells of it")
         with open(self.mnt / moved.name, "a") as file:
             file.write("elsewhere\n")
-        self.start_name()
+        self.start_name(MISSED)
 
     def delete(self):
         self.prepare_new_start()
@@ -357,7 +366,8 @@ class Scenario:
 
     def test_all_readers_agree_with_the_model(self):
         weights = {self.append: 20, self.append_late: 6, self.rotate: 14, self.compress: 8, self.rename_for_good: 3,
-                   self.delete: 2, self.restart_daemon: 3, self.pull_some: 25, self.check_views: 12, self.skip_all: 3}
+                   self.delete: 2, self.restart_daemon: 3, self.pull_some: 25, self.check_views: 12, self.skip_all: 3,
+                   self.check_copy: 4}
         self.start_all()
         steps = self.random.choices(list(weights), list(weights.values()), k=STEPS) + list(weights)
         self.random.shuffle(steps)
