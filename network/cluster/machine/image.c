@@ -7,6 +7,7 @@
 
 #include "service/base/invariant.h"
 #include "service/core/holders.h"
+#include "service/core/local.h"
 #include "service/core/mutation_codec.h"
 
 static enum walrus_code malformed(struct walrus_error *error)
@@ -211,14 +212,15 @@ static enum walrus_code load_holder(struct service *service, struct walrus_slice
     enum walrus_code code = mutation_decode(bytes.data, bytes.length, &decoded, error);
     if (code != WALRUS_OK)
         return code;
+    /* By its id: a handle can outlive the deletion of a rotated topic, whose last name then goes to another one. */
     code = decoded.mutation.kind == MUTATION_CURSOR_OPEN
-               ? walrus_topic_open(service->log, decoded.mutation.topic->name, 0, NULL, &topic, error)
+               ? local_find_topic(service->log, decoded.mutation.topic, &topic, error)
                : malformed(error);
     if (code == WALRUS_OK)
         code = holders_open(service->holders, &decoded.mutation, topic, &cursor, error);
     walrus_topic_close(topic);
     decoded_mutation_free(&decoded);
-    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED ? WALRUS_OK : code;
 }
 
 static enum walrus_code load_consumers(void *context, struct walrus_error *error)

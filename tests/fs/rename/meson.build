@@ -35,3 +35,7 @@ foreach name, entry : model_tests
   test('model of a name' + name, python, args: ['-B', files('name_model.py'), entry[0]], env: fs_environment,
     depends: [walrusfs, walrus_tool], suite: entry[1], timeout: 400)
 endforeach
+if have_cluster
+  test('rotation and the images of a replica', python, args: ['-B', files('replica_handles.py')], env: fs_environment,
+    depends: [walrusfs, walrus_tool], suite: 'programs', timeout: 400)
+endif
